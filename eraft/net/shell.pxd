@@ -1,7 +1,10 @@
 cimport cpython.time as time
+cimport cython
 
+from eraft._core.log.wal_writer cimport LogWriter, Wire
+from eraft.node.disk.journal cimport Batch, Journal
+from eraft.node.peers.outbox cimport Outbox
 from eraft.node.turn cimport Turn
-from eraft.node.disk.journal cimport Journal
 from eraft.storage.write_ahead_log cimport WriteRequest as CWriteRequest
 
 
@@ -9,20 +12,28 @@ cdef Py_ssize_t _ANSWERS
 
 
 cdef class Shell:
-    cdef public object node, traffic, links, disk_work, log_writer, ended
+    cdef public object node, traffic, links, disk_work, ended
+    cdef public LogWriter log_writer
     cdef readonly dict wires
     cdef public bint _scheduled
     cdef Turn _node_turn
     cdef Journal _journal
-    cdef object _loop, _outbox, _clients, _clock, _written, _descriptor, _linger_timer
+    cdef Outbox _outbox
+    cdef object _loop, _clients, _clock, _written, _descriptor, _linger_timer
     cdef double _linger_until_s, _end_at
 
     cpdef set_time(self)
     cpdef on_requests(self)
     cpdef flush(self)
     cpdef answer_next(self)
+
+    @cython.locals(wire=Wire)
     cpdef send(self, dict frames_by_node)
-    cpdef write(self, CWriteRequest record)
+
+    @cython.locals(wire=Wire, flight=Batch)
+    cpdef write(self, CWriteRequest record, bint is_idle)
+
+    cdef bint _hear(self) except -1
     cpdef schedule(self)
     cpdef schedule_if_needed(self)
     cpdef answer(self)

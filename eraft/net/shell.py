@@ -129,6 +129,8 @@ class Shell:
 
     def on_requests(self) -> None:
         """Called when clients have sent something: what follows for other nodes leaves at once."""
+        if self.log_writer.quiet:
+            self._hear()
         if self._node_turn.to_drain and not self._scheduled and not self.ended.done():
             try:
                 self._node_turn.drain_replicas()
@@ -143,6 +145,8 @@ class Shell:
     def flush(self) -> None:
         """Flush outgoing frames and the next log record, without a turn."""
         turn, journal, frames = self._node_turn, self._journal, self._outbox.frames
+        if self.log_writer.quiet:
+            self._hear()
         if self.ended.done():
             return
         try:
@@ -151,7 +155,7 @@ class Shell:
                 frames.clear()
             if journal.next.items and journal.flight is None:
                 self.set_time()
-                self.write(journal.next_record())
+                self.write(journal.next_record(), not self._scheduled)
         except Exception as error:
             self.fail(error)
             return
@@ -181,10 +185,12 @@ class Shell:
             if wire is None or not wire.post(frames):
                 self.links.send(handshake.MAIN, {node_id: frames})
 
-    def write(self, record: WriteRequest | None) -> None:
+    def write(self, record: WriteRequest | None, is_idle: bool) -> None:
         """Let the log writer have the record that the node has just made, if any.
 
-        The log writer also gets the answers that can leave as soon as the record is durable.
+        The log writer also gets the answers that can leave as soon as the record is durable. If
+        nothing else waits for the record, it does not wake an idle event loop, which would cost a
+        follower a third of its time. The next event hears of it.
         """
         flight = self._journal.flight
         if record is None or flight is None:
@@ -197,31 +203,35 @@ class Shell:
         is_first = record.file is not self._written
         if is_first:
             self._written, self._descriptor = record.file, record.file.fileno()
+        quiet = is_idle and flight.only_acknowledges() and not flight.answers
         data, position = record.data, record.position
-        self.log_writer.submit(self._descriptor, record.offset, data, position, answers)
+        self.log_writer.submit(self._descriptor, record.offset, data, position, answers, quiet)
         if is_first:
             self.disk_work.prepare_segments()
 
     def poll_log_writer(self) -> None:
-        """Tell the node what the log writer has finished since the last time."""
+        """Let the node go on if the log writer has finished its record."""
+        if self._hear():
+            self.flush()
+
+    def _hear(self) -> bool:
+        """Tell the node what the log writer has finished since the last time, if anything."""
         log_writer = self.log_writer
         if not log_writer.heard():
-            return
+            return False
         self.set_time()
         if log_writer.error:
             why = os.strerror(log_writer.error)
             self.fail(StorageError(f"writing the log: {why}; fsync is not retried"))
-            return
-        needs_turn = True
+            return False
         try:
-            needs_turn = self._journal.on_durable(log_writer.durable)
+            if self._journal.on_durable(log_writer.durable, log_writer.late_s):
+                self.schedule()
             for wire, answer in log_writer.take_unsent():
                 wire.link.send([answer])
         except Exception as error:
             self.fail(error)
-        self.flush()
-        if needs_turn:
-            self.schedule_if_needed()
+        return True
 
     # Turns
 
@@ -247,6 +257,7 @@ class Shell:
             or node.has_work
             or traffic.sockets.unflushed
             or traffic.waiting_to_read
+            or self.log_writer.quiet
         ):
             self.schedule()
         if self._node_turn.linger_until_s < self._linger_until_s:
@@ -261,6 +272,8 @@ class Shell:
         self._linger_timer = self._loop.call_later(wait_s, self._on_linger_timer)
 
     def _turn(self) -> None:
+        if self.log_writer.quiet:
+            self._hear()
         self._scheduled = False
         if self.ended.done():
             return
@@ -307,7 +320,7 @@ class Shell:
     def _carry_out(self, outputs: Outputs) -> None:
         if outputs.frames:
             self.send(outputs.frames)
-        self.write(outputs.record)
+        self.write(outputs.record, False)
         if outputs.bulk:
             self.links.send(handshake.BULK, outputs.bulk)
         if outputs.peers_changed:

@@ -340,10 +340,7 @@ class Node:
             or turn.to_apply
             or turn.woken
             or turn.jobs
-            or outbox.messages
-            or outbox.frames
-            or outbox.bulk_messages
-            or outbox.bulk_frames
+            or not outbox.is_empty()
             or self.ticking.left
             or self.gossip.changed
             or self.peers_changed
@@ -383,7 +380,7 @@ class Node:
         if self.gossip.changed:
             self._announce()
         outputs, outbox = Outputs(), self.outbox
-        if outbox.frames or outbox.messages or outbox.bulk_frames or outbox.bulk_messages:
+        if not outbox.is_empty():
             outbox.collect(outputs, self.catalog.newest.version)
         if self.journal.next.items:
             outputs.record = self.journal.next_record()

@@ -22,6 +22,7 @@ cdef class ReplicaState:
     cpdef int64_t _effective_commit(self) except? -1
     cpdef bint has_committed(self) except -1
     cpdef int64_t take_committed(self) except -1
+    cpdef read_index(self)
     cpdef list take_reads(self)
     cpdef bint has_ready(self) except -1
     cpdef bint _hand_out(self) except -1

@@ -178,6 +178,28 @@ class ReplicaState:
             )
         return self.log.append(self.term, kind, payload)
 
+    def read_index(self) -> int:
+        """Request a read index. Return a ticket, which comes back in a `Ready`.
+
+        `Ready.reads` has the read index, or `Ready.lost_reads` the ticket alone. A
+        follower asks its leader. The ticket is lost when the leader or the term
+        changes, or without an answer within `Config.election_ticks`. Tickets
+        grow and are never used again.
+
+        Raises:
+            NotLeader: no leader is known.
+        """
+        leadership = self._leadership
+        if leadership is None and not self.leader_id:
+            raise NotLeader(f"group {self.gid}: replica {self.replica_id} knows no leader")
+        self._ticket += 1
+        if leadership is not None:
+            leadership.reads.add(self._ticket)
+        else:
+            self._dirty = True
+            self._follower_reads.collecting.append(self._ticket)
+        return self._ticket
+
     def _no_proposals(self) -> NotLeader | TransferUnderWay:
         where = f"group {self.gid}: replica {self.replica_id}"
         if self._leadership is None:

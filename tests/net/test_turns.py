@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import socket
 from types import SimpleNamespace
-from typing import Any
 
 import pytest
 
@@ -20,20 +19,17 @@ async def test_answers_that_the_log_writer_cannot_send_leave_through_their_link(
     near, far = socket.socketpair()
     wire = wal_writer.Wire(near.fileno(), SimpleNamespace(send=sent.append), None)
     wire.hold()
+    expected: list[list[bytes]] = []
+
+    class Answering(wal_writer.LogWriter):
+        def submit(self, fd, offset, data, position, _, quiet):
+            expected.append([b"%d" % position])
+            super().submit(fd, offset, data, position, [(wire, expected[-1][0])], quiet)
+
+    monkeypatch.setattr(wal_writer, "LogWriter", Answering)
     async with serving(node.options()) as server:
         await open_cluster(server)
         client = await Stream.to(server.node.address.client)
-        log_writer, expected = server.shell.log_writer, []
-
-        class Answering:
-            def __getattr__(self, name: str) -> Any:
-                return getattr(log_writer, name)
-
-            def submit(self, fd: int, offset: int, data: bytes, position: int, _: Any) -> None:
-                expected.append([b"%d" % position])
-                log_writer.submit(fd, offset, data, position, [(wire, expected[-1][0])])
-
-        monkeypatch.setattr(server.shell, "log_writer", Answering())
         replies = [await client.ask("SET", "key", number) for number in range(10)]
         found = sent[:10], expected[:10]
         client.writer.close()

@@ -13,12 +13,9 @@ from cpython.ref cimport Py_DECREF, Py_INCREF, PyObject
 from libc.errno cimport EAGAIN, EINTR, EIO, errno
 from libc.stdint cimport int64_t, uint64_t
 from libc.stdlib cimport calloc, free
+from posix.time cimport CLOCK_MONOTONIC, clock_gettime, timespec
 
 from eraft.errors import InvariantViolation, StorageError
-
-cdef enum:
-    _QUEUE = 16
-    _ANSWERS = 4
 
 QUEUE_REQUESTS = _QUEUE
 ANSWERS = _ANSWERS
@@ -42,8 +39,6 @@ cdef extern from "<signal.h>" nogil:
     int sigfillset(sigset_t *signals)
 
 cdef extern from "<pthread.h>" nogil:
-    ctypedef struct pthread_t:
-        pass
     int pthread_create(
         pthread_t *thread, const void *attributes, void *(*start)(void *) noexcept nogil, void *data
     )
@@ -69,7 +64,9 @@ cdef extern from * nogil:
     """
     #define eraft_load(place) __atomic_load_n(place, __ATOMIC_ACQUIRE)
     #define eraft_store(place, value) __atomic_store_n(place, value, __ATOMIC_RELEASE)
+    #define eraft_clear(place) __atomic_exchange_n(place, 0, __ATOMIC_ACQ_REL)
     """
+    uint64_t eraft_clear(uint64_t *place)
     uint64_t eraft_load(uint64_t *place)
     void eraft_store(uint64_t *place, uint64_t value)
 
@@ -98,10 +95,6 @@ cdef bint _answer(Line *line, const char *data, size_t size) noexcept nogil:
 
 
 cdef class Wire:
-    cdef readonly object link
-    cdef object _transport
-    cdef Line *_line
-
     def __cinit__(self, int fd, link, transport):
         self.link = link
         self._transport = transport
@@ -118,19 +111,20 @@ cdef class Wire:
             pthread_mutex_destroy(&self._line.mutex)
             free(self._line)
 
-    def send(self, bytes data not None):
+    cpdef Py_ssize_t send(self, bytes data) except -1:
         cdef ssize_t sent
         cdef int error
+        cdef Py_ssize_t size = len(data)
         pthread_mutex_lock(&self._line.mutex)
-        sent = _send(self._line, PyBytes_AS_STRING(data), <size_t>PyBytes_GET_SIZE(data))
+        sent = _send(self._line, PyBytes_AS_STRING(data), <size_t>size)
         error = errno
-        self._line.held = 0 <= sent < PyBytes_GET_SIZE(data)
+        self._line.held = 0 <= sent < size
         pthread_mutex_unlock(&self._line.mutex)
         if sent < 0:
             raise OSError(error, os.strerror(error))
         return sent
 
-    def post(self, list frames not None):
+    cpdef bint post(self, list frames) except -1:
         cdef bytes frame
         try:
             if len(frames) != 1 or self._transport.get_write_buffer_size():
@@ -143,7 +137,7 @@ cdef class Wire:
             self.link.close_on_error(error)
         return True
 
-    def lend(self):
+    cpdef bint lend(self) except -1:
         if self._transport.get_write_buffer_size():
             return False
         self._hold(False)
@@ -188,7 +182,8 @@ cdef struct Shared:
     # A semaphore and atomic counters, no mutex: a thread that is woken never
     # has to wait for the one that woke it. `work` is posted once for each
     # request and once to stop. The loop's thread writes `stopping` and
-    # `submitted`, the writer's thread the others.
+    # `submitted`, the writer's thread the others. Both clear `quiet`, and the one
+    # that finds it set has come first.
     sem_t work
     int eventfd
     uint64_t stopping
@@ -196,7 +191,15 @@ cdef struct Shared:
     uint64_t error
     uint64_t durable
     uint64_t done
+    uint64_t quiet
+    double done_s
     Request[_QUEUE] queue
+
+
+cdef double _now_s() noexcept nogil:
+    cdef timespec now
+    clock_gettime(CLOCK_MONOTONIC, &now)
+    return now.tv_sec + now.tv_nsec * 1e-9
 
 
 cdef int _write(const Request *request) noexcept nogil:
@@ -225,6 +228,7 @@ cdef void *_run(void *data) noexcept nogil:
     cdef Answer *answer
     cdef uint64_t done = 0
     cdef int error = 0, i
+    cdef bint sent
     cdef uint64_t one = 1
     while True:
         while sem_wait(&shared.work) != 0:
@@ -239,11 +243,17 @@ cdef void *_run(void *data) noexcept nogil:
             eraft_store(&shared.error, <uint64_t>error)
         else:
             done += 1
+            sent = True
             for i in range(request.answers):
                 answer = &request.answer[i]
                 answer.sent = _answer(answer.line, answer.data, answer.size)
+                sent &= answer.sent
             eraft_store(&shared.durable, request.position)
             eraft_store(&shared.done, done)
+            if sent and eraft_load(&shared.quiet):
+                shared.done_s = _now_s()
+                if eraft_clear(&shared.quiet):
+                    continue
         write(shared.eventfd, &one, 8)
         if error:
             return NULL
@@ -251,16 +261,6 @@ cdef void *_run(void *data) noexcept nogil:
 
 @cython.no_gc_clear  # `__dealloc__` ends the thread, and needs the attributes
 cdef class LogWriter:
-    cdef Shared *_shared
-    cdef pthread_t _thread
-    cdef bint _running
-    cdef uint64_t _position
-    cdef uint64_t _submitted
-    cdef uint64_t _released
-    # Keeps the data of each request alive and in place until it is written.
-    cdef Py_buffer[_QUEUE] _views
-    cdef list _unsent
-
     def __cinit__(self, int eventfd):
         cdef sigset_t everything, before
         cdef int error
@@ -290,8 +290,13 @@ cdef class LogWriter:
     def fileno(self):
         return self._shared.eventfd
 
-    def heard(self):
+    cpdef bint heard(self) noexcept:
         cdef uint64_t count
+        cdef bint was_quiet = self.quiet
+        self.quiet, self.late_s = False, 0
+        if was_quiet and not eraft_clear(&self._shared.quiet):
+            self.late_s = _now_s() - self._shared.done_s
+            return True
         return read(self._shared.eventfd, &count, sizeof(count)) == sizeof(count)
 
     @property
@@ -308,7 +313,7 @@ cdef class LogWriter:
         self._release()
         return self._submitted - self._released
 
-    def submit(self, int fd, int64_t offset, data, uint64_t position, answers=()):
+    cpdef submit(self, int fd, int64_t offset, data, uint64_t position, answers=(), quiet=False):
         cdef Request *request
         cdef Answer *answer
         cdef Wire wire
@@ -347,10 +352,13 @@ cdef class LogWriter:
         if request.answers:
             Py_INCREF(answers)
             request.kept = <PyObject *>answers
+        if quiet:
+            self.quiet = True
+            eraft_store(&self._shared.quiet, 1)
         eraft_store(&self._shared.submitted, self._submitted)
         sem_post(&self._shared.work)
 
-    def take_unsent(self):
+    cpdef list take_unsent(self):
         cdef list unsent
         self._release()
         unsent, self._unsent = self._unsent, []

@@ -246,13 +246,6 @@ cdef object _new_message(const MessageHeader *header, const unsigned char *entri
 
 
 cdef class FrameReader:
-    cdef public int64_t limit_bytes
-    cdef object _broken
-    # The bytes that have arrived of an incomplete frame.
-    cdef unsigned char *_rest
-    cdef Py_ssize_t _size
-    cdef Py_ssize_t _capacity
-
     def __cinit__(self, limit_bytes):
         cdef int overflow = 0
         self.limit_bytes = PyLong_AsLongLongAndOverflow(limit_bytes, &overflow)
@@ -265,7 +258,7 @@ cdef class FrameReader:
     def __sizeof__(self):
         return object.__sizeof__(self) + self._capacity
 
-    def feed(self, data):
+    cpdef list feed(self, data):
         if self._broken is not None:
             raise self._broken
         cdef Py_buffer view

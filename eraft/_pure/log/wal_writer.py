@@ -7,6 +7,7 @@ import os
 import queue
 import socket
 import threading
+import time
 from collections.abc import Sequence
 from typing import Any, Final
 
@@ -126,6 +127,13 @@ class LogWriter:
 
     def __init__(self, eventfd: int) -> None:
         """Start the thread; `eventfd` stays the caller's and must outlive the writer."""
+        self.quiet = False
+        """Whether a quiet request was submitted since the last call of `heard`."""
+        self.late_s = 0.0
+        """How long before the last call of `heard` a quiet request had finished."""
+        self._unheard = threading.Semaphore(0)
+        """Acquired by what comes first: the end of a quiet request, or `heard`."""
+        self._done_s = 0.0
         self._eventfd = eventfd
         self._submitted = 0
         self._done = 0
@@ -143,7 +151,11 @@ class LogWriter:
         return self._eventfd
 
     def heard(self) -> bool:
-        """Return whether a request has finished since the last call."""
+        """Return whether a request has finished since the last call; none stays quiet."""
+        was_quiet, self.quiet, self.late_s = self.quiet, False, 0.0
+        if was_quiet and not self._unheard.acquire(blocking=False):
+            self.late_s = time.monotonic() - self._done_s
+            return True
         try:
             return os.eventfd_read(self._eventfd) > 0
         except BlockingIOError:
@@ -165,12 +177,19 @@ class LogWriter:
         return 0 if self._error else self._submitted - self._done
 
     def submit(
-        self, fd: int, offset: int, data: bytes, position: int, answers: _Answers = ()
+        self,
+        fd: int,
+        offset: int,
+        data: bytes,
+        position: int,
+        answers: _Answers = (),
+        quiet: bool = False,
     ) -> None:
         """Have all of `data` (any bytes-like object) written to `fd` at `offset` and synced.
 
         The data must not change until the request is done. Then its answers leave, of which there
-        are `ANSWERS` at most.
+        are `ANSWERS` at most. A `quiet` request adds nothing to the eventfd if all of them have
+        left, unless `heard` was called meanwhile. It must be the only one that is not heard yet.
 
         Raises:
             StorageError: the writer failed earlier or is closed.
@@ -190,6 +209,9 @@ class LogWriter:
             raise InvariantViolation(f"log writer: {len(answers)} answers to a request")
         self._position = position
         self._submitted += 1
+        if quiet:
+            self.quiet = True
+            self._unheard.release()
         self._queue.put((fd, offset, data, position, answers))
 
     def take_unsent(self) -> list[tuple[Wire, bytes]]:
@@ -213,12 +235,13 @@ class LogWriter:
                 self._error = error.errno or errno.EIO
                 os.eventfd_write(self._eventfd, 1)
                 return
-            for wire, answer in answers:
-                if not wire.answer(answer):
-                    self._unsent.put((wire, answer))
-            self._durable = position
+            unsent = [(wire, answer) for wire, answer in answers if not wire.answer(answer)]
+            for item in unsent:
+                self._unsent.put(item)
+            self._durable, self._done_s = position, time.monotonic()
             self._done += 1
-            os.eventfd_write(self._eventfd, 1)
+            if unsent or not self._unheard.acquire(blocking=False):
+                os.eventfd_write(self._eventfd, 1)
 
 
 def _write_all(fd: int, data: bytes, offset: int) -> None:

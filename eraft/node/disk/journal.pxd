@@ -10,6 +10,7 @@ cdef class Batch:
     cdef public list items, tokens, after, calls, promises
     cdef public dict answers
 
+    cpdef bint only_acknowledges(self) except -1
     cpdef seal(self)
 
 
@@ -29,4 +30,4 @@ cdef class Journal:
     cpdef next_record(self)
 
     @cython.locals(log=CWriteAheadLog)
-    cpdef bint on_durable(self, position) except -1
+    cpdef bint on_durable(self, position, double late_s=*) except -1

@@ -34,6 +34,10 @@ class Batch:
         """These frames by node, once the record is made. The log writer may take them out, to send
         them itself."""
 
+    def only_acknowledges(self) -> bool:
+        """Return whether only acknowledgements of the fast path wait for the record."""
+        return 0 < len(self.promises) == len(self.tokens) and not (self.after or self.calls)
+
     def seal(self) -> None:
         """Called when the record is made: nothing more is added to it.
 
@@ -126,15 +130,15 @@ class Journal:
         self.since_s = self._turn.now_s
         return record
 
-    def on_durable(self, position: int) -> bool:
-        """Called when the record at the log writer is durable.
+    def on_durable(self, position: int, late_s: float = 0.0) -> bool:
+        """Called when the record at the log writer is durable, or `late_s` after that.
 
         Return whether somebody waits for more than the answers that are ready to leave now.
         """
         flight, self.flight = self.flight, None
         if flight is None:
             return False
-        self._syncs.add(self._turn.now_s - self.since_s)
+        self._syncs.add(self._turn.now_s - late_s - self.since_s)
         log = self._usable_log()
         if position != log.position:
             raise InvariantViolation(

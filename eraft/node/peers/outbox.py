@@ -1,3 +1,4 @@
+# cython: binding=False
 """Frames that leave for other nodes in a turn: one for each node and connection, where it fits."""
 
 from __future__ import annotations
@@ -33,6 +34,10 @@ class Outbox:
     def send_bulk(self, node_id: int, frame: bytes) -> None:
         """Send an encoded frame to a node, on the connection for large ones."""
         self.bulk_frames.setdefault(node_id, []).append(frame)
+
+    def is_empty(self) -> bool:
+        """Return whether nothing waits to be sent."""
+        return not (self.frames or self.messages or self.bulk_frames or self.bulk_messages)
 
     def take_frames(self) -> dict[int, list[bytes]]:
         """Return the encoded frames, by node. They may leave between two turns."""
