@@ -21,7 +21,6 @@ if TYPE_CHECKING:
     from eraft._pure.client import connection_input as connection_input
     from eraft._pure.client import fast_reads as fast_reads
     from eraft._pure.client import pending_replies as pending_replies
-    from eraft._pure.client import read_queue as read_queue
     from eraft._pure.client import resp as resp
     from eraft._pure.client import shared_state as shared_state
     from eraft._pure.client import sockets as sockets

@@ -8,10 +8,9 @@ from cpython.ref cimport PyObject
 from libc.stdint cimport int64_t
 
 from eraft import limits
-from eraft._core.client.shared_state cimport Budget, MemoryBase, SessionBase, TurnBase
+from eraft._core.client.shared_state cimport Budget, MemoryBase, ReadsBase, SessionBase, TurnBase
 from eraft._core.client.fast_reads cimport count_replies, encode
 from eraft._core.client.write_batch cimport WriteBatch
-from eraft._core.client.read_queue cimport ReadsBase
 from eraft._core.client.resp cimport _ANSWERED, _COMMAND, _MOVED, _READS, _WRITES, Parser
 from eraft._core.client.pending_replies cimport Counts, Queue, PendingReply
 

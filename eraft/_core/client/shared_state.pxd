@@ -33,3 +33,9 @@ cdef class MemoryBase:
 
 cdef class OwnershipBase:
     cdef public int64_t version
+
+
+cdef class ReadsBase:
+    cdef public list collecting
+    cdef public OwnershipBase ownership
+    cdef public bint retired

@@ -48,6 +48,11 @@ cdef class OwnershipBase:
     pass
 
 
+cdef class ReadsBase:
+    def __init__(self):
+        self.collecting = []
+
+
 cdef class RowsBase:
     cdef readonly object store
     cdef public dict rows

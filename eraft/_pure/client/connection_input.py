@@ -12,9 +12,8 @@ from typing import Any, Generic, Literal, Protocol, Self, TypeVar
 from eraft import limits
 from eraft._pure.client import fast_reads
 from eraft._pure.client.pending_replies import Counts, PendingReply, Queue
-from eraft._pure.client.read_queue import ReadsBase
 from eraft._pure.client.resp import ANSWERED, COMMAND, MOVED, READS, WRITES, Item, Parser
-from eraft._pure.client.shared_state import Budget, MemoryBase, SessionBase, TurnBase
+from eraft._pure.client.shared_state import Budget, MemoryBase, ReadsBase, SessionBase, TurnBase
 from eraft._pure.client.write_batch import WriteBatch
 
 __all__ = ["Callbacks", "ConnectionInput", "PendingRead", "serve"]

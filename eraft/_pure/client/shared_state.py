@@ -5,6 +5,7 @@ The classes of `eraft.node` and `eraft.shardkv` with the whole state extend thes
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any, Final
 
 __all__ = [
@@ -13,6 +14,7 @@ __all__ = [
     "ClockBase",
     "MemoryBase",
     "OwnershipBase",
+    "ReadsBase",
     "RowsBase",
     "SessionBase",
     "TurnBase",
@@ -91,6 +93,20 @@ class OwnershipBase:
     def __init__(self) -> None:
         self.version = 0
         """Changes whenever other buckets are served."""
+
+
+class ReadsBase:
+    """The fields of a replica's read queue by which a read enters it."""
+
+    on_first: Callable[[], None]
+
+    def __init__(self) -> None:
+        self.collecting: list[Any] = []
+        """Reads that will share the next read index. Call `on_first` after adding the first."""
+        self.ownership: OwnershipBase | None = None
+        """The buckets that the group serves, None if it is not a data group."""
+        self.retired = False
+        """Whether other replicas have to serve new reads."""
 
 
 class RowsBase:
