@@ -1,10 +1,10 @@
 cimport cython
 
-cimport eraft._core.client.read_queue as read_queue
+cimport eraft._core.client.shared_state as shared_state
 from eraft.node.replica.base cimport ReplicaBase
 
 
-cdef class ReadQueue(read_queue.ReadsBase):
+cdef class ReadQueue(shared_state.ReadsBase):
     cdef dict __dict__  # the simulator wraps methods of instances
     cdef public list behind_writes
     cdef readonly object confirmed, backlog

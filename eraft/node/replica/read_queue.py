@@ -7,14 +7,14 @@ from collections import deque
 from collections.abc import Callable
 
 from eraft import limits
-from eraft._impl import read_queue
+from eraft._impl import shared_state
 from eraft.errors import NotLeader
 from eraft.node.replica.backlog import ReadBacklog
 from eraft.node.replica.base import ReplicaBase
 from eraft.node.replica.read_request import Read
 
 
-class ReadQueue(read_queue.ReadsBase):
+class ReadQueue(shared_state.ReadsBase):
     """The pending reads of a replica, by stage.
 
     First they wait until earlier writes are in an entry, then for a read index, and once that is
