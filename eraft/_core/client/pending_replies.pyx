@@ -6,6 +6,7 @@ from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_GET_SIZE
 from eraft._core.wire.reply cimport encode
 
 from eraft._core.wire.reply import ReplyError
+from eraft._pure.client.pending_replies import Waiter  # no-cython-lint
 
 cdef enum:
     # The offset of the head at which the pending replies move to the front of the list.

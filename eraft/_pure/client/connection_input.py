@@ -5,9 +5,9 @@ All other commands, and all flow control, take the slow path through `Callbacks`
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Sequence, Sized
 from dataclasses import dataclass
-from typing import Any, Generic, Literal, Protocol, Self, TypeVar
+from typing import Generic, Literal, Protocol, Self, TypeVar
 
 from eraft import limits
 from eraft._pure.client import fast_reads
@@ -20,6 +20,8 @@ __all__ = ["Callbacks", "ConnectionInput", "PendingRead", "serve"]
 
 
 _C = TypeVar("_C", contravariant=True)  # noqa: PLC0105
+_R = TypeVar("_R", bound="PendingRead", contravariant=True)  # noqa: PLC0105
+_T = TypeVar("_T")
 
 
 @dataclass(slots=True, frozen=True, kw_only=True)
@@ -46,24 +48,24 @@ class Callbacks(Generic[_C]):
     """Called when a read is answered that the connection waits for."""
 
 
-class Replica(Protocol):
+class Replica(Protocol[_R]):
     """A replica that serves fast-path reads."""
 
     @property
     def reads(self) -> ReadsBase:
         """The queue of its reads."""
 
-    def read(self, read: Any) -> None:
+    def read(self, read: _R) -> None:
         """Serve a read, of the connection's `read_type`, on the slow path."""
 
 
-class WriteBatches(Protocol):
+class WriteBatches(Protocol[_R]):
     """The write batches and the replicas of this node, by the parser's numbers."""
 
     by_number: list[WriteBatch | None]
 
     @property
-    def shards(self) -> Sequence[Replica | None]: ...
+    def shards(self) -> Sequence[Replica[_R] | None]: ...
 
 
 class Reader(Protocol):
@@ -113,18 +115,18 @@ class PendingRead(PendingReply):
 
 
 class ConnectionInput:
-    """The fast path of a client connection, with the state that it needs."""
+    """The fast path of a client connection: its base, so that no lookup lies between them."""
 
     def __init__(
         self,
         parser: Parser,
         replies: Queue,
-        batches: WriteBatches,
+        batches: WriteBatches[_R],
         session: SessionBase,
         turn: TurnBase,
         memory: MemoryBase,
         counts: Counts,
-        read_type: type[PendingRead],
+        read_type: type[_R],
         callbacks: Callbacks[Self],
     ) -> None:
         self.parser = parser
@@ -146,7 +148,7 @@ class ConnectionInput:
         """About how much memory these take."""
         self.reads_large = True  # until its first read has shown otherwise
         """Whether its last read was large."""
-        self.postponed: dict[PendingReply | None, list[Any]] = {}
+        self.postponed: Sized = {}
         """Reads that have to wait once more, by their pending reply."""
         self._after_writes = False
         """Whether the last read waits for earlier writes, itself or through the read before it."""
@@ -247,14 +249,14 @@ class ConnectionInput:
 
 
 def serve(
-    reads: list[Any],
+    reads: list[_T],
     applied: int,
     ownership: int,
     rows: tuple[dict[bytes, bytes | None], dict[bytes, bytes | None]],
     clock_ms: int,
     now_ms: int,
     budget: Budget,
-) -> list[Any]:
+) -> list[_T]:
     """Serve the fast-path reads that are small and wait for nothing; return all others.
 
     Their rows are in one of the two dicts of `rows`, and together not larger than
@@ -270,7 +272,7 @@ def serve(
         now_ms: The present time of the group.
         budget: The work that the turn may still do for reads.
     """
-    others = []
+    others: list[_T] = []
     for read in reads:
         if (
             not isinstance(read, PendingRead)

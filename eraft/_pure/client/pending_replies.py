@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable
-from typing import Any, Protocol
+from typing import Protocol
 
-from eraft._pure.wire.reply import ReplyError, encode
+from eraft._pure.wire.reply import Reply, ReplyError, encode
 
-__all__ = ["Calls", "Counts", "PendingReply", "Queue", "resolve_all"]
+__all__ = ["Calls", "Counts", "PendingReply", "Queue", "Waiter", "resolve_all"]
 
 
 class Counts:
@@ -77,7 +77,7 @@ class PendingReply:
         """The pending reply in the queue: this one, unless it stands for a part of another."""
         return self
 
-    def resolve(self, replies: list[Any], start: int) -> None:
+    def resolve(self, replies: list[Reply], start: int) -> None:
         """Answer with `count` reply values from `replies[start]` on; later answers are ignored."""
         try:
             if self.data is None and not self.queue.closed:
@@ -109,7 +109,10 @@ class PendingReply:
 
 
 class Queue:
-    """The pending replies of one connection, and its output."""
+    """The pending replies of one connection, and its output.
+
+    Each reply updates these fields, so they are C fields. A subclass adds the memory limits.
+    """
 
     __slots__ = (
         "_pending",
@@ -230,15 +233,23 @@ class Queue:
 
 
 class Waiter(Protocol):
-    """A receiver of the replies to `count` consecutive commands."""
+    """A receiver of the replies to `count` consecutive commands of an entry.
+
+    It needs an answer by `deadline_s`, monotonic. Clients, programs and changes of members each
+    have their own class.
+    """
 
     count: int
+    deadline_s: float
 
-    def resolve(self, replies: list[Any], start: int) -> None:
+    def resolve(self, replies: list[Reply], start: int) -> None:
         """Take the replies from `replies[start]` on."""
 
+    def fail(self, error: ReplyError) -> None:
+        """Take this error as the reply to all commands; later replies are ignored."""
 
-def resolve_all(waiters: Iterable[Waiter], replies: list[Any]) -> None:
+
+def resolve_all(waiters: Iterable[Waiter], replies: list[Reply]) -> None:
     """Hand each waiter its replies; they are in the order of the waiters."""
     start = 0
     for waiter in waiters:

@@ -1,12 +1,12 @@
 """The parts of the node's objects that compiled code reads for every command.
 
-The classes of `eraft.node` and `eraft.shardkv` with the whole state extend these.
+The classes with the whole state extend these, so that these fields are C fields and cost no lookup.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 __all__ = [
     "UNBOUNDED_MS",
@@ -109,10 +109,19 @@ class ReadsBase:
         """Whether other replicas have to serve new reads."""
 
 
+class Store(Protocol):
+    """The state store below a replica's rows."""
+
+    copied_bytes: int
+
+    @property
+    def cached(self) -> dict[bytes, bytes | None]: ...
+
+
 class RowsBase:
     """The part of a replica's rows that applying uses for every entry."""
 
-    def __init__(self, store: Any) -> None:
+    def __init__(self, store: Store) -> None:
         self.store = store
         self.rows: dict[bytes, bytes | None] = {}
         """Unwritten rows by full key, None where deleted; `apply.apply_fast_path` changes them."""
@@ -123,7 +132,7 @@ class RowsBase:
     @property
     def work_bytes(self) -> int:
         """The work done so far, as `limits.COMMAND_WORK_BYTES` counts it."""
-        return self._work_bytes + self.store.copied_bytes  # type: ignore[no-any-return]
+        return self._work_bytes + self.store.copied_bytes
 
     def add_work(self, work_bytes: int) -> None:
         """Count work that was not the reading or writing of a row."""

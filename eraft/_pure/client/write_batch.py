@@ -3,9 +3,9 @@
 import struct
 from collections.abc import Callable, Sequence
 from math import inf
-from typing import Any
 
 from eraft import limits
+from eraft._pure.client.pending_replies import Waiter
 from eraft.errors import Overloaded
 
 __all__ = ["WriteBatch"]
@@ -36,8 +36,8 @@ class WriteBatch:
         they are not known. Commands that copy one of them are charged by their estimated cost."""
         self._limit_bytes = limit_bytes
         self._charged_bytes = 0
-        self.waiters: list[Any] = []
-        """Receivers of the replies, in the order of the commands: see `proposals.Waiter`."""
+        self.waiters: list[Waiter] = []
+        """Receivers of the replies, in the order of the commands."""
         self.deadline_s = inf
         """The earliest time by which one of them needs an answer."""
         self._parts: list[bytes] = []
@@ -81,7 +81,7 @@ class WriteBatch:
         self.count += 1
         self.size_bytes = size_bytes
 
-    def enqueue(self, waiter: Any) -> None:
+    def enqueue(self, waiter: Waiter) -> None:
         """Add the waiter for the `waiter.count` commands that were just appended."""
         if self._armed and (self.size_bytes >= self._wake_bytes or self.full):
             self._armed = False
@@ -95,7 +95,7 @@ class WriteBatch:
         self._armed = True
         self._wake_bytes = size_bytes
 
-    def take_waiters(self) -> list[Any]:
+    def take_waiters(self) -> list[Waiter]:
         """Return the waiters, and forget them."""
         waiters, self.waiters = self.waiters, []
         self.deadline_s = inf

@@ -67,6 +67,7 @@ class Connection(connection_input.ConnectionInput):
     memory: ClientMemory
     awaits: State
     backlog: QueryBuffer | None
+    postponed: dict[PendingReply | None, list[tuple[ShardBase, KeyRead]]]
 
     def __init__(
         self,
