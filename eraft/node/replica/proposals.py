@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Sequence
-from typing import Any, Final, Protocol
+from typing import Any, Final, TypeAlias
 
 from eraft import limits
 from eraft._impl import pending_replies, resp
@@ -20,22 +20,7 @@ NEVER = float("inf")
 PROPOSED_S: Final = limits.ANSWER_DEADLINE_S - limits.HOLD_NO_LEADER_S
 """The minimum time that a command has left when it is proposed; with less it is refused."""
 
-
-class Waiter(Protocol):
-    """Something that waits for the replies of `count` consecutive commands of an entry.
-
-    Clients, programs and changes of members each have their own class for that. `deadline_s` is the
-    monotonic time by which it needs an answer.
-    """
-
-    count: int
-    deadline_s: float
-
-    def resolve(self, replies: list[Any], start: int) -> None:
-        """Take `replies[start:start + count]` as the replies."""
-
-    def fail(self, error: resp.ReplyError) -> None:
-        """Take this error as the reply to all commands; later replies are ignored."""
+Waiter: TypeAlias = pending_replies.Waiter
 
 
 class Proposal:
