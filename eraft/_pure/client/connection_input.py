@@ -115,7 +115,7 @@ class PendingRead(PendingReply):
 
 
 class ConnectionInput:
-    """The fast path of a client connection: its base, so that no lookup lies between them."""
+    """The fast path of a client connection: the base of `Connection`, with its C fields."""
 
     def __init__(
         self,

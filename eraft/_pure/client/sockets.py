@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import os
 import select
-from abc import abstractmethod
 from typing import Protocol
 
 from eraft import limits
@@ -17,7 +16,9 @@ __all__ = ["Endpoint", "Socket", "Sockets"]
 
 
 class Receiver(Protocol):
-    """The connection of a socket. Compiled code bypasses it, and feeds `Socket.client_input`."""
+    """An `Endpoint` with its slow path. Compiled code feeds `Socket.client_input` instead."""
+
+    _unflushed: dict[Receiver, None]
 
     def buffer_updated(self, size_bytes: int) -> None:
         """Called when input is in the receive buffer."""
@@ -28,9 +29,31 @@ class Receiver(Protocol):
     def on_input_error(self, error: Exception) -> None:
         """Called with an exception that came up while input was handled."""
 
+    def flush(self) -> None:
+        """Write the replies on the slow path; then close the connection or resume reading."""
+
+
+class Transport(Protocol):
+    """A `Socket` with its slow path."""
+
+    @property
+    def fd(self) -> int: ...
+
+    @property
+    def connection(self) -> Receiver: ...
+
+    def on_end(self) -> None:
+        """Called when the client sends no more."""
+
+    def on_broken(self, error: OSError) -> None:
+        """Called when the connection is broken."""
+
+    def on_writable(self) -> None:
+        """Called when the client has read something, or is gone while nothing is received."""
+
 
 class Socket:
-    """A client's socket, which does not block: the base of a transport."""
+    """A client's non-blocking socket: the base of a transport, with the fast path's C fields."""
 
     def __init__(self, fd: int, connection: Receiver) -> None:
         self.fd = fd
@@ -47,21 +70,9 @@ class Socket:
         except BlockingIOError:
             return 0
 
-    @abstractmethod
-    def on_end(self) -> None:
-        """Called when the client sends no more."""
-
-    @abstractmethod
-    def on_broken(self, error: OSError) -> None:
-        """Called when the connection is broken."""
-
-    @abstractmethod
-    def on_writable(self) -> None:
-        """Called when the client has read something, or is gone while nothing is received."""
-
 
 class Endpoint:
-    """The base of a connection, with the fields that the fast path of `Sockets.flush` reads."""
+    """The base of a connection, with the C fields that the fast path of `Sockets.flush` reads."""
 
     def __init__(self, sockets: Sockets) -> None:
         self.transport: object = None
@@ -71,13 +82,9 @@ class Endpoint:
         """Whether nothing is read from it for now."""
         self._unflushed = sockets.unflushed
 
-    def on_output(self) -> None:
+    def on_output(self: Receiver) -> None:
         """Called when replies wait: they are written at the end of this turn or the next one."""
         self._unflushed[self] = None
-
-    @abstractmethod
-    def flush(self) -> None:
-        """Write the replies on the slow path; then close the connection or resume reading."""
 
 
 class Sockets:
@@ -86,15 +93,15 @@ class Sockets:
     def __init__(self, buffer: memoryview) -> None:
         self._buffer = buffer
         self._epoll = select.epoll()
-        self._sockets: dict[int, Socket] = {}
-        self.unflushed: dict[Endpoint, None] = {}
+        self._sockets: dict[int, Transport] = {}
+        self.unflushed: dict[Receiver, None] = {}
         """Connections with replies to write, and those that may be ready to close."""
 
     def fileno(self) -> int:
         """Return the descriptor that is readable when `receive` has something to do."""
         return self._epoll.fileno()
 
-    def watch(self, socket: Socket, read: bool, write: bool) -> None:
+    def watch(self, socket: Transport, read: bool, write: bool) -> None:
         """Wait until a socket is readable, or writable. With neither, forget the socket."""
         events = (select.EPOLLIN if read else 0) | (select.EPOLLOUT if write else 0)
         known = socket.fd in self._sockets
@@ -119,7 +126,7 @@ class Sockets:
             if events & select.EPOLLIN and fd in self._sockets:
                 self._receive(socket)
 
-    def _receive(self, socket: Socket) -> None:
+    def _receive(self, socket: Transport) -> None:
         try:
             size_bytes = os.readv(socket.fd, [self._buffer])
         except BlockingIOError:
