@@ -13,7 +13,7 @@ from typing import Any
 import uvloop
 
 from eraft import limits
-from eraft.net.clients import admin_connection, client_connection, connections
+from eraft.net.clients import admin_connection, connections
 from eraft.net.peers import peer_link, peer_receiver
 from eraft.net.server import Server
 from eraft.node.options import NodeOptions
@@ -23,7 +23,7 @@ from tests.cluster.nodes import Node, command
 from tests.injection import Place, injected, recorded
 from tests.net.serving import Stream, open_cluster, serving, until
 
-OF_CLIENTS = (connections, client_connection, admin_connection)
+OF_CLIENTS = (connections, admin_connection)
 OF_PEERS = (peer_link, peer_receiver)
 SHARED = ("Traffic.", "PeerLinks.", "PeerReceivers.")
 """Classes in these modules that are no connections: an error there is one of the node."""

@@ -9,8 +9,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from eraft import limits
-from eraft.net.clients.client_connection import ClientConnection
-from eraft.net.clients.connections import Traffic
+from eraft.net.clients.connections import ClientConnection, Traffic
 from eraft.net.clients.plain_transport import PlainTransport
 from eraft.net.clients.socket_transport import SocketTransport
 from eraft.net.clients.tls_transport import TlsSockets, TlsTransport

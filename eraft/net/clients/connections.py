@@ -9,8 +9,8 @@ import asyncio
 import logging
 from abc import abstractmethod
 from collections import deque
-from collections.abc import Iterator
-from typing import Any, cast
+from collections.abc import Callable, Iterator
+from typing import cast
 
 from eraft import limits
 from eraft._impl import sockets
@@ -66,14 +66,6 @@ class RespConnection(NodeConnection, sockets.Endpoint, asyncio.BufferedProtocol)
         if self.open:
             self.open = False
             self.close_conversation()
-
-    @property
-    def progress(self) -> tuple[int, ...]:
-        """Values that change when the client sends or reads; () if it may wait for the node."""
-        return ()
-
-    def end_stalled(self) -> None:
-        """End the connection: its client makes no progress, and others wait for its memory."""
 
     @property
     def counted(self) -> bool:
@@ -268,6 +260,44 @@ class RespConnection(NodeConnection, sockets.Endpoint, asyncio.BufferedProtocol)
                 self.transport.resume_reading()
 
 
+class ClientConnection(RespConnection):
+    """The connection of a Redis client."""
+
+    conversation: Connection
+    has_input: Callable[[], bool]
+    """Whether the transport has input that is not received yet."""
+
+    def __init__(self, shell: Shell, traffic: Traffic, *, encrypted: bool = False) -> None:
+        super().__init__(shell, traffic)
+        self._encrypted = encrypted
+
+    @property
+    def progress(self) -> tuple[int, ...]:
+        """Values that change when the client sends or reads; () if it may wait for the node."""
+        client, unsent_bytes = self.conversation, self.transport.get_write_buffer_size()
+        waits = not unsent_bytes and not client.answered
+        if waits or self.has_input():
+            return ()
+        return unsent_bytes, client.replies.taken, client.input_bytes
+
+    def end_stalled(self) -> None:
+        """End the connection: its client makes no progress, and others wait for its memory."""
+        self.conversation.evict(
+            f"nothing was sent or read for {limits.CLIENT_STALLED_S:g} s, and memory is scarce",
+            at_once=self.transport.get_write_buffer_size() > 0,
+        )
+
+    def open_conversation(self, addr: str, laddr: str) -> Connection:
+        client = self.shell.node.connect(
+            addr, laddr, self.on_output, self.on_close, encrypted=self._encrypted
+        )
+        client.hung_up = self.transport.is_closing
+        return client
+
+    def close_conversation(self) -> None:
+        self.shell.node.disconnect(self.conversation)
+
+
 class Traffic:
     """All connections of clients and operators, and their flow control."""
 
@@ -276,7 +306,7 @@ class Traffic:
         """The buffer into which every connection reads."""
         self.sockets = sockets.Sockets(self.receive_buffer)
         """The sockets of clients without TLS."""
-        self.clients: dict[RespConnection, None] = {}
+        self.clients: dict[ClientConnection, None] = {}
         """All that were accepted: a TLS handshake may still be under way."""
         self.operators = LimitedConnections[RespConnection](limits.ADMIN_CONNECTIONS)
         self.lingering = Lingering()
@@ -286,7 +316,7 @@ class Traffic:
         """Connections that filled the receive buffer: after each turn, the first few resume."""
         self.full_buffers = 0
         """How often the receive buffer was filled since the last turn."""
-        self._stalled: dict[RespConnection, tuple[tuple[int, ...], float]] = {}
+        self._stalled: dict[ClientConnection, tuple[tuple[int, ...], float]] = {}
         """Clients that make no progress, with their state and since when it is the same."""
 
     def __iter__(self) -> Iterator[RespConnection]:
@@ -303,7 +333,8 @@ class Traffic:
 
     def forget(self, connection: RespConnection) -> None:
         """Forget a connection whose socket is gone."""
-        self.clients.pop(connection, None)
+        if isinstance(connection, ClientConnection):
+            self.clients.pop(connection, None)
         self.sockets.unflushed.pop(connection, None)
         self.paused.discard(connection)
 
@@ -361,7 +392,7 @@ class Traffic:
                 client.end_stalled()
 
 
-def shown_address(name: Any) -> str:
+def shown_address(name: object) -> str:
     """Return one end of a connection as host:port."""
     if isinstance(name, tuple):
         host = f"[{name[0]}]" if ":" in name[0] else name[0]

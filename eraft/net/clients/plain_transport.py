@@ -6,12 +6,10 @@ and have to be called for each reply. Here, fast-path writes and small replies n
 
 from __future__ import annotations
 
-import asyncio
 import socket
-from typing import cast
 
 from eraft._impl import sockets
-from eraft.net.clients.client_connection import ClientConnection
+from eraft.net.clients.connections import ClientConnection
 from eraft.net.clients.socket_transport import SocketTransport
 
 
@@ -23,13 +21,13 @@ class PlainTransport(sockets.Socket, SocketTransport):
     def __init__(
         self, all_sockets: sockets.Sockets, sock: socket.socket, connection: ClientConnection
     ) -> None:
-        super().__init__(sock.fileno(), connection)
+        sockets.Socket.__init__(self, sock.fileno(), connection)
+        SocketTransport.__init__(self, sock, connection)
         self._sockets = all_sockets
-        self._open(sock)
 
     def start(self) -> None:
         if not self._closing:
-            self.connection.connection_made(cast(asyncio.Transport, self))
+            self.connection.connection_made(self.connection.transport)
         if not self._closing:
             self.client_input = self.connection.conversation
             try:

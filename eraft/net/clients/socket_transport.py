@@ -6,20 +6,20 @@ import asyncio
 import socket
 from abc import abstractmethod
 from collections import deque
-from typing import Any
+from typing import cast
 
 from eraft import limits
+from eraft.net.clients.connections import ClientConnection
 
 
 class SocketTransport:
     """The methods of asyncio.Transport that `RespConnection` needs, on a client's socket."""
 
-    connection: Any
-    """The `ClientConnection`, None once it knows that the socket is closed."""
-
-    def _open(self, sock: socket.socket) -> None:
-        """Set the fields of all transports, as their classes have different constructors."""
-        self.connection.transport = self  # it may be aborted from now on
+    def __init__(self, sock: socket.socket, connection: ClientConnection) -> None:
+        self.connection = connection
+        """Deleted once it knows that the socket is closed."""
+        connection.transport = cast(asyncio.Transport, self)  # it may be aborted from now on
+        connection.has_input = self.has_input
         self._sock = sock
         self._loop = asyncio.get_running_loop()
         self._unsent: deque[memoryview] = deque()
@@ -37,7 +37,7 @@ class SocketTransport:
     def start(self) -> None:
         """Begin to serve the client."""
 
-    def get_extra_info(self, name: str) -> Any:
+    def get_extra_info(self, name: str) -> object:
         """Return the address of either end."""
         try:
             return self._sock.getpeername() if name == "peername" else self._sock.getsockname()
@@ -81,5 +81,6 @@ class SocketTransport:
         """Drop unsent output, and watch the socket no more."""
 
     def _report_loss(self, error: Exception | None) -> None:
-        connection, self.connection = self.connection, None
+        connection = self.connection
+        del self.connection
         connection.connection_lost(error)

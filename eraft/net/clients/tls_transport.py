@@ -13,7 +13,7 @@ import ssl
 from contextlib import suppress
 
 from eraft import limits
-from eraft.net.clients.client_connection import ClientConnection
+from eraft.net.clients.connections import ClientConnection
 from eraft.net.clients.socket_transport import SocketTransport
 from eraft.net.ports.wrong_protocol import SHOWN_BYTES, TLS, needs_tls
 
@@ -64,11 +64,10 @@ class TlsTransport(SocketTransport):
         context: ssl.SSLContext,
         connection: ClientConnection,
     ) -> None:
+        super().__init__(sock, connection)
         self._sockets = sockets
         self._events = 0
         """Those that the epoll set reports."""
-        self.connection = connection
-        self._open(sock)
         self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
         self._tls = context.wrap_bio(self._incoming, self._outgoing, server_side=True)
         self._first = b""
@@ -186,7 +185,7 @@ class TlsTransport(SocketTransport):
         self._deadline.cancel()
         self._send()
         if not self._lost:
-            self.connection.connection_made(self)
+            self.connection.connection_made(self.connection.transport)
         return True
 
     def _take(self) -> None:
