@@ -13,6 +13,7 @@ from eraft.shardkv.command_table.grammar import Argument, Option
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, CommandSpec, Kind
 from eraft.shardkv.command_table.times import LateTime, Time
 from eraft.shardkv.errors import INT64_MAX
+from tests.shardkv.commands.redis_server import redis_has
 
 FAR_S = 4_000_000_000
 PAST_S = 1_000_000_000
@@ -64,7 +65,7 @@ def _commands(own: bool) -> list[CommandSpec]:
         for spec in found
         if spec.kind in (Kind.READ, Kind.WRITE)
         and spec.group != "transactions"
-        and (own or (b"." not in spec.name and spec.group != "server"))
+        and (own or (redis_has(spec) and spec.group != "server"))
     ]
 
 

@@ -10,6 +10,7 @@ from eraft.shardkv.command_table.specs import COMMANDS
 from tests.node.commands.conftest import RealRedis
 from tests.node.commands.decoding import decoded
 from tests.node.commands.local_node import LocalNode
+from tests.shardkv.commands.redis_server import redis_has
 
 SAME = """
 PING | PING x | PING a b | ECHO a | ECHO | SELECT 0 | SELECT 00 | SELECT 1 | SELECT a | SELECT -1
@@ -132,18 +133,13 @@ def comparable(entry: list[Any]) -> list[Any]:
 
 
 def test_commands_are_described_as_by_redis(redis: RealRedis) -> None:
-    names = [spec.name for one in COMMANDS.values() for spec in (one, *one.subcommands)]
+    specs = [spec for one in COMMANDS.values() for spec in (one, *one.subcommands)]
     node = LocalNode()
     session = node.connect()
-    compared = 0
-    for name in names:
-        ask = [b"COMMAND", b"INFO", name]
-        theirs = redis.ask(ask)
-        if theirs != b"*1\r\n$-1\r\n":  # of a later version of Redis, or eraft's own
-            ours = resp.encode([node.execute(session, ask)], 0, 1, 2)
-            assert comparable(decoded(ours)[0]) == comparable(decoded(theirs)[0])
-            compared += 1
-    assert compared >= len(names) - 4
+    for spec in filter(redis_has, specs):
+        ask = [b"COMMAND", b"INFO", spec.name]
+        ours = resp.encode([node.execute(session, ask)], 0, 1, 2)
+        assert comparable(decoded(ours)[0]) == comparable(decoded(redis.ask(ask))[0])
 
 
 def test_clients_are_described_with_the_fields_of_redis(redis: RealRedis) -> None:

@@ -5,13 +5,11 @@ from typing import Any
 import pytest
 
 from eraft.shardkv.command_table.specs import COMMANDS, CommandSpec, Kind
-from tests.shardkv.commands.redis_server import Connection
+from tests.shardkv.commands.redis_server import Connection, redis_has
 
 EVERY = list(COMMANDS.values()) + [
     subcommand for spec in COMMANDS.values() for subcommand in spec.subcommands
 ]
-NEWER = {b"CLIENT|SETINFO", b"CLIENT|NO-TOUCH", b"ERAFT.ONCE", b"ERAFT.RESTORE"}
-"""Commands that Redis 7.0 does not have."""
 
 
 def described(info: list[Any]) -> tuple[Any, ...]:
@@ -36,20 +34,22 @@ def ours(spec: CommandSpec) -> tuple[Any, ...]:
 def test_what_redis_says_of_every_command(redis: Connection) -> None:
     infos = redis.execute(b"COMMAND", b"INFO", *COMMANDS)
     for spec, info in zip(COMMANDS.values(), infos, strict=True):
-        if spec.name in NEWER:
+        if not redis_has(spec):
             continue
         assert ours(spec) == described(info)
         theirs = {sub[0].upper(): sub for sub in info[9]}
         for subcommand in spec.subcommands:
-            if subcommand.name not in NEWER:
+            if redis_has(subcommand):
                 assert ours(subcommand) == described(theirs[subcommand.name])
 
 
 @pytest.mark.parametrize("spec", EVERY, ids=lambda spec: spec.name.decode())
 def test_docs(redis: Connection, spec: CommandSpec) -> None:
-    if spec.name in NEWER:
+    reply = redis.execute(b"COMMAND", b"DOCS", spec.name)
+    if not reply:  # only Redis's word excuses a command: a wrong `since` must not
+        assert not redis_has(spec)
         return
-    doc = redis.execute(b"COMMAND", b"DOCS", spec.name)[1]
+    doc = reply[1]
     fields = dict(zip(doc[::2], doc[1::2], strict=True))
     assert spec.since.encode() == fields[b"since"]
     assert spec.group.encode() == fields[b"group"]

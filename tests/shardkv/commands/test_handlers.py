@@ -9,7 +9,7 @@ from eraft import limits
 from eraft._impl import resp
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.errors import SYNTAX_ERROR
-from tests.shardkv.commands.redis_server import Connection, ErrorReply, SimpleReply
+from tests.shardkv.commands.redis_server import Connection, ErrorReply, SimpleReply, redis_has
 from tests.shardkv.group import Group
 
 # `command => reply`; the reply as +simple, -error, :number, "bulk", nil or [ ... ].
@@ -513,6 +513,30 @@ TRANSCRIPTS = {
     """,
 }
 
+# Commands and options that Redis 7.0 lacks, so it cannot confirm them.
+UNCONFIRMED = {
+    "comparing conditions": """
+        SET k 1 IFEQ 1 => nil
+        EXISTS k => :0
+        SET k 1 IFNE 1 => +OK
+        SET k 2 IFNE 1 => nil
+        SET k 2 IFEQ 1 => +OK
+        SET k 3 ifeq 1 GET => "2"
+        GET k => "2"
+        SET k 3 IFEQ 2 GET EXAT 4000000000 => "2"
+        GET k => "3"
+        EXPIRETIME k => :4000000000
+        SET k 4 IFEQ 3 KEEPTTL => +OK
+        EXPIRETIME k => :4000000000
+        SET k 5 IFNE 4 GET => "4"
+        SET k 5 IFEQ => -ERR syntax error
+        SET k 5 NX IFEQ 4 => -ERR syntax error
+        SET k 5 IFEQ 4 XX => -ERR syntax error
+        SET k 5 IFEQ 4 IFNE 5 => -ERR syntax error
+        GET k => "4"
+    """,
+}
+
 
 def parse(text: str) -> list[tuple[list[bytes], str]]:
     """The commands of a transcript and the replies they want."""
@@ -544,9 +568,9 @@ def shown(reply: Any) -> str:
     raise TypeError(f"{reply!r} is no reply")
 
 
-@pytest.mark.parametrize("title", TRANSCRIPTS)
+@pytest.mark.parametrize("title", [*TRANSCRIPTS, *UNCONFIRMED])
 def test_transcript(group: Group, title: str) -> None:
-    for args, wanted in parse(TRANSCRIPTS[title]):
+    for args, wanted in parse((TRANSCRIPTS | UNCONFIRMED)[title]):
         assert shown(group.execute(*args)) == wanted, args
 
 
@@ -557,43 +581,18 @@ def test_redis_agrees(title: str, redis: Connection) -> None:
         assert shown(redis.execute(*args)) == wanted, args
 
 
-# Conditions that Redis 7.0 does not have.
-COMPARING = """
-    SET k 1 IFEQ 1 => nil
-    EXISTS k => :0
-    SET k 1 IFNE 1 => +OK
-    SET k 2 IFNE 1 => nil
-    SET k 2 IFEQ 1 => +OK
-    SET k 3 ifeq 1 GET => "2"
-    GET k => "2"
-    SET k 3 IFEQ 2 GET EXAT 4000000000 => "2"
-    GET k => "3"
-    EXPIRETIME k => :4000000000
-    SET k 4 IFEQ 3 KEEPTTL => +OK
-    EXPIRETIME k => :4000000000
-    SET k 5 IFNE 4 GET => "4"
-    SET k 5 IFEQ => -ERR syntax error
-    SET k 5 NX IFEQ 4 => -ERR syntax error
-    SET k 5 IFEQ 4 XX => -ERR syntax error
-    SET k 5 IFEQ 4 IFNE 5 => -ERR syntax error
-    GET k => "4"
-"""
-
-
-def test_comparing_conditions(group: Group) -> None:
-    for args, wanted in parse(COMPARING):
-        assert shown(group.execute(*args)) == wanted, args
-
-
 def test_every_command_on_keys_is_in_a_transcript() -> None:
     from eraft.shardkv.command_table.specs import ALL_COMMANDS, Kind
     from eraft.shardkv.handlers import READS, WRITES
 
-    sent = [args for text in TRANSCRIPTS.values() for args, _ in parse(text)]
-    used = {b"|".join(args[:count]).upper() for args in sent for count in (1, 2)}
-    # Of the first Redis has other figures, the second it has not; transactions are tested as such.
-    others = {b"MEMORY|USAGE", b"ERAFT.RESTORE", b"WATCH"}
-    assert {*READS, *WRITES} - others <= used
+    def used(transcripts: dict[str, str]) -> set[bytes]:
+        sent = [args for text in transcripts.values() for args, _ in parse(text)]
+        return {b"|".join(args[:count]).upper() for args in sent for count in (1, 2)}
+
+    confirmed, unconfirmed = used(TRANSCRIPTS), used(UNCONFIRMED)
+    # These do not fit a transcript: an estimate, a binary row, and a part of transactions.
+    for name in {*READS, *WRITES} - {b"MEMORY|USAGE", b"ERAFT.RESTORE", b"WATCH"}:
+        assert name in (confirmed if redis_has(ALL_COMMANDS[name]) else unconfirmed)
     assert set(WRITES) == {name for name, spec in ALL_COMMANDS.items() if spec.kind is Kind.WRITE}
     assert set(READS) == {name for name, spec in ALL_COMMANDS.items() if spec.kind is Kind.READ}
 
