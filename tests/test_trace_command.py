@@ -1,23 +1,52 @@
-"""The tool that shows the way of a command through the code."""
+"""The tool that shows the path of a command through the layers."""
 
 from __future__ import annotations
 
 import subprocess
 import sys
 
-import pytest
-
-from tests.trace_command import STEPS
+from tests.trace_command import NOTES
 
 
-@pytest.mark.parametrize(
-    ("command", "steps", "reply"),
-    [("SET key value", STEPS, r"+OK\r\n"), ("PING", ["ConnectionInput.receive"], r"+PONG\r\n")],
-)
-def test_each_step_has_its_functions(command: str, steps: list[str], reply: str) -> None:
-    tool = [sys.executable, "-m", "tests.trace_command", *command.split()]
-    lines = subprocess.run(tool, capture_output=True, text=True, check=True).stdout.splitlines()
-    shown = [number for number, line in enumerate(lines) if line.endswith(")")]
-    assert {lines[number].rpartition("(")[2].rstrip(")") for number in shown} == {*steps}
-    assert all(".py " in lines[number + 1] for number in shown)
-    assert lines[-1] == f"reply: b'{reply}'"
+def traced(words: str) -> list[str]:
+    """Return the calls as `role file function`, and then the line with the reply."""
+    tool = [sys.executable, "-m", "tests.trace_command", *words.split()]
+    output = subprocess.run(tool, capture_output=True, text=True, check=True).stdout
+    *lines, reply = output.splitlines()
+    calls, role = [], ""
+    for line in lines:
+        if line.startswith(" "):
+            calls.append(" ".join([role, *line.split()[:2]]))
+        else:
+            role = line.removesuffix(":")
+    return [*calls, reply]
+
+
+def test_a_write_reads_from_top_to_bottom() -> None:
+    calls = traced("SET key value")
+    path = [
+        "leader net/shell.py Shell.take_requests",
+        "leader _pure/client/resp.py Parser.feed_and_parse",
+        "leader _pure/client/write_batch.py WriteBatch.append",
+        "leader raft/state.py ReplicaState.propose",
+        "leader storage/write_ahead_log.py WriteAheadLog.append",
+        "follower net/peers/peer_receiver.py PeerReceiver.data_received",
+        "follower raft/follower.py append_entries",
+        "follower kernel fdatasync()",
+        "follower _pure/log/wal_writer.py Wire.answer",
+        "leader raft/leader.py Leadership.on_append_reply",
+        "leader raft/state.py ReplicaState.take_committed",
+        "leader storage/replica_rows.py ReplicaRows.put",
+        "leader net/clients/plain_transport.py PlainTransport.write",
+        r"first line of the reply: b'+OK\r\n'",
+    ]
+    assert sorted(path, key=calls.index) == path
+    assert {call.split()[2] for call in calls} >= {*NOTES}
+    assert len(calls) < 100
+
+
+def test_all_calls_of_a_server_command_are_on_one_node() -> None:
+    *calls, reply = traced("--all PING")
+    assert "leader net/shell.py Shell.set_time" in calls
+    assert {call.split()[0] for call in calls} == {"leader"}
+    assert reply.endswith(r"b'+PONG\r\n'")

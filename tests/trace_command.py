@@ -1,91 +1,186 @@
-"""The path of a command through the code: `python -m tests.trace_command SET key value`.
+"""The path of a command through the layers: `python -m tests.trace_command SET key value`.
 
-A client sends the command to the leader of a simulated cluster. Each step is a call of the shell
-into a node, with the functions that it reaches, by file. A function is shown in the first step that
-calls it. Functions that run in every turn, with or without a command, are left out.
+Two real nodes run in this process, with sockets on the loopback interface and logs on disk. A
+client sends the command to the leader, and a profiler records the calls until the reply arrives.
+Each block of the output is one callback of the event loop, or one request to a log writer thread.
+A line shows where the command enters another file, whose folder is its layer. Small functions are
+left out, unless `--all` is the first argument.
 """
 
 from __future__ import annotations
 
+import asyncio
 import os
 import sys
-import textwrap
-from collections import defaultdict
-from collections.abc import Callable, Iterator
+import threading
+from collections.abc import Iterator
+from contextlib import AsyncExitStack
+from contextvars import ContextVar
+from dataclasses import dataclass, field
 from pathlib import Path
-from types import CodeType, FrameType
+from tempfile import TemporaryDirectory
+from types import FrameType
+from typing import Any, Final
+from unittest.mock import patch
 
-CODE = f"{Path(__file__).parents[1] / 'eraft'}/"
-STEPS = {
-    "ConnectionInput.receive": "gets bytes of a client",
-    "Node.drain": "first half of a turn: proposes, logs and sends",
-    "FastPath.take": "gets a frame of another node",
-    "Journal.on_durable": "its disk has the record of the log",
-    "Node.apply": "second half of a turn: applies committed entries, and answers",
+CODE: Final = f"{Path(__file__).parents[1] / 'eraft'}/"
+KERNEL: Final = "kernel"
+SYSTEM_CALLS: Final = {"readv", "write", "send", "pwrite", "fdatasync"}
+NOTES: Final = {
+    "Sockets.receive": "reads the client's socket",
+    "Parser.feed_and_parse": "parses the command",
+    "WriteBatch.append": "adds it to the write batch",
+    "ReplicaState.propose": "makes the batch an entry",
+    "Wire.post": "sends a frame to a node",
+    "WriteAheadLog.append": "makes a log record",
+    "append_entries": "appends the entry",
+    "LogWriter._run": "makes the record durable",
+    "Wire.answer": "acknowledges the entry",
+    "Leadership.on_append_reply": "counts the follower's copy",
+    "Leadership.on_persisted": "counts its own copy",
+    "ReplicaState.take_committed": "a majority has it: committed",
+    "apply_entries": "applies the entry",
+    "ReplicaRows.put": "to RocksDB in a later turn",
+    "PlainTransport.write": "sends the reply",
 }
-"""The calls of the shell that are shown."""
-LIMIT_US = 25_000
-"""The simulated time to wait for a reply: less than a tick, so that no heartbeats are shown."""
+"""Remarks on the milestones of a write. These functions are shown whenever they run."""
+MIN_CALLS: Final = 8
+"""A function that leads to fewer calls is a detail, unless one is a milestone or a system call."""
+QUIET_S: Final = 0.3
+"""The time in which the work of the last tick ends."""
+WAIT_S: Final = 30.0
+
+NODE: Final = ContextVar("node", default=0)
+"""The id of the running node. Callbacks of the event loop inherit it."""
 
 
-def own_code(frame: FrameType | None) -> Iterator[CodeType]:
-    """Yield the functions of eraft on the stack, the innermost one first."""
-    while frame is not None:
-        if frame.f_code.co_filename.startswith(CODE):
-            yield frame.f_code
-        frame = frame.f_back
+@dataclass
+class Call:
+    """A function of eraft or a system call, with the calls that it has made."""
+
+    file: str
+    name: str
+    frame: FrameType | None = None
+    calls: list[Call] = field(default_factory=list)
+
+    def walk(self) -> Iterator[Call]:
+        """Yield this call and all below it."""
+        yield self
+        for call in self.calls:
+            yield from call.walk()
+
+    @property
+    def is_detail(self) -> bool:
+        """Whether the short form leaves it out."""
+        calls = list(self.walk())
+        matters = any(call.file == KERNEL or call.name in NOTES for call in calls)
+        return len(calls) <= MIN_CALLS and not matters
 
 
-def record(action: Callable[[], None], on_call: Callable[[CodeType, str], None]) -> None:
-    """Run the action. `on_call` gets each function of eraft that runs, and the shell's call."""
+class Recorder:
+    """The profiler of all threads."""
 
-    def profile(frame: FrameType, event: str, _: object) -> None:
-        if event == "call" and frame.f_code.co_filename.startswith(CODE):
-            on_call(frame.f_code, list(own_code(frame))[-1].co_qualname)
+    def __init__(self) -> None:
+        self.is_on = False
+        self.blocks: list[tuple[int, Call]] = []
+        """The outermost calls in the order of their start, each with the id of its node."""
+        self._stacks: dict[int, list[Call]] = {}
 
-    sys.setprofile(profile)
-    try:
-        action()
-    finally:
-        sys.setprofile(None)
+    def profile(self, frame: FrameType, event: str, function: Any) -> None:
+        """Called by the interpreter at each call and return."""
+        code = frame.f_code
+        if not self.is_on or not code.co_filename.startswith(CODE):
+            return
+        stack = self._stacks.setdefault(threading.get_ident(), [])
+        if event == "call":
+            if not stack and frame.f_back and frame.f_back.f_code.co_filename.startswith(CODE):
+                self._enter(stack, frame.f_back)  # the loop of a thread, which has begun earlier
+            self._enter(stack, frame)
+        elif event == "return" and stack and stack[-1].frame is frame:
+            stack.pop().frame = None
+        elif event == "c_call" and stack and function.__name__ in SYSTEM_CALLS:
+            stack[-1].calls.append(Call(KERNEL, f"{function.__name__}()"))
+
+    def _enter(self, stack: list[Call], frame: FrameType) -> None:
+        call = Call(frame.f_code.co_filename.removeprefix(CODE), frame.f_code.co_qualname, frame)
+        if stack:
+            stack[-1].calls.append(call)
+        else:
+            self.blocks.append((NODE.get(), call))
+        stack.append(call)
+
+    def follow_threads(self, node_id: int) -> None:
+        """Profile the threads that start from now on, as those of this node."""
+
+        def begin(*_: object) -> None:
+            NODE.set(node_id)
+            sys.setprofile(self.profile)
+
+        threading.setprofile(begin)
 
 
-def trace(command: list[str]) -> Iterator[str]:
+async def record(command: list[str], directory: Path) -> tuple[list[tuple[str, Call]], bytes]:
+    """Send the command to a new cluster. Return the blocks, each with a role, and the reply."""
+    from eraft.cli import admin
+    from eraft.net.ticker import Ticker
+    from tests.cluster.nodes import Node
+    from tests.net.serving import Stream, serving, until
+
+    recorder, servers = Recorder(), {}
+    nodes = {node_id: Node(directory / str(node_id)) for node_id in (1, 2)}
+    async with AsyncExitStack() as stack:
+        for node_id, node in nodes.items():
+            node.format(node_id, {other: it.peer for other, it in nodes.items()})
+            NODE.set(node_id)
+            recorder.follow_threads(node_id)
+            servers[node_id] = await stack.enter_async_context(serving(node.options()))
+        threading.setprofile(None)
+        first = servers[1].node
+        await until(lambda: sum(bool(it.store_id) for it in first.table.nodes.values()) == 2)
+        for words in (("JOIN", 1, 1, 2), ("OPEN",)):
+            await asyncio.to_thread(admin.ask, nodes[1].admin, "META", *words)
+        await until(lambda: any(any(it.node.service.batches.admit) for it in servers.values()))
+        leader = first.leader_of(1)
+        client = await Stream.to(nodes[leader].client)
+        with patch.object(Ticker, "_tick"):  # no heartbeats: all that runs is due to the command
+            await asyncio.sleep(QUIET_S)
+            sys.setprofile(recorder.profile)
+            recorder.is_on = True
+            reply = await client.ask(*map(os.fsencode, command))
+            recorder.is_on = False
+            sys.setprofile(None)
+        client.writer.close()
+    roles = {node_id: "leader" if node_id == leader else "follower" for node_id in nodes}
+    return [(roles[node_id], call) for node_id, call in recorder.blocks], reply
+
+
+def lines_of(call: Call, *, everything: bool, caller: str = "", depth: int = 0) -> Iterator[str]:
+    """Yield a line for the call if it enters another file, and the lines of its calls."""
+    if call.is_detail and not everything:
+        return
+    if everything or call.file != caller or call.name in NOTES:
+        name = " " * depth + call.name
+        yield f"  {call.file:34}{name:42} {NOTES.get(call.name, '')}".rstrip()
+        depth += 1
+    for inner in call.calls:
+        yield from lines_of(inner, everything=everything, caller=call.file, depth=depth)
+
+
+def trace(command: list[str], *, everything: bool) -> Iterator[str]:
     """Yield the lines to print."""
     os.environ["ERAFT_IMPL"] = "python"  # the profiler does not see compiled functions
-    from tests.sim.conversation import encoded
-    from tests.sim.opening import opened
+    import uvloop
 
-    world = opened()
-    world.conditions.fast_path = 1.0  # as in a real node
-    leader = world.leader(1)
-    client = world.connect(leader)
-    seen: set[CodeType] = set()
-    steps: dict[tuple[str, str], dict[str, list[str]]] = defaultdict(lambda: defaultdict(list))
-
-    def answer() -> None:
-        client.send(encoded(*map(os.fsencode, command)))
-        end_us = world.now_us + LIMIT_US
-        while not client.received and not client.closed and world.now_us < end_us:
-            world.run_one()
-
-    def on_call(code: CodeType, entry: str) -> None:
-        if entry == "Turn.drain_replicas":  # the same without a turn
-            entry = "Node.drain"
-        if entry in STEPS and code not in seen and not code.co_name.startswith(("<", "__")):
-            seen.add(code)
-            role = "leader" if world.actor == leader else "follower"
-            steps[role, entry][code.co_filename.removeprefix(CODE)].append(code.co_name)
-
-    record(world.settle, lambda code, _: seen.add(code))
-    record(answer, on_call)
-    for (role, entry), files in steps.items():
-        yield f"{role}: {STEPS[entry]} ({entry})"
-        for file, names in files.items():
-            yield textwrap.fill(f"  {file:33} {', '.join(names)}", 120, subsequent_indent=" " * 36)
-    yield "Functions are shown where they first run. Changed rows go to RocksDB in a later turn."
-    yield f"reply: {client.received!r}"
+    with TemporaryDirectory() as directory:
+        blocks, reply = uvloop.run(asyncio.wait_for(record(command, Path(directory)), WAIT_S))
+    for role, call in blocks:
+        if lines := list(lines_of(call, everything=everything)):
+            yield f"{role}:"
+            yield from lines
+    yield f"first line of the reply: {reply!r}"
 
 
 if __name__ == "__main__":
-    print(*trace(sys.argv[1:] or ["SET", "key", "value"]), sep="\n")
+    everything = sys.argv[1:2] == ["--all"]
+    words = sys.argv[1 + everything :] or ["SET", "key", "value"]
+    print(*trace(words, everything=everything), sep="\n")
