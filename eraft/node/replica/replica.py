@@ -444,7 +444,8 @@ class Replica(ReplicaBase):
         text = f"refuses {who}: {refusal.why.value} ({about}term {refusal.term})"
         if not self.raft.leader_id:
             self.rejection = text
-        is_routine = refusal.why in (Reason.OLD_TERM, Reason.HAS_VOTED)  # in any contested election
+        # These come with any contested election, and with any follower that catches up.
+        is_routine = refusal.why in (Reason.OLD_TERM, Reason.HAS_VOTED, Reason.ENTRY_MISSING)
         level = logging.DEBUG if known or is_routine else logging.INFO
         logger.log(level, "group %d: replica %d %s", self.gid, self.replica_id, text)
 

@@ -22,6 +22,21 @@ def test_a_refusal_is_logged_once_until_there_is_a_leader(caplog: pytest.LogCapt
     assert "it hears from a leader" in lines[0]
 
 
+def test_a_follower_that_catches_up_is_no_news(caplog: pytest.LogCaptureFixture) -> None:
+    world = opened()
+    leader = world.leader(1)
+    behind, _ = world.others(leader)
+    caplog.set_level(logging.DEBUG, "eraft.replica")
+    caplog.clear()
+    world.crash(behind)
+    assert world.connect(leader).ask("SET a 1") == b"+OK\r\n"
+    world.crash(leader)  # the next leader does not know where that log ends
+    world.start(behind)
+    refusal = "it lacks the entry before"
+    world.until(lambda: refusal in caplog.text)
+    assert {it.levelno for it in caplog.records if refusal in it.message} == {logging.DEBUG}
+
+
 def test_a_replica_says_why_there_is_no_leader() -> None:
     world = opened()
     leader = world.leader(1)
