@@ -58,7 +58,7 @@ def _recover_log(files: DiskFiles, options: LogOptions) -> tuple[WriteAheadLog |
         logger.critical("QUARANTINED: %s", error)
         return None, str(error)
     logger.info(
-        "log recovered: %d groups, %.1f MiB in %d ms",
+        "log opened: %d groups, %.1f MiB in %d ms",
         len(log.groups),
         log.size_bytes / limits.MIB,
         (time.monotonic() - started_s) * 1000,

@@ -360,7 +360,7 @@ def test_the_log_is_recovered_before_the_database_opens(node: Node) -> None:
     node.stop()
     (node.path / "state" / "CURRENT").write_text("nonsense")
     error = node.refused()
-    assert 0 < error.find("log recovered") < error.find("the database is damaged")
+    assert 0 < error.find("log opened") < error.find("the database is damaged")
 
 
 def test_a_node_names_its_corrupt_database(node: Node) -> None:

@@ -1,5 +1,6 @@
 """Flushes and compactions of the store while the node serves."""
 
+import logging
 from threading import Event
 
 import pytest
@@ -8,7 +9,18 @@ from eraft import limits
 from eraft.errors import StoreStalled
 from eraft.storage.rocks import RocksStore
 from tests.cluster.nodes import Node
-from tests.net.serving import serving, until
+from tests.net.serving import open_cluster, serving, until
+
+
+async def test_a_first_start_logs_nothing_like_a_fault(
+    node: Node, caplog: pytest.LogCaptureFixture
+) -> None:
+    caplog.set_level(logging.INFO, "eraft")
+    async with serving(node.options()) as server:
+        await open_cluster(server)
+        assert {record.levelno for record in caplog.records} == {logging.INFO}
+        assert "log opened" in caplog.text
+        assert "recover" not in caplog.text
 
 
 async def test_state_counts_as_durable_only_after_a_flush_that_succeeds(
