@@ -122,18 +122,26 @@ class Recorder:
 async def record(command: list[str], directory: Path) -> tuple[list[tuple[str, Call]], bytes]:
     """Send the command to a new cluster. Return the blocks, each with a role, and the reply."""
     from eraft.cli import admin
+    from eraft.cli.local_cluster.free_ports import PORTS_PER_NODE, choose_base_port
     from eraft.net.ticker import Ticker
-    from tests.cluster.nodes import Node
+    from eraft.node.options import NodeOptions
+    from eraft.storage.directory import format_directory
+    from tests.cli.local import SEGMENT_SIZE_BYTES
     from tests.net.serving import Stream, serving, until
 
-    recorder, servers = Recorder(), {}
-    nodes = {node_id: Node(directory / str(node_id)) for node_id in (1, 2)}
+    recorder, servers, nodes = Recorder(), {}, {}
+    for node_id, base in enumerate((port := choose_base_port(2), port + PORTS_PER_NODE), 1):
+        addresses = (f"127.0.0.1:{base + offset}" for offset in range(3))
+        nodes[node_id] = NodeOptions(str(directory / str(node_id)), *addresses)
+    peers = {node_id: node.peer for node_id, node in nodes.items()}
     async with AsyncExitStack() as stack:
         for node_id, node in nodes.items():
-            node.format(node_id, {other: it.peer for other, it in nodes.items()})
+            format_directory(
+                node.data_dir, "trace", node_id, peers, segment_size_bytes=SEGMENT_SIZE_BYTES
+            )
             NODE.set(node_id)
             recorder.follow_threads(node_id)
-            servers[node_id] = await stack.enter_async_context(serving(node.options()))
+            servers[node_id] = await stack.enter_async_context(serving(node))
         threading.setprofile(None)
         first = servers[1].node
         await until(lambda: sum(bool(it.store_id) for it in first.table.nodes.values()) == 2)
