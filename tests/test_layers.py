@@ -244,7 +244,7 @@ def test_no_files_import_each_other_in_a_circle() -> None:
     [
         ("raft.group", "from eraft.node import options", False),
         ("node.shards.clock", "from eraft.node.node import Node", False),
-        ("node.replica.base", "if TYPE_CHECKING:\n    from eraft.node import clients", False),
+        ("node.replica.replica", "if TYPE_CHECKING:\n    from eraft.node import clients", False),
         ("raft.group", "from eraft import node", False),
         ("raft.group", "from ..shardkv.ownership import ShardStateMachine", False),
         ("raft.group", "def f():\n    import time", False),

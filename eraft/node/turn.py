@@ -50,31 +50,23 @@ class Job:
 
 
 class LocalReplica(Protocol):
-    """A replica on this node, for the turn, the log and the state store.
+    """A replica on this node, as the turn, the log and the state store keep it while it has work.
 
-    Replicas lie above these three and call them. They keep the replicas that have pending work.
+    Replicas lie above these three; see `Replica` for the methods.
     """
 
     gid: int
     raft: RaftReplica
     rows: ReplicaRows
-    applied: int
     retired: bool
 
-    def drain(self) -> None:
-        """Propose the batched commands, and queue the core's log items and messages."""
-
-    def apply(self) -> None:
-        """Apply committed entries, and serve the reads that waited for them."""
-
-    def answer_next(self) -> None:
-        """Apply the next entry ahead of the turn, if it is the newest and a client waits for it."""
-
-    def on_logged(self, token: int) -> None:
-        """Tell the core that its write `token` is durable, and schedule the resulting work."""
-
-    def send_released(self, messages: Sequence[Message]) -> None:
-        """Send messages that had to wait until the log was durable."""
+    @property
+    def applied(self) -> int: ...
+    def drain(self) -> None: ...
+    def apply(self) -> None: ...
+    def answer_next(self) -> None: ...
+    def on_logged(self, token: int) -> None: ...
+    def send_released(self, messages: Sequence[Message]) -> None: ...
 
 
 def hold_of(election_s: float) -> float:

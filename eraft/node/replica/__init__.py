@@ -1,6 +1,6 @@
 """A group's replica on this node: Raft core, log, state machine, and pending requests.
 
-Start with `replica.py`. `base.py` has the state that its parts share, and the hooks of each kind.
+Start with `replica.py`, which ends with the hooks for the kinds of replicas.
 The kinds are `ShardReplica` and `HostedReplica` in `node/shards/`, and `MetaReplica` in
 `node/table/`. `replica_host.py` is all that a replica sees of its node.
 

@@ -1,17 +1,23 @@
 cimport cython
 from libc.stdint cimport int64_t
 
-from eraft.node.replica.base cimport ReplicaBase
-from eraft.node.replica.proposals cimport Proposal
+from eraft._core.log.entry_log cimport EntryLog
+from eraft.node.replica.proposals cimport Proposal, Proposals
+from eraft.node.turn cimport Turn
 
 
 @cython.final
 cdef class Applying:
-    cdef ReplicaBase _replica
-    cdef public int64_t up_to
+    cdef object _replica, _rows, _members
+    cdef Turn _turn
+    cdef EntryLog _entries
+    cdef Proposals _proposals
+    cdef public int64_t applied, applied_term, up_to
+    cdef public bint retired
     cdef public object execute_fast_path
     cdef list _replies
 
+    cdef bint is_behind(self) except -1
     cpdef answer_next(self)
 
     @cython.locals(
@@ -23,5 +29,3 @@ cdef class Applying:
 
     @cython.locals(slice_bytes=int64_t, run_bytes=int64_t, done_bytes=int64_t)
     cpdef advance(self)
-
-    cpdef report(self)

@@ -6,7 +6,7 @@ import logging
 
 from eraft._impl import resp
 from eraft.node.peers.known import Peers
-from eraft.node.replica.base import ReplicaBase
+from eraft.node.replica.replica import Replica
 from eraft.raft.quorum import VoteResult, vote_result
 
 logger = logging.getLogger("eraft.node")
@@ -55,16 +55,16 @@ class DiskSpace:
             f"on node {self._node_id}"
         )
 
-    def rejection_reason(self, replica: ReplicaBase) -> str:
+    def rejection_reason(self, replica: Replica) -> str:
         """Return why the group that this replica leads takes no writes now, "" if it does."""
         return self.full or self._full_quorum(replica)
 
-    def refusal(self, replica: ReplicaBase) -> resp.ReplyError | None:
+    def refusal(self, replica: Replica) -> resp.ReplyError | None:
         """Return the error for writes to the group led here, None if it takes them."""
         why = self.rejection_reason(replica)
         return resp.ReplyError(b"MISCONF eraft refuses writes: " + why.encode()) if why else None
 
-    def _full_quorum(self, replica: ReplicaBase) -> str:
+    def _full_quorum(self, replica: Replica) -> str:
         """Return which full disks prevent a quorum; nodes that cannot be reached do not count."""
         nodes = {r: node for r, node in replica.members.nodes.items() if r != replica.replica_id}
         peers = {r: self._peers[node] for r, node in nodes.items()}

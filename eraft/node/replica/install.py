@@ -6,31 +6,11 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from eraft.errors import ProtocolError
-from eraft.node.replica.base import ReplicaBase
+from eraft.node.replica.replica_host import ReplicaHost
 from eraft.raft.confchange import describe
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.storage.snapshots import SnapshotSink
 from eraft.types import GroupState, HardState
-
-
-def check(replica: ReplicaBase, sink: SnapshotSink) -> tuple[GroupState, ReplicaRows]:
-    """Return the head and the rows of a complete snapshot.
-
-    Raises:
-        ProtocolError: no group can have such a snapshot, or not this replica.
-    """
-    head = sink.head
-    assert head is not None, "the sink is complete"
-    where = (
-        f"group {replica.gid}, replica {replica.replica_id}: snapshot as of entry {head.base_index}"
-    )
-    rows = replica.host.generations.rows(sink.generation)
-    if replica.replica_id not in head.conf.members:
-        raise ProtocolError(f"{where}: its members are {describe(head.conf)}")
-    if (rows.conf() or (head.conf, head.members)) != (head.conf, head.members):
-        raise ProtocolError(f"{where}: its head and its rows have different members")
-    replica.check_rows(rows)
-    return head, rows
 
 
 @dataclass(slots=True, frozen=True)
@@ -44,10 +24,12 @@ class _Switch:
 
 
 class Installer:
-    """Switches a replica to a snapshot: the core at once, the log with the next record."""
+    """Validates a replica's snapshots, and switches its log to them with the next record."""
 
-    def __init__(self, replica: ReplicaBase) -> None:
-        self._replica = replica
+    def __init__(self, host: ReplicaHost, gid: int, replica_id: int) -> None:
+        self._host = host
+        self._gid = gid
+        self._replica_id = replica_id
         self._switch: _Switch | None = None
 
     @property
@@ -55,34 +37,35 @@ class Installer:
         """Whether the core has taken over a snapshot of which the log does not know yet."""
         return self._switch is not None
 
-    def install(self, sink: SnapshotSink, on_durable: Callable[[], None]) -> bool:
-        """Take the snapshot, complete and flushed, in place of what is there.
-
-        Return False if the replica has come as far by itself. `on_durable` is called
-        once the log names the new generation; only then the old one is deleted.
+    def check(self, sink: SnapshotSink) -> tuple[GroupState, ReplicaRows]:
+        """Return the head and the rows of a complete snapshot.
 
         Raises:
             ProtocolError: no group can have such a snapshot, or not this replica.
         """
-        replica = self._replica
-        head, rows = check(replica, sink)
-        fresh = replica.raft.restore(head.base_index, head.base_term, head.conf)
-        replica.turn.touch(replica)
-        if not fresh:
-            return False
-        replaced = [replica.rows.generation]
-        if self._switch is not None:
-            replaced += self._switch.replaced
-        self._switch = _Switch(sink, replaced, on_durable)
-        replica.on_snapshot_installed(head, rows)
-        return True
+        head = sink.head
+        assert head is not None, "the sink is complete"
+        where = (
+            f"group {self._gid}, replica {self._replica_id}: snapshot as of entry {head.base_index}"
+        )
+        rows = self._host.generations.rows(sink.generation)
+        if self._replica_id not in head.conf.members:
+            raise ProtocolError(f"{where}: its members are {describe(head.conf)}")
+        if (rows.conf() or (head.conf, head.members)) != (head.conf, head.members):
+            raise ProtocolError(f"{where}: its head and its rows have different members")
+        return head, rows
+
+    def begin(self, sink: SnapshotSink, generation: int, on_durable: Callable[[], None]) -> None:
+        """Note that the core has taken over the snapshot, in place of `generation`."""
+        earlier = [] if self._switch is None else self._switch.replaced
+        self._switch = _Switch(sink, [generation, *earlier], on_durable)
 
     def persist(self, hard_state: HardState) -> None:
         """Let the log name the new generation, and delete the old ones once that is durable."""
         switch, self._switch = self._switch, None
         assert switch is not None, "a snapshot was taken over"
-        host = self._replica.host
-        host.journal.persist(switch.sink.switch(self._replica.replica_id, hard_state))
+        host = self._host
+        host.journal.persist(switch.sink.switch(self._replica_id, hard_state))
 
         def on_durable() -> None:
             for generation in switch.replaced:

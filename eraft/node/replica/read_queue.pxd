@@ -1,7 +1,8 @@
 cimport cython
 
 cimport eraft._core.client.shared_state as shared_state
-from eraft.node.replica.base cimport ReplicaBase
+from eraft.node.turn cimport Turn
+from eraft.raft.rules cimport ReplicaRules
 
 
 cdef class ReadQueue(shared_state.ReadsBase):
@@ -10,11 +11,13 @@ cdef class ReadQueue(shared_state.ReadsBase):
     cdef readonly object confirmed, backlog
     cdef readonly dict _asked
     cdef dict _small, _large
-    cdef ReplicaBase _replica
+    cdef object _replica, _applied
+    cdef Turn _turn
+    cdef ReplicaRules _raft
     cdef double _asked_s
 
-    cpdef ask(self)
-    cdef _ask(self)
+    cpdef ask(self, bint led)
+    cdef _ask(self, bint led)
     cpdef on_read_index(self, ticket, index)
 
     @cython.locals(at=Py_ssize_t)
@@ -24,6 +27,6 @@ cdef class ReadQueue(shared_state.ReadsBase):
     cdef bint is_ready(self) except -1
 
     @cython.locals(reads=list)
-    cpdef serve_applied(self)
+    cpdef serve_applied(self, applied)
 
     cpdef on_proposed(self, index)

@@ -5,13 +5,25 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
+from typing import Protocol
 
 from eraft import limits
 from eraft._impl import shared_state
 from eraft.errors import NotLeader
 from eraft.node.replica.backlog import ReadBacklog
-from eraft.node.replica.base import ReplicaBase
 from eraft.node.replica.read_request import Read
+from eraft.node.turn import LocalReplica, Turn
+
+
+class Reader(LocalReplica, Protocol):
+    """The replica, which serves the reads; see `Replica` for the methods."""
+
+    turn: Turn
+
+    @property
+    def leading(self) -> bool: ...
+    def serve_reads(self, reads: list[Read]) -> None: ...
+    def serve_read(self, read: Read) -> None: ...
 
 
 class ReadQueue(shared_state.ReadsBase):
@@ -21,7 +33,7 @@ class ReadQueue(shared_state.ReadsBase):
     confirmed until it is applied.
     """
 
-    def __init__(self, replica: ReplicaBase) -> None:
+    def __init__(self, replica: Reader) -> None:
         super().__init__()
         self.behind_writes: list[Read] = []
         """Reads that wait until earlier writes are in an entry."""
@@ -29,7 +41,9 @@ class ReadQueue(shared_state.ReadsBase):
         """Reads with their read index, in the order of the indexes."""
         self.backlog = ReadBacklog()
         self._small, self._large = self.backlog.small, self.backlog.large
-        self._replica = replica
+        self._replica, self._turn, self._raft = replica, replica.turn, replica.raft
+        self._applied = 0
+        """The applied index at which reads are being served."""
         self._asked: dict[int, list[Read]] = {}
         """By ticket: reads that have asked for their read index."""
         self._asked_s = 0.0
@@ -37,36 +51,35 @@ class ReadQueue(shared_state.ReadsBase):
 
     def on_first(self) -> None:
         """Called with the first read for the next read index: schedule the request."""
-        turn, until_s = self._replica.turn, self._asked_s + limits.BATCH_LINGER_S
+        turn, until_s = self._turn, self._asked_s + limits.BATCH_LINGER_S
         if self._asked and turn.now_s < until_s:
             turn.linger(self._replica, until_s)
         else:
             turn.touch(self._replica)
 
-    def ask(self) -> None:
+    def ask(self, led: bool) -> None:
         """Request a read index, unless earlier reads still wait for theirs.
 
         A request costs the nodes as much as dozens of reads, so reads are batched until the
         previous read index is confirmed and served. The linger time limits that wait.
         """
         if not self._asked:
-            self._ask()
+            self._ask(led)
             return
-        replica, until_s = self._replica, self._asked_s + limits.BATCH_LINGER_S
-        if replica.turn.now_s < until_s:
-            replica.turn.linger(replica, until_s)
+        until_s = self._asked_s + limits.BATCH_LINGER_S
+        if self._turn.now_s < until_s:
+            self._turn.linger(self._replica, until_s)
         else:
-            self._ask()
-            replica.raft.hurry_reads()
+            self._ask(led)
+            self._raft.hurry_reads()
 
-    def _ask(self) -> None:
+    def _ask(self, led: bool) -> None:
         """Ask for a read index, as leader or as a follower that has stayed one in this turn."""
-        replica = self._replica
         reads, self.collecting = self.collecting, []
-        if replica.leading == replica.led:
-            self._asked_s = replica.turn.now_s
+        if self._replica.leading == led:
+            self._asked_s = self._turn.now_s
             try:
-                self._asked[replica.raft.read_index()] = reads
+                self._asked[self._raft.read_index()] = reads
                 return
             except NotLeader:
                 pass
@@ -87,22 +100,21 @@ class ReadQueue(shared_state.ReadsBase):
     def _ask_next(self) -> None:
         """Request the next read index in the next turn, so that this turn's reads share it."""
         if self.collecting and not self._asked:
-            self._replica.turn.touch(self._replica)
+            self._turn.touch(self._replica)
 
     def is_ready(self) -> bool:
         """Return whether reads have their read index, and wait for applying or for the budget."""
         return bool(self.confirmed or self._small or self._large)
 
-    def serve_applied(self) -> None:
+    def serve_applied(self, applied: int) -> None:
         """Serve the reads whose read index is applied, within the work budget."""
-        confirmed, replica = self.confirmed, self._replica
-        while confirmed and confirmed[0][0] <= replica.applied:
+        confirmed, turn, self._applied = self.confirmed, self._turn, applied
+        while confirmed and confirmed[0][0] <= applied:
             reads = confirmed.popleft()[1]
             if reads:
-                turn = replica.turn
                 waited_s = turn.now_s + turn.answer_s - reads[0].deadline_s
                 turn.timings.reads.add(waited_s, len(reads))
-            replica.serve_reads(reads)
+            self._replica.serve_reads(reads)
         self._ask_next()  # reads that follow these replies share it
         if self._small or self._large:
             self._serve_backlog()
@@ -121,11 +133,11 @@ class ReadQueue(shared_state.ReadsBase):
 
     def _serve_backlog(self) -> None:
         """Serve deferred reads until the work budget is spent."""
-        backlog, replica = self.backlog, self._replica
+        backlog = self.backlog
         while backlog:
             _contained(self._serve, backlog.pop())
-            if replica.turn.read_budget.spent:
-                replica.turn.touch(replica)
+            if self._turn.read_budget.spent:
+                self._turn.touch(self._replica)
                 return
 
     def serve(self, reads: list[Read]) -> None:
@@ -134,9 +146,9 @@ class ReadQueue(shared_state.ReadsBase):
 
     def _serve_in_turn(self, read: Read) -> None:
         backlog, client = self.backlog, read.client
-        if read.barrier > self._replica.applied:  # in the backlog, later reads could overtake it
+        if read.barrier > self._applied:  # in the backlog, later reads could overtake it
             self.confirm(read.barrier, [read])
-        elif self._replica.turn.read_budget.spent or client.reads_large or client in backlog:
+        elif self._turn.read_budget.spent or client.reads_large or client in backlog:
             backlog.add(read)
         else:
             self._serve(read)
@@ -144,17 +156,10 @@ class ReadQueue(shared_state.ReadsBase):
     def _serve(self, read: Read) -> None:
         if read.client.gone:
             return
-        budget = self._replica.turn.read_budget
+        budget = self._turn.read_budget
         before_bytes = budget.left_bytes
-        self._serve_now(read)
+        self._replica.serve_read(read)
         read.client.reads_large = before_bytes - budget.left_bytes > limits.LARGE_READ_BYTES
-
-    def _serve_now(self, read: Read) -> None:
-        replica = self._replica
-        if not replica.serving and not replica.following:
-            read.reroute()
-        elif not read.serve(replica):
-            replica.read_behind_clock(read)
 
     def drop(self) -> None:
         """Let other replicas serve the reads that wait here."""

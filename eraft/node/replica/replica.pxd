@@ -1,23 +1,33 @@
 cimport cython
 
+from eraft._core.log.entry_log cimport EntryLog
 cimport eraft._core.wire.frames as frames
 from eraft._core.wire.raft_message cimport Message as CMessage
 from eraft.node.disk.journal cimport Journal
 from eraft.node.replica.applying cimport Applying
-from eraft.node.replica.base cimport ReplicaBase
+from eraft.node.replica.proposals cimport Proposals
 from eraft.node.replica.read_queue cimport ReadQueue
+from eraft.node.turn cimport Turn
 cimport eraft.raft.fast_path as fast_path
+from eraft.raft.rules cimport ReplicaRules
 
 
 cdef object _HARD_STATE, _ENTRIES, _pack_hard_state
 
 
-cdef class Replica(ReplicaBase):
-    cdef public object proposing, bulk
+# The other attributes are in the `__dict__` of the subclass for each kind of replica.
+cdef class Replica:
+    cdef public object host, gid, rows, members, proposing, bulk
+    cdef public bint serving, led, retired
+    cdef public Turn turn
+    cdef public EntryLog entries
+    cdef public ReplicaRules raft
+    cdef public Proposals proposals
     cdef public ReadQueue reads
     cdef public Applying applying
 
     cpdef advance(self)
+    cdef _report_applied(self)
 
     @cython.locals(journal=Journal)
     cpdef drain(self)

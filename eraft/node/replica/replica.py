@@ -10,28 +10,30 @@ import logging
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Protocol
+from random import Random
+from typing import Any, Protocol
 
 from eraft import limits
 from eraft._impl import entry_log, frames, wal
-from eraft.errors import ConfChangeRefused, NotLeader, RequestError
+from eraft.errors import ConfChangeRefused, Diverged, NotLeader, RequestError, StorageError
 from eraft.node.disk.journal import Journal
 from eraft.node.faults import Code, Fault
+from eraft.node.peers.gossip import GroupTime
 from eraft.node.replica import fetching, group_members
 from eraft.node.replica.applying import Applying
-from eraft.node.replica.base import ReplicaBase
 from eraft.node.replica.bulk import BulkAppends
 from eraft.node.replica.divergence import DigestChecks
 from eraft.node.replica.install import Installer
-from eraft.node.replica.proposals import OneReply
+from eraft.node.replica.proposals import OneReply, Proposal, Proposals, Waiter
 from eraft.node.replica.read_queue import ReadQueue
 from eraft.node.replica.read_request import Read
 from eraft.node.replica.replica_host import ReplicaHost
-from eraft.raft import Ready, Reason, Refusal, Role, RoleChange, fast_path
+from eraft.raft import Config, RaftReplica, Ready, Reason, Refusal, Role, RoleChange, fast_path
 from eraft.raft.confchange import Change, ChangeKind, ConfChange, Transition
 from eraft.raft.kinds import APPEND_REPLY, CHECK
 from eraft.storage.items import HARD_STATE_LAYOUT, entries_item, group_state_item, hard_state_item
 from eraft.storage.replica_rows import ReplicaRows
+from eraft.storage.snapshots import SnapshotSink
 from eraft.storage.state_machine import StateMachine
 from eraft.types import GroupState, HardState, Message, ReplicaAddress
 
@@ -54,7 +56,7 @@ class Proposer(Protocol):
         """Make the next entry."""
 
 
-class Replica(ReplicaBase):
+class Replica:
     """A Raft replica together with its state machine.
 
     The node drains it once in each turn of the event loop.
@@ -72,18 +74,112 @@ class Replica(ReplicaBase):
         rows: ReplicaRows,
         state_machine: StateMachine,
     ) -> None:
-        super().__init__(host, state, hard_state, entries, rows, state_machine)
+        self.host = host
+        self.turn = host.turn
+        self.gid = state.gid
+        self.entries = entries
+        self.rows = rows
+        self.serving = False
+        """Whether it answers as the leader: an entry of its term is applied."""
+        self.led = False
+        """Whether it led after the last turn; in this one the core may have changed its role."""
+        self.retired = False
+        """Whether it takes part in nothing any longer: quarantined, or removed from its group."""
+        self.replica_id = state.replica_id
+        self.state_machine = state_machine
+        self.raft = RaftReplica(
+            Config(
+                gid=state.gid,
+                replica_id=state.replica_id,
+                conf=state.conf,
+                election_ticks=host.options.election_ticks,
+                heartbeat_ticks=host.options.heartbeat_ticks,
+                append_limit_bytes=limits.APPEND_SIZE_BYTES,
+                appends_in_flight=limits.APPENDS_IN_FLIGHT,
+                tail_bytes=host.options.log_tail_bytes,
+                random=Random(host.random.getrandbits(64)),
+            ),
+            hard_state,
+            entries,
+            applied=rows.applied()[0],
+        )
+        self.members = group_members.Members(self.raft, state.members)
+        self.proposals = Proposals()
+        self.applying = Applying(self)
+        self.leader_known_s = host.turn.now_s
+        """When this replica knew a leader last."""
         self.proposing: Proposer | None = None
         """None if each write is an entry of its own."""
         self.reads = ReadQueue(self)
-        self.applying = Applying(self)
-        self.installer = Installer(self)
+        self.installer = Installer(host, state.gid, state.replica_id)
         self.checks = DigestChecks(state.gid, state.replica_id, host.options.check_ticks)
         self.bulk = BulkAppends()
         self._refusals: set[tuple[int, Reason]] = set()
         """The refusals that were logged since there was a leader."""
         self.rejection = ""
         """The text of the last one; "" while there is a leader."""
+
+    @property
+    def applied(self) -> int:
+        """The index of the last applied entry."""
+        return self.applying.applied
+
+    @property
+    def state(self) -> GroupState:
+        """The replica's identity, with the configuration of the last applied entry."""
+        return GroupState(
+            self.gid, self.replica_id, self.rows.generation, self.raft.conf, self.members.addresses
+        )
+
+    @property
+    def leader_node(self) -> int:
+        """The node id of the leader that this replica follows, 0 when it knows none."""
+        return self.members.node_of(self.raft.leader_id)
+
+    @property
+    def leading(self) -> bool:
+        """Whether this replica leads its group; it answers only once it is `serving` too."""
+        return self.raft.role is Role.LEADER
+
+    @property
+    def proposes(self) -> bool:
+        """Whether it makes entries: it leads, and no leadership transfer is under way."""
+        return self.raft.takes_proposals
+
+    @property
+    def following(self) -> bool:
+        """Whether it follows a connected leader, which can give it read indexes."""
+        leader = self.leader_node
+        follows = not self.retired and not self.led and bool(leader)
+        return follows and self.host.peers[leader].connected
+
+    @property
+    def saturated(self) -> bool:
+        """Whether proposals have to wait because too many entries are unapplied."""
+        return (
+            len(self.proposals.pending) >= limits.PROPOSALS_PENDING
+            or self.proposals.pending_bytes >= limits.UNAPPLIED_BYTES
+            or self.entries.size_bytes >= 2 * self.raft.config.tail_bytes
+            or self.raft.overloaded
+        )
+
+    @property
+    def overlay_full(self) -> bool:
+        """Whether applying has to wait because a stalled store has let the overlay fill up."""
+        rows = self.rows
+        return len(rows.rows) >= limits.OVERLAY_ROWS or rows.size_hint >= limits.OVERLAY_BYTES
+
+    def propose(self, payload: bytes, waiters: Sequence[Waiter]) -> int:
+        """Append an entry as leader and remember its waiters; return its index."""
+        index = self.raft.propose(payload)
+        self.proposals.add(index, self.raft.term, len(payload), waiters, self.turn.now_s)
+        return index
+
+    def set_serving(self, serving: bool) -> None:
+        """Begin or cease to answer as the leader."""
+        if serving != self.serving:
+            self.serving = serving
+            self.on_serving_changed()
 
     # Inputs
 
@@ -144,9 +240,18 @@ class Replica(ReplicaBase):
         self.reads.on_first()
 
     def serve_reads(self, reads: list[Read]) -> None:
+        """Serve reads whose confirmed read index is applied."""
         self.reads.serve(reads)
 
+    def serve_read(self, read: Read) -> None:
+        """Serve a read for which the work budget has room."""
+        if not self.serving and not self.following:
+            read.reroute()
+        elif not read.serve(self):
+            self.read_behind_clock(read)
+
     def read_behind_clock(self, read: Read) -> None:
+        """Serve the read once the log's clock has passed the time of its first attempt."""
         self.want_clock()
         read.after_writes = True
         self.read(read)
@@ -166,10 +271,11 @@ class Replica(ReplicaBase):
             or self.batching
             or bool(self.reads.collecting)
             or self.reads.is_ready()
-            or self.applying.up_to > self.applied
+            or self.applying.is_behind()
         )
 
     def on_logged(self, token: int) -> None:
+        """Tell the core that its write `token` is durable, and schedule the resulting work."""
         self.raft.on_persisted(token)
         self.advance()
 
@@ -192,6 +298,7 @@ class Replica(ReplicaBase):
             self.turn.linger(self, self.turn.now_s + limits.APPLY_DELAY_S)
 
     def drain(self) -> None:
+        """Propose the batched commands, and queue the core's log items and messages."""
         if self.retired:
             return
         raft, journal, proposing = self.raft, self.host.journal, self.proposing
@@ -202,12 +309,12 @@ class Replica(ReplicaBase):
             elif not ((self.proposals.pending and proposing.lingers()) or self.saturated):
                 proposing.propose()
         if self.reads.collecting:
-            self.reads.ask()
+            self.reads.ask(self.led)
         if self.led:
             self.replicate(journal)
         if raft.has_ready():
             self.process_ready()
-        if self.applying.up_to > self.applied or self.reads.is_ready():
+        if self.applying.is_behind() or self.reads.is_ready():
             self.turn.apply_later(self)
 
     def replicate(self, journal: Journal) -> None:
@@ -236,22 +343,48 @@ class Replica(ReplicaBase):
         batch.tokens.append((self, token))
 
     def answer_next(self) -> None:
+        """Apply the next entry ahead of the turn, if it is the newest and a client waits for it."""
         self.applying.answer_next()
 
     def apply(self) -> None:
+        """Apply committed entries, and serve the reads that waited for them."""
         if self.retired:
             return
-        if self.applying.up_to > self.applied and (self.rows.partial or not self.overlay_full):
+        if self.applying.is_behind() and (self.rows.partial or not self.overlay_full):
             self.applying.advance()
             if not self.led and self.overlay_full:
                 fast_path.enable_fast_path(self.raft, 0)
-        if self.raft.applied < self.applied and not self.retired:
-            self.applying.report()
+        if self.raft.applied < self.applying.applied and not self.retired:
+            self._report_applied()
             # It may have been saturated, and applied entries may unblock the core.
             if not self.retired and (self.batching or self.raft.has_ready()):
                 self.turn.touch(self)
         if self.reads.is_ready():
-            self.reads.serve_applied()
+            self.reads.serve_applied(self.applying.applied)
+
+    def _report_applied(self) -> None:
+        """Report the applied index to the core and to the kind of replica."""
+        self.raft.on_applied(self.applying.applied)
+        if self.members.removed:
+            self.turn.touch(self)
+            if not self.led:
+                self.leave()
+                return
+        if not self.serving and self.leading:
+            self.set_serving(self.applying.applied_term == self.raft.term)
+        self.on_applied()
+
+    def on_apply_failed(self, error: Exception, index: int, term: int) -> None:
+        """Quarantine or suspend the replica, unless the error stops the node."""
+        if isinstance(error, Diverged):
+            self.quarantine(str(error), index, term)
+            return
+        if isinstance(error, (StorageError, MemoryError)):
+            raise error
+        if self.leading and term == self.raft.term:
+            raise error  # this replica made it
+        logger.error("group %d: entry %d", self.gid, index, exc_info=error)
+        self.suspend(f"entry {index} cannot be applied: {type(error).__name__}: {error}")
 
     def process_ready(self) -> None:
         """Carry out each Ready of the core."""
@@ -299,6 +432,7 @@ class Replica(ReplicaBase):
             self.host.outbox.send(node_id, message, bulk)
 
     def send_released(self, messages: Sequence[Message]) -> None:
+        """Send messages that had to wait until the log was durable."""
         if not self.retired:
             for message in messages:
                 self._send(message)
@@ -341,11 +475,13 @@ class Replica(ReplicaBase):
         self.turn.touch(self)
 
     def on_members_changed(self) -> None:
+        """Called when the group has other members, or some are on other nodes."""
         self.checks.keep(self.members.nodes)
         self.bulk.keep(self.members.nodes)
         self.host.on_ownership_changed(self.gid)
 
     def leave(self) -> None:
+        """Leave the group, after sending what this replica still has for the others."""
         self.process_ready()
         self._retire()
         self.host.on_removed(self.gid)
@@ -357,9 +493,23 @@ class Replica(ReplicaBase):
 
     # Snapshots
 
-    def on_snapshot_installed(self, head: GroupState, rows: ReplicaRows) -> None:
+    def install(self, sink: SnapshotSink, on_durable: Callable[[], None]) -> bool:
+        """Take the snapshot, complete and flushed, in place of what is there.
+
+        Return False if the replica has come as far by itself. `on_durable` is called
+        once the log names the new generation; only then the old one is deleted.
+
+        Raises:
+            ProtocolError: no group can have such a snapshot, or not this replica.
+        """
+        head, rows = self.installer.check(sink)
+        self.check_rows(rows)
+        fresh = self.raft.restore(head.base_index, head.base_term, head.conf)
+        self.turn.touch(self)
+        if not fresh:
+            return False
+        self.installer.begin(sink, self.rows.generation, on_durable)
         self.rows, self.entries = rows, self.raft.log
-        self.applied, self.applied_term, _ = rows.applied()
         self.applying = Applying(self)
         self.bulk.clear()
         self.checks.restart()
@@ -368,6 +518,7 @@ class Replica(ReplicaBase):
         self.on_rows_replaced()
         self.members.adopt(head.members)
         self.on_members_changed()
+        return True
 
     # Comparing the replicas
 
@@ -382,6 +533,7 @@ class Replica(ReplicaBase):
                 raft.propose(check, CHECK)
 
     def check_digest(self, index: int, payload: bytes) -> None:
+        """Apply a CHECK entry: note the own digest and report it; raises Diverged."""
         report = self.checks.apply(index, payload, self.rows.digest)
         leader = self.leader_node
         if leader and not self.leading and self.host.peers[leader].connected:
@@ -389,6 +541,7 @@ class Replica(ReplicaBase):
             self.host.outbox.send_frame(leader, frame)
 
     def quarantine(self, why: str, index: int, term: int) -> None:
+        """Take part in nothing until replaced: the entry at `index` shows a wrong state."""
         # That is durable as soon as the node's next record is. Should a crash
         # come first, the next check finds the same.
         self.raft.broadcast_commit()  # the verdict is committed, and the others may not know yet
@@ -400,6 +553,7 @@ class Replica(ReplicaBase):
         self.host.journal.call_durable(partial(self.host.on_quarantine_logged, self.gid))
 
     def suspend(self, why: str) -> None:
+        """Take part in nothing until the node starts again."""
         # For faults that a peer can cause, and errors in `apply` that a new version can
         # correct: neither may stop the node, or take out the replica for good.
         self._take_out(Fault(f"{why} (until this node starts again)", Code.SUSPENDED))
@@ -428,7 +582,7 @@ class Replica(ReplicaBase):
 
     def _retire(self) -> None:
         """Take part in nothing any longer, and answer everything that waits."""
-        self.retired = True
+        self.retired = self.applying.retired = True
         self.set_serving(False)
         self.reads.retire()
         self.proposals.give_up()
@@ -466,8 +620,56 @@ class Replica(ReplicaBase):
             self._refusals.clear()
             self.rejection = ""
         self.led = change.role is Role.LEADER
-        self.set_serving(self.led and self.applied_term == change.term)
+        self.set_serving(self.led and self.applying.applied_term == change.term)
         if change.role is not Role.LEADER:
             self.reads.drop()
             self.proposals.depose()
         self.host.on_lead_changed(self.gid)
+
+    # Hooks for the kinds of replicas
+
+    def execute(self, index: int, term: int, payload: bytes, replies: list[Any] | None) -> bool:
+        """Apply a COMMANDS entry, or resume one; return whether that is done."""
+        self.state_machine.apply(self.rows, index, term, payload, replies)
+        return True
+
+    def resolve(self, proposal: Proposal, replies: list[Any]) -> None:
+        """Hand the replies of an applied entry to its waiters."""
+        proposal.resolve(replies)
+
+    def on_applied(self) -> None:
+        """Called when a range of entries has been applied."""
+
+    def on_serving_changed(self) -> None:
+        """Called when this replica has begun or ceased to answer as leader."""
+        self.host.on_lead_changed(self.gid)
+
+    def on_rows_replaced(self) -> None:
+        """Called when the rows are those of a snapshot: rebuild the derived state."""
+
+    def check_row(self, key: bytes, row: bytes) -> None:
+        """Raise ProtocolError if no replica of the group can have the row of a snapshot.
+
+        `key` begins with the kind, without a generation.
+        """
+
+    def check_rows(self, rows: ReplicaRows) -> None:
+        """Raise ProtocolError if the rows of a snapshot do not fit each other."""
+
+    # Of kinds that have a clock
+
+    @property
+    def clock_ms(self) -> int:
+        """The clock of the state machine."""
+        return 0
+
+    def want_clock(self) -> None:
+        """Bring the log's clock forward by an entry."""
+
+    @property
+    def group_time(self) -> GroupTime | None:
+        """The time of the group as this replica knows it, None for kinds without a clock."""
+        return None
+
+    def on_group_time(self, node_id: int, told: GroupTime) -> None:
+        """Called when a member's node announces the group's time."""

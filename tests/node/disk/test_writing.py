@@ -78,7 +78,7 @@ def test_a_flush_releases_what_was_applied_when_the_rows_were_written(
     assert node.has_work
     first = next(iter(node.replicas.values()))
     first.rows.set_meta(b"0", b"y")
-    first.applied += 4
+    first.applying.applied += 4
     assert any(node.flushing.begin() for _ in range(GROUPS))
     node.flushing.on_finished()
     assert released == expected

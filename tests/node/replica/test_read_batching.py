@@ -9,7 +9,6 @@ import pytest
 
 from eraft import limits
 from eraft.errors import NotLeader
-from eraft.node.replica.base import ReplicaBase
 from eraft.node.replica.read_queue import ReadQueue
 from eraft.node.replica.read_request import LoneRead
 from eraft.node.turn import Turn
@@ -33,7 +32,7 @@ class Raft(ReplicaRules):
         self.hurried += 1
 
 
-class Replica(ReplicaBase):
+class Replica:
     """A replica that leads, and the reads that it has served."""
 
     leading = True
@@ -45,8 +44,6 @@ class Replica(ReplicaBase):
         self.turn.answer_s = 2.0
         histogram = SimpleNamespace(add=lambda *it: self.waits.append(it))
         self.turn.timings = SimpleNamespace(reads=histogram)
-        self.led = self.serving = True
-        self.applied = 0
         self.raft = Raft()
         self.served: list[Any] = []
         self.rerouted: list[str] = []
@@ -54,6 +51,9 @@ class Replica(ReplicaBase):
 
     def serve_reads(self, reads: list[Any]) -> None:
         self.served.append(reads)
+
+    def serve_read(self, read: Any) -> None:
+        self.served.append(read)
 
     def come(self, name: str) -> None:
         read = SimpleNamespace(
@@ -76,31 +76,31 @@ def test_reads_that_come_while_others_ask_share_the_next_position(replica: Repli
     reads, turn = replica.reads, replica.turn
     replica.come("a")
     assert turn.to_drain == {7: replica}
-    reads.ask()
+    reads.ask(led=True)
     turn.to_drain.clear()
     replica.come("b")
     replica.come("c")
     assert (turn.to_drain, turn.lingering) == ({}, {7: replica})
     assert turn.linger_until_s == 100.0 + limits.BATCH_LINGER_S
-    reads.ask()
+    reads.ask(led=True)
     assert (replica.raft.asked, replica.raft.hurried) == (1, 0)
     reads.on_read_index(1, 0)
-    reads.serve_applied()
+    reads.serve_applied(0)
     assert replica.names() == [["a"]]
     assert replica.waits == [(0.5, 1)]
     assert turn.to_drain == {7: replica}
-    reads.ask()
+    reads.ask(led=True)
     reads.on_read_index(2, 0)
-    reads.serve_applied()
+    reads.serve_applied(0)
     assert replica.names() == [["a"], ["b", "c"]]
 
 
 def test_on_a_slow_network_reads_do_not_wait_for_earlier_ones(replica: Replica) -> None:
     replica.come("a")
-    replica.reads.ask()
+    replica.reads.ask(led=True)
     replica.come("b")
     replica.turn.now_s += limits.BATCH_LINGER_S
-    replica.reads.ask()
+    replica.reads.ask(led=True)
     assert (replica.raft.asked, replica.raft.hurried) == (2, 1)
 
 
@@ -108,14 +108,11 @@ def test_reads_are_served_in_the_order_of_their_positions(replica: Replica) -> N
     for name, index in (("a", 5), ("b", 3), ("c", 5), ("d", 4)):
         read = SimpleNamespace(name=name, deadline_s=101.5)
         replica.reads.confirm(index, [read])
-    replica.applied = 2
-    replica.reads.serve_applied()
+    replica.reads.serve_applied(2)
     assert replica.names() == []
-    replica.applied = 4
-    replica.reads.serve_applied()
+    replica.reads.serve_applied(4)
     assert replica.names() == [["b"], ["d"]]
-    replica.applied = 5
-    replica.reads.serve_applied()
+    replica.reads.serve_applied(5)
     assert replica.names() == [["b"], ["d"], ["a"], ["c"]]
     assert not replica.reads.confirmed
 
@@ -125,22 +122,17 @@ def test_reads_go_to_others_if_this_replica_cannot_ask(
     replica: Replica, led: bool, leaderless: bool
 ) -> None:
     replica.come("a")
-    replica.led, replica.raft.leaderless = led, leaderless
-    replica.reads.ask()
+    replica.raft.leaderless = leaderless
+    replica.reads.ask(led)
     assert replica.rerouted == ["a"]
     assert not replica.raft.asked
 
 
 @pytest.mark.parametrize("large", [False, True])
 def test_deferred_reads_are_served_too(replica: Replica, large: bool) -> None:
-    class Read(LoneRead):
-        def serve(self, replica: Replica) -> bool:
-            replica.served.append(self)
-            return True
-
-    read = Read(replica.turn)
+    read = LoneRead(replica.turn)
     read.reads_large = large
     replica.reads.backlog.add(read)
-    replica.reads.serve_applied()
+    replica.reads.serve_applied(0)
     assert replica.served == [read]
     assert not replica.reads.backlog

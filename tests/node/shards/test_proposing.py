@@ -28,6 +28,7 @@ class Shard(Replica):
         self.gid = 7
         self.turn = Turn(0, 100.0)
         self.batch = resp.WriteBatch(b"", 1000)
+        self.raft = None
         self.proposals = Proposals()
         self.loads = Loads(0.0)
         self.entries = entry_log.EntryLog(4, 1)
