@@ -165,7 +165,7 @@ class SnapshotReceiver:
             return
         del self._incoming[transfer.gid]
         try:
-            switched = incoming.replica.installer.install(
+            switched = incoming.replica.install(
                 incoming.sink, lambda: self._on_installed(transfer, incoming.node_id)
             )
         except ProtocolError as error:
