@@ -21,14 +21,14 @@ TRACE = os.environ.get("ERAFT_TRACE") == "1"
 SANITIZE = os.environ.get("ERAFT_SANITIZE") == "1"
 NOTHING = os.environ.get("ERAFT_ONLY") == "none"
 
-DIRECTIVES = {
-    # Without `binding` calls are cheaper, but functions have no signature for `inspect`.
-    ".pyx": {"boundscheck": False, "wraparound": False, "binding": False},
-    # A Python file keeps Python's semantics, and its C types come from its .pxd alone.
-    ".py": {"annotation_typing": False, "nonecheck": True},
-}
+# Without `binding` calls are cheaper, but functions have no signature for `inspect`.
+PYX = {"boundscheck": False, "wraparound": False, "binding": False}
+# A Python file keeps Python's semantics, and its C types come from its .pxd alone.
+PY = {"annotation_typing": False, "nonecheck": True, "binding": False}
+LIBRARY = {**PY, "binding": True}
 
-FLAGS = ["-O2", "-g0", "-fno-plt", "-include", "eraft/_core/cold_errors.h"]
+COLD_ERRORS = "eraft/_core/cold_errors.h"
+FLAGS = ["-O2", "-g0", "-fno-plt", "-include", COLD_ERRORS]
 # No runtime is linked: `make sanitize` preloads that of GCC, and `make fuzz` that of atheris.
 SANITIZER_FLAGS = [
     *("-O1", "-g1", "-fno-omit-frame-pointer"),
@@ -40,7 +40,13 @@ SANITIZER_FLAGS = [
 
 def extensions() -> list[Extension]:
     sources = [path.relative_to(ROOT) for path in SOURCES["sources"]()]
-    return [extension(path, sources) for path in sources if path.suffix in DIRECTIVES]
+    return [extension(path, sources) for path in sources if path.suffix in (".py", ".pyx")]
+
+
+def directives(source: str) -> dict[str, bool]:
+    if source.endswith(".pyx"):
+        return PYX
+    return LIBRARY if source.startswith("eraft/raft/") else PY
 
 
 def extension(path: Path, sources: list[Path]) -> Extension:
@@ -51,7 +57,7 @@ def extension(path: Path, sources: list[Path]) -> Extension:
     return Extension(
         ".".join(path.with_suffix("").parts),
         [str(path)],
-        depends=[str(source) for source in sources if is_stamp],
+        depends=[str(source) for source in sources] if is_stamp else [COLD_ERRORS],
         define_macros=macros,
         extra_compile_args=SANITIZER_FLAGS if SANITIZE else FLAGS,
     )
@@ -81,11 +87,11 @@ class CythonBuildExt(build_ext):
         self.parallel = self.parallel or os.cpu_count()
         self.extensions = [
             cythonized
-            for suffix, directives in DIRECTIVES.items()
+            for kind in (PYX, PY, LIBRARY)
             for cythonized in cythonize(
-                [it for it in self.extensions if it.sources[0].endswith(suffix)],
+                [it for it in self.extensions if directives(it.sources[0]) is kind],
                 nthreads=self.parallel or 1,
-                compiler_directives={"language_level": "3", "linetrace": TRACE, **directives},
+                compiler_directives={"language_level": "3", "linetrace": TRACE, **kind},
             )
         ]
         if self.inplace and self.extensions:

@@ -1,4 +1,3 @@
-# cython: binding=False
 """The event loop's side of a node: its clock, its turns, and the callbacks of the fast path."""
 
 from __future__ import annotations

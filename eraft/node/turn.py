@@ -1,4 +1,3 @@
-# cython: binding=False
 """Shared by all parts of a node: the time, and the work of a turn with its limits."""
 
 from __future__ import annotations

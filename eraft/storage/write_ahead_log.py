@@ -1,4 +1,3 @@
-# cython: binding=False
 """The write-ahead log (WAL) of a node: one stream of records, a group commit for all groups.
 
 The log itself writes no records: `append` returns a `WriteRequest`, which the caller carries out

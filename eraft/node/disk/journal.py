@@ -1,4 +1,3 @@
-# cython: binding=False
 """Group commit: the log records of all groups of a node, and what waits until they are durable.
 
 All items of a turn become one record; while one is at the log writer, the next

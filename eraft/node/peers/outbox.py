@@ -1,4 +1,3 @@
-# cython: binding=False
 """Frames that leave for other nodes in a turn: one for each node and connection, where it fits."""
 
 from __future__ import annotations

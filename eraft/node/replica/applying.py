@@ -1,4 +1,3 @@
-# cython: binding=False
 """Application of committed entries, in order and within the work budget of a turn."""
 
 from __future__ import annotations

@@ -1,4 +1,3 @@
-# cython: binding=False
 """The fast path of Raft messages in a node: from a frame to the next log record, without a turn.
 
 `eraft.raft.fast_path` decides which messages take it. Both paths call the same rules, log the same

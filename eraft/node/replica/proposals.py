@@ -1,4 +1,3 @@
-# cython: binding=False
 """The proposals of a replica, and their outcomes."""
 
 from __future__ import annotations

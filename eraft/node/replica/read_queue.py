@@ -1,4 +1,3 @@
-# cython: binding=False
 """Queue of linearizable reads that wait for their read index, and until it is applied."""
 
 from __future__ import annotations

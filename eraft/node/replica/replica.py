@@ -1,4 +1,3 @@
-# cython: binding=False
 """A group's replica on this node: Raft core, log, state machine, and pending requests.
 
 This is common to all groups. Each kind of replica adds its own commands and reads.

@@ -1,4 +1,3 @@
-# cython: binding=False
 """The load of buckets: commands that the leader of their group has executed lately."""
 
 from __future__ import annotations

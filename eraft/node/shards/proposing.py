@@ -1,4 +1,3 @@
-# cython: binding=False
 """Batching of a data group's writes into entries, and its leader's maintenance commands."""
 
 from __future__ import annotations
