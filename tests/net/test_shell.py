@@ -20,8 +20,11 @@ from eraft.errors import InvariantViolation, ProtocolError, StorageError
 from eraft.net.peers.peer_receiver import PeerReceiver
 from eraft.net.shell import Shell
 from eraft.node.disk.journal import Journal
+from eraft.node.peers.known import Peers
+from eraft.node.peers.outbox import Outbox
 from eraft.node.turn import Turn
 from eraft.storage.write_ahead_log import WriteAheadLog
+from tests.cli.local import wait_until
 from tests.hot.held_syncs import HeldSyncs
 
 NODE_ITEM = (0, 4, 0, b"item")
@@ -86,7 +89,7 @@ class Node:
         self.log = WriteAheadLog(None, None, recovered)
         self.log._upkeep_due = False
         self.turn = Turn(0, 0.0)
-        self.outbox = SimpleNamespace(frames={})
+        self.outbox = Outbox(Peers())
         self.journal = Journal(self.log, "", self.turn, self.outbox)
         self.shell = asyncio.run(make_shell())
         self.shell.links = SimpleNamespace(
@@ -196,6 +199,80 @@ def test_no_acknowledgement_leaves_before_its_sync_has_ended(
     assert (node.told, node.log.durable_position) == (["segment", (3, b"three")], 1)
 
 
+@pytest.fixture
+def following(tmp_path: Path) -> Iterator[tuple[Node, HeldSyncs]]:
+    """A node whose log writer is held in the sync of a record that only its leader waits for."""
+    syncs = HeldSyncs()
+    node = syncs.start(lambda: Node(tmp_path / "log"))
+    replica = SimpleNamespace(retired=False, on_logged=node.told.append)
+    node.journal.next.items.append(NODE_ITEM)
+    node.journal.next.tokens.append((replica, 7))
+    node.journal.next.promises.append((replica, 2, b"two"))
+    try:
+        node.shell.flush()
+        syncs.wait()
+        yield node, syncs
+    finally:
+        syncs.close()
+        node.close()
+
+
+def rings(node: Node) -> bool:
+    """Let the log writer end, and return whether it has woken the event loop."""
+    node.writer.close()
+    return bool(select.select([node.writer], [], [], 0)[0])
+
+
+@pytest.mark.parametrize("event", ["flush", "on_requests", "poll_log_writer"])
+def test_the_next_event_hears_of_a_quiet_record(following, event: str) -> None:
+    node, syncs = following
+    syncs.release()
+    assert node.peers[2].far.recv(100) == b"two"
+    assert not rings(node)
+    getattr(node.shell, event)()
+    assert node.told[:2] == ["segment", 7]
+    assert node.journal.flight is None
+
+
+def test_a_record_wakes_the_loop_if_an_event_comes_during_its_sync(following) -> None:
+    node, syncs = following
+    node.shell.flush()
+    assert node.log.durable_position == 0
+    syncs.release()
+    assert rings(node)
+    node.shell.poll_log_writer()
+    assert node.told == ["segment", 7]
+
+
+def test_a_quiet_record_wakes_the_loop_if_its_acknowledgement_cannot_leave(following) -> None:
+    node, syncs = following
+    node.peers[2].wire.hold()
+    node.peers[2].send = node.told.append
+    syncs.release()
+    assert rings(node)
+    node.shell.poll_log_writer()
+    assert node.told == ["segment", 7, [b"two"]]
+
+
+def test_a_quiet_record_wakes_the_loop_if_its_sync_fails(following) -> None:
+    node, syncs = following
+    syncs.release(errno.EIO)
+    assert rings(node)
+    node.shell.poll_log_writer()
+    assert node.told == ["segment", StorageError]
+
+
+def test_the_time_until_a_quiet_record_is_heard_is_not_that_of_its_sync(following) -> None:
+    node, syncs = following
+    syncs.release()
+    assert not rings(node)
+    ended_s = time.monotonic()
+    flushed_s = ended_s + 0.05
+    wait_until(lambda: time.monotonic() > flushed_s, "time passes")
+    node.shell.flush()
+    assert node.turn.timings.log_syncs.sum_s < ended_s + 1000 - node.journal.since_s + 0.025
+
+
 def test_no_acknowledgement_leaves_after_a_sync_that_fails(syncing: tuple[Node, HeldSyncs]) -> None:
     node, syncs = syncing
     syncs.release(errno.EIO)
@@ -253,7 +330,7 @@ def test_who_waits_for_a_record_gets_a_turn(node: Node) -> None:
     node.journal.next.calls.append(lambda: node.told.append("called"))
     node.shell.flush()
     node.sync()
-    assert node.told == ["segment", "called", "schedule_if_needed"]
+    assert node.told == ["segment", "called", "schedule"]
 
 
 def test_a_disk_that_fails_ends_the_node(node: Node) -> None:
