@@ -13,7 +13,7 @@ from eraft.shardkv.command_table.grammar import Argument, Option
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, CommandSpec, Kind
 from eraft.shardkv.command_table.times import LateTime, Time
 from eraft.shardkv.errors import INT64_MAX
-from tests.shardkv.commands.redis_server import redis_has
+from tests.shardkv.redis_version import redis_has
 
 FAR_S = 4_000_000_000
 PAST_S = 1_000_000_000

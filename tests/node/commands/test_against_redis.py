@@ -10,7 +10,7 @@ from eraft.shardkv.command_table.specs import COMMANDS
 from tests.node.commands.conftest import RealRedis
 from tests.node.commands.decoding import decoded
 from tests.node.commands.local_node import LocalNode
-from tests.shardkv.commands.redis_server import redis_has
+from tests.shardkv.redis_version import redis_has
 
 SAME = """
 PING | PING x | PING a b | ECHO a | ECHO | SELECT 0 | SELECT 00 | SELECT 1 | SELECT a | SELECT -1

@@ -5,7 +5,8 @@ from typing import Any
 import pytest
 
 from eraft.shardkv.command_table.specs import COMMANDS, CommandSpec, Kind
-from tests.shardkv.commands.redis_server import Connection, redis_has
+from tests.shardkv.commands.redis_server import Connection
+from tests.shardkv.redis_version import redis_has
 
 EVERY = list(COMMANDS.values()) + [
     subcommand for spec in COMMANDS.values() for subcommand in spec.subcommands

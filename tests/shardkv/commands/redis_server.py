@@ -8,19 +8,10 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from eraft.shardkv.command_table.specs import CommandSpec
 from tests.cli.local import WAIT_S
 from tests.hot.parsing import command
 
 SERVER = shutil.which("redis-server")
-VERSION = (7, 0)
-"""The Redis that tests compare with."""
-
-
-def redis_has(spec: CommandSpec) -> bool:
-    """Return whether that Redis has the command, according to its declaration."""
-    major, minor, _ = map(int, spec.since.split("."))
-    return (major, minor) <= VERSION and not spec.name.startswith(b"ERAFT.")
 
 
 class ErrorReply(bytes):

@@ -9,8 +9,9 @@ from eraft import limits
 from eraft._impl import resp
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.errors import SYNTAX_ERROR
-from tests.shardkv.commands.redis_server import Connection, ErrorReply, SimpleReply, redis_has
+from tests.shardkv.commands.redis_server import Connection, ErrorReply, SimpleReply
 from tests.shardkv.group import Group
+from tests.shardkv.redis_version import redis_has
 
 # `command => reply`; the reply as +simple, -error, :number, "bulk", nil or [ ... ].
 TRANSCRIPTS = {

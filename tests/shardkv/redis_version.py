@@ -1,0 +1,11 @@
+"""The version of Redis that tests compare with, and the commands that it has."""
+
+from eraft.shardkv.command_table.specs import CommandSpec
+
+VERSION = (7, 0)
+
+
+def redis_has(spec: CommandSpec) -> bool:
+    """Return whether that Redis has the command, according to its declaration."""
+    major, minor, _ = map(int, spec.since.split("."))
+    return (major, minor) <= VERSION and not spec.name.startswith(b"ERAFT.")
