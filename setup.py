@@ -1,6 +1,7 @@
 """Builds the compiled modules; everything else is in pyproject.toml.
 
 ERAFT_ONLY=none        compiles nothing
+ERAFT_OPTIMIZE=0       gcc's -O0 instead of -O2: builds faster, for tests of the packaging
 ERAFT_TRACE=1          line tracing: for coverage, never for benchmarks
 ERAFT_SANITIZE=1       ASan, UBSan and coverage counters: for `make sanitize` and `make fuzz`
 """
@@ -28,7 +29,7 @@ PY = {"annotation_typing": False, "nonecheck": True, "binding": False}
 LIBRARY = {**PY, "binding": True}
 
 COLD_ERRORS = "eraft/_core/cold_errors.h"
-FLAGS = ["-O2", "-g0", "-fno-plt", "-include", COLD_ERRORS]
+FLAGS = ["-O" + os.environ.get("ERAFT_OPTIMIZE", "2"), "-g0", "-fno-plt", "-include", COLD_ERRORS]
 # No runtime is linked: `make sanitize` preloads that of GCC, and `make fuzz` that of atheris.
 SANITIZER_FLAGS = [
     *("-O1", "-g1", "-fno-omit-frame-pointer"),

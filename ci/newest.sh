@@ -24,7 +24,7 @@ fi
 run() { make "$@" PYTHON="$python" VENV="$work/venv"; }
 
 find eraft -name '*.c' -delete # so that Cython runs with this Python too
-run build
+ERAFT_OPTIMIZE=0 run build
 run test ARGS="--loadscope-reorder tests/hot tests/host tests/examples tests/net \
     tests/cli/test_usage.py tests/cli/lifecycle/test_processes.py tests/cli/test_node_settings.py"
 run demo

@@ -110,7 +110,7 @@ step demo
 make demo
 
 step sdist and wheel, started from an empty environment
-make dist
+ERAFT_OPTIMIZE=0 make dist
 ci/installed.sh dist
 
 step "simulations, which began after the build"
