@@ -11,8 +11,9 @@ differences remain:
   `Replica.replicate`.
 * The slow path drops an acknowledgement if its replica retires before the record is durable, the
   fast path only until the record is made. The entries are durable either way: see `Batch.seal`.
-* A follower applies later: not before the append is durable or a heartbeat comes, and then within
-  `limits.APPLY_DELAY_S`. A replica does not campaign while a committed change is not applied.
+* A follower applies later: not before the next frame or tick after the append is durable, and then
+  within `limits.APPLY_DELAY_S`. A replica does not campaign while a committed change is not
+  applied.
 * Frames may carry an older version of the config table. That only delays the peer's request for the
   table until the next announcement.
 * Frames for a node without a connection are dropped by the link, not by the outbox.
