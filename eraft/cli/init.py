@@ -3,18 +3,14 @@
 from __future__ import annotations
 
 import argparse
-from typing import TYPE_CHECKING
 
 from eraft import limits
 from eraft.cli import address
-from eraft.cli.arguments import add_command, add_json, positive
+from eraft.cli.arguments import Commands, add_command, add_json, positive
 from eraft.cli.files import text_files
 from eraft.errors import ConfigError
 from eraft.net.ports.advertised import unusable
 from eraft.storage.directory import format_directory
-
-if TYPE_CHECKING:
-    from eraft.cli.arguments import Commands
 
 TEXT = """
 Formats DIR, which must not exist or be empty, as the data directory of node N.

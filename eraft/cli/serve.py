@@ -4,14 +4,10 @@ from __future__ import annotations
 
 import argparse
 import logging
-from typing import TYPE_CHECKING
 
 from eraft.cli import logs, node_settings
-from eraft.cli.arguments import add_command
+from eraft.cli.arguments import Commands, add_command
 from eraft.cli.files import text_files
-
-if TYPE_CHECKING:
-    from eraft.cli.arguments import Commands
 
 TEXT = """
 Runs the node of a data directory that `eraft init` has formatted. It stays in

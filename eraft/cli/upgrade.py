@@ -3,15 +3,11 @@
 from __future__ import annotations
 
 import argparse
-from typing import TYPE_CHECKING
 
 from eraft.cli import admin
-from eraft.cli.arguments import CommandFailed, add_command
+from eraft.cli.arguments import CommandFailed, Commands, add_command
 from eraft.cli.nodes import add_nodes, named_nodes
 from eraft.cli.status import status_report
-
-if TYPE_CHECKING:
-    from eraft.cli.arguments import Commands
 
 TEXT = """
 Nodes of two versions of eraft work together. Until all have the new one, the cluster

@@ -5,19 +5,15 @@ from __future__ import annotations
 import argparse
 import time
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from eraft.cli import progress_line
-from eraft.cli.arguments import add_command, if_interrupted, interruptible, positive
+from eraft.cli.arguments import Commands, add_command, if_interrupted, interruptible, positive
 from eraft.cli.backups import archive, group_copies, restoring
 from eraft.cli.backups.archive import Manifest
 from eraft.cli.backups.meter import Meter
 from eraft.cli.files import text_files
 from eraft.cli.nodes import add_nodes, all_nodes
 from eraft.metaserver.users import Accounts
-
-if TYPE_CHECKING:
-    from eraft.cli.arguments import Commands
 
 TEXT = """
 A backup is a directory with all keys, functions and users of a cluster. It is made while

@@ -11,11 +11,11 @@ import stat
 import sys
 from collections.abc import Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING, BinaryIO
+from typing import BinaryIO
 from urllib.parse import urlsplit
 
 from eraft.cli import admin, output, progress_line
-from eraft.cli.arguments import CommandFailed, add_command, interruptible, positive
+from eraft.cli.arguments import CommandFailed, Commands, add_command, interruptible, positive
 from eraft.cli.backups import archive, command_reader, group_copies, redis_import, restoring
 from eraft.cli.backups.command_sender import CommandSender
 from eraft.cli.backups.meter import Meter
@@ -25,9 +25,6 @@ from eraft.cli.files.replacing import replaced
 from eraft.cli.nodes import Nodes, add_nodes, all_nodes
 from eraft.errors import ConfigError, EraftError, ProtocolError
 from eraft.shardkv.types import row_commands
-
-if TYPE_CHECKING:
-    from eraft.cli.arguments import Commands
 
 EXPORT_TEXT = """
 Writes all keys as commands, for `eraft import FILE` into any cluster, or for any Redis from

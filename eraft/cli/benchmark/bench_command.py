@@ -12,14 +12,14 @@ import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import orjson
 import uvloop
 
 from eraft import limits
 from eraft.cli import address, progress_line
-from eraft.cli.arguments import CommandFailed, add_command, positive, seconds
+from eraft.cli.arguments import CommandFailed, Commands, add_command, positive, seconds
 from eraft.cli.benchmark import chart
 from eraft.cli.benchmark.load_generator import LoadGenerator, Outcome, Topology, Workload
 from eraft.cli.files import text_files
@@ -27,9 +27,6 @@ from eraft.cli.files.replacing import replaced
 from eraft.cli.nodes import add_nodes
 from eraft.cli.status import status_report
 from eraft.errors import ConfigError
-
-if TYPE_CHECKING:
-    from eraft.cli.arguments import Commands
 
 DEFAULT_SECONDS = 5.0
 PERCENTILES = (0.5, 0.99, 0.999)

@@ -8,12 +8,11 @@ from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING
 
 from eraft import limits
-from eraft.cli.arguments import add_command, positive
+from eraft.cli.arguments import Commands, add_command, positive
 from eraft.cli.files import text_files
 from eraft.errors import ConfigError
 
 if TYPE_CHECKING:
-    from eraft.cli.arguments import Commands
     from eraft.cli.certificates.ca import CertificateAuthority
 
 TEXT = """

@@ -15,11 +15,11 @@ import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from eraft._impl import hashing
 from eraft.cli import admin
-from eraft.cli.arguments import CommandFailed, add_command
+from eraft.cli.arguments import CommandFailed, Commands, add_command
 from eraft.cli.demo.demo_writer import Writer, stock_client
 from eraft.cli.files import text_files
 from eraft.cli.lifecycle import processes
@@ -27,9 +27,6 @@ from eraft.cli.local_cluster import cluster_file, cluster_nodes
 from eraft.cli.local_cluster.cluster_file import NodeEntry
 from eraft.cli.status import status_report
 from eraft.types import BUCKETS
-
-if TYPE_CHECKING:
-    from eraft.cli.arguments import Commands
 
 KEYS = 3000
 WRITES_BEFORE = 300

@@ -9,10 +9,9 @@ import webbrowser
 from typing import TYPE_CHECKING
 
 from eraft import limits
-from eraft.cli.arguments import CommandFailed, add_command, interruptible
+from eraft.cli.arguments import CommandFailed, Commands, add_command, interruptible
 
 if TYPE_CHECKING:
-    from eraft.cli.arguments import Commands
     from eraft.learn import Lesson
 
 TEXT = """

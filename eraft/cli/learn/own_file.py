@@ -6,16 +6,11 @@ import contextlib
 import runpy
 import signal
 import traceback
-from typing import TYPE_CHECKING
+from collections.abc import Iterator
 
 from eraft import limits
 from eraft.cli.arguments import CommandFailed
-from eraft.learn import LESSONS, play
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from eraft.learn import Lesson
+from eraft.learn import LESSONS, Lesson, play
 
 
 def first_lesson(path: str) -> Lesson:

@@ -8,10 +8,9 @@ from __future__ import annotations
 import argparse
 import signal
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from eraft.cli import node_settings
-from eraft.cli.arguments import add_command, positive, seconds
+from eraft.cli.arguments import Commands, add_command, positive, seconds
 from eraft.cli.files import text_files
 from eraft.cli.local_cluster import (
     cluster_file,
@@ -21,9 +20,6 @@ from eraft.cli.local_cluster import (
     cluster_start,
 )
 from eraft.cli.status import status_command
-
-if TYPE_CHECKING:
-    from eraft.cli.arguments import Commands
 
 TEXT = """
 Makes, starts and breaks a cluster of node processes on this machine, all under

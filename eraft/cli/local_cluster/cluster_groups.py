@@ -8,9 +8,15 @@ from __future__ import annotations
 
 import argparse
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-from eraft.cli.arguments import CommandFailed, add_command, add_json, if_interrupted, positive
+from eraft.cli.arguments import (
+    CommandFailed,
+    Commands,
+    add_command,
+    add_json,
+    if_interrupted,
+    positive,
+)
 from eraft.cli.lifecycle import move_progress
 from eraft.cli.lifecycle.member_changes import LEADER_S
 from eraft.cli.lifecycle.replica_placement import new_group
@@ -19,9 +25,6 @@ from eraft.cli.local_cluster.cluster_file import Cluster
 from eraft.cli.local_cluster.cluster_members import LocalMembers
 from eraft.cli.nodes import runnable
 from eraft.cli.table.meta_operations import joined
-
-if TYPE_CHECKING:
-    from eraft.cli.arguments import Commands
 
 ADD_TEXT = """
 Adds a data group, moves the fewest buckets after which every group has its share

@@ -12,11 +12,18 @@ import sys
 from contextlib import AbstractContextManager
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import orjson
 
-from eraft.cli.arguments import CommandFailed, add_command, add_json, if_interrupted, seconds
+from eraft.cli.arguments import (
+    CommandFailed,
+    Commands,
+    add_command,
+    add_json,
+    if_interrupted,
+    seconds,
+)
 from eraft.cli.lifecycle import config_table
 from eraft.cli.lifecycle.member_changes import NEW_NODE, Members
 from eraft.cli.lifecycle.replica_placement import successor
@@ -24,9 +31,6 @@ from eraft.cli.local_cluster import cluster_file, cluster_nodes, free_ports
 from eraft.cli.local_cluster.cluster_file import Cluster, NodeEntry
 from eraft.cli.local_cluster.free_ports import PORTS_PER_NODE
 from eraft.types import METASERVER_GID
-
-if TYPE_CHECKING:
-    from eraft.cli.arguments import Commands
 
 ADD_TEXT = """
 Formats and starts a new node, with the settings of the others, and waits until

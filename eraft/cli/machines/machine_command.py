@@ -7,12 +7,19 @@ import asyncio
 from collections import Counter
 from functools import partial
 from itertools import chain
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import orjson
 
 from eraft.cli import credentials
-from eraft.cli.arguments import CommandFailed, add_command, add_json, if_interrupted, seconds
+from eraft.cli.arguments import (
+    CommandFailed,
+    Commands,
+    add_command,
+    add_json,
+    if_interrupted,
+    seconds,
+)
 from eraft.cli.lifecycle import move_progress
 from eraft.cli.lifecycle.member_changes import Members, Target
 from eraft.cli.lifecycle.replica_placement import new_group, next_changes, successor
@@ -22,9 +29,6 @@ from eraft.cli.nodes import add_nodes, named_nodes
 from eraft.cli.status import status_report
 from eraft.errors import ProtocolError
 from eraft.types import METASERVER_GID
-
-if TYPE_CHECKING:
-    from eraft.cli.arguments import Commands
 
 TEXT = """
 The machines are those of `eraft up`, or the setting `machine` of `eraft serve`. Every

@@ -7,21 +7,18 @@ import hashlib
 import logging
 from collections.abc import Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from eraft import limits
 from eraft.cli import credentials, node_settings
-from eraft.cli.arguments import add_command, positive
+from eraft.cli.arguments import Commands, add_command, positive
 from eraft.cli.files import text_files
 from eraft.cli.machines import capacity
+from eraft.cli.machines.up_settings import Settings, parse_machines
 from eraft.errors import ConfigError
 from eraft.net.ports.advertised import check_name
 from eraft.node.options import NodeOptions
 from eraft.types import is_loopback, split_address
-
-if TYPE_CHECKING:
-    from eraft.cli.arguments import Commands
-    from eraft.cli.machines.up_settings import Settings
 
 logger = logging.getLogger("eraft.machine")
 
@@ -159,8 +156,6 @@ def remarks(args: argparse.Namespace, values: dict[str, Any]) -> Iterator[str]:
 
 def _settings(values: dict[str, Any]) -> Settings:
     """Return the settings of a machine; a ConfigError names the wrong one."""
-    from eraft.cli.machines.up_settings import Settings, parse_machines
-
     for name in _REQUIRED:
         if not values.get(name):
             raise ConfigError(f"{node_settings.flag(name)} is missing")

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import argparse
-from typing import TYPE_CHECKING
 
 import orjson
 
-from eraft.cli.arguments import add_command, add_json
+from eraft.cli.arguments import Commands, add_command, add_json
 from eraft.cli.nodes import add_nodes, runnable
 from eraft.cli.status import move_status, silent
 from eraft.cli.status.status_report import (
@@ -25,9 +24,6 @@ from eraft.cli.status.status_report import (
 )
 from eraft.node.monitoring.advice import NodeState, name_of, next_step, warned
 from eraft.types import BUCKETS, METASERVER_GID
-
-if TYPE_CHECKING:
-    from eraft.cli.arguments import Commands
 
 TEXT = """
 Asks one node for its config table, and then all nodes in the table for their

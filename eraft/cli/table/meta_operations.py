@@ -6,20 +6,17 @@ import argparse
 import contextlib
 import sys
 from datetime import datetime
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import orjson
 
 from eraft.cli import admin
-from eraft.cli.arguments import CommandFailed, add_command, add_json, positive
+from eraft.cli.arguments import CommandFailed, Commands, add_command, add_json, positive
 from eraft.cli.lifecycle.member_changes import Members
 from eraft.cli.nodes import Nodes, add_nodes, named_nodes, runnable
 from eraft.cli.status import move_status
 from eraft.cli.table import move_operations
 from eraft.cli.table.meta_request import ask, change, show
-
-if TYPE_CHECKING:
-    from eraft.cli.arguments import Commands
 
 START_S = 10.0
 """How long `join` and `replicas` wait for nodes that have not registered yet."""

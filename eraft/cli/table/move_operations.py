@@ -5,13 +5,12 @@ from __future__ import annotations
 import argparse
 import contextlib
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 import orjson
 
 from eraft import limits
 from eraft.cli import admin
-from eraft.cli.arguments import CommandFailed, add_command, if_interrupted, positive
+from eraft.cli.arguments import CommandFailed, Commands, add_command, if_interrupted, positive
 from eraft.cli.lifecycle import move_progress
 from eraft.cli.nodes import Nodes, named_nodes
 from eraft.cli.status import move_status, status_report
@@ -21,9 +20,6 @@ from eraft.metaserver import meta_command, operations
 from eraft.metaserver.bucket_moves import outcome
 from eraft.metaserver.operations import Rebalance
 from eraft.types import BUCKETS
-
-if TYPE_CHECKING:
-    from eraft.cli.arguments import Commands
 
 LOAD_S = 30.0
 """How long a leader has to measure the load before it counts."""

@@ -5,19 +5,22 @@ from __future__ import annotations
 import argparse
 import sys
 import time
-from typing import TYPE_CHECKING
 
 from eraft.cli import admin
-from eraft.cli.arguments import CommandFailed, add_command, if_interrupted, positive, seconds
+from eraft.cli.arguments import (
+    CommandFailed,
+    Commands,
+    add_command,
+    if_interrupted,
+    positive,
+    seconds,
+)
 from eraft.cli.lifecycle import processes
 from eraft.cli.nodes import add_nodes, runnable
 from eraft.cli.status import silent, status_report
 from eraft.errors import ConfigError, EraftError
 from eraft.node.monitoring.advice import name_of
 from eraft.types import METASERVER_GID
-
-if TYPE_CHECKING:
-    from eraft.cli.arguments import Commands
 
 ELECTION_S = 5.0
 """A group must be leaderless this long, as it may only be in an election."""
