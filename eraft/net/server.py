@@ -96,7 +96,7 @@ class Server:
         self.listeners.start(self.ports.accepts)
         ticker.start()
         for number in (signal.SIGTERM, signal.SIGINT):
-            asyncio.get_running_loop().add_signal_handler(number, self._signalled, number)
+            asyncio.get_running_loop().add_signal_handler(number, self.stop, number.name)
         self._directory.write_pid()  # a signal removes it from now on
         gc.collect()
         gc.freeze()
@@ -134,9 +134,6 @@ class Server:
         await self.disk_work.close(clean=clean)
         logger.info("stopped")
         return EXIT_OK if clean else EXIT_FAILED
-
-    def _signalled(self, number: int) -> None:
-        self.stop(signal.Signals(number).name)
 
     def stop(self, why: str) -> None:
         """Hand over what the node leads and stop; when called again, stop at once."""

@@ -6,7 +6,7 @@ import hashlib
 import secrets
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Final
 
@@ -76,15 +76,12 @@ def reserved(nodes: Nodes) -> Iterator[tuple[CommandSender, admin.Connection]]:
             operator.call("META", "DELUSER", checker, user)
             _refuse_keys(keys)
         _reserve(nodes, operator, user)
-        sender = CommandSender(addresses, user, password)
-        try:
+        with closing(CommandSender(addresses, user, password)) as sender:
             while keys:  # those of an interrupted restore
                 _delete_keys(nodes, sender)
                 keys = _count_keys(nodes)
             yield sender, operator
             operator.call("META", "DELUSER", checker, user)
-        finally:
-            sender.close()
 
 
 def _refuse_keys(keys: int) -> None:

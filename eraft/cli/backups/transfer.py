@@ -132,13 +132,10 @@ def _sender(nodes: Nodes) -> Iterator[CommandSender]:
     gets a temporary user.
     """
     addresses = restoring.client_addresses(nodes)
-    sender = CommandSender(addresses)
-    try:
+    with contextlib.closing(CommandSender(addresses)) as sender:
         if mine.user or not sender.wants_login():
             yield sender
             return
-    finally:
-        sender.close()
     user, password = f"eraft-import-{secrets.token_hex(4)}", secrets.token_hex(32).encode()
     digest = hashlib.sha256(password).hexdigest()
     nodes.ask("META", "SETUSER", user, "reset", "on", f"#{digest}", "~*", "+set", "+cluster|slots")

@@ -76,7 +76,7 @@ def run(args: argparse.Namespace) -> int:
     else:
         directory = Path(tempfile.mkdtemp(prefix="demo-", dir=Path.cwd()))
     demo = Demo(directory)
-    before = signal.signal(signal.SIGTERM, _interrupt)
+    before = signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         demo.show()
     except CommandFailed as failure:
@@ -90,10 +90,6 @@ def run(args: argparse.Namespace) -> int:
             demo.remove()
         signal.signal(signal.SIGTERM, before)
     return 0
-
-
-def _interrupt(number: int, frame: object) -> None:
-    raise KeyboardInterrupt
 
 
 class Demo:
