@@ -52,7 +52,7 @@ def rebalanced(
         counts = Counter(owners)
         wanted = shares(weights, counts=counts)
         surplus = {gid: counts[gid] - wanted.get(gid, 0) for gid in {*counts, *weights}}
-        return _shifted(owners, surplus, [1] * BUCKETS, {*counts} - {*weights})
+        return _Shift(owners, surplus, [1] * BUCKETS, {*counts} - {*weights}).run()
     length = BUCKETS // len(loads)
     sum_of_weights = sum(weights.values())
     sizes = [(load + 1) * sum_of_weights for load in loads for _ in range(length)]
@@ -60,7 +60,7 @@ def rebalanced(
     surplus = {gid: -total * weight for gid, weight in weights.items()}
     for gid, size in zip(owners, sizes, strict=True):
         surplus[gid] = surplus.get(gid, 0) + size
-    return _shifted(owners, surplus, sizes, {*owners} - {*weights})
+    return _Shift(owners, surplus, sizes, {*owners} - {*weights}).run()
 
 
 def vacated(owners: Sequence[int], gid: int, weights: Mapping[int, int]) -> list[int]:
@@ -79,31 +79,16 @@ def vacated(owners: Sequence[int], gid: int, weights: Mapping[int, int]) -> list
         for other in full:
             del open_to[other]
     surplus = {other: counts[other] - count for other, count in wanted.items()}
-    return _shifted(owners, {**surplus, gid: counts[gid]}, [1] * BUCKETS, {gid})
+    return _Shift(owners, {**surplus, gid: counts[gid]}, [1] * BUCKETS, {gid}).run()
 
 
-def _shifted(
-    owners: Sequence[int],
-    surplus: Mapping[int, int],
-    sizes: Sequence[int],
-    leaving: Collection[int],
-) -> list[int]:
-    """Return the owners after groups with a surplus gave buckets to those that lack some.
+class _Shift:
+    """The owners of the buckets while groups with a surplus give some to those that lack some.
 
     The surpluses sum to 0; a negative one is what a group lacks. `sizes` has the size of each
     bucket. At the end the groups in `leaving` have no buckets. Every other group is within the size
     of the largest bucket from 0, unless it has taken the remainder of a leaving group.
     """
-    shift = _Shift(owners, surplus, sizes, leaving)
-    shift.distribute()
-    shift.rounding = False
-    shift.distribute()
-    shift.empty()
-    return shift.owners
-
-
-class _Shift:
-    """The owners of the buckets while groups with a surplus give some away."""
 
     def __init__(
         self,
@@ -112,8 +97,8 @@ class _Shift:
         sizes: Sequence[int],
         leaving: Collection[int],
     ) -> None:
-        self.owners = [*owners]
-        self.rounding = True
+        self._owners = [*owners]
+        self._rounding = True
         """Whether a bucket is given only if that brings both groups nearer to 0, and not only their
         sum. Some buckets may then remain for a second pass, above all those of groups that leave.
         """
@@ -125,21 +110,29 @@ class _Shift:
         """A heap that begins with the group that lacks most; some entries are out of date."""
         heapify(self._lacking)
 
-    def distribute(self) -> None:
+    def run(self) -> list[int]:
+        """Return the owners at the end."""
+        self._distribute()
+        self._rounding = False
+        self._distribute()
+        self._empty()
+        return self._owners
+
+    def _distribute(self) -> None:
         """Let each group give its surplus away."""
         held: dict[int, list[tuple[int, int]]] = {}
-        for start, end, gid in ranges_of(self.owners):
+        for start, end, gid in ranges_of(self._owners):
             held.setdefault(gid, []).append((start, end))
         for gid in sorted(self._surplus):
             if self._surplus[gid] > 0:
                 self._give(gid, held.get(gid, []))
 
-    def empty(self) -> None:
+    def _empty(self) -> None:
         """Hand out the remaining buckets of leaving groups, which are larger than any deficit."""
-        for start, end, giver in ranges_of(self.owners):
+        for start, end, giver in ranges_of(self._owners):
             if giver in self._leaving:
                 taker = self._neediest()
-                self.owners[start : end + 1] = [taker] * (end - start + 1)
+                self._owners[start : end + 1] = [taker] * (end - start + 1)
                 self._surplus[taker] += sum(self._sizes[start : end + 1])
 
     def _give(self, giver: int, held: list[tuple[int, int]]) -> None:
@@ -151,9 +144,9 @@ class _Shift:
         rest: list[tuple[int, int]] = []
         for start, end in held:
             if start > 0:
-                start = self._take(self.owners[start - 1], giver, range(start, end + 1))
+                start = self._take(self._owners[start - 1], giver, range(start, end + 1))
             if end < BUCKETS - 1:
-                end = self._take(self.owners[end + 1], giver, range(end, start - 1, -1))
+                end = self._take(self._owners[end + 1], giver, range(end, start - 1, -1))
             if start <= end:
                 rest.append((start, end))
         for start, end in sorted(rest, key=lambda span: (span[1] - span[0], span)):
@@ -183,9 +176,9 @@ class _Shift:
                 return bucket
             if max(has, lacks) < self._largest and giver not in self._leaving:
                 return bucket  # more would move many small buckets for little
-            if (2 * min(has, lacks) if self.rounding else has + lacks) <= size:
+            if (2 * min(has, lacks) if self._rounding else has + lacks) <= size:
                 return bucket
             surplus[giver] -= size
             surplus[taker] += size
-            self.owners[bucket] = taker
+            self._owners[bucket] = taker
         return buckets.stop

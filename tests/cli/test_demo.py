@@ -20,11 +20,6 @@ def test_keys_are_different_and_of_the_group():
     assert all(hashing.bucket_of(key.encode()) < 100 for key in keys)
 
 
-def test_batches_keep_all_items_in_order():
-    items = [str(n) for n in range(7)]
-    assert [*demo_command.batches(items, 3)] == [items[:3], items[3:6], items[6:]]
-
-
 def test_a_failed_check_ends_the_demo(tmp_path, capsys):
     shown = Demo(tmp_path)
     shown._check(True, "water is wet")

@@ -94,13 +94,11 @@ class CommandSender:
                 self._owners = []
                 time.sleep(0.2)
 
-    def _sorted(self, commands: Iterable[Command]) -> tuple[list[str], list[list[Command]]]:
+    def _sorted(self, commands: Sequence[Command]) -> tuple[list[str], list[list[Command]]]:
         """Group the commands by node; return the nodes and their commands."""
-        listed = list(commands)
         found: defaultdict[str, list[Command]] = defaultdict(list)
-        for command, bucket in zip(
-            listed, hashing.buckets_of([command.key for command in listed]), strict=True
-        ):
+        buckets = hashing.buckets_of([command.key for command in commands])
+        for command, bucket in zip(commands, buckets, strict=True):
             found[self._owners[bucket]].append(command)
         return list(found), list(found.values())
 

@@ -138,7 +138,7 @@ def run(args: argparse.Namespace) -> int:
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
         rows = runner.run(bench.run())
     report = {
-        "impl": impl_of(nodes),
+        "impl": "+".join(sorted({node["impl"] for node in nodes})),
         "nodes": len(nodes),
         "clients": args.clients,
         "pipeline": args.pipeline,
@@ -173,10 +173,6 @@ def measurable(nodes: list[dict[str, Any]], impl: str | None) -> list[dict[str, 
         if impl is not None and node["impl"] != impl:
             raise ConfigError(f"{name} runs the implementation {node['impl']}, not {impl}")
     return nodes
-
-
-def impl_of(nodes: list[dict[str, Any]]) -> str:
-    return "+".join(sorted({node["impl"] for node in nodes}))
 
 
 def local_pids(nodes: list[dict[str, Any]]) -> list[int]:

@@ -376,8 +376,8 @@ class Demo:
     def _read_back(self, writer: Writer | None = None) -> None:
         """Read every acknowledged write and check that none is lost."""
         expected = self._expected | (dict(writer.acknowledged) if writer else {})
-        lost = []
-        for keys in batches(list(expected), READ_BATCH):
+        unread, lost = iter(expected), []
+        while keys := list(itertools.islice(unread, READ_BATCH)):
             values = self._client.mget_nonatomic(keys)
             lost += [key for key, got in zip(keys, values, strict=True) if got != expected[key]]
         self._check(
@@ -412,8 +412,3 @@ def keys_of(table: dict[str, Any], gid: int) -> Iterator[str]:
         bucket = hashing.bucket_of(b"write:%d" % n)
         if any(start <= bucket <= end for start, end in ranges):
             yield f"write:{n}"
-
-
-def batches(items: list[str], count: int) -> Iterator[list[str]]:
-    for n in range(0, len(items), count):
-        yield items[n : n + count]

@@ -48,10 +48,6 @@ class Members:
         """Send a META command to the first node that answers; Refused if the answer is an error."""
         return self.nodes.ask("META", *words)
 
-    def know(self, node_id: int, where: str) -> None:
-        """Add a node that can be asked."""
-        self.nodes.know(node_id, where)
-
     def table(self) -> Table:
         """Return the newest config table."""
         try:

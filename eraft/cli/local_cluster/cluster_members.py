@@ -198,7 +198,7 @@ class LocalMembers(Members):
             cluster_file.save(self._directory, self._cluster)
         cluster_nodes.wait_answers(node)
         self.wait_registered(node.id)
-        self.know(node.id, node.admin)
+        self.nodes.know(node.id, node.admin)
 
     def remove_node(self, node: NodeEntry) -> None:
         """Remove a node without replicas, and stop its process."""

@@ -271,7 +271,7 @@ def _wait_for_new(members: Members, name: str, old: dict[int, dict[str, Any]]) -
         nodes = _nodes_on(members, name)
         found[:] = sorted(nodes.keys() - old.keys())
         for node_id in found:
-            members.know(node_id, nodes[node_id]["admin"])
+            members.nodes.know(node_id, nodes[node_id]["admin"])
         ready = set(found) <= members.serving()
         return "" if len(found) >= len(old) and ready else f"{name} has not started its new nodes"
 

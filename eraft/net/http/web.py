@@ -101,7 +101,7 @@ class WebConnection(NodeConnection, asyncio.Protocol):
         """Ends a request that does not become complete, None if none is expected."""
         self._pages: dict[bytes, Callable[[], None]] = {
             b"/": lambda: self._send(200, self._web.page, _HTML),
-            b"/cluster.json": self._send_overview,
+            b"/cluster.json": lambda: self._send(200, self._web.overview.body(), _JSON),
             b"/metrics": self._send_metrics,
             b"/health": lambda: self._send_findings(health.faults),
             b"/ready": lambda: self._send_findings(health.unready_reasons),
@@ -235,9 +235,6 @@ class WebConnection(NodeConnection, asyncio.Protocol):
 
     def _send_metrics(self) -> None:
         self._web.exposition.get(lambda text: self._send(200, text, CONTENT_TYPE_LATEST))
-
-    def _send_overview(self) -> None:
-        self._send(200, self._web.overview.body(), _JSON)
 
     def _send_findings(self, look: Callable[[Node], Sequence[str]]) -> None:
         node = self.shell.node
