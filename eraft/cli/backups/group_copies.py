@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import Any, BinaryIO, Final
+from typing import Any, Final
 
 from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed
@@ -93,30 +93,12 @@ def copy_all(nodes: Nodes, directory: Path, meter: Meter) -> tuple[Part, ...]:
             raise
 
 
-class _Hashed:
-    """A file whose digest is made while it is written."""
-
-    def __init__(self, file: BinaryIO) -> None:
-        self.digest = hashlib.sha256()
-        self.size_bytes = 0
-        self._file = file
-
-    def write(self, data: bytes) -> None:
-        self._file.write(data)
-        self.digest.update(data)
-        self.size_bytes += len(data)
-
-
 def _copy_part(nodes: Nodes, directory: Path, gid: int, meter: Meter) -> Part:
     """Write the part of a group; restart if the leader fails."""
     path = directory / f"group-{gid}.resp"
     for attempt in range(_RETRIES):
         try:
-            with open(path, "wb", opener=private) as file:
-                output = _Hashed(file)
-                head = copy_group(nodes, gid, output.write, meter)
-                file.flush()
-                os.fsync(file.fileno())
+            return _write_part(nodes, path, gid, meter)
         except OSError as error:
             raise CommandFailed(f"{path}: {error.strerror}; the backup is not complete") from error
         except EraftError as error:
@@ -124,14 +106,19 @@ def _copy_part(nodes: Nodes, directory: Path, gid: int, meter: Meter) -> Part:
                 raise
             meter.say(f"group {gid} begins again: {error}")
             time.sleep(1)
-        else:
-            ranges = tuple((first, last) for first, last in head["buckets"])
-            return Part(
-                gid,
-                head["index"],
-                ranges,
-                head["keys"],
-                output.size_bytes,
-                output.digest.hexdigest(),
-            )
     raise AssertionError("the last attempt returns or raises")
+
+
+def _write_part(nodes: Nodes, path: Path, gid: int, meter: Meter) -> Part:
+    digest = hashlib.sha256()
+    with open(path, "wb", opener=private) as file:
+
+        def write(data: bytes) -> None:
+            file.write(data)
+            digest.update(data)
+
+        head = copy_group(nodes, gid, write, meter)
+        file.flush()
+        os.fsync(file.fileno())
+        ranges = tuple((first, last) for first, last in head["buckets"])
+        return Part(gid, head["index"], ranges, head["keys"], file.tell(), digest.hexdigest())

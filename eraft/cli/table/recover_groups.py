@@ -165,11 +165,10 @@ def _after_elections(args: argparse.Namespace) -> status_report.Status:
     report = status_report.find(args)
     if not all(map(status_report.leader_of, report["groups"])):
         print(f"waits {ELECTION_S:.0f} s, as groups may be electing leaders", file=sys.stderr)
-    while True:
-        if time.monotonic() >= until_s or all(map(status_report.leader_of, report["groups"])):
-            return report
+    while time.monotonic() < until_s and not all(map(status_report.leader_of, report["groups"])):
         time.sleep(0.5)
         report = status_report.find(args)
+    return report
 
 
 def _chosen(report: status_report.Status, gid: int | None) -> list[int]:
