@@ -47,21 +47,21 @@ class MoveProposals:
         applied = self._shard.applied
         return min((it.index for it in self._last.values() if it.index > applied), default=NEVER)
 
-    def command(self, epoch: int, name: bytes, *numbers: int) -> None:
+    def command(self, name: bytes, epoch: int, *numbers: int) -> None:
         """Propose a command, unless the last proposal of the move is under way.
 
         The state machine may refuse a command, so the same one is not repeated at once.
         """
         now_s = self._shard.turn.now_s
         last = self._last.get(epoch)
-        words = (name, *numbers)
+        words = (name, epoch, *numbers)
         repeated = last is not None and last.words == words
         if repeated and last is not None and now_s < last.at_s + limits.MOVE_TELL_AGAIN_S:
             return
         if self.under_way(epoch) or not self.possible:
             return
         batch = self.entry()
-        batch.add([name, *(b"%d" % number for number in numbers)])
+        batch.add([name, *(b"%d" % number for number in (epoch, *numbers))])
         self.propose(epoch, batch, words)
 
     @property

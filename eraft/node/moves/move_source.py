@@ -136,7 +136,7 @@ class Exporter:
                 if frozen_s != NEVER:
                     self._frozen_s[run.epoch] = NEVER
                     self._record_end(run, self._shard.turn.now_s - frozen_s)
-                self._proposals.command(run.epoch, b"_RELEASE", run.epoch)
+                self._proposals.command(b"_RELEASE", run.epoch)
             elif run.epoch in self._cancelled:
                 self._resume(run.epoch, run.peer, run.start, run.end, cancelled=True)
         elif closed:
@@ -173,7 +173,7 @@ class Exporter:
             self._resume(move.epoch, move.dst, move.start, move.end, cancelled=False)
 
     def _resume(self, epoch: int, dst: int, start: int, end: int, *, cancelled: bool) -> None:
-        self._proposals.command(epoch, b"_RESUME", epoch, dst, start, end, cancelled)
+        self._proposals.command(b"_RESUME", epoch, dst, start, end, cancelled)
 
     # Answers
 
@@ -196,7 +196,7 @@ class Exporter:
             if pending.node_id == shard.host.node_id and shard.has_outdated_writes:
                 return False
         elif pull.freeze:
-            proposals.command(pull.epoch, b"_FREEZE", pull.epoch)
+            proposals.command(b"_FREEZE", pull.epoch)
             return False
         page = self._page(pull, run)
         self.budget_bytes -= page.work_bytes
@@ -210,7 +210,7 @@ class Exporter:
             return self._router.closed(pull.epoch)
         if move.cancelling or move.src != self._shard.gid:
             return True
-        self._proposals.command(move.epoch, b"_EXPORT", move.epoch, move.dst, move.start, move.end)
+        self._proposals.command(b"_EXPORT", move.epoch, move.dst, move.start, move.end)
         return False
 
     def _page(self, pull: Pull, run: Run) -> Page:

@@ -165,7 +165,7 @@ class Importer:
                 self._carry_out(move, step)
         for run in ownership.moving_runs:
             if run.state == State.IMPORTING and self._router.closed(run.epoch):
-                self._propose_command(b"_CANCEL", run.epoch, run.peer, run.start, run.end)
+                self._proposals.command(b"_CANCEL", run.epoch, run.peer, run.start, run.end)
         group = table.groups.get(gid)
         leaves = group is not None and not group.weight
         has_some = ownership.moving or State.OWNED in ownership.states
@@ -179,10 +179,7 @@ class Importer:
             self._report_end(move, activated=step is Step.ACTIVATED)
         else:
             name = b"_IMPORT" if step is Step.IMPORT else b"_CANCEL"
-            self._propose_command(name, move.epoch, move.src, move.start, move.end)
-
-    def _propose_command(self, name: bytes, epoch: int, src: int, start: int, end: int) -> None:
-        self._proposals.command(epoch, name, epoch, src, start, end)
+            self._proposals.command(name, move.epoch, move.src, move.start, move.end)
 
     def _report_end(self, move: Move, *, activated: bool) -> None:
         """Tell the source and the metaserver how a move has ended, until the table shows it."""

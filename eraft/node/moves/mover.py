@@ -19,6 +19,12 @@ from eraft.node.snapshots.rate import Rate
 from eraft.node.table.catalog import Catalog
 from eraft.node.table.meta_client import MetaClient
 
+_MESSAGES: dict[int, type[Pull | Page | Word]] = {
+    frames.MOVE_PULL: Pull,
+    frames.MOVE_PAGE: Page,
+    frames.MOVE_WORD: Word,
+}
+
 
 @dataclass(slots=True, frozen=True)
 class _Sides:
@@ -78,14 +84,7 @@ class Mover:
 
     def on_frame(self, node_id: int, kind: int, body: bytes) -> None:
         """Called with a frame of another node; ProtocolError if it is malformed."""
-        message: Pull | Page | Word
-        if kind == frames.MOVE_PULL:
-            message = Pull.decode(body)
-        elif kind == frames.MOVE_PAGE:
-            message = Page.decode(body)
-        else:
-            message = Word.decode(body)
-        self._inbox.append((node_id, message))
+        self._inbox.append((node_id, _MESSAGES[kind].decode(body)))
         self.woken = True
 
     def _send(self, node_id: int, message: Pull | Page | Word) -> None:
