@@ -48,15 +48,9 @@ def node_bytes(client_memory_bytes: int) -> int:
     return limits.NODE_BYTES + max(0, client_memory_bytes)
 
 
-def measure(machine: Path = cgroups.MACHINE, allowed: int | None = None) -> Capacity:
-    """Return the CPU and memory limits of this process.
-
-    Args:
-        machine: The root directory, below which the kernel's files are.
-        allowed: The number of CPUs that the process may run on, if it is not this one.
-    """
-    if allowed is None:
-        allowed = len(os.sched_getaffinity(0))
+def measure(machine: Path = cgroups.MACHINE) -> Capacity:
+    """Return the CPU and memory limits of this process; the kernel's files are below `machine`."""
+    allowed = len(os.sched_getaffinity(0))
     cpus = min([(float(allowed), "those it may run on"), *_quotas(machine)])
     memory = min([*_memory(machine)], default=(limits.COUNT_LIMIT, "unknown"))
     return Capacity(max(1, int(cpus[0])), cpus[1], *memory)

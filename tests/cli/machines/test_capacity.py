@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
@@ -15,6 +16,12 @@ V1 = "3{n} 28 0:3{n} {top} /sys/fs/cgroup/{names} ro,nosuid master:1{n} - cgroup
 PID = 17
 NONE = "9223372036854771712"
 """What version 1 says if there is no limit."""
+
+
+def measure(root: Path, allowed: int) -> capacity.Capacity:
+    """Return the capacity of a process that may run on so many CPUs."""
+    with mock.patch("os.sched_getaffinity", return_value=range(allowed)):
+        return capacity.measure(root)
 
 
 def v1(top: str, *controllers: str) -> list[str]:
@@ -133,20 +140,20 @@ CASES = {
 @pytest.mark.parametrize("case", CASES)
 def test_limits_are_found(tmp_path: Path, case: str) -> None:
     own, mounts, files, cpus, memory_mib = CASES[case]
-    found = capacity.measure(machine(tmp_path, own, mounts, files), allowed=16)
+    found = measure(machine(tmp_path, own, mounts, files), allowed=16)
     assert (found.cpus, found.memory_bytes) == (cpus, memory_mib * MIB), found
 
 
 def test_the_cpus_that_the_process_may_run_on_count(tmp_path: Path) -> None:
     files = {"cpu.max": "800000 100000"}
     root = machine(tmp_path, ["0::/"], [V2.format(top="/")], files)
-    assert capacity.measure(root, allowed=3).cpus == 3
-    assert capacity.measure(root, allowed=12).cpus == 8
+    assert measure(root, allowed=3).cpus == 3
+    assert measure(root, allowed=12).cpus == 8
 
 
 def test_nodes_fit_into_the_memory(tmp_path: Path) -> None:
     files = {"memory.max": f"{4096 * MIB}"}
-    found = capacity.measure(machine(tmp_path, ["0::/"], [V2.format(top="/")], files), allowed=12)
+    found = measure(machine(tmp_path, ["0::/"], [V2.format(top="/")], files), allowed=12)
     assert found.nodes(limits.CLIENT_MEMORY_BYTES) == 6
     assert found.nodes(128 * MIB) == 12
     assert found.nodes(64 * limits.KIB * MIB) == 1
@@ -157,7 +164,7 @@ def test_nodes_fit_into_the_memory(tmp_path: Path) -> None:
 
 
 def test_a_chroot_without_the_kernels_files_has_the_cpus(tmp_path: Path) -> None:
-    assert capacity.measure(tmp_path, allowed=2).nodes(512 * MIB) == 2
+    assert measure(tmp_path, allowed=2).nodes(512 * MIB) == 2
 
 
 @pytest.mark.parametrize(
