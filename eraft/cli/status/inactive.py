@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from eraft.cli.status import silent
+from eraft.cli.status.silent import Status
 from eraft.node.faults import Code, Fault, code_of
-
-Status = dict[str, Any]
 
 JOIN_S = 10.0
 """So long after its start a node is registered, and has a connection to each node in its reach."""

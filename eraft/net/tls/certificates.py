@@ -42,7 +42,7 @@ class Certificates:
         self._owner = ""
         """The machine whose certificate is in use."""
         self._needs_client_certs = options.tls_client_certs
-        self._seen: tuple[object, ...]
+        self._seen = self._state()
         """The state of the files when they were read last."""
         self._changing: tuple[object, ...] = ()
         """A newer state, which may be one of several files that are being replaced."""
@@ -60,7 +60,6 @@ class Certificates:
         self.clients: ssl.SSLContext
         self.dialling: ssl.SSLContext
         """For outgoing peer connections."""
-        self._seen = self._state()
         self._load()
         self._check_expiry()
 

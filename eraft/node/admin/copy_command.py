@@ -11,11 +11,10 @@ from eraft.errors import ProtocolError, StoreStalled, stops_node
 from eraft.node.node import Node
 from eraft.node.replica.read_request import LoneRead
 from eraft.node.shards.shard_replica import ShardReplica
+from eraft.node.table.meta_client import OnAnswer
 from eraft.node.turn import Job, Turn
 from eraft.shardkv.types import row_commands
 from eraft.storage import rows as layout
-
-Answer = Callable[[dict[str, Any]], None]
 
 _BUCKET = slice(layout.PREFIX_BYTES, layout.PREFIX_BYTES + 2)
 
@@ -76,7 +75,7 @@ class Copying:
         self._gone = gone
         self._copy: Copy | None = None
 
-    def begin(self, gid: int, answer: Answer) -> None:
+    def begin(self, gid: int, answer: OnAnswer) -> None:
         """Take a copy of a group that this node leads, with all that was acknowledged before."""
         shard = self._node.replicas.get(gid)
         if not isinstance(shard, ShardReplica) or not shard.serving:
@@ -109,7 +108,7 @@ class _Beginning(LoneRead):
     __slots__ = ("_answer", "_take")
 
     def __init__(
-        self, turn: Turn, take: Callable[[ShardReplica], dict[str, Any]], answer: Answer
+        self, turn: Turn, take: Callable[[ShardReplica], dict[str, Any]], answer: OnAnswer
     ) -> None:
         super().__init__(turn)
         self._take = take

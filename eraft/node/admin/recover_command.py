@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
 
 from eraft import limits
 from eraft.metaserver.operations import Recover
 from eraft.node.monitoring.advice import name_of
 from eraft.node.node import Node
+from eraft.node.table.meta_client import OnAnswer
 from eraft.types import METASERVER_GID
-
-OnAnswer = Callable[[dict[str, Any]], None]
 
 
 def recover(

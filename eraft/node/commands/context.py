@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import InitVar, dataclass
 from random import Random
 from typing import Any, NamedTuple, TypeAlias
 
@@ -56,43 +56,31 @@ class Link(NamedTuple):
     unsent_bytes: int
 
 
+@dataclass(eq=False, repr=False)
 class ServerContext:
     """The node as server commands see it."""
 
-    def __init__(
-        self,
-        turn: Turn,
-        router: Router,
-        options: NodeOptions,
-        client_address: str,
-        *,
-        authenticator: Authenticator,
-        random: Random,
-        cluster_id: str,
-        pid: int,
-        clients: Mapping[int, ConnectedClient],
-        memory: ClientMemory,
-        statistics: Statistics,
-        count_held: Callable[[], int],
-        count_keys: Callable[[], tuple[int, int]],
-    ) -> None:
-        self.turn = turn
-        self.router = router
-        self.authenticator = authenticator
-        self.random = random
-        self.cluster_id = cluster_id
-        self.pid = pid
-        self.clients = clients
-        """By id, oldest first."""
-        self.memory = memory
-        self.statistics = statistics
-        self.count_held = count_held
-        """Returns how many connections wait for a leader."""
-        self.count_keys = count_keys
-        """Returns how many keys the groups led here have, and about how many of these expire."""
-        self.run_id = f"{random.getrandbits(160):040x}"
+    turn: Turn
+    router: Router
+    options: InitVar[NodeOptions]
+    client_address: InitVar[str]
+    authenticator: Authenticator
+    random: Random
+    cluster_id: str
+    pid: int
+    clients: Mapping[int, ConnectedClient]
+    """By id, oldest first."""
+    memory: ClientMemory
+    statistics: Statistics
+    count_held: Callable[[], int]
+    """Returns how many connections wait for a leader."""
+    count_keys: Callable[[], tuple[int, int]]
+    """Returns how many keys the groups led here have, and about how many of these expire."""
+
+    def __post_init__(self, options: NodeOptions, client_address: str) -> None:
+        self.run_id = f"{self.random.getrandbits(160):040x}"
         """New at each start."""
-        self.started_s = turn.now_s
+        self.started_s = self.turn.now_s
         self.usage = Usage()
         """As the shell has last measured it."""
         self.progress: Callable[[], Sequence[Mapping[str, object]]] = list
@@ -105,9 +93,9 @@ class ServerContext:
         """Set by the shell, which has the sockets."""
         self.answers: dict[tuple[bytes, ...], Any] = {}
         """Replies by command, cached until this turn ends: they are the same for all clients."""
-        self.scripts = Scripts(authenticator, turn)
-        self.settings = Settings(options, client_address, turn)
-        self.pause = Pause(turn)
+        self.scripts = Scripts(self.authenticator, self.turn)
+        self.settings = Settings(options, client_address, self.turn)
+        self.pause = Pause(self.turn)
 
     @property
     def sessions(self) -> list[Session]:

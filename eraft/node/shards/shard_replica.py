@@ -28,7 +28,6 @@ class ShardReplica(ShardBase):
     """Answers clients of its group; `proposing` makes entries of their writes."""
 
     proposing: Proposing
-    loads: Loads
 
     def __init__(
         self,

@@ -134,7 +134,6 @@ class SnapshotReceiver:
             if now_s - incoming.progress_s > limits.SNAPSHOT_KEEP_S and not incoming.sink.complete:
                 self._give_up(incoming, "nothing more arrives")
             elif incoming.again:
-                incoming.again = False
                 self._ask(incoming, again=True)
             elif now_s - incoming.asked_s >= limits.SNAPSHOT_RETRY_S:
                 self._ask(incoming, again=not incoming.sink.complete)
