@@ -54,7 +54,10 @@ class MetaStateMachine:
         if newest is None:
             return self._initial
         if newest != self._newest.version:
-            self._newest = _readable(VersionChain(rows).at(newest), newest)
+            table = VersionChain(rows).at(newest)
+            if table is None:
+                raise InvariantViolation(f"version {newest} of the config table cannot be read")
+            self._newest = table
         return self._newest
 
     @staticmethod
@@ -145,12 +148,6 @@ class MetaStateMachine:
             "revision": changed.revision,
             "removed": len(accounts.users.keys() - changed.users.keys()),
         }
-
-
-def _readable(table: ConfigTable | None, version: int) -> ConfigTable:
-    if table is None:
-        raise InvariantViolation(f"version {version} of the config table cannot be read")
-    return table
 
 
 def _outcome(table: ConfigTable, operation: Change, time_ms: int) -> Outcome:

@@ -130,7 +130,8 @@ def run(args: argparse.Namespace) -> int:
         raise ConfigError(f"--keys {args.keys}: at most {MAX_KEYS}")
     if args.value_bytes > limits.VALUE_SIZE_BYTES:
         raise ConfigError(f"--value-bytes {args.value_bytes}: at most {limits.VALUE_SIZE_BYTES}")
-    nodes = measurable(find_nodes(args), args.impl)
+    answering = [node for node in status_report.find(args)["nodes"] if "error" not in node]
+    nodes = measurable(answering, args.impl)
     topology = Topology([node["client"] for node in nodes])
     topology.learn()
     pids = local_pids(nodes)
@@ -154,11 +155,6 @@ def run(args: argparse.Namespace) -> int:
         with replaced(Path(args.chart)) as file:
             file.write(draw(report).encode())
     return 1 if any(row["errors"] for row in rows) else 0
-
-
-def find_nodes(args: argparse.Namespace) -> list[dict[str, Any]]:
-    """Return the STATUS of every node that answers."""
-    return [node for node in status_report.find(args)["nodes"] if "error" not in node]
 
 
 def measurable(nodes: list[dict[str, Any]], impl: str | None) -> list[dict[str, Any]]:

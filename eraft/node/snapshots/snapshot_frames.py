@@ -77,7 +77,7 @@ def decode_request(rest: bytes) -> tuple[bool, Cursor]:
 
 def decode_end(rest: bytes) -> Reason:
     """Return why a transfer ends; ProtocolError if the frame is malformed."""
-    if len(rest) != 1 or rest[0] not in _REASONS:
+    if len(rest) != 1 or rest[0] not in tuple(Reason):
         raise ProtocolError(f"snapshot end: unknown reason {rest[:8]!r}")
     return Reason(rest[0])
 
@@ -93,6 +93,3 @@ def decode_id(metadata: bytes) -> int:
         raise ProtocolError(f"snapshot offer: an id of {len(metadata)} bytes")
     found: int = _ID.unpack(metadata)[0]
     return found
-
-
-_REASONS = frozenset(int(reason) for reason in Reason)
