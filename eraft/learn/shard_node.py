@@ -144,7 +144,7 @@ class ShardNode(Node):
     def receive_frame(self, frame: Frame) -> None:
         """Take what the leader of the other group says."""
         if self.raft is not None:
-            self.shard.mover.on_frame(frame.sender, frame.kind, frame.body)
+            self.shard.mover.on_frame(frame.kind, frame.sender, frame.body)
             self.turn()
 
     def on_disconnected(self, node_id: int) -> None:

@@ -45,9 +45,9 @@ class Inbound:
             frames.SNAPSHOT_REQUEST: partial(self._snapshot_frame, frames.SNAPSHOT_REQUEST),
             frames.SNAPSHOT_CHUNK: partial(self._snapshot_frame, frames.SNAPSHOT_CHUNK),
             frames.SNAPSHOT_END: partial(self._snapshot_frame, frames.SNAPSHOT_END),
-            frames.MOVE_PULL: partial(self._move_frame, frames.MOVE_PULL),
-            frames.MOVE_PAGE: partial(self._move_frame, frames.MOVE_PAGE),
-            frames.MOVE_WORD: partial(self._move_frame, frames.MOVE_WORD),
+            frames.MOVE_PULL: partial(node.mover.on_frame, frames.MOVE_PULL),
+            frames.MOVE_PAGE: partial(node.mover.on_frame, frames.MOVE_PAGE),
+            frames.MOVE_WORD: partial(node.mover.on_frame, frames.MOVE_WORD),
         }
         """By frame kind. A handler gets the sender's node id and the body."""
 
@@ -139,9 +139,6 @@ class Inbound:
             node.sending.on_end(node_id, transfer, snapshot_frames.decode_end(rest))
         else:
             node.receiving.on_end(node_id, transfer)
-
-    def _move_frame(self, kind: int, node_id: int, body: bytes) -> None:
-        self._node.mover.on_frame(node_id, kind, body)
 
     def _digest_report(self, node_id: int, body: bytes) -> None:
         report = DigestReport.decode(body)

@@ -89,7 +89,7 @@ def copy_all(nodes: Nodes, directory: Path, meter: Meter) -> tuple[Part, ...]:
             return tuple(future.result() for future in futures)
         except BaseException:
             pool.shutdown(wait=False, cancel_futures=True)
-            meter.stop()
+            meter.stopped = True
             raise
 
 

@@ -21,6 +21,7 @@ class Meter:
         """0 for `total_bytes` if it is unknown, for `bytes_per_s` if there is no limit."""
         self.done_bytes = 0
         self.stopped = False
+        """Set by a thread that has failed, to end the work of the others."""
         self._name = name
         self._total_bytes = total_bytes
         self._bytes_per_s = bytes_per_s
@@ -45,10 +46,6 @@ class Meter:
             )
         if ahead_s > 0:
             time.sleep(ahead_s)
-
-    def stop(self) -> None:
-        """End the work of the other threads."""
-        self.stopped = True
 
     def say(self, line: str) -> None:
         """Print a line of its own."""

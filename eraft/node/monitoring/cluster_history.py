@@ -55,15 +55,11 @@ class History:
         self.points: deque[Point] = deque(maxlen=limits.HISTORY_POINTS)
         self.began_s = now_s
         """Begin of the interval under way."""
-        self._current = Point()
+        self.current = Point()
+        """The interval that is under way, as far as it is known."""
         self._commands = 0
         self._seconds = 0
         self._latencies = Latencies()
-
-    @property
-    def current(self) -> Point:
-        """The interval that is under way, as far as it is known."""
-        return self._current
 
     def add(self, now_s: float, nodes: Iterable[NodeSecond], unserved: int) -> None:
         """Add the second that ends now, as the nodes have told it."""
@@ -80,9 +76,9 @@ class History:
         self._latencies = _sum([self._latencies, second])
         self._commands += commands
         self._seconds += 1
-        before = self._current
+        before = self.current
         reads, writes, syncs = (percentile_us(counts, 0.99) for counts in second)
-        self._current = Point(
+        self.current = Point(
             self._commands // self._seconds,
             max(before.peak_per_s, commands),
             percentile_us(self._latencies.reads, 0.5),
@@ -101,9 +97,9 @@ class History:
         passed = ceil((now_s - self.began_s) / limits.HISTORY_POINT_S) - 1
         if passed <= 0:
             return
-        self.points.append(self._current if self._seconds else Point(seen=False))
+        self.points.append(self.current if self._seconds else Point(seen=False))
         gaps = min(passed - 1, limits.HISTORY_POINTS)
         self.points.extend([Point(seen=False)] * gaps)
         self.began_s += passed * limits.HISTORY_POINT_S
-        self._current, self._commands, self._seconds = Point(), 0, 0
+        self.current, self._commands, self._seconds = Point(), 0, 0
         self._latencies = Latencies(NONE, NONE, NONE)

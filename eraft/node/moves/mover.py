@@ -82,7 +82,7 @@ class Mover:
     def _led(self) -> list[ShardReplica]:
         return [it for it in self._router.groups.values() if it.serving and it.leading]
 
-    def on_frame(self, node_id: int, kind: int, body: bytes) -> None:
+    def on_frame(self, kind: int, node_id: int, body: bytes) -> None:
         """Called with a frame of another node; ProtocolError if it is malformed."""
         self._inbox.append((node_id, _MESSAGES[kind].decode(body)))
         self.woken = True

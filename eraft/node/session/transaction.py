@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from functools import cached_property
-from typing import TYPE_CHECKING
 
 from eraft import limits
 from eraft._impl import apply, hashing, resp
+from eraft.node.auth.authenticator import Account
 from eraft.shardkv import idempotency, transactions
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, CommandSpec, Kind
@@ -14,9 +14,6 @@ from eraft.shardkv.errors import CommandError, error, is_limit_error
 from eraft.shardkv.idempotency import Request
 from eraft.shardkv.transactions import KEYLESS
 from eraft.shardkv.watching import Watched
-
-if TYPE_CHECKING:
-    from eraft.node.auth.authenticator import Account
 
 _ABORTED = resp.ReplyError(b"EXECABORT Transaction discarded because of previous errors.")
 _TOO_EARLY = resp.ReplyError(

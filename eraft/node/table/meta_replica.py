@@ -104,18 +104,9 @@ class MetaReplica(Replica):
 
     def on_rows_replaced(self) -> None:
         self.state_machine = MetaStateMachine(self._bootstrap, self._catalog.table)
-        self._adopt()
+        self.on_applied()
 
     def on_applied(self) -> None:
-        self._adopt()
-
-    def _note(self) -> None:
-        table = self.state_machine.table(self.rows)
-        if table is not self._table:
-            self._table = table
-            self._newer.append(table)
-
-    def _adopt(self) -> None:
         self._note()
         if self._newer:
             newer, self._newer = self._newer, []
@@ -124,6 +115,12 @@ class MetaReplica(Replica):
         if users is not None and users != self._users:
             self._users = users
             self._authenticator.learn(Accounts.from_json(users))
+
+    def _note(self) -> None:
+        table = self.state_machine.table(self.rows)
+        if table is not self._table:
+            self._table = table
+            self._newer.append(table)
 
 
 class TableRead(LoneRead):
