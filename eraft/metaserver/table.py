@@ -45,10 +45,8 @@ class ConfigTable(TableFields):
         """Return whether the group owns all buckets from `start` to `end`."""
         return covers(self.buckets, BucketRange(start, end, gid))
 
-    def ranges(self, gid: int | None = None) -> tuple[BucketRange, ...]:
-        """Return the owned ranges in the order of their buckets, of one group if `gid` is given."""
-        if gid is None:
-            return self.buckets
+    def ranges(self, gid: int) -> tuple[BucketRange, ...]:
+        """Return the ranges that the group owns, in the order of their buckets."""
         return tuple(item for item in self.buckets if item.gid == gid)
 
     def bucket_count(self, gid: int) -> int:

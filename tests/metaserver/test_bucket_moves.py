@@ -179,7 +179,7 @@ def test_rebalance_moves_the_ends_of_ranges(meta: Metaserver) -> None:
     meta.unchanged(Rebalance())
     carry_out(meta)
     meta.unchanged(Rebalance())
-    assert len(meta.table.ranges()) <= 5
+    assert len(meta.table.buckets) <= 5
 
 
 def test_rebalance_counts_buckets_that_are_on_their_way(meta: Metaserver) -> None:

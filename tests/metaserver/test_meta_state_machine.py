@@ -84,7 +84,7 @@ def test_join_issues_replica_ids_that_were_never_used(meta: Metaserver) -> None:
         5, (ReplicaAddress(7, 3, "store-3"), ReplicaAddress(8, 1, "store-1"))
     )
     assert meta.table.next_replica_id == 9
-    assert meta.table.ranges() == ()
+    assert meta.table.buckets == ()
 
 
 def test_join_refuses(meta: Metaserver) -> None:
@@ -103,7 +103,7 @@ def test_open_splits_all_buckets_once(meta: Metaserver) -> None:
     meta.request(Join(2, (1, 2, 3)))
     assert meta.request(Open()) == {"version": 6, "buckets": {"1": 12288, "2": 4096}}
     assert meta.table.opened
-    assert meta.table.ranges() == (BucketRange(0, 12287, 1), BucketRange(12288, 16383, 2))
+    assert meta.table.buckets == (BucketRange(0, 12287, 1), BucketRange(12288, 16383, 2))
     assert meta.request(Open()) == "the cluster is already open"
 
 

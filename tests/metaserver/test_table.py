@@ -109,14 +109,14 @@ def test_json_gives_the_same_table(table: ConfigTable) -> None:
 def test_owner_agrees_with_the_ranges(table: ConfigTable) -> None:
     owners = table.owners()
     assert table.with_owners(owners) == table
-    edges = {edge for start, end, _ in table.ranges() for edge in (start - 1, start, end, end + 1)}
+    edges = {edge for start, end, _ in table.buckets for edge in (start - 1, start, end, end + 1)}
     for bucket in sorted(edges | {0, BUCKETS - 1}):
         if 0 <= bucket < BUCKETS:
             assert table.owner(bucket) == owners[bucket]
     for gid in table.groups:
         if gid != METASERVER_GID:
             assert table.bucket_count(gid) == owners.count(gid)
-            assert [item for item in table.ranges() if item.gid == gid] == [*table.ranges(gid)]
+            assert [item for item in table.buckets if item.gid == gid] == [*table.ranges(gid)]
 
 
 @pytest.mark.slow
