@@ -9,7 +9,7 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Sequence
 from itertools import groupby, pairwise
 
-from eraft.metaserver.parts import UNOWNED, BucketRange
+from eraft.metaserver.parts import UNOWNED, BucketRange, Ranges
 from eraft.types import BUCKETS
 
 _LAST = BUCKETS - 1
@@ -45,6 +45,17 @@ def expanded(ranges: Sequence[BucketRange], first: int = 0, last: int = _LAST) -
     for start, end, gid in within(ranges, first, last):
         found[start - first : end + 1 - first] = [gid] * (end - start + 1)
     return found
+
+
+def coalesced(spans: Iterable[tuple[int, int]]) -> Ranges:
+    """Return ranges without owners in order, with neighbours merged."""
+    found: list[tuple[int, int]] = []
+    for start, end in sorted(spans):
+        if found and found[-1][1] + 1 == start:
+            found[-1] = found[-1][0], end
+        else:
+            found.append((start, end))
+    return tuple(found)
 
 
 def ranges_of(owners: Iterable[int]) -> Iterable[BucketRange]:

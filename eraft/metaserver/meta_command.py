@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from eraft import limits, schema
 from eraft.errors import ProtocolError
+from eraft.metaserver.bucket_ranges import coalesced
 from eraft.metaserver.parts import Ranges
 from eraft.types import BUCKETS
 
@@ -24,13 +25,7 @@ def parse_ranges(words: Sequence[bytes]) -> Ranges:
     """Return the ranges of buckets that the words name, in their order, with neighbours merged."""
     if len(words) > limits.MOVE_RANGES:
         raise ProtocolError(f"{len(words)} ranges, must be 1 to {limits.MOVE_RANGES}")
-    found: list[tuple[int, int]] = []
-    for span in sorted(map(_parse_range, words)):
-        if found and found[-1][1] + 1 == span[0]:
-            found[-1] = (found[-1][0], span[1])
-        else:
-            found.append(span)
-    return tuple(found)
+    return coalesced(map(_parse_range, words))
 
 
 def _parse_range(word: bytes) -> tuple[int, int]:

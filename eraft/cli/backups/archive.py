@@ -20,7 +20,7 @@ from eraft import __version__, schema
 from eraft.cli.backups import command_reader
 from eraft.cli.backups.command_reader import Command, Damaged
 from eraft.cli.files import text_files
-from eraft.cli.files.replacing import replaced
+from eraft.cli.files.replacing import replace_file
 from eraft.errors import ConfigError, ProtocolError
 from eraft.metaserver.parts import read_range
 from eraft.metaserver.users import Accounts
@@ -113,14 +113,12 @@ def write(directory: Path, manifest: Manifest, accounts: Accounts | None) -> Man
     """Complete a backup whose parts are written."""
     if accounts is not None:
         body = accounts.to_json()
-        with replaced(directory / _USERS, 0o600) as file:
-            file.write(body)
+        replace_file(directory / _USERS, body, 0o600)
         manifest = replace(manifest, users_sha256=hashlib.sha256(body).hexdigest())
     manifest = replace(manifest, eraft=__version__)
     form = {"format": FORMAT, **asdict(manifest)}
     text = orjson.dumps(form, option=orjson.OPT_INDENT_2 | orjson.OPT_APPEND_NEWLINE)
-    with replaced(directory / _FILE) as file:
-        file.write(text)
+    replace_file(directory / _FILE, text)
     return manifest
 
 

@@ -23,7 +23,7 @@ from eraft.cli.arguments import CommandFailed, Commands, add_command, positive, 
 from eraft.cli.benchmark import chart
 from eraft.cli.benchmark.load_generator import LoadGenerator, Outcome, Topology, Workload
 from eraft.cli.files import text_files
-from eraft.cli.files.replacing import replaced
+from eraft.cli.files.replacing import replace_file
 from eraft.cli.nodes import add_nodes
 from eraft.cli.status import status_report
 from eraft.errors import ConfigError
@@ -149,11 +149,9 @@ def run(args: argparse.Namespace) -> int:
     }
     print("\n".join(describe(report)))
     if args.json:
-        with replaced(Path(args.json)) as file:
-            file.write(orjson.dumps(report, option=orjson.OPT_INDENT_2))
+        replace_file(Path(args.json), orjson.dumps(report, option=orjson.OPT_INDENT_2))
     if args.chart:
-        with replaced(Path(args.chart)) as file:
-            file.write(draw(report).encode())
+        replace_file(Path(args.chart), draw(report).encode())
     return 1 if any(row["errors"] for row in rows) else 0
 
 

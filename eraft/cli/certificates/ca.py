@@ -21,7 +21,7 @@ from cryptography.hazmat.primitives.serialization import (
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from eraft.cli.certificates.certified_names import hosts_in, names_of
-from eraft.cli.files.replacing import replaced
+from eraft.cli.files.replacing import replace_file
 from eraft.errors import ConfigError
 from eraft.net.tls.certificate_chain import has_signed
 
@@ -242,11 +242,9 @@ def _signed(builder: x509.CertificateBuilder, key: ec.EllipticCurvePrivateKey) -
 
 
 def _write(path: Path, *certificates: x509.Certificate) -> None:
-    with replaced(path) as file:
-        file.write(b"".join(it.public_bytes(Encoding.PEM) for it in certificates))
+    replace_file(path, b"".join(it.public_bytes(Encoding.PEM) for it in certificates))
 
 
 def _write_key(path: Path, key: ec.EllipticCurvePrivateKey) -> None:
     """Write a key. It precedes its certificate, so that a node that reloads finds both."""
-    with replaced(path, 0o600) as file:
-        file.write(key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
+    replace_file(path, key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()), 0o600)

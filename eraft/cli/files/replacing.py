@@ -43,6 +43,12 @@ def replaced(path: Path, mode: int = 0o666) -> Iterator[BinaryIO]:
         sync_directory(str(target.parent))
 
 
+def replace_file(path: Path, data: bytes, mode: int = 0o666) -> None:
+    """Durably replace the contents of a file; see `replaced`."""
+    with replaced(path, mode) as file:
+        file.write(data)
+
+
 def _only_in_place(target: Path) -> bool:
     """Whether the file cannot be replaced by a rename.
 

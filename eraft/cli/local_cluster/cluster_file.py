@@ -15,7 +15,7 @@ import orjson
 
 from eraft.cli.arguments import CommandFailed
 from eraft.cli.files import text_files
-from eraft.cli.files.replacing import replaced
+from eraft.cli.files.replacing import replace_file
 from eraft.cli.lifecycle import config_table, processes
 from eraft.cli.lifecycle.config_table import Table
 from eraft.errors import ConfigError
@@ -163,8 +163,7 @@ def write(directory: Path, cluster: Cluster) -> None:
     for node in cluster.nodes:
         node.refresh()
     data = orjson.dumps(asdict(cluster), option=orjson.OPT_INDENT_2 | orjson.OPT_APPEND_NEWLINE)
-    with replaced(directory / FILE) as file:
-        file.write(data)
+    replace_file(directory / FILE, data)
 
 
 @contextlib.contextmanager

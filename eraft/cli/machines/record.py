@@ -9,7 +9,7 @@ from typing import Annotated
 import orjson
 
 from eraft import schema
-from eraft.cli.files.replacing import replaced
+from eraft.cli.files.replacing import replace_file
 from eraft.cli.machines.agreement import PLAN, Name, Plan
 from eraft.errors import ConfigError, ProtocolError
 from eraft.storage.log_files import names_in, sync_directory
@@ -59,8 +59,7 @@ def write(directory: Path, record: Record) -> None:
     path = directory / _FILE
     try:
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-        with replaced(path) as file:
-            file.write(orjson.dumps(record, option=_OPTIONS))
+        replace_file(path, orjson.dumps(record, option=_OPTIONS))
         sync_directory(str(directory))
     except OSError as error:
         raise ConfigError(f"{error.filename or path}: {error.strerror}") from error

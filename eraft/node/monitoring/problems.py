@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import NamedTuple
 
+from eraft.metaserver.bucket_ranges import coalesced
 from eraft.node.faults import Code, code_of
 from eraft.node.monitoring import advice
 from eraft.node.monitoring.advice import Cause, NodeState, count_buckets, listed, nodes_by_machine
@@ -366,13 +367,7 @@ def _machines(state: State) -> dict[int, str]:
 
 def _ranges_of(state: State, gids: Iterable[int]) -> tuple[BucketRange, ...]:
     """Return the buckets of these groups, with adjacent ranges merged."""
-    merged: list[BucketRange] = []
-    for start, end in sorted(it for gid in gids for it in state.groups[gid].ranges):
-        if merged and merged[-1][1] + 1 == start:
-            merged[-1] = merged[-1][0], end
-        else:
-            merged.append((start, end))
-    return tuple(merged)
+    return coalesced(it for gid in gids for it in state.groups[gid].ranges)
 
 
 def _groups(gids: Sequence[int]) -> str:
