@@ -16,6 +16,7 @@ import secrets
 import shutil
 from collections.abc import Iterator, Mapping
 from dataclasses import asdict, dataclass
+from pathlib import Path
 
 import orjson
 
@@ -255,11 +256,8 @@ def _predates_passwords(path: str) -> bool:
 
     Every later release has made databases with blob files.
     """
-    for name in glob.glob(os.path.join(glob.escape(path), _STATE, "OPTIONS-*")):
-        with open(name, "rb") as file:
-            if b"enable_blob_files=true" in file.read():
-                return False
-    return True
+    files = glob.glob(os.path.join(glob.escape(path), _STATE, "OPTIONS-*"))
+    return not any(b"enable_blob_files=true" in Path(name).read_bytes() for name in files)
 
 
 def _problem(identity: Identity) -> str:
