@@ -4,13 +4,11 @@ They do not talk with nodes of this program: all of them have to stop before the
 starts. Later releases work together, see `eraft upgrade`.
 """
 
-from typing import Any
-
 from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed
+from eraft.cli.status.silent import Status
 from eraft.errors import EraftError
-
-Status = dict[str, Any]
+from eraft.metaserver.table import ConfigTable
 
 
 def is_earlier(node: Status) -> bool:
@@ -20,8 +18,6 @@ def is_earlier(node: Status) -> bool:
 
 def table(where: str, answer_s: float) -> Status:
     """Return the config table that such a node gets from the metaserver, in its present form."""
-    from eraft.metaserver.table import ConfigTable
-
     try:
         found = admin.ask(where, "META", "QUERY", answer_s=answer_s)
     except EraftError as error:

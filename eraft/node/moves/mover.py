@@ -65,13 +65,8 @@ class Mover:
         """The last moves whose source was led here, for operators."""
 
     def tick(self) -> None:
-        """Retry the moves that are waiting."""
-        self.woken = self.woken or self._busy
-
-    @property
-    def _busy(self) -> bool:
-        """Whether any group that is led here may take part in a move."""
-        return bool(self.table.moves) or any(map(self._has_part, self._led()))
+        """Retry the moves that are waiting, if a group that is led here may take part in one."""
+        self.woken = self.woken or bool(self.table.moves) or any(map(self._has_part, self._led()))
 
     def _has_part(self, shard: ShardReplica) -> bool:
         """Whether buckets of the group are moving, or the group leaves the cluster."""
