@@ -87,6 +87,7 @@ ALLOWED = {
     *(
         ("_pure.log.wal_writer", "threading"),
         ("_core.log.wal_writer", "threading"),
+        ("_pure.log.wal_writer", "time"),
         ("_pure.log.wal_writer", "socket"),
     ),
     ("_pure.client.sockets", "select"),
