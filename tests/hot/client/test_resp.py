@@ -416,6 +416,7 @@ def memory_of(work: Callable[[], object]) -> tuple[int, int]:
         before = tracemalloc.get_traced_memory()[0]
         tracemalloc.reset_peak()
         kept = work()
+        gc.collect()  # empties the free lists, which hold more or less, depending on earlier tests
         after, peak = tracemalloc.get_traced_memory()
         del kept
         return after - before, peak - before
