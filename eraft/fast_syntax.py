@@ -5,7 +5,7 @@ reply shape.
 """
 
 from enum import IntEnum
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 
 class ReplyShape(IntEnum):
@@ -60,6 +60,26 @@ class FastSyntax(NamedTuple):
     """Whether it copies the old value of its key."""
     returns: bool = False
     """Whether its reply may be the old value, if it copies that."""
+
+
+READ: Final = 1
+WRITE: Final = 2
+"""The rights on a key, as bits."""
+PATTERN_ELEMENTS: Final = 63
+"""The automaton of a fast-path pattern has a bit for each element, and one for the start."""
+
+
+class KeyPattern(NamedTuple):
+    """A user's pattern of keys: a prefix, and a Shift-And automaton for the rest of the key."""
+
+    rights: int
+    key_bytes: int
+    """The longest key that the parser matches."""
+    prefix: bytes
+    masks: bytes
+    """For each byte, the elements that match it: 256 numbers of 64 bits, in the machine's order."""
+    stars: int
+    end: int
 
 
 _RANGE_MASK = 0xFFFFFF

@@ -8,12 +8,29 @@ back, so a hostile pattern cannot make matching quadratic.
 from collections.abc import Generator
 from itertools import accumulate
 from operator import xor
-from typing import Final
+from typing import Final, NamedTuple
 
 from eraft import limits
 
 _ANY: Final = (1 << 256) - 1
 """The set of all bytes. A set has bit n if it contains byte n."""
+
+
+class Automaton(NamedTuple):
+    """A pattern's automaton. Bit n of its state is set if the first n elements can have matched."""
+
+    masks: list[int]
+    """For each byte, the elements that match it, as bits; the first element is bit 1."""
+    stars: int
+    """Bit n is set if a star follows the first n elements."""
+    end: int
+    """The bit of the last element."""
+
+
+def automaton_of(pattern: bytes) -> Automaton:
+    """Return the automaton of a pattern."""
+    elements, stars = _parse(pattern)
+    return Automaton(_masks(elements), stars, 1 << len(elements))
 
 
 class Pattern:
@@ -30,12 +47,7 @@ class Pattern:
         if not any(char in pattern for char in (b"?", b"[", b"\\")):
             self._texts = pattern.split(b"*")
             return
-        elements, stars = _parse(pattern)
-        self._masks = _masks(elements)
-        """For each byte, the elements that match it, as bits; the first element is bit 1."""
-        self._stars = stars
-        """Bit n is set if a star follows the first n elements."""
-        self._end = 1 << len(elements)
+        self._automaton = automaton_of(pattern)
 
     def matches(self, text: bytes) -> bool:
         """Whether a short text matches."""
@@ -56,7 +68,8 @@ class Pattern:
                 self._work_bytes = 0
                 yield
             return _has_texts(key, self._texts)
-        masks, stars, state = self._masks, self._stars, 1
+        masks, stars, end = self._automaton
+        state = 1
         step_bytes = limits.MATCH_WORK_BYTES // _STEP_COST
         for start in range(0, len(key), step_bytes):
             part = key[start : start + step_bytes]
@@ -68,7 +81,7 @@ class Pattern:
                 state = state << 1 & masks[char] | state & stars
                 if not state:
                     return False
-        return bool(state & self._end)
+        return bool(state & end)
 
 
 _STEP_COST: Final = 8

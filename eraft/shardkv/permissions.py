@@ -6,20 +6,24 @@ A command is authorized when it is admitted, never when it is applied.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from array import array
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from eraft import limits
 from eraft._impl import resp
+from eraft.fast_syntax import PATTERN_ELEMENTS, READ, WRITE, KeyPattern
 from eraft.metaserver.users import RuleError, User
 from eraft.shardkv.command_table import redis_names
 from eraft.shardkv.command_table.fast_commands import fast_path_commands
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, CATEGORIES, CommandSpec, KeyUse
 from eraft.shardkv.command_table.validation import keys_with_use
 from eraft.shardkv.errors import CommandError
-from eraft.shardkv.glob_patterns import Pattern
+from eraft.shardkv.glob_patterns import Pattern, automaton_of
 
-_PREFIX = re.compile(rb"([^*?\[\\]*)\*")
+_LITERAL_AND_REST = re.compile(rb"([^*?\[\\]*)(.*)", re.DOTALL)
+_FAST_KEYS: Final = 32
+"""A fast-path command has fewer keys."""
 _NO_KEY: Final = resp.ReplyError(
     b"NOPERM this user has no permissions to access one of the keys used as arguments"
 )
@@ -49,8 +53,15 @@ class Denied(NamedTuple):
 
 class _KeyRule(NamedTuple):
     pattern: Pattern
-    reads: bool
-    writes: bool
+    rights: int
+    prefix: bytes
+    """The pattern up to its first special character."""
+    rest: bytes
+
+    @property
+    def is_prefix(self) -> bool:
+        """Whether it allows everything on the keys that begin with the prefix."""
+        return self.rights == READ | WRITE and self.rest == b"*"
 
 
 class Permissions:
@@ -64,11 +75,12 @@ class Permissions:
         keys = user.merged_keys
         self._keys = [_key_rule(rule) for rule in keys]
         self.every_key = "~*" in keys
-        self._prefixes = prefixes = () if self.every_key else _prefixes(keys)
+        rules = [] if self.every_key else self._keys
+        self._prefixes = prefixes = tuple(rule.prefix for rule in rules if rule.is_prefix)
+        patterns = tuple(_fast_patterns(rules))
         plain = [it for it in fast_path_commands(protocol) if it.name in self.commands]
-        self.fast_commands = resp.CommandTable(
-            plain if self.every_key or prefixes else (), prefixes, self.commands
-        )
+        fast = plain if self.every_key or prefixes or patterns else ()
+        self.fast_commands = resp.CommandTable(fast, prefixes, self.commands, patterns)
         """The commands that the parser of the user's connections admits by itself."""
         self.operates = all(
             spec.name in self.commands
@@ -105,8 +117,8 @@ class Permissions:
 
     def _rules_for(self, use: KeyUse) -> list[_KeyRule]:
         """Return the rules that allow this effect on the keys that they are about."""
-        reads, writes = "access" in use, not _WRITING.isdisjoint(use)
-        return [it for it in self._keys if it.reads >= reads and it.writes >= writes]
+        needed = READ * ("access" in use) | WRITE * (not _WRITING.isdisjoint(use))
+        return [it for it in self._keys if it.rights & needed == needed]
 
 
 def _allowed(rules: Iterable[str]) -> frozenset[bytes]:
@@ -147,17 +159,23 @@ def _named(name: str) -> set[bytes]:
 
 
 def _key_rule(rule: str) -> _KeyRule:
-    access, _, pattern = rule.partition("~")
-    both = not access
-    return _KeyRule(
-        Pattern(pattern.encode("latin-1")), both or "R" in access, both or "W" in access
-    )
+    access, _, text = rule.partition("~")
+    rights = READ * ("R" in access) | WRITE * ("W" in access) if access else READ | WRITE
+    pattern = text.encode("latin-1")
+    _, prefix, rest, _ = _LITERAL_AND_REST.split(pattern, 1)
+    return _KeyRule(Pattern(pattern), rights, prefix, rest)
 
 
-def _prefixes(rules: Iterable[str]) -> tuple[bytes, ...]:
-    """Return the beginnings of keys that the user may read and write."""
-    patterns = (rule[1:].encode("latin-1") for rule in rules if rule.startswith("~"))
-    return tuple(match[1] for match in map(_PREFIX.fullmatch, patterns) if match)
+def _fast_patterns(rules: Sequence[_KeyRule]) -> Iterator[KeyPattern]:
+    """Yield the first patterns for the parser. What they do not allow, `authorize` decides."""
+    for rule in [it for it in rules if not it.is_prefix][: limits.FAST_PATTERNS]:
+        # So that the parser admits nothing that `authorize` would refuse as too much work.
+        key_bytes = limits.ACL_KEYS_BYTES // (_FAST_KEYS * len(rules)) - _MATCH_BYTES
+        key_bytes = min(key_bytes, limits.FAST_PATTERN_KEY_BYTES)
+        masks, stars, end = automaton_of(rule.rest)
+        if end <= 1 << PATTERN_ELEMENTS:
+            table = array("Q", masks).tobytes()
+            yield KeyPattern(rule.rights, key_bytes, rule.prefix, table, stars, end)
 
 
 def check_command_rules(rules: Iterable[str]) -> None:

@@ -10,6 +10,9 @@ cdef enum:
     MAX_OPTIONS = 64
     # Chains of the hash table: a power of two.
     HEADS = 256
+    # As in eraft.fast_syntax.
+    READ = 1
+    WRITE = 2
 
 
 cdef struct Word:
@@ -37,6 +40,7 @@ cdef struct FastCommand:
     int shape
     bint copies
     bint returns
+    int rights
     # The next command with the same hash, or NULL.
     const FastCommand *next
 
@@ -64,10 +68,10 @@ cdef class CommandTable:
     cdef int _count
     cdef int _option_count
     cdef tuple _kept
-    cdef tuple _prefixes
+    cdef tuple _prefixes, _patterns
 
     cdef int _add(self, command) except -1
-    cdef bint covers(self, const unsigned char *key, Py_ssize_t size) except -1
+    cdef bint covers(self, const unsigned char *key, Py_ssize_t size, int rights) except -1
     cdef int bucket_of(
         self, const Call *call, Measure measure, const unsigned char *data
     ) except -2

@@ -1,15 +1,16 @@
 """Compiled twin of `eraft._pure.client.fast_commands`, which has the documentation."""
 
+cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_GET_SIZE
 from libc.stdint cimport int64_t, uint64_t
-from libc.string cimport memcmp
+from libc.string cimport memcmp, memcpy
 
 from eraft._core.wire.checksum_h cimport eraft_bucket, eraft_checksum_init
 from eraft._core.client.request_scanner cimport Measure, read_number
 from eraft._core.wire.resp_h cimport eraft_range_form
 
 from eraft import limits
-from eraft._pure.client.fast_commands import checked
+from eraft._pure.client.fast_commands import checked, rights_of
 from eraft.fast_syntax import RANGE_LIMIT, ReplyShape
 
 eraft_checksum_init()
@@ -21,10 +22,36 @@ cdef int _range = ReplyShape.RANGE
 cdef int64_t _range_limit = RANGE_LIMIT
 
 
+@cython.final
+cdef class _Pattern:
+    cdef int rights
+    cdef Py_ssize_t key_bytes
+    cdef bytes prefix
+    cdef uint64_t[256] masks
+    cdef uint64_t stars, end
+
+    def __cinit__(self, rights, key_bytes, bytes prefix not None, bytes masks not None, stars, end):
+        if len(masks) != sizeof(self.masks):
+            raise ValueError(f"the masks of a pattern have {len(masks)} bytes")
+        memcpy(self.masks, PyBytes_AS_STRING(masks), sizeof(self.masks))
+        self.rights, self.key_bytes, self.prefix = rights, key_bytes, prefix
+        self.stars, self.end = stars, end
+
+    cdef bint matches(self, const unsigned char *key, Py_ssize_t size) noexcept:
+        cdef uint64_t state = 1
+        cdef Py_ssize_t i
+        if not 0 < size <= self.key_bytes or not _begins(key, size, self.prefix):
+            return False
+        for i in range(PyBytes_GET_SIZE(self.prefix), size):
+            state = state << 1 & self.masks[key[i]] | state & self.stars
+        return state & self.end != 0
+
+
 cdef class CommandTable:
-    def __init__(self, fast, prefixes=(), wrappers=()):
+    def __init__(self, fast, prefixes=(), wrappers=(), patterns=()):
         self._kept = checked(fast)  # the words of the table point into these commands
         self._prefixes = tuple(prefixes)
+        self._patterns = tuple([_Pattern(*it) for it in patterns])
         self.transactions = b"MULTI" in wrappers and b"EXEC" in wrappers
         self.tokens = b"ERAFT.ONCE" in wrappers
         for command in self._kept:
@@ -41,6 +68,7 @@ cdef class CommandTable:
         fast.shape = command.form
         fast.copies = command.copies
         fast.returns = command.returns
+        fast.rights = rights_of(command)
         fast.options = &self._options[self._option_count]
         fast.option_count = len(command.options)
         for it in command.options:
@@ -59,14 +87,15 @@ cdef class CommandTable:
         self._count += 1
         return 0
 
-    cdef bint covers(self, const unsigned char *key, Py_ssize_t size) except -1:
-        """Whether the commands on this key take the fast path."""
-        cdef Word prefix
-        if not self._prefixes:
+    cdef bint covers(self, const unsigned char *key, Py_ssize_t size, int rights) except -1:
+        cdef _Pattern pattern
+        if not self._prefixes and not self._patterns:
             return True
-        for it in self._prefixes:
-            prefix = _word(it)
-            if prefix.size <= size and memcmp(prefix.data, key, <size_t>prefix.size) == 0:
+        for prefix in self._prefixes:
+            if _begins(key, size, prefix):
+                return True
+        for pattern in self._patterns:
+            if pattern.rights & rights == rights and pattern.matches(key, size):
                 return True
         return False
 
@@ -75,6 +104,7 @@ cdef class CommandTable:
     ) except -2:
         """Return the bucket of all keys; -1 if they have several, or if one is not covered."""
         cdef int bucket = -1, i
+        cdef int rights = call.command.rights | (READ if call.copies else 0)
         cdef Py_ssize_t at, size
         for i in range(call.keys):
             at = measure.offsets[call.key_at[i]]
@@ -83,7 +113,7 @@ cdef class CommandTable:
                 bucket = eraft_bucket(data + at, <size_t>size)
             elif bucket != eraft_bucket(data + at, <size_t>size):
                 return -1
-            if not self.covers(data + at, size):
+            if not self.covers(data + at, size, rights):
                 return -1
         return bucket
 
@@ -167,6 +197,11 @@ cdef bint _read_options(Measure measure, const unsigned char *data, Call *call) 
         else:
             call.extended = True
     return True
+
+
+cdef inline bint _begins(const unsigned char *key, Py_ssize_t size, bytes prefix) noexcept:
+    cdef Word word = _word(prefix)
+    return word.size <= size and memcmp(word.data, key, <size_t>word.size) == 0
 
 
 cdef inline Word _word(bytes text) noexcept:

@@ -10,7 +10,7 @@ from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes
 from eraft._core.wire.checksum_h cimport (
     eraft_bucket, eraft_checksum_init, eraft_crc32,
 )
-from eraft._core.client.fast_commands cimport Call, CommandTable, is_named
+from eraft._core.client.fast_commands cimport READ, WRITE, Call, CommandTable, is_named
 from eraft._core.client.write_batch cimport WriteBatch, row_key
 from eraft._core.client.request_scanner cimport ARRAY, FAST_ARGS, Measure
 from eraft._core.wire.resp_h cimport eraft_bulk_bytes, eraft_write_bulk, eraft_write_length
@@ -97,7 +97,7 @@ cdef class Multi:
             not self._add(
                 table, <const unsigned char *>PyBytes_AS_STRING(command), PyBytes_GET_SIZE(command)
             )
-            or not table.covers(key, key_size)
+            or not table.covers(key, key_size, READ | WRITE)
             or self.bucket != eraft_bucket(key, <size_t>key_size)
         ):
             return False

@@ -5,9 +5,18 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import Final, NamedTuple
 
 from eraft import limits
-from eraft.fast_syntax import RANGE_LIMIT, FastOption, FastSyntax, ReplyShape, range_shape
+from eraft.fast_syntax import (
+    RANGE_LIMIT,
+    READ,
+    WRITE,
+    FastOption,
+    FastSyntax,
+    KeyPattern,
+    ReplyShape,
+    range_shape,
+)
 
-__all__ = ["Call", "CommandTable", "checked"]
+__all__ = ["Call", "CommandTable", "checked", "rights_of"]
 
 
 _COMMANDS = 64
@@ -39,7 +48,7 @@ class Call(NamedTuple):
 
 
 class CommandTable:
-    """The fast-path commands, on the keys with one of the prefixes; without prefixes, on all.
+    """The fast-path commands, on the keys that a prefix or a pattern allows; without any, on all.
 
     `wrappers` are the names of commands around others that the user may call.
 
@@ -52,8 +61,10 @@ class CommandTable:
         fast: Iterable[FastSyntax],
         prefixes: Iterable[bytes] = (),
         wrappers: Collection[bytes] = (),
+        patterns: Iterable[KeyPattern] = (),
     ) -> None:
-        self.prefixes = tuple(prefixes)
+        self._prefixes = tuple(prefixes)
+        self._patterns = tuple(patterns)
         self.transactions = b"MULTI" in wrappers and b"EXEC" in wrappers
         """Whether the parser may admit whole transactions of fast-path writes."""
         self.tokens = b"ERAFT.ONCE" in wrappers
@@ -65,6 +76,17 @@ class CommandTable:
             if not command.kinds[1:].strip(b"v")
         }
         """The commands whose arguments behind the key may be anything, by their beginning."""
+
+    def covers(self, key: bytes, rights: int) -> bool:
+        """Return whether a command that needs these rights on this key takes the fast path."""
+        if key.startswith(self._prefixes) or not (self._prefixes or self._patterns):
+            return True
+        return any(it.rights & rights == rights and _matches(it, key) for it in self._patterns)
+
+    def allows(self, call: Call) -> bool:
+        """Return whether all keys of a command are covered."""
+        rights = rights_of(call.command) | READ * call.copies
+        return all(self.covers(key, rights) for key in call.keys)
 
     def find(self, args: Sequence[bytes]) -> Call | None:
         """Return the fast-path command that these arguments are, None if they are none."""
@@ -97,6 +119,24 @@ class CommandTable:
                 return None
             shape = range_shape(start, end)
         return Call(command, keys, shape, copies, extended)
+
+
+def rights_of(command: FastSyntax) -> int:
+    """Return the rights that a command needs on its keys without an option such as SET's GET."""
+    if command.form:
+        return READ
+    is_optional = any(option.copies for option in command.options)
+    return WRITE | READ * (command.returns and not is_optional)
+
+
+def _matches(pattern: KeyPattern, key: bytes) -> bool:
+    # Redis has a rule of its own for the empty key, which is left to the slow path.
+    if not 0 < len(key) <= pattern.key_bytes or not key.startswith(pattern.prefix):
+        return False
+    masks, state = memoryview(pattern.masks).cast("Q"), 1
+    for char in key[len(pattern.prefix) :]:
+        state = state << 1 & masks[char] | state & pattern.stars
+    return bool(state & pattern.end)
 
 
 def _read_options(

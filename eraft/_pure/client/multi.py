@@ -14,6 +14,7 @@ from eraft import limits
 from eraft._pure.client.fast_commands import Call, CommandTable
 from eraft._pure.wire.hashing import bucket_of
 from eraft._pure.wire.reply import encode
+from eraft.fast_syntax import READ, WRITE
 
 __all__ = ["Limits", "Multi", "read"]
 
@@ -108,7 +109,7 @@ def _once(table: CommandTable, args: Sequence[bytes], end: int) -> Multi | None:
     if len(encode([[*args]], 0, 1, 2)) > limits.CACHED_ROW_BYTES:
         return None
     bucket = _bucket_of(table, [call, call._replace(keys=[key])])
-    if bucket < 0:
+    if bucket < 0 or not table.covers(key, READ | WRITE):
         return None
     encoded = encode([[call.command.name, *command[1:]]], 0, 1, 2)
     logged = [b"_ONCE", key, token, b"%d" % crc32(encoded), b"", encoded]
@@ -119,6 +120,6 @@ def _bucket_of(table: CommandTable, calls: list[Call]) -> int:
     """Return the bucket of all keys; -1 if they have several, or if a call may return a value."""
     keys = [key for call in calls for key in call.keys]
     buckets = {bucket_of(key) for key in keys}
-    fast = not table.prefixes or all(key.startswith(table.prefixes) for key in keys)
+    fast = all(map(table.allows, calls))
     writes = not any(call.shape or (call.copies and call.command.returns) for call in calls)
     return buckets.pop() if fast and writes and len(buckets) == 1 else -1

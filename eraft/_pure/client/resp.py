@@ -275,11 +275,11 @@ class Parser:
 
     def _admit_call(self, call: Call, encoded: bytes) -> bool:
         """Admit a canonical fast-path command; False if it has to wait or be handed out."""
-        keys, prefixes = call.keys, self.table.prefixes
+        keys = call.keys
         bucket = bucket_of(keys[0])
         if any(bucket_of(key) != bucket for key in keys[1:]):
             return False
-        if prefixes and not all(key.startswith(prefixes) for key in keys):
+        if not self.table.allows(call):
             return False
         k = self._admit[bucket]
         if self.queue is not None:
