@@ -55,8 +55,8 @@ class Nodes:
             self.addresses[node_id] = where
 
 
-def add_nodes(parser: argparse.ArgumentParser) -> None:
-    """Add the flags that name the cluster, for `named_nodes`."""
+def add_nodes(parser: argparse.ArgumentParser) -> argparse._MutuallyExclusiveGroup:
+    """Add the flags that name the cluster, for `named_nodes`; return their group."""
     where = parser.add_mutually_exclusive_group(required=True)
     where.add_argument(
         "--node",
@@ -68,6 +68,7 @@ def add_nodes(parser: argparse.ArgumentParser) -> None:
         "--dir", type=text_files.path, metavar="DIR", help="the directory of a local cluster"
     )
     credentials.add_flags(parser, again=True)
+    return where
 
 
 def runnable(text: str, args: argparse.Namespace) -> str:
