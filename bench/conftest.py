@@ -4,10 +4,12 @@ A benchmark takes `hot`, which has the modules (`hot.entry_log`), and `measure`.
 once per implementation. Both results have the hot path as their group.
 """
 
+import os
 from collections.abc import Callable
 from types import ModuleType
 from typing import Any
 
+import orjson
 import pytest
 from pytest_benchmark.fixture import BenchmarkFixture
 
@@ -17,6 +19,10 @@ BATCH = 64
 """The number of commands, entries or messages that a busy node handles at once."""
 
 Measure = Callable[..., Any]
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--results-fd", type=int, help="write each result there, as a line of JSON")
 
 
 class Hot:
@@ -45,13 +51,17 @@ def hot(impl: str) -> Hot:
 
 
 @pytest.fixture
-def measure(benchmark: BenchmarkFixture, impl: str) -> Measure:
+def measure(benchmark: BenchmarkFixture, impl: str, pytestconfig: pytest.Config) -> Measure:
     """Return measure(path, function, *args), which returns the result of the function."""
 
     def run(path: str, function: Callable[..., Any], *args: Any) -> Any:
         benchmark.group = path
         benchmark.extra_info["impl"] = impl
-        return benchmark(function, *args)
+        result = benchmark(function, *args)
+        descriptor = pytestconfig.getoption("--results-fd", None)
+        if descriptor is not None and benchmark.stats is not None:
+            os.write(descriptor, orjson.dumps(benchmark.stats.as_dict(include_data=False)) + b"\n")
+        return result
 
     return run
 

@@ -1,1 +1,1 @@
-"""`eraft bench`: the load generator, and its results as text and as a chart."""
+"""`eraft bench`: loads, the load generator, and its results as text and as a chart."""

@@ -5,23 +5,26 @@ from __future__ import annotations
 import argparse
 import asyncio
 import os
-import random
 import socket
 import sys
 import time
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass, fields, replace
+from math import inf, nan
 from pathlib import Path
+from random import Random
 from typing import Any
 
 import orjson
 import uvloop
 
 from eraft import limits
-from eraft.cli import address, progress_line
+from eraft.cli import address, credentials, progress_line
 from eraft.cli.arguments import CommandFailed, Commands, add_command, positive, seconds
-from eraft.cli.benchmark import chart
-from eraft.cli.benchmark.load_generator import LoadGenerator, Outcome, Topology, Workload
+from eraft.cli.benchmark import operations, own_clusters, reports
+from eraft.cli.benchmark.load_generator import LoadGenerator, Outcome, Topology
+from eraft.cli.benchmark.operations import OPERATIONS, Encoder
+from eraft.cli.benchmark.reports import Report
 from eraft.cli.files import text_files
 from eraft.cli.files.replacing import replace_file
 from eraft.cli.nodes import add_nodes
@@ -33,18 +36,32 @@ PERCENTILES = (0.5, 0.99, 0.999)
 PROGRESS_S = 0.2
 BAR_CHARS = 30
 FILL_CLIENTS, FILL_PIPELINE = 16, 64
-ORDER_LENGTH = 1 << 16
+WARM_UP_S = 1.0
+VALUE_BYTES = 64
 MAX_KEYS = 10_000_000
+MAX_RATE = 100_000_000
 
 TEXT = """
 Loads a running cluster as Redis Cluster clients do and reports, for each
 operation in turn, operations per second, latency percentiles, and how much
 processor time the nodes used per operation (when they run on this machine).
 
+An operation is a command, a ratio of SETs to GETs such as 1:10, or a workload
+of YCSB, with a zipfian skew and one value of 1000 bytes for each record:
+  ycsb-a  50% GET, 50% SET      ycsb-c  only GET
+  ycsb-b  95% GET, 5% SET       ycsb-f  50% GET, 50% GET and then SET of that key
+
+It overwrites key:0 to key:N-1, and with incr counter:0 to counter:N-1, and no
+other keys. If an operation reads, or is a ratio, all N keys are written first.
+With --tls-ca, the load goes to the nodes' ports for clients with TLS.
+
 Each client waits for the replies to its pipeline before it sends the next.
-Keys are key:0 to key:N-1, chosen at random; operations that read find them
-all present. Refused commands (MOVED, TRYAGAIN, CLUSTERDOWN) are tried again
-and counted as retries; their latency counts from the first attempt.
+Refused commands (MOVED, TRYAGAIN, CLUSTERDOWN) are tried again and counted as
+retries; their latency counts from the first attempt. With --rate, it counts
+from the moment that was planned for the command, even if no client was free.
+
+--compare needs no cluster. It starts one of compiled nodes, then one of pure
+Python, in a new directory below the current one, and removes both again.
 
 A build with line tracing is refused, because its figures would mislead. With
 --impl, a cluster of any other implementation is refused. Exit status 1 if
@@ -54,44 +71,51 @@ EXAMPLES = """
   eraft bench --dir ./try                         a cluster of `eraft cluster start --dir ./try`
   eraft bench --node 127.0.0.1:26379 --clients 256 --ops set
   eraft bench --dir ./try --pipeline 16 --requests 1000000 --json figures.json
+  eraft bench --dir ./try --ops 1:10,ycsb-a --keys 1000000 --seconds 60
+  eraft bench --dir ./try --ops 1:1 --zipf 0.99 --rate 10000
+  eraft bench --compare                           compiled against pure Python
 """
 
 
 @dataclass(slots=True, frozen=True)
-class Operation:
-    command: bytes
-    key: str
-    value: bool
-    reads: bool
+class Load:
+    """The flags that describe a load. None stands for a default that depends on the others."""
+
+    ops: Sequence[str] = ("set", "get")
+    clients: int = 64
+    pipeline: int = 1
+    keys: int = 10_000
+    value_bytes: int | None = None
+    zipf: float | None = None
+    rate: int | None = None
+    requests: int | None = None
+    seconds: float = DEFAULT_SECONDS
+    warm_up: float | None = None
 
 
-OPERATIONS = {
-    "set": Operation(b"SET", "key", value=True, reads=False),
-    "get": Operation(b"GET", "key", value=False, reads=True),
-    "incr": Operation(b"INCR", "counter", value=False, reads=False),
-    "exists": Operation(b"EXISTS", "key", value=False, reads=True),
-    "strlen": Operation(b"STRLEN", "key", value=False, reads=True),
-    "ttl": Operation(b"TTL", "key", value=False, reads=True),
-    "getset": Operation(b"GETSET", "key", value=True, reads=True),
-    "del": Operation(b"DEL", "key", value=False, reads=False),
-}
+COMPARED = Load(ops=("set", "get", "1:10"), pipeline=16)
+"""The default of --compare. Without pipelines, the kernel has much of the work."""
 
 
 def add_parser(commands: Commands) -> None:
     parser = add_command(commands, "bench", run, "load a running cluster", TEXT, EXAMPLES)
-    add_nodes(parser)
-    parser.add_argument(
-        "--clients", type=positive, default=64, metavar="N", help="concurrent clients (default 64)"
+    add_nodes(parser).add_argument(
+        "--compare", action="store_true", help="measure compiled nodes against pure Python"
     )
     parser.add_argument(
-        "--pipeline", type=positive, default=1, metavar="N", help="commands at a time (default 1)"
+        "--clients", type=positive, metavar="N", help="concurrent clients (default 64)"
+    )
+    parser.add_argument(
+        "--pipeline",
+        type=positive,
+        metavar="N",
+        help="commands at a time (default 1; 16 with --compare)",
     )
     parser.add_argument(
         "--ops",
-        type=operations,
-        default=["set", "get"],
+        type=operation_names,
         metavar="OP,...",
-        help=f"of {', '.join(OPERATIONS)} (default set,get)",
+        help=f"of {', '.join(OPERATIONS)}, or SETS:GETS (default set,get; and 1:10 with --compare)",
     )
     length = parser.add_mutually_exclusive_group()
     length.add_argument("--requests", type=positive, metavar="N", help="commands per operation")
@@ -102,10 +126,29 @@ def add_parser(commands: Commands) -> None:
         help=f"time per operation (default {DEFAULT_SECONDS:g})",
     )
     parser.add_argument(
-        "--keys", type=positive, default=10_000, metavar="N", help="how many keys (default 10000)"
+        "--warm-up",
+        type=up_to(86400),
+        metavar="S",
+        help="seconds of each operation before it is counted (default 1; 0 with --requests)",
     )
     parser.add_argument(
-        "--value-bytes", type=positive, default=64, metavar="N", help="size of values (default 64)"
+        "--rate",
+        type=positive,
+        metavar="N",
+        help="operations per second of all clients together (default: as many as possible)",
+    )
+    parser.add_argument("--keys", type=positive, metavar="N", help="how many keys (default 10000)")
+    parser.add_argument(
+        "--zipf",
+        type=up_to(operations.MAX_ZIPF),
+        metavar="X",
+        help="skew of the keys, below 1 (default 0, which is uniform; 0.99 for YCSB)",
+    )
+    parser.add_argument(
+        "--value-bytes",
+        type=positive,
+        metavar="N",
+        help="size of values (default 64; 1000 if an operation is of YCSB)",
     )
     parser.add_argument(
         "--json", type=text_files.path, metavar="FILE", help="write the figures to a file too"
@@ -116,43 +159,99 @@ def add_parser(commands: Commands) -> None:
     )
 
 
-def operations(text: str) -> list[str]:
+def operation_names(text: str) -> list[str]:
     names = text.lower().split(",")
     for name in names:
-        if name not in OPERATIONS:
-            known = ", ".join(OPERATIONS)
-            raise argparse.ArgumentTypeError(f"there is no operation {name!r}; there are {known}")
+        operations.named(name)
     return names
 
 
+def up_to(maximum: float) -> Callable[[str], float]:
+    """Return the argument type of the numbers from 0 to `maximum`."""
+
+    def parse(text: str) -> float:
+        try:
+            number = float(text)
+        except ValueError:
+            number = nan
+        if not 0 <= number <= maximum:
+            raise argparse.ArgumentTypeError(f"{text} is not a number from 0 to {maximum:g}")
+        return number
+
+    return parse
+
+
 def run(args: argparse.Namespace) -> int:
-    if args.keys > MAX_KEYS:
-        raise ConfigError(f"--keys {args.keys}: at most {MAX_KEYS}")
-    if args.value_bytes > limits.VALUE_SIZE_BYTES:
-        raise ConfigError(f"--value-bytes {args.value_bytes}: at most {limits.VALUE_SIZE_BYTES}")
-    answering = [node for node in status_report.find(args)["nodes"] if "error" not in node]
-    nodes = measurable(answering, args.impl)
-    topology = Topology([node["client"] for node in nodes])
+    load = given_load(args)
+    if args.compare:
+        if args.impl:
+            raise ConfigError("--compare measures both implementations: leave --impl out")
+        figures = compare(load)
+        measured, picture = list(figures.values()), reports.draw_comparison(figures)
+        print("\n".join(reports.describe_comparison(figures)))
+    else:
+        figures = measure(status_report.find(args), load, args.impl)
+        measured, picture = [figures], reports.draw(figures)
+        print("\n".join(reports.describe(figures)))
+    if args.json:
+        replace_file(Path(args.json), orjson.dumps(figures, option=orjson.OPT_INDENT_2))
+    if args.chart:
+        replace_file(Path(args.chart), picture.encode())
+    return 1 if any(map(reports.has_errors, measured)) else 0
+
+
+def given_load(args: argparse.Namespace) -> Load:
+    """Return the load that the flags describe; ConfigError if a number is too large."""
+    given = {it.name: value for it in fields(Load) if (value := getattr(args, it.name)) is not None}
+    maxima = {"keys": MAX_KEYS, "value_bytes": limits.VALUE_SIZE_BYTES, "rate": MAX_RATE}
+    for name, maximum in maxima.items():
+        if given.get(name, 0) > maximum:
+            raise ConfigError(f"--{name.replace('_', '-')} {given[name]}: at most {maximum}")
+    return replace(COMPARED if args.compare else Load(), **given)
+
+
+def compare(load: Load) -> dict[str, Report]:
+    """Return the report of each implementation, measured on a cluster of its own."""
+    own_clusters.check()
+    found = {}
+    for impl, title in reports.IMPLS.items():
+        print(f"measuring a cluster of 3 nodes, {title} ...", file=sys.stderr, flush=True)
+        with own_clusters.running(impl) as status:
+            found[impl] = measure(status, load, impl)
+    return found
+
+
+def measure(status: status_report.Status, load: Load, impl: str | None) -> Report:
+    """Load the cluster that has this status, and return the report."""
+    nodes = measurable([node for node in status["nodes"] if "error" not in node], impl)
+    topology = Topology(client_addresses(nodes))
     topology.learn()
-    pids = local_pids(nodes)
-    bench = Bench(args, topology, pids)
+    bench = Bench(load, topology, local_pids(nodes))
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
         rows = runner.run(bench.run())
-    report = {
+    return {
         "impl": "+".join(sorted({node["impl"] for node in nodes})),
         "nodes": len(nodes),
-        "clients": args.clients,
-        "pipeline": args.pipeline,
-        "keys": args.keys,
-        "value_bytes": args.value_bytes,
+        "clients": load.clients,
+        "pipeline": load.pipeline,
+        "keys": load.keys,
+        "value_bytes": bench.value_bytes,
+        "tls": credentials.mine.context is not None,
+        "rate_per_s": load.rate,
+        "warm_up_s": bench.warm_up_s,
         "operations": rows,
     }
-    print("\n".join(describe(report)))
-    if args.json:
-        replace_file(Path(args.json), orjson.dumps(report, option=orjson.OPT_INDENT_2))
-    if args.chart:
-        replace_file(Path(args.chart), draw(report).encode())
-    return 1 if any(row["errors"] for row in rows) else 0
+
+
+def client_addresses(nodes: list[dict[str, Any]]) -> list[str]:
+    """Return the addresses for clients, those with TLS if this program speaks it."""
+    plain = credentials.mine.context is None
+    found = [where for node in nodes if (where := node.get("client" if plain else "client_tls"))]
+    if found:
+        return found
+    if plain:
+        raise ConfigError("the nodes take only clients with TLS: give --tls-ca")
+    raise ConfigError("--tls-ca: no node has a port for clients with TLS (the setting client_tls)")
 
 
 def measurable(nodes: list[dict[str, Any]], impl: str | None) -> list[dict[str, Any]]:
@@ -171,7 +270,8 @@ def measurable(nodes: list[dict[str, Any]], impl: str | None) -> list[dict[str, 
 
 def local_pids(nodes: list[dict[str, Any]]) -> list[int]:
     """Return the process ids of the nodes, or none unless all of them run on this machine."""
-    if all(is_here(address.parse(node["client"], "client address")[0]) for node in nodes):
+    addresses = [node["client"] or node["client_tls"] for node in nodes]
+    if all(is_here(address.parse(where, "client address")[0]) for where in addresses):
         return [node["pid"] for node in nodes]
     return []
 
@@ -204,70 +304,79 @@ def stat_cpu_s(stat: str) -> float:
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
+def waited_s() -> float:
+    """Return how long this thread has waited for a core so far, 0 if the kernel does not tell."""
+    try:
+        return int(Path("/proc/thread-self/schedstat").read_text().split()[1]) / 1e9
+    except OSError:
+        return 0.0
+
+
 class Bench:
     """The operations of one `eraft bench`, measured one after the other."""
 
-    def __init__(self, args: argparse.Namespace, topology: Topology, pids: list[int]) -> None:
-        self._args = args
+    def __init__(self, load: Load, topology: Topology, pids: list[int]) -> None:
+        self._load = load
         self._topology = topology
         self._pids = pids
-        # Seeded: two runs send the same commands.
-        chance = random.Random(1)
-        self._value = chance.randbytes(args.value_bytes)
-        self._order = chance.choices(range(args.keys), k=ORDER_LENGTH)
+        ycsb = any(operations.named(name).ycsb for name in load.ops)
+        self.value_bytes = load.value_bytes or (
+            operations.YCSB_VALUE_BYTES if ycsb else VALUE_BYTES
+        )
+        usual_s = 0.0 if load.requests else min(WARM_UP_S, load.seconds)
+        self.warm_up_s = usual_s if load.warm_up is None else load.warm_up
 
     async def run(self) -> list[dict[str, Any]]:
-        names: list[str] = self._args.ops
+        names = self._load.ops
         rows = []
         filled = False
-        for name in names:
-            if OPERATIONS[name].reads and not filled:
+        for position, name in enumerate(names):
+            if not filled and any(operations.named(it).reads for it in names[position:]):
                 await self._fill()
-            filled = name != "del" and (filled or OPERATIONS[name].reads)
-            rows.append(await self._measure(name))
+                filled = True
+            # Two runs send the same commands, but no operation repeats the keys of the one before.
+            rows.append(await self._measure(name, Random(position + 1)))
+            filled = filled and name != "del"
         return rows
 
     async def _fill(self) -> None:
-        args = self._args
+        keys = self._load.keys
+        encoder = Encoder(OPERATIONS["set"], self.value_bytes, Random(0))
+        generator = LoadGenerator(
+            self._topology, encoder, iter(range(keys)), FILL_CLIENTS, FILL_PIPELINE, keys, None
+        )
+        await with_progress("fill", generator, generator.run())
+        if generator.outcome.errors:
+            raise CommandFailed(f"the keys could not be written: {dict(generator.outcome.errors)}")
+
+    async def _measure(self, name: str, chance: Random) -> dict[str, Any]:
+        load, operation = self._load, operations.named(name)
+        usual = operations.YCSB_ZIPF if operation.ycsb else 0.0
+        zipf = usual if load.zipf is None else load.zipf
         generator = LoadGenerator(
             self._topology,
-            self._workload("set"),
-            range(args.keys),
-            FILL_CLIENTS,
-            FILL_PIPELINE,
-            args.keys,
-            None,
+            Encoder(operation, self.value_bytes, chance),
+            operations.key_numbers(load.keys, zipf, chance),
+            load.clients,
+            load.pipeline,
+            load.requests,
+            None if load.requests else load.seconds,
+            load.rate or inf,
         )
-        outcome = await run_with_progress("fill", generator)
-        if outcome.errors:
-            raise CommandFailed(f"the keys could not be written: {dict(outcome.errors)}")
+        if self.warm_up_s:
+            await with_progress("warm-up", generator, generator.warm_up(self.warm_up_s))
+        before = self._times_s()
+        await with_progress(name, generator, generator.run())
+        nodes_s, own_s, wait_s = (b - a for a, b in zip(before, self._times_s(), strict=True))
+        row = report_row(name, generator.outcome, nodes_s if self._pids else None, own_s, wait_s)
+        return {**row, "zipf": zipf}
 
-    async def _measure(self, name: str) -> dict[str, Any]:
-        args = self._args
-        length = None if args.requests else args.seconds or DEFAULT_SECONDS
-        generator = LoadGenerator(
-            self._topology,
-            self._workload(name),
-            self._order,
-            args.clients,
-            args.pipeline,
-            args.requests,
-            length,
-        )
-        nodes_before_s, own_before_s = cpu_s(self._pids), time.process_time()
-        outcome = await run_with_progress(name, generator)
-        nodes_s, own_s = cpu_s(self._pids) - nodes_before_s, time.process_time() - own_before_s
-        return report_row(name, outcome, nodes_s if self._pids else None, own_s)
-
-    def _workload(self, name: str) -> Workload:
-        operation = OPERATIONS[name]
-        keys = [f"{operation.key}:{n}".encode() for n in range(self._args.keys)]
-        rest = [self._value] if operation.value else []
-        return Workload.make(name, operation.command, keys, *rest)
+    def _times_s(self) -> tuple[float, float, float]:
+        return cpu_s(self._pids), time.process_time(), waited_s()
 
 
 def report_row(
-    name: str, outcome: Outcome, nodes_cpu_s: float | None, own_cpu_s: float
+    name: str, outcome: Outcome, nodes_cpu_s: float | None, own_cpu_s: float, own_wait_s: float
 ) -> dict[str, Any]:
     """Return one row of the report."""
     done = max(1, outcome.finished)
@@ -282,18 +391,21 @@ def report_row(
         "p999_ms": round(p999_s * 1e3, 3),
         "nodes_cpu_us_per_op": None if nodes_cpu_s is None else round(nodes_cpu_s / done * 1e6, 2),
         "bench_cpu_share": round(own_cpu_s / max(outcome.elapsed_s, 1e-9), 2),
+        "bench_wait_share": round(own_wait_s / max(outcome.elapsed_s, 1e-9), 2),
+        "bench_late_ms": round(outcome.late_s / done * 1e3, 3),
         "retries": outcome.retries,
         "errors": dict(outcome.errors),
     }
 
 
-async def run_with_progress(name: str, generator: LoadGenerator) -> Outcome:
-    """Run the loader, with a progress bar if standard error is a terminal."""
+async def with_progress(name: str, generator: LoadGenerator, work: Awaitable[object]) -> None:
+    """Wait for the generator's work, with a progress bar if standard error is a terminal."""
     if not sys.stderr.isatty():
-        return await generator.run()
+        await work
+        return
     shower = asyncio.get_running_loop().create_task(show(name, generator))
     try:
-        return await generator.run()
+        await work
     finally:
         shower.cancel()
         progress_line.clear()
@@ -306,63 +418,5 @@ async def show(name: str, generator: LoadGenerator) -> None:
         done = generator.outcome.finished
         bar = "#" * round(generator.share_done * BAR_CHARS)
         rate = (done - before) / PROGRESS_S
-        progress_line.show(f"{name:>6} [{bar:.<{BAR_CHARS}}] {done:,} done, {rate:,.0f}/s")
+        progress_line.show(f"{name:>7} [{bar:.<{BAR_CHARS}}] {done:,} done, {rate:,.0f}/s")
         before = done
-
-
-CHARTED = {
-    "ops_per_s": "operations per second",
-    "nodes_cpu_us_per_op": "CPU us per operation, all nodes",
-    "p50_ms": "latency in ms, median",
-    "p99_ms": "latency in ms, 99% are below",
-}
-
-
-def draw(report: dict[str, Any]) -> str:
-    """Return the report as an SVG chart."""
-    panels = [
-        chart.Panel(title, [(row["op"].upper(), row[name]) for row in report["operations"]])
-        for name, title in CHARTED.items()
-        if report["operations"][0][name] is not None
-    ]
-    return chart.draw(summary(report), panels)
-
-
-def summary(report: dict[str, Any]) -> str:
-    return (
-        f"{report['nodes']} nodes ({report['impl']}), {report['clients']} clients, pipeline "
-        f"{report['pipeline']}, {report['keys']} keys, values of {report['value_bytes']} bytes"
-    )
-
-
-TITLES = ("op", "operations", "ops/s", "p50 ms", "p99 ms", "p99.9 ms", "CPU us/op", "retries")
-GENERATOR_BUSY = 0.9
-
-
-def describe(report: dict[str, Any]) -> list[str]:
-    """Return the report as lines of text."""
-    rows: list[tuple[str, ...]] = [
-        (
-            row["op"],
-            f"{row['operations']:,}",
-            f"{row['ops_per_s']:,.0f}",
-            f"{row['p50_ms']:.2f}",
-            f"{row['p99_ms']:.2f}",
-            f"{row['p999_ms']:.2f}",
-            "-" if row["nodes_cpu_us_per_op"] is None else f"{row['nodes_cpu_us_per_op']:.1f}",
-            str(row["retries"]),
-        )
-        for row in report["operations"]
-    ]
-    lines = [
-        summary(report),
-        "",
-        *status_report.columns(TITLES, rows),
-    ]
-    if all(row["nodes_cpu_us_per_op"] is None for row in report["operations"]):
-        lines.append("CPU: not all nodes run on this machine")
-    for row in report["operations"]:
-        if row["bench_cpu_share"] > GENERATOR_BUSY:
-            lines.append(f"{row['op']}: eraft bench kept a core busy; the cluster may be faster")
-        lines += [f"{row['op']}: ERROR {count} x {text}" for text, count in row["errors"].items()]
-    return lines

@@ -1,8 +1,9 @@
-"""Bar charts as SVG, in panels."""
+"""Bar charts: as SVG, in panels, and as text."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from math import ceil
 from typing import NamedTuple
 from xml.sax.saxutils import escape
 
@@ -14,6 +15,7 @@ _ROW = 24
 _HEAD = 36
 _TITLE = 44
 _VALUE = 70
+_CHARS = 50
 _COLOURS = ("#c4453a", "#e08a3c", "#2f6fb2", "#8fb8dd", "#6b7280", "#e9bd6b")
 
 
@@ -48,10 +50,26 @@ def _panel(panel: Panel, left: int, top: int) -> list[str]:
         y = top + _HEAD - 8 + _ROW * number
         length = (WIDTH - _LABEL - _VALUE - 16) * value / maximum
         colour = _COLOURS[number % len(_COLOURS)]
-        shown = f"{value:,.0f}" if value >= 100 else f"{value:.3g}"
         parts += [
             f'<text x="{left}" y="{y + 12}">{escape(label)}</text>',
             f'<rect x="{left + _LABEL}" y="{y}" width="{length:.1f}" height="16" fill="{colour}"/>',
-            f'<text x="{left + _LABEL + length + 5:.1f}" y="{y + 12}">{shown}</text>',
+            f'<text x="{left + _LABEL + length + 5:.1f}" y="{y + 12}">{_shown(value)}</text>',
         ]
     return parts
+
+
+def as_text(panel: Panel) -> list[str]:
+    """Return a panel as lines for a terminal."""
+    maximum = max(value for _, value in panel.bars) or 1
+    width = max(len(label) for label, _ in panel.bars)
+    return [
+        panel.title,
+        *(
+            f"{label:<{width}}  {'#' * ceil(_CHARS * value / maximum)} {_shown(value)}"
+            for label, value in panel.bars
+        ),
+    ]
+
+
+def _shown(value: float) -> str:
+    return f"{value:,.0f}" if value >= 100 else f"{value:.3g}"

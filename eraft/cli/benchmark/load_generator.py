@@ -1,10 +1,12 @@
-"""Load generator: closed-loop cluster clients that use little CPU themselves.
+"""Load generator: cluster clients that use little CPU themselves.
 
 Each client has a connection to each node and a window of `pipeline` commands. It
 sends them to the nodes that own their keys, waits for all replies, and then
-sends the next window. Commands are encoded before the run. Like a Redis Cluster
-client it follows redirections and sends refused commands again. The latency of a
-command counts from its first attempt.
+sends the next window. Like a Redis Cluster client it follows redirections and
+sends refused commands again. The latency of a command counts from its first attempt.
+
+With a rate, each window has a planned moment, and latencies count from it. So a
+stall counts for all commands that it delays, not only for those that were under way.
 """
 
 from __future__ import annotations
@@ -13,30 +15,35 @@ import asyncio
 import time
 from array import array
 from collections import Counter, deque
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from itertools import cycle, islice
 from math import inf
-from typing import cast
+from typing import Protocol, cast
 
 from eraft import limits
 from eraft._impl import hashing
-from eraft.cli import address, admin
+from eraft.cli import address, admin, credentials
+from eraft.cli.benchmark.alarm import Alarm
 from eraft.errors import EraftError
 from eraft.types import BUCKETS
 
 RETRY_DELAY_S = 0.01
 GIVE_UP_S = 30.0
 REFRESH_EVERY_S = 1.0
-BEHIND_S = 0.1
-"""A run with a rate catches up on at most this much delay."""
 RETRIED = (b"TRYAGAIN", b"CLUSTERDOWN", b"LOADING", b"MASTERDOWN")
 
 _MINUS, _DOLLAR = b"-$"
 _SIMPLE = b"+-:_#,"
 
-Sent = tuple[int, float]
-"""A command that was sent: its index in the workload, and the time of the first attempt."""
+Command = tuple[int, bytes, bytes]
+"""The bucket, the encoded command, and a command that is sent after the reply, or b""."""
+
+
+class Source(Protocol):
+    """The commands of a load, by number."""
+
+    def commands(self, order: Iterable[int]) -> Iterator[Command]: ...
 
 
 @dataclass(slots=True, frozen=True)
@@ -54,6 +61,10 @@ class Workload:
         start, tail = admin.encode(command, more=1 + len(rest)), b"".join(map(admin.bulk, rest))
         heads = [start + admin.bulk(key) for key in keys]
         return Workload(name, heads, tail, hashing.buckets_of(keys))
+
+    def commands(self, order: Iterable[int]) -> Iterator[Command]:
+        """Yield the command at each index."""
+        return ((self.buckets[index], self.heads[index] + self.tail, b"") for index in order)
 
 
 class Topology:
@@ -101,12 +112,12 @@ class Latencies:
         self._fine = array("Q", bytes(8 * 1_000_000))
         self._coarse = array("Q", bytes(8 * 60_000))
 
-    def add(self, seconds: float) -> None:
+    def add(self, seconds: float, count: int = 1) -> None:
         micros = int(seconds * 1e6)
         if micros < 1_000_000:
-            self._fine[micros] += 1
+            self._fine[micros] += count
         else:
-            self._coarse[min(micros // 1000, 59_999)] += 1
+            self._coarse[min(micros // 1000, 59_999)] += count
 
     def percentiles_s(self, wanted: Iterable[float]) -> list[float]:
         """Return the percentile for each of the fractions, which have to be in ascending order."""
@@ -132,17 +143,19 @@ class Outcome:
     """The number of commands that were answered without an error."""
     elapsed_s: float = 0.0
     retries: int = 0
+    late_s: float = 0.0
+    """The sum of the times by which commands missed their planned moment, with a client free."""
     errors: Counter[str] = field(default_factory=Counter)
     latencies: Latencies = field(default_factory=Latencies)
 
 
 class LoadGenerator:
-    """One run, limited by a number of requests or seconds, and perhaps to a rate."""
+    """One run, limited by a number of requests or seconds, and perhaps at a fixed rate."""
 
     def __init__(
         self,
         topology: Topology,
-        workload: Workload,
+        workload: Source,
         order: Iterable[int],
         clients: int,
         pipeline: int,
@@ -150,38 +163,55 @@ class LoadGenerator:
         seconds: float | None,
         per_s: float = inf,
     ) -> None:
-        """`per_s` is the maximum number of commands per second."""
+        """`order` is repeated unless it is an iterator. `per_s` is the rate of commands."""
         self.topology = topology
-        self.workload = workload
         self.pipeline = pipeline
         self.outcome = Outcome()
-        self._order = cycle(order)
+        self._commands = workload.commands(order if isinstance(order, Iterator) else cycle(order))
         self._left = requests
         self._seconds = seconds
         self._interval_s = pipeline / per_s
-        self._next_s = 0.0
-        self._started = self._last = 0.0
+        self._started_s = self._planned_s = 0.0
+        self._end_s = inf
         self._clients = [_Client(self) for _ in range(clients)]
-        self._busy = 0
+        self._free: deque[tuple[_Client, float]] = deque()
+        """The clients without a window, each with the time since when."""
         self._tasks: set[asyncio.Task[None]] = set()
+
+    async def warm_up(self, seconds: float) -> None:
+        """Load before `run`, which gets the connections. Only errors are counted."""
+        requests, self._left = self._left, None
+        try:
+            await self._load(seconds)
+        except BaseException:
+            self._close()
+            raise
+        self._left = requests
+        self.outcome = Outcome(errors=self.outcome.errors)
 
     async def run(self) -> Outcome:
         """Load until the requests or the seconds are used up and every command is answered."""
-        loop = asyncio.get_running_loop()
-        self._all_done: asyncio.Future[None] = loop.create_future()
-        if self._seconds is not None:
-            loop.call_later(self._seconds, self.stop)
-        self._started = self._last = time.perf_counter()
-        self._busy = len(self._clients)
-        for client in self._clients:
-            client.next_window()
         try:
+            await self._load(self._seconds)
+        finally:
+            self._close()
+        return self.outcome
+
+    async def _load(self, seconds: float | None) -> None:
+        self._all_done: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self._alarm = Alarm(self._dispatch)
+        self._started_s = self._planned_s = time.perf_counter()
+        self._end_s = self._started_s + (inf if seconds is None else seconds)
+        self._free = deque((client, self._started_s) for client in self._clients)
+        try:
+            self._dispatch()
             await self._all_done
         finally:
-            for client in self._clients:
-                client.close()
-        self.outcome.elapsed_s = self._last - self._started
-        return self.outcome
+            self._alarm.close()
+
+    def _close(self) -> None:
+        for client in self._clients:
+            client.close()
 
     def stop(self) -> None:
         """Start no more commands."""
@@ -189,32 +219,51 @@ class LoadGenerator:
 
     @property
     def share_done(self) -> float:
-        """The part of the run that is done, from 0 to 1."""
-        if self._seconds is not None:
-            return min(1.0, (time.perf_counter() - self._started) / self._seconds)
+        """The part of the run, or of the warm-up, that is done, from 0 to 1."""
+        if self._end_s < inf:
+            length_s = max(self._end_s - self._started_s, 1e-9)
+            return min(1.0, (time.perf_counter() - self._started_s) / length_s)
         done = self.outcome.finished + self.outcome.errors.total()
         return done / max(1, done + (self._left or 0))
 
-    def take(self) -> list[int]:
-        """Return the indexes of the next window of commands; none when the run is over."""
+    def on_free(self, client: _Client) -> None:
+        """Called when all commands of a client's window are finished."""
+        self._free.append((client, time.perf_counter()))
+        self._dispatch()
+
+    def _dispatch(self) -> None:
+        """Give the windows that are due to free clients, or end the run."""
+        while self._free and not self._all_done.done():
+            now_s = time.perf_counter()
+            if self._left == 0 or now_s >= self._end_s:
+                if len(self._free) == len(self._clients):
+                    self.outcome.elapsed_s = now_s - self._started_s
+                    self._all_done.set_result(None)
+                return
+            if now_s < self._planned_s:
+                self._alarm.set(min(self._planned_s, self._end_s) - now_s)
+                return
+            if window := self._take():
+                self._start(window, now_s)
+
+    def _take(self) -> list[Command]:
         count = self.pipeline
         if self._left is not None:
             count = min(count, self._left)
             self._left -= count
-        return list(islice(self._order, count))
+        window = list(islice(self._commands, count))
+        if len(window) < count:
+            self.stop()
+        return window
 
-    def pause_s(self) -> float:
-        """Return how long a client has to wait before its next window."""
-        now_s = time.perf_counter()
-        self._next_s = max(self._next_s + self._interval_s, now_s - BEHIND_S)
-        return self._next_s - now_s
-
-    def idle(self) -> None:
-        """Called when a client has no more commands to send."""
-        self._last = time.perf_counter()
-        self._busy -= 1
-        if self._busy == 0 and not self._all_done.done():
-            self._all_done.set_result(None)
+    def _start(self, window: list[Command], now_s: float) -> None:
+        client, free_s = self._free.popleft()
+        if not self._interval_s:
+            client.start(window, now_s)
+            return
+        self.outcome.late_s += (now_s - max(self._planned_s, free_s)) * len(window)
+        client.start(window, self._planned_s)
+        self._planned_s += self._interval_s
 
     def refresh(self) -> None:
         """Refresh the topology while the run goes on."""
@@ -226,54 +275,52 @@ class LoadGenerator:
 class _Client:
     """One window of commands and a connection to every node that owns some of their keys."""
 
-    __slots__ = ("_channels", "_generator", "_waiting")
+    __slots__ = ("_channels", "_generator", "_sent_s", "_started_s", "_waiting")
 
     def __init__(self, generator: LoadGenerator) -> None:
         self._generator = generator
         self._channels: dict[str, _Channel] = {}
         self._waiting = 0
+        self._started_s = self._sent_s = 0.0
 
-    def next_window(self) -> None:
-        indexes = self._generator.take()
-        self._waiting = len(indexes)
-        if not indexes:
-            self._generator.idle()
-            return
-        now_s = time.perf_counter()
-        self.send([(index, now_s) for index in indexes])
+    def start(self, window: list[Command], started_s: float) -> None:
+        """Send a window whose latencies count from `started_s`."""
+        self._waiting = len(window)
+        self._started_s, self._sent_s = started_s, time.perf_counter()
+        self.send(window)
 
-    def send(self, commands: list[Sent]) -> None:
+    def send(self, commands: list[Command]) -> None:
         """Send each command to the node that owns its key."""
-        workload, owners = self._generator.workload, self._generator.topology.owners
-        heads, tail, buckets = workload.heads, workload.tail, workload.buckets
+        owners = self._generator.topology.owners
         if len(commands) == 1:
-            index = commands[0][0]
-            self._channel(owners[buckets[index]]).send(heads[index] + tail, commands)
+            bucket, data, _ = commands[0]
+            self._channel(owners[bucket]).send(data, commands)
             return
-        by_node: dict[str, list[Sent]] = {}
+        by_node: dict[str, list[Command]] = {}
         for command in commands:
-            by_node.setdefault(owners[buckets[command[0]]], []).append(command)
+            by_node.setdefault(owners[command[0]], []).append(command)
         for where, part in by_node.items():
-            data = tail.join([heads[index] for index, _ in part]) + tail
-            self._channel(where).send(data, part)
+            self._channel(where).send(b"".join([command[1] for command in part]), part)
 
     def _channel(self, where: str) -> _Channel:
         channel = self._channels.get(where)
         if channel is None or channel.closed:
-            channel = self._channels[where] = _Channel(self, self._generator.outcome, where)
+            channel = self._channels[where] = _Channel(self, where)
         return channel
 
     def answered(self, count: int) -> None:
-        """Called when `count` more commands of the window are finished."""
+        """Called when `count` more commands of the window have succeeded."""
+        outcome = self._generator.outcome
+        outcome.finished += count
+        outcome.latencies.add(time.perf_counter() - self._started_s, count)
+        self._finish(count)
+
+    def _finish(self, count: int) -> None:
         self._waiting -= count
         if self._waiting == 0:
-            pause_s = self._generator.pause_s()
-            if pause_s > 0:
-                asyncio.get_running_loop().call_later(pause_s, self.next_window)
-            else:
-                self.next_window()
+            self._generator.on_free(self)
 
-    def refused(self, command: Sent, line: bytes) -> None:
+    def refused(self, command: Command, line: bytes) -> None:
         """Called for an error reply: follow a redirection, send again, or count an error."""
         words = line.split()
         code = words[0] if words else b""
@@ -285,21 +332,19 @@ class _Client:
         else:
             self.failed(line.decode(errors="replace"), 1)
 
-    def retry(self, commands: list[Sent], why: str, delay_s: float = RETRY_DELAY_S) -> None:
+    def retry(self, commands: list[Command], why: str, delay_s: float = RETRY_DELAY_S) -> None:
         """Send commands again that certainly were not executed."""
-        now_s = time.perf_counter()
-        again = [command for command in commands if now_s - command[1] < GIVE_UP_S]
-        if again:
-            self._generator.outcome.retries += len(again)
-            asyncio.get_running_loop().call_later(delay_s, self.send, again)
-        if len(again) < len(commands):
-            self.failed(why, len(commands) - len(again))
+        if time.perf_counter() - self._sent_s < GIVE_UP_S:
+            self._generator.outcome.retries += len(commands)
+            asyncio.get_running_loop().call_later(delay_s, self.send, commands)
+        else:
+            self.failed(why, len(commands))
 
     def failed(self, why: str, count: int) -> None:
         self._generator.outcome.errors[why] += count
-        self.answered(count)
+        self._finish(count)
 
-    def unreachable(self, commands: list[Sent], why: str) -> None:
+    def unreachable(self, commands: list[Command], why: str) -> None:
         """Called when no connection to a node could be made, so nothing was sent."""
         self._generator.refresh()
         self.retry(commands, why)
@@ -318,31 +363,36 @@ class _Client:
 class _Channel(asyncio.Protocol):
     """A connection of one client to one node; replies come in the order of the commands."""
 
-    def __init__(self, client: _Client, outcome: Outcome, where: str) -> None:
+    def __init__(self, client: _Client, where: str) -> None:
         self.closed = False
         self._client = client
-        self._outcome = outcome
         self._where = where
-        self._pending: deque[Sent] = deque()
+        self._pending: deque[Command] = deque()
         self._unsent: list[bytes] = []
         self._rest = b""
         self._transport: asyncio.Transport | None = None
+        self._ready = False
+        """Whether the connection is made, and the user is logged in."""
         self._connecting = asyncio.get_running_loop().create_task(self._connect())
 
     async def _connect(self) -> None:
         try:
             host, port = address.parse(self._where, "address of a node")
-            await asyncio.get_running_loop().create_connection(lambda: self, host, port)
+            await asyncio.get_running_loop().create_connection(
+                lambda: self, host, port, ssl=credentials.mine.context
+            )
         except (OSError, EraftError) as error:
-            self.closed = True
-            self._client.unreachable(list(self._pending), f"{self._where}: {error}")
+            self._give_back(str(error))
 
-    def send(self, data: bytes, commands: list[Sent]) -> None:
+    def send(self, data: bytes, commands: list[Command]) -> None:
         self._pending.extend(commands)
-        if self._transport is None:
-            self._unsent.append(data)
-        else:
-            self._transport.write(data)
+        self._unsent.append(data)
+        self._flush()
+
+    def _flush(self) -> None:
+        if self._ready and self._transport is not None and not self._transport.is_closing():
+            self._transport.write(b"".join(self._unsent))
+            self._unsent.clear()
 
     def close(self) -> None:
         self._connecting.cancel()
@@ -352,41 +402,66 @@ class _Channel(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast("asyncio.Transport", transport)
-        self._transport.write(b"".join(self._unsent))
-        self._unsent.clear()
+        login = credentials.mine
+        self._ready = not login.user
+        if login.user:
+            self._transport.write(admin.encode("AUTH", login.user, login.password))
+        self._flush()
 
     def connection_lost(self, exc: Exception | None) -> None:
         if self.closed:
             return
-        self.closed = True
-        count = len(self._pending)
-        self._pending.clear()
-        self._client.lost(count, self._where)
+        if self._ready:
+            self.closed = True
+            self._client.lost(len(self._pending), self._where)
+        else:
+            self._give_back("the connection was closed before the login")
+
+    def _give_back(self, why: str) -> None:
+        """Close a connection on which no command was sent."""
+        if not self.closed:
+            self.closed = True
+            if self._transport is not None:
+                self._transport.abort()
+            self._client.unreachable(list(self._pending), f"{self._where}: {why}")
 
     def data_received(self, data: bytes) -> None:
-        now_s = time.perf_counter()
         if self._rest:
             data = self._rest + data
-        add, pending = self._outcome.latencies.add, self._pending
-        refused: list[tuple[Sent, bytes]] = []
+        if self._ready:
+            self._on_replies(data)
+        elif b"\n" not in data:
+            self._rest = data
+        elif data == b"+OK\r\n":
+            self._rest, self._ready = b"", True
+            self._flush()
+        else:
+            self._give_back(data.decode(errors="replace").strip("-\r\n"))
+
+    def _on_replies(self, data: bytes) -> None:
+        pending = self._pending
+        refused: list[tuple[Command, bytes]] = []
+        following: list[Command] = []
         start = count = 0
         try:
             while start < len(data) and (end := reply_end(data, start)):
                 command = pending.popleft()
                 if data[start] == _MINUS:
                     refused.append((command, data[start + 1 : end - 2]))
+                elif command[2]:
+                    following.append((command[0], command[2], b""))
                 else:
                     count += 1
-                    add(now_s - command[1])
                 start = end
         except (ValueError, IndexError):  # not RESP, or more replies than commands
             if self._transport is not None:
                 self._transport.abort()
             start = len(data)
         self._rest = data[start:]
-        self._outcome.finished += count
         for command, line in refused:
             self._client.refused(command, line)
+        if following:
+            self._client.send(following)
         if count:
             self._client.answered(count)
 

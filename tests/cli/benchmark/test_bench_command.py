@@ -12,7 +12,8 @@ import pytest
 import uvloop
 
 from eraft._impl import TRACED, hashing
-from eraft.cli.benchmark.bench_command import OPERATIONS, describe, is_here, measurable
+from eraft.cli import credentials
+from eraft.cli.benchmark.bench_command import client_addresses, is_here, measurable
 from eraft.cli.benchmark.load_generator import (
     Latencies,
     LoadGenerator,
@@ -21,6 +22,7 @@ from eraft.cli.benchmark.load_generator import (
     Workload,
     reply_end,
 )
+from eraft.cli.benchmark.operations import OPERATIONS
 from eraft.errors import ConfigError, EraftError
 from tests.cli.local import SEGMENT_SIZE_BYTES, Local, eraft
 
@@ -67,12 +69,23 @@ def local(tmp_path_factory):
 @measures
 def test_a_run_reports_every_operation(local, tmp_path):
     path = tmp_path / "figures.json"
-    every = ",".join(OPERATIONS)
-    words = ("--ops", every, "--requests", 300, "--clients", 8, "--keys", 50, "--json", path)
+    every = [*OPERATIONS, "1:10"]
+    words = (
+        "--ops",
+        ",".join(every),
+        "--requests",
+        300,
+        "--clients",
+        8,
+        "--keys",
+        50,
+        "--json",
+        path,
+    )
     result = eraft("bench", "--dir", local.directory, *words)
     assert result.returncode == 0, result.stderr
     report = json.loads(path.read_bytes())
-    assert [row["op"] for row in report["operations"]] == list(OPERATIONS)
+    assert [row["op"] for row in report["operations"]] == every
     for row in report["operations"]:
         assert row["operations"] == 300
         assert row["errors"] == {}
@@ -80,7 +93,9 @@ def test_a_run_reports_every_operation(local, tmp_path):
         assert row["nodes_cpu_us_per_op"] >= 0
         assert row["ops_per_s"] > 0
         assert f"\n{row['op']} " in result.stdout
+        assert row["zipf"] == (0.99 if row["op"].startswith("ycsb") else 0)
     assert "3 nodes" in result.stdout
+    assert "values of 1000 bytes, zipf 0.99 for YCSB" in result.stdout
 
 
 @pytest.mark.slow
@@ -220,24 +235,10 @@ def test_a_traced_build_is_refused():
         measurable([good, {"node_id": 2, "traced": True, "impl": "cython"}], None)
 
 
-def test_errors_are_part_of_the_report():
-    row = {
-        "op": "set",
-        "operations": 10,
-        "ops_per_s": 5.0,
-        "p50_ms": 1.0,
-        "p99_ms": 2.0,
-        "p999_ms": 3.0,
-        "nodes_cpu_us_per_op": None,
-        "bench_cpu_share": 0.99,
-        "retries": 4,
-        "errors": {"TIMEOUT outcome unknown": 2},
-    }
-    head = dict.fromkeys(("nodes", "impl", "clients", "pipeline", "keys", "value_bytes"), 1)
-    text = "\n".join(describe({**head, "operations": [row]}))
-    assert "set: ERROR 2 x TIMEOUT outcome unknown" in text
-    assert "the cluster may be faster" in text
-    assert "not all nodes run on this machine" in text
+def test_nodes_with_only_tls_ports_need_the_ca(monkeypatch):
+    monkeypatch.setattr(credentials.mine, "context", None)
+    with pytest.raises(ConfigError, match="give --tls-ca"):
+        client_addresses([{"client": "", "client_tls": "127.0.0.1:1"}])
 
 
 def test_addresses_of_this_machine():
@@ -249,6 +250,11 @@ def test_addresses_of_this_machine():
     ("words", "complaint"),
     [
         (("--ops", "set,fly"), "there is no operation 'fly'"),
+        (("--ops", "0:0"), "such as 1:10"),
+        (("--zipf", "1"), "1 is not a number from 0 to 0.999"),
+        (("--warm-up", "nan"), "nan is not a number from 0 to"),
+        (("--rate", "9" * 400), ": at most 100000000"),
+        (("--compare",), "not allowed with"),
         (("--clients", "0"), "0 is not a positive whole number"),
         (("--requests", "5", "--seconds", "5"), "not allowed with"),
         (("--keys", "10000001"), "--keys 10000001: at most"),
