@@ -15,7 +15,7 @@ import asyncio
 import time
 from array import array
 from collections import Counter, deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from itertools import cycle, islice
 from math import inf
@@ -369,6 +369,7 @@ class _Channel(asyncio.Protocol):
         self._where = where
         self._pending: deque[Command] = deque()
         self._unsent: list[bytes] = []
+        self._write: Callable[[bytes], None] = self._unsent.append
         self._rest = b""
         self._transport: asyncio.Transport | None = None
         self._ready = False
@@ -386,13 +387,12 @@ class _Channel(asyncio.Protocol):
 
     def send(self, data: bytes, commands: list[Command]) -> None:
         self._pending.extend(commands)
-        self._unsent.append(data)
-        self._flush()
+        self._write(data)
 
-    def _flush(self) -> None:
-        if self._ready and self._transport is not None and not self._transport.is_closing():
-            self._transport.write(b"".join(self._unsent))
-            self._unsent.clear()
+    def _on_ready(self, transport: asyncio.Transport) -> None:
+        self._ready, self._write = True, transport.write
+        self._write(b"".join(self._unsent))
+        self._unsent.clear()
 
     def close(self) -> None:
         self._connecting.cancel()
@@ -403,10 +403,10 @@ class _Channel(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast("asyncio.Transport", transport)
         login = credentials.mine
-        self._ready = not login.user
         if login.user:
             self._transport.write(admin.encode("AUTH", login.user, login.password))
-        self._flush()
+        else:
+            self._on_ready(self._transport)
 
     def connection_lost(self, exc: Exception | None) -> None:
         if self.closed:
@@ -432,9 +432,9 @@ class _Channel(asyncio.Protocol):
             self._on_replies(data)
         elif b"\n" not in data:
             self._rest = data
-        elif data == b"+OK\r\n":
-            self._rest, self._ready = b"", True
-            self._flush()
+        elif data == b"+OK\r\n" and self._transport is not None:
+            self._rest = b""
+            self._on_ready(self._transport)
         else:
             self._give_back(data.decode(errors="replace").strip("-\r\n"))
 

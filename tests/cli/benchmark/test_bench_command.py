@@ -12,7 +12,6 @@ import pytest
 import uvloop
 
 from eraft._impl import TRACED, hashing
-from eraft.cli import credentials
 from eraft.cli.benchmark.bench_command import client_addresses, is_here, measurable
 from eraft.cli.benchmark.load_generator import (
     Latencies,
@@ -235,8 +234,7 @@ def test_a_traced_build_is_refused():
         measurable([good, {"node_id": 2, "traced": True, "impl": "cython"}], None)
 
 
-def test_nodes_with_only_tls_ports_need_the_ca(monkeypatch):
-    monkeypatch.setattr(credentials.mine, "context", None)
+def test_nodes_with_only_tls_ports_need_the_ca():
     with pytest.raises(ConfigError, match="give --tls-ca"):
         client_addresses([{"client": "", "client_tls": "127.0.0.1:1"}])
 

@@ -5,7 +5,6 @@ import ssl
 from math import inf
 from random import Random
 
-import pytest
 import uvloop
 
 from eraft.cli import credentials
@@ -61,12 +60,6 @@ class Server:
             writer.close()
 
 
-@pytest.fixture(autouse=True)
-def login(monkeypatch) -> credentials.Credentials:
-    monkeypatch.setattr(credentials, "mine", credentials.Credentials())
-    return credentials.mine
-
-
 def test_a_stall_counts_for_all_commands_that_were_planned_meanwhile():
     outcome = Server(stall_s=0.1).load(named("get"), 50, per_s=1000)
     assert outcome.finished == 50
@@ -97,6 +90,7 @@ def test_a_read_and_its_write_are_one_operation():
 
 def test_nothing_is_sent_after_a_refused_login(login, monkeypatch):
     monkeypatch.setattr("eraft.cli.benchmark.load_generator.GIVE_UP_S", 0)
+    monkeypatch.setattr("eraft.cli.benchmark.load_generator.REFRESH_EVERY_S", inf)
     login.user, login.password = "me", b"wrong"
     server = Server()
     (error,) = server.load(named("set"), 1).errors
