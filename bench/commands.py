@@ -75,14 +75,12 @@ class Command(NamedTuple):
     reply: bytes
     before: Request = PLAIN
     """The command that prepares each key before a run."""
-    bar: float = 1.5
-    """The maximum cost for eraft, as a multiple of a SET or GET."""
     own: bool = False
     """Whether no other system has it."""
 
 
 WRITES = {
-    "SET": Command("SET KEY VALUE", b"+OK", bar=1),
+    "SET": Command("SET KEY VALUE", b"+OK"),
     "SET-NX": Command("SET KEY VALUE NX", b"+OK", MISSING),
     "SET-XX": Command("SET KEY VALUE XX", b"+OK"),
     "SET-EX": Command("SET KEY VALUE EX 100000", b"+OK", EXPIRING),
@@ -97,22 +95,22 @@ WRITES = {
     "INCR": Command("INCR KEY", b":1001", DIGITS),
     "DECR": Command("DECR KEY", b":999", DIGITS),
     "APPEND": Command("APPEND KEY x", b":65"),
-    "EXPIRE": Command("EXPIRE KEY 100000", b":1", EXPIRING, 2),
-    "PERSIST": Command("PERSIST KEY", b":1", EXPIRING, 2),
-    "GETEX": Command("GETEX KEY EX 100000", b"$64", EXPIRING, 2),
-    "EXEC-5": Command("MULTI" + 5 * " | SET {t}KEY VALUE" + " | EXEC", b"*5", TOGETHER, 7.5),
-    "ONCE-INCR": Command("ERAFT.ONCE {t}KEY TOKEN INCR {t}KEY", b":", COUNTERS, 3, own=True),
-    "UNLOCK": Command(f"EVAL {UNLOCK} 1 KEY VALUE", b":1", bar=15),
-    "MSET-10": Command("MSET" + 10 * " {t}KEY VALUE", b"+OK", TOGETHER, 7),
+    "EXPIRE": Command("EXPIRE KEY 100000", b":1", EXPIRING),
+    "PERSIST": Command("PERSIST KEY", b":1", EXPIRING),
+    "GETEX": Command("GETEX KEY EX 100000", b"$64", EXPIRING),
+    "EXEC-5": Command("MULTI" + 5 * " | SET {t}KEY VALUE" + " | EXEC", b"*5", TOGETHER),
+    "ONCE-INCR": Command("ERAFT.ONCE {t}KEY TOKEN INCR {t}KEY", b":", COUNTERS, own=True),
+    "UNLOCK": Command(f"EVAL {UNLOCK} 1 KEY VALUE", b":1"),
+    "MSET-10": Command("MSET" + 10 * " {t}KEY VALUE", b"+OK", TOGETHER),
 }
 READS = {
-    "GET": Command("GET KEY", b"$64", bar=1),
+    "GET": Command("GET KEY", b"$64"),
     "EXISTS": Command("EXISTS KEY", b":1"),
     "TTL": Command("TTL KEY", b":8", EXPIRING),
     "STRLEN": Command("STRLEN KEY", b":64"),
     "TYPE": Command("TYPE KEY", b"+string"),
     "GETRANGE": Command("GETRANGE KEY 0 10", b"$11"),
-    "MGET-10": Command("MGET" + 10 * " {t}KEY", b"*10", TOGETHER, 7),
+    "MGET-10": Command("MGET" + 10 * " {t}KEY", b"*10", TOGETHER),
 }
 COMMANDS = WRITES | READS
 
@@ -220,22 +218,19 @@ def number(value: float | None, form: str = ".2f") -> str:
     return "-" if value is None else format(value, form)
 
 
-TITLES = ("", "CPU us", "multiple", "bar", "Redis", "x older", "")
+TITLES = ("", "CPU us", "multiple", "Redis", "x older")
 
 
 def report(costs: Costs) -> list[str]:
-    """Return the costs of eraft as a table, which marks the commands above their bar."""
+    """Return the costs of eraft as a table."""
     return columns(TITLES, [row(costs, at) for at in costs.points])
 
 
 def row(costs: Costs, at: Point) -> tuple[str, ...]:
-    multiple, bar = costs.multiple("eraft", at), COMMANDS[at.op].bar
     return (
         at.op,
         f"{costs.cpu_us(at):.1f}",
-        number(multiple),
-        f"{bar:g}",
+        number(costs.multiple("eraft", at)),
         number(costs.multiple("redis", at)),
         number(costs.growth(at)),
-        "ABOVE THE BAR" if multiple is not None and multiple > bar else "",
     )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 import signal
 import tempfile
@@ -9,6 +10,8 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from statistics import median
+
+import orjson
 
 from bench.clients import KEYS, VALUE_BYTES, Point
 from bench.loads import Measurement, attempt, load
@@ -29,6 +32,7 @@ Measurements = dict[str, dict[Point, list[Measurement]]]
 """The measurements of all rounds, by system and point."""
 
 
+DATA = f"values of {VALUE_BYTES} bytes, {KEYS} keys"
 FILL = Point("SET", 64, 16)
 
 
@@ -144,16 +148,23 @@ def running(systems: Sequence[System], parent: str | None) -> Iterator[str]:
             started.append(system)
             system.start(directory)
         yield (
-            f"values of {VALUE_BYTES} bytes, {KEYS} keys; "
+            f"{len(os.sched_getaffinity(0))} cores; "
             f"fdatasync of 4 KiB on this disk: {sync_us:.0f} us; {python_build()}"
         )
     finally:
         # Another signal, or one that comes only now, must not leave servers behind.
-        for number in (signal.SIGINT, signal.SIGTERM):
-            signal.signal(number, signal.SIG_IGN)
+        handlers = {it: signal.signal(it, signal.SIG_IGN) for it in (signal.SIGINT, signal.SIGTERM)}
         for system in reversed(started):
             stop(system)
         shutil.rmtree(directory, ignore_errors=True)
+        for number, handler in handlers.items():
+            signal.signal(number, handler)
+
+
+def save(file: str | None, results: dict[str, object]) -> None:
+    """Write the results as JSON, if --json names a file."""
+    if file:
+        Path(file).write_bytes(orjson.dumps(results, option=orjson.OPT_INDENT_2))
 
 
 def exit_code(work: Callable[[], None]) -> int:

@@ -50,4 +50,4 @@ def attempt(what: str, run: Callable[[], T], repeated: list[str]) -> T:
         except LoadFailed as error:
             repeated.append(f"{what}: {error}")
             say(f"invalid run, repeated: {repeated[-1]}")
-    raise CommandFailed(f"{what}: none of {ATTEMPTS} runs was valid")
+    raise CommandFailed(f"none of {ATTEMPTS} runs was valid: {repeated[-1]}")

@@ -30,15 +30,18 @@ def program(name: str) -> str:
     return found
 
 
-def compiled(name: str, *options: str, into: Path = BUILD / "native") -> str:
-    """Compile a program of `bench/native` unless that is done, and return its path."""
-    made = into / name
+def compiled(name: str, *options: str, variant: str = "", into: Path = BUILD / "native") -> str:
+    """Compile a program of `bench/native` unless that is done, and return its path.
+
+    A `variant` keeps a build with other options under a name of its own.
+    """
+    made = into / (name + variant)
     newest_s = max(source.stat().st_mtime for source in NATIVE.iterdir())
     if not made.exists() or made.stat().st_mtime < newest_s:
         into.mkdir(parents=True, exist_ok=True)
         # Another run may start the old one meanwhile.
         new = made.with_suffix(f".{os.getpid()}")
-        command = [program(COMPILER[0]), *COMPILER[1:], *options, str(NATIVE / f"{name}.c")]
+        command = [program(COMPILER[0]), *COMPILER[1:], str(NATIVE / f"{name}.c"), *options, "-lm"]
         done = subprocess.run(
             [*command, "-o", str(new)], capture_output=True, text=True, check=False
         )
@@ -46,6 +49,12 @@ def compiled(name: str, *options: str, into: Path = BUILD / "native") -> str:
             raise CommandFailed(f"{' '.join(command)}:\n{done.stderr}")
         new.replace(made)
     return str(made)
+
+
+def has_header(name: str) -> bool:
+    """Return whether the C compiler finds a header."""
+    command = [program(COMPILER[0]), "-E", "-include", name, "-x", "c", os.devnull]
+    return subprocess.run(command, capture_output=True, check=False).returncode == 0
 
 
 def python_build(arguments: str | None = None, prefix: str = sys.base_prefix) -> str:

@@ -1,5 +1,10 @@
 """`make bench-redis`: eraft against Redis and against the floor, on this machine and disk.
 
+The mixed loads (`--only mixed`, about 20 minutes, or 10 with `--short`) compare eraft with Redis+2:
+reads and writes on a million keys, pipelines, TLS, scripts, large values and a fixed rate.
+`python -m bench.mix_report FILE.json` prints their saved results as Markdown, and draws them.
+
+Then come only SETs and only GETs, on 10,000 keys.
 These systems run at the same time, and are loaded in turn:
 
 - Redis, which syncs every write;
@@ -27,25 +32,29 @@ import argparse
 import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import fields
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-import orjson
-
-from bench import commands
+from bench import commands, mix_report, mix_rounds, mixes
 from bench.clients import KEYS, VALUE_BYTES, Point
 from bench.commands import Cost, Costs, number
 from bench.comparison import (
+    DATA,
     POINTS,
     QUICK_RUN_S,
     RUN_S,
     Comparison,
     exit_code,
     running,
+    save,
     tables,
 )
+from bench.eraft_tls import EraftWithTls
 from bench.loads import Measurement
-from bench.systems import OLDER, Eraft, all_systems, built
+from bench.mix_rounds import MixRounds
+from bench.mixes import Mix, Setup
+from bench.systems import OLDER, Eraft, Redis, Store, all_systems, built
 from eraft.cli.arguments import positive
 from eraft.cli.benchmark import chart
 from eraft.cli.benchmark.chart import Panel
@@ -54,28 +63,6 @@ from eraft.errors import ConfigError
 
 BASES = {"SET": "replicas", "GET": "redis"}
 """The Redis with which eraft is compared: for writes one that has replicas too."""
-TARGETS = {
-    "SET@1": 0.80,
-    "SET@64": 0.95,
-    "SET@256": 1.00,
-    "SET@64xP16": 1.25,
-    "GET@64": 0.90,
-    "GET@256": 1.00,
-    "GET@64xP16": 0.90,
-}
-"""The throughput that eraft is to reach, as a multiple of that Redis's."""
-FLOORS = {
-    "SET@1": 0.50,
-    "SET@64": 0.70,
-    "SET@256": 0.85,
-    "SET@64xP16": 1.00,
-    "GET@64": 0.60,
-    "GET@256": 0.75,
-    "GET@64xP16": 0.75,
-}
-"""The minimum throughput that eraft should have, as a multiple of that Redis's."""
-CPU_CEILINGS_US = {"SET@64": 60.0, "SET@64xP16": 25.0}
-"""The maximum CPU time per operation for eraft, over all nodes."""
 CPU_GROWTH = 1.05
 """The maximum CPU time per operation for eraft, as a multiple of the older tree's."""
 
@@ -106,30 +93,24 @@ def report_of_points(comparison: Comparison) -> list[str]:
 
 
 RATIO_TITLES = (
-    *("", "in short", "target", "least", "x Redis", "x Redis+2", "x pure", "x floor"),
-    *("x Redis+WAIT", "CPU us", "most", ""),
+    "",
+    "in short",
+    "x Redis",
+    "x Redis+2",
+    "x pure",
+    "x floor",
+    "x Redis+WAIT",
+    "CPU us",
 )
 
 
 def ratios(comparison: Comparison, point: Point) -> tuple[str, ...]:
     base = comparison.ratio("eraft", BASES[point.op], point)
-    cpu_us = comparison.cpu_us("eraft", point)
-    target, minimum = TARGETS.get(str(point)), FLOORS.get(str(point))
-    most_us = CPU_CEILINGS_US.get(str(point))
-    missed = []
-    if base is not None and minimum is not None and base < minimum:
-        missed.append("TOO SLOW")
-    if most_us is not None and cpu_us > most_us:
-        missed.append("TOO MUCH CPU")
     return (
         str(point),
         "-" if base is None else f"{base:.2f} x {comparison.title(BASES[point.op])}",
-        number(target),
-        number(minimum),
         *(number(comparison.ratio("eraft", it, point)) for it in NAMES if it != "eraft"),
-        f"{cpu_us:.1f}",
-        number(most_us, "g"),
-        ", ".join(missed),
+        f"{comparison.cpu_us('eraft', point):.1f}",
     )
 
 
@@ -196,17 +177,19 @@ class Choice(NamedTuple):
     names: list[str]
     points: list[Point]
     commands: list[Point]
+    mixes: list[Mix]
 
 
 def chosen(text: str) -> Choice:
-    """Return the systems, the points and the other commands that the words name, or else all.
+    """Return the systems, the points and the other loads that the words name, or else all.
 
-    Of the points these are the union of each kind, then their intersection.
+    Of the points these are the union of each kind, then their intersection. Mixed loads take
+    long, so words that name only systems do not choose them.
     """
     words = [word.lower() for word in text.split(",") if word]
     ops_of_commands = [at.op.lower() for at in COMMANDS]
     known = [*NAMES, *OPS, *LOADS, *map(str, POINTS), "commands", *ops_of_commands]
-    known += map(str, COMMANDS)
+    known += [*map(str, COMMANDS), *mixes.WORDS]
     for word in words:
         if word not in map(str.lower, known):
             raise argparse.ArgumentTypeError(f"there is no {word!r}; there are {', '.join(known)}")
@@ -216,8 +199,9 @@ def chosen(text: str) -> Choice:
     loads = [load for load in LOADS if load.lower() in words]
     exact = [point for point in POINTS if str(point).lower() in words]
     named = [at for at in COMMANDS if {"commands", at.op.lower(), str(at).lower()} & {*words}]
-    if not (ops or loads or exact or named):
-        return Choice(names, POINTS, COMMANDS)
+    mixed = mixes.named(words or [mixes.ALL])
+    if not words or not (ops or loads or exact or named or mixed):
+        return Choice(names, POINTS, COMMANDS, mixed)
     points = [
         point
         for point in POINTS
@@ -225,7 +209,7 @@ def chosen(text: str) -> Choice:
         and point.load in (loads or LOADS)
         and point in (exact or POINTS)
     ]
-    return Choice(names, points if ops or loads or exact else [], named)
+    return Choice(names, points if ops or loads or exact else [], named, mixed)
 
 
 def parse(argv: Sequence[str] | None) -> argparse.Namespace:
@@ -242,14 +226,18 @@ def parse(argv: Sequence[str] | None) -> argparse.Namespace:
         default=chosen(""),
         metavar="WORD,...",
         help=f"some of {', '.join((*NAMES, *OPS, *LOADS))}, points such as SET@64, "
-        "and for the other commands `commands`, or INCR, SET-EX ...",
+        "for the other commands `commands`, or INCR, SET-EX ..., "
+        f"and for the mixed loads {', '.join(mixes.WORDS)}",
     )
+    mix_rounds.add_arguments(parser)
     parser.add_argument(
         "--against", type=Path, metavar="DIR", help="a checkout of an older eraft, built there"
     )
     parser.add_argument("--dir", help="where all systems keep their data (default build/)")
     parser.add_argument("--json", metavar="FILE", help="write the figures to a file too")
-    parser.add_argument("--chart", metavar="FILE", help="draw them, as SVG")
+    parser.add_argument(
+        "--chart", metavar="FILE", help="draw SET and GET as SVG, or else the mixed loads"
+    )
     return parser.parse_args(argv)
 
 
@@ -258,18 +246,52 @@ def main(argv: Sequence[str] | None = None) -> int:
     return exit_code(lambda: compare(args))
 
 
+def stores(names: list[str], older: str | None, setup: Setup) -> list[Store]:
+    """Return the systems for mixed loads: those that --only names, or else Redis+2 and eraft."""
+    kind = EraftWithTls if setup.tls else Eraft
+    known: list[Store] = [
+        Redis("redis", "Redis", replicas=0, tls=setup.tls),
+        Redis("replicas", "Redis+2", replicas=2, tls=setup.tls),
+        kind("eraft", "eraft", "cython", groups=setup.groups),
+        kind("pure", "eraft pure", "python", groups=setup.groups),
+    ]
+    wanted = ("replicas", "eraft") if names == list(NAMES) else names
+    found = [it for it in known if it.name in wanted]
+    return [*found, kind(OLDER, OLDER, "cython", older, setup.groups)] if older else found
+
+
 def compare(args: argparse.Namespace) -> None:
-    names, points, others = args.only
+    names, points, others, mixed = args.only
+    if "eraft" not in names and (args.against or (others and not points)):
+        raise ConfigError("--against and other commands need eraft: name it in --only too")
+    if mixed and not stores(names, None, Setup()):
+        raise ConfigError("mixed loads run on redis, replicas, eraft and pure: name one in --only")
+    older = built(args.against) if args.against else None
+    rounds = args.rounds or (1 if args.quick else 3)
+    mixing = MixRounds(args, rounds, partial(stores, names, older))
+    found: dict[str, object] = {"mixed": mixing.results} if mixed else {}
+    if mixed:
+        mixing.measure(mixed, lambda: save(args.json, found))
+    if points or others:
+        comparison, costs = compare_points(args, older, rounds)
+        save(args.json, results(comparison, costs) | found)
+    if args.chart and (points or mixing.results.rows):
+        Path(args.chart).write_text(draw(comparison) if points else mix_report.draw(mixing.results))
+    mixing.check()
+
+
+def compare_points(
+    args: argparse.Namespace, older: str | None, rounds: int
+) -> tuple[Comparison, Costs]:
+    """Measure SET, GET and the other commands, and print the report."""
+    names, points, others, _ = args.only
     if "eraft" not in names:
-        if args.against or not points:
-            raise ConfigError("--against and other commands need eraft: name it in --only too")
         others = []
     if not points:
         names = [name for name in names if name in commands.SYSTEMS]
     systems = [system for system in all_systems() if system.name in names]
-    if args.against:
-        systems.append(Eraft(OLDER, OLDER, "cython", built(args.against)))
-    rounds = args.rounds or (1 if args.quick else 3)
+    if older:
+        systems.append(Eraft(OLDER, OLDER, "cython", older))
     comparison = Comparison(systems, points, QUICK_RUN_S if args.quick else RUN_S)
     costs = Costs([system for system in systems if system.name in commands.SYSTEMS], others)
     with running(systems, args.dir) as machine:
@@ -278,13 +300,9 @@ def compare(args: argparse.Namespace) -> None:
             comparison.round(n + 1, rounds)
             if others:
                 costs.round(n + 1, rounds)
-    print(f"median of {rounds} rounds; {machine}\n")
+    print(f"median of {rounds} rounds; {DATA}; {machine}\n")
     print("\n".join(report(comparison, costs)))
-    if args.json:
-        found = results(comparison, costs)
-        Path(args.json).write_bytes(orjson.dumps(found, option=orjson.OPT_INDENT_2))
-    if args.chart:
-        Path(args.chart).write_text(draw(comparison))
+    return comparison, costs
 
 
 if __name__ == "__main__":

@@ -10,13 +10,15 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Protocol, TypeVar
+from typing import Any, NamedTuple, Protocol, TypeVar
 
+from bench import certificates
 from bench.clients import HOST, Client, RedisBenchmark, SetAndWait
 from bench.programs import compiled, program, say
 from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed
 from eraft.cli.benchmark.bench_command import cpu_s
+from eraft.cli.credentials import Credentials
 from eraft.cli.local_cluster import cluster_file
 from eraft.cli.status import status_report
 from eraft.errors import ConfigError, EraftError
@@ -29,6 +31,9 @@ SETTLE_S = 20.0
 STOP_S = 20.0
 OLDER = "older"
 """The name of the eraft of an older checkout."""
+ONE_GROUP = "one-group"
+"""The name of the eraft with one group, beside one that has several."""
+SLOTS = 16384
 
 
 @dataclass(slots=True, frozen=True)
@@ -62,6 +67,23 @@ class System(Protocol):
 
     def stop(self) -> None:
         """End the processes, also after a failed start."""
+
+
+class Route(NamedTuple):
+    """A range of hash slots, and the port of its leader."""
+
+    first: int
+    last: int
+    port: int
+
+
+class Store(System, Protocol):
+    """A system that speaks Redis's protocol, and so can serve the mixed loads."""
+
+    login: Credentials
+
+    def routes(self) -> list[Route]:
+        """Return where the keys have to go now."""
 
 
 def free_port() -> int:
@@ -136,6 +158,7 @@ class Redis(Servers):
         replicas: int,
         client: Client | None = None,
         server: str = "redis-server",
+        tls: bool = False,
     ) -> None:
         super().__init__()
         self.name = name
@@ -143,21 +166,37 @@ class Redis(Servers):
         self.client: Client = client or RedisBenchmark()
         self._replicas = replicas
         self._server = server
+        self._tls = tls
         self._ports: list[int] = []
+        self.login = Credentials()
 
     def start(self, directory: Path) -> None:
+        self._certs = directory / f"{self.name}-certs"
+        if self._tls:
+            self.login = certificates.make(self._certs)
         for index in range(1 + self._replicas):
             port = free_port()
-            command = [program(self._server), "--bind", HOST, "--port", str(port)]
-            # A rewrite of the append-only file during a run would spoil the measurement.
-            command += ["--appendonly", "yes", "--appendfsync", "always"]
-            command += ["--auto-aof-rewrite-percentage", "0", "--save", ""]
-            command += ["--repl-diskless-sync-delay", "0"]
-            if index:
-                command += ["--replicaof", HOST, str(self._ports[0])]
-            self.run(directory / f"{self.name}-{index}", command)
+            self.run(directory / f"{self.name}-{index}", self._command(index, port))
             self._ports.append(port)
         wait_until(self._serves, START_S, lambda: f"{self.title} to start")
+
+    def _command(self, index: int, port: int) -> list[str]:
+        """Return the command of the primary, whose index is 0, or of a replica."""
+        command = [program(self._server), "--bind", HOST, "--port", "0" if self._tls else str(port)]
+        if self._tls:
+            ca, cert, key = certificates.files(self._certs, certificates.MACHINES[index])
+            command += ["--tls-port", str(port), "--tls-ca-cert-file", ca]
+            command += ["--tls-cert-file", cert, "--tls-key-file", key]
+            command += ["--tls-auth-clients", "no", "--tls-replication", "yes"]
+        # A rewrite of the append-only file during a run would spoil the measurement.
+        command += ["--appendonly", "yes", "--appendfsync", "always"]
+        command += ["--auto-aof-rewrite-percentage", "0", "--save", ""]
+        command += ["--repl-diskless-sync-delay", "0"]
+        if index:
+            command += ["--replicaof", HOST, str(self._ports[0])]
+        else:  # A replica that lags under a sustained load must not be dropped.
+            command += ["--client-output-buffer-limit", "replica", "0", "0", "0"]
+        return command
 
     def _serves(self) -> bool:
         self.check()
@@ -170,13 +209,16 @@ class Redis(Servers):
             return False
 
     def _info(self, port: int) -> dict[str, str]:
-        with admin.Connection(f"{HOST}:{port}") as connection:
+        with admin.Connection(f"{HOST}:{port}", login=self.login) as connection:
             reply = connection.call("INFO", "replication")
         lines = (reply if isinstance(reply, bytes) else b"").decode().splitlines()
         return dict(line.split(":", 1) for line in lines if ":" in line)
 
     def target(self) -> Target:
         return Target(self._ports[0], self.pids()[0])
+
+    def routes(self) -> list[Route]:
+        return [Route(0, SLOTS - 1, self._ports[0])]
 
     def settle(self) -> None:
         wanted = int(self._info(self._ports[0])["master_repl_offset"])
@@ -246,21 +288,28 @@ def built(tree: Path) -> str:
 
 
 class Eraft:
-    """A cluster of three nodes with one group that owns every bucket."""
+    """A cluster of three nodes, each of which has a replica of every group."""
 
     GID = 1
     client: Client = RedisBenchmark()
 
-    def __init__(self, name: str, title: str, impl: str, python: str = sys.executable) -> None:
+    def __init__(
+        self, name: str, title: str, impl: str, python: str = sys.executable, groups: int = 1
+    ) -> None:
         self.name = name
         self.title = title
         self._impl = impl
         self._python = python
+        self._groups = groups
         self._directory: Path | None = None
+        self.login = Credentials()
 
     def start(self, directory: Path) -> None:
         self._directory = directory / self.name
-        self._run("start", "--nodes", "3", "--groups", "1")
+        self._run("start", "--nodes", "3", "--groups", str(self._groups))
+        self._check_build()
+
+    def _check_build(self) -> None:
         for node in self._nodes():
             if node["traced"]:
                 raise ConfigError(
@@ -310,10 +359,23 @@ class Eraft:
 
         return wait_until(led, SETTLE_S, lambda: f"{self.title} to elect a leader")
 
+    def routes(self) -> list[Route]:
+        return wait_until(self._spread_routes, START_S, lambda: f"{self.title} to spread leaders")
+
+    def _spread_routes(self) -> list[Route] | None:
+        """Return the routes if each group has a node of its own: until then leaders will move."""
+        node = self._nodes()[0]
+        with admin.Connection(node["client"] or node["client_tls"], login=self.login) as connection:
+            ranges: Any = connection.call("CLUSTER", "SLOTS")
+        routes = [Route(first, last, leader[1]) for first, last, leader, *_ in ranges]
+        complete = sum(it.last + 1 - it.first for it in routes) == SLOTS
+        return routes if complete and len({it.port for it in routes}) == self._groups else None
+
     def settle(self) -> None:
         def applied() -> bool:
-            _, group = self._group()
-            return len({(it["applied"], it["last_index"]) for it in group["replicas"]}) == 1
+            replicas = [it for node in self._nodes() for it in node["groups"] if it["gid"]]
+            states = {(it["gid"], it["applied"], it["last_index"]) for it in replicas}
+            return len(states) == len({it["gid"] for it in replicas})
 
         wait_until(applied, SETTLE_S, lambda: f"the followers of {self.title}")
 

@@ -16,10 +16,10 @@ from bench import __main__ as hot
 from bench import commands, memory, move, peers, pipelines, profile, redis, scale
 from bench.clients import EtcdBenchmark, LoadFailed, Point, RedisBenchmark, SetAndWait
 from bench.commands import Cost, Costs
-from bench.comparison import POINTS, Comparison, running
+from bench.comparison import Comparison, running
 from bench.loads import Measurement
 from bench.programs import compiled, python_build
-from bench.redis import COMMANDS, FLOORS, NAMES, chosen, report
+from bench.redis import COMMANDS, NAMES, chosen, report
 from bench.systems import HOST, Floor, built, fsync_us
 from eraft._core import stamp
 from eraft.cli.arguments import CommandFailed
@@ -51,10 +51,6 @@ def costs(measurements: dict[str, list[tuple[float, float]]], command: str = "IN
     for name, rounds in measurements.items():
         found.measurements[name] = {at: [Cost(cpu_us, 0, multiple) for cpu_us, multiple in rounds]}
     return found
-
-
-def test_every_floor_belongs_to_a_point() -> None:
-    assert {*FLOORS, *redis.TARGETS, *redis.CPU_CEILINGS_US} <= {str(point) for point in POINTS}
 
 
 @pytest.mark.parametrize(
@@ -97,24 +93,9 @@ def test_a_ratio_is_the_median_of_the_ratios_within_rounds() -> None:
     assert found.ratio("eraft", "pure", point) is None
 
 
-@pytest.mark.parametrize(
-    ("measurement", "expected"),
-    [
-        ((41, 59), ("", "")),
-        ((39, 59), ("TOO SLOW", "")),
-        ((41, 61), ("", "TOO MUCH CPU")),
-        ((39, 61), ("TOO SLOW", "TOO MUCH CPU")),
-    ],
-)
-def test_the_report_marks_missed_limits(
-    measurement: tuple[float, float], expected: tuple[str, str], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setitem(FLOORS, "SET@64", 0.4)
-    found = comparison({"replicas": [(100, 1)], "eraft": [measurement]}, Point("SET", 64))
-    text = "\n".join(report(found, costs({})))
-    assert f"{measurement[0] / 100:.2f} x replicas" in text
-    for words, wanted in zip(("TOO SLOW", "TOO MUCH CPU"), expected, strict=True):
-        assert (words in text) == bool(wanted)
+def test_the_report_begins_with_the_ratio_to_redis() -> None:
+    found = comparison({"replicas": [(100, 1)], "eraft": [(41, 59)]}, Point("SET", 64))
+    assert "0.41 x replicas" in report(found, costs({}))[2]
 
 
 def test_the_report_names_repeated_runs() -> None:
@@ -133,15 +114,13 @@ def test_the_report_marks_a_tree_that_is_slower_than_the_older_one(
     assert ("SLOWER" in last) is missed
 
 
-@pytest.mark.parametrize(("multiple", "missed"), [(1.4, False), (1.6, True)])
-def test_the_table_of_commands_marks_those_above_their_bar(multiple: float, missed: bool) -> None:
-    eraft = [(10.0, multiple), (20.0, 9.0), (30.0, 1.0)]
+def test_the_table_of_commands_has_medians() -> None:
+    eraft = [(10.0, 1.4), (20.0, 9.0), (30.0, 1.0)]
     found = costs(
         {"eraft": eraft, "redis": [(1.0, 0.5)], "older": [(10.0, 0), (5.0, 0), (10.0, 0)]}
     )
     row = commands.row(found, commands.point("INCR"))
-    assert row[:-1] == ("INCR", "20.0", f"{multiple:.2f}", "1.5", "0.50", "3.00")
-    assert row[-1] == ("ABOVE THE BAR" if missed else "")
+    assert row == ("INCR", "20.0", "1.40", "0.50", "3.00")
 
 
 def test_a_command_has_a_place_for_each_key() -> None:
@@ -301,7 +280,7 @@ def test_an_error_among_the_replies_to_a_pipeline_ends_it(reply: bytes) -> None:
             pipelines.receive(client, 2, reply[:2])
 
 
-@pytest.mark.parametrize("name", ["floor", "set_and_wait"])
+@pytest.mark.parametrize("name", ["floor", "set_and_wait", "mix"])
 def test_a_program_in_c_has_no_warnings(name: str, tmp_path: Path) -> None:
     assert Path(compiled(name, "-Werror", into=tmp_path)).exists()
 
@@ -380,6 +359,7 @@ def test_a_signal_while_servers_are_stopped_leaves_none_behind(tmp_path: Path) -
     try:
         with running([Stopped("one"), Stopped("two")], str(tmp_path)):  # type: ignore[list-item]
             pass
+        assert signal.getsignal(signal.SIGTERM) is signal.default_int_handler
     finally:
         for number, handler in handlers.items():
             signal.signal(number, handler)

@@ -1,0 +1,84 @@
+"""The load generator of the mixed loads, `native/mix.c`, and what it needs in the servers."""
+
+from __future__ import annotations
+
+import functools
+from dataclasses import dataclass
+
+import orjson
+
+from bench.clients import HOST, output
+from bench.mixes import GETS, SETS, Mix, Setup
+from bench.programs import compiled, has_header
+from bench.systems import Store
+from eraft.cli import admin
+
+USER = PASSWORD = "bench"
+FILL_CLIENTS, FILL_BATCH_BYTES = 16, 32_768
+
+
+@dataclass(slots=True, frozen=True)
+class Run:
+    """One run of one system. An operation is a request, and latencies are those of pipelines."""
+
+    ops_per_s: float
+    cpu_us_per_op: float
+    client_cpu_us_per_op: float
+    p50_ms: float
+    p99_ms: float
+    p999_ms: float
+
+
+@functools.cache
+def speaks_tls() -> bool:
+    return has_header("openssl/ssl.h")
+
+
+def generator(tls: bool) -> str:
+    """Return the path of the program, which is compiled if need be."""
+    if tls:
+        return compiled("mix", "-DTLS", "-lssl", "-lcrypto", variant="-tls")
+    return compiled("mix")
+
+
+def fill(store: Store, setup: Setup) -> None:
+    """Write every key; LoadFailed if a request fails."""
+    _visit_keys(store, setup, SETS)
+
+
+def warm(store: Store, setup: Setup) -> None:
+    """Read every key, so that the caches hold what fits; LoadFailed if one is missing."""
+    _visit_keys(store, setup, GETS)
+
+
+def _visit_keys(store: Store, setup: Setup, requests: tuple[str, ...]) -> None:
+    pipeline = max(1, FILL_BATCH_BYTES // setup.value_bytes)
+    _generate(store, Mix("", "", requests, setup, FILL_CLIENTS, pipeline), "--each-key")
+
+
+def run(store: Store, mix: Mix, seconds: float, warm_up_s: float) -> Run:
+    """Load a system once; LoadFailed with the text of an error reply."""
+    options = [f"--seconds={seconds}", f"--warm-up-s={warm_up_s}"]
+    if mix.script:
+        _tell_leaders(store, "SCRIPT", "LOAD", mix.script)
+    if mix.pattern:
+        _tell_leaders(store, "ACL", "SETUSER", USER, "on", f">{PASSWORD}", mix.pattern, "+@all")
+        options.append(f"--login=AUTH {USER} {PASSWORD}")
+    return _generate(store, mix, *options)
+
+
+def _tell_leaders(store: Store, *command: str) -> None:
+    for port in {route.port for route in store.routes()}:
+        with admin.Connection(f"{HOST}:{port}", login=store.login) as connection:
+            connection.call(*command)
+
+
+def _generate(store: Store, mix: Mix, *options: str) -> Run:
+    setup = mix.setup
+    command = [generator(setup.tls), *options, *["--tls"] * setup.tls, *["--shared"] * mix.shared]
+    command += [f"--route={it.first}-{it.last}:{it.port}" for it in store.routes()]
+    command += [f"--pid={pid}" for pid in store.pids()]
+    command += [f"--keys={setup.keys}", f"--value-bytes={setup.value_bytes}"]
+    command += [f"--clients={mix.clients}", f"--pipeline={mix.pipeline}", f"--zipf={mix.zipf}"]
+    command += [f"--rate={mix.rate / mix.pipeline}", f"--prefix={mix.prefix}"]
+    return Run(**orjson.loads(output([*command, *mix.requests])))
