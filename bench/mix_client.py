@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 import functools
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import orjson
 
 from bench.clients import HOST, output
-from bench.mixes import GETS, SETS, Mix, Setup
+from bench.kvrocks import Kvrocks
+from bench.mixes import GETS, SET, SETS, Mix, Setup
 from bench.programs import compiled, has_header
 from bench.systems import Store
 from eraft.cli import admin
 
 USER = PASSWORD = "bench"
 FILL_CLIENTS, FILL_BATCH_BYTES = 16, 32_768
+TRANSACTION = (f"1 MULTI | {SET}", *98 * [f"then {SET}"], f"then {SET} | EXEC")
 
 
 @dataclass(slots=True, frozen=True)
@@ -43,7 +45,13 @@ def generator(tls: bool) -> str:
 
 def fill(store: Store, setup: Setup) -> None:
     """Write every key; LoadFailed if a request fails."""
-    _visit_keys(store, setup, SETS)
+    if not isinstance(store, Kvrocks):
+        _visit_keys(store, setup, SETS)
+        return
+    # Kvrocks syncs each SET of a pipeline by itself, but a transaction only once.
+    size = len(TRANSACTION)
+    whole = replace(setup, keys=-(-setup.keys // size) * size)
+    _generate(store, Mix("", "", TRANSACTION, whole, FILL_CLIENTS, size), "--each-key")
 
 
 def warm(store: Store, setup: Setup) -> None:

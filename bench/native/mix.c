@@ -27,7 +27,7 @@
 enum {
     SLOTS = 16384,
     SERVERS = 16,
-    REQUESTS = 16,
+    REQUESTS = 128,
     FIELDS = 16, /* keys, and values, in one request */
     DIGITS = 9,
     LETTERS = 1 << 22, /* values are cut from so many random letters, so that they differ */
