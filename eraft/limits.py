@@ -302,12 +302,21 @@ MATCH_WORK_BYTES = 16 * KIB  # of keys that are compared with a pattern in one s
 KEYS_LOADED = 512  # at a time into the index of a replica, after a start
 KEYS_LOADED_WORK_BYTES = 3 * MIB  # which takes as long as to copy this much
 ROWS_FETCHED_BYTES = 1 * MIB  # copied from the store at a time, or a single larger row
+MIN_CACHE_BYTES = 48 * MIB  # of `cache_bytes`; NODE_BYTES includes it
+MAX_CACHE_BYTES = 1024 * 1024 * MIB
+CACHE_SHARE = (
+    1 / 4
+)  # of the memory that a node does not need otherwise; the kernel caches files too
+CACHE_SEGMENT_BYTES = 128 * KIB  # of the row cache, evicted at a time: takes less than 1 ms
+CACHE_TABLE_BYTES = 4 * MIB  # of the row cache for each of its hash tables, which grow one by one
+CACHE_DELETED_RANGES = 256  # with which a cached row is compared: takes as long as to read it anew
 ROW_CACHE_BYTES = 24 * MIB
 CACHED_ROW_BYTES = 16 * KIB
 LARGE_ROWS = 64 * 1024  # larger than that, whose keys a replica keeps in memory
 COUNTED_ROW_BYTES = 1 * KIB  # from here on, a row that replaces another one counts alone
 WRITE_BEHIND_TICKS = 40  # that rows wait for a larger batch, in which each costs less
-WRITE_MEANWHILE_ROWS = 8 * 1024  # while the disks sync: takes 5 ms
+WRITE_TICK_ROWS = 1024  # from here on a tick writes them, and no other replica's: takes 2 ms
+WRITE_MEANWHILE_ROWS = 8 * 1024  # if so many come between two ticks: takes 10 ms
 WRITE_MEANWHILE_BYTES = 2 * MIB
 WRITE_BEHIND_ROWS = 16 * 1024
 WRITE_BEHIND_BYTES = 8 * MIB

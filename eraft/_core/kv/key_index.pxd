@@ -29,4 +29,5 @@ cdef class KeyIndex:
     cdef int end_absence(self, bytes key) except -1
     cpdef int put(self, bytes key, uint64_t expiry_ms) except -1
     cpdef int remove(self, bytes key) except -1
+    cpdef bint lacks(self, bytes key) except -1
     cpdef int64_t expiry_ms(self, bytes key) except -2

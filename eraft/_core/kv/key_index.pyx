@@ -20,6 +20,7 @@ from eraft._core.kv.key_table_h cimport (
     eraft_keytable_clear,
     eraft_keytable_expiry,
     eraft_keytable_drop,
+    eraft_keytable_has,
     eraft_keytable_live,
     eraft_keytable_number,
     eraft_keytable_put,
@@ -124,6 +125,13 @@ cdef class KeyIndex:
             self._find(key, &pos)
             eraft_keytable_remove(pos.table, pos.number)
         return 0
+
+    cpdef bint lacks(self, bytes key) except -1:
+        cdef Position pos
+        if not self.knows(key):
+            return False
+        self._find(key, &pos)
+        return not eraft_keytable_has(pos.table, pos.number)
 
     cpdef int64_t expiry_ms(self, bytes key) except -2:
         cdef Position pos

@@ -44,6 +44,10 @@ class KeyIndex:
         if self._knows(key):
             self._bucket(key).pop(key, None)
 
+    def lacks(self, key: bytes) -> bool:
+        """Return whether it is known that there is no row at the full key."""
+        return self._knows(key) and key not in self._bucket(key)
+
     def expiry_ms(self, key: bytes) -> int:
         """Return the expiry time of a row, 0 if it has none or does not exist, -1 if unknown."""
         return self._bucket(key).get(key, 0) if self._knows(key) else -1

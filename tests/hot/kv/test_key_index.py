@@ -32,6 +32,13 @@ def index(twin: Any) -> Any:
     return index
 
 
+def test_it_lacks_a_key_only_once_it_is_loaded_so_far(index: Any) -> None:
+    index.put(row_key("a"), 0)
+    assert [index.lacks(row_key(name)) for name in "ab"] == [False, True]
+    index.cursor = row_key("b")
+    assert not index.lacks(row_key("b"))
+
+
 def test_it_knows_the_deadlines_of_all_keys(index: Any) -> None:
     index.put(row_key("a"), 500)
     index.put(row_key("b"), 0)
