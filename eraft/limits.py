@@ -310,7 +310,6 @@ CACHE_SHARE = (
 CACHE_SEGMENT_BYTES = 128 * KIB  # of the row cache, evicted at a time: takes less than 1 ms
 CACHE_TABLE_BYTES = 4 * MIB  # of the row cache for each of its hash tables, which grow one by one
 CACHE_DELETED_RANGES = 256  # with which a cached row is compared: takes as long as to read it anew
-ROW_CACHE_BYTES = 24 * MIB
 CACHED_ROW_BYTES = 16 * KIB
 LARGE_ROWS = 64 * 1024  # larger than that, whose keys a replica keeps in memory
 COUNTED_ROW_BYTES = 1 * KIB  # from here on, a row that replaces another one counts alone

@@ -5,7 +5,7 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, NoReturn
+from typing import Any, Final, NoReturn
 
 from rocksdict import (
     BlockBasedOptions,
@@ -22,9 +22,10 @@ from rocksdict import (
 )
 
 from eraft import limits
+from eraft._impl import row_cache
 from eraft._impl import row_codec as codec
 from eraft.errors import StorageError, StoreStalled
-from eraft.storage.cache import ABSENT, Head, RowCache, first_rows, head_of
+from eraft.storage.cache import Head, first_rows, head_of
 from eraft.storage.filters import lacks_filter
 from eraft.storage.key_ranges import Range, add_range
 from eraft.storage.token_filters import TokenFilters
@@ -35,7 +36,9 @@ WRITE_BUFFERS = 3
 """One is filled, one is flushed and one is spare: with two, writers wait for a flush."""
 MEMORY_FILTER = 0.02
 """The share of a write buffer for its Bloom filter, which saves up to 2 us per read."""
-BLOCK_CACHE_BYTES = 32 * limits.MIB
+BLOCK_CACHE_BYTES = limits.MIN_CACHE_BYTES // 2
+"""The rest of `cache_bytes` is for rows. The kernel caches the files too, so with ten times as many
+blocks a read from RocksDB is no faster."""
 BLOOM_BITS_PER_KEY = 10
 INFO_LOG_FILES = 2
 BLOB_BYTES = 32 * limits.KIB
@@ -71,6 +74,8 @@ OVERHEAD_BUFFERS = 52
 """A database takes at most three times its rows and this, in write buffers, however often rows are
 overwritten."""
 
+_UNKNOWN: Final = object()
+"""Stands for a row that is not cached."""
 _WAIT = ("Write stall", "No space left on device")
 """Errors after which RocksDB resumes by itself, once it has caught up or the disk has space.
 
@@ -160,11 +165,17 @@ class RocksStore:
     once the database is opened again, a failed write may be there or not.
     """
 
-    def __init__(self, path: str, write_buffer_bytes: int = WRITE_BUFFER_BYTES) -> None:
+    def __init__(
+        self,
+        path: str,
+        write_buffer_bytes: int = WRITE_BUFFER_BYTES,
+        cache_bytes: int = limits.MIN_CACHE_BYTES,
+    ) -> None:
         """Open the database in directory `path`, and create it if it does not exist.
 
         On disk it takes at most three times the size of its rows and OVERHEAD_BUFFERS times
         `write_buffer_bytes`. The rows of an open snapshot are kept in addition to that.
+        The caches of rows and blocks grow to `cache_bytes` together.
 
         Raises:
             StorageError: it is locked by a process, damaged, not writable, or the disk is full.
@@ -182,9 +193,12 @@ class RocksStore:
         self._rewritten_bytes = COMPACTION * write_buffer_bytes
         """After this many bytes, `compact` leaves other files without a filter to its next call."""
         self._blocks = Cache(BLOCK_CACHE_BYTES)
-        self._cache = RowCache()
-        self.cached = self._cache.rows
+        self._cache_bytes = cache_bytes
+        self.cached = row_cache.RowCache(cache_bytes - BLOCK_CACHE_BYTES)
         """The rows that take no call into RocksDB, None where there is none."""
+        self._misses = 0
+        self._last_large: dict[bytes, bytes] = {}
+        """The large row that was read last: if many clients read it, it is copied once."""
         options = _options(self._blocks, write_buffer_bytes)
         try:
             # Without the last argument, rocksdict takes the settings with which the database was
@@ -198,24 +212,31 @@ class RocksStore:
 
     def get(self, key: bytes) -> bytes | None:
         """Return the value of `key`, None if there is none."""
-        cached = self._cache.rows.get(key, ABSENT)
-        if cached is not ABSENT:
+        cached = self.cached.get(key, _UNKNOWN)
+        if cached is not _UNKNOWN:
             return cached  # type: ignore[return-value]
-        large_key, large = self._cache.last_large
-        if large is not None and large_key == key:
-            return large
+        if key in self._last_large:
+            return self._last_large[key]
+        value = self._read(key)
+        self._misses += 1
+        self.cached.put(key, value)
+        if value is not None:
+            self.copied_bytes += len(value)
+            if len(value) > limits.CACHED_ROW_BYTES:
+                self._last_large = {key: value}
+        return value
+
+    def _read(self, key: bytes) -> bytes | None:
+        """Return the value of `key` from the database. All reads but scans pass through here."""
         try:
             value: bytes | None = self._database.get(key)
         except Exception as error:
             raise StorageError(f"{self.path}: cannot read: {error}") from error
-        if value is not None:
-            self.copied_bytes += len(value)
-        self._cache.remember(key, value)
         return value
 
     def head(self, key: bytes) -> Head | None:
         """Return the head of the row at `key`, None if there is none."""
-        head = self._cache.heads.get(key)
+        head = self.cached.large_head(key)
         if head is None:
             row = self.get(key)
             head = None if row is None else head_of(row)
@@ -226,11 +247,6 @@ class RocksStore:
 
         The list ends early once its values have more than limits.ROWS_FETCHED_BYTES.
         """
-        rows = self._cache.rows
-        try:
-            return [rows[key] for key in keys]
-        except KeyError:
-            pass
         return first_rows(keys, self.get)
 
     def scan(self, start: bytes, end: bytes, *, verify: bool = True) -> RocksScan:
@@ -301,8 +317,10 @@ class RocksStore:
         if ranges:
             for start, end in ranges:
                 add_range(self.deleted, start, end)
-            self._cache.delete(ranges)
-        self._cache.update(rows)
+            self.cached.delete(ranges)
+        self.cached.update(rows)
+        if ranges or any(key in rows for key in self._last_large):
+            self._last_large = {}
 
     def _refuse(self, why: str) -> NoReturn:
         """Refuse a batch, as RocksDB takes none now.
@@ -371,8 +389,13 @@ class RocksStore:
         """Return statistics, for operators and for backpressure before RocksDB stalls."""
         value = self._database.property_int_value
         stats = {name: value(key) or 0 for name, key in _PROPERTIES.items()}
-        stats["stalls"] = self.stalls
-        return stats
+        return stats | {
+            "stalls": self.stalls,
+            "cache_limit_bytes": self._cache_bytes,
+            "row_cache_bytes": self.cached.size_bytes,
+            "row_cache_hits": self.cached.hits,
+            "row_cache_misses": self._misses,
+        }
 
     def close(self) -> None:
         """Flush and close. Open scans and snapshots end: they would keep the database's lock."""

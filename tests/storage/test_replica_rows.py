@@ -366,6 +366,18 @@ def test_a_large_row_that_was_deleted_with_its_range_has_no_head(store: StateSto
     assert store.head(b"k") is None
 
 
+def test_a_large_row_is_read_once_until_it_changes(tmp_path: Path) -> None:
+    store, large = RocksStore(str(tmp_path)), bytes(limits.CACHED_ROW_BYTES + 1)
+    store.write({b"k": large, b"small": b"1"})
+    assert store.get_many([b"k", b"small", b"k", b"small"]) == [large, b"1"] * 2
+    assert (store.stats()["row_cache_misses"], store.stats()["row_cache_hits"]) == (2, 1)
+    store.write({b"k": large + b"x"})
+    assert store.get(b"k") == large + b"x"
+    store.write({}, [(b"a", b"z")])
+    assert store.get_many([b"k", b"small"]) == [None, None]
+    store.close()
+
+
 @pytest.mark.slow
 def test_a_large_row_that_is_put_again_and_again_counts_once() -> None:
     rows = ReplicaRows(MemoryStore(), 1)

@@ -13,8 +13,11 @@ from eraft._core.client.fast_reads cimport count_replies, encode
 from eraft._core.client.write_batch cimport WriteBatch
 from eraft._core.client.resp cimport _ANSWERED, _COMMAND, _MOVED, _READS, _WRITES, Parser
 from eraft._core.client.pending_replies cimport Counts, Queue, PendingReply
+from eraft._core.kv.key_index cimport KeyIndex
+from eraft._core.kv.row_cache cimport RowCache, cached_row
 
 cdef Py_ssize_t _work_per_byte = limits.REQUEST_WORK_PER_BYTE
+cdef object _unknown = object()
 
 
 cdef class Callbacks:
@@ -177,8 +180,9 @@ cdef class ConnectionInput:
 cdef class _Serving:
     """The state that the fast-path reads of one call of `serve` share."""
 
+    cdef object rows
     cdef dict unwritten
-    cdef dict cached
+    cdef object cached
     cdef int64_t clock_ms
     cdef int64_t now_ms
     cdef Py_ssize_t piece_bytes
@@ -188,23 +192,35 @@ cdef class _Serving:
     cdef Py_ssize_t work_bytes
 
     cdef list find(self, list keys):
-        """Return the rows of the keys, None if one is not in memory, or if they are large."""
+        """Return the rows of the keys, None if they are large or may be."""
         cdef Py_ssize_t work_bytes = len(keys) * self.command_bytes
         cdef PyObject *found
         cdef list rows = []
         if work_bytes > self.large_bytes:
             return None
+        if len(keys) > 1 and type(self.cached) is RowCache:
+            (<RowCache>self.cached).prefetch(keys)
         for key in keys:
             found = PyDict_GetItemWithError(self.unwritten, key)
-            if found == NULL:
-                found = PyDict_GetItemWithError(self.cached, key)
-                if found == NULL:
+            row = cached_row(self.cached, key, _unknown) if found == NULL else <object>found
+            if row is _unknown:
+                row = self.fetch(key)
+                if row is _unknown:
                     return None
-            if <object>found is not None:
-                work_bytes += PyBytes_GET_SIZE(<object>found)
-            rows.append(<object>found)
+            if row is not None:
+                work_bytes += PyBytes_GET_SIZE(row)
+                if work_bytes > self.large_bytes:
+                    return None
+            rows.append(row)
         self.work_bytes = work_bytes
-        return rows if work_bytes <= self.large_bytes else None
+        return rows
+
+    cdef object fetch(self, bytes key):
+        """Return a row that is not in memory, `_unknown` if it may be large."""
+        if (<KeyIndex?>self.rows.key_index).lacks(key):
+            return None
+        large = self.rows.large_rows
+        return _unknown if large is None or key in large else self.rows.get(key)
 
     cdef bint answer(self, PendingRead pending) except -1:
         cdef ConnectionInput client = pending.client
@@ -232,13 +248,14 @@ cdef class _Serving:
 
 
 def serve(
-    list reads not None, int64_t applied, int64_t ownership, tuple rows not None,
+    list reads not None, int64_t applied, int64_t ownership, rows,
     int64_t clock_ms, int64_t now_ms, Budget budget not None,
 ):
     cdef _Serving serving = _Serving.__new__(_Serving)
     cdef list others = []
     cdef PendingRead pending
-    serving.unwritten, serving.cached = rows
+    serving.rows = rows
+    serving.unwritten, serving.cached = rows.in_memory
     serving.clock_ms = clock_ms
     serving.now_ms = now_ms
     serving.piece_bytes = limits.REPLY_PIECE_BYTES

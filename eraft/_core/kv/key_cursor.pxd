@@ -38,7 +38,7 @@ cdef class Key:
     cdef object _rows
     cdef Py_buffer _served
     cdef dict _unwritten
-    cdef dict _cached
+    cdef object _cached
     cdef set _large
     cdef bint _lazy_expiry_index
     cdef bytes _prefix

@@ -23,6 +23,7 @@ from eraft._core.kv.key_table_h cimport (
     eraft_keytable_put,
     eraft_keytable_remove,
 )
+from eraft._core.kv.row_cache cimport cached_row
 from eraft._core.kv.row_codec cimport check_row, digest_row, new_key, new_row
 from eraft._core.kv.row_codec_h cimport ERAFT_ROW_HEADER_BYTES
 
@@ -126,14 +127,12 @@ cdef class Key:
     cdef int read(self) except -1:
         """Read the value of a key that exists."""
         cdef PyObject *found = PyDict_GetItemWithError(self._unwritten, self._row_key)
-        cdef object row
-        if found == NULL:
-            found = PyDict_GetItemWithError(self._cached, self._row_key)
-        if found != NULL:
-            row = <object>found
-        elif self._row_key in self._large:
-            raise SlowPath
-        else:
+        cdef object row = (
+            cached_row(self._cached, self._row_key, None) if found == NULL else <object>found
+        )
+        if row is None:
+            if self._row_key in self._large:
+                raise SlowPath
             row = self._rows.get(self._row_key)
             self.fetched = True
             self.work_bytes += limits.COMMAND_WORK_BYTES

@@ -5,7 +5,7 @@ All other commands, and all flow control, take the slow path through `Callbacks`
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence, Sized
+from collections.abc import Callable, Container, Sequence, Sized
 from dataclasses import dataclass
 from typing import Generic, Literal, Protocol, Self, TypeVar
 
@@ -15,6 +15,8 @@ from eraft._pure.client.pending_replies import Counts, PendingReply, Queue
 from eraft._pure.client.resp import ANSWERED, COMMAND, MOVED, READS, WRITES, Item, Parser
 from eraft._pure.client.shared_state import Budget, MemoryBase, ReadsBase, SessionBase, TurnBase
 from eraft._pure.client.write_batch import WriteBatch
+from eraft._pure.kv.key_index import KeyIndex
+from eraft._pure.kv.row_cache import RowCache
 
 __all__ = ["Callbacks", "ConnectionInput", "PendingRead", "serve"]
 
@@ -248,26 +250,37 @@ class ConnectionInput:
             self._callbacks.resume_later(self)
 
 
+class _Rows(Protocol):
+    """What `serve` needs of `ReplicaRows`."""
+
+    key_index: KeyIndex
+    large_rows: set[bytes] | None
+
+    @property
+    def in_memory(self) -> tuple[Container[bytes], RowCache | Container[bytes]]: ...
+    def get(self, key: bytes) -> bytes | None: ...
+
+
 def serve(
     reads: list[_T],
     applied: int,
     ownership: int,
-    rows: tuple[dict[bytes, bytes | None], dict[bytes, bytes | None]],
+    rows: _Rows,
     clock_ms: int,
     now_ms: int,
     budget: Budget,
 ) -> list[_T]:
     """Serve the fast-path reads that are small and wait for nothing; return all others.
 
-    Their rows are in one of the two dicts of `rows`, and together not larger than
-    limits.LARGE_READ_BYTES. They are answered next on their connections, which have space for
-    more replies.
+    Their rows are together not larger than limits.LARGE_READ_BYTES. Those that are not in memory
+    are read from the store, unless they may be large, or the key index knows that there are none.
+    The reads are answered next on their connections, which have space for more replies.
 
     Args:
         reads: Reads whose read index is confirmed.
         applied: The index up to which the group's entries are applied.
         ownership: The version of the group's ownership.
-        rows: See `ReplicaRows.in_memory`.
+        rows: The rows of the group.
         clock_ms: The time by the log's clock.
         now_ms: The present time of the group.
         budget: The work that the turn may still do for reads.
@@ -291,7 +304,7 @@ def serve(
 
 def _answer(
     pending: PendingRead,
-    known: tuple[dict[bytes, bytes | None], dict[bytes, bytes | None]],
+    replica_rows: _Rows,
     clock_ms: int,
     now_ms: int,
     budget: Budget,
@@ -308,14 +321,22 @@ def _answer(
         or queue.head is not pending
     ):
         return False
-    unwritten, cached = known
-    try:
-        rows = [unwritten[key] if key in unwritten else cached[key] for key in keys]
-    except KeyError:
-        return False
-    work_bytes += sum(len(row) for row in rows if row)
-    if work_bytes > limits.LARGE_READ_BYTES:
-        return False
+    unwritten, cached = replica_rows.in_memory
+    large = replica_rows.large_rows
+    rows: list[bytes | None] = []
+    for key in keys:
+        if key in unwritten or key in cached:
+            row = replica_rows.get(key)
+        elif replica_rows.key_index.lacks(key):
+            row = None
+        elif large is None or key in large:
+            return False
+        else:
+            row = replica_rows.get(key)
+        work_bytes += len(row or b"")
+        if work_bytes > limits.LARGE_READ_BYTES:
+            return False
+        rows.append(row)
     now_ms = pending.now_ms or now_ms
     data = fast_reads.encode(
         rows, 0, len(rows), pending.form, clock_ms, now_ms, pending.protocol, client.counts

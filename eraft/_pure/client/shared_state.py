@@ -8,6 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final, Protocol
 
+from eraft._pure.kv.row_cache import RowCache
+
 __all__ = [
     "UNBOUNDED_MS",
     "Budget",
@@ -115,7 +117,7 @@ class Store(Protocol):
     copied_bytes: int
 
     @property
-    def cached(self) -> dict[bytes, bytes | None]: ...
+    def cached(self) -> RowCache | dict[bytes, bytes | None]: ...
 
 
 class RowsBase:
@@ -139,10 +141,9 @@ class RowsBase:
         self._work_bytes += work_bytes
 
     @property
-    def in_memory(self) -> tuple[dict[bytes, bytes | None], dict[bytes, bytes | None]]:
-        """The dicts that compiled code searches before `get`: unwritten rows, then cached ones.
+    def in_memory(self) -> tuple[dict[bytes, bytes | None], RowCache | dict[bytes, bytes | None]]:
+        """What compiled code searches before `get`: unwritten rows, then cached ones.
 
-        A dict that has None at a key knows that there is no such row. Both are valid until the next
-        `delete_range`.
+        None at a key means that there is no such row. Both are valid until the next `delete_range`.
         """
         return self.rows, {} if self._ranges else self.store.cached

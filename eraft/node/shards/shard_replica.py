@@ -71,7 +71,7 @@ class ShardReplica(ShardBase):
                 reads,
                 self.applied,
                 state_machine.ownership.version,
-                self.rows.in_memory,
+                self.rows,
                 state_machine.clock_ms,
                 self._clock.read(self.turn.now_s),
                 self.turn.read_budget,
