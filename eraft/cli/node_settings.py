@@ -45,6 +45,7 @@ HELP: Final = {
     "value_size_bytes": "size of the largest value",
     "log_format": "text, or json with one object a line",
     "insecure": "let other machines in without a password as long as there is none",
+    "cache_bytes": "most memory for cached rows and blocks; 0 for a share of the machine's",
 }
 _HINTS: Final = get_type_hints(NodeOptions)
 KINDS: Final[dict[str, type]] = {name: _HINTS[name] for name in HELP}
@@ -66,6 +67,7 @@ BOUNDS: Final[dict[str, tuple[float, float]]] = {
     "connections": (1, 1_000_000),
     "client_memory_bytes": (limits.COMMAND_SIZE_BYTES, 1024 * 1024 * limits.MIB),
     "value_size_bytes": (limits.KIB, limits.LARGEST_VALUE_BYTES),
+    "cache_bytes": (0, limits.MAX_CACHE_BYTES),
 }
 """The minimum and the maximum of each numeric setting."""
 
@@ -187,6 +189,11 @@ def check(options: NodeOptions, named: Mapping[str, str]) -> None:
             raise ConfigError(
                 f"{named.get(name, name)}: {value} is not from {minimum} to {maximum}"
             )
+    if 0 < options.cache_bytes < limits.MIN_CACHE_BYTES:
+        raise ConfigError(
+            f"{named.get('cache_bytes', 'cache_bytes')}: {options.cache_bytes} is less than "
+            f"{limits.MIN_CACHE_BYTES}; 0 stands for a share of the machine's memory"
+        )
     if options.election_ticks <= options.heartbeat_ticks:
         raise ConfigError(
             f"{named.get('election_ticks', 'election_ticks')}: {options.election_ticks} has to be "

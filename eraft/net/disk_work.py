@@ -45,8 +45,10 @@ def open_disk(directory: DataDirectory, options: NodeOptions) -> Disk:
         retention_bytes=options.log_retention_bytes,
     )
     log, corrupt = _recover_log(files, log_options)
+    cache_bytes = max(options.cache_bytes, limits.MIN_CACHE_BYTES)
     # Only now: it begins with the compactions that the last stop left, on all CPUs.
-    return Disk(directory, files, log, corrupt, RocksStore(directory.state_path))
+    store = RocksStore(directory.state_path, cache_bytes=cache_bytes)
+    return Disk(directory, files, log, corrupt, store)
 
 
 def _recover_log(files: DiskFiles, options: LogOptions) -> tuple[WriteAheadLog | None, str]:

@@ -17,6 +17,8 @@ class NodeOptions:
     no such port. `advertise_*` is the address that others are told, by default the bound address.
     With `tls_cert`, `tls_key` and `tls_ca` a node speaks TLS as well as plain; with `tls_only`,
     only TLS. With `insecure` other machines need neither a password nor TLS.
+    For a `cache_bytes` of 0, `eraft serve` takes a share of the memory, and a node in a program of
+    your own takes the minimum.
     """
 
     data_dir: str
@@ -53,6 +55,7 @@ class NodeOptions:
     client_memory_bytes: int = limits.CLIENT_MEMORY_BYTES
     log_format: str = "text"
     insecure: bool = False
+    cache_bytes: int = 0
 
     @property
     def election_s(self) -> float:

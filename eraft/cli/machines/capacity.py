@@ -1,4 +1,4 @@
-"""The number of nodes that fit the CPU and memory limits of a machine or container."""
+"""The nodes and caches that fit the CPU and memory limits of a machine or container."""
 
 from __future__ import annotations
 
@@ -21,19 +21,26 @@ class Capacity:
     memory_bytes: int
     memory_limit: str
 
-    def nodes(self, client_memory_bytes: int) -> int:
+    def nodes(self, client_memory_bytes: int, cache_bytes: int = 0) -> int:
         """Return one node for every CPU, or as many as there is memory for; at least one."""
-        fitting = self.memory_bytes // node_bytes(client_memory_bytes)
+        fitting = self.memory_bytes // node_bytes(client_memory_bytes, cache_bytes)
         return max(1, min(self.cpus, fitting, limits.MACHINE_NODES))
 
-    def shortage(self, nodes: int, client_memory_bytes: int) -> str:
+    def cache_bytes(self, nodes: int, client_memory_bytes: int) -> int:
+        """Return the default size of the caches of each of so many nodes."""
+        spare_bytes = max(0, self.memory_bytes // nodes - node_bytes(client_memory_bytes))
+        size_bytes = limits.MIN_CACHE_BYTES + int(spare_bytes * limits.CACHE_SHARE)
+        return min(size_bytes, limits.MAX_CACHE_BYTES)
+
+    def shortage(self, nodes: int, client_memory_bytes: int, cache_bytes: int = 0) -> str:
         """Return why so many nodes can run out of memory, "" if there is enough."""
-        needed_bytes = nodes * node_bytes(client_memory_bytes)
+        needed_bytes = nodes * node_bytes(client_memory_bytes, cache_bytes)
         if needed_bytes <= self.memory_bytes:
             return ""
         return (
             f"the nodes here can take {needed_bytes >> 20} MiB of memory, and have"
             f" {self.memory_bytes >> 20} MiB ({self.memory_limit}): lower `client_memory_bytes`"
+            + (" or `cache_bytes`" if cache_bytes > limits.MIN_CACHE_BYTES else "")
         )
 
     def __str__(self) -> str:
@@ -43,9 +50,10 @@ class Capacity:
         )
 
 
-def node_bytes(client_memory_bytes: int) -> int:
-    """Return how much memory a node takes under high load."""
-    return limits.NODE_BYTES + max(0, client_memory_bytes)
+def node_bytes(client_memory_bytes: int, cache_bytes: int = 0) -> int:
+    """Return how much memory a node takes under high load, by default with the smallest caches."""
+    more_cache_bytes = max(0, cache_bytes - limits.MIN_CACHE_BYTES)
+    return limits.NODE_BYTES + max(0, client_memory_bytes) + more_cache_bytes
 
 
 def measure(machine: Path = cgroups.MACHINE) -> Capacity:

@@ -163,6 +163,15 @@ def test_nodes_fit_into_the_memory(tmp_path: Path) -> None:
     assert f"4096 MiB of memory ({tmp_path}/sys/fs/cgroup/memory.max)" in str(found)
 
 
+def test_nodes_share_the_spare_memory_for_their_caches() -> None:
+    found, clients = capacity.Capacity(8, "", 4096 * MIB, ""), limits.CLIENT_MEMORY_BYTES
+    assert [found.cache_bytes(nodes, clients) >> 20 for nodes in (1, 2, 7)] == [912, 400, 48]
+    for nodes in range(1, found.nodes(clients) + 1):
+        assert not found.shortage(nodes, clients, found.cache_bytes(nodes, clients))
+    assert found.nodes(clients, 1024 * MIB) == 2
+    assert found.shortage(3, clients, 1024 * MIB).endswith("or `cache_bytes`")
+
+
 def test_a_chroot_without_the_kernels_files_has_the_cpus(tmp_path: Path) -> None:
     assert measure(tmp_path, allowed=2).nodes(512 * MIB) == 2
 
