@@ -13,6 +13,10 @@ from eraft.storage.replica_rows import ReplicaRows
 class Writing:
     """Writes the overlays of a node's replicas; after a write stall it waits for the next tick.
 
+    rocksdict holds the GIL while it writes, so a thread would stop the event loop just as long.
+    Batches are small instead, and grow only with the load, when it counts that a row costs less in
+    a larger one.
+
     Replicas take turns: all at once would block the event loop for long, and make the store stall.
     If the store stalls for long, the overlays fill until replicas apply nothing more.
     """
@@ -25,10 +29,11 @@ class Writing:
         """By group: the replicas whose rows are to be written as soon as a tick has time."""
 
     def tick(self) -> None:
-        """Write the rows that have waited long enough, and those that the store refused."""
+        """Write the rows that fill a batch, have waited long enough, or were refused."""
         self._ticks += 1
         for gid, replica in self._replicas.items():
-            if self._stalled or (gid + self._ticks) % limits.WRITE_BEHIND_TICKS == 0:
+            waited = (gid + self._ticks) % limits.WRITE_BEHIND_TICKS == 0
+            if self._stalled or waited or _fills_batch(replica.rows):
                 self._due[gid] = replica
         self._stalled = False
         self.write_some(self._due)
@@ -40,7 +45,7 @@ class Writing:
         """
         done: list[LocalReplica] = []
         count = 0
-        while due and count < limits.WRITE_MEANWHILE_ROWS:
+        while due and count < limits.WRITE_TICK_ROWS:
             replica = due.pop(next(iter(due)))
             if self._replicas.get(replica.gid) is not replica:
                 continue  # its rows are deleted, or have to stay as they are
@@ -76,3 +81,15 @@ class Writing:
         self._stalled = False
         for replica in self._replicas.values():
             self.write(replica.rows)
+
+
+def _fills_batch(rows: ReplicaRows) -> bool:
+    """Return whether there are enough rows, and too many keys are written to keep them all.
+
+    If the overlay has room for all keys, waiting spares the store most rows. Their number is
+    estimated as in the birthday problem: of n changes to k keys, n * n / 2k replace an earlier one.
+    """
+    count = len(rows.rows)
+    return count >= limits.WRITE_TICK_ROWS and (
+        count * count > 2 * rows.replaced * limits.WRITE_BEHIND_ROWS
+    )

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import random
+
 import pytest
 
 from eraft import limits
@@ -46,7 +48,7 @@ def test_a_store_that_has_stalled_gets_the_rest_in_portions(
 ) -> None:
     world = with_groups(rows=30)
     node, store = world.nodes[1], world.disks[1].store
-    monkeypatch.setattr(limits, "WRITE_MEANWHILE_ROWS", 100)
+    monkeypatch.setattr(limits, "WRITE_TICK_ROWS", 100)
     store.stalls = True
     for _ in range(limits.WRITE_BEHIND_TICKS):
         node.writing.tick()
@@ -69,7 +71,7 @@ def test_a_flush_releases_what_was_applied_when_the_rows_were_written(
 ) -> None:
     node = with_groups().nodes[1]
     released: list[tuple[int, int, int]] = []
-    monkeypatch.setattr(limits, "WRITE_MEANWHILE_ROWS", 1)
+    monkeypatch.setattr(limits, "WRITE_TICK_ROWS", 1)
     monkeypatch.setattr(node.log, "release", released.extend)
     expected = [(it.gid, it.rows.generation, it.applied) for it in node.replicas.values()]
     node.flushing.call_flushed(lambda: None)
@@ -94,3 +96,19 @@ def test_rows_that_are_replaced_again_and_again_wait_on(monkeypatch: pytest.Monk
     node.writing.write_meanwhile()
     assert hot.rows.pending
     assert not cold.rows.pending
+
+
+@pytest.mark.parametrize(("keys", "written"), [(10_000, False), (100_000, True)])
+def test_a_tick_writes_a_small_batch_unless_the_overlay_has_room_for_all_keys(
+    monkeypatch: pytest.MonkeyPatch, keys: int, written: bool
+) -> None:
+    node = with_groups().nodes[1]
+    monkeypatch.setattr(limits, "WRITE_BEHIND_TICKS", 10**6)
+    rows, rng = node.replicas[1].rows, random.Random(1)
+    while rows.pending < limits.WRITE_TICK_ROWS - 1:
+        rows.set_meta(b"%d" % rng.randrange(keys), b"y")
+    node.writing.tick()
+    assert rows.pending
+    rows.set_meta(b"last", b"y")
+    node.writing.tick()
+    assert (not rows.pending) == written
