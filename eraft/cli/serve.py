@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import argparse
 import logging
+from dataclasses import replace
 
 from eraft.cli import logs, node_settings
 from eraft.cli.arguments import Commands, add_command
 from eraft.cli.files import text_files
+from eraft.cli.machines import capacity
 
 TEXT = """
 Runs the node of a data directory that `eraft init` has formatted. It stays in
@@ -50,6 +52,9 @@ def run(args: argparse.Namespace) -> int:
     options = node_settings.load(args.config, node_settings.given_flags(args))
     heap.ask_for_huge_pages()  # the first time this runs the command again and does not return
     dependencies.check()
+    if not options.cache_bytes:
+        share_bytes = capacity.measure().cache_bytes(1, options.client_memory_bytes)
+        options = replace(options, cache_bytes=share_bytes)
     start_logging(options.log_format)
     from eraft.net import server
 

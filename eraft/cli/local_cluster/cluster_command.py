@@ -135,7 +135,7 @@ def run_restart(args: argparse.Namespace) -> int:
     with cluster_file.changing(directory(args)) as cluster:
         node = cluster.node(args.name)
         cluster_nodes.stop([node])
-        cluster_nodes.spawn(node)
+        cluster_nodes.spawn(cluster, node)
         cluster_nodes.wait_answers(node)
     print(f"{node.name}: pid {node.pid}, answers clients at {node.client}")
     return 0

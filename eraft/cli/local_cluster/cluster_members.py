@@ -194,7 +194,7 @@ class LocalMembers(Members):
     def _bring_up(self, node: NodeEntry) -> None:
         """Start the node if it is stopped, and wait until it is registered."""
         if node.state == "stopped":
-            cluster_nodes.spawn(node)
+            cluster_nodes.spawn(self._cluster, node)
             cluster_file.save(self._directory, self._cluster)
         cluster_nodes.wait_answers(node)
         self.wait_registered(node.id)

@@ -11,6 +11,7 @@ from eraft.cli.arguments import CommandFailed
 from eraft.cli.lifecycle import processes
 from eraft.cli.local_cluster.cluster_file import HOST, Cluster, NodeEntry
 from eraft.cli.local_cluster.free_ports import PORT_KINDS
+from eraft.cli.machines import capacity
 from eraft.cli.status import first_release, status_report
 from eraft.storage.directory import format_directory
 
@@ -46,18 +47,26 @@ def new_node(
 
 def format_node(cluster: Cluster, node: NodeEntry, metaserver: Mapping[int, str]) -> None:
     """Do what `eraft init` does."""
-    flag = node_settings.flag("segment_size_bytes")
-    given = flag in node.command
-    size = int(node.command[node.command.index(flag) + 1]) if given else limits.SEGMENT_SIZE_BYTES
+    size = _setting(node, "segment_size_bytes", limits.SEGMENT_SIZE_BYTES)
     format_directory(
         node.data_dir, cluster.cluster_id, node.id, metaserver, segment_size_bytes=size
     )
 
 
-def spawn(node: NodeEntry) -> None:
+def _setting(node: NodeEntry, name: str, default: int) -> int:
+    flag = node_settings.flag(name)
+    return int(node.command[node.command.index(flag) + 1]) if flag in node.command else default
+
+
+def spawn(cluster: Cluster, node: NodeEntry) -> None:
     """Start the node's process, also if another release has made the cluster."""
     node.command = [*processes.SERVE, *node.command[node.command.index("serve") + 1 :]]
-    node.pid = processes.spawn(node.command, Path(node.log))
+    command = list(node.command)
+    if not _setting(node, "cache_bytes", 0):  # not stored: memory and the number of nodes change
+        memory_bytes = _setting(node, "client_memory_bytes", limits.CLIENT_MEMORY_BYTES)
+        share_bytes = capacity.measure().cache_bytes(len(cluster.nodes), memory_bytes)
+        command += node_settings.flag_words("cache_bytes", share_bytes)
+    node.pid = processes.spawn(command, Path(node.log))
 
 
 def start_stopped(cluster: Cluster) -> list[NodeEntry]:
@@ -67,7 +76,7 @@ def start_stopped(cluster: Cluster) -> list[NodeEntry]:
             raise CommandFailed(f"{node.name} is paused; `eraft cluster resume {node.name}` first")
     stopped = [node for node in cluster.nodes if node.state == "stopped"]
     for node in stopped:
-        spawn(node)
+        spawn(cluster, node)
     return stopped
 
 

@@ -166,9 +166,13 @@ class Supervisor:
             for node_id in node_ids:
                 await asyncio.to_thread(self._format, plan, node_id)
             await self._remember(replace(known, formatted=True))
+        room, given = capacity.measure(), self._settings.node_settings
+        memory_bytes = given.get("client_memory_bytes", limits.CLIENT_MEMORY_BYTES)
+        cache_bytes = given.get("cache_bytes") or room.cache_bytes(len(node_ids), memory_bytes)
         for index, node_id in enumerate(node_ids):
             if (self._directory(node_id) / "identity.json").exists():
-                keeper.keep(node_id, self._settings.node(node_id, index))
+                settings = self._settings.node(node_id, index)
+                keeper.keep(node_id, settings | {"cache_bytes": cache_bytes})
             else:
                 path = self._directory(node_id)
                 logger.error("node %d does not start: %s has lost its data", node_id, path)
@@ -178,10 +182,7 @@ class Supervisor:
                 "%d nodes stay, not %d: their number counts when a machine joins",
                 *(len(node_ids), wanted),
             )
-        memory_bytes = self._settings.node_settings.get(
-            "client_memory_bytes", limits.CLIENT_MEMORY_BYTES
-        )
-        if shortage := capacity.measure().shortage(len(node_ids), memory_bytes):
+        if shortage := room.shortage(len(node_ids), memory_bytes, cache_bytes):
             logger.warning("%s", shortage)
         logger.info("%s runs the nodes %s of cluster %s", self._name, numbers, plan.cluster_id)
         await self._open(plan)

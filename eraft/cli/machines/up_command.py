@@ -163,7 +163,8 @@ def _settings(values: dict[str, Any]) -> Settings:
     if values["machine"] not in machines:
         raise ConfigError(f"--machine {values['machine']} is not in the list of machines")
     memory_bytes = values.get("client_memory_bytes", limits.CLIENT_MEMORY_BYTES)
-    nodes = values.get("nodes", capacity.measure().nodes(memory_bytes))
+    fitting = capacity.measure().nodes(memory_bytes, values.get("cache_bytes", 0))
+    nodes = values.get("nodes", fitting)
     if not 1 <= nodes <= limits.MACHINE_NODES:
         raise ConfigError(f"--nodes: from 1 to {limits.MACHINE_NODES}")
     found = Settings(

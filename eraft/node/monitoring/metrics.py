@@ -19,6 +19,12 @@ from eraft.node.turn import Job
 _EVENTS = ("connections_refused", "elections_won", "messages_refused", "writes_rejected")
 """Events with a counter from the start: otherwise Prometheus would miss the first one."""
 
+_STORE_COUNTERS = {
+    "stalls": "Batches that RocksDB has refused.",
+    "row_cache_hits": "Rows that were found in the row cache.",
+    "row_cache_misses": "Rows that were read from RocksDB.",
+}
+
 
 class Exposition:
     """The metrics as text, cached for limits.METRICS_S."""
@@ -178,9 +184,11 @@ def _disk(node: Node) -> Iterator[Metric]:
         sum(replica.rows.pending for replica in node.replicas.values()),
     )
     stats = node.store.stats()
-    yield _counter("store_stalls", "Batches that RocksDB has refused.", stats.pop("stalls"))
     for name, value in stats.items():
-        yield _gauge(f"store_{name}", f"RocksDB: {name.replace('_', ' ')}.", value)
+        if name in _STORE_COUNTERS:
+            yield _counter(f"store_{name}", _STORE_COUNTERS[name], value)
+        else:
+            yield _gauge(f"store_{name}", f"State store: {name.replace('_', ' ')}.", value)
 
 
 def _cluster(node: Node) -> Iterator[Metric]:
