@@ -34,6 +34,11 @@ WRITE_BUFFER_BYTES = 8 * limits.MIB
 """Small enough for the CPU cache: a row costs 2.4 us in one of 16 MiB, 1.3 us in one of 4."""
 WRITE_BUFFERS = 3
 """One is filled, one is flushed and one is spare: with two, writers wait for a flush."""
+ARENA_BLOCKS = 32
+"""The pieces in which a write buffer is allocated, each smaller than limits.OWN_PAGES_BYTES.
+
+So the heap uses them again. With page faults for new ones, rows of 1 KiB take half as long again.
+"""
 MEMORY_FILTER = 0.02
 """The share of a write buffer for its Bloom filter, which saves up to 2 us per read."""
 BLOCK_CACHE_BYTES = limits.MIN_CACHE_BYTES // 2
@@ -419,6 +424,7 @@ def _options(cache: Cache, write_buffer_bytes: int) -> Options:
     options.set_block_based_table_factory(table)
     options.set_write_buffer_size(write_buffer_bytes)
     options.set_max_write_buffer_number(WRITE_BUFFERS)
+    options.set_arena_block_size(write_buffer_bytes // ARENA_BLOCKS)
     options.set_memtable_prefix_bloom_ratio(MEMORY_FILTER)
     options.set_memtable_whole_key_filtering(True)
     # Insert hints (see `_write_options`) need this. Its weaker guarantees matter only if several

@@ -18,6 +18,7 @@ ROWS = {b"%05d" % number: bytes(100) for number in range(0, 20_000, 2)}
 MISSING = b"00001"
 
 SETTINGS = {
+    "arena_block_size": str(BUFFER // rocks.ARENA_BLOCKS),
     "blob_file_size": str(BUFFER),
     "blob_garbage_collection_age_cutoff": "0.100000",
     "bytes_per_sync": str(rocks.BYTES_PER_SYNC),
