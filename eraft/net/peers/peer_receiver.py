@@ -160,8 +160,8 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
                         break
         except ProtocolError as error:
             self._refuse(str(error))
+        self.shell.schedule_if_needed()  # first, so that a turn drains the replicas, within limits
         self.shell.flush()
-        self.shell.schedule_if_needed()
 
     def _take_later(self, arrived: Iterator[tuple[int, bytes]], found: handshake.Hello) -> None:
         if found.node_id not in self.shell.node.table.nodes:
