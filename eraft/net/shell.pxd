@@ -11,6 +11,9 @@ from eraft.storage.write_ahead_log cimport WriteRequest as CWriteRequest
 cdef Py_ssize_t _ANSWERS
 
 
+cdef list _joined(list frames)
+
+
 cdef class Shell:
     cdef public object node, traffic, links, disk_work, ended
     cdef public LogWriter log_writer
@@ -24,7 +27,10 @@ cdef class Shell:
 
     cpdef set_time(self)
     cpdef on_requests(self)
+
+    @cython.locals(drains=bint)
     cpdef flush(self)
+
     cpdef answer_next(self)
 
     @cython.locals(wire=Wire)

@@ -23,6 +23,8 @@ from eraft.storage.write_ahead_log import WriteRequest
 logger = logging.getLogger("eraft")
 
 _ANSWERS: Final = wal_writer.ANSWERS
+_TIMER_RESOLUTION_S: Final = 0.001
+"""uvloop rounds to that, and would spin until the end of a shorter wait."""
 
 
 class Clients(Protocol):
@@ -130,31 +132,37 @@ class Shell:
         """Called when clients have sent something: what follows for other nodes leaves at once."""
         if self.log_writer.quiet:
             self._hear()
-        if self._node_turn.to_drain and not self._scheduled and not self.ended.done():
-            try:
-                self._node_turn.drain_replicas()
-                self.flush()
-                if self._journal.flight is not None:
-                    self.node.writing.write_meanwhile()
-            except Exception as error:
-                self.fail(error)
-                return
-        self.schedule_if_needed()
+        if self._node_turn.to_drain and not self._scheduled:
+            self.flush()
+        else:
+            self.schedule_if_needed()
 
     def flush(self) -> None:
-        """Flush outgoing frames and the next log record, without a turn."""
+        """Flush outgoing frames and the next log record, without a turn.
+
+        Replicas are drained first, so that their entries share the record with those of the
+        groups that this node follows.
+        """
         turn, journal, frames = self._node_turn, self._journal, self._outbox.frames
         if self.log_writer.quiet:
             self._hear()
         if self.ended.done():
             return
+        drains = bool(turn.to_drain) and not self._scheduled
         try:
+            if drains:
+                self.set_time()
+                turn.drain_replicas()
+                if turn.to_drain:  # entries that have lingered for a record
+                    turn.drain_replicas()
             if frames:
                 self.send(frames)
                 frames.clear()
             if journal.next.items and journal.flight is None:
                 self.set_time()
-                self.write(journal.next_record(), not self._scheduled)
+                self.write(journal.next_record(), not (self._scheduled or drains or turn.to_apply))
+                if drains:
+                    self.node.writing.write_meanwhile()
         except Exception as error:
             self.fail(error)
             return
@@ -164,6 +172,8 @@ class Shell:
             self.answer_next()
             if not self.ended.done():
                 self.answer()
+        elif drains:
+            self.schedule_if_needed()
         if turn.linger_until_s < self._linger_until_s:
             self._set_linger_timer()
 
@@ -181,7 +191,7 @@ class Shell:
         """Send frames to other nodes, on the connections for small ones."""
         for node_id, frames in frames_by_node.items():
             wire = self.wires.get(node_id)
-            if wire is None or not wire.post(frames):
+            if wire is None or not wire.post(_joined(frames) if len(frames) > 1 else frames):
                 self.links.send(handshake.MAIN, {node_id: frames})
 
     def write(self, record: WriteRequest | None, is_idle: bool) -> None:
@@ -267,7 +277,7 @@ class Shell:
             self._linger_timer.cancel()
         turn = self._node_turn
         self._linger_until_s = turn.linger_until_s
-        wait_s = max(0.0, turn.linger_until_s - turn.now_s)
+        wait_s = max(_TIMER_RESOLUTION_S, turn.linger_until_s - turn.now_s)
         self._linger_timer = self._loop.call_later(wait_s, self._on_linger_timer)
 
     def _turn(self) -> None:
@@ -332,3 +342,8 @@ class Shell:
         self.set_time()
         self._node_turn.end_linger()
         self.schedule_if_needed()
+
+
+def _joined(frames: list[bytes]) -> list[bytes]:
+    """Return the frames as one piece, unless they are too large to be copied."""
+    return [b"".join(frames)] if sum(map(len, frames)) < limits.SHARED_ENTRIES_BYTES else frames

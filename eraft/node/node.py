@@ -510,6 +510,7 @@ class Node:
         self.service.batches.close(gid)
         self.turn.to_drain.pop(gid, None)
         self.turn.lingering.pop(gid, None)
+        self.journal.want_record.pop(gid, None)
         self.receiving.forget(gid)
         self.reconcilers.forget(gid)
         self.gossip.announce_soon()

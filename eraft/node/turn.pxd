@@ -1,3 +1,5 @@
+cimport cython
+
 cimport eraft._core.client.shared_state as shared_state
 
 
@@ -7,8 +9,14 @@ cdef class Turn(shared_state.TurnBase):
     cdef readonly shared_state.Budget apply_budget, read_budget
     cdef public bint woken
     cdef public dict to_drain, to_apply, lingering
+    cdef dict _lingers_until_s
 
     cpdef touch(self, replica)
     cpdef apply_later(self, replica)
     cpdef linger(self, replica, double until_s)
+
+    @cython.locals(until_s=double)
+    cpdef end_linger(self)
+
+    @cython.locals(dirty=dict)
     cpdef drain_replicas(self)

@@ -99,6 +99,8 @@ class Turn(shared_state.TurnBase):
         """By group: replicas that have entries to apply, or reads to serve, in the second half."""
         self.lingering: dict[int, LocalReplica] = {}
         """By group: replicas whose next entry or read index lingers for more commands."""
+        self._lingers_until_s: dict[int, float] = {}
+        """By group: when that ends."""
         self.linger_until_s = inf
         """When the shell has to call `end_linger`."""
 
@@ -112,14 +114,21 @@ class Turn(shared_state.TurnBase):
 
     def linger(self, replica: LocalReplica, until_s: float) -> None:
         """Drain the replica at that time, unless something else drains it before."""
-        self.lingering[replica.gid] = replica
+        gid = replica.gid
+        if gid not in self.lingering or until_s < self._lingers_until_s[gid]:
+            self.lingering[gid] = replica
+            self._lingers_until_s[gid] = until_s
         self.linger_until_s = min(self.linger_until_s, until_s)
 
     def end_linger(self) -> None:
-        """Drain the replicas that linger."""
-        self.to_drain |= self.lingering
-        self.lingering.clear()
+        """Drain the replicas that have lingered for their time."""
         self.linger_until_s = inf
+        for gid in list(self.lingering):
+            until_s = self._lingers_until_s[gid]
+            if until_s <= self.now_s:
+                self.to_drain[gid] = self.lingering.pop(gid)
+            else:
+                self.linger_until_s = min(self.linger_until_s, until_s)
 
     def drain_replicas(self) -> None:
         """Let replicas propose, replicate, and ask for read indexes.
@@ -128,7 +137,8 @@ class Turn(shared_state.TurnBase):
         Other resulting work waits for the next turn.
         """
         dirty, self.to_drain = self.to_drain, {}
-        for replica in dirty.values():
+        for gid, replica in dirty.items():
+            self.lingering.pop(gid, None)
             replica.drain()
 
     @property

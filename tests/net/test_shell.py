@@ -15,6 +15,7 @@ from typing import Any
 
 import pytest
 
+from eraft import limits
 from eraft._impl import frames, wal_writer
 from eraft.errors import InvariantViolation, ProtocolError, StorageError
 from eraft.net.peers.peer_receiver import PeerReceiver
@@ -158,6 +159,26 @@ def test_frames_leave_at_once_where_they_can(node: Node) -> None:
     assert not node.outbox.frames
 
 
+def test_the_frames_of_several_groups_leave_together(node: Node) -> None:
+    large = bytes(limits.SHARED_ENTRIES_BYTES)
+    node.outbox.frames.update({2: [b"one", b"two"], 3: [b"head", large]})
+    node.shell.flush()
+    assert node.peers[2].far.recv(100) == b"onetwo"
+    assert node.told == [(3, b"head", large)]
+
+
+def test_an_entry_that_waits_for_the_log_writer_is_in_its_next_record(node: Node) -> None:
+    journal, own = node.journal, (0, 4, 0, b"own")
+    node.writing = SimpleNamespace(write_meanwhile=lambda: None)
+    journal.persist(NODE_ITEM)
+    node.shell.flush()
+    journal.persist(NODE_ITEM)
+    journal.touch_idle(SimpleNamespace(gid=1, drain=lambda: journal.persist(own)))
+    node.sync()
+    assert journal.flight.items == [NODE_ITEM, own]
+    assert node.told == ["segment", "schedule_if_needed"]
+
+
 def test_records_are_written_one_after_the_other(node: Node) -> None:
     node.journal.next.items.append(NODE_ITEM)
     node.shell.flush()
@@ -295,7 +316,7 @@ def test_the_position_of_an_earlier_record_releases_no_acknowledgement(node: Nod
     ("scheduled", "work", "asked"),
     [
         (False, {}, []),
-        (False, {"to_drain": {1: None}, "to_apply": {1: None}}, ["schedule"]),
+        (True, {"to_drain": {1: None}}, ["schedule"]),
         (True, {"to_apply": {1: None}}, ["schedule"]),
         (False, {"linger_until_s": 5.0}, ["linger"]),
     ],

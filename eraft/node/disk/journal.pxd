@@ -1,4 +1,5 @@
 cimport cython
+from libc.stdint cimport int64_t
 
 from eraft._core.metrics.histogram cimport Histogram
 from eraft.node.turn cimport Turn
@@ -19,7 +20,8 @@ cdef class Journal:
     cdef public Batch next, flight
     cdef public object quarantined
     cdef public double since_s
-    cdef public dict want_idle
+    cdef public dict want_idle, want_record
+    cdef public int64_t appends
     cdef Turn _turn
     cdef CWriteAheadLog _log
     cdef object _outbox
@@ -27,6 +29,7 @@ cdef class Journal:
 
     cdef CWriteAheadLog _usable_log(self)
     cpdef touch_idle(self, replica)
+    cpdef on_appended(self)
     cpdef next_record(self)
 
     @cython.locals(log=CWriteAheadLog)

@@ -61,6 +61,10 @@ class Journal:
         """When the log writer got its last record."""
         self.want_idle: dict[int, LocalReplica] = {}
         """By group: replicas that have something to propose once the log writer is idle."""
+        self.want_record: dict[int, LocalReplica] = {}
+        """By group: replicas whose next entry lingers until it can share a record."""
+        self.appends = 0
+        """How often the fast path has logged entries, of any group."""
         self._log = log
         self._turn = turn
         self._outbox = outbox
@@ -119,6 +123,12 @@ class Journal:
         waiting = self._turn.to_drain if self.flight is None else self.want_idle
         waiting[replica.gid] = replica
 
+    def on_appended(self) -> None:
+        """Called when the fast path has put entries into the next record: others may join them."""
+        self.appends += 1
+        while self.want_record:
+            self.touch_idle(self.want_record.popitem()[1])
+
     def next_record(self) -> WriteRequest | None:
         """Return the next record, if there is something to log and the log writer is idle."""
         if self.flight is not None or not self.next.items:
@@ -132,7 +142,7 @@ class Journal:
     def on_durable(self, position: int, late_s: float = 0.0) -> bool:
         """Called when the record at the log writer is durable, or `late_s` after that.
 
-        Return whether somebody waits for more than the answers that are ready to leave now.
+        Return whether messages or calls of the slow path have waited for it, which need a turn.
         """
         flight, self.flight = self.flight, None
         if flight is None:
@@ -148,13 +158,13 @@ class Journal:
             replica.on_logged(token)
         for node_id, answers in flight.answers.items():
             self._outbox.frames.setdefault(node_id, []).extend(answers)
-        if not (flight.after or flight.calls or self.want_idle):
+        if self.want_idle:
+            self._turn.to_drain.update(self.want_idle)
+            self.want_idle.clear()
+        if not (flight.after or flight.calls):
             return False
         for replica, messages in flight.after:
             replica.send_released(messages)
         for call in flight.calls:
             call()
-        wanted, self.want_idle = self.want_idle, {}
-        for replica in wanted.values():
-            self._turn.touch(replica)
         return True

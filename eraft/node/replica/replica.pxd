@@ -28,6 +28,8 @@ cdef class Replica:
 
     cpdef advance(self)
     cdef _report_applied(self)
+    cdef bint _has_next_entry(self) except -1
+    cdef bint _lingers(self, proposing) except -1
 
     @cython.locals(journal=Journal)
     cpdef drain(self)

@@ -51,6 +51,9 @@ class Proposer(Protocol):
     def lingers(self) -> bool:
         """Return whether the next entry lingers for more commands, while others are in flight."""
 
+    def lingers_for_share(self) -> bool:
+        """Return whether the next entry lingers for more commands, while other groups are busy."""
+
     def propose(self) -> None:
         """Make the next entry."""
 
@@ -305,7 +308,7 @@ class Replica:
         if proposing is not None and proposing.waiting and raft.takes_proposals:
             if journal.flight is not None:
                 journal.touch_idle(self)
-            elif not ((self.proposals.pending and proposing.lingers()) or self.saturated):
+            elif not (self._lingers(proposing) or self.saturated):
                 proposing.propose()
         if self.reads.collecting:
             self.reads.ask(self.led)
@@ -315,6 +318,11 @@ class Replica:
             self.process_ready()
         if self.applying.is_behind() or self.reads.is_ready():
             self.turn.apply_later(self)
+
+    def _lingers(self, proposing: Proposer) -> bool:
+        if self.proposals.pending and proposing.lingers():
+            return True
+        return proposing.lingers_for_share()
 
     def replicate(self, journal: Journal) -> None:
         """As leader, log and send the newest entries and begin a round of reads: the fast path."""
@@ -340,6 +348,7 @@ class Replica:
             batch.items.append((self.gid, _HARD_STATE, 0, state))
         batch.items.append((self.gid, _ENTRIES, first_index, entries))
         batch.tokens.append((self, token))
+        journal.on_appended()
 
     def answer_next(self) -> None:
         """Apply the next entry ahead of the turn, if it is the newest and a client waits for it."""
@@ -356,10 +365,14 @@ class Replica:
         if self.raft.applied < self.applying.applied and not self.retired:
             self._report_applied()
             # It may have been saturated, and applied entries may unblock the core.
-            if not self.retired and (self.batching or self.raft.has_ready()):
+            if not self.retired and (self.raft.has_ready() or self._has_next_entry()):
                 self.turn.touch(self)
         if self.reads.is_ready():
             self.reads.serve_applied(self.applying.applied)
+
+    def _has_next_entry(self) -> bool:
+        proposing = self.proposing
+        return proposing is not None and proposing.waiting and not self._lingers(proposing)
 
     def _report_applied(self) -> None:
         """Report the applied index to the core and to the kind of replica."""

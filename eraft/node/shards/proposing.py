@@ -9,6 +9,7 @@ from eraft._impl import apply, resp
 from eraft.node.replica.proposals import PROPOSED_S
 from eraft.node.shards.expensive_writes import ExpensiveWrites
 from eraft.node.shards.group_clock import GroupClock
+from eraft.node.shards.pacing import Pacing
 from eraft.node.shards.script_queue import ScriptQueue
 from eraft.node.shards.shard_base import ShardBase, Unattended
 from eraft.node.turn import Turn
@@ -23,6 +24,7 @@ class Proposing:
         self.clock = clock
         self.expensive = ExpensiveWrites(shard)
         self.scripts = ScriptQueue(shard, self.expensive)
+        self.pacing = Pacing(shard, shard.turn, shard.host.journal)
         self.commit_s = 0.0
         """How long the last entry took until it was applied here."""
         self.maintenance = Maintenance(0, shard.turn)
@@ -80,6 +82,15 @@ class Proposing:
         turn.linger(replica, self._linger_until_s)
         return True
 
+    def lingers_for_share(self) -> bool:
+        """Return whether the next entry lingers for more commands, while other groups are busy."""
+        return (
+            self.pacing.share > 1
+            and self.commit_s <= limits.BATCH_COMMIT_S
+            and not (self.scripts.waiting or self.scripts.running or self.expensive.waiting)
+            and self.pacing.lingers(self.replica.batch, bool(self.replica.proposals.pending))
+        )
+
     def propose(self) -> None:
         """Propose one entry of the writes that wait."""
         replica = self.replica
@@ -95,6 +106,7 @@ class Proposing:
             replica.reads.on_proposed(replica.entries.last_index)  # if any came while scripts ran
             return
         full, count = batch.full, batch.count
+        self.pacing.on_entry(batch, self.commit_s)
         waiters = batch.take_waiters()
         payload = batch.take(clock_ms)
         if written is not None:

@@ -131,10 +131,15 @@ class Driven:
             for replica in node.turn.to_apply.values():
                 replica.applying.answer_next()
         node.at(node.turn.wall_ms + 20, node.turn.now_s + 0.02)
-        node.turn.end_linger()
+        self._end_linger()
         while node.has_work:
             self.turn()
-            node.turn.end_linger()
+            self._end_linger()
+
+    def _end_linger(self) -> None:
+        """Drain all that linger. No time passes for that, or it would differ between the paths."""
+        turn = self.node.turn
+        turn.to_drain |= turn.lingering
 
     def turn(self) -> None:
         if not self._fast:
@@ -156,11 +161,11 @@ class Driven:
         """Do everything that there is to do, after all waiting for more commands."""
         node = self.node
         node.at(node.turn.wall_ms + 20, node.turn.now_s + 0.02)
-        node.turn.end_linger()
+        self._end_linger()
         while node.has_work or self._writing:
             self.turn()
             self.sync()
-            node.turn.end_linger()
+            self._end_linger()
 
     def _leave(self, leaving: dict[int, list[bytes]], record: Any) -> None:
         for node_id, pieces in leaving.items():

@@ -9,6 +9,7 @@ import pytest
 
 from eraft import limits
 from eraft._impl import entry_log, resp
+from eraft.node.disk.journal import Journal
 from eraft.node.replica.proposals import Proposals
 from eraft.node.replica.read_queue import ReadQueue
 from eraft.node.replica.replica import Replica
@@ -38,7 +39,10 @@ class Shard(Replica):
                 told.append(index)
 
         self.reads = Reads(self)
-        self.host = SimpleNamespace(on_batch_drained=lambda: told.append("drained"))
+        self.host = SimpleNamespace(
+            on_batch_drained=lambda: told.append("drained"),
+            journal=Journal(None, "", self.turn, None),
+        )
         self.expensive = SimpleNamespace(
             waiting=[],
             ready=True,
@@ -66,10 +70,10 @@ class Shard(Replica):
         self.proposals.add(index, 1, len(payload), waiters, self.turn.now_s)
         return index
 
-    def write(self, name: str, batch: Any = None) -> Any:
+    def write(self, name: str, batch: Any = None, deadline_s: float = 105.0) -> Any:
         batch = batch or self.batch
         batch.add(COMMAND)
-        waiter = SimpleNamespace(name=name, count=1, deadline_s=105.0)
+        waiter = SimpleNamespace(name=name, count=1, deadline_s=deadline_s)
         batch.enqueue(waiter)
         return waiter
 
@@ -156,6 +160,77 @@ def test_it_does_not_wait_if_that_gains_nothing(shard: Shard, reason: str) -> No
     elif reason == "expensive":
         shard.expensive.waiting.append("expensive")
     assert not shard.proposing.lingers()
+
+
+def paced(shard: Shard, clients: int, *, shared: bool = True, apart_s: float = 1e-5) -> None:
+    """Make entries of so many clients for a while, each followed by another group's if `shared`."""
+    journal, turn = shard.host.journal, shard.turn
+    shard.proposing.commit_s = 0.001
+    for _ in range(200):
+        turn.now_s += 0.001
+        for client in range(clients):
+            shard.write("a", deadline_s=105.0 + client * apart_s)
+        shard.proposing.propose()
+        journal.appends += 1 + shared
+        shard.proposals.depose()
+
+
+def lingers_with(shard: Shard, waiters: int) -> bool:
+    for _ in range(waiters):
+        shard.write("a")
+    return shard.proposing.lingers_for_share()
+
+
+def test_beside_other_groups_an_entry_lingers_for_its_share_of_the_clients(shard: Shard) -> None:
+    paced(shard, 10)
+    assert [lingers_with(shard, more) for more in (1, 9, 3)] == [True, True, False]
+    assert shard.turn.linger_until_s == shard.turn.now_s + limits.SHARE_LINGER_S
+
+
+@pytest.mark.parametrize(
+    "load", [{"clients": 1}, {"clients": 10, "apart_s": 0}, {"clients": 10, "shared": False}]
+)
+def test_a_single_client_pipeline_or_group_never_lingers_for_a_share(shard: Shard, load) -> None:
+    paced(shard, **load)
+    assert not lingers_with(shard, 1)
+
+
+def test_with_half_of_its_share_an_entry_joins_the_record_of_another_group(shard: Shard) -> None:
+    paced(shard, 10)
+    journal = shard.host.journal
+    assert lingers_with(shard, 1)
+    journal.persist((8, 0, 0, b""))
+    journal.on_appended()
+    assert shard.turn.to_drain == {7: shard}
+    assert [lingers_with(shard, more) for more in (0, 6)] == [True, False]
+
+
+@pytest.mark.parametrize("reason", ["slow", "pause", "full", "many", "scripts", "expensive"])
+def test_it_does_not_linger_for_a_share_if_that_gains_nothing(shard: Shard, reason: str) -> None:
+    paced(shard, 10)
+    if reason == "slow":
+        shard.proposing.commit_s = 2 * limits.BATCH_COMMIT_S
+    elif reason == "pause":
+        shard.turn.now_s += limits.BATCH_COMMIT_S
+    elif reason == "full":
+        shard.batch.charge(1 << 20)
+    elif reason == "many":
+        for _ in range(limits.SHARE_COMMANDS):
+            shard.batch.add([b"A"])
+    else:
+        getattr(shard, reason).waiting.append(reason)
+    assert not lingers_with(shard, 1)
+
+
+def test_a_client_that_is_left_alone_lingers_only_a_few_times(shard: Shard) -> None:
+    paced(shard, 10)
+    lingered = 0
+    while lingers_with(shard, 1):
+        shard.turn.now_s += limits.SHARE_LINGER_S
+        assert not shard.proposing.lingers_for_share()
+        shard.proposing.propose()
+        lingered += 1
+    assert 0 < lingered <= 4
 
 
 def test_scripts_wait_until_all_is_applied_or_for_the_next_turn(shard: Shard) -> None:

@@ -1,0 +1,78 @@
+"""Pacing of a group's entries while other groups write to the node's log too.
+
+Groups divide the clients between them. By itself each would make as many entries as a single group
+does, with a part of the commands. So an entry lingers until it has its group's share of the
+clients, or until it can join the record of another group. That brings the groups into step: the
+first entry that is complete makes the other leaders log it, and their own entries go with it.
+"""
+
+from __future__ import annotations
+
+from math import inf
+from typing import Final
+
+from eraft import limits
+from eraft._impl import resp
+from eraft.node.disk.journal import Journal
+from eraft.node.replica.proposals import Waiter
+from eraft.node.turn import LocalReplica, Turn
+
+_HEADROOM: Final = 1.4
+"""The ratio of a share to the mean number of waiters at the group. Clients spend some of their
+time elsewhere, so with the mean itself entries would leave early, and the groups drift apart."""
+
+
+class Pacing:
+    """The share of a group that this node leads, and the linger of its next entry."""
+
+    def __init__(self, replica: LocalReplica, turn: Turn, journal: Journal) -> None:
+        self._replica = replica
+        self._turn = turn
+        self._journal = journal
+        self.share = 0.0
+        """How many waiters an entry lingers for. A single client or group leaves it at 0."""
+        self._proposed_s = -inf
+        self._appends = 0
+        """The journal's count before the last entry."""
+        self._until_s = inf
+        """When the linger of the next entry ends, inf until it has begun."""
+
+    def lingers(self, batch: resp.WriteBatch, in_flight: bool) -> bool:
+        """Return whether the batch lingers; `in_flight` if earlier entries are not applied yet."""
+        turn, journal, waiters = self._turn, self._journal, len(batch.waiters)
+        if (
+            waiters >= self.share
+            or batch.count >= limits.SHARE_COMMANDS
+            or batch.full
+            or turn.now_s >= min(self._until_s, self._proposed_s + limits.BATCH_COMMIT_S)
+            or (journal.next.items and not in_flight and 2 * waiters >= self.share)
+        ):
+            return False
+        self._until_s = min(self._until_s, turn.now_s + limits.SHARE_LINGER_S)
+        batch.rearm(0)
+        turn.linger(self._replica, self._until_s)
+        journal.want_record[self._replica.gid] = self._replica
+        return True
+
+    def on_entry(self, batch: resp.WriteBatch, commit_s: float) -> None:
+        """Called before the batch becomes an entry, with the time that the last one took."""
+        journal, now_s = self._journal, self._turn.now_s
+        period_s = now_s - self._proposed_s
+        if now_s >= self._until_s:  # there are fewer clients now, or they wait for other groups
+            self.share /= 2
+        if period_s > 0:
+            is_shared = journal.appends > self._appends + 1
+            seen = self._measure(batch.waiters, commit_s, period_s) if is_shared else 0.0
+            self.share += (seen - self.share) * min(1.0, period_s / limits.SHARE_WINDOW_S)
+        self._proposed_s, self._appends, self._until_s = now_s, journal.appends, inf
+        journal.want_record.pop(self._replica.gid, None)
+
+    def _measure(self, waiters: list[Waiter], commit_s: float, period_s: float) -> float:
+        """Return the share that an entry shows: by Little's law, from how long its waiters stay."""
+        count = len(waiters)
+        if count < 2:
+            return 0.0
+        arrival_s = waiters[-1].deadline_s - waiters[0].deadline_s
+        if arrival_s <= 0:  # they came together, perhaps in one pipeline: waiting brought none
+            return min(self.share, count)
+        return _HEADROOM * (count - 1) * min(1.0, (commit_s + arrival_s / 2) / period_s)
