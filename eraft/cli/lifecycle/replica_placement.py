@@ -40,13 +40,15 @@ def in_turn(nodes: Sequence[Node], groups: int, replicas: int) -> dict[int, list
     }
 
 
-def first_groups(machines: Mapping[str, Sequence[int]]) -> dict[int, list[int]]:
-    """Return the nodes of as many groups as there are nodes, so that each can lead one."""
+def first_groups(
+    machines: Mapping[str, Sequence[int]], *, per_node: bool = True
+) -> dict[int, list[int]]:
+    """Return the nodes of as many groups as there are nodes, or else as there are machines."""
     machine_of = {node: machine for machine, nodes in machines.items() for node in nodes}
     nodes = sorted(
         machine_of, key=lambda node: (machines[machine_of[node]].index(node), machine_of[node])
     )
-    groups = in_turn(nodes, len(nodes), min(REPLICAS, len(machines)))
+    groups = in_turn(nodes, len(nodes if per_node else machines), min(REPLICAS, len(machines)))
     even_out(groups, machine_of)
     return groups
 

@@ -42,6 +42,18 @@ def test_new_clusters_have_a_group_for_each_node(counts: list[int]) -> None:
         assert max(load.values()) - min(load.values()) <= 1
 
 
+@given(machines)
+def test_new_clusters_can_have_a_group_for_each_machine(counts: list[int]) -> None:
+    machine_of = machines_of(counts)
+    groups = replica_placement.first_groups(by_machine(machine_of), per_node=False)
+    assert len(groups) == len(counts)
+    assert {len(nodes) for nodes in groups.values()} == {min(3, len(counts))}
+    assert {machine_of[node] for nodes in groups.values() for node in nodes} == {
+        *machine_of.values()
+    }
+    check(groups, machine_of)
+
+
 @pytest.mark.slow
 @given(machines, machines)
 def test_more_machines_take_their_share(counts: list[int], more: list[int]) -> None:
