@@ -283,8 +283,9 @@ class Supervisor:
         Any machine can do this, also several at the same time, or after a crash in the middle.
         """
         where, digest = self._settings.port("admin"), self._settings.password_digest
+        groups = first_groups(plan.node_ids, per_node=self._settings.group_per_node)
         try:
-            if bootstrap.make_groups(where, first_groups(plan.node_ids), digest):
+            if bootstrap.make_groups(where, groups, digest):
                 bootstrap.open_buckets(where)
         except EraftError as error:
             has_password = bool(credentials.mine.user)

@@ -26,10 +26,11 @@ TEXT = """
 Runs the nodes of this machine, one for every processor that it may use if there is memory
 for them, and starts those again that end.
 Give the same list of machines on each. Once all of them are there and have empty
-directories, they found a cluster: as many groups as there are nodes, each with its
-replicas on different machines, and open for clients. Until then the command says for
-whom it waits. Later the list only tells where to ask: a machine that is not in the
-cluster yet joins it, and `eraft machine balance` gives it its share.
+directories, they found a cluster: a group for each machine (with --nodes: for each node),
+each with its replicas on different machines, and open for clients. Until then the command
+says for whom it waits. Later the list only tells where to ask: a machine that is not in
+the cluster yet joins it. `eraft machine balance` gives it its share, and adds groups until
+there is one for each node.
 
 A machine that comes back without its data does not begin by itself: `eraft machine
 replace NAME` lets it.
@@ -177,6 +178,7 @@ def _settings(values: dict[str, Any]) -> Settings:
         password_digest=_password(values.get("password_file", ""), bool(values.get("certs"))),
         insecure=bool(values.get("insecure")),
         node_settings=_node_settings(values),
+        group_per_node="nodes" in values,
     )
     _check_exposed(found)
     return found

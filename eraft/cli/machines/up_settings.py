@@ -53,6 +53,9 @@ class Settings:
     insecure: bool = False
     node_settings: dict[str, Any] = field(default_factory=dict)
     """Further settings of `eraft serve`, for all nodes."""
+    group_per_node: bool = False
+    """Whether a new cluster gets a group for each node: it does if the operator chose their number.
+    Otherwise it gets one for each machine, as further groups pay only with many clients."""
 
     def port(self, kind: str, index: int = 0) -> str:
         """Return the address of a port of one of this machine's nodes."""

@@ -44,6 +44,12 @@ def test_there_are_more_nodes_if_each_takes_less_memory(monkeypatch):
     ]
 
 
+def test_only_a_given_number_of_nodes_makes_a_group_for_each():
+    values = {"machine": "m1", "machines": "m1=127.0.0.1", "data_dir": "d"}
+    assert not up_command._settings(values).group_per_node
+    assert up_command._settings({**values, "nodes": 2}).group_per_node
+
+
 def test_settings_with_which_no_node_can_run_are_refused_before_the_first_start(remarks, tmp_path):
     with pytest.raises(ConfigError, match="^--tick-s: 20.0 is not from"):
         remarks(".", "--tick-s", "20")
