@@ -1,4 +1,4 @@
-"""One Lua runtime, which lives until a script has to be stopped in it.
+"""Execution of Lua scripts, one after the other, in a runtime that lives until one is stopped.
 
 Lua handles a failed allocation, but Python's calls into Lua do not: the process would end. So the
 size of each value is estimated before it is passed (`_make_room`), Lua itself may not use the last
@@ -9,19 +9,21 @@ import logging
 from collections import OrderedDict
 from collections.abc import Callable
 from hashlib import sha1
-from importlib.resources import files
-from math import copysign
-from typing import Any, Final
+from math import copysign, inf
+from typing import Any, Final, TypeVar
 
 from eraft import limits
 from eraft._impl import bind_lua, resp
-from eraft.scripting.bytecode import SELECT, Bytecode, rewrite
+from eraft.errors import RequestError
+from eraft.scripting.bytecode import Bytecode, rewrite
 from eraft.scripting.library import Function, Library
-from eraft.scripting.script import FLAGS, Script, ScriptError, Stopped
+from eraft.scripting.sandbox import load_sandbox
+from eraft.scripting.script import Script, ScriptError, Stopped
 from eraft.scripting.values import flatten, integer, unflatten
 
-__all__ = ["NO_MEMORY", "Authorize", "Call", "Interrupted", "Runtime"]
+__all__ = ["Lua"]
 
+Result = TypeVar("Result")
 Call = Callable[[list[bytes]], resp.Reply]
 Authorize = Callable[[list[bytes]], bool | None]
 """Returns whether the script may call a command, None if there is no such command."""
@@ -43,10 +45,7 @@ _NO_COMMAND: Final = resp.ReplyError(
 )
 _NOT_WORDS: Final = b"Lua redis lib command arguments must be strings or integers"
 _UNKNOWN: Final = b"Invalid command passed to redis.acl_check_cmd()"
-
-_TEXT: Final = {bytes}
-_SINGLE: Final = {bytes, int}
-"""Types of replies that are the same for Lua and clients."""
+_LOADING_LATE: Final = b"ERR Error registering functions: ERR FUNCTION LOAD timeout"
 
 _STOP: Final = (-1, 0)
 """Tells Lua to end the script."""
@@ -60,6 +59,113 @@ class Interrupted(Exception):
     """Lua was ended at an arbitrary point, and the runtime is unusable. The text is the cause."""
 
 
+class _TimedOut(Stopped):
+    """A script has used up its CPU time or its instructions."""
+
+
+def _stopped(cause: str, limit_s: float) -> Stopped:
+    """Return the error for the cause of an interruption. Other causes are reasons already."""
+    if cause == "it takes too long":
+        return _TimedOut(f"it takes more than {limit_s * 1000:.4g} ms of CPU time")
+    if cause == "too many instructions":
+        return _TimedOut(f"it executes more than {limits.SCRIPT_INSTRUCTIONS} Lua instructions")
+    if cause == NO_MEMORY:
+        return Stopped(f"it needs more than {limits.SCRIPT_MEMORY_BYTES} bytes of memory")
+    return Stopped(cause)
+
+
+class Lua:
+    """Runs any number of scripts.
+
+    An interruption can leave the sandbox in any state, so the next script gets a new runtime.
+    """
+
+    def __init__(self, count_time: Callable[[float], object] = float) -> None:
+        """`count_time` is called after each script, with its CPU time in seconds."""
+        self._runtime: Runtime | None = None  # made when there is a first script
+        self._count_time = count_time
+
+    def check(self, script: Script) -> None:
+        """Raise ScriptError if the script cannot be compiled."""
+        self._attempt(limits.SCRIPT_COMPILE_S, Runtime.compile, (script,))
+
+    def load(self, library: Library) -> list[Function]:
+        """Return the functions of a library; ScriptError if it does not work."""
+        try:
+            return self._attempt(limits.SCRIPT_COMPILE_S, Runtime.load, (library,))
+        except _TimedOut:
+            raise ScriptError(_LOADING_LATE) from None
+
+    def run(
+        self,
+        script: Script,
+        keys: list[bytes],
+        args: list[bytes],
+        call: Call,
+        limit_s: float = inf,
+        authorize: Authorize = bool,
+    ) -> resp.Reply:
+        """Return the reply of the script, which executes its commands with `call`.
+
+        `call` returns an error reply for an error that the script may handle. If it raises, the
+        script ends, and so does this method with the same exception. A `RequestError` or
+        `Stopped` keeps the runtime.
+        `limit_s` is for a script that has less time than others, and `authorize` authorizes its
+        commands, by default all.
+
+        Raises:
+            Stopped: the script met a limit that Redis does not have. It cannot catch that.
+        """
+        try:
+            return self._attempt(limit_s, Runtime.run, (script, keys, args, call, authorize))
+        except Stopped:
+            raise
+        except ScriptError as error:
+            return resp.ReplyError(error.text)
+
+    def run_function(
+        self,
+        library: Library,
+        name: bytes,
+        keys: list[bytes],
+        args: list[bytes],
+        call: Call,
+        limit_s: float = inf,
+        authorize: Authorize = bool,
+    ) -> resp.Reply:
+        """Return the reply of a function that the library has; otherwise like `run`."""
+        try:
+            return self._attempt(
+                limit_s, Runtime.run_function, (library, name, keys, args, call, authorize)
+            )
+        except Stopped:
+            raise
+        except ScriptError as error:
+            return resp.ReplyError(error.text)
+
+    def _attempt(
+        self, limit_s: float, action: Callable[..., Result], args: tuple[Any, ...]
+    ) -> Result:
+        if self._runtime is None:
+            self._runtime = Runtime()
+        runtime = self._runtime
+        guard, spoiled, limit_s = runtime.guard, False, min(limit_s, limits.SCRIPT_TIME_S)
+        guard.begin(limits.SCRIPT_INSTRUCTIONS, limit_s)
+        try:
+            return action(runtime, *args)
+        except Interrupted as error:
+            spoiled = True
+            raise _stopped(str(error), limit_s) from None
+        except BaseException as error:
+            spoiled = not isinstance(error, (ScriptError, RequestError))
+            raise
+        finally:
+            if spoiled or runtime.is_full():
+                runtime.close()
+                self._runtime = Runtime()  # takes milliseconds, which count too
+            self._count_time(guard.used_s())
+
+
 class Runtime:
     """A Lua runtime with its sandbox."""
 
@@ -67,7 +173,7 @@ class Runtime:
         from lupa.lua51 import LuaError, LuaRuntime  # type: ignore[import-untyped]
 
         self._error: Final = LuaError
-        self._lua: Final = LuaRuntime(
+        self._lua: Any = LuaRuntime(
             encoding=None,
             attribute_handlers=(_no_attribute, _no_attribute),
             register_eval=False,
@@ -76,7 +182,7 @@ class Runtime:
             max_memory=limits.SCRIPT_MEMORY_BYTES + _RESERVE_BYTES,
         )
         guard, calls = bind_lua(self._lua)
-        self.guard: Final = guard
+        self.guard: Any = guard
         self._compiled: Final[OrderedDict[bytes, None]] = OrderedDict()
         """The SHA1 of the scripts that Lua has in compiled form."""
         self._libraries: Final[OrderedDict[bytes, list[Function]]] = OrderedDict()
@@ -97,12 +203,13 @@ class Runtime:
             b"set_protocol": self._set_protocol,
         }
         callbacks = {name: calls.leave(method) for name, method in python.items()}
-        box = self._sandbox(self._lua.table_from(callbacks), self.guard.stop)
-        self._box: Final = {name: calls.enter(function) for name, function in box.items()}
+        box = load_sandbox(self._lua, callbacks, guard)
+        self._box = {name: calls.enter(function) for name, function in box.items()}
 
     def close(self) -> None:
         """Free the memory at once: Lua and Python refer to each other."""
-        self.__dict__.clear()
+        self._lua = self.guard = None
+        self._box.clear()
 
     def is_full(self) -> bool:
         """Tell whether half of the memory is in use, also after a collection."""
@@ -110,7 +217,7 @@ class Runtime:
         if self._lua.get_memory_used() < half:
             return False
         try:
-            self._enter(b"clear")
+            self._enter(b"clear", ())
         except Interrupted:  # the limits of the last script still apply
             return True
         return bool(self._lua.get_memory_used() >= half)
@@ -122,10 +229,10 @@ class Runtime:
             code = self._code(
                 script.body, b"@user_script", b"ERR Error compiling script (new function): "
             )
-            self._enter(b"load_script", script.sha1, code.code, code.had_tail_calls)
+            self._enter(b"load_script", (script.sha1, code.code, code.had_tail_calls))
             compiled[script.sha1] = None
             if len(compiled) > limits.SCRIPTS_COMPILED:
-                self._enter(b"forget_script", compiled.popitem(last=False)[0])
+                self._enter(b"forget_script", (compiled.popitem(last=False)[0],))
         else:
             compiled.move_to_end(script.sha1)
 
@@ -135,8 +242,8 @@ class Runtime:
         """Return the script's reply; `Interrupted` or `Stopped` at a limit."""
         self.compile(script)
         values = self._begin(keys + args, call, authorize)
-        result = self._enter(b"run", script.sha1, len(keys), *values)
-        return result if type(result) in _SINGLE else self._reply(result, script.sha1)
+        result = self._enter(b"run", (script.sha1, len(keys), *values))
+        return self._reply(result, script.sha1)
 
     def load(self, library: Library) -> list[Function]:
         """Return the functions of a library; ScriptError if it does not work."""
@@ -146,7 +253,7 @@ class Runtime:
             return functions
         code = self._code(library.body, b"@user_function", b"ERR Error compiling function: ")
         self._begin([], _no_call, _no_call)
-        loaded = self._enter(b"load_library", library.sha1, code.code, code.had_tail_calls)
+        loaded = self._enter(b"load_library", (library.sha1, code.code, code.had_tail_calls))
         found = self._reply(loaded, None)
         if isinstance(found, resp.ReplyError):
             raise ScriptError(b"ERR Error registering functions: " + found)
@@ -157,7 +264,7 @@ class Runtime:
         ]
         self._libraries[library.sha1] = functions
         if len(self._libraries) > limits.LIBRARIES_LOADED:
-            self._enter(b"forget_library", self._libraries.popitem(last=False)[0])
+            self._enter(b"forget_library", (self._libraries.popitem(last=False)[0],))
         return functions
 
     def run_function(
@@ -172,13 +279,13 @@ class Runtime:
         """Return the reply of a function of the library; otherwise like `run`."""
         self.load(library)
         values = self._begin(keys + args, call, authorize)
-        result = self._enter(b"run_function", library.sha1, name, len(keys), *values)
+        result = self._enter(b"run_function", (library.sha1, name, len(keys), *values))
         return self._reply(result, name)
 
     def _code(self, body: bytes, chunk_name: bytes, failed: bytes) -> Bytecode:
         """Return the byte code of a text; ScriptError if it cannot be compiled."""
         self._make_room(len(body))
-        dump, problem = self._enter(b"parse", body, chunk_name)
+        dump, problem = self._enter(b"parse", (body, chunk_name))
         if dump is None:
             raise ScriptError(failed + problem)
         code = rewrite(dump)
@@ -188,12 +295,12 @@ class Runtime:
     def _begin(self, values: list[bytes], call: Call, authorize: Authorize) -> list[bytes]:
         """Prepare a run, and return the values that it gets directly: only a few small ones."""
         self._call, self._authorize, self._protocol, self._logged = call, authorize, 2, 0
-        if len(values) <= _PART and sum(map(len, values)) <= _SMALL_BYTES:
+        if len(values) <= _PART and _estimate_bytes(values) <= _SMALL_BYTES:
             return values
         for start in range(0, len(values), _PART):
             part = values[start : start + _PART]
             self._make_room(_estimate_bytes(part))
-            self._enter(b"add", *part)
+            self._enter(b"add", tuple(part))
         return []
 
     def _reply(self, result: Any, name: bytes | None) -> resp.Reply:
@@ -203,46 +310,14 @@ class Runtime:
         if result[0]:
             _, count, *flat = result
             while len(flat) < count:
-                flat += self._enter(b"part_from", len(flat) + 1)
+                flat += self._enter(b"part_from", (len(flat) + 1,))
             return unflatten(iter(flat))
         _, text, source, line = result
         if not source or name is None:
             return resp.ReplyError(text)
         return resp.ReplyError(b"%b script: %b, on %b:%d." % (text, name, source, line))
 
-    def _sandbox(self, python: Any, stop: Any) -> Any:
-        locations = self._load("locations")
-        scanning = self._load("scanning", limits.SCRIPT_PATTERN_STEPS)
-        patterns = self._load("patterns", locations, scanning)
-        protection = self._load("protection", locations)
-        libraries, reset_random, in_pieces = self._load("libraries", locations, patterns)
-        libraries[b"table"] = self._load("tables", locations, protection, self.guard.shift)
-        number_bytes = self._load("bytes")
-        libraries[b"bit"] = self._load("bit", locations)
-        libraries[b"struct"] = self._load("struct", locations, number_bytes)
-        libraries[b"cmsgpack"] = self._load("cmsgpack", locations, number_bytes)
-        libraries[b"cjson"], reset_json = self._load("cjson", locations, in_pieces, scanning)
-        return self._load(
-            "sandbox",
-            locations,
-            protection,
-            libraries,
-            self._lua.table_from([reset_random, reset_json]),
-            scanning[b"forget"],
-            python,
-            stop,
-            *self._load("values", stop, limits.SCRIPT_REPLY_DEPTH),
-            limits.SCRIPT_MEMORY_BYTES // limits.KIB,
-            limits.REPLY_SIZE_BYTES,
-            SELECT,
-            *self._load("functions", self._lua.table_from(dict.fromkeys(FLAGS, True)), scanning),
-        )
-
-    def _load(self, name: str, *args: Any) -> Any:
-        source = files(__package__).joinpath(f"{name}.lua").read_bytes()
-        return self._lua.execute(source, *args, name=b"=[sandbox]")
-
-    def _enter(self, name: bytes, *args: Any) -> Any:
+    def _enter(self, name: bytes, args: tuple[Any, ...]) -> Any:
         """Call a function of sandbox.lua."""
         try:
             return self._box[name](*args)
@@ -276,8 +351,7 @@ class Runtime:
     def _command(self, before: float, *args: Any) -> Any:
         """Return the reply to a command if it is a single value, otherwise None: see `_part`."""
         try:
-            simple = not before and set(map(type, args)) == _TEXT
-            words = list(args) if simple else self._all_words(before, args)
+            words = self._all_words(before, args)
             reply = self._call(words) if words else _NO_COMMAND
         except _NotAWord:
             reply = resp.ReplyError(b"ERR " + _NOT_WORDS)
@@ -322,7 +396,7 @@ class Runtime:
         """Raise `Interrupted` if Lua has no memory for the values that it is about to get."""
         free = limits.SCRIPT_MEMORY_BYTES - size_bytes
         if self._lua.get_memory_used() > free:
-            self._enter(b"collect_garbage")
+            self._enter(b"collect_garbage", ())
             if self._lua.get_memory_used() > free:
                 raise Interrupted(NO_MEMORY)
 
@@ -339,7 +413,11 @@ def _word(arg: Any) -> bytes:
 
 def _estimate_bytes(part: list[Any]) -> int:
     """Return an estimate of the bytes that Lua needs for the values."""
-    return 64 * len(part) + sum([len(value) for value in part if type(value) is bytes])
+    size_bytes = 64 * len(part)
+    for value in part:
+        if type(value) is bytes:
+            size_bytes += len(value)
+    return size_bytes
 
 
 def _sha1hex(text: Any) -> bytes:

@@ -32,7 +32,7 @@ _TOO_MUCH: Final = b"the script writes or copies too much (%d bytes)"
 _TOO_MANY: Final = b"the script writes too often (%d times)"
 
 
-class ScriptCalls:
+class ScriptCalls(fast_calls.CallsBase):
     """Executes the commands of one script, and keeps its writes for the log.
 
     An error that Redis would give too is the reply to its command. A limit that only eraft has
@@ -40,6 +40,18 @@ class ScriptCalls:
     commands that a server may lack or refuse, and go on without them. So such a refusal is a reply,
     and `check_reply` looks at how the script has ended.
     """
+
+    __slots__ = (
+        "_authorize",
+        "_data",
+        "_epoch_of",
+        "_size_bytes",
+        "left_s",
+        "now_ms",
+        "refusals",
+        "work_bytes",
+        "work_limit_bytes",
+    )
 
     def __init__(
         self,
@@ -57,8 +69,7 @@ class ScriptCalls:
         self.now_ms = now_ms if data is None else data.now_ms
         self.bucket = bucket
         self.key = b""
-        """One of that bucket, once a command has named one."""
-        self.writes: list[list[bytes]] = []
+        self.writes = []
         self.left_s = limits.TRANSACTION_SCRIPTS_S
         """CPU time that all scripts with these calls may still take."""
         self.work_limit_bytes = limits.TRANSACTION_WORK_BYTES
@@ -67,24 +78,17 @@ class ScriptCalls:
         self._data = data
         self._authorize = judge
         self.reads_only = False
-        """Whether the present script may not write."""
-        self.fast_path_commands: resp.CommandTable | None = None
-        """The fast-path commands that the script may call without further authorization."""
-        self._refusals: list[bytes] = []
+        self.fast_path_commands = None
+        self.refusals: list[bytes] = []
         """The texts of the errors that the present script would not have got from Redis."""
         self._epoch_of = epoch_of
         self._size_bytes = 0
+        self.fast = None if data is None else data.fast
         if data is not None:
             data.fast.left_bytes = limits.CHEAP_WRITE_BYTES
 
-    def __call__(self, args: list[bytes]) -> Any:
-        """Return the reply to a command."""
-        if self._data is not None and self.fast_path_commands is not None:
-            writes = None if self.reads_only else self.writes
-            reply = self._data.fast.execute(self.fast_path_commands, args, self.bucket, writes)
-            if reply is not fast_calls.LEFT:
-                self.key = self.key or args[1]
-                return reply
+    def call_declared(self, args: list[bytes]) -> Any:
+        """Return the reply to a command that is left to its declared function."""
         try:
             return self._call(args)
         except Aborted:
@@ -96,7 +100,7 @@ class ScriptCalls:
 
     def check_reply(self, reply: Any) -> None:
         """Called when a script has ended; Aborted if its error is a refusal that only eraft has."""
-        refusals, self._refusals = self._refusals, []
+        refusals, self.refusals = self.refusals, []
         if type(reply) is resp.ReplyError:
             for text in refusals:
                 if reply.find(text) >= 0:  # Lua adds where it was raised, and so may the script
@@ -104,7 +108,7 @@ class ScriptCalls:
 
     def _refuse(self, text: bytes) -> CommandError:
         """Return the error for a command that Redis would execute."""
-        self._refusals.append(text)
+        self.refusals.append(text)
         return CommandError(error(text))
 
     def allows(self, args: list[bytes]) -> bool | None:

@@ -3,7 +3,7 @@
 from libc.stdint cimport uint64_t
 
 from eraft._core.client.fast_commands cimport Call, CommandTable
-from eraft._core.kv.key_index cimport KeyIndex, Position
+from eraft._core.kv.key_index cimport Position
 from eraft._core.kv.key_table_h cimport (
     eraft_keytable_expiry, eraft_keytable_has, eraft_keytable_put, eraft_keytable_remove,
 )
@@ -16,22 +16,12 @@ from eraft import limits
 from eraft._core.kv.key_cursor import SlowPath
 from eraft.types import BUCKETS
 
-LEFT = object()
-
-cdef object _left = LEFT
+cdef object _left = object()  # in place of a reply: the declared function has to execute it
 cdef bytes _served = b"\1" * BUCKETS  # the caller looks at the bucket
 cdef Py_ssize_t _max_bytes = limits.CACHED_ROW_BYTES
 
 
 cdef class FastCalls:
-    cdef public Py_ssize_t left_bytes
-    cdef Key _key
-    cdef KeyIndex _index
-    cdef dict _changed
-    cdef set _large
-    cdef WriteBatch _encoded
-    cdef Measure _measure
-
     def __init__(self, write_set, rows, uint64_t index, uint64_t clock_ms):
         self._key = Key(write_set, _served)
         self._key.begin(index, clock_ms)
@@ -42,9 +32,11 @@ cdef class FastCalls:
         self._encoded = WriteBatch(b"", _max_bytes)
         self._measure = Measure(_max_bytes, _max_bytes, FAST_ARGS, _max_bytes)
 
-    def execute(
-        self, CommandTable table not None, list args not None, int bucket, list writes
-    ):
+    cdef object _execute(self, CommandTable table, list args, int bucket, list writes):
+        """Return the reply to a command, or `_left` without a change.
+
+        `writes` takes the command as it is logged if it writes; it is None if it must not write.
+        """
         cdef Measure measure = self._measure
         cdef WriteBatch encoded = self._encoded
         cdef Key key = self._key
@@ -102,3 +94,14 @@ cdef class FastCalls:
         elif eraft_keytable_put(key._pos.table, key._pos.number, expiry_ms) < 0:
             raise MemoryError
         return True
+
+
+cdef class CallsBase:
+    def __call__(self, list args not None):
+        if self.fast is not None and self.fast_path_commands is not None:
+            writes = None if self.reads_only else self.writes
+            reply = self.fast._execute(self.fast_path_commands, args, self.bucket, writes)
+            if reply is not _left:
+                self.key = self.key or args[1]
+                return reply
+        return self.call_declared(args)

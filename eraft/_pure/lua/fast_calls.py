@@ -5,16 +5,13 @@ them. The protocols stand for `eraft.storage.replica_rows.ReplicaRows`, which th
 import.
 """
 
-from typing import Any, Final
+from abc import abstractmethod
+from typing import Any
 
 from eraft._pure.client.fast_commands import CommandTable
 from eraft._pure.kv.apply import Rows
 
-__all__ = ["LEFT", "FastCalls"]
-
-
-LEFT: Final = object()
-"""In place of a reply: the command's declared function has to execute it."""
+__all__ = ["CallsBase", "FastCalls"]
 
 
 class FastCalls:
@@ -32,19 +29,29 @@ class FastCalls:
         self.left_bytes = 0
         """The work that may still be done here, so that this needs no check for each command."""
 
-    def execute(
-        self,
-        table: CommandTable,
-        args: list[bytes],
-        bucket: int,
-        writes: list[list[bytes]] | None,
-    ) -> Any:
-        """Return the reply to a command, or LEFT without a change.
 
-        Args:
-            table: The fast-path commands that the user may call, and on which keys.
-            args: The command as the script has sent it.
-            bucket: The only one that the script may use.
-            writes: Takes the command as it is logged if it writes; None if it must not write.
-        """
-        return LEFT
+class CallsBase:
+    """The part of `eraft.shardkv.script_calls.ScriptCalls` that compiled code uses."""
+
+    __slots__ = ("bucket", "fast", "fast_path_commands", "key", "reads_only", "writes")
+
+    fast: FastCalls | None
+    """None if there is no write set."""
+    fast_path_commands: CommandTable | None
+    """The fast-path commands that the script may call without further authorization."""
+    bucket: int
+    """The only one that the script may use."""
+    key: bytes
+    """One of that bucket, once a command has named one."""
+    reads_only: bool
+    """Whether the present script may not write."""
+    writes: list[list[bytes]]
+    """The commands that have written, as they are logged."""
+
+    def __call__(self, args: list[bytes]) -> Any:
+        """Return the reply to a command."""
+        return self.call_declared(args)
+
+    @abstractmethod
+    def call_declared(self, args: list[bytes]) -> Any:
+        """Return the reply to a command that is left to its declared function."""

@@ -10,6 +10,7 @@ held command comes to its handler again when the connection is resumed.
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import cache
 from typing import Any, Final, Literal, TypeAlias
 
 from eraft import limits
@@ -123,8 +124,12 @@ def _execute(connection: Connection, spec: CommandSpec, args: list[bytes], since
         connection.hold(spec, args)
         connection.resume_next_turn()
     else:
-        handler = _HANDLERS_BY_NAME.get(spec.name) or _HANDLERS[spec.kind]
-        handler(connection, spec, args, since_s)
+        _handler_of(spec)(connection, spec, args, since_s)
+
+
+@cache  # an Enum is hashed by the interpreter
+def _handler_of(spec: CommandSpec) -> Handler:
+    return _HANDLERS_BY_NAME.get(spec.name) or _HANDLERS[spec.kind]
 
 
 def _needs_newest_users(session: Session, spec: CommandSpec, args: list[bytes]) -> bool:

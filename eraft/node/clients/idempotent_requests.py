@@ -31,7 +31,7 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
         validation.check_bucket([key, *validation.keys_of(inner, command)])
 
         def run(calls: ScriptCalls) -> Any:  # a known token needs no script
-            return script_commands.prepare(connection, inner, command)[1](calls)
+            return script_commands.Invocation(connection, inner, command)(calls)
 
         script_commands.submit(connection, hashing.bucket_of(key), run, spec, args, since_s, once)
     elif inner.kind in (Kind.READ, Kind.WRITE) and "noscript" not in inner.flags:

@@ -102,7 +102,7 @@ def _run_part(connection: Connection, part: list[bytes], calls: ScriptCalls) -> 
         raise Aborted(_TOO_LONG % (1000 * limits.TRANSACTION_SCRIPTS_S))
     before_s = scripts.used_s
     try:
-        run = script_commands.prepare(connection, spec, part)[1]
+        run = script_commands.Invocation(connection, spec, part)
     except Aborted:
         raise
     except validation.CommandError as refusal:

@@ -4,57 +4,100 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import Any, TypeAlias
+from typing import Any, Final, TypeAlias
 
-from eraft._impl import hashing
+from eraft._impl import hashing, resp
 from eraft.node.clients.authorization import check_permissions
 from eraft.node.clients.connection import Connection, PendingScript
 from eraft.node.clients.paused_router import Paused
-from eraft.node.commands.script_cache import reads_only
+from eraft.node.commands.function_cache import CachedFunction
 from eraft.node.replica.proposals import CLUSTER_DOWN
 from eraft.node.routing import router
 from eraft.node.shards.script_queue import Script
 from eraft.node.shards.shard_replica import ShardReplica
+from eraft.scripting import Stopped
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import CommandSpec
-from eraft.shardkv.errors import Aborted
+from eraft.shardkv.errors import Aborted, CommandError
 from eraft.shardkv.idempotency import Request
 from eraft.shardkv.script_calls import ScriptCalls
 
 Run: TypeAlias = Callable[[ScriptCalls], Any]
 """Runs a script or a transaction on a write set, and returns its reply."""
 
+_WRITES: Final = resp.ReplyError(
+    b"ERR Can not execute a script with write flag using *_ro command."
+)
+_NO_CLUSTER: Final = resp.ReplyError(
+    b"ERR Can not run script on cluster, 'no-cluster' flag is set."
+)
+
+
+class Invocation:
+    """A script or function with its keys and arguments: a `Run`."""
+
+    def __init__(self, connection: Connection, spec: CommandSpec, args: list[bytes]) -> None:
+        """Find the script of a command; CommandError if it is unknown, or may not run so."""
+        self._connection = connection
+        self._args = args
+        self._scripts = connection.service.context.scripts
+        self._script = spec.function(self._scripts, args)
+        self.keys = args[3 : 3 + validation.count_script_keys(args)]
+        self._reads_only = _reads_only(self._script, spec)
+
+    def __call__(self, calls: ScriptCalls) -> Any:
+        """Return the reply; Aborted if the script has to be stopped."""
+        connection, script, keys = self._connection, self._script, self.keys
+        lua, rest = self._scripts.lua, self._args[3 + len(keys) :]
+        calls.reads_only = self._reads_only
+        calls.fast_path_commands = connection.parser.table
+        try:
+            if type(script) is CachedFunction:
+                reply = lua.run_function(
+                    script.library, script.name, keys, rest, calls, calls.left_s, calls.allows
+                )
+            else:
+                reply = lua.run(script, keys, rest, calls, calls.left_s, calls.allows)
+        except Stopped as stop:
+            raise Aborted(stop.text) from None
+        finally:
+            used_s = self._scripts.last_s
+            calls.left_s -= used_s
+        if calls.refusals:
+            calls.check_reply(reply)
+        turn = connection.turn
+        if used_s >= turn.slow_s:  # all clients of the node have waited for it
+            session = connection.session
+            turn.timings.slow.add(turn.wall_ms, used_s, self._args, session.addr, session.name)
+        return reply
+
+
+def _reads_only(script: Any, spec: CommandSpec) -> bool:
+    """Return whether a script is read-only if this command runs it.
+
+    Raises:
+        CommandError: its flags do not allow the command.
+    """
+    if not script.has_first_line:
+        return "readonly" in spec.flags
+    if b"no-cluster" in script.flags:
+        raise CommandError(_NO_CLUSTER)
+    if b"no-writes" in script.flags:
+        return True
+    if "readonly" in spec.flags:
+        raise CommandError(_WRITES)
+    return False
+
 
 def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
     """Have a script run by the leader of the group that its keys belong to."""
-    keys, run = prepare(connection, spec, args)
+    run = Invocation(connection, spec, args)
+    keys = run.keys
     if keys:
         validation.check_key_list(keys)
     bucket = hashing.bucket_of(keys[0]) if keys else find_bucket(connection, run)
     if bucket >= 0:
         submit(connection, bucket, run, spec, args, since_s)
-
-
-def prepare(
-    connection: Connection, spec: CommandSpec, args: list[bytes]
-) -> tuple[list[bytes], Run]:
-    """Return the keys of a script and the function that runs it; CommandError if it is unknown."""
-    scripts, turn = connection.service.context.scripts, connection.turn
-    script = spec.function(scripts, args)
-    keys = validation.keys_of(spec, args)
-    rest = args[3 + len(keys) :]
-    only_reads = reads_only(script, spec)
-
-    def run(calls: ScriptCalls) -> Any:
-        calls.reads_only = only_reads
-        calls.fast_path_commands = connection.parser.table
-        reply = scripts.run(script, keys, rest, calls)
-        if scripts.last_s >= turn.slow_s:  # all clients of the node have waited for it
-            session = connection.session
-            turn.timings.slow.add(turn.wall_ms, scripts.last_s, args, session.addr, session.name)
-        return reply
-
-    return keys, run
 
 
 def find_bucket(connection: Connection, run: Run) -> int:

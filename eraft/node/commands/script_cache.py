@@ -1,27 +1,19 @@
-"""The script cache for EVALSHA, and the execution of scripts and functions."""
+"""The script cache for EVALSHA, and the Lua that runs scripts and functions."""
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Final
 
 from eraft import limits
 from eraft._impl import resp
 from eraft.metaserver.libraries import FunctionRecord, LibraryRecord
 from eraft.node.auth.authenticator import Authenticator
-from eraft.node.commands.function_cache import CachedFunction, Functions
+from eraft.node.commands.function_cache import Functions
 from eraft.node.turn import Turn
 from eraft.scripting import Library, Lua, Script, ScriptError, Stopped
-from eraft.shardkv.command_table.specs import CommandSpec
 from eraft.shardkv.errors import Aborted, CommandError
-from eraft.shardkv.script_calls import ScriptCalls
 
 _NO_SCRIPT: Final = resp.ReplyError(b"NOSCRIPT No matching script. Please use EVAL.")
-_WRITES: Final = resp.ReplyError(
-    b"ERR Can not execute a script with write flag using *_ro command."
-)
-_NO_CLUSTER: Final = resp.ReplyError(
-    b"ERR Can not run script on cluster, 'no-cluster' flag is set."
-)
 
 
 class Scripts:
@@ -40,7 +32,7 @@ class Scripts:
         self.last_s = 0.0
         """The CPU time of the last script or function."""
         self._turn = turn
-        self._lua = Lua(self._count_time)
+        self.lua = Lua(self._count_time)
         self._by_source: dict[bytes, Script] = {}
         self._loaded: set[bytes] = set()
         """The SHA1 of the scripts from SCRIPT LOAD: clients count on them."""
@@ -66,7 +58,7 @@ class Scripts:
     def _compile(self, source: bytes) -> Script:
         try:
             script = Script.of(source)
-            self._lua.check(script)
+            self.lua.check(script)
         except Stopped as stop:
             raise Aborted(stop.text) from None
         except ScriptError as error:
@@ -117,7 +109,7 @@ class Scripts:
         """
         try:
             library = Library.of(source)
-            functions = self._lua.load(library)
+            functions = self.lua.load(library)
         except ScriptError as error:
             raise CommandError(resp.ReplyError(error.text)) from None
         records = (
@@ -130,41 +122,3 @@ class Scripts:
         )
         name, code = library.name.decode("latin-1"), source.decode("latin-1")
         return LibraryRecord(name, code, tuple(records))
-
-    def run(
-        self,
-        script: Script | CachedFunction,
-        keys: list[bytes],
-        args: list[bytes],
-        calls: ScriptCalls,
-    ) -> Any:
-        """Return the reply of a script or function; Aborted if it has to be stopped."""
-        server = calls, calls.left_s, calls.allows
-        try:
-            if isinstance(script, Script):
-                reply = self._lua.run(script, keys, args, *server)
-            else:
-                reply = self._lua.run_function(script.library, script.name, keys, args, *server)
-        except Stopped as stop:
-            raise Aborted(stop.text) from None
-        finally:
-            calls.left_s -= self.last_s
-        calls.check_reply(reply)
-        return reply
-
-
-def reads_only(script: Script | CachedFunction, spec: CommandSpec) -> bool:
-    """Return whether a script is read-only if this command runs it.
-
-    Raises:
-        CommandError: its flags do not allow the command.
-    """
-    if not script.has_first_line:
-        return "readonly" in spec.flags
-    if b"no-cluster" in script.flags:
-        raise CommandError(_NO_CLUSTER)
-    if b"no-writes" in script.flags:
-        return True
-    if "readonly" in spec.flags:
-        raise CommandError(_WRITES)
-    return False

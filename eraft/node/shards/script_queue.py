@@ -12,7 +12,6 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
-from dataclasses import dataclass
 from typing import Any, Protocol
 
 from eraft import limits
@@ -44,21 +43,29 @@ class ScriptClient(ShardClient, Protocol):
         """Route the command that is held again: this group cannot execute it."""
 
 
-@dataclass(slots=True)
 class Script:
     """A script that a client wants to run."""
 
-    client: ScriptClient
-    run: Callable[[ScriptCalls], Any]
-    """Returns its reply. Raises `Aborted`, or another CommandError if the node lacks the script."""
-    judge: Judge
-    bucket: int
-    until_s: float
-    """When it has waited for too long."""
-    once: Request | None
-    """Its idempotency token, if it has one."""
-    rehearsed: bool = False
-    """Whether it has run once only to show how large it makes values."""
+    def __init__(
+        self,
+        client: ScriptClient,
+        run: Callable[[ScriptCalls], Any],
+        judge: Judge,
+        bucket: int,
+        until_s: float,
+        once: Request | None,
+    ) -> None:
+        self.client = client
+        self.run = run
+        """Returns its reply. Raises `Aborted`, or another CommandError if the script is unknown."""
+        self.judge = judge
+        self.bucket = bucket
+        self.until_s = until_s
+        """When it has waited for too long."""
+        self.once = once
+        """Its idempotency token, if it has one."""
+        self.rehearsed = False
+        """Whether it has run once only to show how large it makes values."""
 
 
 class ScriptQueue:
@@ -223,7 +230,7 @@ def _log_command(
         command = transactions.of_script(writes, key)
     else:
         return writes[0] if writes else None
-    if sum(map(len, command)) > limits.ENTRY_COMMAND_BYTES:
+    if sum([len(arg) for arg in command]) > limits.ENTRY_COMMAND_BYTES:
         limit_bytes = limits.ENTRY_COMMAND_BYTES
         raise Aborted(b"the writes and the reply to keep exceed %d bytes together" % limit_bytes)
     return command
@@ -231,8 +238,6 @@ def _log_command(
 
 class ScriptReply:
     """Answers a script with its encoded reply, once its writes are applied."""
-
-    __slots__ = ("_reply", "count", "deadline_s", "queue", "slot")
 
     def __init__(self, slot: PendingReply, reply: bytes) -> None:
         self.count = 1

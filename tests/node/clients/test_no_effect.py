@@ -174,7 +174,7 @@ def test_writes_and_a_cached_reply_have_to_fit_into_one_entry(client: Conversati
 
 
 def test_a_limit_of_a_command_costs_no_new_runtime(world: World, client: Conversation) -> None:
-    lua = world.nodes[1].service.context.scripts._lua
+    lua = world.nodes[1].service.context.scripts.lua
     client.ask(script("return 1"))
     runtime = lua._runtime
     assert client.ask(script("redis.call('setbit', 'k', 1e9, 1)")).endswith(NOTHING)

@@ -2,14 +2,15 @@
 
 import hashlib
 import time
+from collections.abc import Callable
 from itertools import pairwise
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from eraft import limits
 from eraft.node.session.reply_queue import ReplyQueue
-from eraft.scripting import Lua
 from tests.node.clients.entries import one_entry
 from tests.node.clients.pipelines import END, pipeline, redis_says
 from tests.shardkv.commands.redis_server import Connection
@@ -209,10 +210,24 @@ def test_the_end_of_a_pipeline_is_answered(client: Conversation) -> None:
     assert client.ask(scripts + pipeline("ECHO end")).endswith(b":20\r\n" + END)
 
 
+def after_each(world: World, method: str, then: Callable[[], object]) -> None:
+    """Have a function called after each call of a method of the leader's Lua."""
+    scripts = world.nodes[world.leader(1)].service.context.scripts
+    methods = {"check": scripts.lua.check, "run": scripts.lua.run}
+
+    def call(*args: Any) -> Any:
+        try:
+            return methods[method](*args)
+        finally:
+            then()
+
+    scripts.lua = SimpleNamespace(**{**methods, method: call})
+
+
 @pytest.mark.slow
 def test_a_turn_has_one_long_script(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    runs, run = [], Lua.run
-    monkeypatch.setattr(Lua, "run", lambda *args: runs.append(args) or run(*args))
+    runs = []
+    after_each(world, "run", lambda: runs.append(1))
     monkeypatch.setattr(limits, "TURN_SCRIPTS_S", 1e-9)  # also on a fast machine
     clients = [world.connect(world.leader(1)) for _ in range(4)]
     for client in clients:
@@ -250,15 +265,13 @@ def test_nobody_sees_what_a_broken_script_has_written(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(ReplyQueue, "close_on_error", close_on_error)
-    errors, run = [RuntimeError("a bug")], Lua.run
+    errors = [RuntimeError("a bug")]
 
-    def run_or_break(*args: Any) -> Any:
-        reply = run(*args)
+    def break_once() -> None:
         if errors:
             raise errors.pop()
-        return reply
 
-    monkeypatch.setattr(Lua, "run", run_or_break)
+    after_each(world, "run", break_once)
     broken, sound = send_at_once(world, 2)
     world.settle()
     assert (broken.closed, sound.received) == ("RuntimeError: a bug", b":1\r\n")
@@ -295,8 +308,8 @@ def test_no_scripts_hold_up_a_node(sent: bytes) -> None:
 
 
 def test_a_turn_compiles_one_long_script(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    checks, check = [], Lua.check
-    monkeypatch.setattr(Lua, "check", lambda *args: checks.append(args) or check(*args))
+    checks = []
+    after_each(world, "check", lambda: checks.append(1))
     monkeypatch.setattr(limits, "TURN_SCRIPTS_S", 1e-9)
     clients = [world.connect(world.leader(1)) for _ in range(4)]
     with world.acting(world.leader(1)):  # all in one round of the event loop

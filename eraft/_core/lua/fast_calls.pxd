@@ -1,0 +1,29 @@
+"""The calls of a script that compiled code executes by itself; see fast_calls.pyx."""
+
+from eraft._core.client.fast_commands cimport CommandTable
+from eraft._core.client.request_scanner cimport Measure
+from eraft._core.client.write_batch cimport WriteBatch
+from eraft._core.kv.key_cursor cimport Key
+from eraft._core.kv.key_index cimport KeyIndex
+
+
+cdef class FastCalls:
+    cdef public Py_ssize_t left_bytes
+    cdef Key _key
+    cdef KeyIndex _index
+    cdef dict _changed
+    cdef set _large
+    cdef WriteBatch _encoded
+    cdef Measure _measure
+
+    cdef object _execute(self, CommandTable table, list args, int bucket, list writes)
+    cdef bint _known(self, int bucket) except -1
+
+
+cdef class CallsBase:
+    cdef public FastCalls fast
+    cdef public CommandTable fast_path_commands
+    cdef public int bucket
+    cdef public bytes key
+    cdef public bint reads_only
+    cdef public list writes

@@ -1,0 +1,55 @@
+cimport cython
+from libc.stdint cimport int64_t
+
+from eraft._core.client.connection_input cimport ConnectionInput
+from eraft._core.client.pending_replies cimport PendingReply as CPendingReply
+from eraft._core.client.shared_state cimport Budget
+from eraft._core.client.write_batch cimport WriteBatch
+from eraft._core.lua.fast_calls cimport CallsBase
+from eraft.node.replica.replica cimport Replica
+from eraft.node.turn cimport Turn
+
+
+@cython.final
+cdef class Script:
+    cdef readonly ConnectionInput client
+    cdef readonly object run, judge, bucket, once
+    cdef readonly double until_s
+    cdef bint rehearsed
+
+
+@cython.final
+cdef class ScriptQueue:
+    cdef Replica _shard
+    cdef object _expensive
+    cdef readonly object waiting
+    cdef readonly bint running
+
+    cpdef add(self, Script script)
+
+    @cython.locals(
+        shard=Replica, turn=Turn, budget=Budget, script=Script, usable=bint, known=bint,
+        has_room=bint,
+    )
+    cpdef take(self, WriteBatch batch, index, clock_ms)
+
+    @cython.locals(
+        shard=Replica, client=ConnectionInput, calls=CallsBase, reply=bytes, is_dropped=bint,
+        work_bytes=int64_t,
+    )
+    cdef bint _run(self, Script script, data, WriteBatch batch, index) except -1
+
+    cdef bint _overtakes_replies(self, Script script, data, index) except -1
+    cdef bint _answer_again(self, Script script, once) except -1
+    cdef _settle(self, Script script, slot, bytes reply, index)
+
+
+cdef tuple _outcome(Script script, CallsBase calls)
+cdef _log_command(list writes, key, reply, once)
+
+
+@cython.final
+cdef class ScriptReply:
+    cdef readonly object count, deadline_s, queue
+    cdef readonly CPendingReply slot
+    cdef bytes _reply

@@ -1,0 +1,36 @@
+cimport cython
+
+
+cdef Py_ssize_t _PART, _SMALL_BYTES
+
+
+@cython.final
+cdef class Runtime:
+    cdef object guard, _error, _lua, _compiled, _libraries, _call, _authorize, _failure
+    cdef dict _box
+    cdef list _words, _parts
+    cdef int _protocol
+    cdef Py_ssize_t _logged
+
+    cdef bint is_full(self) except -1
+    cdef list _begin(self, list values, call, authorize)
+    cdef _reply(self, result, name)
+    cdef _enter(self, bytes name, tuple args)
+    cdef list _all_words(self, before, tuple args)
+
+
+cdef class Lua:
+    cdef readonly Runtime _runtime
+    cdef object _count_time
+
+    cpdef run(self, script, list keys, list args, call, double limit_s=*, authorize=*)
+    cpdef run_function(
+        self, library, name, list keys, list args, call, double limit_s=*, authorize=*
+    )
+
+    @cython.locals(runtime=Runtime, spoiled=bint)
+    cdef _attempt(self, double limit_s, action, tuple args)
+
+
+@cython.locals(size_bytes=Py_ssize_t)
+cdef Py_ssize_t _estimate_bytes(list part) except -1

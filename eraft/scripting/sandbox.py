@@ -1,0 +1,43 @@
+"""Loading of `sandbox.lua` and the libraries beside it into a new runtime."""
+
+from importlib.resources import files
+from typing import Any
+
+from eraft import limits
+from eraft.scripting.bytecode import SELECT
+from eraft.scripting.script import FLAGS
+
+
+def load_sandbox(lua: Any, callbacks: dict[bytes, Any], guard: Any) -> Any:
+    """Return the table of the sandbox's functions; `callbacks` are its ways to Python."""
+
+    def load(name: str, *args: Any) -> Any:
+        source = files(__package__).joinpath(f"{name}.lua").read_bytes()
+        return lua.execute(source, *args, name=b"=[sandbox]")
+
+    locations = load("locations")
+    scanning = load("scanning", limits.SCRIPT_PATTERN_STEPS)
+    patterns = load("patterns", locations, scanning)
+    protection = load("protection", locations)
+    libraries, reset_random, in_pieces = load("libraries", locations, patterns)
+    libraries[b"table"] = load("tables", locations, protection, guard.shift)
+    number_bytes = load("bytes")
+    libraries[b"bit"] = load("bit", locations)
+    libraries[b"struct"] = load("struct", locations, number_bytes)
+    libraries[b"cmsgpack"] = load("cmsgpack", locations, number_bytes)
+    libraries[b"cjson"], reset_json = load("cjson", locations, in_pieces, scanning)
+    return load(
+        "sandbox",
+        locations,
+        protection,
+        libraries,
+        lua.table_from([reset_random, reset_json]),
+        scanning[b"forget"],
+        lua.table_from(callbacks),
+        guard.stop,
+        *load("values", guard.stop, limits.SCRIPT_REPLY_DEPTH),
+        limits.SCRIPT_MEMORY_BYTES // limits.KIB,
+        limits.REPLY_SIZE_BYTES,
+        SELECT,
+        *load("functions", lua.table_from(dict.fromkeys(FLAGS, True)), scanning),
+    )
