@@ -349,7 +349,10 @@ class Runtime:
         return _UNKNOWN if answer is None else answer
 
     def _command(self, before: float, *args: Any) -> Any:
-        """Return the reply to a command if it is a single value, otherwise None: see `_part`."""
+        """Return the reply to a command if it is a single value, otherwise None: see `_part`.
+
+        The text of a status comes behind the None.
+        """
         try:
             words = self._all_words(before, args)
             reply = self._call(words) if words else _NO_COMMAND
@@ -362,6 +365,8 @@ class Runtime:
             return reply
         if reply is None and self._protocol == 2:
             return False
+        if type(reply) is resp.Simple and len(reply) < _SMALL_BYTES:
+            return None, bytes(reply)
         self._parts = []
         try:
             flatten(reply, self._protocol, self._parts)

@@ -104,8 +104,10 @@ local function with_words(func, ...)
 end
 
 local function command(...)
-  local reply = with_words(python.command, ...)
-  if reply == nil then
+  local reply, status = with_words(python.command, ...)
+  if status then
+    return { ok = status }
+  elseif reply == nil then
     return received()
   end
   return reply
