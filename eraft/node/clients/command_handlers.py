@@ -10,7 +10,6 @@ held command comes to its handler again when the connection is resumed.
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import cache
 from typing import Any, Final, Literal, TypeAlias
 
 from eraft import limits
@@ -41,7 +40,6 @@ from eraft.shardkv.errors import is_limit_error
 Handler: TypeAlias = Callable[[Connection, CommandSpec, list[bytes], float], None]
 
 _VALIDATED_BY_HANDLER: Final = (Kind.LOCAL, Kind.SCRIPT, Kind.ONCE)
-_BRING_SCRIPTS = frozenset((b"EVAL", b"EVAL_RO"))
 _NEED_NEWEST_USERS = frozenset(
     (b"ACL", b"AUTH", b"FCALL", b"FCALL_RO", b"FUNCTION", b"HELLO", b"RESET")
 )
@@ -73,6 +71,11 @@ def _on_command(connection: Connection, args: list[bytes], since_s: float = NEVE
     turn.answer_budget.left_bytes -= limits.REQUEST_WORK_BYTES
     session.last_command = NO_COMMAND
     try:
+        spec = script_commands.find_ready(connection, args)
+        if spec is not None:
+            _count_call(connection, spec.name)
+            script_commands.execute(connection, spec, args, turn.now_s)
+            return
         spec = validation.lookup(args, connection.service.router.protocol)
         _count_call(connection, spec.name)
         if spec.name not in connection.allowed:
@@ -124,12 +127,8 @@ def _execute(connection: Connection, spec: CommandSpec, args: list[bytes], since
         connection.hold(spec, args)
         connection.resume_next_turn()
     else:
-        _handler_of(spec)(connection, spec, args, since_s)
-
-
-@cache  # an Enum is hashed by the interpreter
-def _handler_of(spec: CommandSpec) -> Handler:
-    return _HANDLERS_BY_NAME.get(spec.name) or _HANDLERS[spec.kind]
+        handler = _HANDLERS_BY_NAME.get(spec.name) or _HANDLERS[spec.kind]
+        handler(connection, spec, args, since_s)
 
 
 def _needs_newest_users(session: Session, spec: CommandSpec, args: list[bytes]) -> bool:
@@ -143,7 +142,8 @@ def _needs_newest_users(session: Session, spec: CommandSpec, args: list[bytes]) 
 def _runs_scripts_at_once(connection: Connection, spec: CommandSpec, args: list[bytes]) -> bool:
     """Return whether a command may compile or run a script before a group has its turn."""
     if spec.kind is Kind.SCRIPT:
-        is_new = spec.name in _BRING_SCRIPTS and not connection.service.context.scripts.has(args[1])
+        scripts = connection.service.context.scripts
+        is_new = spec.name in script_commands.BRING_SCRIPTS and not scripts.has(args[1])
         return is_new or args[2] == b"0"  # without keys, it runs to find the group
     transaction = connection.session.transaction
     return spec.group == "scripting" or (transaction is not None and bool(transaction.scripts))

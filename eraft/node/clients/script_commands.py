@@ -6,6 +6,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final, TypeAlias
 
+from eraft import limits
 from eraft._impl import hashing, resp
 from eraft.node.clients.authorization import check_permissions
 from eraft.node.clients.connection import Connection, PendingScript
@@ -17,7 +18,7 @@ from eraft.node.shards.script_queue import Script
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.scripting import Stopped
 from eraft.shardkv.command_table import validation
-from eraft.shardkv.command_table.specs import CommandSpec
+from eraft.shardkv.command_table.specs import COMMANDS, CommandSpec, Kind
 from eraft.shardkv.errors import Aborted, CommandError
 from eraft.shardkv.idempotency import Request
 from eraft.shardkv.script_calls import ScriptCalls
@@ -25,6 +26,11 @@ from eraft.shardkv.script_calls import ScriptCalls
 Run: TypeAlias = Callable[[ScriptCalls], Any]
 """Runs a script or a transaction on a write set, and returns its reply."""
 
+BRING_SCRIPTS: Final = frozenset((b"EVAL", b"EVAL_RO"))
+"""The commands that have the text of their script."""
+
+_SCRIPT: Final = Kind.SCRIPT
+_KEYS_AT: Final = 3
 _WRITES: Final = resp.ReplyError(
     b"ERR Can not execute a script with write flag using *_ro command."
 )
@@ -42,13 +48,13 @@ class Invocation:
         self._args = args
         self._scripts = connection.service.context.scripts
         self._script = spec.function(self._scripts, args)
-        self.keys = args[3 : 3 + validation.count_script_keys(args)]
+        self.keys = args[_KEYS_AT : _KEYS_AT + validation.count_script_keys(args)]
         self._reads_only = _reads_only(self._script, spec)
 
     def __call__(self, calls: ScriptCalls) -> Any:
         """Return the reply; Aborted if the script has to be stopped."""
         connection, script, keys = self._connection, self._script, self.keys
-        lua, rest = self._scripts.lua, self._args[3 + len(keys) :]
+        lua, rest = self._scripts.lua, self._args[_KEYS_AT + len(keys) :]
         calls.reads_only = self._reads_only
         calls.fast_path_commands = connection.parser.table
         try:
@@ -89,11 +95,34 @@ def _reads_only(script: Any, spec: CommandSpec) -> bool:
     return False
 
 
+def find_ready(connection: Connection, args: list[bytes]) -> CommandSpec | None:
+    """Return the declaration of a script command that dispatch would pass straight to `execute`.
+
+    That is the fast path of `command_handlers.py`. None if it may have to refuse, queue or hold the
+    command: a script without keys runs at once, and a new one is compiled at once.
+    """
+    if len(args) <= _KEYS_AT:
+        return None
+    spec = COMMANDS.get(args[0].upper())
+    if spec is None or spec.kind is not _SCRIPT or args[2] == b"0":
+        return None
+    service = connection.service
+    if (
+        spec.name not in connection.allowed
+        or connection.session.transaction is not None
+        or service.authenticator.behind
+        or spec.protocol > service.router.protocol
+        or (spec.name in BRING_SCRIPTS and not service.context.scripts.has(args[1]))
+    ):
+        return None
+    return spec
+
+
 def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
     """Have a script run by the leader of the group that its keys belong to."""
     run = Invocation(connection, spec, args)
     keys = run.keys
-    if keys:
+    if len(keys) > 1 or (keys and len(keys[0]) > limits.KEY_SIZE_BYTES):  # one short key passes
         validation.check_key_list(keys)
     bucket = hashing.bucket_of(keys[0]) if keys else find_bucket(connection, run)
     if bucket >= 0:

@@ -1,0 +1,78 @@
+"""Scripts that skip the dispatch of commands are answered like those that pass it."""
+
+import hashlib
+from random import Random
+
+import pytest
+
+from eraft import limits
+from eraft.node.clients import script_commands
+from eraft.shardkv.command_table.specs import COMMANDS, Kind
+from eraft.types import PROTOCOL
+from tests.sim.conversation import Conversation, encoded
+from tests.sim.opening import opened
+
+WRITE = b"redis.call('set', KEYS[1] .. 'x', 1) return redis.call('incr', KEYS[1])"
+READ = b"return redis.call('get', KEYS[1])"
+LIBRARY = b"#!lua name=l\nredis.register_function('f', function(KEYS) %b end)" % WRITE
+SCRIPTS = (WRITE, READ, b"f", *(hashlib.sha1(it).hexdigest().encode() for it in (WRITE, READ)))
+KEYS = (
+    *[(b"1", b"{a}")] * 6,
+    *((), (b"0",), (b"0", b"{a}"), (b"1",), (b"x", b"{a}"), (b"2", b"{a}"), (b"1", b"{b}")),
+    *((b"2", b"{a}", b"{a}1"), (b"2", b"{a}", b"{b}"), (b"1", bytes(limits.KEY_SIZE_BYTES + 1))),
+)
+OTHERS = (
+    *("MULTI", "EXEC", "EXEC", "DISCARD", "WATCH {a}", "GET {a}", "INCR {a}", "SCRIPT FLUSH"),
+    *("AUTH all p", "AUTH all p", "AUTH some-keys p", "AUTH functions p"),
+)
+
+
+def commands(random: Random) -> list[str | bytes]:
+    names = sorted(name for name, spec in COMMANDS.items() if spec.kind is Kind.SCRIPT)
+    names += [name.lower() for name in names]
+    return [
+        random.choice(OTHERS)
+        if random.random() < 0.25
+        else encoded(random.choice(names), random.choice(SCRIPTS), *random.choice(KEYS))
+        for _ in range(8)
+    ]
+
+
+def conversation() -> list[bytes]:
+    """Return the replies to pipelines that are the same each time, and the calls of commands."""
+    world, random = opened(), Random(1)
+    client = world.connect(world.leader(1))
+    client.ask(
+        "ACL SETUSER all on >p +@all ~*",
+        "ACL SETUSER some-keys on >p +@all ~{a}*",
+        "ACL SETUSER functions on >p +@all -eval -evalsha ~*",
+        encoded(b"FUNCTION", b"LOAD", LIBRARY),
+    )
+    replies = [client.ask(*commands(random)) for _ in range(40)]
+    return [*replies, client.ask("DISCARD", "INFO commandstats")]
+
+
+@pytest.mark.slow
+def test_the_fast_path_answers_like_the_dispatch(monkeypatch: pytest.MonkeyPatch) -> None:
+    fast = conversation()
+    assert b":5\r\n" in b"".join(fast)
+    monkeypatch.setattr(script_commands, "find_ready", lambda connection, args: None)
+    assert conversation() == fast
+
+
+def test_only_a_known_script_with_keys_takes_the_fast_path(client: Conversation) -> None:
+    """Any other one is compiled or run at once, so it may have to wait for a turn."""
+    args = [b"EVAL", READ, b"1", b"k"]
+    assert script_commands.find_ready(client.client, args) is None
+    client.ask(encoded(*args))
+    assert script_commands.find_ready(client.client, args) is COMMANDS[b"EVAL"]
+    assert script_commands.find_ready(client.client, [b"EVAL", READ, b"0", b"k"]) is None
+    client.client.service.authenticator.behind = True
+    assert script_commands.find_ready(client.client, args) is None
+
+
+def test_a_script_is_unknown_before_the_cluster_uses_its_protocol(
+    client: Conversation, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(COMMANDS[b"EVALSHA"], "protocol", PROTOCOL + 1)
+    assert client.ask("EVALSHA 0 1 k").startswith(b"-ERR unknown command")
