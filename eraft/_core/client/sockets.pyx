@@ -44,6 +44,14 @@ cdef object _error():
     return OSError(errno, os.strerror(errno))
 
 
+cdef bint _holds_input(ConnectionInput client_input, Py_ssize_t size) except -1:
+    """Return whether a connection waits with more than one small command, or for memory."""
+    return client_input.awaits is not None and (
+        client_input.parser.buffered() > 0 or size > _uncounted_bytes
+        or client_input.memory.scarce
+    )
+
+
 cdef class Socket:
     cdef readonly int fd
     cdef public object connection
@@ -162,7 +170,7 @@ cdef class Sockets:
             try:
                 client_input.take(<const unsigned char *>self._view.buf, size)
                 if (
-                    client_input.awaits is not None or client_input.closed
+                    client_input.closed or _holds_input(client_input, size)
                     or client_input.backlog is not None
                     or len(client_input.replies) > _max_pending
                     or client_input.parser.buffered() > _uncounted_bytes

@@ -58,6 +58,8 @@ class Client:
         def on_command(_: Any, args: list[bytes]) -> None:
             if args == [b"FAIL"]:
                 raise MemoryError
+            if args == [b"HOLD"]:
+                client.client_input.awaits = "something"
             client.told.append(args)
 
         callbacks = twin.connection_input.Callbacks(
@@ -159,6 +161,21 @@ def test_without_a_budget_the_client_waits(server: Server) -> None:
     client.far.sendall(command(b"SET", b"k", b"v"))
     server.receive()
     assert (client.told, server.batch.count) == (["wait"], 0)
+
+
+@pytest.mark.parametrize("behind", [b"", command(b"PING")])
+@pytest.mark.parametrize("scarce", [False, True])
+def test_reading_may_pause_behind_a_held_command_only_with_input_or_scarce_memory(
+    server: Server, behind: bytes, scarce: bool
+) -> None:
+    client, _ = server.clients
+    client.client_input.memory.scarce = scarce
+    client.taken_in = client.buffer_updated = client.told.append
+    client.far.sendall(command(b"HOLD") + behind)
+    server.receive()
+    # The pure twin leaves all input to `buffer_updated`, so nothing is held.
+    asked = any(type(it) is int for it in client.told)
+    assert asked == (bool(behind) or scarce or not client.client_input.awaits)
 
 
 def test_replies_leave_and_what_does_not_fit_is_kept(server: Server) -> None:
