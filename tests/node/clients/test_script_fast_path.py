@@ -76,3 +76,9 @@ def test_a_script_is_unknown_before_the_cluster_uses_its_protocol(
 ) -> None:
     monkeypatch.setattr(COMMANDS[b"EVALSHA"], "protocol", PROTOCOL + 1)
     assert client.ask("EVALSHA 0 1 k").startswith(b"-ERR unknown command")
+
+
+def test_the_only_key_of_a_script_has_a_limit(client: Conversation) -> None:
+    key = bytes(limits.KEY_SIZE_BYTES)
+    assert client.ask(encoded(b"EVAL", b"return 1", b"1", key)) == b":1\r\n"
+    assert b"key exceeds" in client.ask(encoded(b"EVAL", b"return 1", b"1", key + b"x"))
