@@ -10,6 +10,7 @@ from libc.stdint cimport uint32_t
 
 from eraft import limits
 from eraft._core.client.connection_input cimport ConnectionInput
+from eraft._core.wire.tls_records cimport RecordLayer
 
 cdef extern from "<sys/epoll.h>" nogil:
     ctypedef union epoll_data_t:
@@ -33,9 +34,11 @@ cdef extern from "<unistd.h>" nogil:
 
 cdef enum:
     MAX_EVENTS = 1024
+    MAX_BATCH_BYTES = 65536
 
 
 cdef int _max_events = min(MAX_EVENTS, limits.SOCKETS_AT_ONCE)
+cdef Py_ssize_t _batch_bytes = min(MAX_BATCH_BYTES, limits.TLS_BATCH_BYTES)
 cdef Py_ssize_t _uncounted_bytes = limits.UNCOUNTED_BYTES
 cdef Py_ssize_t _max_pending = limits.CLIENT_PENDING_REPLIES
 
@@ -57,6 +60,10 @@ cdef class Socket:
     cdef public object connection
     cdef public ConnectionInput client_input
     cdef public Py_ssize_t unsent_bytes
+    cdef public RecordLayer records
+    # The records that are leaving, if any; how much of them has left; the size of their plaintext.
+    cdef bytes _batch
+    cdef Py_ssize_t _batch_sent, _batch_plaintext
 
     def __init__(self, int fd, connection):
         self.fd = fd
@@ -70,13 +77,47 @@ cdef class Socket:
             return 0
         raise _error()
 
+    cdef Py_ssize_t _send_encrypted(self, data) except -1:
+        cdef Py_ssize_t done = 0, size = len(data), left
+        while True:
+            if self._batch is None:
+                piece = data if size <= _batch_bytes else memoryview(data)[done:done + _batch_bytes]
+                self._batch = self.records.encrypt(piece)
+                self._batch_sent, self._batch_plaintext = 0, len(piece)
+            left = PyBytes_GET_SIZE(self._batch) - self._batch_sent
+            if left:
+                self._batch_sent += self._send(
+                    PyBytes_AS_STRING(self._batch) + self._batch_sent, left
+                )
+            if self._batch_sent < PyBytes_GET_SIZE(self._batch):
+                return done
+            self._batch = None
+            done += self._batch_plaintext
+            if done >= size and (size or not self.records.outgoing.pending):
+                return done
+
+    @property
+    def blocked(self):
+        return self._batch is not None
+
     def send(self, data):
         cdef Py_buffer view
+        if self.records is not None:
+            return self._send_encrypted(data)
         PyObject_GetBuffer(data, &view, PyBUF_SIMPLE)
         try:
             return self._send(view.buf, view.len)
         finally:
             PyBuffer_Release(&view)
+
+
+cdef int _report_no_input(Socket socket, Py_ssize_t result) except -1:
+    """Called with a result of `recv` that is 0 or less."""
+    if result == 0:
+        socket.on_end()
+    elif errno != EAGAIN and errno != EINTR:
+        socket.on_broken(_error())
+    return 0
 
 
 cdef class Endpoint:
@@ -96,6 +137,7 @@ cdef class Sockets:
     cdef readonly dict unflushed
     cdef int _epoll
     cdef dict _sockets
+    cdef object _buffer
     cdef Py_buffer _view
     cdef bint _open
     cdef epoll_event[MAX_EVENTS] _events
@@ -103,6 +145,7 @@ cdef class Sockets:
     def __cinit__(self, buffer):
         self._sockets = {}
         self.unflushed = {}
+        self._buffer = buffer
         PyObject_GetBuffer(buffer, &self._view, PyBUF_WRITABLE)
         self._epoll = epoll_create1(EPOLL_CLOEXEC)
         if self._epoll < 0:
@@ -121,6 +164,7 @@ cdef class Sockets:
             self._open = False
             close_fd(self._epoll)
             PyBuffer_Release(&self._view)
+            self._buffer = None
 
     def fileno(self):
         return self._epoll
@@ -154,17 +198,36 @@ cdef class Sockets:
             if events & ~EPOLLIN:
                 socket.on_writable()
             if events & EPOLLIN and fd in self._sockets:
-                self._receive(socket)
+                if socket.records is None:
+                    self._receive(socket)
+                else:
+                    self._receive_encrypted(socket)
 
     cdef int _receive(self, Socket socket) except -1:
         cdef Py_ssize_t size = recv(socket.fd, self._view.buf, <size_t>self._view.len, 0)
+        return self._deliver(socket, size) if size > 0 else _report_no_input(socket, size)
+
+    cdef int _receive_encrypted(self, Socket socket) except -1:
+        cdef char[MAX_BATCH_BYTES] data
+        cdef RecordLayer records = socket.records
+        cdef Py_ssize_t size = 0 if records.ended else recv(socket.fd, data, _batch_bytes, 0)
+        if size <= 0:
+            return _report_no_input(socket, size)
+        try:
+            size = records.decrypt_from(data, size, self._buffer)
+        except OSError as error:
+            socket.on_broken(error)
+            return 0
+        if size:
+            self._deliver(socket, size)
+        if records.ended or records.outgoing.pending:
+            socket.on_tls_message()
+        return 0
+
+    cdef int _deliver(self, Socket socket, Py_ssize_t size) except -1:
+        """Let a connection have the input that is in the buffer."""
         cdef ConnectionInput client_input = socket.client_input
-        if size < 0:
-            if errno != EAGAIN and errno != EINTR:
-                socket.on_broken(_error())
-        elif size == 0:
-            socket.on_end()
-        elif client_input is None or size == self._view.len:
+        if client_input is None or size == self._view.len:
             socket.connection.buffer_updated(size)
         else:
             try:
@@ -207,7 +270,10 @@ cdef class Sockets:
             return True
         data = client_input.replies.take()
         try:
-            sent = socket._send(PyBytes_AS_STRING(data), PyBytes_GET_SIZE(data))
+            if socket.records is None:
+                sent = socket._send(PyBytes_AS_STRING(data), PyBytes_GET_SIZE(data))
+            else:
+                sent = socket._send_encrypted(data)
         except OSError as error:
             socket.on_broken(error)
             return True

@@ -11,6 +11,7 @@ from typing import Protocol
 
 from eraft import limits
 from eraft._pure.client.connection_input import ConnectionInput
+from eraft._pure.wire.tls_records import RecordLayer
 
 __all__ = ["Endpoint", "Socket", "Sockets"]
 
@@ -42,6 +43,12 @@ class Transport(Protocol):
     @property
     def connection(self) -> Receiver: ...
 
+    @property
+    def records(self) -> RecordLayer | None: ...
+
+    def on_tls_message(self) -> None:
+        """Called when close_notify has come, or something that TLS itself answers."""
+
     def on_end(self) -> None:
         """Called when the client sends no more."""
 
@@ -62,9 +69,39 @@ class Socket:
         """The connection input, once the connection has started."""
         self.unsent_bytes = 0
         """Size of the replies that cannot leave, because the client does not read."""
+        self.records: RecordLayer | None = None
+        """Set if the client speaks TLS."""
+        self._ciphertext = b""
+        """Records that the kernel has not taken yet."""
+        self._plaintext_bytes = 0
+        """How much was encrypted to make them."""
+
+    @property
+    def blocked(self) -> bool:
+        """Whether TLS records wait for the next call of `send`."""
+        return bool(self._ciphertext)
 
     def send(self, data: bytes | memoryview) -> int:
-        """Send as much as the kernel takes; return how much that is. OSError if it is broken."""
+        """Send as much as the kernel takes; return how much that is. OSError if it is broken.
+
+        With TLS, plaintext counts as sent once its records have left. Some of the rest may be
+        encrypted already, so the next call has to give all the rest again. If there is no rest,
+        b"" sends what TLS itself has to say.
+        """
+        if self.records is None:
+            return self._write(data)
+        sent_bytes = 0
+        while self._ciphertext or sent_bytes < len(data) or self.records.outgoing.pending:
+            if not self._ciphertext:
+                batch = data[sent_bytes : sent_bytes + limits.TLS_BATCH_BYTES]
+                self._ciphertext, self._plaintext_bytes = self.records.encrypt(batch), len(batch)
+            self._ciphertext = self._ciphertext[self._write(self._ciphertext) :]
+            if self._ciphertext:
+                break
+            sent_bytes += self._plaintext_bytes
+        return sent_bytes
+
+    def _write(self, data: bytes | memoryview) -> int:
         try:
             return os.write(self.fd, data)
         except BlockingIOError:
@@ -88,7 +125,10 @@ class Endpoint:
 
 
 class Sockets:
-    """The sockets of all clients; each of them is read into `buffer`."""
+    """The sockets of all clients; each of them is read into `buffer`.
+
+    For TLS, that needs room for limits.TLS_BATCH_BYTES and one more record.
+    """
 
     def __init__(self, buffer: memoryview) -> None:
         self._buffer = buffer
@@ -127,8 +167,13 @@ class Sockets:
                 self._receive(socket)
 
     def _receive(self, socket: Transport) -> None:
+        records = socket.records
         try:
-            size_bytes = os.readv(socket.fd, [self._buffer])
+            if records is None:
+                size_bytes = received_bytes = os.readv(socket.fd, [self._buffer])
+            else:
+                data = b"" if records.ended else os.read(socket.fd, limits.TLS_BATCH_BYTES)
+                size_bytes, received_bytes = records.decrypt(data, self._buffer), len(data)
         except BlockingIOError:
             return
         except OSError as error:
@@ -136,8 +181,10 @@ class Sockets:
             return
         if size_bytes:
             socket.connection.buffer_updated(size_bytes)
-        else:
+        if not received_bytes:
             socket.on_end()
+        elif records is not None and (records.ended or records.outgoing.pending):
+            socket.on_tls_message()
 
     def flush(self) -> None:
         """Send the replies that wait; `flush` of a connection is the slow path."""

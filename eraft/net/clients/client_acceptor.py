@@ -11,8 +11,7 @@ from typing import TYPE_CHECKING
 from eraft import limits
 from eraft.net.clients.connections import ClientConnection, Traffic
 from eraft.net.clients.plain_transport import PlainTransport
-from eraft.net.clients.socket_transport import SocketTransport
-from eraft.net.clients.tls_transport import TlsSockets, TlsTransport
+from eraft.net.clients.tls_transport import Handshakes, TlsTransport
 from eraft.net.shell import Shell
 
 if TYPE_CHECKING:
@@ -30,9 +29,9 @@ class ClientAcceptor:
         self._certificates = certificates
         self.limit = limit
         """How many clients may be connected."""
-        self._accepted: deque[SocketTransport] = deque()
+        self._accepted: deque[PlainTransport] = deque()
         """Those that are not served yet."""
-        self._tls_sockets = TlsSockets()
+        self._handshakes = Handshakes()
         self._loop = asyncio.get_running_loop()
         self._loop.add_reader(traffic.sockets.fileno(), shell.take_requests)
 
@@ -47,8 +46,9 @@ class ClientAcceptor:
         if self._admits(sock):
             assert self._certificates is not None, "there is no such port without them"
             connection = ClientConnection(self._shell, self._traffic, encrypted=True)
-            context = self._certificates.clients
-            self._add(connection, TlsTransport(self._tls_sockets, sock, context, connection))
+            context, sockets = self._certificates.clients, self._traffic.sockets
+            transport = TlsTransport(sockets, sock, connection, context, self._handshakes)
+            self._add(connection, transport)
 
     def allow(self, count: int) -> None:
         """Let so many clients be connected from now on; those that are connected stay."""
@@ -64,7 +64,7 @@ class ClientAcceptor:
         self._traffic.lingering.add(sock)
         return False
 
-    def _add(self, connection: ClientConnection, transport: SocketTransport) -> None:
+    def _add(self, connection: ClientConnection, transport: PlainTransport) -> None:
         self._traffic.clients[connection] = None
         self._accepted.append(transport)
         if len(self._accepted) == 1:
@@ -80,5 +80,5 @@ class ClientAcceptor:
 
     def close(self) -> None:
         """Accept and receive nothing more."""
-        self._tls_sockets.close()
+        self._handshakes.close()
         self._loop.remove_reader(self._traffic.sockets.fileno())

@@ -305,7 +305,7 @@ class Traffic:
         self.receive_buffer = memoryview(bytearray(limits.RECEIVE_BUFFER_BYTES))
         """The buffer into which every connection reads."""
         self.sockets = sockets.Sockets(self.receive_buffer)
-        """The sockets of clients without TLS."""
+        """The sockets of clients."""
         self.clients: dict[ClientConnection, None] = {}
         """All that were accepted: a TLS handshake may still be under way."""
         self.operators = LimitedConnections[RespConnection](limits.ADMIN_CONNECTIONS)

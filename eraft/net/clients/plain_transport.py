@@ -1,4 +1,4 @@
-"""The transport of clients without TLS: their sockets are in an epoll set of compiled code.
+"""The transport of clients: their sockets are in an epoll set of compiled code.
 
 uvloop's transports, which all other connections have, call Python for everything that is received,
 and have to be called for each reply. Here, fast-path writes and small replies need no Python.
@@ -6,26 +6,44 @@ and have to be called for each reply. Here, fast-path writes and small replies n
 
 from __future__ import annotations
 
+import asyncio
 import socket
+from collections import deque
+from typing import cast
 
+from eraft import limits
 from eraft._impl import sockets
 from eraft.net.clients.connections import ClientConnection
-from eraft.net.clients.socket_transport import SocketTransport
 
 
-class PlainTransport(sockets.Socket, SocketTransport):
-    """The transport of one client."""
+class PlainTransport(sockets.Socket):
+    """The methods of asyncio.Transport that `RespConnection` needs, on one client's socket."""
 
     connection: ClientConnection
+    """Deleted once it knows that the socket is closed."""
 
     def __init__(
         self, all_sockets: sockets.Sockets, sock: socket.socket, connection: ClientConnection
     ) -> None:
-        sockets.Socket.__init__(self, sock.fileno(), connection)
-        SocketTransport.__init__(self, sock, connection)
+        super().__init__(sock.fileno(), connection)
         self._sockets = all_sockets
+        connection.transport = cast(asyncio.Transport, self)  # it may be aborted from now on
+        connection.has_input = self.has_input
+        self._sock = sock
+        self._loop = asyncio.get_running_loop()
+        self._unsent: deque[memoryview] = deque()
+        """Replies that the kernel has not taken yet."""
+        self._high_bytes = limits.CLIENT_OUTPUT_BYTES
+        self._full = False
+        """Whether the connection was told that too much waits to be sent."""
+        self._reads = True
+        self._ended = False
+        """Whether the client sends no more."""
+        self._closing = False
+        self._lost = False
 
     def start(self) -> None:
+        """Begin to serve the client."""
         if not self._closing:
             self.connection.connection_made(self.connection.transport)
         if not self._closing:
@@ -39,9 +57,31 @@ class PlainTransport(sockets.Socket, SocketTransport):
         if self._lost:
             return  # another socket may have its number by now
         reads = self._reads and not self._ended
-        self._sockets.watch(self, reads, bool(self._unsent))
+        self._sockets.watch(self, reads, bool(self._unsent) or self.blocked)
+
+    def has_input(self) -> bool:
+        """Return whether something has come that is not received yet."""
+        try:
+            return bool(self._sock.recv(1, socket.MSG_PEEK))
+        except OSError:
+            return False
 
     # As of asyncio.Transport
+
+    def get_extra_info(self, name: str) -> object:
+        """Return the address of either end."""
+        try:
+            return self._sock.getpeername() if name == "peername" else self._sock.getsockname()
+        except OSError:
+            return None  # it is gone already
+
+    def set_write_buffer_limits(self, high: int) -> None:
+        """Let the connection know when more than `high` bytes wait to be sent."""
+        self._high_bytes = high
+
+    def is_closing(self) -> bool:
+        """Return whether the connection has ended, or will."""
+        return self._closing
 
     def get_write_buffer_size(self) -> int:
         """Return how many bytes wait to be sent."""
@@ -78,7 +118,11 @@ class PlainTransport(sockets.Socket, SocketTransport):
             if self._unsent:
                 self.resume_reading()  # the client may want to write more before it reads
             else:
-                self._lose(None, lingers=True)
+                self._finish()
+
+    def abort(self) -> None:
+        """End the connection at once."""
+        self._lose(None)
 
     # From the epoll set
 
@@ -108,7 +152,7 @@ class PlainTransport(sockets.Socket, SocketTransport):
         if not self._unsent:
             self._watch()
             if self._closing:
-                self._lose(None, lingers=True)
+                self._finish()
                 return
         if self._full and self.unsent_bytes <= self._high_bytes // 4:
             self._full = False
@@ -122,7 +166,32 @@ class PlainTransport(sockets.Socket, SocketTransport):
     def on_broken(self, error: OSError) -> None:
         self._lose(error)
 
+    # The end
+
+    def _finish(self) -> None:
+        """End the connection, whose last reply is sent."""
+        self._lose(None, lingers=True)
+
+    def _lose(self, error: Exception | None, *, lingers: bool = False) -> None:
+        """Close the socket, with `lingers` only after the client has read its last replies."""
+        if self._lost:
+            return
+        self._lost = self._closing = True
+        self._unsent.clear()
+        self._release()
+        if lingers and not self._ended:
+            self.connection.traffic.lingering.add(self._sock)
+        else:
+            self._sock.close()
+        self._loop.call_soon(self._report_loss, error)
+
     def _release(self) -> None:
+        """Drop unsent output, and watch the socket no more."""
         self.unsent_bytes = 0
         self._sockets.watch(self, False, False)
         self.client_input = None
+
+    def _report_loss(self, error: Exception | None) -> None:
+        connection = self.connection
+        del self.connection
+        connection.connection_lost(error)

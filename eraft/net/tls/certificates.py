@@ -5,10 +5,9 @@ from __future__ import annotations
 import logging
 import ssl
 import time
-from collections.abc import Callable
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 from cryptography import x509
 from cryptography.x509.oid import NameOID
@@ -21,8 +20,6 @@ from eraft.node.tls_expiry import Expiry
 from eraft.types import cluster_name
 
 logger = logging.getLogger("eraft.net")
-
-T = TypeVar("T")
 
 FILES: Final = ("tls_cert", "tls_key", "tls_ca")
 
@@ -99,9 +96,9 @@ class Certificates:
         return tuple(found)
 
     def _load(self) -> None:
-        certificate, *intermediates = self._read("tls_cert", x509.load_pem_x509_certificates)
+        certificate, *intermediates = _read("tls_cert", self._files["tls_cert"])
         self._check(certificate)
-        cas = self._read("tls_ca", x509.load_pem_x509_certificates)
+        cas = _read("tls_ca", self._files["tls_ca"])
         chain = self._check_ca(certificate, intermediates, cas)
         peers = self._context(ssl.PROTOCOL_TLS_SERVER, ssl.CERT_REQUIRED)
         operators = self._context(ssl.PROTOCOL_TLS_SERVER, ssl.CERT_OPTIONAL)
@@ -114,15 +111,6 @@ class Certificates:
         self._owner = _named(certificate, NameOID.COMMON_NAME)
         self._cas = cas
         self._chain = chain
-
-    def _read(self, name: str, parse: Callable[[bytes], T]) -> T:
-        path = self._files[name]
-        try:
-            return parse(path.read_bytes())
-        except OSError as error:
-            raise ConfigError(f"{name}: {path}: {error.strerror}") from error
-        except ValueError as error:
-            raise ConfigError(f"{name}: {path}: this is no certificate in PEM form") from error
 
     def _check(self, found: x509.Certificate) -> None:
         """Refuse a certificate that is not valid now, or not one of this cluster."""
@@ -167,6 +155,7 @@ class Certificates:
     def _context(self, protocol: int, verify: ssl.VerifyMode) -> ssl.SSLContext:
         context = ssl.SSLContext(protocol)
         context.minimum_version = ssl.TLSVersion.TLSv1_2
+        context.options |= ssl.OP_NO_RENEGOTIATION  # during which nothing could be encrypted
         context.verify_mode = verify
         cert, key, ca = self._files.values()
         try:
@@ -178,6 +167,20 @@ class Certificates:
         except OSError as error:
             raise ConfigError(f"tls_ca: {ca}: {_reason(error)}") from error
         return context
+
+
+def cluster_of(tls_cert: Path) -> str:
+    """Return the name of the cluster that a certificate is for; ConfigError if it is none."""
+    return _named(_read("tls_cert", tls_cert)[0], NameOID.ORGANIZATION_NAME)
+
+
+def _read(name: str, path: Path) -> list[x509.Certificate]:
+    try:
+        return x509.load_pem_x509_certificates(path.read_bytes())
+    except OSError as error:
+        raise ConfigError(f"{name}: {path}: {error.strerror}") from error
+    except ValueError as error:
+        raise ConfigError(f"{name}: {path}: this is no certificate in PEM form") from error
 
 
 def _named(certificate: x509.Certificate, kind: x509.ObjectIdentifier) -> str:

@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
+import random
 import select
 import socket
+import ssl
 import struct
 from collections.abc import Iterator
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
+from eraft import limits
 from tests.hot.parsing import BUCKETS, PLAIN_COMMANDS, command
+from tests.hot.tls_pair import close_notify, decrypted, tls_pair
 
 BUFFER_BYTES = 4096
 OTHER_CALLBACKS = (
@@ -52,6 +57,9 @@ class Client:
             def on_writable(self) -> None:
                 client.told.append("writable")
 
+            def on_tls_message(self) -> None:
+                client.told.append("TLS")
+
             def keep(self, data: memoryview) -> None:
                 client.told.append(len(data))
 
@@ -68,10 +76,10 @@ class Client:
             **dict.fromkeys(OTHER_CALLBACKS, ignore),
         )
 
-        limits = (1000, 4000, 100, 100)
+        sizes = (1000, 4000, 100, 100)
         table = twin.resp.CommandTable(PLAIN_COMMANDS)
         batches = [None, batch]
-        parser = twin.resp.Parser(table, bytearray(b"\1") * BUCKETS, batches, *limits)
+        parser = twin.resp.Parser(table, bytearray(b"\1") * BUCKETS, batches, *sizes)
         self.counts = twin.pending_replies.Counts()
         self.turn = twin.shared_state.TurnBase(0, 5.0, 2.5, twin.shared_state.Budget(10_000))
         self.client_input = twin.connection_input.ConnectionInput(
@@ -117,8 +125,8 @@ class Client:
 class Server:
     """An epoll set with some clients."""
 
-    def __init__(self, twin: Any) -> None:
-        self.buffer = memoryview(bytearray(BUFFER_BYTES))
+    def __init__(self, twin: Any, buffer_bytes: int = BUFFER_BYTES) -> None:
+        self.buffer = memoryview(bytearray(buffer_bytes))
         self.sockets = twin.sockets.Sockets(self.buffer)
         self.batch = twin.write_batch.WriteBatch(b"\0\0\0\1\3", 1000)
         kind = type("Client", (Client, twin.sockets.Endpoint), {})
@@ -130,8 +138,8 @@ class Server:
 
 
 @pytest.fixture
-def server(twin: Any) -> Iterator[Server]:
-    server = Server(twin)
+def server(twin: Any, request: pytest.FixtureRequest) -> Iterator[Server]:
+    server = Server(twin, getattr(request, "param", BUFFER_BYTES))
     yield server
     server.sockets.close()
     for client in server.clients:
@@ -233,3 +241,49 @@ def test_an_error_concerns_one_connection(twin: Any, server: Server) -> None:
     server.sockets.flush()
     assert failing.told[1:] == [MemoryError]
     assert twin.impl == "python" or other.far.recv(10) == b"+OK"
+
+
+def encrypt_first(server: Server, twin: Any, path: Path) -> tuple[Client, Any]:
+    """Let the first client speak TLS; return it and the record layer of its far end."""
+    client = server.clients[0]
+    far, client.transport.records = tls_pair(twin.tls_records, path)
+    return client, far
+
+
+@pytest.mark.parametrize("server", [limits.RECEIVE_BUFFER_BYTES], indirect=True)
+def test_records_are_taken_as_they_become_complete_and_then_the_end(
+    server: Server, twin: Any, tmp_path: Path
+) -> None:
+    client, far = encrypt_first(server, twin, tmp_path)
+    data = b"".join(far.encrypt(command(b"SET", b"k", b"v")) for _ in range(3))
+    for piece, count in ((data[:3], 0), (data[3:-1], 2), (data[-1:] + close_notify(far), 3)):
+        client.far.sendall(piece)
+        server.receive()
+        assert sum(waiter.count for waiter in server.batch.waiters) == count
+    client.far.sendall(b"more")
+    server.receive()
+    assert client.told == ["TLS", "end"]
+
+
+@pytest.mark.parametrize("server", [limits.RECEIVE_BUFFER_BYTES], indirect=True)
+def test_what_is_no_record_breaks_the_connection(server: Server, twin: Any, tmp_path: Path) -> None:
+    client, _ = encrypt_first(server, twin, tmp_path)
+    client.far.sendall(command(b"PING"))
+    server.receive()
+    assert client.told == [ssl.SSLError]
+
+
+def test_records_that_leave_in_parts_are_encrypted_once(
+    server: Server, twin: Any, tmp_path: Path
+) -> None:
+    client, far = encrypt_first(server, twin, tmp_path)
+    client.near.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 40_000)
+    client.near.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    transport, data = client.transport, random.Random(1).randbytes(1_000_000)
+    rest, received = memoryview(data)[transport.send(data) :], b""
+    assert transport.blocked
+    while len(received) < len(data):
+        received += decrypted(far, client.far.recv(50_000))
+        rest = rest[transport.send(rest) :]
+        assert transport.blocked == bool(rest)
+    assert received == data

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import random
+import shutil
 import socket
 import ssl
 import struct
 import weakref
+from asyncio.subprocess import PIPE
 from contextlib import suppress
 from pathlib import Path
 
@@ -167,3 +169,23 @@ async def test_clients_without_tls_are_told_so(tmp_path: Path) -> None:
         stream = await Stream.to(server.options.client_tls)
         assert await stream.ask("PING") == b"-ERR this port takes only TLS\r\n"
         stream.writer.close()
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not shutil.which("openssl"), reason="needs openssl")
+async def test_a_client_may_ask_for_small_records_and_for_new_keys(tmp_path: Path) -> None:
+    """Python's `ssl` can do neither. For s_client, a line with K asks for new keys."""
+    async with serving_tls(tmp_path) as server:
+        client = await asyncio.create_subprocess_exec(
+            *("openssl", "s_client", "-connect", server.options.client_tls, "-maxfraglen", "512"),
+            stdin=PIPE,
+            stdout=PIPE,
+            stderr=PIPE,
+        )
+        assert client.stdin and client.stdout and client.stderr
+        for letter in (b"a", b"b", b"c"):
+            client.stdin.write(b"ECHO %b\r\n" % (letter * 3000))
+            await client.stdout.readuntil(b"$3000\r\n%b\r\n" % (letter * 3000))
+            client.stdin.write(b"K\n")
+            await client.stderr.readuntil(b"KEYUPDATE\n")
+        await client.communicate(b"")

@@ -1,0 +1,62 @@
+"""Compiled twin of `eraft._pure.wire.tls_records`, which has the documentation."""
+
+import ssl
+
+from cpython.bytes cimport PyBytes_FromStringAndSize
+
+from eraft import limits
+from eraft._pure.wire.tls_records import RECORD_BYTES
+
+cdef Py_ssize_t _piece_bytes = limits.TLS_READ_BYTES
+cdef object _record_bytes = RECORD_BYTES
+
+
+cdef class RecordLayer:
+    def __init__(self, context, server_name=None):
+        self.incoming, self.outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self.tls = context.wrap_bio(self.incoming, self.outgoing, server_name is None, server_name)
+        # The methods of `SSLObject` are interpreted, and only call those of this C object.
+        inner = getattr(self.tls, "_sslobj", self.tls)
+        self._read, self._write = inner.read, inner.write
+        self._feed, self._take = self.incoming.write, self.outgoing.read
+
+    cpdef bytes encrypt(self, data):
+        cdef Py_ssize_t at = 0, size = len(data)
+        cdef list records
+        if 0 < size <= _piece_bytes:
+            at = self._write(data)
+        if at == size:
+            return self._take()
+        records, data = [], memoryview(data)
+        while at < size:
+            at += <Py_ssize_t>self._write(data[at:at + _piece_bytes])
+            records.append(self._take())
+        return b"".join(records)
+
+    def decrypt(self, bytes data not None, buffer):
+        return self.decrypt_from(data, len(data), buffer)
+
+    cdef Py_ssize_t decrypt_from(self, const char *data, Py_ssize_t size, buffer) except -1:
+        cdef Py_ssize_t at = 0, filled = 0, piece
+        while not self.ended:
+            piece = min(size - at, _piece_bytes)
+            self._feed(PyBytes_FromStringAndSize(data + at, piece))
+            filled = self._read_all(buffer, filled)
+            at += piece
+            if at == size:
+                break
+        return filled
+
+    cdef Py_ssize_t _read_all(self, buffer, Py_ssize_t filled) except -1:
+        """Append the plaintext of all complete records; return how much `buffer` has then."""
+        cdef Py_ssize_t found
+        # To read in vain is slow. OpenSSL does not read ahead, and each call takes a whole record.
+        try:
+            while True:
+                found = self._read(_record_bytes, buffer[filled:] if filled else buffer)
+                filled += found
+                self.ended = found == 0
+                if self.ended or not self.incoming.pending:
+                    return filled
+        except ssl.SSLWantReadError:
+            return filled
