@@ -1,5 +1,7 @@
 from libc.stdint cimport int64_t, uint64_t
 
+from eraft._core.wire.tls_records cimport RecordLayer
+
 cdef enum:
     _QUEUE = 16
     _ANSWERS = 4
@@ -15,6 +17,7 @@ cdef struct Shared
 cdef class Wire:
     cdef readonly object link
     cdef object _transport
+    cdef RecordLayer _records
     cdef Line *_line
 
     cpdef Py_ssize_t send(self, bytes data) except -1

@@ -95,9 +95,10 @@ cdef bint _answer(Line *line, const char *data, size_t size) noexcept nogil:
 
 
 cdef class Wire:
-    def __cinit__(self, int fd, link, transport):
+    def __cinit__(self, int fd, link, transport, RecordLayer records=None):
         self.link = link
         self._transport = transport
+        self._records = records
         self._line = <Line *>calloc(1, sizeof(Line))
         if self._line == NULL:
             raise MemoryError
@@ -127,9 +128,14 @@ cdef class Wire:
     cpdef bint post(self, list frames) except -1:
         cdef bytes frame
         try:
-            if len(frames) != 1 or self._transport.get_write_buffer_size():
+            if self._transport.get_write_buffer_size():
                 return False
-            frame = frames[0]
+            if self._records is not None:
+                frame = self._records.encrypt(b"".join(frames))
+            elif len(frames) == 1:
+                frame = frames[0]
+            else:
+                return False
             sent = self.send(frame)
             if sent < len(frame):
                 self._transport.write(memoryview(frame)[sent:])
@@ -138,7 +144,7 @@ cdef class Wire:
         return True
 
     cpdef bint lend(self) except -1:
-        if self._transport.get_write_buffer_size():
+        if self._records is not None or self._transport.get_write_buffer_size():
             return False
         self._hold(False)
         return True

@@ -11,6 +11,7 @@ import time
 from collections.abc import Sequence
 from typing import Any, Final
 
+from eraft._pure.wire.tls_records import RecordLayer
 from eraft.errors import InvariantViolation, StorageError
 
 __all__ = ["ANSWERS", "QUEUE_REQUESTS", "LogWriter", "Wire"]
@@ -25,16 +26,24 @@ _FLAGS = socket.MSG_DONTWAIT | socket.MSG_NOSIGNAL
 
 
 class Wire:
-    """A peer connection without TLS, on which the event loop and the log writer both send.
+    """A peer connection on which the event loop and the log writer both send.
 
     Most frames of the event loop leave at once, with `send`. The rest goes through the connection's
     transport: `hold` keeps the log writer from sending until the transport's buffer is empty.
+
+    With TLS only the event loop sends. `ssl` needs the GIL, for which a sync must not wait. And
+    records leave in the order of their encryption: an answer that is encrypted before its sync
+    would hold up heartbeats and reads for as long as the disk takes.
     """
 
-    def __init__(self, fd: int, link: Any, transport: Any) -> None:
+    def __init__(
+        self, fd: int, link: Any, transport: Any, records: RecordLayer | None = None
+    ) -> None:
+        """`records` encrypts the frames; the transport carries what comes of that."""
         self.link = link
         """Sends the frames that cannot leave at once."""
         self._transport = transport
+        self._records = records
         self._socket: socket.socket | None = socket.socket(fileno=os.dup(fd))
         self._lock = threading.Lock()
         self._held = False
@@ -50,14 +59,16 @@ class Wire:
             return sent_bytes
 
     def post(self, frames: list[bytes]) -> bool:
-        """Send a single frame at once. Return False if the link has to send these frames.
+        """Send frames at once. Return False if the link has to send them.
 
-        The link hears of errors.
+        Without TLS that goes for several frames, which would have to be copied. The link hears of
+        errors.
         """
         try:
-            if len(frames) != 1 or self._transport.get_write_buffer_size():
+            records = self._records
+            if (len(frames) != 1 and records is None) or self._transport.get_write_buffer_size():
                 return False
-            frame = frames[0]
+            frame = frames[0] if records is None else records.encrypt(b"".join(frames))
             sent_bytes = self.send(frame)
             if sent_bytes < len(frame):
                 # By itself, the transport sends only once this round of events is through.
@@ -68,7 +79,7 @@ class Wire:
 
     def lend(self) -> bool:
         """Allow the log writer to send, unless the transport has data; return whether it may."""
-        if self._transport.get_write_buffer_size():
+        if self._records is not None or self._transport.get_write_buffer_size():
             return False
         with self._lock:
             self._held = False

@@ -3,13 +3,19 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import socket
 import ssl
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any
 
 from eraft import limits
+from eraft._impl import tls_records
 from eraft.types import split_address
+
+Factory = Callable[[tls_records.RecordLayer | None], asyncio.BaseProtocol]
+"""Returns the protocol of a connection. With TLS it gets the record layer, and encrypts itself."""
 
 
 class Dialler:
@@ -25,26 +31,19 @@ class Dialler:
         """The address that `_targets` belongs to."""
         self._targets: list[str] = []
 
-    async def connect(
-        self,
-        factory: Callable[[], asyncio.BaseProtocol],
-        address: str,
-        context: ssl.SSLContext | None,
-    ) -> None:
+    async def connect(self, factory: Factory, address: str, context: ssl.SSLContext | None) -> None:
         """Connect to the first address that takes the connection; OSError if none does."""
         host, port = split_address(address)
-        name = host if context else None
         if address != self._address:
             self.close()
             self._address, self._targets = address, []
         await self._resolve(host, port)
         problem: OSError = TimeoutError("the host name has not been resolved in time")
         for target in self._targets:
+            records = None if context is None else tls_records.RecordLayer(context, host)
             try:
                 async with asyncio.timeout(limits.DIAL_TIMEOUT_S):
-                    await asyncio.get_running_loop().create_connection(
-                        factory, target, port, ssl=context, server_hostname=name
-                    )
+                    await _connect(factory, target, port, records)
             except ssl.SSLError:
                 raise
             except OSError as error:
@@ -73,3 +72,38 @@ class Dialler:
         except OSError:
             if not self._targets:
                 raise
+
+
+async def _connect(
+    factory: Factory, target: str, port: int, records: tls_records.RecordLayer | None
+) -> None:
+    loop = asyncio.get_running_loop()
+    sock = socket.socket(socket.AF_INET6 if ":" in target else socket.AF_INET)
+    try:
+        sock.setblocking(False)
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        await loop.sock_connect(sock, (target, port))
+        if records is not None:
+            await _shake_hands(sock, records)
+    except BaseException:
+        sock.close()
+        raise
+    await loop.create_connection(lambda: factory(records), sock=sock)
+
+
+async def _shake_hands(sock: socket.socket, records: tls_records.RecordLayer) -> None:
+    """Make the TLS handshake, all but its last message: that leaves with the first frame."""
+    loop = asyncio.get_running_loop()
+    while True:
+        try:
+            return records.tls.do_handshake()
+        except ssl.SSLWantReadError:
+            await loop.sock_sendall(sock, records.outgoing.read())
+        except ssl.SSLError:
+            with suppress(OSError):
+                sock.send(records.outgoing.read())  # the alert that says why
+            raise
+        data = await loop.sock_recv(sock, limits.TLS_READ_BYTES)
+        if not data:
+            raise ConnectionResetError(errno.ECONNRESET, "closed during the TLS handshake")
+        records.incoming.write(data)

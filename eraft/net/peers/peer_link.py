@@ -14,7 +14,7 @@ import ssl
 from typing import TYPE_CHECKING, cast
 
 from eraft import limits
-from eraft._impl import frames, wal_writer
+from eraft._impl import frames, tls_records, wal_writer
 from eraft.errors import ProtocolError
 from eraft.net.node_connection import NodeConnection, closes_on_error
 from eraft.net.peers.dialler import Dialler
@@ -44,7 +44,9 @@ class PeerLink(NodeConnection, asyncio.Protocol):
         self._dialler = Dialler()
         self._transport: asyncio.Transport | None = None
         self._wire: wal_writer.Wire | None = None
-        """Sends what can leave at once, None with TLS."""
+        """Sends what can leave at once."""
+        self._records: tls_records.RecordLayer | None = None
+        """Set with TLS. The transport knows nothing of that, so that the wire can bypass it."""
         self._reader = frames.FrameReader(limits.PEER_HANDSHAKE_BYTES)
         self._lost = asyncio.Event()
         self._last_reason = ""
@@ -71,20 +73,19 @@ class PeerLink(NodeConnection, asyncio.Protocol):
         # As `closes_on_error`, in one call.
         try:
             transport, wire = self._transport, self._wire
-            if (
-                transport is not None
-                and self._forget is not None
-                and not (wire is not None and wire.post(data))
-            ):
-                if transport.get_write_buffer_size() > limits.PEER_OUTPUT_BYTES:
-                    logger.warning("node %d does not keep up: reconnecting", self._node_id)
-                    transport.abort()
-                else:
-                    if wire is not None:
-                        wire.hold()
-                    transport.writelines(data)
+            if transport is None or wire is None or self._forget is None or wire.post(data):
+                return
+            if transport.get_write_buffer_size() > limits.PEER_OUTPUT_BYTES:
+                logger.warning("node %d does not keep up: reconnecting", self._node_id)
+                transport.abort()
+            else:
+                wire.hold()
+                transport.writelines(self._encrypted(data))
         except Exception as error:
             self.close_on_error(error)
+
+    def _encrypted(self, data: list[bytes]) -> list[bytes]:
+        return data if self._records is None else [self._records.encrypt(b"".join(data))]
 
     def dial_now(self) -> None:
         """Dial without further delay if there is no connection: the node is up."""
@@ -99,8 +100,7 @@ class PeerLink(NodeConnection, asyncio.Protocol):
     def abort(self) -> None:
         """End the connection; it is dialled again."""
         self._unanswered = False
-        if self._transport is not None:
-            self._transport.abort()
+        self._drop()
 
     async def _keep_connected(self) -> None:
         delay_s = limits.DIAL_FIRST_DELAY_S
@@ -136,7 +136,7 @@ class PeerLink(NodeConnection, asyncio.Protocol):
         address = node.peer
         host = split_address(address)[0]
         try:
-            await self._dialler.connect(lambda: self, address, self._context(node))
+            await self._dialler.connect(self._protocol, address, self._context(node))
         except (OSError, UnicodeError) as error:
             is_early = asyncio.get_running_loop().time() < self._quiet_until_s
             if is_early and isinstance(error, ConnectionRefusedError) and not self._last_reason:
@@ -156,6 +156,10 @@ class PeerLink(NodeConnection, asyncio.Protocol):
             if self._unanswered:  # a certificate is refused after the handshake
                 why = f"hangs up at {address}: it may not take this node's certificate"
                 self._report(Fault(why, Code.CERTIFICATE))
+
+    def _protocol(self, records: tls_records.RecordLayer | None) -> PeerLink:
+        self._records = records
+        return self
 
     def _expect_handshake(self, address: str) -> None:
         """Hang up if no HELLO came from that address: the node may have moved to another one."""
@@ -186,35 +190,42 @@ class PeerLink(NodeConnection, asyncio.Protocol):
     @closes_on_error
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
-        self._unanswered = transport.get_extra_info("ssl_object") is not None
+        self._unanswered = self._records is not None
         # After a cut the kernel sends again in ever longer intervals, up to minutes: dial instead.
         connected = self._transport.get_extra_info("socket")
         connected.setsockopt(
             socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, int(limits.PEER_UNACKED_S * 1000)
         )
-        if not self._unanswered:
-            self._wire = wal_writer.Wire(connected.fileno(), self, transport)
+        self._wire = wal_writer.Wire(connected.fileno(), self, transport, self._records)
         self._reader = frames.FrameReader(limits.PEER_HANDSHAKE_BYTES)
         node = self.shell.node
-        self._transport.write(
-            handshake.encode(node.identity, self._node_id, self._channel, node.table.protocol)
-        )
+        hello = handshake.encode(node.identity, self._node_id, self._channel, node.table.protocol)
+        self._transport.writelines(self._encrypted([hello]))
 
     @closes_on_error
     def data_received(self, data: bytes) -> None:
         """Called with the peer's HELLO; nothing else comes on this connection."""
-        node = self.shell.node
+        node, records = self.shell.node, self._records
         try:
-            for kind, body in self._reader.feed(data):
+            for kind, body in self._reader.feed(data if records is None else _plain(records, data)):
                 if kind != frames.HELLO or self._forget is not None:
                     raise ProtocolError(f"sent a frame of kind {kind} where none belongs")
                 found = handshake.check(body, node.identity, node.table)
-                check_certificate(self._transport, found, node)
+                check_certificate(records and records.tls.getpeercert(), found, node)
                 if found.node_id != self._node_id:
                     raise ProtocolError(f"answers as node {found.node_id}")
                 self._up(found)
         except ProtocolError as error:
             self._hang_up(str(error))
+        except ssl.SSLError:
+            self._drop()
+        if records is not None and records.ended:
+            self._drop()
+
+    def _drop(self) -> None:
+        """End the connection; if the peer has not answered, it is taken to have hung up."""
+        if self._transport is not None:
+            self._transport.abort()
 
     def _hang_up(self, why: str) -> None:
         self._report(why)
@@ -245,6 +256,11 @@ class PeerLink(NodeConnection, asyncio.Protocol):
         if self._forget is not None:
             self._forget()
         self._lost.set()
+
+
+def _plain(records: tls_records.RecordLayer, data: bytes) -> bytes:
+    buffer = memoryview(bytearray(len(data) + tls_records.RECORD_BYTES))
+    return bytes(buffer[: records.decrypt(data, buffer)])
 
 
 class PeerLinks:

@@ -180,7 +180,7 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
         if kind != frames.HELLO:
             raise ProtocolError(f"frame of kind {kind} before the greeting")
         found = handshake.check(body, node.identity, node.table)
-        check_certificate(self._transport, found, node)
+        check_certificate(self._transport.get_extra_info("peercert"), found, node)
         self._hello = found
         self.opened_ms = node.turn.wall_ms
         self._deadline.cancel()

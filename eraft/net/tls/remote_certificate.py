@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from eraft.errors import ProtocolError
 from eraft.node.faults import Code, Fault
@@ -16,25 +16,24 @@ if TYPE_CHECKING:  # the supervisor of a machine has no node
 
 def is_member(transport: asyncio.BaseTransport, cluster_id: str) -> bool:
     """Return whether the other end has a certificate of this cluster."""
-    named = _owner(transport)
+    named = _owner(transport.get_extra_info("peercert"))
     return named is not None and named[0] == cluster_name(cluster_id)
 
 
-def _owner(transport: asyncio.BaseTransport) -> tuple[str, str] | None:
+def _owner(certificate: Any) -> tuple[str, str] | None:
     """Return the cluster and the machine that the other end's certificate names, None without one.
 
     TLS has verified that the certificate was issued by the cluster's CA.
     """
-    certificate = transport.get_extra_info("peercert")
     if not certificate:
         return None
     names = {name: value for part in certificate["subject"] for name, value in part}
     return names.get("organizationName", ""), names.get("commonName", "")
 
 
-def check_certificate(transport: asyncio.Transport | None, found: Hello, node: Node) -> None:
-    """Raise ProtocolError if the certificate of a connection is not that of the node."""
-    named = transport and _owner(transport)
+def check_certificate(certificate: Any, found: Hello, node: Node) -> None:
+    """Raise ProtocolError if a certificate (from `getpeercert`) is not that of the node."""
+    named = _owner(certificate)
     if not named:
         return  # without TLS, as long as the ports take such connections
     cluster_id, machine = named

@@ -40,7 +40,7 @@ def test_the_name_is_resolved_for_each_connection(hosts: dict[str, list[str]]) -
                 def connection_made(self, transport: asyncio.BaseTransport) -> None:
                     made.append(transport)
 
-            await dialler.connect(Protocol, f"{NAME}:{port}", None)
+            await dialler.connect(lambda _: Protocol(), f"{NAME}:{port}", None)
             (transport,) = made
             transport.abort()
             return str(transport.get_extra_info("peername")[0])
@@ -75,7 +75,7 @@ def test_a_slow_name_service_is_asked_once_and_stops_nothing(
         dialler = Dialler()
         for _ in range(3):
             with pytest.raises(TimeoutError, match="has not been resolved in time"):
-                await dialler.connect(asyncio.Protocol, f"{NAME}:1", None)
+                await dialler.connect(lambda _: asyncio.Protocol(), f"{NAME}:1", None)
         assert asked == [NAME]
         answers.set()
         dialler.close()

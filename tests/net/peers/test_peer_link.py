@@ -6,20 +6,23 @@ import asyncio
 import socket
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
 from eraft import limits
+from eraft._impl import tls_records
 from eraft.net.peers.peer_link import PeerLink
 from eraft.node.peers import handshake
 from eraft.storage.directory import Identity
+from tests.hot.tls_pair import decrypted, tls_pair
 
 LARGE = bytes(range(1, 251)) * 40_000
 """More than the kernel takes at once."""
 
 
 @asynccontextmanager
-async def linked() -> AsyncIterator[tuple[Any, socket.socket]]:
+async def linked(records: Any = None) -> AsyncIterator[tuple[Any, socket.socket]]:
     """A link whose peer has greeted, and the peer's end of the connection."""
     table = SimpleNamespace(nodes={}, protocol=1)
     node = SimpleNamespace(identity=Identity("test", 1, "a", {}), table=table)
@@ -29,8 +32,9 @@ async def linked() -> AsyncIterator[tuple[Any, socket.socket]]:
         near = socket.create_connection(listener.getsockname())
         far, _ = listener.accept()
     near.setblocking(False)
-    await asyncio.get_running_loop().create_connection(lambda: link, sock=near)
-    await asyncio.to_thread(far.recv, 1000)  # the greeting
+    await asyncio.get_running_loop().create_connection(lambda: link._protocol(records), sock=near)
+    if records is None:
+        await asyncio.to_thread(far.recv, 1000)  # the greeting
     link._forget = lambda: None
     try:
         yield link, far
@@ -72,3 +76,20 @@ async def test_frames_that_the_transport_sends_keep_answers_back() -> None:
         assert wire.lend()
         assert wire.answer(b"answer")
         assert await received(far, 6) == b"answer"
+
+
+async def test_records_leave_at_once_and_in_the_order_of_their_encryption(tmp_path: Path) -> None:
+    client, server = tls_pair(tls_records, tmp_path)
+    async with linked(client) as (link, far):
+        assert decrypted(server, await asyncio.to_thread(far.recv, 1000))  # the greeting
+        link.send([b"one", b"two"])
+        assert not link.unsent_bytes
+        assert decrypted(server, far.recv(1000)) == b"onetwo"
+        assert not link._wire.lend()  # the log writer cannot encrypt
+        link.send([LARGE])
+        assert link.unsent_bytes
+        plaintext = decrypted(server, far.recv(limits.MIB))  # now there is room for a frame
+        link.send([b"last"])
+        while len(plaintext) < len(LARGE) + 4:
+            plaintext += decrypted(server, await received(far, 1))
+        assert plaintext == LARGE + b"last"
