@@ -6,6 +6,7 @@ It does nothing that `eraft init`, `eraft serve` and `eraft meta` cannot do step
 from __future__ import annotations
 
 import argparse
+import shlex
 import signal
 from pathlib import Path
 
@@ -42,6 +43,12 @@ If the directory already has a cluster, only its stopped nodes are started. Give
 the same flags as the first time then, or none.
 
 The flags for settings are those of `eraft serve` and are passed on to every node.
+With a certificate for 127.0.0.1 the nodes speak TLS with each other, and each has a
+further port for clients with TLS:
+
+  eraft certs --cluster-id try --dir certs local=127.0.0.1
+  eraft cluster start --dir ./try --tls-ca certs/ca.crt \\
+    --tls-cert certs/local.crt --tls-key certs/local.key
 """
 
 
@@ -63,7 +70,7 @@ def add_parser(commands: Commands) -> None:
         "--base-port",
         type=positive,
         metavar="P",
-        help="client ports P, P+1, ..., then peer, admin and HTTP ports (default: free ones)",
+        help="client ports P, P+1, ..., then peer, admin, HTTP and TLS ports (default: free ones)",
     )
     start.add_argument(
         "--timeout-s", type=seconds, default=60.0, metavar="S", help="time-out (default 60)"
@@ -99,16 +106,31 @@ def directory(args: argparse.Namespace) -> Path:
 
 
 def run_start(args: argparse.Namespace) -> int:
+    settings = node_settings.given_flags(args)
+    for name in settings.keys() & node_settings.PATHS:  # nodes run in another directory
+        settings[name] = str(Path(settings[name]).absolute())
     flags = cluster_start.StartFlags(
-        args.nodes, args.groups, args.replicas, args.base_port, node_settings.given_flags(args)
+        args.nodes, args.groups, args.replicas, args.base_port, settings
     )
     cluster = cluster_start.start(directory(args), flags, args.timeout_s)
     for node in cluster.nodes:
-        http = f", http://{node.http}" if node.http else ""
-        print(f"{node.name}: pid {node.pid}, client {node.client}, admin {node.admin}{http}")
-    port = cluster.nodes[0].client.rpartition(":")[2]
-    print(f"the cluster serves; try: redis-cli -c -p {port}")
+        tls = node.setting("client_tls")
+        client = f"{node.client}, with TLS {tls}" if tls else node.client
+        http = f", {'https' if tls else 'http'}://{node.http}" if node.http else ""
+        print(f"{node.name}: pid {node.pid}, client {client}, admin {node.admin}{http}")
+    print(f"the cluster serves; try: {shlex.join(redis_cli(cluster.nodes[0]))}")
     return 0
+
+
+def redis_cli(node: cluster_file.NodeEntry) -> list[str]:
+    """Return the command line of a client of this node."""
+    tls = node.setting("client_tls")
+    words = ["redis-cli", "-c", "-p", (tls or node.client).rpartition(":")[2]]
+    if tls:
+        words += ["--tls", "--cacert", node.setting("tls_ca")]
+    if node_settings.flag("tls_client_certs") in node.command:
+        words += ["--cert", node.setting("tls_cert"), "--key", node.setting("tls_key")]
+    return words
 
 
 def run_stop(args: argparse.Namespace) -> int:

@@ -13,6 +13,7 @@ from typing import Any
 
 import orjson
 
+from eraft.cli import credentials, node_settings
 from eraft.cli.arguments import CommandFailed
 from eraft.cli.files import text_files
 from eraft.cli.files.replacing import replace_file
@@ -44,6 +45,11 @@ class NodeEntry:
     replaces: str | None = None
     """The node that this one replaces: an interrupted replacement resumes from here."""
     http: str = ""
+
+    def setting(self, name: str) -> str:
+        """Return the value of a setting on the node's command line, "" if it is not there."""
+        flag = node_settings.flag(name)
+        return self.command[self.command.index(flag) + 1] if flag in self.command else ""
 
     def refresh(self) -> None:
         """Update state and pid: the node may have died, or been started by other means."""
@@ -80,6 +86,14 @@ class Cluster:
                 return node
         known = ", ".join(node.name for node in self.nodes)
         raise ConfigError(f"there is no node {name!r}; there are {known}")
+
+    def lend_certificate(self) -> None:
+        """If the nodes take only TLS, let this process speak it with their files, or its own."""
+        for node in self.nodes:
+            if credentials.mine.context is None and node_settings.flag("tls_only") in node.command:
+                files = map(node.setting, ("tls_ca", "tls_cert", "tls_key"))
+                with contextlib.suppress(ConfigError):  # nodes can be stopped without the files
+                    credentials.mine.context = credentials.context(*files)
 
     def bootstrap_list(self) -> dict[int, str]:
         """Return the peer address of each member of the metaserver, by node id."""
@@ -119,7 +133,10 @@ def locked(directory: Path, name: str = LOCK) -> Iterator[None]:
 
 
 def read(directory: Path) -> Cluster:
-    """Return the cluster in the directory in its present state; ConfigError if there is none."""
+    """Return the cluster in the directory in its present state; ConfigError if there is none.
+
+    From then on this process can ask its nodes, also if they take only TLS.
+    """
     path = directory / FILE
     try:
         values = orjson.loads(text_files.as_utf8(path.read_bytes()))
@@ -132,6 +149,7 @@ def read(directory: Path) -> Cluster:
     except orjson.JSONDecodeError as error:
         raise ConfigError(f"{path} is damaged: {error}") from None
     cluster = _parse(path, values)
+    cluster.lend_certificate()
     for node in cluster.nodes:
         node.refresh()
     return cluster

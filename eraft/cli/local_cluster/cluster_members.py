@@ -29,7 +29,6 @@ from eraft.cli.lifecycle.member_changes import NEW_NODE, Members
 from eraft.cli.lifecycle.replica_placement import successor
 from eraft.cli.local_cluster import cluster_file, cluster_nodes, free_ports
 from eraft.cli.local_cluster.cluster_file import Cluster, NodeEntry
-from eraft.cli.local_cluster.free_ports import PORTS_PER_NODE
 from eraft.types import METASERVER_GID
 
 ADD_TEXT = """
@@ -182,8 +181,9 @@ class LocalMembers(Members):
         # The directory of a node that never registered stays, too.
         made += [int(it.name[1:]) for it in self._directory.glob("n*") if it.name[1:].isdecimal()]
         node_id = max(config_table.next_node(table), 1 + max(made))
-        base = free_ports.choose_base_port(1)
-        ports = range(base, base + PORTS_PER_NODE)
+        count = len(free_ports.port_kinds(tls=bool(nodes[0].setting("tls_cert"))))
+        base = free_ports.choose_base_port(1, count)
+        ports = range(base, base + count)
         node = cluster_nodes.new_node(self._directory, node_id, ports, nodes[0].command)
         node.replaces = replaces
         cluster_nodes.format_node(self._cluster, node, config_table.metaserver_peers(table))

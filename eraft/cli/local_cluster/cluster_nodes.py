@@ -10,7 +10,7 @@ from eraft.cli import node_settings
 from eraft.cli.arguments import CommandFailed
 from eraft.cli.lifecycle import processes
 from eraft.cli.local_cluster.cluster_file import HOST, Cluster, NodeEntry
-from eraft.cli.local_cluster.free_ports import PORT_KINDS
+from eraft.cli.local_cluster.free_ports import PORT_KINDS, port_kinds
 from eraft.cli.machines import capacity
 from eraft.cli.status import first_release, status_report
 from eraft.storage.directory import format_directory
@@ -25,7 +25,8 @@ def new_node(
     """Return the entry of a new node with the command line `like`, apart from these settings."""
     name = f"n{node_id}"
     data_dir = str(directory / name)
-    addresses = {kind: f"{HOST}:{port}" for kind, port in zip(PORT_KINDS, ports, strict=True)}
+    kinds = port_kinds(tls="tls_cert" in settings or node_settings.flag("tls_cert") in like)
+    addresses = {kind: f"{HOST}:{port}" for kind, port in zip(kinds, ports, strict=True)}
     command = list(like)
     for setting, value in {"data_dir": data_dir, **addresses, **settings}.items():
         flag, *words = node_settings.flag_words(setting, value)
@@ -38,7 +39,7 @@ def new_node(
         id=node_id,
         state="stopped",
         pid=None,
-        **addresses,
+        **{kind: addresses[kind] for kind in PORT_KINDS},
         data_dir=data_dir,
         log=str(directory / f"{name}.log"),
         command=command,
@@ -47,23 +48,18 @@ def new_node(
 
 def format_node(cluster: Cluster, node: NodeEntry, metaserver: Mapping[int, str]) -> None:
     """Do what `eraft init` does."""
-    size = _setting(node, "segment_size_bytes", limits.SEGMENT_SIZE_BYTES)
+    size = int(node.setting("segment_size_bytes") or limits.SEGMENT_SIZE_BYTES)
     format_directory(
         node.data_dir, cluster.cluster_id, node.id, metaserver, segment_size_bytes=size
     )
-
-
-def _setting(node: NodeEntry, name: str, default: int) -> int:
-    flag = node_settings.flag(name)
-    return int(node.command[node.command.index(flag) + 1]) if flag in node.command else default
 
 
 def spawn(cluster: Cluster, node: NodeEntry) -> None:
     """Start the node's process, also if another release has made the cluster."""
     node.command = [*processes.SERVE, *node.command[node.command.index("serve") + 1 :]]
     command = list(node.command)
-    if not _setting(node, "cache_bytes", 0):  # not stored: memory and the number of nodes change
-        memory_bytes = _setting(node, "client_memory_bytes", limits.CLIENT_MEMORY_BYTES)
+    if not int(node.setting("cache_bytes") or 0):  # not stored: memory and nodes change
+        memory_bytes = int(node.setting("client_memory_bytes") or limits.CLIENT_MEMORY_BYTES)
         share_bytes = capacity.measure().cache_bytes(len(cluster.nodes), memory_bytes)
         command += node_settings.flag_words("cache_bytes", share_bytes)
     node.pid = processes.spawn(command, Path(node.log))

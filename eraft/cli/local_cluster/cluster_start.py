@@ -5,22 +5,23 @@ import secrets
 import sys
 import time
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
 from eraft import limits
 from eraft._impl import hashing
-from eraft.cli import admin, node_settings
+from eraft.cli import admin, credentials, node_settings
 from eraft.cli.arguments import CommandFailed
 from eraft.cli.lifecycle import bootstrap, processes
 from eraft.cli.lifecycle.config_table import Table, unregistered
 from eraft.cli.lifecycle.replica_placement import in_turn, wanted_replicas
 from eraft.cli.local_cluster import cluster_file, cluster_nodes, free_ports
 from eraft.cli.local_cluster.cluster_file import Cluster, GroupEntry, NodeEntry
-from eraft.cli.local_cluster.free_ports import PORTS_BELOW, PORTS_PER_NODE
+from eraft.cli.local_cluster.free_ports import PORTS_BELOW
 from eraft.cli.status import status_report
 from eraft.errors import ConfigError, EraftError
+from eraft.net.ports.advertised import is_certified
 from eraft.node.monitoring.advice import buckets_to_move
 from eraft.storage.free_space import FileSystem
 from eraft.storage.log_files import names_in
@@ -59,6 +60,7 @@ def start(directory: Path, flags: StartFlags, timeout_s: float) -> Cluster:
         check_empty(directory)  # before the lock file is made
     with cluster_file.locked(directory):
         cluster = known_cluster(directory, flags) or new_cluster(directory, flags)
+        cluster.lend_certificate()
         cluster_nodes.check_release(cluster.nodes)
         started: list[NodeEntry] = []
         try:
@@ -128,8 +130,10 @@ def new_cluster(directory: Path, flags: StartFlags) -> Cluster:
             f" and at most {limits.GROUP_REPLICAS}"
         )
     check_empty(directory)
-    base = flags.base_port or free_ports.choose_base_port(count)
-    ports = range(base, base + count * PORTS_PER_NODE)
+    cluster_id = new_cluster_id(flags.settings.get("tls_cert"))
+    ports_per_node = len(free_ports.port_kinds(tls="tls_cert" in flags.settings))
+    base = flags.base_port or free_ports.choose_base_port(count, ports_per_node)
+    ports = range(base, base + count * ports_per_node)
     if base < 1024 or ports.stop > PORTS_BELOW:
         raise ConfigError(
             f"--base-port {base}: {count} nodes need {len(ports)} ports"
@@ -144,12 +148,28 @@ def new_cluster(directory: Path, flags: StartFlags) -> Cluster:
     # More than three members add no fault tolerance on a single machine.
     members = wanted_replicas(METASERVER_GID, min(count, 3))
     return Cluster(
-        cluster_id=f"local-{secrets.token_hex(4)}",
+        cluster_id=cluster_id,
         metaserver=names[:members],
         nodes=nodes,
         groups=[GroupEntry(gid, hosts) for gid, hosts in in_turn(names, groups, replicas).items()],
         opened=False,
     )
+
+
+def new_cluster_id(certificate: str | None) -> str:
+    """Return a unique cluster id; with a certificate, one that has the name of its cluster."""
+    if certificate is None:
+        return f"local-{secrets.token_hex(4)}"
+    from eraft.net.tls.certificates import cluster_of  # slow to import
+
+    name = cluster_of(Path(certificate))
+    if not is_certified(certificate, cluster_file.HOST):
+        raise ConfigError(
+            f"--tls-cert {certificate}: the nodes are at {cluster_file.HOST}, which it does not"
+            f" name: `eraft certs --cluster-id {name} --dir DIR local={cluster_file.HOST}`"
+            " makes one that does"
+        )
+    return f"{name}:{secrets.token_hex(4)}"
 
 
 def check_same(cluster: Cluster, flags: StartFlags) -> None:
@@ -296,7 +316,7 @@ class Starter:
         for gid, bucket in first_buckets.items():
             node = leaders[gid]
             try:
-                with admin.Connection(node.client) as connection:
+                with _as_client(node) as connection:
                     connection.call("GET", key_in(bucket))
             except EraftError as error:
                 raise CommandFailed(f"group {gid} does not answer a read: {error}") from error
@@ -305,11 +325,16 @@ class Starter:
         """Check that every node names the leaders: some clients keep the first answer."""
         wanted = {start: leaders[gid].client for start, _, gid in table["buckets"]}
         for node in self._cluster.nodes:
-            with admin.Connection(node.client) as connection:
+            with _as_client(node) as connection:
                 slots: Any = connection.call("CLUSTER", "SLOTS")
             named = {start: f"{first[0].decode()}:{first[1]}" for start, _, first, *_ in slots}
             if named != wanted:
                 raise CommandFailed(f"{node.name} does not know the leaders of all groups yet")
+
+
+def _as_client(node: NodeEntry) -> admin.Connection:
+    """Return a connection to the client port that has no TLS, whatever the admin port speaks."""
+    return admin.Connection(node.client, login=replace(credentials.mine, context=None))
 
 
 def key_in(bucket: int) -> bytes:

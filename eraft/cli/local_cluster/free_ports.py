@@ -15,13 +15,18 @@ PORT_KINDS = ("client", "peer", "admin", "http")
 PORTS_PER_NODE = len(PORT_KINDS)
 
 
-def choose_base_port(nodes: int) -> int:
+def port_kinds(*, tls: bool) -> tuple[str, ...]:
+    """Return the settings that are the ports of a node."""
+    return (*PORT_KINDS, "client_tls") if tls else PORT_KINDS
+
+
+def choose_base_port(nodes: int, ports_per_node: int = PORTS_PER_NODE) -> int:
     """Return the first of as many consecutive free ports as the nodes need.
 
     A port is taken only once its node has started. So clusters that start at the same time need
     ranges of their own: `ERAFT_PORTS=10000-20000`.
     """
-    wanted = nodes * PORTS_PER_NODE
+    wanted = nodes * ports_per_node
     first, below = port_range(os.environ.get(PORTS_VARIABLE, ""))
     for _ in range(200 if below - first >= wanted else 0):
         base = random.randrange(first, below - wanted + 1)
