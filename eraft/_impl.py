@@ -40,6 +40,7 @@ if TYPE_CHECKING:
     from eraft._pure.wire import frames as frames
     from eraft._pure.wire import hashing as hashing
     from eraft._pure.wire import raft_message as raft_message
+    from eraft._pure.wire import tls_records as tls_records
 
 
 def _choose() -> tuple[str, bool]:

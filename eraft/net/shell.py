@@ -75,7 +75,7 @@ class Shell:
         self.ended: asyncio.Future[bool] = self._loop.create_future()
         """A future, done when the node has to stop: True after a request, False after an error."""
         self.wires: dict[int, wal_writer.Wire] = {}
-        """By node: the connections on which frames can leave at once. With TLS there are none."""
+        """By node: the connections on which frames can leave at once."""
         self._node_turn = node.turn
         self._journal = node.journal
         self._outbox = node.outbox
@@ -123,7 +123,7 @@ class Shell:
         turn.now_s = time.monotonic() + self._clock.slept_s
 
     def take_requests(self) -> None:
-        """Take what clients without TLS have sent."""
+        """Take what clients have sent."""
         self.set_time()
         self._clients.receive()
         self.on_requests()
