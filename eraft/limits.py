@@ -175,6 +175,7 @@ UNKNOWN_PEER_BYTES = 1 * MIB  # of an incomplete frame on one of them
 HANDSHAKES_AT_ONCE = 64  # per port, except client ports; a further connection ends the oldest
 TLS_READ_BYTES = 16 * KIB  # at a time; for as much, OpenSSL keeps memory for each client
 TLS_BATCH_BYTES = 64 * KIB  # received or sent in one call, for a client
+TLS_ROUND_BYTES = 1 * MIB  # decrypted in one round of the event loop, in equal shares
 TLS_HANDSHAKE_S = 10.0
 CERTIFICATE_WARN_S = 14 * 86400.0  # before a certificate expires
 CA_WARN_S = 30 * 86400.0  # before its CA expires
