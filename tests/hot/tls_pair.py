@@ -14,7 +14,8 @@ def tls_pair(
     tls_records: Any, directory: Path, version: ssl.TLSVersion = ssl.TLSVersion.TLSv1_3
 ) -> tuple[Any, Any]:
     """Return the record layers of a client and of its server."""
-    ca.make(directory, "test").issue("m1", ["127.0.0.1"], 30)
+    if not (directory / "m1.crt").exists():
+        ca.make(directory, "test").issue("m1", ["127.0.0.1"], 30)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.maximum_version = version
     context.load_cert_chain(directory / "m1.crt", directory / "m1.key")

@@ -39,6 +39,7 @@ cdef enum:
 
 cdef int _max_events = min(MAX_EVENTS, limits.SOCKETS_AT_ONCE)
 cdef Py_ssize_t _batch_bytes = min(MAX_BATCH_BYTES, limits.TLS_BATCH_BYTES)
+cdef Py_ssize_t _round_bytes = limits.TLS_ROUND_BYTES
 cdef Py_ssize_t _uncounted_bytes = limits.UNCOUNTED_BYTES
 cdef Py_ssize_t _max_pending = limits.CLIENT_PENDING_REPLIES
 
@@ -201,16 +202,16 @@ cdef class Sockets:
                 if socket.records is None:
                     self._receive(socket)
                 else:
-                    self._receive_encrypted(socket)
+                    self._receive_encrypted(socket, min(_batch_bytes, _round_bytes // count))
 
     cdef int _receive(self, Socket socket) except -1:
         cdef Py_ssize_t size = recv(socket.fd, self._view.buf, <size_t>self._view.len, 0)
         return self._deliver(socket, size) if size > 0 else _report_no_input(socket, size)
 
-    cdef int _receive_encrypted(self, Socket socket) except -1:
+    cdef int _receive_encrypted(self, Socket socket, Py_ssize_t share_bytes) except -1:
         cdef char[MAX_BATCH_BYTES] data
         cdef RecordLayer records = socket.records
-        cdef Py_ssize_t size = 0 if records.ended else recv(socket.fd, data, _batch_bytes, 0)
+        cdef Py_ssize_t size = 0 if records.ended else recv(socket.fd, data, share_bytes, 0)
         if size <= 0:
             return _report_no_input(socket, size)
         try:

@@ -156,23 +156,29 @@ class Sockets:
             self._sockets[socket.fd] = socket
 
     def receive(self) -> None:
-        """Read each socket that has something, once."""
-        for fd, events in self._epoll.poll(0, limits.SOCKETS_AT_ONCE):
+        """Read each socket that has something, once.
+
+        Decryption cannot be put off as parsing can, so TLS sockets share a limit.
+        """
+        ready = self._epoll.poll(0, limits.SOCKETS_AT_ONCE)
+        for fd, events in ready:
             socket = self._sockets.get(fd)
             if socket is None:
                 continue  # another one has ended it meanwhile
             if events & ~select.EPOLLIN:  # or it is broken, which sending shows
                 socket.on_writable()
             if events & select.EPOLLIN and fd in self._sockets:
-                self._receive(socket)
+                self._receive(
+                    socket, min(limits.TLS_BATCH_BYTES, limits.TLS_ROUND_BYTES // len(ready))
+                )
 
-    def _receive(self, socket: Transport) -> None:
+    def _receive(self, socket: Transport, share_bytes: int) -> None:
         records = socket.records
         try:
             if records is None:
                 size_bytes = received_bytes = os.readv(socket.fd, [self._buffer])
             else:
-                data = b"" if records.ended else os.read(socket.fd, limits.TLS_BATCH_BYTES)
+                data = b"" if records.ended else os.read(socket.fd, share_bytes)
                 size_bytes, received_bytes = records.decrypt(data, self._buffer), len(data)
         except BlockingIOError:
             return

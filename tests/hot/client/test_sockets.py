@@ -129,8 +129,8 @@ class Server:
         self.buffer = memoryview(bytearray(buffer_bytes))
         self.sockets = twin.sockets.Sockets(self.buffer)
         self.batch = twin.write_batch.WriteBatch(b"\0\0\0\1\3", 1000)
-        kind = type("Client", (Client, twin.sockets.Endpoint), {})
-        self.clients = [kind(twin, self.sockets, self.buffer, self.batch) for _ in range(2)]
+        self.kind = type("Client", (Client, twin.sockets.Endpoint), {})
+        self.clients = [self.kind(twin, self.sockets, self.buffer, self.batch) for _ in range(2)]
 
     def receive(self) -> None:
         assert select.select([self.sockets], [], [], 10)[0]
@@ -287,3 +287,21 @@ def test_records_that_leave_in_parts_are_encrypted_once(
         rest = rest[transport.send(rest) :]
         assert transport.blocked == bool(rest)
     assert received == data
+
+
+@pytest.mark.parametrize("server", [limits.RECEIVE_BUFFER_BYTES], indirect=True)
+def test_clients_share_what_is_decrypted_in_a_round(
+    server: Server, twin: Any, tmp_path: Path
+) -> None:
+    server.clients += [
+        server.kind(twin, server.sockets, server.buffer, server.batch) for _ in range(30)
+    ]
+    for client in server.clients:
+        far, client.transport.records = tls_pair(twin.tls_records, tmp_path)
+        client.far.sendall(b"".join(far.encrypt(bytes(1000)) for _ in range(40)))
+        client.near.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, 40_000)
+        assert select.select([client.near], [], [], 10)[0]
+    server.receive()
+    taken = [client.counts.input_bytes for client in server.clients]
+    assert min(taken) > 0
+    assert sum(taken) <= limits.TLS_ROUND_BYTES
