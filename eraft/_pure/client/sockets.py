@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 import select
-from typing import Protocol
+from typing import Protocol, cast
 
 from eraft import limits
 from eraft._pure.client.connection_input import ConnectionInput
@@ -46,9 +46,6 @@ class Transport(Protocol):
     @property
     def records(self) -> RecordLayer | None: ...
 
-    def on_tls_message(self) -> None:
-        """Called when close_notify has come, or something that TLS itself answers."""
-
     def on_end(self) -> None:
         """Called when the client sends no more."""
 
@@ -57,6 +54,13 @@ class Transport(Protocol):
 
     def on_writable(self) -> None:
         """Called when the client has read something, or is gone while nothing is received."""
+
+
+class Encrypted(Protocol):
+    """What a `Transport` with `records` has besides."""
+
+    def on_tls_message(self) -> None:
+        """Called when close_notify has come, or something that TLS itself answers."""
 
 
 class Socket:
@@ -190,7 +194,7 @@ class Sockets:
         if not received_bytes:
             socket.on_end()
         elif records is not None and (records.ended or records.outgoing.pending):
-            socket.on_tls_message()
+            cast(Encrypted, socket).on_tls_message()
 
     def flush(self) -> None:
         """Send the replies that wait; `flush` of a connection is the slow path."""
