@@ -107,8 +107,9 @@ def directory(args: argparse.Namespace) -> Path:
 
 def run_start(args: argparse.Namespace) -> int:
     settings = node_settings.given_flags(args)
-    for name in settings.keys() & node_settings.PATHS:  # nodes run in another directory
-        settings[name] = str(Path(settings[name]).absolute())
+    for name in node_settings.PATHS:
+        if path := settings.pop(name, ""):
+            settings[name] = str(Path(path).absolute())  # nodes run in another directory
     flags = cluster_start.StartFlags(
         args.nodes, args.groups, args.replicas, args.base_port, settings
     )
