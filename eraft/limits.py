@@ -37,6 +37,7 @@ BITFIELD_OPERATIONS = 1024  # of one command: take up to 10 ms
 SERVER_COMMAND_ARGS = 1024  # of a server command
 REPLY_SIZE_BYTES = 32 * MIB  # of the reply to one command, script or transaction
 RESERVED_REPLY_BYTES = 4 * MIB  # for the unanswered writes of a connection; further ones wait
+READS_BEFORE_WRITE = 64  # in a pipeline, that share its entry; more ask for a read index
 ENTRY_REPLY_BYTES = 256 * MIB  # of values in the replies to an entry, far above what is admitted
 INLINE_SIZE_BYTES = 64 * KIB
 CLIENT_CONNECTIONS = 12_000
