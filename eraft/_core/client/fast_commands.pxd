@@ -55,6 +55,8 @@ cdef struct Call:
     unsigned char[FAST_ARGS] key_at
 
 
+cdef bint may_be_logged(const Call *call) noexcept
+cdef bint returns_value(const Call *call) noexcept
 cdef bint is_named(Measure measure, const unsigned char *data, bytes name) noexcept
 
 

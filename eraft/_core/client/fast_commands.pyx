@@ -10,12 +10,14 @@ from eraft._core.client.request_scanner cimport Measure, read_number
 from eraft._core.wire.resp_h cimport eraft_range_form
 
 from eraft import limits
-from eraft._pure.client.fast_commands import checked, rights_of
+from eraft._pure.client.fast_commands import MISSING_KEY_REPLIES, checked, rights_of
 from eraft.fast_syntax import RANGE_LIMIT, ReplyShape
 
 eraft_checksum_init()
 
 cdef Py_ssize_t _key_limit_bytes = limits.KEY_SIZE_BYTES
+cdef int _logged_shapes = sum([1 << shape for shape in (0, *MISSING_KEY_REPLIES)])
+cdef int _value = ReplyShape.VALUE
 cdef int _exists = ReplyShape.EXISTS
 cdef int _count = ReplyShape.COUNT
 cdef int _range = ReplyShape.RANGE
@@ -153,6 +155,15 @@ cdef class CommandTable:
         elif fast.shape == _range:
             return _read_range(measure, data, call)
         return fast.repeats != 0 or rest == 0 or _read_options(measure, data, call)
+
+
+cdef bint may_be_logged(const Call *call) noexcept:
+    """Whether this is a write, or a read of the kinds that ride."""
+    return _logged_shapes >> (call.shape & 0xFF) & 1
+
+
+cdef bint returns_value(const Call *call) noexcept:
+    return call.shape == _value or (call.copies and call.command.returns)
 
 
 cdef bint is_named(Measure measure, const unsigned char *data, bytes name) noexcept:

@@ -10,11 +10,16 @@ cdef class Multi:
     cdef bytes name
     cdef list names
     cdef bytes replies
+    # How many values the reply can have.
+    cdef Py_ssize_t values
+    # Whether a command may make a value larger than its arguments.
+    cdef bint appends
 
     cdef Measure _measure
     # The client's commands in canonical form.
     cdef WriteBatch _inner
-    # The keys whose old values these copy.
+    cdef bint _writes
+    # The keys whose old values these copy or return.
     cdef list _copied
     # The arguments of the command for the log, before those commands.
     cdef list _args

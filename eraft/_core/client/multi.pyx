@@ -1,8 +1,9 @@
 """Transactions and idempotent requests on the fast path: the log has each as one command.
 
 That is a whole transaction from MULTI to EXEC, as most clients send it, or a command with an
-idempotency token. The parser admits them by itself if they have only fast-path writes that return
-no value. `eraft.shardkv.transactions` and `idempotency` say what the log has.
+idempotency token. The parser admits a transaction of fast-path writes, which may also have reads of
+the kinds that ride, and a token with a fast-path write that returns no value.
+`eraft.shardkv.transactions` and `idempotency` say what the log has.
 """
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
@@ -10,7 +11,9 @@ from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes
 from eraft._core.wire.checksum_h cimport (
     eraft_bucket, eraft_checksum_init, eraft_crc32,
 )
-from eraft._core.client.fast_commands cimport READ, WRITE, Call, CommandTable, is_named
+from eraft._core.client.fast_commands cimport (
+    READ, WRITE, Call, CommandTable, is_named, may_be_logged, returns_value,
+)
 from eraft._core.client.write_batch cimport WriteBatch, row_key
 from eraft._core.client.request_scanner cimport ARRAY, FAST_ARGS, Measure
 from eraft._core.wire.resp_h cimport eraft_bulk_bytes, eraft_write_bulk, eraft_write_length
@@ -25,6 +28,7 @@ eraft_checksum_init()
 
 cdef Py_ssize_t _max_bytes = limits.CACHED_ROW_BYTES
 cdef Py_ssize_t _max_token_bytes = limits.TOKEN_BYTES
+cdef Py_ssize_t _max_values = limits.TRANSACTION_VALUES
 
 
 cdef class Multi:
@@ -44,6 +48,8 @@ cdef class Multi:
         if not found:
             return 0
         self.bucket = -1
+        self.values = 0
+        self.appends = self._writes = False
         self.names = []
         self._args = []
         self._copied = []
@@ -69,7 +75,7 @@ cdef class Multi:
         self.names.append(b"MULTI")
         while self._add(table, data + pos, size - pos):
             pos += measure.size
-        if self._inner.count == 0 or measure.args != 1 or not is_named(
+        if not self._writes or self.values > _max_values or measure.args != 1 or not is_named(
             measure, data + pos, b"EXEC"
         ):
             return False
@@ -97,6 +103,7 @@ cdef class Multi:
             not self._add(
                 table, <const unsigned char *>PyBytes_AS_STRING(command), PyBytes_GET_SIZE(command)
             )
+            or not self._writes or self.values
             or not table.covers(key, key_size, READ | WRITE)
             or self.bucket != eraft_bucket(key, <size_t>key_size)
         ):
@@ -116,18 +123,19 @@ cdef class Multi:
     cdef bint _add(
         self, CommandTable table, const unsigned char *data, Py_ssize_t size
     ) except -1:
-        """Add the next command; return whether it is a fast-path write of the same bucket."""
+        """Add the next command; return whether it may be logged, and has the same bucket."""
         cdef Measure measure = self._measure
         cdef Call call
         cdef int bucket
+        cdef bint returns
         measure.clear()
         if size == 0 or measure.measure(data, size) != ARRAY:
             measure.clear()
             measure.error = None
             return False
         if (
-            measure.args > FAST_ARGS or not table.find(measure, data, &call) or call.shape
-            or (call.copies and call.command.returns)
+            measure.args > FAST_ARGS or not table.find(measure, data, &call)
+            or not may_be_logged(&call)
             or self._inner.size_bytes + measure.size > _max_bytes
         ):
             return False
@@ -135,11 +143,15 @@ cdef class Multi:
         if bucket < 0 or self.bucket not in (-1, bucket):
             return False
         self.bucket = bucket
-        if call.copies or self._inner.count == 0:
+        returns = returns_value(&call)
+        self.values += returns
+        self.appends |= call.copies and not returns
+        self._writes |= call.shape == 0
+        if call.copies or returns or self._inner.count == 0:
             key = PyBytes_FromStringAndSize(
                 <const char *>data + measure.offsets[1], measure.sizes[1]
             )
-            if call.copies:
+            if call.copies or returns:
                 self._copied.append(key)
             if self._inner.count == 0:
                 self._args.append(key)

@@ -5,6 +5,7 @@ cdef class Counts:
     cdef public long long hits
     cdef public long long misses
     cdef public long long expired
+    cdef public long long ridden
     cdef public long long input_bytes
     cdef public long long output_bytes
 
@@ -23,6 +24,8 @@ cdef class PendingReply:
     cdef public bint muted
     cdef public bytes name
     cdef public list names
+    cdef public dict rides
+    cdef public bytes prefix
     cdef public bytes data
 
     cdef int put(self, bytes data) except -1
@@ -43,12 +46,21 @@ cdef class Queue:
     cdef public Py_ssize_t recount_above_bytes
     cdef public Py_ssize_t taken
     cdef public bint counted
+    cdef public Py_ssize_t writing
+    cdef public Py_ssize_t riding
+    cdef public object on_ridden
+    cdef public object read_errors
+    cdef PendingReply _last_write
+    cdef Py_ssize_t _rides
     # Those before the head have left.
     cdef list _pending
     cdef Py_ssize_t _head
 
     cpdef PendingReply open(
         self, Py_ssize_t count, int protocol, double deadline_s, bint muted=*, bytes name=*
+    )
+    cpdef PendingReply open_logged(
+        self, Py_ssize_t number, list names, dict rides, int protocol, double deadline_s
     )
     cdef Py_ssize_t length(self) noexcept
     cdef PendingReply first(self)

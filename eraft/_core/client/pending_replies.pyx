@@ -46,7 +46,9 @@ cdef class PendingReply:
                 data = encode(replies, start, start + self.count, self.protocol)
                 if self.names is not None:
                     self._count_errors(replies, start)
-                self.put(data)
+                if self.rides and self.queue.counts is not None:
+                    _count_rides(self.queue.counts, self.rides, replies, start)
+                self.put(self.prefix + data if self.prefix else data)
         except Exception as error:
             self.queue.on_exception(error)
         return 0
@@ -62,7 +64,10 @@ cdef class PendingReply:
         self._resolve(replies, start)
 
     def fail(self, error):
-        self._resolve([error] * self.count, 0)
+        cdef list replies = [error] * self.count
+        for offset in self.rides or ():
+            replies[offset] = self.queue.read_errors.get(error, error)
+        self._resolve(replies, 0)
 
     def fill(self, bytes data not None):
         self.put(data)
@@ -79,7 +84,33 @@ cdef class PendingReply:
         queue.size_bytes += PyBytes_GET_SIZE(data)
         if queue.size_bytes > queue.recount_above_bytes:
             queue.on_large()
+        if self is queue._last_write:
+            queue.writing, queue._last_write = 0, None
+        if self.rides:
+            _end_ride(queue)
         return _advance(queue, self)
+
+
+cdef int _count_rides(Counts counts, dict rides, list replies, Py_ssize_t start) except -1:
+    cdef Py_ssize_t offset
+    counts.ridden += len(rides)
+    for offset, missing in rides.items():
+        reply = replies[start + offset]
+        if reply is missing or (missing is not None and reply == missing):
+            counts.misses += 1
+        elif type(reply) is not _error:
+            counts.hits += 1
+    return 0
+
+
+cdef int _end_ride(Queue queue) except -1:
+    queue._rides -= 1
+    if queue._rides == 0:
+        queue.riding = 0
+        if queue.on_ridden is not None:
+            on_ridden, queue.on_ridden = queue.on_ridden, None
+            on_ridden()
+    return 0
 
 
 cdef int _advance(Queue queue, PendingReply filled) except -1:
@@ -115,6 +146,7 @@ cdef class Queue:
         self.on_large = on_large
         self.on_error = on_error
         self.on_exception = on_exception
+        self.read_errors = {}
         self.output = []
         self._pending = []
 
@@ -132,6 +164,18 @@ cdef class Queue:
         pending.muted = muted
         pending.name = name
         self._pending.append(pending)
+        return pending
+
+    cpdef PendingReply open_logged(
+        self, Py_ssize_t number, list names, dict rides, int protocol, double deadline_s
+    ):
+        cdef PendingReply pending = self.open(len(names), protocol, deadline_s)
+        pending.names, pending.rides = names, rides
+        if rides:
+            self.riding = number
+            self._rides += 1
+        if rides is None or len(rides) < len(names):
+            self.writing, self._last_write = number, pending
         return pending
 
     cdef Py_ssize_t length(self) noexcept:
@@ -171,7 +215,7 @@ cdef class Queue:
 
     def clear(self):
         self.output = []
-        self.on_answered = None
+        self.on_answered = self.on_ridden = self._last_write = None
         self._pending.clear()
         self._head = 0
         self.size_bytes = 0

@@ -5,7 +5,7 @@ from libc.stdint cimport int64_t
 from eraft._core.client.fast_commands cimport Call, CommandTable as CTable, FastCommand
 from eraft._core.client.write_batch cimport WriteBatch as CBatch
 from eraft._core.client.request_scanner cimport Measure
-from eraft._core.client.pending_replies cimport Calls
+from eraft._core.client.pending_replies cimport Calls, Queue
 
 cdef enum:
     _NEED_DATA = 0
@@ -18,6 +18,7 @@ cdef enum:
     _ERROR = 7
     _MOVED = 8
     _ANSWERED = 9
+    _MIXED = 10
 
 cdef class Parser:
     cdef public bint fast
@@ -29,6 +30,7 @@ cdef class Parser:
     cdef readonly bytes last_fast_command
     cdef public CBatch queue
     cdef public int queue_bucket
+    cdef public Queue replies
     cdef public int64_t reserved_bytes
     cdef list _batches
     cdef Py_buffer _admit_view
@@ -43,10 +45,14 @@ cdef class Parser:
     # The items of this call, and the run that the next command may belong to.
     cdef list _items
     cdef list _names
+    cdef dict _rides
     cdef list _row_keys
     cdef list _replies
     cdef int64_t _run
     cdef bint _reads_first
+    # As in `replies`, but with the commands of this call.
+    cdef Py_ssize_t _writing
+    cdef Py_ssize_t _riding
     # The last commands, which had the same name and are not in `calls` yet.
     cdef const FastCommand *_called
     cdef Py_ssize_t _call_count
@@ -68,7 +74,7 @@ cdef class Parser:
         self, Measure measure, const unsigned char *data, Py_ssize_t size
     ) except -1
     cdef int _emit(self, list args) except -1
-    cdef int _fast(self, Measure measure, const unsigned char *data) except -1
+    cdef int _fast(self, Measure measure, const unsigned char *data, Py_ssize_t size) except -1
     cdef bint _queues(self, int bucket) noexcept
     cdef int _count_calls(self) except -1
     cdef Calls _calls_of(self, bytes name)
@@ -76,8 +82,18 @@ cdef class Parser:
         self, const Call *call, Py_ssize_t k, CBatch batch, int bucket, Measure measure,
         const unsigned char *data,
     ) except -1
-    cdef int _reserve(self, const Call *call, CBatch batch, Py_ssize_t size) except -1
-    cdef bint _waits(self, CBatch batch) noexcept
+    cdef void _reserve(self, CBatch batch, Py_ssize_t values) noexcept
+    cdef bint _waits(self, Py_ssize_t k, CBatch batch) noexcept
+    cdef bint _may_ride(
+        self, const Call *call, Py_ssize_t k, CBatch batch, int bucket, Measure measure,
+        const unsigned char *data,
+    ) except -1
+    cdef bint _joins_write(self, Py_ssize_t k, const unsigned char *data, Py_ssize_t size) except -1
+    cdef bint _finds_write(self, Py_ssize_t k, const unsigned char *data, Py_ssize_t size) except -1
+    cdef int _ride(
+        self, const Call *call, Py_ssize_t k, CBatch batch, Measure measure,
+        const unsigned char *data,
+    ) except -1
     cdef int _written(self, Py_ssize_t k, object name) except -1
     cdef int _end_run(self) except -1
     cdef int _read(

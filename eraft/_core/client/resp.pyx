@@ -16,7 +16,9 @@ from libc.string cimport memcpy, memmove
 from eraft import limits
 from eraft._core.client import inline_commands
 from eraft._core.wire.checksum_h cimport eraft_checksum_init
-from eraft._core.client.fast_commands cimport Call, CommandTable as CTable, FastCommand
+from eraft._core.client.fast_commands cimport (
+    Call, CommandTable as CTable, FastCommand, may_be_logged, returns_value,
+)
 from eraft._core.client.multi cimport Multi
 from eraft._core.client.write_batch cimport WriteBatch as CBatch, row_key
 from eraft._core.client.request_scanner cimport ARRAY, INCOMPLETE, LINE, FAST_ARGS, Measure
@@ -24,6 +26,7 @@ from eraft._core.client.pending_replies cimport Calls
 from eraft._core.client.fast_commands import CommandTable
 from eraft._core.client.write_batch import WriteBatch
 from eraft._core.wire.reply import NO_ARRAY, OK, Reply, ReplyError, Simple, Verbatim, encode
+from eraft._pure.client.fast_commands import MISSING_KEY_REPLIES
 from eraft._pure.client.inline_commands import HTTP_REFUSAL, is_http
 from eraft.fast_syntax import ReplyShape
 from eraft.types import BUCKETS
@@ -34,6 +37,10 @@ __all__ = ["NO_ARRAY", "OK", "CommandTable", "Reply", "Simple", "Verbatim", "Wri
 cdef enum:
     # In place of the number of a write batch: the transaction of this connection.
     QUEUE = -1
+    # In place of such a number: whichever batch a command is for.
+    ANY_BATCH = 0
+    # The state of a bucket that is served, and does not move.
+    OWNED = 1
     LINE_LIMIT_MIN_BYTES = 64
     # A buffer with less unused space than this is not worth shrinking.
     SPARE_BYTES = 16384
@@ -41,7 +48,7 @@ cdef enum:
 cdef enum Outcome:
     # A fast-path command, and done.
     ADMITTED
-    # Not consumed: a fast-path write that has to wait, or a malformed line.
+    # Not consumed: a command that has to wait, or a malformed line.
     HELD
     # To be handed out as a command.
     GENERAL
@@ -58,6 +65,7 @@ READS = _READS
 ERROR = _ERROR
 MOVED = _MOVED
 ANSWERED = _ANSWERED
+MIXED = _MIXED
 
 cdef Py_ssize_t _buckets = BUCKETS
 cdef Py_ssize_t _cheap_bytes = limits.CHEAP_WRITE_BYTES
@@ -67,8 +75,20 @@ cdef int64_t _reserved_replies = limits.RESERVED_REPLY_BYTES // limits.CACHED_RO
 cdef Py_ssize_t _reply_charge_bytes = limits.CACHED_ROW_BYTES // limits.COPIES_PER_BYTE
 cdef Py_ssize_t _max_queued = limits.TRANSACTION_COMMANDS
 cdef Multi _command = Multi()  # of any parser: it keeps nothing of it
+cdef Measure _following = Measure(0, 0, 0, LINE_LIMIT_MIN_BYTES)  # likewise
+cdef Py_ssize_t _reads_before_write = limits.READS_BEFORE_WRITE
+cdef dict _missing_key_replies = {int(shape): it for shape, it in MISSING_KEY_REPLIES.items()}
 cdef int64_t _values = ReplyShape.VALUES
 cdef int64_t _count = ReplyShape.COUNT
+
+
+cdef inline bint _may_be_large(
+    CBatch batch, int bucket, Measure measure, const unsigned char *data
+) except -1:
+    """Return whether the value of a command's first key may be large."""
+    return batch.large_rows is None or (len(batch.large_rows) > 0 and row_key(
+        batch, bucket, data + measure.offsets[1], measure.sizes[1]
+    ) in batch.large_rows)
 
 
 @cython.no_gc_clear  # the collector would drop the view of `admit` without releasing it
@@ -206,6 +226,8 @@ cdef class Parser:
         cdef int measured, outcome
         self._items = items
         self._reads_first = reads_pending
+        if self.replies is not None:
+            self._writing, self._riding = self.replies.writing, self.replies.riding
         self._called = NULL
         self.stopped = _NEED_DATA
         while pos < size:
@@ -234,15 +256,15 @@ cdef class Parser:
     cdef int _array(
         self, Measure measure, const unsigned char *data, Py_ssize_t size
     ) except -1:
-        cdef int outcome = self._fast(measure, data)
+        cdef int outcome = self._fast(measure, data, size)
         if outcome == GENERAL and self.admits_multi and self.fast and self.queue is None:
             outcome = self._multi(measure, data, size)
         if outcome == GENERAL:
-            self._emit(measure.arguments(data))
+            outcome = self._emit(measure.arguments(data))
         return outcome
 
-    cdef int _fast(self, Measure measure, const unsigned char *data) except -1:
-        """Admit the command if it takes the fast path."""
+    cdef int _fast(self, Measure measure, const unsigned char *data, Py_ssize_t size) except -1:
+        """Admit the command if it takes the fast path; the input has `size` bytes from it on."""
         cdef Call call
         cdef int bucket, outcome
         cdef Py_ssize_t k
@@ -265,10 +287,14 @@ cdef class Parser:
         batch = self._batches[k] if k < len(self._batches) else None
         if batch is None:
             return GENERAL
-        if call.shape:
-            outcome = self._read(&call, k, batch, bucket, measure, data)
-        else:
+        if not call.shape:
             outcome = self._write(&call, k, batch, bucket, measure, data)
+        elif self._may_ride(&call, k, batch, bucket, measure, data) and self._joins_write(
+            k, data + measure.size, size - measure.size
+        ):
+            outcome = self._ride(&call, k, batch, measure, data)
+        else:
+            outcome = self._read(&call, k, batch, bucket, measure, data)
         if outcome == ADMITTED:
             if call.command != self._called:
                 self._count_calls()
@@ -280,7 +306,7 @@ cdef class Parser:
     cdef int _multi(
         self, Measure measure, const unsigned char *data, Py_ssize_t size
     ) except -1:
-        """Admit a whole transaction of fast-path writes, or an idempotent request."""
+        """Admit a whole transaction of fast-path commands, or an idempotent request."""
         cdef Multi command = _command
         cdef Calls calls
         cdef CBatch batch
@@ -290,11 +316,14 @@ cdef class Parser:
         batch = self._batches[k] if k < len(self._batches) else None
         if batch is None or not command.cheap(batch):
             return GENERAL
-        if self._waits(batch):
+        if command.values and self.reserved_bytes >= _max_reserved_bytes:
+            return GENERAL
+        if self._waits(k, batch):
             return HELD
         size_bytes = batch.size_bytes
         command.write(batch)
-        if command._copied:
+        self._reserve(batch, command.values)
+        if command.appends:
             self.reserved_bytes += (batch.size_bytes - size_bytes) * _reserved_replies
         self._count_calls()
         for name in command.names:
@@ -304,6 +333,7 @@ cdef class Parser:
             self._end_run()
             self._items.append((_ANSWERED, command.replies, 0))
         self._written(k, command.name)
+        self._writing = k
         measure.size = size
         return ADMITTED
 
@@ -334,11 +364,15 @@ cdef class Parser:
         return self.calls.setdefault(name, Calls())
 
     cdef int _emit(self, list args) except -1:
+        """Hand a command out, unless it has to wait for riding reads."""
+        if self._riding:
+            self.stopped = _READS_FIRST
+            return HELD
         self._end_run()
         self._count_calls()
         self.last_fast_command = b""
         self._items.append((_COMMAND, args, 0))
-        return 0
+        return GENERAL
 
     cdef int _write(
         self, const Call *call, Py_ssize_t k, CBatch batch, int bucket, Measure measure,
@@ -348,19 +382,17 @@ cdef class Parser:
         cdef Py_ssize_t i
         if measure.size > _cheap_bytes:
             return GENERAL
-        if call.copies and batch.large_rows is None:
-            return GENERAL
-        if call.copies and batch.large_rows and row_key(
-            batch, bucket, data + measure.offsets[1], measure.sizes[1]
-        ) in batch.large_rows:
+        if call.copies and _may_be_large(batch, bucket, measure, data):
             return GENERAL
         if call.copies and call.command.returns and self.reserved_bytes >= _max_reserved_bytes:
             return GENERAL
-        if self._waits(batch):
+        if self._waits(k, batch):
             return HELD
         measure.copy(data, call.command.name.data, batch.room(measure.size))
-        if call.copies:
-            self._reserve(call, batch, measure.size)
+        if call.copies and call.command.returns:
+            self._reserve(batch, 1)
+        elif call.copies:
+            self.reserved_bytes += measure.size * _reserved_replies
         if measure.size > _large_bytes and batch.large_rows is not None:
             for i in range(call.keys):
                 batch.large_rows.add(row_key(
@@ -368,27 +400,94 @@ cdef class Parser:
                     measure.sizes[call.key_at[i]],
                 ))
         self._written(k, <object>call.command.text)
+        self._writing = k
         return ADMITTED
 
-    cdef int _reserve(self, const Call *call, CBatch batch, Py_ssize_t size) except -1:
-        """Reserve room for replies, as a write that copies a small value needs it."""
-        if call.command.returns:
-            self.reserved_bytes += _large_bytes
-            batch._charged_bytes += _reply_charge_bytes
-        else:
-            self.reserved_bytes += size * _reserved_replies
-        return 0
+    cdef void _reserve(self, CBatch batch, Py_ssize_t values) noexcept:
+        """Reserve room for so many small values in replies."""
+        self.reserved_bytes += values * _large_bytes
+        batch._charged_bytes += values * _reply_charge_bytes
 
-    cdef bint _waits(self, CBatch batch) noexcept:
+    cdef bint _waits(self, Py_ssize_t k, CBatch batch) noexcept:
         """Return whether a write has to wait, and note for what."""
-        if self._reads_first:
+        if self._reads_first or (self._riding and self._riding != k):
             self.stopped = _READS_FIRST
         elif batch.is_full():
             self.stopped = _BATCH_FULL
         return self.stopped != _NEED_DATA
 
+    cdef bint _may_ride(
+        self, const Call *call, Py_ssize_t k, CBatch batch, int bucket, Measure measure,
+        const unsigned char *data,
+    ) except -1:
+        """Return whether the order and the reply of a read allow it to ride."""
+        return (
+            not self._reads_first and may_be_logged(call) and self.replies is not None
+            and (not self._riding or self._riding == k)
+            and self.reserved_bytes < _max_reserved_bytes
+            and batch.bucket_states is not None and bucket < len(batch.bucket_states)
+            and batch.bucket_states[bucket] == OWNED
+            and not (returns_value(call) and _may_be_large(batch, bucket, measure, data))
+        )
+
+    cdef bint _joins_write(
+        self, Py_ssize_t k, const unsigned char *data, Py_ssize_t size
+    ) except -1:
+        """Return whether a write to batch k is unanswered, or follows reads of that group."""
+        # Most pipelines of reads have no write at all, so their keys are not hashed twice.
+        if (
+            self._writing != k and self._finds_write(ANY_BATCH, data, size)
+            and self._finds_write(k, data, size)
+        ):
+            self._writing = k
+        return self._writing == k
+
+    cdef bint _finds_write(
+        self, Py_ssize_t k, const unsigned char *data, Py_ssize_t size
+    ) except -1:
+        """Return whether the input has reads that may ride and then a write, all for batch k."""
+        cdef Measure measure = _following, own = self._measure
+        cdef const unsigned char *end = data + size
+        cdef Call call
+        cdef int bucket
+        measure.limit(
+            own._value_limit_bytes, own._command_limit_bytes, min(own._args_limit, FAST_ARGS)
+        )
+        for _ in range(_reads_before_write):
+            measure.clear()
+            if (
+                data == end or data[0] != b"*" or measure.measure(data, end - data) != ARRAY
+                or not self.table.find(measure, data, &call) or not may_be_logged(&call)
+            ):
+                break
+            if k != ANY_BATCH:
+                bucket = self.table.bucket_of(&call, measure, data)
+                if bucket < 0 or self._admit[bucket] != k:
+                    break
+            if not call.shape:
+                return True
+            data += measure.size
+        return False
+
+    cdef int _ride(
+        self, const Call *call, Py_ssize_t k, CBatch batch, Measure measure,
+        const unsigned char *data,
+    ) except -1:
+        """Append a read to its write batch, unless that is full."""
+        if self._waits(k, batch):
+            return HELD
+        measure.copy(data, call.command.name.data, batch.room(measure.size))
+        self._reserve(batch, returns_value(call))
+        self._written(k, <object>call.command.text)
+        if self._rides is None:
+            self._rides = {}
+            self._items[len(self._items) - 1] = (_MIXED, k, (self._names, self._rides))
+        self._rides[len(self._names) - 1] = _missing_key_replies[call.shape]
+        self._riding = k
+        return ADMITTED
+
     cdef int _written(self, Py_ssize_t k, object name) except -1:
-        """Add a write to the items."""
+        """Add a command of a write batch to the items."""
         if k != self._run:
             self._end_run()
             self._run = k
@@ -400,6 +499,7 @@ cdef class Parser:
     cdef int _end_run(self) except -1:
         self._run = 0
         self._names = self._row_keys = self._replies = None
+        self._rides = None
         return 0
 
     cdef int _read(
@@ -460,9 +560,11 @@ cdef class Parser:
             typed += b"".join([b"$%d\r\n%b\r\n" % (len(arg), arg) for arg in args])
             measure = Measure(len(typed), len(typed), FAST_ARGS, len(typed))
             measure.measure(<const unsigned char *>PyBytes_AS_STRING(typed), len(typed))
-            outcome = self._fast(measure, <const unsigned char *>PyBytes_AS_STRING(typed))
+            outcome = self._fast(
+                measure, <const unsigned char *>PyBytes_AS_STRING(typed), len(typed)
+            )
         if outcome == GENERAL:
-            self._emit(args)
+            outcome = self._emit(args)
         return outcome
 
     cdef int _fail(self, bytes what, object told=0) except -1:

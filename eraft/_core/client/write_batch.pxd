@@ -3,6 +3,7 @@
 cdef class WriteBatch:
     cdef readonly bytes prefix
     cdef public set large_rows
+    cdef public bytearray bucket_states
     cdef readonly Py_ssize_t count
     cdef readonly Py_ssize_t size_bytes
     cdef readonly list waiters

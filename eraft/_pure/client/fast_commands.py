@@ -16,7 +16,7 @@ from eraft.fast_syntax import (
     range_shape,
 )
 
-__all__ = ["Call", "CommandTable", "checked", "rights_of"]
+__all__ = ["MISSING_KEY_REPLIES", "Call", "CommandTable", "checked", "rights_of"]
 
 
 _COMMANDS = 64
@@ -33,6 +33,15 @@ _FITS: Final[dict[int, Callable[[bytes], object]]] = {
 }
 """By kind of argument: whether this is one."""
 
+MISSING_KEY_REPLIES: Final[dict[int, int | None]] = {
+    ReplyShape.VALUE: None,
+    ReplyShape.EXISTS: 0,
+    ReplyShape.TTL: -2,
+    ReplyShape.PTTL: -2,
+}
+"""The shapes of the reads that the parser may put into the log, each with its reply to a missing
+key. These reads have compiled handlers, and their replies tell hits from misses."""
+
 
 class Call(NamedTuple):
     """A fast-path command that was sent."""
@@ -45,6 +54,11 @@ class Call(NamedTuple):
     """Whether it copies the old value of its key."""
     extended: bool
     """Whether it has more than its usual arguments: further keys, or an option without a value."""
+
+    @property
+    def returns_value(self) -> bool:
+        """Whether its reply may be the whole value of its one key."""
+        return self.shape == ReplyShape.VALUE or (self.copies and self.command.returns)
 
 
 class CommandTable:

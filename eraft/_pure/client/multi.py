@@ -1,8 +1,9 @@
 """Transactions and idempotent requests on the fast path: the log has each as one command.
 
 That is a whole transaction from MULTI to EXEC, as most clients send it, or a command with an
-idempotency token. The parser admits them by itself if they have only fast-path writes that return
-no value. `eraft.shardkv.transactions` and `idempotency` say what the log has.
+idempotency token. The parser admits a transaction of fast-path writes, which may also have reads of
+the kinds that ride, and a token with a fast-path write that returns no value.
+`eraft.shardkv.transactions` and `idempotency` say what the log has.
 """
 
 import re
@@ -11,12 +12,12 @@ from typing import NamedTuple
 from zlib import crc32
 
 from eraft import limits
-from eraft._pure.client.fast_commands import Call, CommandTable
+from eraft._pure.client.fast_commands import MISSING_KEY_REPLIES, Call, CommandTable
 from eraft._pure.wire.hashing import bucket_of
 from eraft._pure.wire.reply import encode
 from eraft.fast_syntax import READ, WRITE
 
-__all__ = ["Limits", "Multi", "read"]
+__all__ = ["Limits", "Multi", "commands_from", "read"]
 
 _TOKEN_ARGS = 3
 _NO_COMMAND = [b""], 0
@@ -40,8 +41,8 @@ class Multi(NamedTuple):
     """Those of all commands that the client has sent."""
     args: list[bytes]
     bucket: int
-    copied: list[bytes]
-    """The keys whose old values are copied."""
+    calls: list[Call]
+    """The commands on keys."""
     replies: bytes
     """The encoded replies to all commands but the last."""
     end: int
@@ -54,13 +55,13 @@ def read(
     """Return what begins with a command, None for the slow path; `data` goes on at `pos`."""
     name = args[0].upper()
     if name == b"MULTI" and len(args) == 1 and table.transactions:
-        return _transaction(table, _commands(data, pos, limit))
+        return _transaction(table, commands_from(data, pos, limit))
     if name == b"ERAFT.ONCE" and len(args) > _TOKEN_ARGS and table.tokens:
         return _once(table, args, pos)
     return None
 
 
-def _commands(
+def commands_from(
     data: bytes | bytearray, offset: int, limit: Limits
 ) -> Iterator[tuple[list[bytes], int]]:
     """Yield each command with its end, up to one that is incomplete, malformed or too large."""
@@ -91,11 +92,16 @@ def _transaction(table: CommandTable, sent: Iterator[tuple[list[bytes], int]]) -
     bucket = _bucket_of(table, calls)
     if bucket < 0 or args[0].upper() != b"EXEC" or len(args) > 1:
         return None
+    shapes = {call.shape for call in calls}
+    if shapes - MISSING_KEY_REPLIES.keys() != {0}:  # without a write it is not logged
+        return None
+    if sum(call.returns_value for call in calls) > limits.TRANSACTION_VALUES:
+        return None
     return Multi(
         [b"MULTI", *(call.command.name for call in calls), b"EXEC"],
         [b"_EXEC", calls[0].keys[0], b"", commands],
         bucket,
-        [key for call in calls if call.copies for key in call.keys],
+        calls,
         b"+OK\r\n" + b"+QUEUED\r\n" * len(calls),
         end,
     )
@@ -104,7 +110,7 @@ def _transaction(table: CommandTable, sent: Iterator[tuple[list[bytes], int]]) -
 def _once(table: CommandTable, args: Sequence[bytes], end: int) -> Multi | None:
     _, key, token, *command = args
     call = table.find(command)
-    if call is None or not 0 < len(token) <= limits.TOKEN_BYTES:
+    if call is None or call.shape or call.returns_value or not 0 < len(token) <= limits.TOKEN_BYTES:
         return None
     if len(encode([[*args]], 0, 1, 2)) > limits.CACHED_ROW_BYTES:
         return None
@@ -113,13 +119,12 @@ def _once(table: CommandTable, args: Sequence[bytes], end: int) -> Multi | None:
         return None
     encoded = encode([[call.command.name, *command[1:]]], 0, 1, 2)
     logged = [b"_ONCE", key, token, b"%d" % crc32(encoded), b"", encoded]
-    return Multi([b"ERAFT.ONCE"], logged, bucket, call.keys if call.copies else [], b"", end)
+    return Multi([b"ERAFT.ONCE"], logged, bucket, [call], b"", end)
 
 
 def _bucket_of(table: CommandTable, calls: list[Call]) -> int:
-    """Return the bucket of all keys; -1 if they have several, or if a call may return a value."""
+    """Return the bucket of all keys; -1 if they have several, or if one is not covered."""
     keys = [key for call in calls for key in call.keys]
     buckets = {bucket_of(key) for key in keys}
     fast = all(map(table.allows, calls))
-    writes = not any(call.shape or (call.copies and call.command.returns) for call in calls)
-    return buckets.pop() if fast and writes and len(buckets) == 1 else -1
+    return buckets.pop() if fast and len(buckets) == 1 else -1

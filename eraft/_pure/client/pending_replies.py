@@ -7,7 +7,7 @@ Each is filled once. Those that are filled at the head of the queue become outpu
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from typing import Protocol
 
 from eraft._pure.wire.reply import Reply, ReplyError, encode
@@ -18,7 +18,7 @@ __all__ = ["Calls", "Counts", "PendingReply", "Queue", "Waiter", "resolve_all"]
 class Counts:
     """Counters of the clients' commands, updated on the path of every command."""
 
-    __slots__ = ("expired", "hits", "input_bytes", "misses", "output_bytes")
+    __slots__ = ("expired", "hits", "input_bytes", "misses", "output_bytes", "ridden")
 
     def __init__(self) -> None:
         self.hits = 0
@@ -27,6 +27,8 @@ class Counts:
         """Keys that reads have looked for in vain."""
         self.expired = 0
         """Keys that were removed because their TTL was over."""
+        self.ridden = 0
+        """Riding reads that were answered."""
         self.input_bytes = 0
         self.output_bytes = 0
 
@@ -51,7 +53,18 @@ class PendingReply:
     errors are counted.
     """
 
-    __slots__ = ("count", "data", "deadline_s", "muted", "name", "names", "protocol", "queue")
+    __slots__ = (
+        "count",
+        "data",
+        "deadline_s",
+        "muted",
+        "name",
+        "names",
+        "prefix",
+        "protocol",
+        "queue",
+        "rides",
+    )
 
     def __init__(
         self,
@@ -70,6 +83,10 @@ class PendingReply:
         self.name = name
         self.names: list[bytes] | None = None
         """The names of several commands whose errors are counted."""
+        self.rides: dict[int, int | None] | None = None
+        """The riding reads among the commands: by offset, the reply to a missing key."""
+        self.prefix = b""
+        """Encoded replies that leave with these, and before them: those to MULTI and QUEUED."""
         self.data: bytes | None = None
 
     @property
@@ -85,13 +102,18 @@ class PendingReply:
                 for index, name in enumerate(self.names or (), start):
                     if type(replies[index]) is ReplyError:
                         self.queue.on_error(name, encode(replies, index, index + 1, 2))
-                self.fill(data)
+                if self.rides and self.queue.counts is not None:
+                    _count_rides(self.queue.counts, self.rides, replies, start)
+                self.fill(self.prefix + data)
         except Exception as error:
             self.queue.on_exception(error)
 
     def fail(self, error: ReplyError) -> None:
-        """Answer each of the commands with the same error."""
-        self.resolve([error] * self.count, 0)
+        """Answer each of the commands with an error; riding reads with its form for reads."""
+        replies: list[Reply] = [error] * self.count
+        for offset in self.rides or ():
+            replies[offset] = self.queue.read_errors.get(error, error)
+        self.resolve(replies, 0)
 
     def fill(self, data: bytes) -> None:
         """Answer with encoded replies."""
@@ -105,7 +127,21 @@ class PendingReply:
             queue.size_bytes += len(data)
             if queue.size_bytes > queue.recount_above_bytes:
                 queue.on_large()
+            queue._release(self)
             queue._advance(self)
+
+
+def _count_rides(
+    counts: Counts, rides: dict[int, int | None], replies: list[Reply], start: int
+) -> None:
+    """Count riding reads, and by their replies the hits and misses."""
+    counts.ridden += len(rides)
+    for offset, missing in rides.items():
+        reply = replies[start + offset]
+        if reply == missing:
+            counts.misses += 1
+        elif type(reply) is not ReplyError:
+            counts.hits += 1
 
 
 class Queue:
@@ -115,7 +151,9 @@ class Queue:
     """
 
     __slots__ = (
+        "_last_write",
         "_pending",
+        "_rides",
         "closed",
         "counted",
         "counts",
@@ -124,10 +162,14 @@ class Queue:
         "on_exception",
         "on_large",
         "on_output",
+        "on_ridden",
         "output",
+        "read_errors",
         "recount_above_bytes",
+        "riding",
         "size_bytes",
         "taken",
+        "writing",
     )
 
     def __init__(
@@ -159,6 +201,17 @@ class Queue:
         """Whether the connection holds so much that it is counted."""
         self.taken = 0
         """Number of times that replies have left."""
+        self.writing = 0
+        """The number of the write batch of the last fast-path write; 0 once that is answered."""
+        self.riding = 0
+        """The number of the write batch of the unanswered riding reads, 0 if there are none."""
+        self.on_ridden: Callable[[], None] | None = None
+        """Called once, the next time that all riding reads are answered."""
+        self.read_errors: Mapping[ReplyError, ReplyError] = {}
+        """By error of an entry: what its riding reads are answered instead."""
+        self._last_write: PendingReply | None = None
+        self._rides = 0
+        """The number of unfilled pending replies with riding reads."""
         self._pending: deque[PendingReply] = deque()
 
     def __len__(self) -> int:
@@ -176,6 +229,35 @@ class Queue:
         pending = PendingReply(self, count, protocol, deadline_s, muted, name)
         self._pending.append(pending)
         return pending
+
+    def open_logged(
+        self,
+        number: int,
+        names: list[bytes],
+        rides: dict[int, int | None] | None,
+        protocol: int,
+        deadline_s: float,
+    ) -> PendingReply:
+        """Return a new pending reply for commands that the parser has put into a write batch."""
+        pending = self.open(len(names), protocol, deadline_s)
+        pending.names, pending.rides = names, rides
+        if rides:
+            self.riding = number
+            self._rides += 1
+        if len(rides or ()) < len(names):
+            self.writing, self._last_write = number, pending
+        return pending
+
+    def _release(self, filled: PendingReply) -> None:
+        """Count the writes and riding reads of a pending reply as answered."""
+        if filled is self._last_write:
+            self.writing, self._last_write = 0, None
+        if filled.rides:
+            self._rides -= 1
+            if not self._rides:
+                on_ridden, self.on_ridden, self.riding = self.on_ridden, None, 0
+                if on_ridden is not None:
+                    on_ridden()
 
     def add(self, pending: PendingReply) -> None:
         """Put a pending reply that was made for this queue at its end."""
@@ -227,7 +309,7 @@ class Queue:
     def clear(self) -> None:
         """Forget all pending replies and all output."""
         self.output = []
-        self.on_answered = None
+        self.on_answered = self.on_ridden = self._last_write = None
         self._pending.clear()
         self.size_bytes = 0
 

@@ -5,21 +5,34 @@ the same error texts for malformed ones. In Redis, whether a line is too long ma
 depend on how its bytes arrive; here, the limit applies to the line itself.
 `fast_commands` tells which commands take the fast path, replies are encoded by `reply`, and
 fast-path writes batched by `write_batch`.
+
+A *riding read* is a command of the log entry, like the writes around it, so a pipeline that mixes
+both costs one sync. A read rides if the last write of its connection is unanswered and went to the
+same group, or if such a write follows. Its reply is made when the entry is applied. The order of a
+connection stays as it is without riding:
+
+- Nothing rides while other reads are unanswered, as no write is admitted then.
+- The log orders riding reads only within their group. So writes to other groups, and all commands
+  that are handed out, wait until these reads are answered.
+- No read of a bucket rides while that moves. The group might reject the read, and execute a later
+  write on another bucket.
 """
 
 import re
 import struct
+from collections.abc import Iterable
+from itertools import islice
 from typing import Any, Final, TypeAlias
 from zlib import crc32
 
 from eraft import limits
 from eraft._pure.client import inline_commands, multi
-from eraft._pure.client.fast_commands import Call, CommandTable
-from eraft._pure.client.pending_replies import Calls
+from eraft._pure.client.fast_commands import MISSING_KEY_REPLIES, Call, CommandTable
+from eraft._pure.client.pending_replies import Calls, Queue
 from eraft._pure.client.write_batch import WriteBatch
 from eraft._pure.wire.hashing import bucket_of
 from eraft._pure.wire.reply import NO_ARRAY, OK, Reply, ReplyError, Simple, Verbatim, encode
-from eraft.fast_syntax import FastSyntax, ReplyShape
+from eraft.fast_syntax import ReplyShape
 from eraft.types import BUCKETS
 
 __all__ = [
@@ -28,6 +41,7 @@ __all__ = [
     "BROKEN",
     "COMMAND",
     "ERROR",
+    "MIXED",
     "MOVED",
     "NEED_DATA",
     "NO_ARRAY",
@@ -62,11 +76,16 @@ READS: Final = 6
 ERROR: Final = 7
 MOVED: Final = 8
 ANSWERED: Final = 9
+MIXED: Final = 10
 
 Item: TypeAlias = tuple[int, Any, Any]
+_Following: TypeAlias = Iterable[tuple[list[bytes], int]]
+"""The complete commands behind the current one, each with its end."""
 
 _ROW_KEY = struct.Struct(">HI")
 _LINE_LIMIT_MIN_BYTES = 64
+_OWNED = 1
+"""The state of a bucket that is served, and does not move."""
 
 _HEAD = re.compile(rb"(\*[1-9]\r\n\$\d\d?\r\n[A-Za-z0-9_.]+\r\n)\$(0|[1-9]\d{0,9})\r\n")
 _NEXT = re.compile(rb"\r\n\$(0|[1-9]\d{0,9})\r\n")
@@ -113,8 +132,8 @@ class Parser:
         """Whether fast-path commands are admitted; if not, every command is handed out."""
         self.stopped = NEED_DATA
         """Why the last call ended: NEED_DATA, COMMAND (the last item; continue with `parse`),
-        READS_FIRST (a fast-path write is next, but reads are unanswered), BATCH_FULL (a fast-path
-        write is next, but its write batch is full), BROKEN (the last item is an error; no more
+        READS_FIRST (the next command has to wait until reads are answered), BATCH_FULL (the next
+        command is for a write batch that is full), BROKEN (the last item is an error; no more
         items follow)."""
         self.table = table
         """The fast-path commands that are admitted; may be replaced between calls."""
@@ -129,10 +148,12 @@ class Parser:
         """The connection's transaction, which takes fast-path commands instead of `batches`."""
         self.queue_bucket = -1
         """The bucket of the commands that it has taken."""
+        self.replies: Queue | None = None
+        """The pending replies of the connection; without them no read rides."""
         self.reserved_bytes = 0
-        """How large the replies to the admitted writes can become. From
-        limits.RESERVED_REPLY_BYTES on, writes that return a value are handed out. The caller
-        resets it when all are answered."""
+        """How large the replies to the commands in write batches can become. From
+        limits.RESERVED_REPLY_BYTES on, writes that return a value are handed out, and no read
+        rides. The caller resets it when all are answered."""
         self.last_fast_command = b""
         """The name of the last command if it took the fast path, otherwise empty."""
         self._admit = admit
@@ -141,6 +162,8 @@ class Parser:
         self._inline_limit_bytes = inline_limit_bytes
         self._pending = bytearray()
         self._reads_first = False
+        self._writing = self._riding = 0
+        """As in `replies`, but with the commands of this call."""
         self._items: list[Item] = []
         self._reset()
 
@@ -185,6 +208,7 @@ class Parser:
 
         Items, in the order of the commands:
             (WRITES, k, names): fast-path writes with these names were appended to `batches[k]`.
+            (MIXED, k, (names, rides)): the same with riding reads: see `PendingReply.rides`.
             (WRITES, QUEUE, names): fast-path commands were appended to `queue`.
             (READS, k | shape << 8, row_keys): fast-path reads of these rows, in the group of
                 `batches[k]`, with that `ReplyShape`. VALUES and COUNT have one reply for all.
@@ -196,7 +220,7 @@ class Parser:
                 connection has to end. Unless `told` is 0, it is what to send instead of the error.
 
         Args:
-            reads_pending: whether reads of this connection are unanswered, so that
+            reads_pending: whether reads of this connection wait for a read index, so that
                 fast-path writes have to wait (READS_FIRST).
         """
         if self.stopped == BROKEN:
@@ -215,6 +239,8 @@ class Parser:
     def _parse(self, data: bytes | bytearray, reads_pending: bool) -> int:
         """Fill `_items`; return how many bytes of `data` are consumed."""
         self._reads_first = reads_pending
+        if self.replies is not None:
+            self._writing, self._riding = self.replies.writing, self.replies.riding
         self.stopped = NEED_DATA
         pos = 0
         while True:
@@ -235,7 +261,7 @@ class Parser:
                 end = self._read_multi(data, pos) if self.admits_multi else None
                 if end is not None:
                     pos = end
-                elif self.stopped or not self._emit():
+                elif self.stopped or not self._emit(multi.commands_from(data, pos, self._limits)):
                     break
         if self.stopped == BROKEN:
             self._reset()
@@ -268,18 +294,24 @@ class Parser:
             if data[end:stop] != b"\r\n" or stop - pos > limit_bytes:
                 break
             call = Call(command, [key], command.form, command.copies, False)
-            if not self._admit_call(call, head + data[start - len(size) - 3 : stop]):
+            following = multi.commands_from(data, stop, self._limits)
+            if not self._admit_call(call, head + data[start - len(size) - 3 : stop], following):
                 break
             pos = stop
         return pos
 
-    def _admit_call(self, call: Call, encoded: bytes) -> bool:
-        """Admit a canonical fast-path command; False if it has to wait or be handed out."""
+    def _bucket_of(self, call: Call) -> int:
+        """Return the bucket of all keys; -1 if they have several, or if one is not covered."""
         keys = call.keys
         bucket = bucket_of(keys[0])
         if any(bucket_of(key) != bucket for key in keys[1:]):
-            return False
-        if not self.table.allows(call):
+            return -1
+        return bucket if self.table.allows(call) else -1
+
+    def _admit_call(self, call: Call, encoded: bytes, following: _Following) -> bool:
+        """Admit a canonical fast-path command; False if it has to wait or be handed out."""
+        bucket = self._bucket_of(call)
+        if bucket < 0:
             return False
         k = self._admit[bucket]
         if self.queue is not None:
@@ -290,9 +322,12 @@ class Parser:
         if batch is None:
             return False
         row_keys = self._row_keys(batch, bucket, call)
-        if call.shape:
+        if self._may_ride(k, batch, bucket, call) and self._joins_write(k, following):
+            if not self._ride(k, batch, encoded, call):
+                return False
+        elif call.shape:
             self._read(k | call.shape << 8, row_keys)
-        elif not self._write(k, batch, encoded, row_keys, call):
+        elif not self._write(k, batch, bucket, encoded, [call], call.command.name):
             return False
         elif len(encoded) > limits.CACHED_ROW_BYTES and batch.large_rows is not None:
             batch.large_rows.update(row_keys)
@@ -315,10 +350,9 @@ class Parser:
         if found is None or batch is None:
             return None
         encoded = encode([found.args], 0, 1, 2)
-        call = Call(FastSyntax(found.names[-1], b"k"), found.copied, 0, bool(found.copied), False)
         if found.replies:
             self._items.append((ANSWERED, found.replies, 0))
-        if not self._write(k, batch, encoded, self._row_keys(batch, found.bucket, call), call):
+        if not self._write(k, batch, found.bucket, encoded, found.calls, found.names[-1]):
             if found.replies:
                 self._items.pop()
             return None
@@ -340,41 +374,103 @@ class Parser:
             or self.queue_bucket not in (-1, bucket)
             or queue.count >= limits.TRANSACTION_COMMANDS
             or queue.full
-            or not self._write(QUEUE, queue, encoded, [], call)
+            or not self._write(QUEUE, queue, bucket, encoded, [call], call.command.name)
         ):
             return False
         self.queue_bucket = bucket
         return True
 
     def _write(
-        self, k: int, batch: WriteBatch, encoded: bytes, row_keys: list[bytes], call: Call
+        self, k: int, batch: WriteBatch, bucket: int, encoded: bytes, calls: list[Call], name: bytes
     ) -> bool:
-        """Append a fast-path write to its write batch, unless it is much work or has to wait."""
+        """Append the write that executes `calls`, unless it is much work or has to wait."""
         if len(encoded) > limits.CHEAP_WRITE_BYTES:
             return False
-        large_rows = batch.large_rows
-        if call.copies and (large_rows is None or not large_rows.isdisjoint(row_keys)):
+        values = 0
+        if k != QUEUE:  # EXEC admits the transaction as a whole
+            if any(self._copies_much(batch, bucket, call) for call in calls):
+                return False
+            values = sum(call.returns_value for call in calls)
+        if values and self.reserved_bytes >= limits.RESERVED_REPLY_BYTES:
             return False
-        returns = call.copies and call.command.returns
-        if returns and self.reserved_bytes >= limits.RESERVED_REPLY_BYTES:
-            return False
-        if self._reads_first:
+        if self._reads_first or self._riding not in (0, k):
             self.stopped = READS_FIRST
             return False
         if batch.full:
             self.stopped = BATCH_FULL
             return False
         batch.append(encoded)
-        if returns:
-            self.reserved_bytes += limits.CACHED_ROW_BYTES
-            batch.charge(limits.CACHED_ROW_BYTES // limits.COPIES_PER_BYTE)
-        elif call.copies:  # it may append to a value, which each of the later replies may have
+        self._reserve(batch, values)
+        if any(call.copies and not call.returns_value for call in calls):
+            # It may append to a value, which each of the later replies may have.
             replies = limits.RESERVED_REPLY_BYTES // limits.CACHED_ROW_BYTES
             self.reserved_bytes += len(encoded) * replies
+        self._names(k).append(name)
+        self._writing = k
+        return True
+
+    def _copies_much(self, batch: WriteBatch, bucket: int, call: Call) -> bool:
+        """Return whether a command copies or returns a value that may be large."""
+        if not (call.copies or call.returns_value):
+            return False
+        large_rows = batch.large_rows
+        return large_rows is None or not large_rows.isdisjoint(self._row_keys(batch, bucket, call))
+
+    def _reserve(self, batch: WriteBatch, values: int) -> None:
+        """Reserve room for so many small values in replies."""
+        self.reserved_bytes += values * limits.CACHED_ROW_BYTES
+        batch.charge(values * (limits.CACHED_ROW_BYTES // limits.COPIES_PER_BYTE))
+
+    def _names(self, k: int) -> list[bytes]:
+        """Return the names in the last item, which is a new one unless it is for `batches[k]`."""
         items = self._items
-        if not items or items[-1][:2] != (WRITES, k):
+        if not items or items[-1][:2] not in ((WRITES, k), (MIXED, k)):
             items.append((WRITES, k, []))
-        items[-1][2].append(call.command.name)
+        kind, _, detail = items[-1]
+        names: list[bytes] = detail[0] if kind == MIXED else detail
+        return names
+
+    def _may_ride(self, k: int, batch: WriteBatch, bucket: int, call: Call) -> bool:
+        """Return whether this is a read whose order and reply allow it to ride."""
+        return (
+            call.shape in MISSING_KEY_REPLIES
+            and self.replies is not None
+            and not self._reads_first
+            and self._riding in (0, k)
+            and self.reserved_bytes < limits.RESERVED_REPLY_BYTES
+            and batch.bucket_states is not None
+            and batch.bucket_states[bucket] == _OWNED
+            and not self._copies_much(batch, bucket, call)
+        )
+
+    def _joins_write(self, k: int, following: _Following) -> bool:
+        """Return whether a write to `batches[k]` is unanswered, or follows reads of that group."""
+        if self._writing == k:
+            return True
+        for args, _ in islice(() if self._is_inline else following, limits.READS_BEFORE_WRITE):
+            call = self.table.find(args)
+            if call is None or (bucket := self._bucket_of(call)) < 0 or self._admit[bucket] != k:
+                break
+            if not call.shape:
+                self._writing = k
+                return True
+            if call.shape not in MISSING_KEY_REPLIES:
+                break
+        return False
+
+    def _ride(self, k: int, batch: WriteBatch, encoded: bytes, call: Call) -> bool:
+        """Append a read to its write batch, unless that is full."""
+        if batch.full:
+            self.stopped = BATCH_FULL
+            return False
+        batch.append(encoded)
+        self._reserve(batch, call.returns_value)
+        names = self._names(k)
+        if self._items[-1][0] == WRITES:
+            self._items[-1] = (MIXED, k, (names, {}))
+        self._items[-1][2][1][len(names)] = MISSING_KEY_REPLIES[call.shape]
+        names.append(call.command.name)
+        self._riding = k
         return True
 
     def _read(self, subject: int, row_keys: list[bytes]) -> None:
@@ -400,16 +496,19 @@ class Parser:
         self.last_fast_command = name
         return True
 
-    def _emit(self) -> bool:
+    def _emit(self, following: _Following) -> bool:
         """Admit the command in `_args` or make it an item; return whether to continue."""
         args = self._args
         call = self.table.find(args) if self.fast else None
         admitted = False
         if call is not None:
             bulks = [b"$%d\r\n%b\r\n" % (len(arg), arg) for arg in (call.command.name, *args[1:])]
-            admitted = self._admit_call(call, b"*%d\r\n%b" % (len(args), b"".join(bulks)))
-            if self.stopped:
-                return False
+            encoded = b"*%d\r\n%b" % (len(args), b"".join(bulks))
+            admitted = self._admit_call(call, encoded, following)
+        if not admitted and not self.stopped and self._riding:
+            self.stopped = READS_FIRST
+        if self.stopped:
+            return False
         if not admitted:
             self._items.append((COMMAND, args, 0))
             self.last_fast_command = b""

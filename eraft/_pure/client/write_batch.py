@@ -34,6 +34,8 @@ class WriteBatch:
         self.large_rows: set[bytes] | None = None
         """The row keys of values that are large or may become so by a write on its way, None while
         they are not known. Commands that copy one of them are charged by their estimated cost."""
+        self.bucket_states: bytearray | None = None
+        """The state of each bucket in the group, None while they are not known."""
         self._limit_bytes = limit_bytes
         self._charged_bytes = 0
         self.waiters: list[Waiter] = []

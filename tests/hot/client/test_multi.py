@@ -126,16 +126,10 @@ def test_a_large_value_is_copied_by_no_plain_transaction(twin: Any, connection: 
     assert connection.parser.reserved_bytes > before_bytes
 
 
-@pytest.mark.parametrize("once", [False, True])
-def test_a_write_that_returns_a_value_is_not_composed(connection: Connection, once: bool) -> None:
+def test_a_write_that_returns_a_value_is_not_composed_with_a_token(connection: Connection) -> None:
     connection.batches[2].large_rows = set()
     for option, kind in ((b"XX", "WRITES"), (b"GET", "COMMAND")):
-        write = (b"SET", b"a", b"x", option)
-        data = (
-            MULTI + command(*write) + EXEC
-            if not once
-            else command(b"ERAFT.ONCE", b"a", b"t", *write)
-        )
+        data = command(b"ERAFT.ONCE", b"a", b"t", b"SET", b"a", b"x", option)
         assert connection.parse(data)[-1][0] == kind
 
 

@@ -1,0 +1,82 @@
+"""Compiled and pure parser agree on which reads ride, and on transactions with reads."""
+
+import random
+from typing import Any
+
+import pytest
+
+from eraft import limits
+from eraft._core.client import pending_replies as compiled_replies
+from eraft._core.client import resp as compiled
+from eraft._core.kv import row_codec
+from eraft._pure.client import pending_replies as pure_replies
+from eraft._pure.client import resp as pure
+from eraft.types import BUCKETS
+from tests.hot.parsing import PLAIN_COMMANDS, PREFIXES, Connection, command
+
+TWINS = ((compiled, compiled_replies), (pure, pure_replies))
+GET, SET = command(b"GET", b"a"), command(b"SET", b"a", b"v")
+REQUESTS = [
+    *["GET #"] * 6,
+    *("get #", "EXISTS #", "EXISTS # #", "STRLEN #", "GETRANGE # -1 1", "GET", "PING"),
+    *("SET # v", "SET # v", "SET # v GET", "APPEND # v", "DEL # b", "ERAFT.ONCE # t GET #"),
+    *("MULTI,GET #,SET # v,EXEC", "MULTI,APPEND # v,EXISTS #,SET # v GET,EXEC", "MULTI,GET #,EXEC"),
+]
+
+
+def connected(resp: Any, replies: Any) -> Connection:
+    connection = Connection(resp, lane_bytes=20_000)
+    parser = connection.parser
+    parser.table = resp.CommandTable(PLAIN_COMMANDS, wrappers=(b"MULTI", b"EXEC", b"ERAFT.ONCE"))
+    parser.admits_multi, parser.replies = True, replies.Queue(print, print, print, print)
+    for batch in connection.batches[1:]:
+        batch.large_rows = {row_codec.data_key(PREFIXES[1], b"{a}large")}
+        batch.bucket_states = bytearray(b"\1") * BUCKETS
+    return connection
+
+
+def random_input(rng: random.Random) -> bytes:
+    data = b""
+    for _ in range(rng.randrange(12)):
+        key = rng.choice(("a", "a", "a", "c", "b", "{a}large"))
+        for line in rng.choice(REQUESTS).replace("#", key).encode().split(b","):
+            data += line + b"\r\n" if rng.random() < 0.05 else command(*line.split())
+    return data
+
+
+def step(connection: Connection, seed: int, data: bytes) -> Any:
+    rng, parser = random.Random(seed), connection.parser
+    parser.replies.writing, parser.replies.riding = rng.choices((0, 0, 0, 1, 2), k=2)
+    parser.reserved_bytes = rng.choice((0, 0, limits.RESERVED_REPLY_BYTES - 20_000))
+    items = parser.feed_and_parse(data, rng.random() < 0.1)
+    batches = [(it.full, rng.random() < 0.5 and it.take(0)) for it in connection.batches[1:]]
+    sizes = parser.buffered_bytes, parser.reserved_bytes
+    return items, parser.stopped, sizes, batches, connection.calls
+
+
+def test_random_pipelines() -> None:
+    rng, kinds = random.Random(1), set()
+    for _ in range(300):
+        ours, theirs = (connected(*twin) for twin in TWINS)
+        data = random_input(rng)
+        cut = rng.randint(0, len(data))
+        for piece in (data[:cut], data[cut:], b"", b"", b""):
+            seed = rng.getrandbits(32)
+            found = step(ours, seed, piece)
+            assert found == step(theirs, seed, piece), data
+            kinds.update(item[0] for item in found[0])
+    assert {pure.MIXED, pure.ANSWERED, pure.READS} <= kinds
+
+
+@pytest.mark.parametrize("twins", TWINS, ids=["compiled", "pure"])
+@pytest.mark.parametrize(("excess", "kind"), [(0, pure.MIXED), (1, pure.READS)])
+def test_the_search_for_a_write_is_limited(twins: Any, excess: int, kind: int) -> None:
+    data = GET * (limits.READS_BEFORE_WRITE + excess) + SET
+    assert [item[0] for item in connected(*twins).parser.feed_and_parse(data, False)] == [kind]
+
+
+@pytest.mark.parametrize("twins", TWINS, ids=["compiled", "pure"])
+@pytest.mark.parametrize(("excess", "kind"), [(0, pure.WRITES), (1, pure.COMMAND)])
+def test_the_values_of_a_transaction_are_limited(twins: Any, excess: int, kind: int) -> None:
+    data = command(b"MULTI") + SET + GET * (limits.TRANSACTION_VALUES + excess) + command(b"EXEC")
+    assert connected(*twins).parser.feed_and_parse(data, False)[-1][0] == kind
