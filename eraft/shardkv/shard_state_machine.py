@@ -44,7 +44,7 @@ _KEYED: dict[bytes, tuple[Callable[..., Any], int]] = {
 }
 """Commands that are executed only where the bucket of their first key is served, with its index.
 
-That is 0 for movable keys. Only transactions have reads in the log."""
+That is 0 for movable keys. Reads are in the log if they ride, or belong to a transaction."""
 _LOOKS_AT_MANY = frozenset((b"BITOP", b"DEL", b"MSETNX", b"UNLINK"))
 """Writes that look at many keys."""
 

@@ -11,13 +11,14 @@ from eraft import limits
 from eraft._core.client.shared_state cimport Budget, MemoryBase, ReadsBase, SessionBase, TurnBase
 from eraft._core.client.fast_reads cimport count_replies, encode
 from eraft._core.client.write_batch cimport WriteBatch
-from eraft._core.client.resp cimport _ANSWERED, _COMMAND, _MOVED, _READS, _WRITES, Parser
+from eraft._core.client.resp cimport _ANSWERED, _COMMAND, _MIXED, _MOVED, _READS, _WRITES, Parser
 from eraft._core.client.pending_replies cimport Counts, Queue, PendingReply
 from eraft._core.kv.key_index cimport KeyIndex
 from eraft._core.kv.row_cache cimport RowCache, cached_row
 
 cdef Py_ssize_t _work_per_byte = limits.REQUEST_WORK_PER_BYTE
 cdef object _unknown = object()
+cdef int64_t _max_reserved_bytes = limits.RESERVED_REPLY_BYTES
 
 
 cdef class Callbacks:
@@ -106,6 +107,8 @@ cdef class ConnectionInput:
             return 0
         if self.replies.length() == 0:
             self.parser.reserved_bytes = 0
+        if self.memory.scarce:
+            self.parser.reserved_bytes += _max_reserved_bytes
         items = self.parser.take(data, size, self.reads > 0)
         budget.left_bytes -= size * _work_per_byte if items else size
         if items:
@@ -117,6 +120,8 @@ cdef class ConnectionInput:
     cpdef int admit(self, list items) except -1:
         cdef int kind
         cdef list names
+        cdef dict rides
+        cdef bytes prefix = b""
         cdef tuple item
         cdef WriteBatch batch
         cdef PendingReply pending
@@ -124,18 +129,22 @@ cdef class ConnectionInput:
             kind = item[0]
             if kind == _WRITES and <Py_ssize_t>item[1] < 0:
                 self._callbacks.on_queued(self, item[2])
-            elif kind == _WRITES:
+            elif kind == _WRITES or kind == _MIXED:
                 batch = self._batches[<Py_ssize_t>item[1]]
-                names = item[2]
+                if kind == _MIXED:
+                    names, rides = <tuple>item[2]
+                else:
+                    names, rides = item[2], None
                 deadline_s = self._turn.now_s + self._turn.answer_s
-                pending = self.replies.open(len(names), self.session.protocol, deadline_s)
-                pending.names = names
+                pending = self.replies.open_logged(
+                    item[1], names, rides, self.session.protocol, deadline_s
+                )
+                pending.prefix, prefix = prefix, b""
                 batch.enqueue(pending)
             elif kind == _READS:
                 self._read_keys(item[1], item[2])
             elif kind == _ANSWERED:
-                pending = self.replies.open(1, self.session.protocol, self._turn.now_s)
-                pending.put(item[1])
+                prefix = item[1]
             elif kind == _MOVED:
                 self._callbacks.on_redirected(self, item[1])
             elif kind == _COMMAND:

@@ -12,7 +12,7 @@ from typing import Generic, Literal, Protocol, Self, TypeVar
 from eraft import limits
 from eraft._pure.client import fast_reads
 from eraft._pure.client.pending_replies import Counts, PendingReply, Queue
-from eraft._pure.client.resp import ANSWERED, COMMAND, MOVED, READS, WRITES, Item, Parser
+from eraft._pure.client.resp import ANSWERED, COMMAND, MIXED, MOVED, READS, WRITES, Item, Parser
 from eraft._pure.client.shared_state import Budget, MemoryBase, ReadsBase, SessionBase, TurnBase
 from eraft._pure.client.write_batch import WriteBatch
 from eraft._pure.kv.key_index import KeyIndex
@@ -183,6 +183,8 @@ class ConnectionInput:
             return
         if not len(self.replies):
             self.parser.reserved_bytes = 0
+        if self.memory.scarce:  # as in `parse_input`
+            self.parser.reserved_bytes += limits.RESERVED_REPLY_BYTES
         items = self.parser.feed_and_parse(data, self.reads > 0)
         budget.left_bytes -= len(data) * (limits.REQUEST_WORK_PER_BYTE if items else 1)
         self.admit(items)
@@ -191,20 +193,23 @@ class ConnectionInput:
 
     def admit(self: Self, items: list[Item]) -> None:
         """Give fast-path commands their pending replies; pass all else to the slow path."""
+        prefix = b""
         for kind, subject, detail in items:
             if kind == WRITES and subject < 0:
                 self._callbacks.on_queued(self, detail)
-            elif kind == WRITES:
+            elif kind in (WRITES, MIXED):
                 batch = self._batches[subject]
                 assert batch is not None, "the parser admits commands only where there is a batch"
                 deadline_s = self._turn.now_s + self._turn.answer_s
-                pending = self.replies.open(len(detail), self.session.protocol, deadline_s)
-                pending.names = detail
+                names, rides = detail if kind == MIXED else (detail, None)
+                protocol = self.session.protocol
+                pending = self.replies.open_logged(subject, names, rides, protocol, deadline_s)
+                pending.prefix, prefix = prefix, b""
                 batch.enqueue(pending)
             elif kind == READS:
                 self._read_keys(subject, detail)
-            elif kind == ANSWERED:
-                self.replies.open(1, self.session.protocol, self._turn.now_s).fill(subject)
+            elif kind == ANSWERED:  # the client has sent EXEC already, so one send is enough
+                prefix = subject
             elif kind == MOVED:
                 self._callbacks.on_redirected(self, subject)
             elif kind == COMMAND:

@@ -5,6 +5,7 @@ The rules that the table follows from:
 - Commands take effect in the order in which they were sent. One of them may be held, until the
   connection is resumed. Nothing behind it is parsed.
 - A write, and a command that asks the metaserver, waits until the reads before it are answered.
+  Riding reads have their own rules, in the parser.
 - A read that has to wait once more can get a later read index than the reads behind it. These wait
   for it, too, and nothing is parsed until all reads are answered.
 

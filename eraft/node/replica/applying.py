@@ -115,8 +115,12 @@ class Applying:
         turn = self._turn
         duration_s = turn.now_s - proposal.proposed_s
         turn.timings.commits.add(duration_s)
-        turn.timings.writes.add(duration_s, len(replies))
+        ridden = turn.counts.ridden
         self._replica.resolve(proposal, replies)
+        reads = turn.counts.ridden - ridden
+        if reads:
+            turn.timings.reads.add(duration_s, reads)
+        turn.timings.writes.add(duration_s, len(replies) - reads)
 
     def advance(self) -> None:
         """Apply entries up to the limits of one turn."""
