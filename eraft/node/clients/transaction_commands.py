@@ -63,6 +63,8 @@ def on_queued(connection: Connection, names: list[bytes]) -> None:
     session = connection.session
     assert session.transaction is not None, "the parser has its write batch"
     session.transaction.on_queued(names, connection.parser.queue_bucket)
+    for name in names:
+        connection.service.statistics.count_call(name)
     pending = connection.replies.open(len(names), session.protocol, connection.turn.now_s)
     pending.fill(_QUEUED_LINE * len(names))
 
