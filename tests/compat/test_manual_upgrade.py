@@ -123,6 +123,7 @@ def test_the_manual_upgrades_the_previous_release(
     assert "!!" not in status
     with connect(local) as client:
         key = use_what_is_new(client, local)
+        let_reads_ride(client, key)
     commits = {group["gid"]: group["commit"] for group in local.status()["groups"]}
     wait_until(lambda: agree(local, commits), "old and new replicas have the same digests")
 
@@ -157,6 +158,14 @@ def agree(local: Local, commits: dict[int, int]) -> bool:
         if others != [first, first] or first["index"] < commits[group["gid"]]:
             return False
     return True
+
+
+def let_reads_ride(client: RedisCluster, key: str) -> None:
+    """Let the leader of a key log reads, which the previous release has only in transactions."""
+    own, missing = f"{{{key}}}own", f"{{{key}}}missing"
+    pipeline = client.get_node_from_key(key).redis_connection.pipeline(transaction=False)
+    pipeline.get(own).set(own, 1, ex=900).get(own).exists(own).ttl(own).pttl(missing).touch(own)
+    assert pipeline.execute() == [None, True, b"1", 1, 900, -2, 1]
 
 
 def use_what_is_new(client: RedisCluster, local: Local) -> str:

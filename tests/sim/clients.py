@@ -328,7 +328,8 @@ class SimulatedClient:
             self.histories.remove(key, operation)
             found = MOVED.match(error)
             return int(found[1]) if found else int(self.rng.choice(self.world.ids))
-        if error != b"TIMEOUT outcome unknown":
+        only_reads = operation.name == "GET" and key in self.histories.texts
+        if error != b"TIMEOUT outcome unknown" or only_reads:
             raise Violation(f"answers: {operation} is answered {error!r}")
         # Reads that were sent behind this command no longer wait for it (seed 98).
         operation.connection = 0

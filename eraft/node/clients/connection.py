@@ -25,7 +25,7 @@ from eraft.node.clients.client_states import (
 )
 from eraft.node.clients.paused_router import Paused
 from eraft.node.clients.service import Service
-from eraft.node.replica.proposals import NEVER
+from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, NOT_APPLIED, OUTCOME_UNKNOWN
 from eraft.node.routing import router
 from eraft.node.session.query_buffer import QueryBuffer
 from eraft.node.session.reply_queue import ClientMemory, PendingReply, ReplyQueue, do_nothing
@@ -43,6 +43,11 @@ _WATCHED_KEY_BYTES = 112
 """The same for a watched key, with its version."""
 _NO_COMMANDS = resp.CommandTable(())
 """The fast-path commands of a client without permissions."""
+_READ_ERRORS = {
+    OUTCOME_UNKNOWN: CLUSTER_DOWN,
+    NOT_APPLIED: resp.ReplyError(b"TRYAGAIN The read was not executed, the leader has changed"),
+}
+"""The errors of riding reads, by that of their entry. A read can always be sent again."""
 
 Held: TypeAlias = tuple[CommandSpec | None, list[bytes], float, Account | None]
 """A held command: its declaration (None before the lookup), its arguments, when its turn came, and
@@ -93,6 +98,8 @@ class Connection(connection_input.ConnectionInput):
         replies.session = session
         replies.counts = turn.counts
         replies.on_watch_failed = self.on_watch_failed
+        replies.read_errors = _READ_ERRORS
+        parser.replies = replies
         super().__init__(
             parser, replies, batches, session, turn, memory, turn.counts, FastPathReads, callbacks
         )
@@ -266,7 +273,9 @@ class Connection(connection_input.ConnectionInput):
                 self._pause()
                 self.service.waiting.hold(self)
                 return
-            if self.memory.scarce:  # writes that return values have to take the slow path
+            if not len(replies) and not large:
+                parser.reserved_bytes = 0
+            if self.memory.scarce:  # no read rides, and writes that return values are handed out
                 parser.reserved_bytes = max(parser.reserved_bytes, limits.RESERVED_REPLY_BYTES)
             # The parser says again why it stops: the write batch may have space by now.
             before_bytes = parser.buffered_bytes
@@ -278,7 +287,10 @@ class Connection(connection_input.ConnectionInput):
                     return
                 self._feed(self.backlog)
             self.admit(items)
-            if parser.stopped == resp.READS_FIRST and self.reads:
+            if parser.stopped == resp.READS_FIRST and replies.riding:
+                self._pause()
+                replies.on_ridden = self.resume_later
+            elif parser.stopped == resp.READS_FIRST and self.reads:
                 self._pause()
             elif parser.stopped == resp.BATCH_FULL:
                 self._pause()

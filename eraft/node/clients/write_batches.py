@@ -64,6 +64,7 @@ class WriteBatches:
     def update(self, shard: ShardReplica) -> None:
         """Admit fast-path writes to exactly the buckets that the replica serves now."""
         number = self._numbers[shard.gid]
+        shard.batch.bucket_states = shard.state_machine.ownership.states
         if number <= limits.WRITE_BATCHES:
             admits = shard.serving and shard.refusal is None and not self._paused
             Router.admit_table(self.admit, number, shard, admits)
