@@ -54,3 +54,15 @@ def test_entries_of_the_metaserver_keep_their_effect(name: str) -> None:
     for number, entry in enumerate(GROUPS[name], start=1):
         machine.apply(rows, number, 1, entry.commands[0][0], None)
         assert rows.digest == entry.digest, changed(name, number, entry)
+
+
+def test_riding_reads_leave_the_digests_that_a_release_had_without_them() -> None:
+    """Released nodes skip such reads as followers, or answer them to nobody as unknown."""
+    entries = max((it for name, it in GROUPS.items() if METASERVER not in name), key=len)
+    group = Group(own=None)
+    for entry in entries:
+        keys = [args[1] for args in entry.commands if len(args) > 1]
+        reads = [[name, key] for key in keys for name in (b"GET", b"EXISTS", b"TTL", b"PTTL")]
+        group.wall_ms = entry.time_ms
+        group.entry(*reads, *entry.commands, *reads)
+        assert group.rows.digest == entry.digest, text(entry.commands)
