@@ -353,6 +353,18 @@ ANSWER_WORK_BYTES = 8 * MIB  # of the requests that are started or continued in 
 CLIENT_WORK_BYTES = 1 * MIB  # of those requests of one connection
 LIGHT_INPUT_BYTES = 4 * KIB  # a connection that waits with no more than this is resumed first
 
+# Prefetching of rows that the page cache does not have
+FAST_READ_S = 50e-6  # a read of a small row that takes longer has probably waited for the disk
+FAST_READ_BYTES_PER_S = 512 * MIB  # a larger row may take so much longer
+SLOW_READS_S = 0.004  # of waits for the disk that fast reads have not made up for: it begins
+PREFETCH_PROBE_TICKS = 10  # between two reads on the event loop, which show if it is still needed
+PREFETCH_TICKS = 100  # in which the event loop has not waited for the disk: it ends
+DISK_WAIT_WORK_BYTES = 2 * MIB  # of a read for which the event loop has waited
+PREFETCH_THREADS = 8
+PREFETCH_BATCH_ROWS = 16  # that a thread reads in one call, one after the other
+LOOKAHEAD_ROWS = 2 * 1024  # of a replica's committed entries, that wait for a thread
+LOOKAHEAD_COMMANDS = 1024  # and keys, that a replica scans in a turn: takes 2 ms
+
 # Comparing the replicas of a group
 CHECK_TICKS = 100
 CHECK_QUIET_INTERVALS = 60  # between two checks of an idle group

@@ -213,8 +213,8 @@ class ShardStateMachine:
     def execute(self, replies: list[Any] | None, work_bytes: int) -> bool:
         """Execute commands of the entry that has begun; return whether all are done.
 
-        This returns after `work_bytes` of work, however much of the entry is left. Each reply is a
-        `resp` value or a `NotOwned`.
+        This returns after `work_bytes` of work or a wait for the disk, however much of the entry is
+        left. Each reply is a `resp` value or a `NotOwned`.
         """
         rows, entry = self.rows, self._entry
         payload = entry.payload
@@ -233,7 +233,7 @@ class ShardStateMachine:
             if not self._execute_next(replies, stop_bytes):
                 break
             work_bytes = stop_bytes - rows.work_bytes
-            if work_bytes <= 0:
+            if work_bytes <= 0 or rows.store.read_times.waited:
                 break
         if entry.offset < end:
             return False

@@ -56,6 +56,11 @@ def has_absent_key(watched: bytes) -> bool:
     return bool(watched) and any(version < 0 for _, version in _decode(watched)[1])
 
 
+def watched_keys(watched: bytes) -> list[bytes]:
+    """Return the encoded keys."""
+    return [key for key, _ in _decode(watched)[1]] if watched else []
+
+
 def changed(view: View, watched: bytes, epoch: int) -> bool:
     """Return whether a key may have changed since it was watched.
 

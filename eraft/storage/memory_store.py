@@ -8,6 +8,7 @@ from typing import cast
 from eraft._impl import row_codec as codec
 from eraft.errors import StorageError
 from eraft.storage.cache import Head, first_rows, head_of
+from eraft.storage.read_times import ReadTimes
 from eraft.storage.token_filters import TokenFilters
 
 _Undo = list[tuple[bytes, bytes | None]]
@@ -50,6 +51,7 @@ class MemoryStore:
 
     def __init__(self) -> None:
         self.token_filters = TokenFilters()
+        self.read_times = ReadTimes()
         self.copied_bytes = 0
         self._rows: dict[bytes, bytes] = {}
         self._keys: list[bytes] = []

@@ -28,6 +28,7 @@ from eraft.errors import StorageError, StoreStalled
 from eraft.storage.cache import Head, first_rows, head_of
 from eraft.storage.filters import lacks_filter
 from eraft.storage.key_ranges import Range, add_range
+from eraft.storage.read_times import ReadTimes
 from eraft.storage.token_filters import TokenFilters
 
 WRITE_BUFFER_BYTES = 8 * limits.MIB
@@ -190,6 +191,7 @@ class RocksStore:
         self._refusals = 0
         """The number of batches refused since the last accepted one."""
         self.token_filters = TokenFilters()
+        self.read_times = ReadTimes()
         self.copied_bytes = 0
         """Total size of the rows that were read from the database since they were not cached."""
         self._scans: weakref.WeakSet[RocksScan] = weakref.WeakSet()
@@ -233,10 +235,15 @@ class RocksStore:
 
     def _read(self, key: bytes) -> bytes | None:
         """Return the value of `key` from the database. All reads but scans pass through here."""
+        times = self.read_times
+        started_s = times.clock()
         try:
             value: bytes | None = self._database.get(key)
         except Exception as error:
             raise StorageError(f"{self.path}: cannot read: {error}") from error
+        duration_s = times.clock() - started_s
+        if duration_s > limits.FAST_READ_S or times.late_s:
+            times.add(duration_s, len(value or b""))
         return value
 
     def head(self, key: bytes) -> Head | None:
@@ -253,6 +260,14 @@ class RocksStore:
         The list ends early once its values have more than limits.ROWS_FETCHED_BYTES.
         """
         return first_rows(keys, self.get)
+
+    def prefetch(self, keys: list[bytes]) -> None:
+        """Bring the blocks of these rows into the caches of RocksDB and of the kernel.
+
+        Any thread may call it until `close`. With a list, rocksdict reads without the GIL.
+        """
+        with suppress(Exception):  # the `get` that follows reports it
+            self._database.get([*keys])
 
     def scan(self, start: bytes, end: bytes, *, verify: bool = True) -> RocksScan:
         """Return the rows with start <= key < end in key order, as of now.

@@ -48,6 +48,8 @@ cdef const unsigned char *_apply(
             if replies is not None:
                 replies.append(reply)
             pos = next_pos
+            if key.fetched and key._rows.store.read_times.waited:
+                break
     except SlowPath:
         pass
     return pos
