@@ -1,0 +1,46 @@
+"""Rows that are to be prefetched; `disk/prefetching.py` puts them into batches for the shell."""
+
+from collections import deque
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+from eraft.storage.replica_rows import ReplicaRows
+
+
+class Prefetch:
+    """The rows for one read or entry. `on_done` is called once all of them are prefetched.
+
+    Once `is_wanted` returns False, the remaining rows are dropped, and nothing is called.
+    """
+
+    __slots__ = ("is_wanted", "keys", "left", "on_done", "rows")
+
+    def __init__(
+        self,
+        rows: ReplicaRows,
+        keys: list[bytes],
+        is_wanted: Callable[[], bool],
+        on_done: Callable[[], None],
+    ) -> None:
+        self.rows = rows
+        self.keys = deque(dict.fromkeys(keys))
+        """The keys that are in no batch yet."""
+        self.left = len(self.keys)
+        """The number of rows that are not prefetched yet."""
+        self.is_wanted = is_wanted
+        self.on_done = on_done
+
+
+@dataclass(slots=True)
+class PrefetchBatch:
+    """The rows that a thread reads in one call, each with the prefetch that wants it."""
+
+    keys: list[bytes] = field(default_factory=list)
+    prefetches: list[Prefetch] = field(default_factory=list)
+    full: bool = False
+
+
+def cold_keys(rows: ReplicaRows, keys: list[bytes]) -> list[bytes]:
+    """Return the keys whose rows may have to be read from the disk."""
+    unwritten, cached = rows.rows, rows.store.cached
+    return [key for key in keys if key not in cached and key not in unwritten]
