@@ -13,8 +13,10 @@ from typing import NamedTuple
 
 from eraft import limits
 from eraft.errors import LogCorrupt, StorageError, StoreStalled
+from eraft.net.prefetch_threads import PrefetchThreads
 from eraft.net.shell import Shell
 from eraft.node.options import NodeOptions
+from eraft.node.prefetches import PrefetchBatch
 from eraft.storage.directory import DataDirectory
 from eraft.storage.log_files import DiskFiles
 from eraft.storage.replica_rows import RocksStore
@@ -69,7 +71,7 @@ def _recover_log(files: DiskFiles, options: LogOptions) -> tuple[WriteAheadLog |
 
 
 class DiskWork:
-    """Prepares the segments of the log, and flushes and compacts the store."""
+    """Prepares the segments of the log, flushes and compacts the store, and prefetches rows."""
 
     def __init__(self, shell: Shell, disk: Disk) -> None:
         self._shell = shell
@@ -80,6 +82,8 @@ class DiskWork:
         self._flusher = ThreadPoolExecutor(1, "eraft-flush")
         self._preparer = ThreadPoolExecutor(1, "eraft-segment")
         self._compactor = ThreadPoolExecutor(1, "eraft-compact")
+        self._prefetcher = PrefetchThreads(shell, disk.store)
+        disk.store.read_times.clock = time.monotonic
         self._compact_s = 0.0
         """When the next compaction may begin."""
         self._loop.add_reader(shell.log_writer, shell.poll_log_writer)
@@ -121,6 +125,10 @@ class DiskWork:
 
         self._loop.run_in_executor(self._flusher, self._store.flush).add_done_callback(finished)
 
+    def prefetch(self, batches: list[PrefetchBatch]) -> None:
+        """Read rows ahead of the event loop, and tell the node when that is done."""
+        self._prefetcher.submit(batches)
+
     def measure(self) -> None:
         """Tell the node how much space is free, and do what waits for space or time."""
         self._shell.node.on_free_disk(self._disk.directory.free_bytes())
@@ -151,6 +159,7 @@ class DiskWork:
         watchdog.start()
         self._loop.remove_reader(self._shell.log_writer)
         await self._loop.run_in_executor(None, self._shell.log_writer.close)
+        await self._loop.run_in_executor(None, self._prefetcher.close)
         try:
             if clean:
                 watchdog.cancel()

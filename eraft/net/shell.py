@@ -17,6 +17,7 @@ from eraft.net.clock import Clock
 from eraft.node.node import Node
 from eraft.node.outputs import Outputs
 from eraft.node.peers import handshake
+from eraft.node.prefetches import PrefetchBatch
 from eraft.node.session.reply_queue import ClientMemory
 from eraft.storage.write_ahead_log import WriteRequest
 
@@ -55,6 +56,8 @@ class Disk(Protocol):
     def prepare_segments(self) -> None: ...
 
     def flush_store(self) -> None: ...
+
+    def prefetch(self, batches: list[PrefetchBatch]) -> None: ...
 
 
 class Shell:
@@ -336,6 +339,8 @@ class Shell:
             self.links.follow_table()
         if outputs.flush:
             self.disk_work.flush_store()
+        if outputs.prefetches:
+            self.disk_work.prefetch(outputs.prefetches)
 
     def _on_linger_timer(self) -> None:
         self._linger_until_s = inf

@@ -27,6 +27,7 @@ from eraft.node.clients.service import Service
 from eraft.node.disk.flushing import Flushing
 from eraft.node.disk.generations import Generations
 from eraft.node.disk.journal import Journal
+from eraft.node.disk.prefetching import Prefetching
 from eraft.node.disk.writing import Writing
 from eraft.node.leading.leadership import Leadership
 from eraft.node.leading.planner import Planner
@@ -128,6 +129,7 @@ class Node:
             options.log_retention_bytes,
         )
         self.generations = Generations(store)
+        self.prefetching = Prefetching(turn, store)
 
         self.leadership = Leadership(self, self.router, self.gossip, self.disk_space, self.replicas)
         self.ticking = Ticking(self, self.leadership, self.replicas)
@@ -256,6 +258,7 @@ class Node:
     def tick(self) -> None:
         """Let one tick pass, of limits.TICK_S or as configured."""
         self.writing.tick()
+        self.prefetching.tick()
         self.ticking.tick()
         self.meta.tick()
         self.catalog.tick()
@@ -386,6 +389,8 @@ class Node:
             outputs.record = self.journal.next_record()
         outputs.peers_changed, self.peers_changed = self.peers_changed, False
         outputs.flush = woken and self.flushing.begin()
+        if woken:
+            outputs.prefetches = self.prefetching.take_batches()
         record = outputs.record
         is_long = record is not None and len(record.data) >= limits.LONG_RECORD_BYTES
         self._long_turn = is_long and not self._long_turn  # never two turns in a row
