@@ -25,6 +25,8 @@ class Conditions:
     """How long a node takes to notice that the other end of a connection is gone."""
     disk_us: Span = (0, 0)
     flush_us: Span = (0, 0)
+    read_us: Span = (0, 0)
+    """How long a prefetch takes. If it takes time, nodes find their reads slow now and then."""
     turn_us: Span = (0, 0)
     """The delay between an event and the node's turn."""
 

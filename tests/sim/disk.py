@@ -27,6 +27,15 @@ class FaultyStore(MemoryStore):
     def __init__(self) -> None:
         super().__init__()
         self.stalls = False
+        self.warm: set[bytes] = set()
+        """The keys that were prefetched, and still count as cached."""
+
+    @property
+    def cached(self) -> dict[bytes, bytes | None]:
+        """All rows, but only the `warm` ones while reads are slow."""
+        if not self.read_times.slow:
+            return super().cached
+        return {key: self._rows.get(key) for key in self.warm}
 
     def copy(self) -> FaultyStore:
         """Return another store with the same rows, all of them durable."""

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from eraft.errors import StorageError
 from eraft.node.peers import handshake
+from eraft.node.prefetches import PrefetchBatch
 from eraft.storage.segments import Preparation
 from eraft.storage.write_ahead_log import WriteRequest
 from tests.sim.disk import PowerFails
@@ -19,6 +20,11 @@ if TYPE_CHECKING:
 ANSWERS_SHARE = 0.5
 """Of the records whose answers the log writer sends itself."""
 
+SLOW_SHARE = 0.3
+"""Of the seconds in which a node finds its reads slow, if prefetches take time."""
+WARM_SHARE = 0.3
+"""Of the batches whose rows count as cached until the next second."""
+
 PREPARATION_STEPS = (0, 8)
 """How many changes an interrupted preparation of a segment has made."""
 
@@ -26,7 +32,7 @@ Action = tuple[Callable[..., None], tuple[Any, ...]]
 
 
 class DiskWork:
-    """The log writers, segment preparers and flushes of all nodes, as events of the world."""
+    """The log writers, segment preparers, flushes and prefetches of all nodes, as events."""
 
     def __init__(self, world: World) -> None:
         self._world = world
@@ -62,6 +68,9 @@ class DiskWork:
             node.on_free_disk(disk.free_bytes)
         if not node.quarantined:
             node.log.retry_preparation()
+        if self._world.conditions.read_us[1]:
+            disk.store.warm.clear()
+            disk.store.read_times.slow |= self._world.rng.random() < SLOW_SHARE
 
     def write(self, node_id: int, request: WriteRequest) -> None:
         """Write a record and sync it."""
@@ -82,6 +91,12 @@ class DiskWork:
         batches = world.disks[node_id].store.batches
         delay_us = world.rng.within(world.conditions.flush_us)
         world.later(delay_us, node_id, self._flushed, node_id, batches)
+
+    def prefetch(self, node_id: int, batch: PrefetchBatch) -> None:
+        """Prefetch a batch of rows; batches may overtake each other."""
+        world = self._world
+        delay_us = world.rng.within(world.conditions.read_us)
+        world.later(delay_us, node_id, self._prefetched, node_id, batch)
 
     def prepare(self, node_id: int, preparation: Preparation) -> None:
         """Prepare a segment of the log."""
@@ -130,6 +145,14 @@ class DiskWork:
             self._world.disks[node_id].store.flushed(batches)
             with self._world.acting(node_id) as node:
                 node.on_store_flushed()
+
+    def _prefetched(self, node_id: int, batch: PrefetchBatch) -> None:
+        if self._answers(node_id, self._prefetched, batch):
+            world = self._world
+            if not world.conditions.read_us[1] or world.rng.random() < WARM_SHARE:
+                world.disks[node_id].store.warm.update(batch.keys)
+            with world.acting(node_id) as node:
+                node.prefetching.on_prefetched(batch)
 
     def _prepare(self, node_id: int, preparation: Preparation) -> None:
         if not self._answers(node_id, self._prepare, preparation):

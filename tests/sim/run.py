@@ -52,6 +52,9 @@ WATCHES_EVERY = 3
 WATCHERS = 4
 TOKENS_EVERY = 2
 """In one seed in so many a client repeats its requests until they are answered."""
+SLOW_READS_EVERY = 5
+"""In one seed in so many the rows are not in the page cache, and have to be prefetched."""
+READ_US = (100, 30_000)
 REPLACE_TICKS = 1200
 KEYS_LOADED = 2
 """So few keys at a time learns a replica after a start: there are few."""
@@ -111,6 +114,8 @@ class Simulation:
         self._choose_ways(conditions)
         start = replace(conditions, drop=0.0, duplicate=0.0, late=0.0, spike_chance=0.0)
         self.world = self._open(start)
+        if seed % SLOW_READS_EVERY == 4:
+            conditions.read_us = READ_US
         self.world.trace_lines = trace_lines
         self.world.trace(f"seed {seed}: {conditions}")
         self.world.conditions = conditions

@@ -356,6 +356,8 @@ class World(Timeline):
         self._carry_out(node_id, node, outputs)
         if outputs.flush:
             self._disk_work.flush(node_id)
+        for batch in outputs.prefetches or ():
+            self._disk_work.prefetch(node_id, batch)
         try:
             self._apply(node_id, node)
         except StorageError as error:

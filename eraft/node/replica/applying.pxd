@@ -8,13 +8,13 @@ from eraft.node.turn cimport Turn
 
 @cython.final
 cdef class Applying:
-    cdef object _replica, _rows, _members
+    cdef object _replica, _rows, _members, _read_times
     cdef Turn _turn
     cdef EntryLog _entries
     cdef Proposals _proposals
     cdef public int64_t applied, applied_term, up_to
     cdef public bint retired
-    cdef public object execute_fast_path
+    cdef public object execute_fast_path, look_ahead
     cdef list _replies
 
     cdef bint is_behind(self) except -1
@@ -23,9 +23,9 @@ cdef class Applying:
     @cython.locals(
         first=int64_t, index=int64_t, size_bytes=int64_t, before_bytes=int64_t, proposal=Proposal
     )
-    cdef int64_t _apply_fast(self, int64_t limit_bytes) except -1
+    cdef int64_t _apply_fast(self, int64_t last, int64_t limit_bytes) except -1
 
     cdef _answer(self, Proposal proposal, list replies)
 
-    @cython.locals(slice_bytes=int64_t, run_bytes=int64_t, done_bytes=int64_t)
+    @cython.locals(slice_bytes=int64_t, run_bytes=int64_t, done_bytes=int64_t, last=int64_t)
     cpdef advance(self)

@@ -47,6 +47,9 @@ class Applying:
             Callable[[int, bytes, list[Any] | None, int], tuple[int, int, int]] | None
         ) = None
         """See `ShardStateMachine`; other state machines have none."""
+        self.look_ahead: Callable[[int, int], int] | None = None
+        """See `Lookahead.advance`; only the rows of shardkv are prefetched."""
+        self._read_times = replica.rows.store.read_times
         self._replies: list[Any] | None = None
         """The replies so far of an entry that is applied in part."""
 
@@ -69,17 +72,17 @@ class Applying:
             and not rows.partial
             and len(rows.rows) < limits.WRITE_BEHIND_ROWS
             and rows.size_hint < limits.WRITE_BEHIND_BYTES
+            and not self._read_times.slow
         ):
-            self._apply_fast(limits.APPLY_SLICE_BYTES)
+            self._apply_fast(self.up_to, limits.APPLY_SLICE_BYTES)
 
-    def _apply_fast(self, limit_bytes: int) -> int:
-        """Apply the next entries that have compiled handlers; only one if it may have waiters.
+    def _apply_fast(self, last: int, limit_bytes: int) -> int:
+        """Apply entries up to `last` that have compiled handlers; only one if it may have waiters.
 
         Return the size of their payloads.
         """
         rows, entries, proposals = self._rows, self._entries, self._proposals
         first = self.applied + 1
-        last = self.up_to
         if self.execute_fast_path is None or first < entries.first_index:
             return 0
         proposal: Proposal | None = None
@@ -135,9 +138,16 @@ class Applying:
             replica.host.writing.write(rows)
             budget.left_bytes -= before_bytes - rows.size_hint
         run_bytes = slice_bytes
-        while self.applied < self.up_to and slice_bytes > 0 and budget.left_bytes > 0:
+        last, times = self.up_to, self._read_times
+        if times.slow:
+            times.waited = False
+            if self.look_ahead is not None:
+                last = self.look_ahead(self.applied, last)
+        while self.applied < last and slice_bytes > 0 and budget.left_bytes > 0:
+            if times.waited:
+                break  # the next turn prefetches
             if not rows.partial and self.execute_fast_path is not None:
-                done_bytes = self._apply_fast(min(run_bytes, slice_bytes))
+                done_bytes = self._apply_fast(last, min(run_bytes, slice_bytes))
                 if self.retired:
                     return
                 slice_bytes -= done_bytes
@@ -145,7 +155,7 @@ class Applying:
                     continue
             run_bytes = 1  # one at a time: otherwise those that follow are copied again and again
             before_bytes, index = rows.work_bytes, self.applied + 1
-            term, kind, payload = self._entry(index)
+            term, kind, payload = self.entry(index)
             slice_bytes -= len(payload)
             if not self._apply(index, term, kind, payload):
                 return
@@ -156,7 +166,7 @@ class Applying:
             rows.set_applied(index, term, replica.clock_ms)
             if self._members.removed:
                 break
-        if self.is_behind():
+        if self.applied < last:
             turn.touch(replica)
 
     def _apply(self, index: int, term: int, kind: int, payload: bytes) -> bool:
@@ -189,7 +199,8 @@ class Applying:
             self._answer(proposal, replies)
         return True
 
-    def _entry(self, index: int) -> tuple[int, int, bytes]:
+    def entry(self, index: int) -> tuple[int, int, bytes]:
+        """Return term, kind and payload of a committed entry that is not applied yet."""
         replica, entries = self._replica, self._entries
         if index >= entries.first_index:
             return entries.term(index), entries.kind(index), entries.payload(index)

@@ -1,4 +1,4 @@
-"""Reads deferred by the work budget."""
+"""Reads deferred by the work budget, or until their rows are prefetched."""
 
 from __future__ import annotations
 
@@ -14,19 +14,38 @@ class ReadBacklog:
     def __init__(self) -> None:
         self.small: dict[ReadClient, list[Read]] = {}
         self.large: dict[ReadClient, list[Read]] = {}
+        self.parked: dict[ReadClient, list[Read]] = {}
+        """Clients that have no turn, as their first read waits for its rows."""
 
     def __bool__(self) -> bool:
         return bool(self.small or self.large)
 
     def __contains__(self, client: ReadClient) -> bool:
-        return client in self.small or client in self.large
+        return client in self.small or client in self.large or client in self.parked
 
     def add(self, read: Read, again: bool = False) -> None:
         """Queue a read behind those of its client, or before them if it has to be served again."""
         client = read.client
         is_large = client in self.large or (client.reads_large and client not in self.small)
-        reads = (self.large if is_large else self.small).setdefault(client, [])
+        queues = self.parked if client in self.parked else self.large if is_large else self.small
+        reads = queues.setdefault(client, [])
         reads.insert(0 if again else len(reads), read)
+
+    def park(self, read: Read) -> list[Read]:
+        """Hold a read whose turn it was until `resume`; return the later ones, which wait too."""
+        client = read.client
+        later = self.small.pop(client, []) + self.large.pop(client, [])
+        self.parked[client] = [read, *later]
+        return later
+
+    def is_parked(self, read: Read) -> bool:
+        """Return whether the reads of its client wait for this one."""
+        reads = self.parked.get(read.client)
+        return reads is not None and reads[0] is read
+
+    def resume(self, client: ReadClient) -> None:
+        """Let a parked client have its turns again."""
+        (self.large if client.reads_large else self.small)[client] = self.parked.pop(client)
 
     def pop(self) -> Read:
         """Take out the read whose turn it is."""
@@ -40,8 +59,10 @@ class ReadBacklog:
 
     def take(self, now_s: float = float("inf")) -> list[Read]:
         """Take out the reads whose deadline is not after `now_s`, by default all."""
+        for client in [it for it, reads in self.parked.items() if reads[0].deadline_s <= now_s]:
+            self.resume(client)
         taken: list[Read] = []
-        for queues in (self.small, self.large):
+        for queues in (self.small, self.large, self.parked):
             for client, reads in list(queues.items()):
                 taken += [read for read in reads if read.deadline_s <= now_s]
                 reads[:] = [read for read in reads if read.deadline_s > now_s]

@@ -188,7 +188,7 @@ class ReadQueue(shared_state.ReadsBase):
 
     def expire(self, now_s: float) -> None:
         """Answer reads whose deadline has passed, wherever they wait."""
-        if self.backlog:
+        if self.backlog or self.backlog.parked:
             _each(self.backlog.take(now_s), lambda read: read.expire())
         if not (self.behind_writes or self._asked or self.confirmed):
             return

@@ -8,6 +8,7 @@ from typing import Any, Protocol
 
 from eraft import limits
 from eraft._impl import entry_log, resp
+from eraft.node.disk.prefetching import Prefetching
 from eraft.node.peers.clocks import agreed_by
 from eraft.node.peers.gossip import GroupTime
 from eraft.node.replica.disk_space import DiskSpace
@@ -16,6 +17,7 @@ from eraft.node.replica.replica import Replica
 from eraft.node.replica.replica_host import ReplicaHost
 from eraft.node.shards.bucket_loads import Loads
 from eraft.node.shards.group_clock import GroupClock
+from eraft.node.shards.lookahead import Lookahead
 from eraft.node.turn import Job
 from eraft.shardkv.ownership import Ownership
 from eraft.shardkv.shard_state_machine import ShardStateMachine, check_row
@@ -29,6 +31,7 @@ class ShardHost(ReplicaHost, Protocol):
     """The additional interface of a node to the replica of a data group."""
 
     disk_space: DiskSpace
+    prefetching: Prefetching
 
     def claim(self, gid: int, ownership: Ownership) -> list[bytes] | None:
         """Return the command by which a group takes its first buckets, None if it has them."""
@@ -65,7 +68,8 @@ class ShardBase(Replica):
         self.reads.ownership = self.state_machine.ownership
         self.batch = self._new_batch()
         self._clock = GroupClock(self.turn.now_s)
-        self.applying.execute_fast_path = self.state_machine.execute_fast_path
+        self.read_times = rows.store.read_times
+        self._equip_applying()
         self._load_keys()
 
     def check_row(self, key: bytes, row: bytes) -> None:
@@ -77,10 +81,14 @@ class ShardBase(Replica):
         # Reads that were admitted before have row keys of the old generation.
         self.state_machine.ownership.version = version + 1
         self.reads.ownership = self.state_machine.ownership
-        self.applying.execute_fast_path = self.state_machine.execute_fast_path
+        self._equip_applying()
         self._load_keys()
         self.batch = self._new_batch()
         self.host.on_batch_replaced(self.gid)
+
+    def _equip_applying(self) -> None:
+        self.applying.execute_fast_path = self.state_machine.execute_fast_path
+        self.applying.look_ahead = Lookahead(self, self.host.prefetching).advance
 
     def _load_keys(self) -> None:
         """Fill the index of the keys, some in each turn, unless it knows all already.

@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import Protocol, TypeAlias
 
 from eraft import limits
 from eraft._impl import connection_input, fast_reads, pending_replies, resp
+from eraft._impl import row_codec as codec
 from eraft.fast_syntax import ReplyShape, range_of
+from eraft.node.prefetches import Prefetch, cold_keys
 from eraft.node.replica.proposals import CLUSTER_DOWN, NOT_APPLIED
 from eraft.node.replica.read_request import ReadClient
 from eraft.node.session.reply_queue import ClientMemory, PendingReply, ReplyQueue
 from eraft.node.session.session import Session
 from eraft.node.shards.shard_base import ShardBase
+from eraft.shardkv.keys_read import keys_read
 from eraft.shardkv.shard_state_machine import ClockBehind, TurnOver
 from eraft.shardkv.watching import Watched
 from eraft.storage.replica_rows import ReplicaRows
@@ -108,8 +112,12 @@ class FastPathReads(connection_input.PendingRead):
         if self.client.postpones(self):
             self.client.read_later(shard, self, self)
             return True
-        if not self.now_ms:
+        times = shard.read_times
+        was_slow = times.slow
+        if not self.now_ms:  # only the first attempt prefetches, so that no read starves
             self.now_ms = shard.now_ms
+            if was_slow and _park_for_rows(shard, self):
+                return True
         # If others wait, each gets less at a time: the last one has to have its turn in time.
         piece_bytes = limits.REPLY_PIECE_BYTES // (8 if shard.reads.backlog else 1)
         keys, rows = self.keys, shard.rows
@@ -118,7 +126,7 @@ class FastPathReads(connection_input.PendingRead):
         parts: list[bytes] = []
         size_bytes = served = 0
         data: bytes | None = b""
-        while served < len(keys) and size_bytes <= piece_bytes:
+        while served < len(keys) and size_bytes <= piece_bytes and times.slow == was_slow:
             found = _find(rows, keys[served : served + ROWS_PER_FETCH], self.form)
             data = b"" if len(found) < min_rows else self._encode(shard, found)
             if not data:
@@ -131,7 +139,8 @@ class FastPathReads(connection_input.PendingRead):
                 self.reroute()
             return data is not None
         if served < len(keys):
-            self._split(shard, served)  # the first keys are counted, so they are not read again
+            # The first keys are counted, so they are not read again.
+            self._split(shard, served, prefetched=was_slow)
         shard.turn.read_budget.left_bytes -= size_bytes + served * limits.COMMAND_WORK_BYTES
         self.answer(b"".join(parts))
         return True
@@ -142,12 +151,14 @@ class FastPathReads(connection_input.PendingRead):
             rows, 0, len(rows), self.form, clock_ms, self.now_ms, self.protocol, counts
         )
 
-    def _split(self, shard: ShardBase, served: int) -> None:
+    def _split(self, shard: ShardBase, served: int, prefetched: bool) -> None:
         """Answer only the first `served` keys; the others become the next pending reply."""
         self.count = served
         deadline_s = shard.turn.now_s + shard.turn.answer_s
         rest = FastPathReads(self.client, self.keys[served:], self.form, self.ownership, deadline_s)
         rest.protocol = self.protocol  # the client may have changed its own since
+        if prefetched:
+            rest.now_ms = self.now_ms
         self.queue.add_behind(self, rest)
         self.client.read_split(shard, rest)
 
@@ -241,9 +252,11 @@ class CommandRead(ReadBase):
         if self.client.postpones(whole):
             self.client.read_later(shard, self, whole)
             return True
+        rows, budget = shard.rows, shard.turn.read_budget
         if not self.now_ms:
             self.now_ms = shard.now_ms
-        rows, budget = shard.rows, shard.turn.read_budget
+            if shard.read_times.slow and _park_for_rows(shard, self):
+                return True
         before_bytes = rows.work_bytes
         try:
             reply = state_machine.read(
@@ -300,6 +313,35 @@ class SettledRead(ReadBase):
 
 
 KeyRead: TypeAlias = FastPathReads | CommandRead
+
+
+def _park_for_rows(shard: ShardBase, read: KeyRead) -> bool:
+    """Park a read until its rows are prefetched; return False if they are in memory.
+
+    The reads of its client that wait behind it share the prefetch, as their first attempt.
+    """
+    backlog, rows = shard.reads.backlog, shard.rows
+    cold = _cold_keys_of(read, rows)
+    if not cold:
+        return False
+    for later in backlog.park(read):
+        if isinstance(later, KeyRead) and not later.now_ms:
+            later.now_ms = read.now_ms
+            cold += _cold_keys_of(later, rows)
+
+    def resume() -> None:
+        backlog.resume(read.client)
+        shard.turn.apply_later(shard)
+
+    shard.host.prefetching.for_read(Prefetch(rows, cold, partial(backlog.is_parked, read), resume))
+    return True
+
+
+def _cold_keys_of(read: KeyRead, rows: ReplicaRows) -> list[bytes]:
+    if isinstance(read, FastPathReads):
+        return cold_keys(rows, read.keys)
+    keys = keys_read(read.args, answers=True)
+    return cold_keys(rows, [codec.data_key(rows.data_prefix, key) for key in keys])
 
 
 class ScanRead(ReadBase):

@@ -1,0 +1,29 @@
+"""The keys whose rows a command reads, as its declaration tells before it is executed."""
+
+from eraft.shardkv import transactions, watching
+from eraft.shardkv.command_table.specs import ALL_COMMANDS, INTERNAL, Kind
+
+_WITHOUT_OLD_ROW = ("OW", "RM")
+"""To overwrite or remove a key, the index of keys is enough."""
+
+
+def keys_read(args: list[bytes], answers: bool) -> list[bytes]:
+    """Return the keys whose rows an admitted command needs, or one of the log.
+
+    The reads in the log are only executed by the replica that `answers`.
+    """
+    name = args[0]
+    if name in INTERNAL:
+        is_transaction = name in (transactions.EXEC, transactions.READ)
+        keys = watching.watched_keys(args[2]) if is_transaction else []
+        for part in transactions.split(args[-1]):
+            keys += keys_read(part, answers)
+        return keys
+    spec = ALL_COMMANDS.get(name)
+    if spec is None or not spec.syntax.has_keys:
+        return []
+    if spec.kind is Kind.READ:
+        reads = answers
+    else:
+        reads = spec.copies is True or spec.uses_of_keys(args)[0][0] not in _WITHOUT_OLD_ROW
+    return spec.syntax.keys(args) if reads else []

@@ -1,0 +1,174 @@
+"""While reads are slow, threads prefetch rows, and the event loop does not wait for the disk."""
+
+from collections.abc import Sequence
+
+import pytest
+
+from eraft import limits
+from eraft.node.shards.shard_reads import ROWS_PER_FETCH
+from eraft.storage import rows as layout
+from eraft.storage.cache import Head, first_rows, head_of
+from tests.sim.conversation import Conversation, encoded
+from tests.sim.disk import FaultyStore
+from tests.sim.opening import opened
+from tests.sim.world import World
+
+KEYS = [b"{k}%d" % number for number in range(100)]
+
+
+class ColdStore(FaultyStore):
+    """A store that takes 1 ms for each row that is not `warm`."""
+
+    waits: int
+
+    @property
+    def cached(self) -> dict[bytes, bytes | None]:
+        return {key: self._rows.get(key) for key in self.warm}
+
+    def get(self, key: bytes) -> bytes | None:
+        if key[layout.GENERATION_BYTES] == layout.DATA and key not in self.warm:
+            self.warm.add(key)
+            self.waits += 1
+            self.read_times.add(0.001, 0)
+        return super().get(key)
+
+    def head(self, key: bytes) -> Head | None:
+        row = self.get(key)
+        return None if row is None else head_of(row)
+
+    def get_many(self, keys: Sequence[bytes]) -> list[bytes | None]:
+        return first_rows(keys, self.get)
+
+
+def cold(slow: bool = True) -> tuple[World, Conversation]:
+    """Return a cluster in which KEYS are 1 and only on the disks, and a client of its leader."""
+    world = opened()
+    client = world.connect(world.leader(1))
+    client.ask(*(encoded(b"SET", key, b"1") for key in KEYS))
+    client.received = b""
+    world.tick(4)
+    for node in world.nodes.values():
+        node.writing.write_all()
+        node.store.__class__, node.store.waits = ColdStore, 0
+        node.store.read_times.slow = slow
+    return world, client
+
+
+def waits(world: World) -> list[int]:
+    return [node.store.waits for node in world.nodes.values()]
+
+
+def apply_everywhere(world: World) -> None:
+    world.until(lambda: len({node.replicas[1].applied for node in world.nodes.values()}) == 1)
+
+
+@pytest.mark.parametrize(
+    ("commands", "replies"),
+    [
+        ("GET {k}1, GET {k}2, TTL {k}3, GET none", "$1 1 $1 1 :-1 $-1"),
+        ("MGET {k}1 {k}2, BITCOUNT {k}3", "*2 $1 1 $1 1 :3"),
+        ("MULTI, STRLEN {k}1, STRLEN {k}2, EXEC", "+OK +QUEUED +QUEUED *2 :1 :1"),
+        ("INCR {k}1, APPEND {k}2 x, SET {k}3 x GET, EXPIRE {k}4 9", ":2 :2 $1 1 :1"),
+        ("WATCH {k}1, MULTI, INCR {k}2, EXEC", "+OK +OK +QUEUED *1 :2"),
+        ("GET {k}1, INCR {k}1, GET {k}1", "$1 1 :2 $1 2"),
+    ],
+)
+def test_no_node_waits_for_the_disk(commands: str, replies: str) -> None:
+    world, client = cold()
+    assert client.ask(*commands.split(", ")).split() == replies.encode().split()
+    apply_everywhere(world)
+    assert waits(world) == [0, 0, 0]
+
+
+def test_writes_that_need_no_old_row_prefetch_nothing() -> None:
+    world, client = cold()
+    assert client.ask("SET {k}1 x", "MSET {k}2 x {k}3 x") == b"+OK\r\n" * 2
+    apply_everywhere(world)
+    assert not any(node.store.warm for node in world.nodes.values())
+
+
+def test_only_the_connection_of_a_cold_read_waits_and_it_sees_no_stale_row() -> None:
+    world, client = cold()
+    other = world.connect(client.node_id)
+    other.ask("GET {k}2")
+    world.conditions.read_us = (20_000, 20_000)
+    assert client.ask("GET {k}1", "STRLEN {k}2") == b""
+    assert other.ask("GET {k}2", "MSET {k}1 new {k}2 new") == b"$1\r\n1\r\n+OK\r\n"
+    world.tick()
+    assert client.received == b"$3\r\nnew\r\n:3\r\n"
+
+
+def test_a_row_is_prefetched_once_even_if_no_cache_keeps_it(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    _, client = cold()
+    monkeypatch.setattr(ColdStore, "cached", {})
+    assert client.ask("GET {k}1", "BITCOUNT {k}2", "INCR {k}3") == b"$1\r\n1\r\n:3\r\n:2\r\n"
+
+
+def test_a_small_read_does_not_wait_for_a_large_one(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(limits, "PREFETCH_BATCH_ROWS", 1)
+    world, client = cold()
+    world.conditions.read_us = (1_000, 1_000)
+    other = world.connect(client.node_id)
+    client.ask(encoded(b"MGET", *KEYS[1:]))
+    other.ask("GET {k}0")
+    world.run_for(2_000)
+    assert (client.received, other.received) == (b"", b"$1\r\n1\r\n")
+
+
+def test_a_late_read_is_refused_and_its_other_rows_are_dropped(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(limits, "PREFETCH_BATCH_ROWS", 1)
+    world, client = cold()
+    world.conditions.read_us = (3_000_000, 3_000_000)
+    client.send(encoded(b"MGET", *KEYS))
+    world.until(lambda: bool(client.received), 55)
+    assert client.received.startswith(b"-CLUSTERDOWN ")
+    world.conditions.read_us = (0, 0)
+    world.tick(15)
+    assert len(world.nodes[client.node_id].store.warm) == limits.PREFETCH_THREADS
+
+
+def test_a_parked_read_is_routed_again_when_its_leader_steps_down() -> None:
+    world, client = cold()
+    world.conditions.read_us = (100_000, 100_000)
+    client.ask("GET {k}1")
+    with world.acting(client.node_id) as node:
+        node.replicas[1].raft.step_down("the test wants it")
+        node.turn.touch(node.replicas[1])
+    world.until(lambda: bool(client.received))
+    assert client.received.startswith((b"-MOVED ", b"$1\r\n1"))
+
+
+@pytest.mark.parametrize(("name", "max_waits"), [(b"INCR", 8), (b"STRLEN", ROWS_PER_FETCH)])
+def test_prefetching_begins_in_the_middle_of_the_work(name: bytes, max_waits: int) -> None:
+    world, client = cold(slow=False)
+    replies = client.ask(b"".join(encoded(name, key) for key in KEYS))
+    assert replies == (b":2\r\n" if name == b"INCR" else b":1\r\n") * len(KEYS)
+    apply_everywhere(world)
+    assert 0 < max(waits(world)) <= max_waits
+
+
+def test_an_entry_is_scanned_in_several_turns(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(limits, "LOOKAHEAD_COMMANDS", 7)
+    monkeypatch.setattr(limits, "LOOKAHEAD_ROWS", 2)
+    world, client = cold()
+    assert client.ask(b"".join(encoded(b"INCR", key) for key in KEYS)) == b":2\r\n" * len(KEYS)
+    assert waits(world) == [0, 0, 0]
+
+
+def test_prefetching_goes_on_while_probes_wait_and_then_ends(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(limits, "PREFETCH_PROBE_TICKS", 2)
+    monkeypatch.setattr(limits, "PREFETCH_TICKS", 5)
+    world, client = cold()
+    store = world.nodes[client.node_id].store
+    for key in KEYS[:10]:
+        world.tick()
+        client.ask(encoded(b"GET", key))
+    assert (store.read_times.slow, store.waits) == (True, 5)
+    world.tick(5)
+    assert not store.read_times.slow
