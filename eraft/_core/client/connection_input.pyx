@@ -225,9 +225,11 @@ cdef class _Serving:
         return rows
 
     cdef object fetch(self, bytes key):
-        """Return a row that is not in memory, `_unknown` if it may be large."""
+        """Return a row that is not in memory, `_unknown` if it may be large or slow to read."""
         if (<KeyIndex?>self.rows.key_index).lacks(key):
             return None
+        if self.rows.store.read_times.slow:
+            return _unknown
         large = self.rows.large_rows
         return _unknown if large is None or key in large else self.rows.get(key)
 

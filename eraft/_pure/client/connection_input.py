@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Container, Sequence, Sized
 from dataclasses import dataclass
-from typing import Generic, Literal, Protocol, Self, TypeVar
+from typing import Any, Generic, Literal, Protocol, Self, TypeVar
 
 from eraft import limits
 from eraft._pure.client import fast_reads
@@ -260,6 +260,7 @@ class _Rows(Protocol):
 
     key_index: KeyIndex
     large_rows: set[bytes] | None
+    store: Any
 
     @property
     def in_memory(self) -> tuple[Container[bytes], RowCache | Container[bytes]]: ...
@@ -278,8 +279,9 @@ def serve(
     """Serve the fast-path reads that are small and wait for nothing; return all others.
 
     Their rows are together not larger than limits.LARGE_READ_BYTES. Those that are not in memory
-    are read from the store, unless they may be large, or the key index knows that there are none.
-    The reads are answered next on their connections, which have space for more replies.
+    are read from the store, unless they may be large, its reads are slow, or the key index knows
+    that there are none. The reads are answered next on their connections, which have space for
+    more replies.
 
     Args:
         reads: Reads whose read index is confirmed.
@@ -334,7 +336,7 @@ def _answer(
             row = replica_rows.get(key)
         elif replica_rows.key_index.lacks(key):
             row = None
-        elif large is None or key in large:
+        elif large is None or key in large or replica_rows.store.read_times.slow:
             return False
         else:
             row = replica_rows.get(key)

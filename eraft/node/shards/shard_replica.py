@@ -6,7 +6,6 @@ from typing import Any
 
 from eraft._impl import apply, connection_input, entry_log, resp
 from eraft.node.peers.clocks import UNKNOWN
-from eraft.node.prefetches import cold_keys
 from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, NOT_APPLIED, Proposal
 from eraft.node.replica.read_request import Read
 from eraft.node.session.reply_queue import session_of
@@ -68,9 +67,8 @@ class ShardReplica(ShardBase):
         self.loads.on_reads(reads, self.turn.now_s)
         if self.serving:
             state_machine = self.state_machine
-            cold = self._cold_reads(reads) if self.read_times.slow else None
-            others = connection_input.serve(
-                [read for read in reads if read not in cold] if cold else reads,
+            reads = connection_input.serve(
+                reads,
                 self.applied,
                 state_machine.ownership.version,
                 self.rows,
@@ -78,14 +76,8 @@ class ShardReplica(ShardBase):
                 self._clock.read(self.turn.now_s),
                 self.turn.read_budget,
             )
-            reads = list(filter(cold.union(others).__contains__, reads)) if cold else others
         if reads:
             super().serve_reads(reads)
-
-    def _cold_reads(self, reads: list[Read]) -> set[Read]:
-        """Return the fast-path reads for which compiled code might wait for the disk."""
-        rows = self.rows
-        return {it for it in reads if isinstance(it, FastPathReads) and cold_keys(rows, it.keys)}
 
     def read_behind_clock(self, read: Any) -> None:
         if self.leading:

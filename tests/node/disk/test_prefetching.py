@@ -145,6 +145,7 @@ def test_a_parked_read_is_routed_again_when_its_leader_steps_down() -> None:
 @pytest.mark.parametrize(("name", "max_waits"), [(b"INCR", 8), (b"STRLEN", ROWS_PER_FETCH)])
 def test_prefetching_begins_in_the_middle_of_the_work(name: bytes, max_waits: int) -> None:
     world, client = cold(slow=False)
+    client.ask("GET none")  # the first read of a connection takes the slow path
     replies = client.ask(b"".join(encoded(name, key) for key in KEYS))
     assert replies == (b":2\r\n" if name == b"INCR" else b":1\r\n") * len(KEYS)
     apply_everywhere(world)
