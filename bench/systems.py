@@ -227,7 +227,8 @@ class Redis(Servers):
             offsets = [int(self._info(port)["slave_repl_offset"]) for port in self._ports[1:]]
             return all(offset >= wanted for offset in offsets)
 
-        wait_until(followed, SETTLE_S, lambda: f"the replicas of {self.title} to follow")
+        # Nothing slows the primary down, so after a sustained load its replicas are far behind.
+        wait_until(followed, 10 * SETTLE_S, lambda: f"the replicas of {self.title} to follow")
 
 
 class Floor(Servers):
