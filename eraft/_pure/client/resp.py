@@ -15,7 +15,7 @@ connection stays as it is without riding:
 - The log orders riding reads only within their group. So writes to other groups, and all commands
   that are handed out, wait until these reads are answered.
 - No read of a bucket rides while that moves. The group might reject the read, and execute a later
-  write on another bucket.
+  write on another bucket. Reads from before the move are logged before its freeze.
 """
 
 import re

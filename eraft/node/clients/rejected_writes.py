@@ -1,8 +1,8 @@
 """Writes that their group did not execute, because their buckets move to another group.
 
 They are sent to the group that serves the bucket now, before any later write of their connections:
-a client that sends two values for a key finds the second one. Riding reads keep their place among
-them. That is rare, as no read of a bucket rides once its move has begun.
+a client that sends two values for a key finds the second one. No riding read is among them:
+none rides once the move of its bucket has begun, and earlier ones are logged before the freeze.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from eraft._impl import resp
 from eraft.node.clients.write_batches import WriteBatches
 from eraft.node.replica.proposals import PROPOSED_S, Waiter
 from eraft.node.routing.router import TRY_AGAIN, Hold, Router, Serve
-from eraft.node.session.reply_queue import PendingReply, session_of
+from eraft.node.session.reply_queue import session_of
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.node.turn import Turn
 from eraft.shardkv.shard_state_machine import NotOwned
@@ -68,10 +68,6 @@ class Rejected:
     def fill(self, index: int, reply: Any) -> None:
         """Take the reply to the command at `index`."""
         if type(self._replies[index]) is NotOwned:  # after an error a reply may still come
-            waiter = self._waiter
-            if isinstance(waiter, PendingReply) and index in (waiter.rides or ()):
-                is_error = type(reply) is resp.ReplyError  # a value may have the same bytes
-                reply = waiter.queue.read_errors.get(reply, reply) if is_error else reply
             self._replies[index] = reply
             self._missing -= 1
             if not self._missing:

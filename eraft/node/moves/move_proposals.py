@@ -60,6 +60,14 @@ class MoveProposals:
             return
         if self.under_way(epoch) or not self.possible:
             return
+        shard = self._shard
+        if name == b"_FREEZE" and shard.batch.count:
+            # It may have riding reads from before the move. Behind the freeze they would be
+            # rejected, while later writes of their connections on other buckets take effect.
+            shard.proposing.propose()
+            shard.turn.touch(shard)
+            if shard.raft.overloaded:  # not `saturated`, or a steady load would put off the freeze
+                return
         batch = self.entry()
         batch.add([name, *(b"%d" % number for number in (epoch, *numbers))])
         self.propose(epoch, batch, words)

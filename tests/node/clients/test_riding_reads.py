@@ -6,6 +6,7 @@ import pytest
 
 from eraft import limits
 from eraft._impl import apply
+from eraft.node.moves.move_proposals import MoveProposals
 from eraft.shardkv.transactions import split
 from tests.node.clients.entries import one_entry
 from tests.node.clients.steering import keys_of, propose
@@ -113,13 +114,17 @@ def test_no_read_of_a_bucket_rides_while_it_moves(world: World, client: Conversa
     assert log.entries == ["SET GET", "SET"]
 
 
-def test_rejected_reads_are_routed_again_in_their_order(world: World, client: Conversation) -> None:
-    propose(world, "_EXPORT 99 2 0 16383", "_FREEZE 99")
-    assert client.ask(pipeline("SET k 1, GET k, SET k 2, GET k")) == b""
-    propose(world, "_RESUME 99 2 0 16383 1")
-    world.until(lambda: bool(client.received))
-    assert client.received == OK + ONE + OK + TWO
-    assert b"keyspace_hits:2\r\n" in client.ask("INFO stats")
+def test_a_read_from_before_a_move_is_logged_before_its_freeze(
+    world: World, client: Conversation
+) -> None:
+    log = Log(world)
+    client.send(pipeline("GET b, SET a 1"))
+    with world.acting(client.node_id) as node:  # as if the write batch had to wait for so long
+        shard = node.service.batches.shard(1)
+        MoveProposals(shard).command(b"_EXPORT", 99, 2, 0, 8000)  # with `b`, without `a`
+        MoveProposals(shard).command(b"_FREEZE", 99)
+    world.settle()
+    assert (client.received, log.entries) == (NULL + OK, ["_EXPORT", "GET SET", "_FREEZE"])
 
 
 def test_reads_go_on_while_writes_are_paused(world: World, client: Conversation) -> None:
