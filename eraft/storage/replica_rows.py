@@ -299,7 +299,7 @@ class ReplicaRows(shared_state.RowsBase):
         """Offer `large_rows` once all are known, and forget them if they are too many."""
         if len(self.large) > limits.LARGE_ROWS:
             self._too_many_large = True
-            self.large.clear()
+            self.large = set()  # write batches keep the old set until the next tick
         known = self.key_index.cursor is None and not self._too_many_large
         self.large_rows = self.large if known else None
 

@@ -163,6 +163,17 @@ def test_no_read_of_a_large_value_rides(world: World, client: Conversation) -> N
     assert log.entries == ["SET EXISTS"]
 
 
+def test_large_values_do_not_look_small_when_they_become_too_many(
+    monkeypatch: pytest.MonkeyPatch, world: World, client: Conversation
+) -> None:
+    monkeypatch.setattr(limits, "LARGE_ROWS", 0)
+    client.ask(pipeline(f"SET k {'x' * limits.CACHED_ROW_BYTES}"))
+    world.nodes[world.leader(1)].replicas[1].rows.write()
+    log = Log(world)
+    client.ask(pipeline("DEL j, GET k"))
+    assert log.entries == ["DEL"]
+
+
 def test_a_value_may_grow_before_its_riding_read(world: World, client: Conversation) -> None:
     log = Log(world)
     replies = client.ask(pipeline("SETRANGE k 99999 x, GET k, DEL k"))
