@@ -7,8 +7,7 @@ import errno
 import socket
 import ssl
 from collections.abc import Callable
-from contextlib import suppress
-from typing import Any
+from typing import Any, cast
 
 from eraft import limits
 from eraft._impl import tls_records
@@ -77,33 +76,59 @@ class Dialler:
 async def _connect(
     factory: Factory, target: str, port: int, records: tls_records.RecordLayer | None
 ) -> None:
+    # The event loop makes the socket. One that uvloop is given is closed twice if its connection
+    # ends at once, and by then the descriptor may be that of a file.
     loop = asyncio.get_running_loop()
-    sock = socket.socket(socket.AF_INET6 if ":" in target else socket.AF_INET)
+    if records is None:
+        await loop.create_connection(lambda: factory(None), target, port)
+        return
+    handshake = _Handshake(factory, records)
+    transport, _ = await loop.create_connection(lambda: handshake, target, port)
     try:
-        sock.setblocking(False)
-        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        await loop.sock_connect(sock, (target, port))
-        if records is not None:
-            await _shake_hands(sock, records)
+        if error := await handshake.outcome:
+            raise error
     except BaseException:
-        sock.close()
+        transport.close()
         raise
-    await loop.create_connection(lambda: factory(records), sock=sock)
 
 
-async def _shake_hands(sock: socket.socket, records: tls_records.RecordLayer) -> None:
-    """Make the TLS handshake, all but its last message: that leaves with the first frame."""
-    loop = asyncio.get_running_loop()
-    while True:
-        try:
-            return records.tls.do_handshake()
-        except ssl.SSLWantReadError:
-            await loop.sock_sendall(sock, records.outgoing.read())
-        except ssl.SSLError:
-            with suppress(OSError):
-                sock.send(records.outgoing.read())  # the alert that says why
-            raise
-        data = await loop.sock_recv(sock, limits.TLS_READ_BYTES)
-        if not data:
-            raise ConnectionResetError(errno.ECONNRESET, "closed during the TLS handshake")
+class _Handshake(asyncio.Protocol):
+    """Makes the TLS handshake, and passes the connection on to its protocol.
+
+    The last message of the handshake leaves with the first frame.
+    """
+
+    _transport: asyncio.Transport
+
+    def __init__(self, factory: Factory, records: tls_records.RecordLayer) -> None:
+        self._factory = factory
+        self._records = records
+        self.outcome: asyncio.Future[Exception | None] = asyncio.get_running_loop().create_future()
+        """Why it has failed, None if it has not."""
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self._transport = cast(asyncio.Transport, transport)
+        self.data_received(b"")
+
+    def data_received(self, data: bytes) -> None:
+        if self.outcome.done():
+            return
+        records, transport = self._records, self._transport
         records.incoming.write(data)
+        try:
+            records.tls.do_handshake()
+        except ssl.SSLError as error:
+            transport.write(records.outgoing.read())  # the next message, or the alert that says why
+            if not isinstance(error, ssl.SSLWantReadError):
+                self.outcome.set_result(error)
+        else:
+            protocol = self._factory(records)
+            transport.set_protocol(protocol)
+            protocol.connection_made(transport)
+            self.outcome.set_result(None)
+
+    def connection_lost(self, error: Exception | None) -> None:
+        if not self.outcome.done():
+            self.outcome.set_result(
+                error or ConnectionResetError(errno.ECONNRESET, "closed during the TLS handshake")
+            )

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import gc
+import os
 import socket
+import ssl
 import threading
 from typing import Any
 
@@ -83,3 +86,40 @@ def test_a_slow_name_service_is_asked_once_and_stops_nothing(
     monkeypatch.setattr(socket, "getaddrinfo", getaddrinfo)
     monkeypatch.setattr(limits, "DIAL_TIMEOUT_S", 0.01)
     asyncio.run(main())
+
+
+async def test_a_connection_that_ends_at_once_closes_its_descriptor_only_once() -> None:
+    """A link aborts if the process has no descriptor left for its wire."""
+    loop = asyncio.get_running_loop()
+    reused: asyncio.Future[int] = loop.create_future()
+
+    class Protocol(asyncio.Protocol):
+        def connection_made(self, transport: Any) -> None:
+            self.fd = transport.get_extra_info("socket").fileno()
+            transport.abort()
+
+        def connection_lost(self, error: Exception | None) -> None:
+            loop.call_soon(lambda: reused.set_result(os.dup2(listener.fileno(), self.fd)))
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        address = f"127.0.0.1:{listener.getsockname()[1]}"
+        await Dialler().connect(lambda _: Protocol(), address, None)
+        fd = await reused
+    gc.collect()
+    os.close(fd)
+
+
+@pytest.mark.parametrize(
+    ("answer", "error"), [(b"", ConnectionResetError), (b"-ERR no TLS\r\n", ssl.SSLError)]
+)
+async def test_a_failed_handshake_makes_no_protocol(answer: bytes, error: type[OSError]) -> None:
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await reader.read(limits.TLS_READ_BYTES)
+        writer.write(answer)
+        writer.close()
+
+    async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
+        address = f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        with pytest.raises(error):
+            await Dialler().connect(lambda _: pytest.fail("made"), address, context)
