@@ -78,6 +78,10 @@ class TlsTransport(PlainTransport):
         if not self._lost:
             self._handshakes.watch(self)
 
+    def get_write_buffer_size(self) -> int:
+        """Return how many bytes wait to be sent; the first of them are there as records, too."""
+        return self.unsent_bytes + min(self.unsent_bytes, limits.TLS_BATCH_BYTES)
+
     def shake_hands(self) -> None:
         """Continue the handshake; once it is over, serve the client."""
         try:

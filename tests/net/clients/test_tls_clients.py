@@ -118,6 +118,19 @@ async def test_a_client_that_reads_again_is_read_from_again(tmp_path: Path) -> N
         client.close()
 
 
+async def test_records_that_wait_count_as_memory(tmp_path: Path) -> None:
+    """The node holds them besides their plaintext."""
+    async with serving_tls(tmp_path) as server:
+        stream = await Stream.with_tls(server)
+        assert await stream.ask("PING") == b"+PONG\r\n"
+        (connection,) = server.shell.traffic.clients
+        transport = connection.transport
+        while not transport.get_write_buffer_size():
+            transport.write(bytes(50_000))
+        assert transport.get_write_buffer_size() == 100_000
+        stream.reset()
+
+
 async def test_a_client_without_a_certificate_is_told_so(tmp_path: Path) -> None:
     async with serving_tls(tmp_path, tls_client_certs=True) as server:
         stream = await Stream.with_tls(server)
