@@ -28,6 +28,8 @@ class Capacity:
 
     def cache_bytes(self, nodes: int, client_memory_bytes: int) -> int:
         """Return the default size of the caches of each of so many nodes."""
+        if self.memory_bytes >= limits.COUNT_LIMIT:  # unknown, as in a chroot
+            return limits.MIN_CACHE_BYTES
         spare_bytes = max(0, self.memory_bytes // nodes - node_bytes(client_memory_bytes))
         size_bytes = limits.MIN_CACHE_BYTES + int(spare_bytes * limits.CACHE_SHARE)
         return min(size_bytes, limits.MAX_CACHE_BYTES)

@@ -176,6 +176,10 @@ def test_a_chroot_without_the_kernels_files_has_the_cpus(tmp_path: Path) -> None
     assert measure(tmp_path, allowed=2).nodes(512 * MIB) == 2
 
 
+def test_caches_stay_small_if_the_memory_is_unknown(tmp_path: Path) -> None:
+    assert measure(tmp_path, allowed=2).cache_bytes(1, 512 * MIB) == limits.MIN_CACHE_BYTES
+
+
 @pytest.mark.parametrize(
     ("own", "mount", "file", "text"),
     [
