@@ -18,10 +18,14 @@ from tests.sim.world import World
 GROUPS = (1, 2, 3)
 
 
+def keys_by_group(world: World) -> dict[int, int]:
+    owners = world.table.owners()
+    return {owners[hashing.bucket_of(b"%d" % key)]: key for key in range(50)}
+
+
 def write_for(world: World, clients: int, time_us: int) -> int:
     """Let clients write to random groups, one command at a time; return the number of replies."""
-    owners = world.table.owners()
-    keys = {owners[hashing.bucket_of(b"%d" % key)]: key for key in range(50)}
+    keys = keys_by_group(world)
     replies = []
 
     def write(conversations: dict) -> None:
@@ -61,6 +65,20 @@ def test_groups_in_step_make_fewer_entries_for_as_many_writes(monkeypatch) -> No
     replies_alone, entries_alone = load(30)
     assert replies > 0.9 * replies_alone
     assert replies / entries > 1.1 * replies_alone / entries_alone
+
+
+def test_scripts_run_while_other_groups_keep_the_log_writer_busy(monkeypatch) -> None:
+    world = opened(len(GROUPS), conditions=Conditions(fast_path=1.0))
+    monkeypatch.setattr("tests.sim.world.HAND_OVER_SHARE", 1.0)  # as the shell does
+    conditions = world.conditions
+    conditions.network_us, conditions.disk_us = (50, 150), (2000, 4000)
+    conditions.client_us = (20, 200)
+    script = f"EVAL \"return redis.call('SET', KEYS[1], 1)\" 1 {keys_by_group(world)[1]}"
+    conversation = world.connect(world.leader(1))
+    conversation.on_data = partial(conversation.send, script)
+    conversation.send(script)
+    write_for(world, 20, 200_000)
+    assert conversation.received.count(b"+OK") >= 20
 
 
 def test_each_replica_lingers_for_its_own_time() -> None:

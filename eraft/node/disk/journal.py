@@ -161,6 +161,8 @@ class Journal:
         if self.want_idle:
             self._turn.to_drain.update(self.want_idle)
             self.want_idle.clear()
+            # Scripts may run at once too: the next turn would find the log writer busy again.
+            self._turn.scripts_s = 0.0
         if not (flight.after or flight.calls):
             return False
         for replica, messages in flight.after:
