@@ -228,6 +228,7 @@ cdef object _exists(Key key, const Bulk *args, int count):
     return 1 if key.find() else 0
 
 _register(b"EXISTS", 2, 2, _exists)
+_register(b"TOUCH", 2, 2, _exists)
 
 
 cdef object _pttl(Key key, const Bulk *args, int count):
