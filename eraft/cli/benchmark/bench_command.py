@@ -183,6 +183,9 @@ def up_to(maximum: float) -> Callable[[str], float]:
 
 def run(args: argparse.Namespace) -> int:
     load = given_load(args)
+    for path in filter(None, (args.json, args.chart)):  # now, not after a long run
+        if not Path(path).parent.is_dir():
+            raise ConfigError(f"cannot write {path}: there is no directory {Path(path).parent}")
     if args.compare:
         if args.impl:
             raise ConfigError("--compare measures both implementations: leave --impl out")

@@ -227,6 +227,13 @@ def test_percentiles_are_those_of_the_sorted_latencies():
     assert Latencies().percentiles_s((0.5, 0.99)) == [0.0, 0.0]
 
 
+@pytest.mark.slow
+def test_a_file_that_cannot_be_written_is_refused_before_the_run(tmp_path):
+    result = eraft("bench", "--compare", "--json", tmp_path / "missing" / "figures.json")
+    assert result.returncode == 2
+    assert f"there is no directory {tmp_path / 'missing'}" in result.stderr
+
+
 def test_a_traced_build_is_refused():
     good = {"node_id": 1, "traced": False, "impl": "cython"}
     assert measurable([good], "cython") == [good]
