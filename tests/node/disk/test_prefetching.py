@@ -80,6 +80,15 @@ def test_no_node_waits_for_the_disk(commands: str, replies: str) -> None:
     assert waits(world) == [0, 0, 0]
 
 
+def test_only_the_leader_prefetches_the_row_of_a_riding_read() -> None:
+    world, client = cold()
+    assert client.ask(encoded(b"SET", b"k", b"x") + encoded(b"GET", KEYS[1])).endswith(b"\n1\r\n")
+    apply_everywhere(world)
+    assert world.nodes[client.node_id].turn.counts.ridden == 1
+    assert waits(world) == [0, 0, 0]
+    assert [it for it, node in world.nodes.items() if node.store.warm] == [client.node_id]
+
+
 def test_writes_that_need_no_old_row_prefetch_nothing() -> None:
     world, client = cold()
     assert client.ask("SET {k}1 x", "MSET {k}2 x {k}3 x") == b"+OK\r\n" * 2
