@@ -30,7 +30,7 @@ class Prefetching:
         self._entries: deque[Prefetch] = deque()
         self._idle_threads = limits.PREFETCH_THREADS
         self._fast_ticks = 0
-        """For how long the event loop has not waited for the disk."""
+        """For how long no probe has waited for the disk."""
         self._probe_due = False
 
     def for_read(self, prefetch: Prefetch) -> None:
@@ -44,7 +44,7 @@ class Prefetching:
         self._turn.wake()
 
     def tick(self) -> None:
-        """End the prefetching if the event loop has not waited for the disk for a while."""
+        """End the prefetching if no probe has waited for the disk for a while."""
         if self._times.slow:
             self._fast_ticks += 1
             if self._fast_ticks % limits.PREFETCH_PROBE_TICKS == 0:
@@ -92,17 +92,19 @@ class Prefetching:
     def _probe(self, key: bytes) -> None:
         """Read a row on the event loop, to learn whether the disk is still needed.
 
-        A thread cannot tell: it also waits for the GIL.
+        A thread cannot tell: it also waits for the GIL. Nor can the other reads of the event loop:
+        they are so many that some are always preempted.
         """
-        self._probe_due = False
+        self._probe_due = self._times.waited = False
         self._store.get(key)
+        if self._times.waited:
+            self._fast_ticks = 0
 
     def _on_wait(self) -> None:
         """Called when the event loop has waited for the disk: in a probe, or without a prefetch.
 
         The wait counts as work, so that a turn has only a few of them.
         """
-        self._fast_ticks = 0
         self._turn.answer_budget.left_bytes -= limits.DISK_WAIT_WORK_BYTES
         self._turn.read_budget.left_bytes -= limits.DISK_WAIT_WORK_BYTES
 

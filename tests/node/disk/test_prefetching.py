@@ -182,3 +182,15 @@ def test_prefetching_goes_on_while_probes_wait_and_then_ends(
     assert (store.read_times.slow, store.waits) == (True, 5)
     world.tick(5)
     assert not store.read_times.slow
+
+
+def test_prefetching_ends_although_some_reads_are_preempted(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(limits, "PREFETCH_TICKS", 5)
+    world, client = cold()
+    times = world.nodes[client.node_id].store.read_times
+    for _ in range(5):
+        times.add(0.003, 0)
+        world.tick()
+    assert not times.slow
