@@ -318,18 +318,20 @@ KeyRead: TypeAlias = FastPathReads | CommandRead
 def _park_for_rows(shard: ShardBase, read: KeyRead) -> bool:
     """Park a read until its rows are prefetched; return False if they are in memory.
 
-    The reads of its client that wait behind it share the prefetch, as their first attempt.
+    The reads of its client that wait behind it share the prefetch. That counts as their first
+    attempt only once it is done: it is dropped if this read expires.
     """
     backlog, rows = shard.reads.backlog, shard.rows
     cold = _cold_keys_of(read, rows)
     if not cold:
         return False
-    for later in backlog.park(read):
-        if isinstance(later, KeyRead) and not later.now_ms:
-            later.now_ms = read.now_ms
-            cold += _cold_keys_of(later, rows)
+    sharing = [it for it in backlog.park(read) if isinstance(it, KeyRead) and not it.now_ms]
+    for later in sharing:
+        cold += _cold_keys_of(later, rows)
 
     def resume() -> None:
+        for later in sharing:
+            later.now_ms = read.now_ms
         backlog.resume(read.client)
         shard.turn.apply_later(shard)
 

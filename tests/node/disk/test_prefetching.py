@@ -140,6 +140,26 @@ def test_a_late_read_is_refused_and_its_other_rows_are_dropped(
     assert len(world.nodes[client.node_id].store.warm) == limits.PREFETCH_THREADS
 
 
+def test_a_read_that_shared_the_prefetch_of_a_late_one_gets_its_own(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(limits, "PREFETCH_PROBE_TICKS", limits.PREFETCH_TICKS)
+    monkeypatch.setattr("tests.sim.disk_work.WARM_SHARE", 1)
+    world, client = cold()
+    reads = world.nodes[client.node_id].replicas[1].reads
+    world.conditions.read_us = (300_000, 300_000)
+    client.ask("GET {k}0")
+    client.ask(encoded(b"MGET", *KEYS[1:3]))
+    client.ask("GET {k}3")
+    ((_, late, sharing),) = reads.backlog.parked.values()
+    world.until(lambda: bool(client.received))
+    assert list(reads.backlog.parked.values()) == [[late, sharing]]
+    late.deadline_s = 0.0
+    world.until(lambda: client.received.count(b"$1\r\n1\r\n") == 2)
+    assert b"-CLUSTERDOWN " in client.received
+    assert waits(world) == [0, 0, 0]
+
+
 def test_a_parked_read_is_routed_again_when_its_leader_steps_down() -> None:
     world, client = cold()
     world.conditions.read_us = (100_000, 100_000)
