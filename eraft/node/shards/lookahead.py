@@ -46,14 +46,17 @@ class Lookahead:
     def _scan(self, committed: int) -> None:
         """Prefetch the rows of the next commands, unless enough are under way."""
         replica, rows = self._replica, self._rows
-        left = limits.LOOKAHEAD_COMMANDS
+        left, left_bytes = limits.LOOKAHEAD_COMMANDS, limits.APPLY_SLICE_BYTES
         ahead = sum(prefetch.left for _, prefetch in self._waiting)
         while self._scanned < committed and ahead < limits.LOOKAHEAD_ROWS:
-            if left <= 0:
+            if left <= 0 or left_bytes <= 0:
                 replica.turn.touch(replica)
                 return
             index, keys = self._scanned + 1, []
-            self._commands = self._commands or self._keys_by_command(index)
+            if self._commands is None:
+                _, kind, payload = replica.applying.entry(index)
+                left_bytes -= len(payload)
+                self._commands = _keys_by_command(kind, payload, answers=replica.led)
             for found in self._commands:
                 keys += found
                 left -= 1 + len(found)
@@ -67,16 +70,6 @@ class Lookahead:
                 ahead += len(cold)
                 self._prefetch(index, cold)
 
-    def _keys_by_command(self, index: int) -> Iterator[list[bytes]]:
-        _, kind, payload = self._replica.applying.entry(index)
-        offset, answers = apply.COMMANDS_OFFSET, self._replica.led
-        try:
-            while kind == COMMANDS and offset < len(payload):
-                args, offset = apply.read_command(payload, offset)
-                yield keys_read(args, answers)
-        except Exception:  # a malformed entry is dealt with when it is applied
-            return
-
     def _prefetch(self, index: int, keys: list[bytes]) -> None:
         replica = self._replica
         prefetch = Prefetch(
@@ -84,3 +77,13 @@ class Lookahead:
         )
         self._waiting.append((index, prefetch))
         self._prefetching.for_entry(prefetch)
+
+
+def _keys_by_command(kind: int, payload: bytes, answers: bool) -> Iterator[list[bytes]]:
+    offset = apply.COMMANDS_OFFSET
+    try:
+        while kind == COMMANDS and offset < len(payload):
+            args, offset = apply.read_command(payload, offset)
+            yield keys_read(args, answers)
+    except Exception:  # a malformed entry is dealt with when it is applied
+        return

@@ -5,6 +5,7 @@ from collections.abc import Sequence
 import pytest
 
 from eraft import limits
+from eraft.node.shards.lookahead import Lookahead
 from eraft.node.shards.shard_reads import ROWS_PER_FETCH
 from eraft.storage import rows as layout
 from eraft.storage.cache import Head, first_rows, head_of
@@ -187,6 +188,18 @@ def test_an_entry_is_scanned_in_several_turns(monkeypatch: pytest.MonkeyPatch) -
     world, client = cold()
     assert client.ask(b"".join(encoded(b"INCR", key) for key in KEYS)) == b":2\r\n" * len(KEYS)
     assert waits(world) == [0, 0, 0]
+
+
+def test_few_large_entries_are_scanned_in_a_turn(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(limits, "APPLY_SLICE_BYTES", 1_000)
+    world, client = cold()
+    node = world.nodes[client.node_id]
+    replica = node.replicas[1]
+    first = replica.applied
+    for key in KEYS[:3]:
+        client.ask(encoded(b"SET", key, b"x" * 600))
+    lookahead = Lookahead(replica, node.prefetching)
+    assert [lookahead.advance(first, first + 3) - first for _ in range(2)] == [2, 3]
 
 
 def test_prefetching_goes_on_while_probes_wait_and_then_ends(
