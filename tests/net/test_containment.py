@@ -30,7 +30,7 @@ SHARED = ("Traffic.", "PeerLinks.", "PeerReceivers.")
 UNBREAKABLE = {
     *("RespConnection.__init__", "ClientConnection.__init__"),
     *("PeerReceiver.__init__", "PeerLink.__init__"),
-    *("RespConnection.abort", "PeerReceiver.abort", "PeerLink.abort"),
+    *("RespConnection.abort", "PeerReceiver.abort", "PeerLink.abort", "PeerLink._drop"),
     *("PeerLink.connection_lost", "PeerLink._keep_connected"),
     "RespConnection.counted",
 }

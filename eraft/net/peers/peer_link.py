@@ -73,16 +73,20 @@ class PeerLink(NodeConnection, asyncio.Protocol):
         # As `closes_on_error`, in one call.
         try:
             transport, wire = self._transport, self._wire
-            if transport is None or wire is None or self._forget is None or wire.post(data):
-                return
-            if transport.get_write_buffer_size() > limits.PEER_OUTPUT_BYTES:
-                logger.warning("node %d does not keep up: reconnecting", self._node_id)
-                transport.abort()
-            else:
-                wire.hold()
-                transport.writelines(self._encrypted(data))
+            if transport and wire and self._forget and not wire.post(data):
+                self._queue(transport, wire, data)
         except Exception as error:
             self.close_on_error(error)
+
+    def _queue(
+        self, transport: asyncio.Transport, wire: wal_writer.Wire, data: list[bytes]
+    ) -> None:
+        if transport.get_write_buffer_size() > limits.PEER_OUTPUT_BYTES:
+            logger.warning("node %d does not keep up: reconnecting", self._node_id)
+            transport.abort()
+        else:
+            wire.hold()
+            transport.writelines(self._encrypted(data))
 
     def _encrypted(self, data: list[bytes]) -> list[bytes]:
         return data if self._records is None else [self._records.encrypt(b"".join(data))]
