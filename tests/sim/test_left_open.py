@@ -167,19 +167,20 @@ def test_what_is_open_is_answered_from_the_present_state(
     scenario.agree()
 
     large = "1" * 150
+    read = "GETRANGE {t}a 0 -1"  # a GET would ride with the write, and be answered at once
     postponed = [("GET {t}a",) * 2, ("GETRANGE {t}a 0 -1",) * 2, ("MGET {t}a {t}a", "GET {t}a")]
     under_way: list[tuple[str, ...]] = []
     if not readonly:
         postponed += [
-            ("GET {t}a", "APPEND {t}1 1", "GET {t}a"),
-            ("GET {t}a", f"APPEND {{t}}2 {large}", "GET {t}a"),
+            (read, "APPEND {t}1 1", read),
+            (read, f"APPEND {{t}}2 {large}", read),
         ]
         under_way = [
-            ("APPEND {t}3 1", "GET {t}a"),
-            (f"APPEND {{t}}4 {large}", "GET {t}a"),
-            (f"APPEND {{t}}5 {large}", "GET {t}a"),  # waits until the one before is applied
+            ("APPEND {t}3 1", read),
+            (f"APPEND {{t}}4 {large}", read),
+            (f"APPEND {{t}}5 {large}", read),  # waits until the one before is applied
             ("KEYS *",),
-            ("APPEND {t}6 1", "GET {t}a"),
+            ("APPEND {t}6 1", read),
         ]
     holders = [Holder(scenario, node_id, readonly, commands) for commands in postponed]
     scenario.run(0.1)

@@ -39,12 +39,12 @@ def test_a_read_sees_a_write_before_it_that_was_in_no_entry_when_it_came() -> No
 
 def test_a_read_behind_a_write_that_is_refused_is_answered() -> None:
     world, leader, client = served()
-    client.send(encoded(b"SET", b"key", b"new") + encoded(b"GET", b"key"))
+    client.send(encoded(b"SET", b"key", b"newer") + encoded(b"STRLEN", b"key"))
     step_down(world, leader)
     world.until(lambda: client.received.count(b"\r\n") >= 2)
     write, _, read = client.received.partition(b"\r\n")
     assert write.startswith(b"-TRYAGAIN ")
-    assert read.startswith((b"-MOVED ", b"$3\r\nold"))
+    assert read.startswith((b"-MOVED ", b":3\r\n"))
 
 
 def test_reads_without_a_position_when_their_leader_steps_down_are_answered() -> None:

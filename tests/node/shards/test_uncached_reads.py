@@ -24,7 +24,9 @@ def test_only_small_rows_that_exist_are_fetched_on_the_fast_path(
 ) -> None:
     world = opened(nodes=1)
     client = world.connect(1)
-    client.send("SET a 1", "SET b 2", "SET large " + "x" * limits.CACHED_ROW_BYTES, "GET a")
+    client.send("SET a 1", "SET b 2", "SET large " + "x" * limits.CACHED_ROW_BYTES)
+    world.settle()
+    client.send("GET a")  # a connection's first read counts as a large one
     world.settle()
     world.nodes[1].writing.write_all()
     keys, slow_reads = [], []
