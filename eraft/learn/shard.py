@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from eraft._impl import pending_replies
+from eraft._impl import pending_replies, resp
 from eraft.learn.metaserver import Metaserver
 from eraft.node.disk.writing import Writing
 from eraft.node.moves.mover import Mover
@@ -41,6 +41,7 @@ class Shard:
         self.writing = Writing({})
         self.loads = Loads(0.0)
         self.rows = ReplicaRows(MemoryStore(), 1)
+        self.batch = resp.WriteBatch(self.rows.data_prefix, 0)
         self.state_machine = ShardStateMachine(self.rows)
         self.applied = self.applied_term = 0
         self.wake_at = 0.0
