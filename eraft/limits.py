@@ -309,9 +309,7 @@ KEYS_LOADED_WORK_BYTES = 3 * MIB  # which takes as long as to copy this much
 ROWS_FETCHED_BYTES = 1 * MIB  # copied from the store at a time, or a single larger row
 MIN_CACHE_BYTES = 48 * MIB  # of `cache_bytes`; NODE_BYTES includes it
 MAX_CACHE_BYTES = 1024 * 1024 * MIB
-CACHE_SHARE = (
-    1 / 4
-)  # of the memory that a node does not need otherwise; the kernel caches files too
+CACHE_SHARE = 1 / 4  # of a node's spare memory; the kernel caches files too
 CACHE_SEGMENT_BYTES = 128 * KIB  # of the row cache, evicted at a time: takes less than 1 ms
 CACHE_TABLE_BYTES = 4 * MIB  # of the row cache for each of its hash tables, which grow one by one
 CACHE_DELETED_RANGES = 256  # with which a cached row is compared: takes as long as to read it anew
