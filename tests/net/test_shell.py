@@ -121,6 +121,17 @@ def node(tmp_path: Path) -> Iterator[Node]:
     node.close()
 
 
+def held_in_sync(node: Node, syncs: HeldSyncs) -> Iterator[tuple[Node, HeldSyncs]]:
+    """Yield once the log writer is held in the sync of the next record; then close both."""
+    try:
+        node.shell.flush()
+        syncs.wait()
+        yield node, syncs
+    finally:
+        syncs.close()
+        node.close()
+
+
 @pytest.fixture
 def syncing(tmp_path: Path) -> Iterator[tuple[Node, HeldSyncs]]:
     """A node whose log writer is held in the sync of a record with two acknowledgements.
@@ -133,13 +144,7 @@ def syncing(tmp_path: Path) -> Iterator[tuple[Node, HeldSyncs]]:
     node.peers[3].unsent_bytes = 1
     node.journal.next.items.append(NODE_ITEM)
     node.journal.next.promises += [(replica, 2, b"two"), (replica, 3, b"three")]
-    try:
-        node.shell.flush()
-        syncs.wait()
-        yield node, syncs
-    finally:
-        syncs.close()
-        node.close()
+    yield from held_in_sync(node, syncs)
 
 
 def test_the_node_gets_both_clocks(node: Node) -> None:
@@ -229,13 +234,7 @@ def following(tmp_path: Path) -> Iterator[tuple[Node, HeldSyncs]]:
     node.journal.next.items.append(NODE_ITEM)
     node.journal.next.tokens.append((replica, 7))
     node.journal.next.promises.append((replica, 2, b"two"))
-    try:
-        node.shell.flush()
-        syncs.wait()
-        yield node, syncs
-    finally:
-        syncs.close()
-        node.close()
+    yield from held_in_sync(node, syncs)
 
 
 def rings(node: Node) -> bool:
