@@ -201,8 +201,8 @@ class Shell:
         """Let the log writer have the record that the node has just made, if any.
 
         The log writer also gets the answers that can leave as soon as the record is durable. If
-        nothing else waits for the record, it does not wake an idle event loop, which would cost a
-        follower a third of its time. The next event hears of it.
+        nothing else waits for the record, it does not wake an idle event loop, which saves a
+        follower one of its two wake-ups for each entry. The next event hears of it.
         """
         flight = self._journal.flight
         if record is None or flight is None:
