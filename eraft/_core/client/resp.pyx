@@ -324,7 +324,7 @@ cdef class Parser:
         command.write(batch)
         self._reserve(batch, command.values)
         if command.appends:
-            self.reserved_bytes += (batch.size_bytes - size_bytes) * _reserved_replies
+            self._may_append(batch, batch.size_bytes - size_bytes)
         self._count_calls()
         for name in command.names:
             calls = self._calls_of(name)
@@ -392,7 +392,7 @@ cdef class Parser:
         if call.copies and call.command.returns:
             self._reserve(batch, 1)
         elif call.copies:
-            self.reserved_bytes += measure.size * _reserved_replies
+            self._may_append(batch, measure.size)
         if measure.size > _large_bytes and batch.large_rows is not None:
             for i in range(call.keys):
                 batch.large_rows.add(row_key(
@@ -407,6 +407,11 @@ cdef class Parser:
         """Reserve room for so many small values in replies."""
         self.reserved_bytes += values * _large_bytes
         batch._charged_bytes += values * _reply_charge_bytes
+
+    cdef void _may_append(self, CBatch batch, Py_ssize_t size_bytes) noexcept:
+        """Note a write that may append to a value, which each of the later replies may have."""
+        self.reserved_bytes += size_bytes * _reserved_replies
+        batch.growth_bytes += size_bytes
 
     cdef bint _waits(self, Py_ssize_t k, CBatch batch) noexcept:
         """Return whether a write has to wait, and note for what."""
@@ -427,7 +432,10 @@ cdef class Parser:
             and self.reserved_bytes < _max_reserved_bytes
             and batch.bucket_states is not None and bucket < len(batch.bucket_states)
             and batch.bucket_states[bucket] == OWNED
-            and not (returns_value(call) and _may_be_large(batch, bucket, measure, data))
+            and not (returns_value(call) and (
+                batch.growth_bytes - batch.applied_growth_bytes > _large_bytes
+                or _may_be_large(batch, bucket, measure, data)
+            ))
         )
 
     cdef bint _joins_write(

@@ -405,6 +405,7 @@ class Parser:
             # It may append to a value, which each of the later replies may have.
             replies = limits.RESERVED_REPLY_BYTES // limits.CACHED_ROW_BYTES
             self.reserved_bytes += len(encoded) * replies
+            batch.growth_bytes += len(encoded)
         self._names(k).append(name)
         self._writing = k
         return True
@@ -432,6 +433,7 @@ class Parser:
 
     def _may_ride(self, k: int, batch: WriteBatch, bucket: int, call: Call) -> bool:
         """Return whether this is a read whose order and reply allow it to ride."""
+        may_grow = batch.growth_bytes - batch.applied_growth_bytes > limits.CACHED_ROW_BYTES
         return (
             call.shape in MISSING_KEY_REPLIES
             and self.replies is not None
@@ -441,6 +443,7 @@ class Parser:
             and batch.bucket_states is not None
             and batch.bucket_states[bucket] == _OWNED
             and not self._copies_much(batch, bucket, call)
+            and not (call.returns_value and may_grow)
         )
 
     def _joins_write(self, k: int, following: _Following) -> bool:

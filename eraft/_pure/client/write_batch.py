@@ -36,6 +36,10 @@ class WriteBatch:
         they are not known. Commands that copy one of them are charged by their estimated cost."""
         self.bucket_states: bytearray | None = None
         """The state of each bucket in the group, None while they are not known."""
+        self.growth_bytes = 0
+        """The size of all admitted writes that may append to a value, of any connection."""
+        self.applied_growth_bytes = 0
+        """The part of it that is applied, and so shows in `large_rows`."""
         self._limit_bytes = limit_bytes
         self._charged_bytes = 0
         self.waiters: list[Waiter] = []

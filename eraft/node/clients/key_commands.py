@@ -73,7 +73,8 @@ def _write(
         leader_execution.submit(connection, spec, args, since_s, cost_bytes)
         return
     reply_bytes = values * limits.CACHED_ROW_BYTES  # they may grow until the write is applied
-    if values or spec.name in INTERNAL or spec.copies_value(args):
+    copies = spec.name in INTERNAL or spec.copies_value(args)
+    if values or copies:
         reply_bytes += cost_bytes
     if shard.refusal is not None:
         connection.reply(shard.refusal)
@@ -86,6 +87,8 @@ def _write(
     elif not shard.batch.full:
         connection.reserve(reply_bytes)
         shard.add(args, connection.open_reply(since_s), max(cost_bytes, reply_bytes))
+        if copies:
+            shard.batch.growth_bytes += sum(map(len, args))
     elif connection.is_late(since_s):
         connection.reply(CLUSTER_DOWN)
     else:

@@ -5,7 +5,7 @@ import random
 import pytest
 
 from eraft import limits
-from eraft._impl import apply
+from eraft._impl import apply, resp
 from eraft.node.moves.move_proposals import MoveProposals
 from eraft.shardkv.transactions import split
 from tests.node.clients.entries import one_entry
@@ -179,6 +179,27 @@ def test_a_value_may_grow_before_its_riding_read(world: World, client: Conversat
     replies = client.ask(pipeline("SETRANGE k 99999 x, GET k, DEL k"))
     assert replies == b":100000\r\n$100000\r\n%bx\r\n:1\r\n" % bytes(99_999)
     assert log.count("GET") == 1
+
+
+@pytest.mark.parametrize(
+    "append",
+    ["APPEND k {}", "MULTI, APPEND k {}, EXEC", "ERAFT.ONCE k {0:.9} APPEND k {0}", "slow"],
+)
+def test_no_read_rides_behind_the_appends_of_another_client(alone: World, append: str) -> None:
+    appender, reader, log = alone.connect(1), alone.connect(1), Log(alone)
+    if append == "slow":
+        appender.client.parser.table, append = resp.CommandTable(()), "APPEND k {}"
+    alone.stalled.add(1)
+    for number in range(20):
+        appender.ask(pipeline(append.format(f"{number:<09}" + "x" * 991)))
+    reader.ask(pipeline("GET k, DEL k"))
+    alone.stalled.clear()
+    alone.until(lambda: reader.client.answered and appender.client.answered)
+    assert reader.received.endswith(b":1\r\n")
+    assert log.count("GET") == 0
+    reader.received = b""
+    assert reader.ask(pipeline("GET k, DEL k")) == NULL + b":0\r\n"
+    assert log.count("GET") == 1, "they ride again once the appends are applied"
 
 
 def test_no_read_rides_while_memory_is_scarce(world: World, client: Conversation) -> None:
