@@ -20,6 +20,7 @@ __all__ = [
     "PendingReply",
     "ReplyQueue",
     "do_nothing",
+    "output_limit_bytes",
     "session_of",
 ]
 
@@ -40,8 +41,8 @@ class ReplyQueue(pending_replies.Queue):
     """The pending replies of one connection, which count as its memory.
 
     `on_aborted` is called when the connection has to end at once: because of an error, its memory,
-    or replies of more than limits.CLIENT_OUTPUT_BYTES that wait, for earlier ones or for the
-    client. `count_error` gets the name of a command and the error that answers it.
+    or waiting replies beyond `output_limit_bytes`. `count_error` gets the name of a command and the
+    error that answers it.
     """
 
     __slots__ = (
@@ -97,7 +98,7 @@ class ReplyQueue(pending_replies.Queue):
         self.counted = self._memory.count_memory(
             self, self.size_bytes + pending_bytes + other_bytes
         )
-        if self.size_bytes > limits.CLIENT_OUTPUT_BYTES:
+        if self.size_bytes > self._memory.output_limit_bytes:
             self.abort("its replies exceed the output buffer limit")
 
     def close_on_error(self, error: Exception) -> None:
@@ -137,6 +138,7 @@ class ClientMemory(shared_state.MemoryBase):
         self.limit_bytes = limit_bytes
         self.input_limit_bytes = max(limit_bytes // 2, limits.COMMAND_SIZE_BYTES)
         """How much input of one client may wait."""
+        self.output_limit_bytes = output_limit_bytes(limit_bytes)
         self.held_bytes = 0
         self.full = False
         """Whether connections have to be evicted, as they hold too much together."""
@@ -209,6 +211,15 @@ class ClientMemory(shared_state.MemoryBase):
             self.limit_bytes >> 20,
             count,
         )
+
+
+def output_limit_bytes(memory_bytes: int) -> int:
+    """Return how large the waiting replies of one client may be, even if it is never evicted.
+
+    Admission keeps them far smaller. But other clients can enlarge a value between the admission of
+    a command and its reply. So replies that are made are kept while the clients' memory lasts.
+    """
+    return max(memory_bytes, limits.CLIENT_OUTPUT_BYTES)
 
 
 def session_of(waiter: object) -> Session | None:

@@ -18,7 +18,9 @@ def world() -> World:
 
 
 def answers(world: World, client: Conversation, sent: bytes) -> bytes:
-    """Send a pipeline at once, and return its replies."""
+    """Send a pipeline at once, and return its replies, few of which may wait at a time."""
+    memory = client.client.memory
+    memory.output_limit_bytes = min(memory.output_limit_bytes, limits.CLIENT_OUTPUT_BYTES)
     pieces: list[bytes] = []
 
     def take() -> None:  # `received` would be copied again and again
@@ -49,10 +51,9 @@ def test_a_pipeline_gets_all_values(
     client: Conversation,
     request_: str,
     before: bytes,
-    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(limits, "CLIENT_OUTPUT_BYTES", 2 * limits.REPLY_PIECE_BYTES)
-    count = limits.CLIENT_OUTPUT_BYTES // len(VALUE) + 100
+    limit_bytes = client.client.memory.output_limit_bytes = 2 * limits.REPLY_PIECE_BYTES
+    count = limit_bytes // len(VALUE) + 100
     answers(world, client, b"".join(encoded(b"SET", b"k%d" % n, VALUE) for n in range(count)))
     lines = (line.replace("#", str(n)) for n in range(count) for line in request_.split(" | "))
     replies = answers(world, client, b"".join(encoded(*line.encode().split()) for line in lines))
@@ -90,6 +91,35 @@ def test_the_values_of_transactions_may_grow_in_the_same_pipeline(
     assert replies.count(b"\r\n$100000\r\n") == fits * count * repeats
     assert answers(world, client, b"INCR {k}n\r\n") == b":%d\r\n" % (fits * repeats + 1)
     assert replies.endswith(b"nothing was executed\r\n") != fits
+
+
+def behind_appends(world: World, reader: Conversation, sent: bytes) -> None:
+    """Have a pipeline admitted while `k` is empty, and applied once it has 300,000 bytes."""
+    with one_entry(world):
+        world.connect(1).ask(encoded(b"APPEND", b"k", VALUE) * 20)
+        reader.send(sent)
+
+
+@pytest.mark.parametrize("request_", [b"GETEX k\r\n", b"MULTI\r\nGET k\r\nDEL {k}j\r\nEXEC\r\n"])
+def test_a_client_gets_the_replies_that_another_one_has_made_large(
+    request_: bytes, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(limits, "CLIENT_OUTPUT_BYTES", limits.MIB)
+    world = opened(nodes=1)
+    client = world.connect(1)
+    behind_appends(world, client, request_ * 4)
+    assert not client.closed
+    values = client.received.count(b"$300000\r\n")
+    assert values == 4
+
+
+def test_the_replies_of_a_client_that_is_never_evicted_are_bounded(
+    world: World, client: Conversation
+) -> None:
+    client.ask("CLIENT NO-EVICT on")
+    client.client.memory.output_limit_bytes = limits.MIB
+    behind_appends(world, client, b"GETEX k\r\n" * 4)
+    assert client.closed == "its replies exceed the output buffer limit"
 
 
 def test_a_script_does_not_enlarge_the_replies_to_admitted_writes(
