@@ -26,8 +26,9 @@ class Prefetching:
         self._store = store
         self._times = store.read_times
         self._times.on_wait = self._on_wait
-        self._reads: deque[Prefetch] = deque()
+        self._reads: deque[Prefetch] = deque(maxlen=limits.PREFETCH_READS)
         self._entries: deque[Prefetch] = deque()
+        """Each replica's lookahead wants about limits.LOOKAHEAD_ROWS at most."""
         self._idle_threads = limits.PREFETCH_THREADS
         self._fast_ticks = 0
         """For how long no probe has waited for the disk."""
@@ -35,12 +36,17 @@ class Prefetching:
 
     def for_read(self, prefetch: Prefetch) -> None:
         """Queue the rows of a client's read."""
-        self._reads.append(prefetch)
-        self._turn.wake()
+        self._enqueue(self._reads, prefetch)
 
     def for_entry(self, prefetch: Prefetch) -> None:
         """Queue the rows of a committed entry."""
-        self._entries.append(prefetch)
+        self._enqueue(self._entries, prefetch)
+
+    def _enqueue(self, queue: deque[Prefetch], prefetch: Prefetch) -> None:
+        """Queue a prefetch, and drop the oldest if they are outdated: all threads may hang."""
+        while queue and not queue[0].is_wanted():
+            queue.popleft()
+        queue.append(prefetch)
         self._turn.wake()
 
     def tick(self) -> None:

@@ -73,7 +73,10 @@ class Lookahead:
     def _prefetch(self, index: int, keys: list[bytes]) -> None:
         replica = self._replica
         prefetch = Prefetch(
-            self._rows, keys, lambda: not replica.retired, lambda: replica.turn.apply_later(replica)
+            self._rows,
+            keys,
+            lambda: not replica.retired and replica.applied < index,
+            lambda: replica.turn.apply_later(replica),
         )
         self._waiting.append((index, prefetch))
         self._prefetching.for_entry(prefetch)

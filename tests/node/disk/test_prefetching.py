@@ -161,6 +161,35 @@ def test_a_read_that_shared_the_prefetch_of_a_late_one_gets_its_own(
     assert waits(world) == [0, 0, 0]
 
 
+def test_few_prefetches_wait_while_all_threads_hang(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(limits, "PREFETCH_THREADS", 0)
+    monkeypatch.setattr(limits, "PREFETCH_READS", 2)
+    world, client = cold()
+    queue = world.nodes[client.node_id].prefetching._reads
+    clients = [world.connect(client.node_id) for _ in range(3)]
+    for it in clients:
+        it.ask("GET {k}1")
+    assert len(queue) == 2
+    world.until(lambda: all(it.received.startswith(b"-CLUSTERDOWN ") for it in clients))
+    client.ask("GET {k}1")
+    assert len(queue) == 1, "those of expired reads are dropped"
+
+
+def test_the_prefetch_of_an_entry_is_dropped_once_it_is_applied(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(limits, "PREFETCH_THREADS", 0)
+    monkeypatch.setattr(limits, "PREFETCH_TICKS", 2)
+    world, client = cold()
+    node = world.nodes[client.node_id]
+    for number in (1, 2):
+        node.store.read_times.slow = True
+        client.ask(encoded(b"INCR", KEYS[number]))
+        world.until(lambda: client.client.answered)
+    assert client.received == b":2\r\n" * 2
+    assert len(node.prefetching._entries) == 1
+
+
 def test_a_parked_read_is_routed_again_when_its_leader_steps_down() -> None:
     world, client = cold()
     world.conditions.read_us = (100_000, 100_000)
