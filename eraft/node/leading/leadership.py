@@ -24,22 +24,35 @@ logger = logging.getLogger("eraft.leads")
 
 
 def next_transfer(
-    node_id: int, leads: Mapping[int, int], successors: Mapping[int, Collection[int]]
+    node_id: int,
+    leads: Mapping[int, int],
+    successors: Mapping[int, Collection[int]],
+    machines: Mapping[int, str],
 ) -> tuple[int, int] | None:
     """Return a group that `node_id` should transfer and its new leader, None if balanced.
 
-    `leads` says which node leads each group, `successors` which nodes could take
-    over the groups of `node_id`. Only a node that leads at least two groups
-    fewer gets one: so each transfer evens things out and none is undone.
+    `leads` says which node leads each group, `successors` which nodes could take over the groups of
+    `node_id`, and `machines` where the nodes are, as far as that is known.
+
+    A node gets a group if it leads two groups fewer, or if it leads one fewer and its machine two.
+    So each transfer evens out the nodes, or else the machines alone, and none is undone.
     """
-    counts = Counter(leads.values())
-    best: tuple[int, int, int] | None = None
-    for gid, node_ids in sorted(successors.items()):
+
+    def machine_of(node: int) -> str | int:
+        return machines.get(node) or node
+
+    by_node, by_machine = Counter(leads.values()), Counter(map(machine_of, leads.values()))
+    choices = []
+    for gid, node_ids in successors.items():
         for successor in node_ids:
-            if counts[node_id] - counts[successor] >= 2:
-                choice = (counts[successor], successor, gid)
-                best = min(best or choice, choice)
-    return None if best is None else (best[2], best[1])
+            node_gap = by_node[node_id] - by_node[successor]
+            machine_gap = by_machine[machine_of(node_id)] - by_machine[machine_of(successor)]
+            if node_gap >= 2 or (node_gap == 1 and machine_gap >= 2):
+                choices.append((-node_gap, -machine_gap, successor, gid))
+    if not choices:
+        return None
+    *_, successor, gid = min(choices)
+    return gid, successor
 
 
 class Leadership:
@@ -123,7 +136,8 @@ class Leadership:
             for gid, node_id in leads.items()
             if node_id == router.node_id and gid in self._replicas
         }
-        choice = next_transfer(router.node_id, leads, successors)
+        machines = {node_id: node.machine for node_id, node in router.table.nodes.items()}
+        choice = next_transfer(router.node_id, leads, successors, machines)
         if choice is not None:
             gid, node_id = choice
             self._transfer(self._replicas[gid], successors[gid][node_id])

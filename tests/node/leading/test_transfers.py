@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from eraft.node.leading.leadership import next_transfer
+from eraft.types import NodeAddress
 from tests.node.clients.steering import led_by_one
 from tests.sim.opening import opened
 from tests.sim.world import World
@@ -27,7 +28,7 @@ OK = b"+OK\r\n"
 def test_which_group_goes_to_which_node(
     leads: dict[int, int], successors: dict[int, list[int]], expected: tuple[int, int] | None
 ) -> None:
-    assert next_transfer(1, leads, successors) == expected
+    assert next_transfer(1, leads, successors, {}) == expected
 
 
 def test_transfers_end_with_leaders_spread_evenly() -> None:
@@ -35,7 +36,8 @@ def test_transfers_end_with_leaders_spread_evenly() -> None:
         random = Random(seed)
         nodes = range(1, random.randint(2, 6))
         leads = {gid: random.choice(nodes) for gid in range(1, random.randint(2, 20))}
-        for _ in range(len(leads) + 1):
+        machines = {node: random.choice(("", "a", "b")) for node in nodes}
+        for _ in range(2 * len(leads)):
             moves = [
                 next_transfer(
                     node,
@@ -45,14 +47,34 @@ def test_transfers_end_with_leaders_spread_evenly() -> None:
                         for gid in leads
                         if leads[gid] == node
                     },
+                    machines,
                 )
                 for node in nodes
             ]
             if not any(moves):
                 break
             leads |= dict([next(move for move in moves if move is not None)])
+        assert not any(moves)
         counts = [list(leads.values()).count(node) for node in nodes]
         assert max(counts) - min(counts) <= 1
+
+
+def test_leaders_on_two_nodes_of_one_machine_spread_over_the_machines(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    def on_machine(node_id: int, *addresses: str, **rest: Any) -> NodeAddress:
+        return NodeAddress(node_id, *addresses, **rest, machine="b" if node_id == 3 else "a")
+
+    monkeypatch.setattr("tests.sim.world.NodeAddress", on_machine)
+    world = opened(groups=2)
+    for gid in (1, 2):
+        if world.leader(gid) != gid:
+            with world.acting(world.leader(gid)) as node:
+                replica = node.replicas[gid]
+                replica.raft.transfer_leadership(world.nodes[gid].replicas[gid].raft.replica_id)
+                node.turn.touch(replica)
+    world.until(lambda: (world.leader(1), world.leader(2)) == (1, 2))
+    world.until(lambda: 3 in (world.leader(1), world.leader(2)), ticks=1500)
 
 
 @pytest.mark.slow
