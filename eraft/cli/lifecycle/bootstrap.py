@@ -36,14 +36,20 @@ def make_groups(where: str, groups: Mapping[int, Sequence[int]], password_digest
 
 
 def open_buckets(where: str) -> None:
-    """Split the buckets between the groups: clients can read and write from now on."""
-    _ask_once(where, "OPEN")
+    """Split the buckets between the groups: clients can read and write from now on.
+
+    Another machine may be faster, and want fewer groups. Then the later ones get their share now.
+    """
+    if not _ask_once(where, "OPEN"):
+        admin.ask(where, "META", "REBALANCE")
 
 
-def _ask_once(where: str, *words: str | int) -> None:
-    """Send a request to the metaserver, unless another machine was faster."""
+def _ask_once(where: str, *words: str | int) -> bool:
+    """Send a request to the metaserver; return False if another machine was faster."""
     try:
         admin.ask(where, "META", *words)
     except admin.Refused as error:
         if "already" not in str(error):
             raise
+        return False
+    return True

@@ -61,6 +61,23 @@ def test_another_machine_may_be_faster(
     assert bootstrap.make_groups("", GROUPS)
     bootstrap.open_buckets("")
     assert meta.table.opened
+    assert not meta.table.wanted
+
+
+def test_a_faster_machine_may_want_fewer_groups(
+    meta: Metaserver, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    ask: Callable[..., Any] = admin.ask
+
+    def ask_late(where: str, *words: object) -> Any:
+        if words[1:3] == ("JOIN", 2):
+            meta.request(Open())
+        return ask(where, *words)
+
+    monkeypatch.setattr(admin, "ask", ask_late)
+    assert bootstrap.make_groups("", GROUPS)
+    bootstrap.open_buckets("")
+    assert [meta.table.wanted_owners().count(gid) for gid in GROUPS] == [8192, 8192]
 
 
 def test_groups_wait_for_their_nodes(meta: Metaserver) -> None:
