@@ -28,6 +28,8 @@ cdef class Lua:
         self, library, name, list keys, list args, call, double limit_s=*, authorize=*
     )
 
+    cdef _answer(self, double limit_s, action, tuple args)
+
     @cython.locals(runtime=Runtime, spoiled=bint)
     cdef _attempt(self, double limit_s, action, tuple args)
 

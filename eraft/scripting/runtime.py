@@ -116,12 +116,7 @@ class Lua:
         Raises:
             Stopped: the script met a limit that Redis does not have. It cannot catch that.
         """
-        try:
-            return self._attempt(limit_s, Runtime.run, (script, keys, args, call, authorize))
-        except Stopped:
-            raise
-        except ScriptError as error:
-            return resp.ReplyError(error.text)
+        return self._answer(limit_s, Runtime.run, (script, keys, args, call, authorize))
 
     def run_function(
         self,
@@ -134,10 +129,15 @@ class Lua:
         authorize: Authorize = bool,
     ) -> resp.Reply:
         """Return the reply of a function that the library has; otherwise like `run`."""
+        return self._answer(
+            limit_s, Runtime.run_function, (library, name, keys, args, call, authorize)
+        )
+
+    def _answer(
+        self, limit_s: float, action: Callable[..., resp.Reply], args: tuple[Any, ...]
+    ) -> resp.Reply:
         try:
-            return self._attempt(
-                limit_s, Runtime.run_function, (library, name, keys, args, call, authorize)
-            )
+            return self._attempt(limit_s, action, args)
         except Stopped:
             raise
         except ScriptError as error:
