@@ -41,6 +41,7 @@ ARGUMENT_BYTES = 48
 """The memory of an argument besides its bytes."""
 _WATCHED_KEY_BYTES = 112
 """The same for a watched key, with its version."""
+_ON, _SKIP = ReplyMode.ON, ReplyMode.SKIP
 _NO_COMMANDS = resp.CommandTable(())
 """The fast-path commands of a client without permissions."""
 _READ_ERRORS = {
@@ -451,9 +452,9 @@ class Connection(connection_input.ConnectionInput):
     def open_reply(self, since_s: float, kind: type[PendingReply] = PendingReply) -> PendingReply:
         """Return a pending reply for the current command, whose turn came at `since_s`."""
         session = self.session
-        muted = session.reply_mode is not ReplyMode.ON
-        if session.reply_mode is ReplyMode.SKIP:
-            session.reply_mode = ReplyMode.ON
+        muted = session.reply_mode is not _ON
+        if muted and session.reply_mode is _SKIP:
+            session.reply_mode = _ON
             self.sync_session()
         deadline_s = since_s + self.turn.answer_s
         pending = kind(self.replies, 1, session.protocol, deadline_s, muted, session.last_command)
@@ -542,4 +543,4 @@ class Connection(connection_input.ConnectionInput):
         self._discard(replies=True)
         self._on_close = do_nothing
         self.hung_up = bool
-        del self.parser
+        self.parser = None  # type: ignore[assignment]  # frees its buffer

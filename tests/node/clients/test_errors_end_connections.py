@@ -71,7 +71,7 @@ def test_an_error_at_any_line_ends_one_connection(monkeypatch: pytest.MonkeyPatc
     world.connect(1).send("SET {a}n 0", "SET {b}n 0", "SET {b}first 0", "SET {a}last 0")
     with recorded(victim.concerns) as found:
         exchange(world, victim, 1, nullcontext())
-    assert len(found) > 100
+    assert len(found) > 50  # the lines of `connection` are among them only if it is interpreted
     for number, place in enumerate(found, 2):
         injection = injected(place, victim.concerns)
         assert exchange(world, victim, number, injection).startswith("Injected"), place

@@ -1,0 +1,38 @@
+cimport cython
+from libc.stdint cimport int64_t
+
+cimport eraft._core.client.connection_input as connection_input
+from eraft._core.client.pending_replies cimport PendingReply as CPendingReply, Queue
+from eraft._core.client.resp cimport Parser
+from eraft._core.client.shared_state cimport Budget
+from eraft.node.turn cimport Turn
+
+
+cdef object _ON, _SKIP
+
+
+cdef class Connection(connection_input.ConnectionInput):
+    cdef public object service, hung_up
+    cdef public Turn turn
+    cdef public tuple held
+    cdef public frozenset allowed
+    cdef public bint watch_pending, provisional
+    cdef object _retry, _on_close
+    cdef object __weakref__
+
+    @cython.locals(
+        parser=Parser, replies=Queue, budget=Budget, stop_bytes=int64_t, large=bint,
+        before_bytes=Py_ssize_t, parsed_bytes=Py_ssize_t, items=list,
+    )
+    cpdef parse_input(self)
+
+    cdef _pause(self)
+    cpdef resume(self)
+
+    @cython.locals(parser=Parser, replies=Queue)
+    cpdef bint hold_for_room(self, spec, args) except -1
+
+    cpdef hold_for_group(self, spec, args, since_s)
+
+    @cython.locals(muted=bint, deadline_s=double)
+    cpdef open_reply(self, double since_s, kind=*)
