@@ -1,7 +1,7 @@
 """The commands that a script calls."""
 
 from collections.abc import Callable
-from typing import Any, Final
+from typing import Any, Final, TypeAlias
 
 from eraft import limits
 from eraft._impl import fast_calls, resp
@@ -15,7 +15,7 @@ from eraft.shardkv.transactions import KEYLESS
 from eraft.shardkv.watching import changed
 from eraft.shardkv.write_set import WriteSet
 
-Judge = Callable[[CommandSpec, list[bytes]], Denied | None]
+Judge: TypeAlias = "Callable[[CommandSpec, list[bytes]], Denied | None]"
 """Returns why the user who runs the script may not call a command, None if that is allowed."""
 
 _UNKNOWN: Final = b"Unknown Redis command called from script: '%b'"
@@ -40,18 +40,6 @@ class ScriptCalls(fast_calls.CallsBase):
     commands that a server may lack or refuse, and go on without them. So such a refusal is a reply,
     and `check_reply` looks at how the script has ended.
     """
-
-    __slots__ = (
-        "_authorize",
-        "_data",
-        "_epoch_of",
-        "_size_bytes",
-        "left_s",
-        "now_ms",
-        "refusals",
-        "work_bytes",
-        "work_limit_bytes",
-    )
 
     def __init__(
         self,
@@ -84,8 +72,8 @@ class ScriptCalls(fast_calls.CallsBase):
         self._epoch_of = epoch_of
         self._size_bytes = 0
         self.fast = None if data is None else data.fast
-        if data is not None:
-            data.fast.left_bytes = limits.CHEAP_WRITE_BYTES
+        if self.fast is not None:
+            self.fast.left_bytes = limits.CHEAP_WRITE_BYTES
 
     def call_declared(self, args: list[bytes]) -> Any:
         """Return the reply to a command that is left to its declared function."""

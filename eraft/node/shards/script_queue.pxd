@@ -5,16 +5,16 @@ from eraft._core.client.connection_input cimport ConnectionInput
 from eraft._core.client.pending_replies cimport PendingReply as CPendingReply
 from eraft._core.client.shared_state cimport Budget
 from eraft._core.client.write_batch cimport WriteBatch
-from eraft._core.lua.fast_calls cimport CallsBase
 from eraft.node.replica.replica cimport Replica
 from eraft.node.turn cimport Turn
+from eraft.shardkv.script_calls cimport ScriptCalls
 
 
 @cython.final
 cdef class Script:
     cdef readonly ConnectionInput client
     cdef readonly object run, judge, bucket, once
-    cdef readonly double until_s
+    cdef readonly double deadline_s
     cdef bint rehearsed
 
 
@@ -34,7 +34,7 @@ cdef class ScriptQueue:
     cpdef take(self, WriteBatch batch, index, clock_ms)
 
     @cython.locals(
-        shard=Replica, client=ConnectionInput, calls=CallsBase, reply=bytes, is_dropped=bint,
+        shard=Replica, client=ConnectionInput, calls=ScriptCalls, reply=bytes, is_dropped=bint,
         work_bytes=int64_t,
     )
     cdef bint _run(self, Script script, data, WriteBatch batch, index) except -1
@@ -44,7 +44,7 @@ cdef class ScriptQueue:
     cdef _settle(self, Script script, slot, bytes reply, index)
 
 
-cdef tuple _outcome(Script script, CallsBase calls)
+cdef tuple _outcome(Script script, ScriptCalls calls)
 cdef _log_command(list writes, key, reply, once)
 
 

@@ -52,7 +52,7 @@ class Script:
         run: Callable[[ScriptCalls], Any],
         judge: Judge,
         bucket: int,
-        until_s: float,
+        deadline_s: float,
         once: Request | None,
     ) -> None:
         self.client = client
@@ -60,7 +60,7 @@ class Script:
         """Returns its reply. Raises `Aborted`, or another CommandError if the script is unknown."""
         self.judge = judge
         self.bucket = bucket
-        self.until_s = until_s
+        self.deadline_s = deadline_s
         """When it has waited for too long."""
         self.once = once
         """Its idempotency token, if it has one."""
@@ -197,7 +197,7 @@ class ScriptQueue:
 
     def expire(self, now_s: float) -> None:
         """Have scripts refused that have waited for too long."""
-        while self.waiting and self.waiting[0].until_s <= now_s:
+        while self.waiting and self.waiting[0].deadline_s <= now_s:
             self.waiting.popleft().client.route_held()
 
 

@@ -1,0 +1,19 @@
+cimport cython
+from libc.stdint cimport int64_t
+
+cimport eraft._core.lua.fast_calls as fast_calls
+
+
+@cython.final
+cdef class ScriptCalls(fast_calls.CallsBase):
+    cdef public object now_ms, work_limit_bytes
+    cdef public double left_s
+    cdef public int64_t work_bytes
+    cdef public list refusals
+    cdef object _authorize, _data, _epoch_of
+    cdef int64_t _size_bytes
+
+    cdef _call(self, list args)
+    cdef _find(self, list args)
+    cpdef execute(self, spec, list args)
+    cdef _write(self, data, spec, list args)
