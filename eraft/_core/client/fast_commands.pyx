@@ -101,6 +101,10 @@ cdef class CommandTable:
                 return True
         return False
 
+    def matches(self, bytes key not None, int rights):
+        cdef Word word = _word(key)
+        return bool(self._prefixes or self._patterns) and self.covers(word.data, word.size, rights)
+
     cdef int bucket_of(
         self, const Call *call, Measure measure, const unsigned char *data
     ) except -2:

@@ -97,6 +97,10 @@ class CommandTable:
             return True
         return any(it.rights & rights == rights and _matches(it, key) for it in self._patterns)
 
+    def matches(self, key: bytes, rights: int) -> bool:
+        """Return whether a prefix or a pattern gives these rights on this key."""
+        return bool(self._prefixes or self._patterns) and self.covers(key, rights)
+
     def allows(self, call: Call) -> bool:
         """Return whether all keys of a command are covered."""
         rights = rights_of(call.command) | READ * call.copies

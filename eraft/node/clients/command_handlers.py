@@ -1,6 +1,7 @@
 """Command dispatch on the slow path: lookup, authorization, and the handler of each kind.
 
-The parser admits fast-path commands to their groups by itself. All other commands come here.
+The parser admits fast-path commands to their groups by itself, and `script_commands.py` most
+scripts. All other commands come here.
 
 A handler is a function of the connection, the command, and the time when its turn came. It answers
 (`Connection.reply`), passes on a pending reply (`open_reply`), or holds the command (`hold`). A
@@ -10,6 +11,7 @@ held command comes to its handler again when the connection is resumed.
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import Any, Final, Literal, TypeAlias
 
 from eraft import limits
@@ -71,11 +73,6 @@ def _on_command(connection: Connection, args: list[bytes], since_s: float = NEVE
     turn.answer_budget.left_bytes -= limits.REQUEST_WORK_BYTES
     session.last_command = NO_COMMAND
     try:
-        spec = script_commands.find_ready(connection, args)
-        if spec is not None:
-            _count_call(connection, spec.name)
-            script_commands.execute(connection, spec, args, turn.now_s)
-            return
         spec = validation.lookup(args, connection.service.router.protocol)
         _count_call(connection, spec.name)
         if spec.name not in connection.allowed:
@@ -228,7 +225,7 @@ _HANDLERS_BY_NAME: Final[dict[bytes, Handler]] = {b"WATCH": transaction_commands
 """The commands that need more than the handler of their kind."""
 
 _CALLBACKS: Final = connection_input.Callbacks(
-    on_command=_on_command,
+    on_command=partial(script_commands.admit_or, _on_command),
     on_protocol_error=_on_protocol_error,
     on_redirected=_on_redirected,
     on_queued=transaction_commands.on_queued,

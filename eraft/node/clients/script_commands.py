@@ -7,7 +7,8 @@ from functools import partial
 from typing import Any, Final, TypeAlias
 
 from eraft import limits
-from eraft._impl import hashing, resp
+from eraft._impl import hashing, pending_replies, resp
+from eraft.fast_syntax import READ, WRITE
 from eraft.node.clients.authorization import check_permissions
 from eraft.node.clients.connection import Connection, PendingScript
 from eraft.node.clients.paused_router import Paused
@@ -25,6 +26,7 @@ from eraft.shardkv.script_calls import ScriptCalls
 
 Run: TypeAlias = Callable[[ScriptCalls], Any]
 """Runs a script or a transaction on a write set, and returns its reply."""
+Dispatch: TypeAlias = Callable[[Connection, list[bytes]], None]
 
 BRING_SCRIPTS: Final = frozenset((b"EVAL", b"EVAL_RO"))
 """The commands that have the text of their script."""
@@ -48,11 +50,16 @@ class Invocation:
         self._args = args
         self._scripts = connection.service.context.scripts
         self._script = spec.function(self._scripts, args)
-        self.keys = args[_KEYS_AT : _KEYS_AT + validation.count_script_keys(args)]
+        has_one = args[2] == b"1" and len(args) > _KEYS_AT  # as most have
+        count = 1 if has_one else validation.count_script_keys(args)
+        self.keys = args[_KEYS_AT : _KEYS_AT + count]
         self._reads_only = _reads_only(self._script, spec)
 
     def __call__(self, calls: ScriptCalls) -> Any:
         """Return the reply; Aborted if the script has to be stopped."""
+        return self._run(calls)  # a special method cannot have C types
+
+    def _run(self, calls: ScriptCalls) -> Any:
         connection, script, keys = self._connection, self._script, self.keys
         lua, rest = self._scripts.lua, self._args[_KEYS_AT + len(keys) :]
         calls.reads_only = self._reads_only
@@ -95,27 +102,57 @@ def _reads_only(script: Any, spec: CommandSpec) -> bool:
     return False
 
 
+def admit_or(dispatch: Dispatch, connection: Connection, args: list[bytes]) -> None:
+    """Admit a script on the fast path, or pass the command to the dispatch of the slow path."""
+    spec = find_ready(connection, args)
+    if spec is None:
+        dispatch(connection, args)
+        return
+    turn, parser, name = connection.turn, connection.parser, spec.name
+    turn.answer_budget.left_bytes -= limits.REQUEST_WORK_BYTES
+    calls = parser.calls.get(name) or parser.calls.setdefault(name, pending_replies.Calls())
+    calls.admitted += 1
+    connection.session.last_command = name
+    try:
+        execute(connection, spec, args, turn.now_s)
+    except CommandError as refusal:
+        connection.reply(refusal.reply)
+
+
 def find_ready(connection: Connection, args: list[bytes]) -> CommandSpec | None:
     """Return the declaration of a script command that dispatch would pass straight to `execute`.
 
-    That is the fast path of `command_handlers.py`. None if it may have to refuse, queue or hold the
-    command: a script without keys runs at once, and a new one is compiled at once.
+    None if it may have to refuse, queue or hold the command: a script without keys runs at once,
+    and a new one is compiled at once.
     """
     if len(args) <= _KEYS_AT:
         return None
-    spec = COMMANDS.get(args[0].upper())
+    spec = COMMANDS.get(args[0]) or COMMANDS.get(args[0].upper())
     if spec is None or spec.kind is not _SCRIPT or args[2] == b"0":
         return None
-    service = connection.service
+    service, name = connection.service, spec.name
     if (
-        spec.name not in connection.allowed
+        not (name in connection.allowed or _allows_only_key(connection, spec, args))
         or connection.session.transaction is not None
+        or connection.watch_pending
         or service.authenticator.behind
         or spec.protocol > service.router.protocol
-        or (spec.name in BRING_SCRIPTS and not service.context.scripts.has(args[1]))
+        or (name in BRING_SCRIPTS and not service.context.scripts.has(args[1]))
     ):
         return None
     return spec
+
+
+def _allows_only_key(connection: Connection, spec: CommandSpec, args: list[bytes]) -> bool:
+    """Return whether a script has one key, on which a user with key patterns may call it."""
+    rights = READ if "readonly" in spec.flags else READ | WRITE
+    account = connection.session.account
+    return (
+        args[2] == b"1"
+        and connection.parser.table.matches(args[_KEYS_AT], rights)
+        and account is not None
+        and spec.name in account.permissions.commands
+    )
 
 
 def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
@@ -175,7 +212,8 @@ def submit(
             return connection.held is not None
     connection.hold_for_group(spec, args, since_s)
     check = partial(check_permissions, connection, b"lua")
-    shard.scripts.add(Script(connection, run, check, bucket, since_s + turn.hold_s, once))
+    queue = shard.scripts
+    queue.add(Script(connection, run, check, bucket, since_s + turn.hold_s, once))
     return True
 
 

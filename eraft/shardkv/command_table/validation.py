@@ -131,8 +131,7 @@ def count_script_keys(args: list[bytes]) -> int:
     Raises:
         CommandError: it is none, or larger than the number of arguments.
     """
-    text = args[_SCRIPT_KEYS - 1]
-    count = 1 if text == b"1" else to_int(text)  # as most have
+    count = to_int(args[_SCRIPT_KEYS - 1])
     if count > len(args) - _SCRIPT_KEYS:
         raise CommandError(TOO_FEW_KEYS)
     if count < 0:

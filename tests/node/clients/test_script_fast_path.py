@@ -1,11 +1,13 @@
 """Scripts that skip the dispatch of commands are answered like those that pass it."""
 
 import hashlib
+from functools import partial
 from random import Random
 
 import pytest
 
 from eraft import limits
+from eraft._impl import hashing
 from eraft.node.clients import script_commands
 from eraft.shardkv.command_table.specs import COMMANDS, Kind
 from eraft.types import PROTOCOL
@@ -19,11 +21,23 @@ SCRIPTS = (WRITE, READ, b"f", *(hashlib.sha1(it).hexdigest().encode() for it in 
 KEYS = (
     *[(b"1", b"{a}")] * 6,
     *((), (b"0",), (b"0", b"{a}"), (b"1",), (b"x", b"{a}"), (b"2", b"{a}"), (b"1", b"{b}")),
+    *((b"1", b"{c}"), (b"1", b""), (b"2", b"{a}", b"x{a}")),
     *((b"2", b"{a}", b"{a}1"), (b"2", b"{a}", b"{b}"), (b"1", bytes(limits.KEY_SIZE_BYTES + 1))),
 )
+USERS = {
+    "all": "+@all ~*",
+    "some-keys": "+@all ~{a}*",
+    "pattern": "+@all ~{[ab]}*",
+    "reader": "+@all %R~*",
+    "writer": "+@all %W~*",
+    "no-keys": "+@all",
+    "functions": "+@all -eval -evalsha ~*",
+    "some-functions": "+@all -eval -evalsha ~{a}*",
+}
 OTHERS = (
     *("MULTI", "EXEC", "EXEC", "DISCARD", "WATCH {a}", "GET {a}", "INCR {a}", "SCRIPT FLUSH"),
-    *("AUTH all p", "AUTH all p", "AUTH some-keys p", "AUTH functions p"),
+    *("CLIENT REPLY SKIP", "CLIENT PAUSE 20 WRITE", "CLIENT PAUSE 20 ALL"),
+    *(f"AUTH {user} p" for user in ("all", "all", *USERS)),
 )
 
 
@@ -38,26 +52,30 @@ def commands(random: Random) -> list[str | bytes]:
     ]
 
 
-def conversation() -> list[bytes]:
-    """Return the replies to pipelines that are the same each time, and the calls of commands."""
-    world, random = opened(), Random(1)
-    client = world.connect(world.leader(1))
+def conversation(fast: bool) -> list[bytes]:
+    """Return the replies to pipelines that are the same each time, and the node's statistics."""
+    world, random = opened(2), Random(1)
+    client = world.connect(world.leader(world.table.owners()[hashing.bucket_of(b"a")]))
     client.ask(
-        "ACL SETUSER all on >p +@all ~*",
-        "ACL SETUSER some-keys on >p +@all ~{a}*",
-        "ACL SETUSER functions on >p +@all -eval -evalsha ~*",
+        *(f"ACL SETUSER {user} on >p {rules}" for user, rules in USERS.items()),
         encoded(b"FUNCTION", b"LOAD", LIBRARY),
     )
-    replies = [client.ask(*commands(random)) for _ in range(40)]
-    return [*replies, client.ask("DISCARD", "INFO commandstats")]
+    replies = []
+    for _ in range(60):
+        replies.append(client.ask(*commands(random)))
+        world.until(lambda: client.client.idle)  # after a pause
+        replies.append(client.client.session.last_command)
+    client.ask("PING", "DISCARD", "AUTH all p", "INFO commandstats errorstats")
+    assert (b"EVALSHA" in client.client.parser.calls) == fast
+    return [*replies, client.received]
 
 
 @pytest.mark.slow
 def test_the_fast_path_answers_like_the_dispatch(monkeypatch: pytest.MonkeyPatch) -> None:
-    fast = conversation()
-    assert b":5\r\n" in b"".join(fast)
-    monkeypatch.setattr(script_commands, "find_ready", lambda connection, args: None)
-    assert conversation() == fast
+    fast = conversation(fast=True)
+    assert all(it in fast[-1] for it in (b":5\r\n", b"-MOVED", b"-NOSCRIPT", b"-NOPERM"))
+    monkeypatch.setattr(script_commands, "COMMANDS", {})  # so that it finds none
+    assert conversation(fast=False) == fast
 
 
 def test_only_a_known_script_with_keys_takes_the_fast_path(client: Conversation) -> None:
@@ -69,6 +87,27 @@ def test_only_a_known_script_with_keys_takes_the_fast_path(client: Conversation)
     assert script_commands.find_ready(client.client, [b"EVAL", READ, b"0", b"k"]) is None
     client.client.service.authenticator.behind = True
     assert script_commands.find_ready(client.client, args) is None
+
+
+@pytest.mark.parametrize(
+    ("rules", "ready"),
+    [
+        ("~k*", [b"EVALSHA", b"EVALSHA_RO"]),
+        ("~?", [b"EVALSHA", b"EVALSHA_RO"]),
+        ("%R~*", [b"EVALSHA_RO"]),
+        ("~k* -evalsha", [b"EVALSHA_RO"]),
+        ("%W~*", []),
+        ("~other*", []),
+        ("", []),
+    ],
+)
+def test_a_user_with_key_patterns_takes_the_fast_path_with_one_allowed_key(
+    client: Conversation, rules: str, ready: list[bytes]
+) -> None:
+    client.ask(f"ACL SETUSER user on >p +@all {rules}", "AUTH user p")
+    find = partial(script_commands.find_ready, client.client)
+    assert [it for it in (b"EVALSHA", b"EVALSHA_RO") if find([it, b"0", b"1", b"k"])] == ready
+    assert find([b"EVALSHA_RO", b"0", b"2", b"k", b"{k}x"]) is None
 
 
 def test_a_script_is_unknown_before_the_cluster_uses_its_protocol(
