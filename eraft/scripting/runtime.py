@@ -307,6 +307,8 @@ class Runtime:
         """Return the reply that Lua has made. An error tells the name and its line, if any."""
         if type(result) is not tuple:
             return integer(result) if isinstance(result, float) else result
+        if result[0] is None:  # a plain list
+            return [self._reply(item, name) for item in result[1:]]
         if result[0]:
             _, count, *flat = result
             while len(flat) < count:

@@ -7,10 +7,11 @@ local type, rawget, rawset, setmetatable, getmetatable = type, rawget, rawset, s
 local error, pcall, xpcall, select, unpack, tostring = error, pcall, xpcall, select, unpack, tostring
 local setfenv, collectgarbage, load, dump = setfenv, collectgarbage, load, string.dump
 local loadstring, sub, getinfo = loadstring, string.sub, debug.getinfo
-local find, int = string.find, locations.int
+local find, int, next = string.find, locations.int, next
 
 local PART = 500 -- values that pass between Lua and Python at the same time; its stack takes 8000
 local WORDS = 50 -- of a command, for which Python takes a time that grows with the square
+local PLAIN_ITEMS, PLAIN_BYTES = 32, 4096 -- of a list that passes as it is, far from any limit
 
 local STACK_SLOTS = 8000 -- of a C function
 local CALLS, C_CALLS = 16000, 195 -- that a script can always nest; Lua has a few more
@@ -119,10 +120,29 @@ local function part_from(from)
   return unpack(sent, from, from + PART - 1)
 end
 
+-- Returns the length of a short list of numbers and short strings, as most tables in replies are,
+-- and 0 for any other table.
+local function plain_length(list)
+  local count = 0
+  for index, item in next, list do
+    local kind = type(item)
+    count = count + 1
+    if index ~= count or count > PLAIN_ITEMS
+        or not (kind == "number" or kind == "string" and #item <= PLAIN_BYTES) then
+      return 0
+    end
+  end
+  return count
+end
+
 local function send(value)
   local kind = type(value)
   if kind == "string" or kind == "number" or kind == "nil" then
     return value
+  end
+  local length = kind == "table" and plain_length(value) or 0
+  if length > 0 then
+    return nil, unpack(value, 1, length)
   end
   sent = {}
   local ok, last = pcall(encode, value, sent, 1, protocol, 0)

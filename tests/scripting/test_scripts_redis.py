@@ -12,6 +12,11 @@ VALUES = r"""
 return 1
 return 'a'
 return {1.9, -1.9, 1e30, 0/0, 1/0, true, false, 3}
+return {1.9, -1.9, 1e30, 0/0, 2^63, 2^53, 'a', ''}
+return {[2] = 'b', [1] = 'a', [4] = 'd'}
+return {1, 2, [-1] = 3, [0] = 4}
+return setmetatable({1}, {__index = {5, 6, err = 'A b'}})
+return {string.rep('x', 4097), string.rep('x', 40):byte(1, 40)}
 return {1, 2, nil, 3}
 return {1, {2, {3, {}}}, 'x'}
 return {[1] = 'a', x = 5}
