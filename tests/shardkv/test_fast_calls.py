@@ -53,4 +53,4 @@ def test_much_work_is_left_to_python() -> None:
     calls([b"SET", KEYS[0], b"x" * 10_000])
     found = [calls([b"APPEND", KEYS[0], b"x"]) for _ in range(20)]
     assert found == list(range(10_001, 10_021))
-    assert calls._data.fast.left_bytes <= 0 or IMPL == "python"
+    assert calls.fast.left_bytes <= 0 or IMPL == "python"
