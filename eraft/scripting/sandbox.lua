@@ -1,4 +1,4 @@
--- The sandbox of scripts. It is made once for a runtime, with a new environment for each run.
+-- The sandbox of scripts. It is made once for a runtime, with new KEYS and ARGV for each run.
 -- Shared state is behind empty read-only tables, so no write of a script outlives its run.
 local locations, protection, libraries, resets, forget_window, python, stop, encode, decode,
   memory_kib, copied_bytes, SELECT, register, collect = ...
@@ -416,6 +416,8 @@ local found = { __index = setmetatable(globals, { __index = missing }) }
 -- The environment of all scripts shows the values of the one that runs.
 local present = protection.showing()
 local whole = setmetatable({}, present)
+local of_run = setmetatable({ _G = whole }, found) -- with KEYS and ARGV; no script gets this table
+present.__index = of_run
 
 -- Called from Python.
 
@@ -470,21 +472,27 @@ local function add(...)
   append(waiting, 0, ...)
 end
 
-local function start(sha1, key_count, ...)
-  -- Returns the two tables of arguments.
-  local keys, args = { ... }, {}
+-- Returns the two tables of arguments.
+local function divided(key_count, key, ...)
+  if key_count == 1 and key then -- as most have; tables that need not grow are made faster
+    return { key }, { ... }
+  end
+  local keys, args = { key, ... }, {}
   if #waiting > 0 then
     keys, waiting = waiting, {}
   end
   for n = key_count + 1, #keys do
     args[n - key_count], keys[n] = keys[n], nil
   end
+  return keys, args
+end
+
+local function start(sha1)
   for n = 1, #resets do
     resets[n]()
   end
   forget_window()
   protocol, running = 2, sha1
-  return keys, args
 end
 
 local scripts = {} -- their functions by their SHA1
@@ -507,14 +515,14 @@ local function forget_script(sha1)
 end
 
 local function run(sha1, key_count, ...)
-  local keys, args = start(sha1, key_count, ...)
-  present.__index = setmetatable({ KEYS = keys, ARGV = args, _G = whole }, found)
+  start(sha1)
+  of_run.KEYS, of_run.ARGV = divided(key_count, ...)
   return finish(xpcall(scripts[sha1], described))
 end
 
 -- Frees the garbage of the last script.
 local function clear()
-  present.__index = nil
+  of_run.KEYS, of_run.ARGV = nil, nil
   forget_window()
   collectgarbage()
 end
@@ -533,7 +541,7 @@ loading = protection.read_only(setmetatable(loading, { __index = missing }))
 local callbacks = {} -- by the SHA1 of the library, and the name of the function
 
 local function load_library(sha1, code, had_tail_calls)
-  start(sha1, 0)
+  start(sha1)
   local own = setmetatable({ redis = loading, [SELECT] = select }, { __index = missing })
   local all = protection.read_only(own) -- functions of the library keep it
   local body = loaded(sha1, code, had_tail_calls, all)
@@ -556,7 +564,8 @@ local function load_library(sha1, code, had_tail_calls)
 end
 
 local function run_function(sha1, name, key_count, ...)
-  local keys, args = start(sha1, key_count, ...)
+  start(sha1)
+  local keys, args = divided(key_count, ...)
   local callback = callbacks[sha1][name]
   return finish(xpcall(function()
     return (callback(keys, args))
