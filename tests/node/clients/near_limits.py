@@ -176,6 +176,8 @@ def run(seed, errors):
     rng = Random(seed)
     world = opened(seed=seed, conditions=Conditions(network_us=(50, 300), disk_us=(50, 300)))
     clients = [Client(world.connect(world.leader(1)), f"{{{n}}}", rng) for n in range(4)]
+    # No client enlarges the values of another, so admission alone has to keep the replies small.
+    clients[0].conversation.client.memory.output_limit_bytes = limits.CLIENT_OUTPUT_BYTES
     for _ in range(25):
         for client in clients:
             requests = [it for _ in range(rng.randint(1, 5)) for it in client.request()]
