@@ -41,7 +41,7 @@ READS_BEFORE_WRITE = 64  # in a pipeline, that share its entry; more ask for a r
 ENTRY_REPLY_BYTES = 256 * MIB  # of values in the replies to an entry, far above what is admitted
 INLINE_SIZE_BYTES = 64 * KIB
 CLIENT_CONNECTIONS = 12_000
-CLIENT_OUTPUT_BYTES = 64 * MIB
+CLIENT_OUTPUT_BYTES = 64 * MIB  # of a connection's waiting replies, or CLIENT_MEMORY_BYTES if more
 CLIENT_MEMORY_BYTES = 512 * MIB  # of all connections: incomplete commands and unread replies
 CLIENT_STALLED_S = 10.0  # that a client may neither send nor read while others wait for its memory
 OWN_PAGES_BYTES = 1 * MIB  # freed blocks of memory from this size on return to the machine
@@ -360,6 +360,7 @@ PREFETCH_TICKS = 100  # in which none of those has waited for the disk: it ends
 DISK_WAIT_WORK_BYTES = 2 * MIB  # of a read for which the event loop has waited
 PREFETCH_THREADS = 8
 PREFETCH_BATCH_ROWS = 16  # that a thread reads in one call, one after the other
+PREFETCH_READS = 16 * 1024  # that wait for a thread; with more, the oldest waits for its deadline
 LOOKAHEAD_ROWS = 2 * 1024  # of a replica's committed entries, that wait for a thread
 LOOKAHEAD_COMMANDS = 1024  # and keys, that a replica scans in a turn: takes 2 ms
 
