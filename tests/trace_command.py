@@ -25,7 +25,7 @@ from unittest.mock import patch
 
 CODE: Final = f"{Path(__file__).parents[1] / 'eraft'}/"
 KERNEL: Final = "kernel"
-SYSTEM_CALLS: Final = {"readv", "write", "send", "pwrite", "fdatasync"}
+SYSTEM_CALLS: Final = {"readv", "write", "send", "pwritev", "fdatasync"}
 NOTES: Final = {
     "Sockets.receive": "reads the client's socket",
     "Parser.feed_and_parse": "parses the command",

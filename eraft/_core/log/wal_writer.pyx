@@ -27,10 +27,15 @@ cdef extern from "<sys/socket.h>" nogil:
 
 cdef extern from "<unistd.h>" nogil:
     int close_fd "close"(int fd)
-    ssize_t pwrite(int fd, const void *data, size_t size, int64_t offset)
     ssize_t read(int fd, void *data, size_t size)
     ssize_t write(int fd, const void *data, size_t size)
     int fdatasync(int fd)
+
+cdef extern from "<sys/uio.h>" nogil:
+    struct iovec:
+        void *iov_base
+        size_t iov_len
+    ssize_t pwritev(int fd, const iovec *parts, int count, int64_t offset)
 
 cdef extern from "<signal.h>" nogil:
     ctypedef struct sigset_t:
@@ -69,6 +74,11 @@ cdef extern from * nogil:
     uint64_t eraft_clear(uint64_t *place)
     uint64_t eraft_load(uint64_t *place)
     void eraft_store(uint64_t *place, uint64_t value)
+
+cdef enum:
+    _BLOCK_BYTES = 4096
+
+cdef char[_BLOCK_BYTES] _zeros
 
 cdef struct Line:
     # The connection state that both threads share. The mutex is never held for a blocking call.
@@ -212,11 +222,13 @@ cdef int _write(const Request *request) noexcept nogil:
     """Write and sync; return 0 or the errno."""
     cdef size_t written = 0
     cdef ssize_t count
+    cdef iovec[2] parts
+    parts[1].iov_base = _zeros
+    parts[1].iov_len = -(<size_t>request.offset + request.size) & (_BLOCK_BYTES - 1)
     while written < request.size:
-        count = pwrite(
-            request.fd, request.data + written, request.size - written,
-            request.offset + <int64_t>written,
-        )
+        parts[0].iov_base = <char *>request.data + written
+        parts[0].iov_len = request.size - written
+        count = pwritev(request.fd, parts, 2, request.offset + <int64_t>written)
         if count > 0:
             written += <size_t>count
         elif count == 0:

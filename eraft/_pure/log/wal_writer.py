@@ -22,6 +22,7 @@ QUEUE_REQUESTS: Final = 16
 ANSWERS: Final = 4
 """Max answers per request."""
 
+_BLOCK_BYTES = 4096
 _FLAGS = socket.MSG_DONTWAIT | socket.MSG_NOSIGNAL
 
 
@@ -198,6 +199,9 @@ class LogWriter:
     ) -> None:
         """Have all of `data` (any bytes-like object) written to `fd` at `offset` and synced.
 
+        Zeros follow up to the end of the block, where a log has nothing valid yet. The kernel would
+        otherwise read that block from the disk first, unless it is in the page cache.
+
         The data must not change until the request is done. Then its answers leave, of which there
         are `ANSWERS` at most. A `quiet` request adds nothing to the eventfd if all of them have
         left, unless `heard` was called meanwhile. It must be the only one that is not heard yet.
@@ -257,6 +261,6 @@ class LogWriter:
 
 def _write_all(fd: int, data: bytes, offset: int) -> None:
     with memoryview(data) as rest:
-        written = 0
+        written, zeros = 0, bytes(-(offset + rest.nbytes) % _BLOCK_BYTES)
         while written < rest.nbytes:
-            written += os.pwrite(fd, rest[written:], offset + written)
+            written += os.pwritev(fd, (rest[written:], zeros), offset + written)

@@ -74,7 +74,19 @@ def test_a_large_request_is_written_whole(bell: int, fd: int, writer: Any) -> No
     data = random.Random(1).randbytes(9_000_001)
     writer.submit(fd, 4096, data, 1)
     wait_for(writer, bell, 1)
-    assert os.pread(fd, len(data) + 1, 4096) == data
+    assert os.pread(fd, len(data) + 1, 4096) == data + b"\0"
+
+
+@pytest.mark.parametrize(("offset", "end"), [(4000, 4096), (4086, 4096), (4090, 8192)])
+def test_zeros_fill_the_last_block_and_nothing_else_changes(
+    bell: int, fd: int, writer: Any, offset: int, end: int
+) -> None:
+    old = b"x" * 10_000
+    os.pwrite(fd, old, 0)
+    writer.submit(fd, offset, b"0123456789", 1)
+    wait_for(writer, bell, 1)
+    written = b"0123456789".ljust(end - offset, b"\0")
+    assert os.pread(fd, 20_000, 0) == old[:offset] + written + old[end:]
 
 
 @pytest.mark.slow
@@ -102,7 +114,7 @@ def test_an_error_is_final(bell: int, tmp_path: Path, writer: Any) -> None:
     with pytest.raises(StorageError, match="Bad file descriptor"):
         writer.submit(good, 0, b"d", 4)
     writer.close()
-    assert os.pread(good, 10, 0) == b"a"
+    assert os.pread(good, 2, 0) == b"a\0"
     os.close(fd)
     os.close(good)
 
@@ -177,7 +189,7 @@ def test_a_forgotten_writer_ends_its_thread(bell: int, fd: int) -> None:
     started = {*tasks.iterdir()} - before  # threads of other tests may end meanwhile
     assert started
     del writer
-    assert os.fstat(fd).st_size == 1000
+    assert os.fstat(fd).st_size == 4096
     wait_until(lambda: not any(map(Path.exists, started)), "/proc has lost the joined thread")
 
 
