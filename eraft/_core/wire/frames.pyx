@@ -8,9 +8,9 @@ from cpython.bytes cimport (
     PyBytes_GET_SIZE,
 )
 from cpython.long cimport PyLong_AsLongLongAndOverflow, PyLong_AsUnsignedLongLong
+from cpython.ref cimport Py_CLEAR, Py_XDECREF, PyObject
 from libc.stdint cimport INT64_MAX, INT64_MIN, UINT32_MAX, uint32_t, uint64_t
-from libc.stdlib cimport free, realloc
-from libc.string cimport memcpy, memmove, memset
+from libc.string cimport memcpy, memset
 
 from eraft._core.wire.checksum_h cimport eraft_checksum_init, eraft_crc32
 from eraft._core.wire.raft_message cimport FIELDS, Message, new_message, slots_of
@@ -20,6 +20,12 @@ from dataclasses import replace
 from eraft._pure.wire import frames as _twin
 from eraft.errors import ChecksumMismatch, FrameTooLarge, ProtocolError
 from eraft.types import MessageKind
+
+cdef extern from "Python.h":
+    # With pointers that Cython does not count: only the sole owner of bytes may resize them.
+    PyObject *_new_bytes "PyBytes_FromStringAndSize"(const char *data, Py_ssize_t size) except NULL
+    int _PyBytes_Resize(PyObject **data, Py_ssize_t size) except -1
+    Py_ssize_t Py_SIZE(PyObject *data)
 
 cdef enum:
     _FRAME_HEADER = 8
@@ -253,10 +259,10 @@ cdef class FrameReader:
             self.limit_bytes = INT64_MAX if overflow > 0 else INT64_MIN
 
     def __dealloc__(self):
-        free(self._rest)
+        Py_XDECREF(self._body)
 
     def __sizeof__(self):
-        return object.__sizeof__(self) + self._capacity
+        return object.__sizeof__(self) + (0 if self._body == NULL else Py_SIZE(self._body))
 
     cpdef list feed(self, data):
         if self._broken is not None:
@@ -265,79 +271,61 @@ cdef class FrameReader:
         PyObject_GetBuffer(data, &view, PyBUF_SIMPLE)
         try:
             return self._feed(<const unsigned char *>view.buf, view.len)
-        except ProtocolError as error:
+        except (ProtocolError, MemoryError) as error:
             self._broken = error
-            self._keep(NULL, 0)
+            Py_CLEAR(self._body)
             raise
         finally:
             PyBuffer_Release(&view)
 
     cdef list _feed(self, const unsigned char *data, Py_ssize_t size):
         cdef list frames = []
-        if self._size:
-            self._append(data, size)
-            data = self._rest
-            size = self._size
-        cdef Py_ssize_t done = self._cut(data, size, frames)
-        self._keep(data + done, size - done)
-        return frames
-
-    cdef int _append(self, const unsigned char *data, Py_ssize_t size) except -1:
-        cdef Py_ssize_t wanted = self._size + size
-        cdef void *grown
-        if wanted > self._capacity:
-            wanted = max(wanted, min(2 * self._capacity, 2 * wanted))
-            grown = realloc(self._rest, <size_t>wanted)
-            if grown == NULL:
-                raise MemoryError
-            self._rest = <unsigned char *>grown
-            self._capacity = wanted
-        memcpy(self._rest + self._size, data, <size_t>size)
-        self._size += size
-        return 0
-
-    cdef int _keep(self, const unsigned char *data, Py_ssize_t size) except -1:
-        """Hold nothing but `data`, which may be a part of what is already held."""
-        if size == 0:
-            free(self._rest)
-            self._rest = NULL
-            self._size = self._capacity = 0
-        elif self._size:
-            if data != self._rest:
-                memmove(self._rest, data, <size_t>size)
-                self._size = size
-        else:
-            self._append(data, size)
-        return 0
-
-    cdef Py_ssize_t _cut(
-        self, const unsigned char *data, Py_ssize_t total, list frames
-    ) except -1:
-        """Append the complete frames; return where the first incomplete one begins."""
+        cdef const unsigned char *end = data + size
         cdef FrameHeader header
-        cdef Py_ssize_t offset = 0
-        cdef uint32_t actual
-        cdef const unsigned char *payload
-        while total - offset >= _FRAME_HEADER:
-            memcpy(&header, data + offset, _FRAME_HEADER)
+        cdef Py_ssize_t part
+        while True:
+            part = min(end - data, _HEAD - self._head_size)
+            memcpy(self._head + self._head_size, data, <size_t>part)
+            self._head_size += part
+            data += part
+            if self._head_size < _FRAME_HEADER:
+                return frames
+            memcpy(&header, self._head, _FRAME_HEADER)
             if header.length > self.limit_bytes:
                 raise FrameTooLarge(
                     f"frame of {header.length} bytes, the limit is {self.limit_bytes}"
                 )
             if header.length == 0:
                 raise ProtocolError("frame of 0 bytes")
-            if header.length > total - offset - _FRAME_HEADER:
-                break
-            payload = data + offset + _FRAME_HEADER
-            actual = eraft_crc32(0, payload, header.length)
-            if actual != header.checksum:
+            if self._head_size < _HEAD:
+                return frames
+            size = header.length - 1
+            part = min(end - data, size - self._body_size)
+            self._add_to_body(data, part, size)
+            data += part
+            if self._body_size < size:
+                return frames
+            if self._checksum != header.checksum:
                 raise ChecksumMismatch(
-                    f"frame of {header.length} bytes: checksum {actual:#010x} "
+                    f"frame of {header.length} bytes: checksum {self._checksum:#010x} "
                     f"instead of {header.checksum:#010x}"
                 )
-            frames.append((
-                payload[0],
-                PyBytes_FromStringAndSize(<const char *>payload + 1, header.length - 1),
-            ))
-            offset += _FRAME_HEADER + <Py_ssize_t>header.length
-        return offset
+            frames.append((self._head[_FRAME_HEADER], <object>self._body))
+            Py_CLEAR(self._body)
+            self._head_size = self._body_size = 0
+
+    cdef int _add_to_body(
+        self, const unsigned char *data, Py_ssize_t size, Py_ssize_t full_size
+    ) except -1:
+        """Add bytes to the body, which has at most twice the room that the arrived ones need."""
+        cdef Py_ssize_t needed = self._body_size + size
+        cdef Py_ssize_t capacity = min(2 * needed, full_size)
+        if self._body == NULL:
+            self._body = _new_bytes(NULL, capacity)
+            self._checksum = eraft_crc32(0, self._head + _FRAME_HEADER, 1)
+        elif needed > Py_SIZE(self._body):
+            _PyBytes_Resize(&self._body, capacity)
+        memcpy(PyBytes_AS_STRING(<object>self._body) + self._body_size, data, <size_t>size)
+        self._checksum = eraft_crc32(self._checksum, data, <size_t>size)
+        self._body_size = needed
+        return 0
