@@ -50,7 +50,8 @@ INFO_LOG_FILES = 2
 BLOB_BYTES = 32 * limits.KIB
 """Values from this size on are in blob files, of which compactions rewrite only the oldest.
 
-In the LSM tree, their write amplification would take most of a node's CPU time.
+In the LSM tree, their write amplification would take most of a node's CPU time. Smaller values stay
+there: rocksdict computes the CRC-32C of a blob in software, which doubles the time of a read.
 """
 BLOB_RENEWED = 0.1
 """The share of the blob files, the oldest ones, from which compactions remove obsolete values."""
@@ -88,7 +89,8 @@ _WAIT = ("Write stall", "No space left on device")
 After "Disk quota exceeded" it does not, until it is opened again. `DataDirectory.free_bytes` sees
 to it that a node takes no more writes before that."""
 _REFUSALS = 40
-"""After this many refused batches in a row, RocksDB is told to schedule compactions."""
+"""After this many refused batches in a row, an idle RocksDB is told to schedule compactions."""
+_RUNNING = ("rocksdb.num-running-flushes", "rocksdb.num-running-compactions")
 _PROPERTIES = {
     "rows": "rocksdb.estimate-num-keys",
     "memory_tables_bytes": "rocksdb.cur-size-all-mem-tables",
@@ -346,11 +348,13 @@ class RocksStore:
         """Refuse a batch, as RocksDB takes none now.
 
         RocksDB cancels compactions for which the disk has too little space, and does not begin them
-        again when it has more. A change of its options makes it look for work.
+        again when it has more. A change of its options makes it look for work. That change syncs a
+        file, so it is not made during an ordinary stall, while RocksDB keeps the disk busy.
         """
         self.stalls += 1
         self._refusals += 1
-        if self._refusals % _REFUSALS == 0:
+        running = map(self._database.property_int_value, _RUNNING)
+        if self._refusals % _REFUSALS == 0 and not any(running):
             with suppress(Exception):  # it also writes a file, for which there may be no room
                 self._database.set_options({"disable_auto_compactions": "false"})
         raise StoreStalled(f"{self.path}: {why}")
@@ -464,6 +468,8 @@ def _options(cache: Cache, write_buffer_bytes: int) -> Options:
     options.set_max_manifest_file_size(int(MANIFEST * write_buffer_bytes))
     options.set_compression_type(DBCompressionType.none())  # LZ4 doubles the time of a bulk load
     options.set_bytes_per_sync(BYTES_PER_SYNC)
+    # Otherwise the end of a scan deletes the files that it has pinned, on the event loop.
+    options.set_avoid_unnecessary_blocking_io(True)
     options.set_max_open_files(limits.DATABASE_FILES)
     options.set_max_log_file_size(int(INFO_LOG * write_buffer_bytes))
     options.set_keep_log_file_num(INFO_LOG_FILES)

@@ -9,6 +9,7 @@ import pytest
 from rocksdict import Cache, Options, Rdict
 
 from eraft import limits
+from eraft.errors import StoreStalled
 from eraft.storage import rocks
 from eraft.storage.filters import lacks_filter
 from eraft.storage.rocks import RocksStore
@@ -19,6 +20,7 @@ MISSING = b"00001"
 
 SETTINGS = {
     "arena_block_size": str(BUFFER // rocks.ARENA_BLOCKS),
+    "avoid_unnecessary_blocking_io": "true",
     "blob_file_size": str(BUFFER),
     "blob_garbage_collection_age_cutoff": "0.100000",
     "bytes_per_sync": str(rocks.BYTES_PER_SYNC),
@@ -137,4 +139,20 @@ def test_a_write_is_in_no_journal_of_rocksdb(tmp_path: Path) -> None:
     store = RocksStore(str(tmp_path))
     store.write(ROWS)
     assert [path.stat().st_size for path in tmp_path.glob("*.log")] == [0]
+    store.close()
+
+
+@pytest.mark.parametrize("is_busy", [False, True])
+def test_a_long_stall_syncs_the_settings_only_if_rocksdb_is_idle(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_busy: bool
+) -> None:
+    store = RocksStore(str(tmp_path))
+    assert {store._database.property_int_value(name) for name in rocks._RUNNING} == {0}
+    if is_busy:  # nothing can hold a running compaction, but this count is never 0
+        monkeypatch.setattr(rocks, "_RUNNING", (*rocks._RUNNING, "rocksdb.num-live-versions"))
+    before = max(tmp_path.glob("OPTIONS-*"))
+    for _ in range(rocks._REFUSALS):
+        with pytest.raises(StoreStalled):
+            store._refuse("Write stall")
+    assert (max(tmp_path.glob("OPTIONS-*")) == before) == is_busy
     store.close()
