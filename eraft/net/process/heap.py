@@ -1,11 +1,13 @@
 """Tuning of glibc's malloc: huge pages, and returning freed memory to the kernel."""
 
+import asyncio
 import ctypes
 import os
 import sys
 
 from eraft import limits
 
+_M_TRIM_THRESHOLD = -1
 _M_MMAP_THRESHOLD = -3
 _TUNABLES = "GLIBC_TUNABLES"
 
@@ -21,13 +23,25 @@ def ask_for_huge_pages() -> None:
         os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:]])
 
 
-def return_large_blocks() -> None:
-    """Return every block of limits.OWN_PAGES_BYTES or more to the machine when it is freed.
+def reuse_blocks() -> None:
+    """Let the heap keep freed blocks below limits.OWN_PAGES_BYTES, and return larger ones at once.
 
-    Otherwise glibc raises that size to that of the largest block ever freed. From
-    then on such blocks come from the heap, where one small block behind them keeps
-    them all. With another C library this does nothing.
+    Each entry passes several buffers of its size, and page faults for a new buffer cost more than
+    the copy into it. By itself glibc would raise the size to that of the largest block ever freed.
+    With another C library this does nothing.
     """
     mallopt = getattr(ctypes.CDLL(None), "mallopt", None)
     if mallopt is not None:
         mallopt(_M_MMAP_THRESHOLD, limits.OWN_PAGES_BYTES)
+        mallopt(_M_TRIM_THRESHOLD, limits.HEAP_SPARE_BYTES)
+
+
+def trim_regularly() -> None:
+    """Return the heap's free pages to the machine, for as long as the event loop runs.
+
+    By itself glibc only shortens the heap, so one small block keeps all free ones before it.
+    """
+    malloc_trim = getattr(ctypes.CDLL(None), "malloc_trim", None)
+    if malloc_trim is not None:
+        malloc_trim(ctypes.c_size_t(0))
+        asyncio.get_running_loop().call_later(limits.HEAP_TRIM_S, trim_regularly)

@@ -1,0 +1,34 @@
+"""The heap keeps freed blocks for the next entries, but not for ever."""
+
+import platform
+import subprocess
+import sys
+
+import pytest
+
+PROGRAM = """
+import asyncio, pathlib, resource
+from eraft import limits
+from eraft.net.process import heap
+
+def resident_bytes():
+    return int(pathlib.Path("/proc/self/statm").read_text().split()[1]) * resource.getpagesize()
+
+async def main(size_bytes):
+    heap.trim_regularly()
+    between_bytes = resident_bytes() + size_bytes // 2
+    b"x" * size_bytes
+    assert resident_bytes() > between_bytes, "the freed block is gone at once"
+    while resident_bytes() > between_bytes:
+        await asyncio.sleep(limits.HEAP_TRIM_S)
+
+limits.HEAP_TRIM_S = 0.01
+heap.reuse_blocks()
+asyncio.run(asyncio.wait_for(main(3 * limits.ENTRY_TARGET_BYTES), 10))
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="the settings are glibc's")
+def test_a_freed_block_stays_until_the_heap_is_trimmed() -> None:
+    subprocess.run([sys.executable, "-c", PROGRAM], check=True)
