@@ -50,8 +50,8 @@ INFO_LOG_FILES = 2
 BLOB_BYTES = 32 * limits.KIB
 """Values from this size on are in blob files, of which compactions rewrite only the oldest.
 
-In the LSM tree, their write amplification would take most of a node's CPU time. Smaller values stay
-there: rocksdict computes the CRC-32C of a blob in software, which doubles the time of a read.
+In the LSM tree, their write amplification would take most of a node's CPU time. A lower limit would
+double the time of a read of 16 KiB: rocksdict computes the CRC-32C of a blob in software.
 """
 BLOB_RENEWED = 0.1
 """The share of the blob files, the oldest ones, from which compactions remove obsolete values."""
