@@ -157,18 +157,57 @@ cdef inline int _order(
 
 
 cdef int _compare(const void *one, const void *other) noexcept nogil:
+    """Compare two rows whose keys begin with the same 8 bytes."""
     cdef const SortedRow *a = <const SortedRow *>one
     cdef const SortedRow *b = <const SortedRow *>other
-    if a.start[0] != b.start[0]:
-        return -1 if a.start[0] < b.start[0] else 1
     if a.start[1] != b.start[1]:
         return -1 if a.start[1] < b.start[1] else 1
     return _order(_data(a.key), _size(a.key), _data(b.key), _size(b.key))
 
 
+cdef void _sort_by_byte(
+    const SortedRow *rows, SortedRow *target, Py_ssize_t count, int shift
+) noexcept nogil:
+    """Copy the rows in the order of one byte of their keys; rows with the same byte keep theirs."""
+    cdef Py_ssize_t[257] offsets
+    cdef Py_ssize_t i, byte
+    memset(offsets, 0, sizeof(offsets))
+    for i in range(count):
+        offsets[<unsigned char>(rows[i].start[0] >> shift) + 1] += 1
+    for byte in range(256):
+        offsets[byte + 1] += offsets[byte]
+    for i in range(count):
+        byte = <unsigned char>(rows[i].start[0] >> shift)
+        target[offsets[byte]] = rows[i]
+        offsets[byte] += 1
+
+
+cdef SortedRow *_sort(SortedRow *rows, SortedRow *spare, Py_ssize_t count) noexcept nogil:
+    """Sort the rows, and return which of the two arrays has them.
+
+    A radix sort of the first 8 bytes, in which nearly all keys differ, leaves little to compare.
+    """
+    cdef uint64_t differing = 0
+    cdef Py_ssize_t i, first = 0
+    cdef int shift
+    for i in range(count):
+        differing |= rows[i].start[0] ^ rows[0].start[0]
+    for shift in range(0, 64, 8):
+        if <unsigned char>(differing >> shift):
+            _sort_by_byte(rows, spare, count, shift)
+            rows, spare = spare, rows
+    for i in range(1, count + 1):
+        if i == count or rows[i].start[0] != rows[first].start[0]:
+            if i - first > 1:
+                qsort(rows + first, <size_t>(i - first), sizeof(SortedRow), _compare)
+            first = i
+    return rows
+
+
 def sorted_rows(dict rows not None, bytes start not None=b"", bytes end=None):
     cdef Py_ssize_t pos = 0, count = 0, i
-    cdef SortedRow *found = <SortedRow *>PyMem_Malloc(<size_t>(len(rows) + 1) * sizeof(SortedRow))
+    cdef SortedRow *found = <SortedRow *>PyMem_Malloc(2 * <size_t>len(rows) * sizeof(SortedRow))
+    cdef SortedRow *ordered
     cdef const unsigned char *first = <const unsigned char *>PyBytes_AS_STRING(start)
     cdef Py_ssize_t first_size = PyBytes_GET_SIZE(start)
     cdef const unsigned char *last = NULL
@@ -194,10 +233,10 @@ def sorted_rows(dict rows not None, bytes start not None=b"", bytes end=None):
             found[count].key = key
             found[count].row = row
             count += 1
-        qsort(found, <size_t>count, sizeof(SortedRow), _compare)
+        ordered = _sort(found, found + count, count)
         return (
-            [<object>found[i].key for i in range(count)],
-            [<object>found[i].row for i in range(count)],
+            [<object>ordered[i].key for i in range(count)],
+            [<object>ordered[i].row for i in range(count)],
         )
     finally:
         PyMem_Free(found)
