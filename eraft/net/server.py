@@ -22,7 +22,7 @@ from eraft.net.peers.peer_link import PeerLinks
 from eraft.net.ports.exposure import check_exposed, with_directory
 from eraft.net.ports.listeners import Listeners
 from eraft.net.process.descriptors import client_connections
-from eraft.net.process.heap import return_large_blocks
+from eraft.net.process.heap import reuse_blocks, trim_regularly
 from eraft.net.shell import Shell
 from eraft.net.ticker import Ticker
 from eraft.node.node import Node
@@ -156,6 +156,7 @@ async def _serve(options: NodeOptions, directory: DataDirectory) -> int:
     server = Server(options, directory)
     check_exposed(server.options)
     await server.start()
+    trim_regularly()
     return await server.run()
 
 
@@ -165,7 +166,7 @@ def run(options: NodeOptions) -> int:
     0 after a clean stop, 1 after a fatal error, 2 when the node cannot start
     with its settings, directory, ports or disk.
     """
-    return_large_blocks()
+    reuse_blocks()
     try:
         with open_directory(options.data_dir) as directory:
             return uvloop.run(_serve(options, directory))
