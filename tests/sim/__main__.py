@@ -21,10 +21,13 @@ from collections.abc import Iterator
 from concurrent.futures import FIRST_COMPLETED, Future, ProcessPoolExecutor, wait
 from itertools import islice
 
-from tests.sim.attempts import SEEDS_PER_COLLECTION, attempt, attempt_some, prepare
+from tests.sim.attempts import attempt, attempt_some, prepare
 from tests.sim.moving import MovingSimulation
 from tests.sim.run import Simulation
 from tests.sim.world import World
+
+SEEDS_AT_A_TIME = 4
+"""A worker process is given so many."""
 
 
 class _TraceHandler(logging.Handler):
@@ -84,7 +87,7 @@ def _outcomes(
     """Yield each seed and why it failed, if it did. BrokenProcessPool if a worker process dies."""
     under_way: set[Future[list[tuple[int, str]]]] = set()
     while True:
-        while len(under_way) < at_once and (some := list(islice(seeds, SEEDS_PER_COLLECTION))):
+        while len(under_way) < at_once and (some := list(islice(seeds, SEEDS_AT_A_TIME))):
             under_way.add(pool.submit(attempt_some, some, moves))
         if not under_way:
             return

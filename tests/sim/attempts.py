@@ -8,9 +8,6 @@ import logging
 from tests.sim.moving import simulate_moves
 from tests.sim.run import simulate
 
-SEEDS_PER_COLLECTION = 4
-"""The garbage is collected once per so many seeds; a process is also given as many at a time."""
-
 
 def prepare() -> None:
     """Turn off logging, and garbage collection within a seed."""
@@ -27,8 +24,7 @@ def attempt(seed: int, moves: bool) -> str:
     except Exception as error:
         return f"{type(error).__name__}: {error}"
     finally:
-        if seed % SEEDS_PER_COLLECTION == 0:
-            gc.collect()
+        gc.collect()
 
 
 def attempt_some(seeds: list[int], moves: bool) -> list[tuple[int, str]]:

@@ -446,13 +446,14 @@ class Checks:
 
     def turned(self, node_id: int, node: Node) -> None:
         """Called when a node has had its turn."""
-        suspect = any(not self._set_aside(it) for it in node.quarantines.values())
+        quarantines = node.quarantines
+        suspect = quarantines and not all(map(self._set_aside, quarantines.values()))
         if suspect and node_id not in self.diverged:
-            raise Violation(f"equal replicas: node {node_id} quarantines {node.quarantines}")
+            raise Violation(f"equal replicas: node {node_id} quarantines {quarantines}")
         all_seen, written = self._seen[node_id], node_id in self._written
         self._written.discard(node_id)
         for gid, replica in node.replicas.items():
-            if replica.replica_id < self.recovered.get(gid, 0):
+            if gid in self.recovered and replica.replica_id < self.recovered[gid]:
                 continue  # it counts no longer, and will learn that
             seen = all_seen.get(gid)
             if seen is None or seen.replica is not replica:

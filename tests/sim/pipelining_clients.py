@@ -136,7 +136,8 @@ class PipeliningClients:
         The first script's write is lost if the leader is deposed. Then nobody may have read it.
         """
         world = self._world
-        for node_id, leader in self._leaders_of(self._key).items():
+        may_be_lost = world.paused or len(world.network.blocked) > 1
+        for node_id, leader in self._leaders_of(self._key).items() if may_be_lost else ():
             blocked = sum(node_id == sender for sender, _ in world.network.blocked)
             leadership = node_id, leader.raft.term
             if (blocked > 1 or node_id in world.paused) and leadership not in asked:

@@ -301,7 +301,8 @@ class World(Timeline):
         """Set the node's clocks before an event, and return the node."""
         node = self.nodes[node_id]
         self.actor = node_id
-        node.at(*self.clocks(node_id))
+        wall_ms, now_s = self.clocks(node_id)
+        node.at(wall_ms, now_s)
         return node
 
     def failed(self, node_id: int, error: StorageError) -> None:
@@ -314,16 +315,17 @@ class World(Timeline):
 
     def end_acting(self, node_id: int, node: Node) -> None:
         """Called after an event on a node: give it a turn if it has work."""
+        turn = node.turn
         if not node.quarantined:
             self.checks.woken(node_id, node)
             # The shell does this only after some events. It has to be right after all of them.
-            turn = node.turn
             due = node.outbox.frames or node.journal.next.items or turn.to_drain or turn.to_apply
             if due and node_id not in self._awake and self._hands_over(node_id):
                 self._hand_over(node_id, node)
                 if node_id not in self.nodes:
                     return  # its disk has failed
-        self._gather(node_id, node)
+        if turn.linger_until_s != inf:
+            self._gather(node_id, node)
         if node_id not in self._awake and node.has_work:
             self.wake(node_id)
 
