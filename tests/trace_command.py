@@ -20,8 +20,12 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from types import FrameType
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 from unittest.mock import patch
+
+if TYPE_CHECKING:
+    from eraft.net.shell import Shell
+    from eraft.node.node import Node
 
 CODE: Final = f"{Path(__file__).parents[1] / 'eraft'}/"
 KERNEL: Final = "kernel"
@@ -46,8 +50,7 @@ NOTES: Final = {
 """Remarks on the milestones of a write. These functions are shown whenever they run."""
 MIN_CALLS: Final = 8
 """A function that leads to fewer calls is a detail, unless one is a milestone or a system call."""
-QUIET_S: Final = 0.3
-"""The time in which the work of the last tick ends."""
+POLL_S: Final = 0.005
 WAIT_S: Final = 30.0
 
 NODE: Final = ContextVar("node", default=0)
@@ -119,6 +122,27 @@ class Recorder:
         threading.setprofile(begin)
 
 
+def expects_events(node: Node) -> bool:
+    """Whether the node waits for a thread, a timer or a follower."""
+    led = (replica.raft for replica in node.replicas.values() if replica.leading)
+    uncommitted = any(raft.commit < raft.log.last_index for raft in led)
+    return bool(node.journal.flight or node.log._preparing or node.turn.lingering or uncommitted)
+
+
+async def until_idle(shells: list[Shell]) -> None:
+    """Wait until no node expects an event, and the event loop has had none for them."""
+    while True:
+        for shell in shells:
+            shell.poll_log_writer()  # it wakes nobody for a record that is only acknowledged
+        recorder = Recorder()
+        recorder.is_on = True
+        sys.setprofile(recorder.profile)
+        await asyncio.sleep(POLL_S)
+        sys.setprofile(None)
+        if not recorder.blocks and not any(expects_events(shell.node) for shell in shells):
+            return
+
+
 async def record(command: list[str], directory: Path) -> tuple[list[tuple[str, Call]], bytes]:
     """Send the command to a new cluster. Return the blocks, each with a role, and the reply."""
     from eraft.cli import admin
@@ -150,8 +174,10 @@ async def record(command: list[str], directory: Path) -> tuple[list[tuple[str, C
         await until(lambda: any(any(it.node.service.batches.admit) for it in servers.values()))
         leader = first.leader_of(1)
         client = await Stream.to(nodes[leader].client)
-        with patch.object(Ticker, "_tick"):  # no heartbeats: all that runs is due to the command
-            await asyncio.sleep(QUIET_S)
+        # No heartbeats: all that runs is due to the command.
+        with patch.object(Ticker, "_tick") as tick:
+            await until(lambda: tick.call_count == len(servers))  # each has had its last tick
+            await until_idle([server.shell for server in servers.values()])
             sys.setprofile(recorder.profile)
             recorder.is_on = True
             reply = await client.ask(*map(os.fsencode, command))
