@@ -71,6 +71,12 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
         item.add_marker(pytest.mark.xdist_group(item.path.parent.name))
 
 
+def pytest_collection_finish() -> None:
+    """Spare each garbage collection the modules and the tests, which stay until the end."""
+    gc.collect()
+    gc.freeze()
+
+
 def pytest_runtest_logfinish() -> None:
     """Free memory after a test if the process has much.
 
