@@ -22,6 +22,8 @@ TRACE = os.environ.get("ERAFT_TRACE") == "1"
 SANITIZE = os.environ.get("ERAFT_SANITIZE") == "1"
 NOTHING = os.environ.get("ERAFT_ONLY") == "none"
 
+# Nothing pickles the compiled classes, and the code for that would be a tenth of all.
+COMMON = {"language_level": "3", "linetrace": TRACE, "auto_pickle": False}
 # Without `binding` calls are cheaper, but functions have no signature for `inspect`.
 PYX = {"boundscheck": False, "wraparound": False, "binding": False}
 # A Python file keeps Python's semantics, and its C types come from its .pxd alone.
@@ -92,7 +94,7 @@ class CythonBuildExt(build_ext):
             for cythonized in cythonize(
                 [it for it in self.extensions if directives(it.sources[0]) is kind],
                 nthreads=self.parallel or 1,
-                compiler_directives={"language_level": "3", "linetrace": TRACE, **kind},
+                compiler_directives={**COMMON, **kind},
             )
         ]
         if self.inplace and self.extensions:
