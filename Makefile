@@ -35,7 +35,7 @@ help:
 	@echo "make bench-scale  measure what operations cost at one and at ten times the size (ARGS=--quick for less)"
 	@echo "make lint         run ruff, mypy and cython-lint"
 	@echo "make format       fix and format the code with ruff"
-	@echo "make dist         make a wheel in dist/"
+	@echo "make dist         make an sdist, and from that a wheel, in dist/"
 	@echo "make clean        remove everything that was built, .venv too"
 
 # With ERAFT_IMPL=python nothing is compiled, and tests of compiled modules are skipped.
@@ -161,7 +161,7 @@ format: build
 
 dist: build
 	rm -rf dist
-	$(PY) -m build --no-isolation --outdir dist .
+	$(PY) -m build --no-isolation --outdir dist $(ARGS) .
 
 clean:
 	rm -rf build dist *.egg-info .venv htmlcov .coverage* .mypy_cache .ruff_cache .pytest_cache

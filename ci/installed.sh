@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs the wheel into an empty environment, and starts a one-node cluster from there. `make dist`
-# has built the wheel from the sdist, so that has all that it needs.  Usage: ci/installed.sh DIST
+# Installs the wheel into an empty environment, and starts a one-node cluster from there.
+# Usage: ci/installed.sh DIST
 set -euo pipefail
 dist=$(realpath "$1")
 work=$(mktemp -d)
@@ -11,11 +11,6 @@ cleanup() {
 }
 trap cleanup EXIT
 cd "$work" # not the checkout: nothing may come from there
-
-if tar -tzf "$dist"/*.tar.gz | grep '/eraft/.*\.c$'; then
-    echo "the sdist contains generated C files" >&2
-    exit 1
-fi
 
 "${PYTHON:-python3}" -m venv venv
 venv/bin/pip install --quiet --disable-pip-version-check "$dist"/*.whl

@@ -14,14 +14,33 @@ as_root() { if [ "$(id -u)" = 0 ]; then "$@"; else sudo "$@"; fi; }
 unset VIRTUAL_ENV "${!PYTHON@}" "${!PYENV@}" "${!CONDA@}"
 export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 export PYTHON=/usr/bin/python3
+export PIP_COMPILE=0 # most files of the packages are never imported
 
 work=$(mktemp -d)
-simulation=""
+declare -A jobs=()
 clean_up() {
-    if [ -n "$simulation" ]; then kill -- "-$simulation" 2>/dev/null || true; fi
+    for job in "${jobs[@]}"; do kill -- "-$job" 2>/dev/null || true; done
     rm -rf "$work"
 }
 trap clean_up EXIT
+
+# Start a job that depends on no real time. It takes only the processor time that the steps leave,
+# whose processes often wait.  Usage: begin NAME COMMAND...
+begin() {
+    set -m # gives it a process group of its own
+    nice -n 19 "${@:2}" </dev/null >"$work/$1.log" 2>&1 &
+    jobs[$1]=$!
+    set +m
+}
+
+# Wait for the job with this name, and show its output.
+finish() {
+    local status=0
+    wait "${jobs[$1]}" || status=$?
+    unset "jobs[$1]"
+    cat "$work/$1.log"
+    [ "$status" = 0 ] || fail "$1 has failed"
+}
 
 # Print the Debian packages of all commands and files that are missing.
 missing() {
@@ -70,12 +89,12 @@ redis-server --version
 
 step build
 make clean # a fresh clone has nothing of an earlier build
+begin spec make spec ARGS=--quick
 make build
+make dist ARGS=--sdist >/dev/null
+begin newest-build ci/newest_build.sh dist/*.tar.gz "$work/newest"
 
-# What simulates time takes the processor time that the steps below leave, whose processes often wait.
 simulate() {
-    step "the protocol of moves, with planted bugs"
-    make spec ARGS=--quick
     step simulation
     make sim SEEDS=90
     step planted bugs
@@ -83,10 +102,7 @@ simulate() {
     step "end of the simulations"
 }
 export -f step simulate
-set -m # gives it a process group of its own
-nice -n 19 bash -euo pipefail -c simulate >"$work/simulation.log" 2>&1 &
-simulation=$!
-set +m
+begin simulation bash -euo pipefail -c simulate
 
 step lint: ruff, mypy, cython-lint
 make lint
@@ -97,9 +113,6 @@ make test test-clients
 step "the lowest versions of the dependencies"
 ci/lowest.sh
 
-step "the newest Python"
-ci/newest.sh
-
 step real faults, about 1 minute
 make chaos ARGS="run --seconds 45"
 
@@ -109,15 +122,16 @@ make chaos ARGS="moves --seconds 20"
 step demo
 make demo
 
-step sdist and wheel, started from an empty environment
-ERAFT_OPTIMIZE=0 make dist
-ci/installed.sh dist
+step "the newest Python: its build from the sdist, which began after the other build"
+finish newest-build
+
+step "the newest Python: tests, demo, and the wheel in an empty environment"
+ci/newest.sh "$work/newest"
+
+step "the protocol of moves, with planted bugs, which began before the build"
+finish spec
 
 step "simulations, which began after the build"
-status=0
-wait "$simulation" || status=$?
-simulation=""
-cat "$work/simulation.log"
-[ "$status" = 0 ] || fail "a simulation has failed"
+finish simulation
 
 step done
