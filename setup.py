@@ -22,13 +22,13 @@ TRACE = os.environ.get("ERAFT_TRACE") == "1"
 SANITIZE = os.environ.get("ERAFT_SANITIZE") == "1"
 NOTHING = os.environ.get("ERAFT_ONLY") == "none"
 
-# Nothing pickles the compiled classes, and the code for that would be a tenth of all.
+# Nothing pickles a node's compiled classes, and the code for that would be a tenth of all.
 COMMON = {"language_level": "3", "linetrace": TRACE, "auto_pickle": False}
 # Without `binding` calls are cheaper, but functions have no signature for `inspect`.
 PYX = {"boundscheck": False, "wraparound": False, "binding": False}
 # A Python file keeps Python's semantics, and its C types come from its .pxd alone.
 PY = {"annotation_typing": False, "nonecheck": True, "binding": False}
-LIBRARY = {**PY, "binding": True}
+LIBRARY = {**PY, "binding": True, "auto_pickle": None}
 
 COLD_ERRORS = "eraft/_core/cold_errors.h"
 FLAGS = ["-O" + os.environ.get("ERAFT_OPTIMIZE", "2"), "-g0", "-fno-plt", "-include", COLD_ERRORS]
