@@ -112,7 +112,7 @@ def of_node(node: Node, cpu_percent: int | None) -> Report:
             )
             for move in node.mover.progress()
         ),
-        _by_group((replica.gid, replica.rejection) for replica in node.replicas.values()),
+        _by_group((replica.gid, replica.role_log.rejection) for replica in node.replicas.values()),
     )
 
 

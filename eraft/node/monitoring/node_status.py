@@ -173,7 +173,7 @@ def _group(node: Node, replica: Replica, keys: int | None) -> dict[str, Any]:
         "quarantined": None,
         "serving": replica.serving,
         "refuses_writes": (replica.serving and node.disk_space.rejection_reason(replica)) or None,
-        "refuses_votes": replica.rejection or None,
+        "refuses_votes": replica.role_log.rejection or None,
         "term": status.term,
         "leader": replica.leader_node or None,
         "commit": status.commit,

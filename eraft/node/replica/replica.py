@@ -27,7 +27,8 @@ from eraft.node.replica.proposals import OneReply, Proposal, Proposals, Waiter
 from eraft.node.replica.read_queue import ReadQueue
 from eraft.node.replica.read_request import Read
 from eraft.node.replica.replica_host import ReplicaHost
-from eraft.raft import Config, RaftReplica, Ready, Reason, Refusal, Role, RoleChange, fast_path
+from eraft.node.replica.role_log import RoleLog
+from eraft.raft import Config, RaftReplica, Ready, Role, RoleChange, fast_path
 from eraft.raft.confchange import Change, ChangeKind, ConfChange, Transition
 from eraft.raft.kinds import APPEND_REPLY, CHECK
 from eraft.storage.items import HARD_STATE_LAYOUT, entries_item, group_state_item, hard_state_item
@@ -116,10 +117,7 @@ class Replica:
         self.installer = Installer(host, state.gid, state.replica_id)
         self.checks = DigestChecks(state.gid, state.replica_id, host.options.check_ticks)
         self.bulk = BulkAppends()
-        self._refusals: set[tuple[int, Reason]] = set()
-        """The refusals that were logged since there was a leader."""
-        self.rejection = ""
-        """The text of the last one; "" while there is a leader."""
+        self.role_log = RoleLog(self.raft, self.members)
 
     @property
     def applied(self) -> int:
@@ -429,7 +427,7 @@ class Replica:
         for change in ready.role_changes:
             self._on_role_changed(change)
         for refusal in ready.refusals:
-            self._on_refused(refusal)
+            self.role_log.on_refused(refusal)
         if ready.reads and not self.led:
             fast_path.enable_fast_path(self.raft, 0)  # they wait for what the next appends commit
         for ticket, index in ready.reads:
@@ -601,36 +599,8 @@ class Replica:
 
     # Roles
 
-    def _on_refused(self, refusal: Refusal) -> None:
-        """Log why a peer does not get what it wants, once until there is a leader again."""
-        known = (refusal.peer, refusal.why) in self._refusals
-        self._refusals.add((refusal.peer, refusal.why))
-        who = f"node {self.members.node_of(refusal.peer) or '?'}" if refusal.peer else "to commit"
-        about = f"entry {refusal.index} of " if refusal.index else ""
-        text = f"refuses {who}: {refusal.why.value} ({about}term {refusal.term})"
-        if not self.raft.leader_id:
-            self.rejection = text
-        # These come with any contested election, and with any follower that catches up.
-        is_routine = refusal.why in (Reason.OLD_TERM, Reason.HAS_VOTED, Reason.ENTRY_MISSING)
-        level = logging.DEBUG if known or is_routine else logging.INFO
-        logger.log(level, "group %d: replica %d %s", self.gid, self.replica_id, text)
-
     def _on_role_changed(self, change: RoleChange) -> None:
-        # A replica that campaigns in vain changes its role twice a second.
-        has_leader = change.role is Role.LEADER or change.leader_id != 0
-        logger.log(
-            logging.INFO if has_leader else logging.DEBUG,
-            "group %d: replica %d is %s in term %d, the leader is on node %s: %s",
-            self.gid,
-            self.replica_id,
-            change.role.name.lower(),
-            change.term,
-            self.members.node_of(change.leader_id) or "?",
-            change.why,
-        )
-        if has_leader:
-            self._refusals.clear()
-            self.rejection = ""
+        self.role_log.on_role_changed(change)
         self.led = change.role is Role.LEADER
         self.set_serving(self.led and self.applying.applied_term == change.term)
         if change.role is not Role.LEADER:

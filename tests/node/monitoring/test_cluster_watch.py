@@ -58,7 +58,9 @@ def test_nodes_know_each_others_reports_and_faults() -> None:
 
 def test_nodes_know_why_others_refuse_votes() -> None:
     cluster = Watched(1, 2)
-    cluster.world.nodes[2].replicas[1].rejection = "refuses node 3: the other log lacks entries"
+    cluster.world.nodes[2].replicas[
+        1
+    ].role_log.rejection = "refuses node 3: the other log lacks entries"
     cluster.tick(60)
     (veto,) = cluster.watches[1].reports[2].vetoes
     assert veto == (1, "refuses node 3: the other log lacks entries")

@@ -50,9 +50,9 @@ def test_a_replica_says_why_there_is_no_leader() -> None:
     world.crash(leader)
     world.heal()
     replica = world.nodes[third].router.groups[1]
-    world.until(lambda: "the other log lacks entries" in replica.rejection)
-    assert replica.rejection.startswith(f"refuses node {behind}: ")
+    world.until(lambda: "the other log lacks entries" in replica.role_log.rejection)
+    assert replica.role_log.rejection.startswith(f"refuses node {behind}: ")
     world.stalled.clear()
     world.resume()
     world.until(lambda: world.ready(1))
-    assert not replica.rejection
+    assert not replica.role_log.rejection
