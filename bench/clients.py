@@ -1,12 +1,13 @@
-"""Load generators (redis-benchmark, etcd's benchmark) behind one interface."""
+"""Load generators (redis-benchmark, and programs of `native/`) behind one interface."""
 
 from __future__ import annotations
 
 import csv
-import re
 import subprocess
 from dataclasses import dataclass
 from typing import NamedTuple, Protocol
+
+import orjson
 
 from bench.programs import compiled, program
 
@@ -80,31 +81,18 @@ class SetAndWait:
         return speed(output([compiled("set_and_wait"), *map(str, numbers)]), point.op)
 
 
-class EtcdBenchmark:
-    """`benchmark`, which is built from etcd's source. Its GETs all read one key."""
-
-    KEY = "key"
+class EtcdLoad:
+    """Puts or linearizable Ranges, from `native/mix.c`. etcd has no pipelines."""
 
     def can(self, point: Point) -> bool:
         return point.pipeline == 1
 
     def run(self, port: int, point: Point, requests: int) -> Speed:
-        command = [program("benchmark"), f"--endpoints={HOST}:{port}", "--precise"]
-        command += [f"--clients={point.clients}", f"--conns={point.clients}"]
-        if point.op == "GET":
-            command += ["range", self.KEY]
-        else:
-            command += ["put", "--key-size=16", f"--key-space-size={KEYS}"]
-            command += [f"--val-size={VALUE_BYTES}"]
-        text = output([*command, f"--total={requests}"])
-        found = [
-            re.search(pattern, text)
-            for pattern in (r"Requests/sec:\s+(\S+)", r"50% in (\S+) secs", r"99% in (\S+) secs")
-        ]
-        if "Error distribution" in text or not all(found):
-            raise LoadFailed(f"etcd's benchmark: {text.strip()[-200:]}")
-        rate, p50_s, p99_s = (float(match[1]) for match in found if match)
-        return Speed(rate, p50_s * 1e3, p99_s * 1e3)
+        command = [compiled("mix"), "--etcd", f"--route=0-0:{port}", f"--requests={requests}"]
+        command += [f"--clients={point.clients}", f"--keys={KEYS}", f"--value-bytes={VALUE_BYTES}"]
+        command += ["1 SET KEY VALUE" if point.op == "SET" else "1 GET KEY"]
+        found = orjson.loads(output(command))
+        return Speed(*(found[name] for name in Speed._fields))
 
 
 def output(command: list[str]) -> str:

@@ -52,7 +52,7 @@ class Comparison:
     def prepare(self) -> None:
         """Write every key, and measure how many requests a run of the wanted length needs."""
         for system in self.systems:
-            if system.client.can(FILL):  # etcd would need minutes, and reads a key of its own
+            if system.client.can(FILL):
                 self._attempt(system, FILL, 8 * KEYS)
             for point in self.measurements[system.name]:
                 requests = max(500, 20 * point.clients * point.pipeline)

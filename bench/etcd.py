@@ -2,60 +2,83 @@
 
 from __future__ import annotations
 
-import base64
+import subprocess
 from pathlib import Path
 from urllib.request import urlopen
 
 import orjson
 
-from bench.clients import HOST, VALUE_BYTES, Client, EtcdBenchmark
+from bench import certificates
+from bench.clients import HOST, Client, EtcdLoad
 from bench.programs import program
-from bench.systems import SETTLE_S, START_S, Servers, Target, free_port, wait_until
+from bench.systems import SETTLE_S, SLOTS, START_S, Route, Servers, Target, free_port, wait_until
+from eraft.cli.credentials import Credentials
 
 ANSWER_S = 5.0
+HTTP_FLAG = "--listen-client-http-urls"
+"""Gives HTTP a port of its own, which makes gRPC faster. Old versions lack it."""
 
 
 class Etcd(Servers):
-    """Three members of one cluster."""
+    """Three members of one cluster. Each has a port for the load, and a plain one for questions."""
 
     name = title = "etcd"
-    client: Client = EtcdBenchmark()
+    client: Client = EtcdLoad()
+    login = Credentials()
+
+    def __init__(self, tls: bool = False) -> None:
+        super().__init__()
+        self._tls = tls
 
     def start(self, directory: Path) -> None:
-        self._ports = [free_port() for _ in range(3)]
-        peers = [f"http://{HOST}:{free_port()}" for _ in self._ports]
-        members = ",".join(f"m{index}={peer}" for index, peer in enumerate(peers))
-        for index, (port, peer) in enumerate(zip(self._ports, peers, strict=True)):
-            url = f"http://{HOST}:{port}"
-            command = [program("etcd"), "--name", f"m{index}", "--data-dir", "data"]
-            command += ["--listen-client-urls", url, "--advertise-client-urls", url]
+        certs = directory / f"{self.name}-certs"
+        if self._tls:
+            certificates.make(certs)
+        usage = subprocess.run([program("etcd"), "--help"], capture_output=True, check=False)
+        has_http_flag = HTTP_FLAG.encode() in usage.stdout + usage.stderr
+        self._ports = [free_port() for _ in certificates.MACHINES]
+        self._http_ports = [free_port() for _ in certificates.MACHINES]
+        peers = {name: self._url(free_port()) for name in certificates.MACHINES}
+        members = ",".join(f"{name}={peer}" for name, peer in peers.items())
+        for name, port, http_port in zip(peers, self._ports, self._http_ports, strict=True):
+            url, http_url, peer = self._url(port), f"http://{HOST}:{http_port}", peers[name]
+            command = [program("etcd"), "--name", name, "--data-dir", "data"]
+            command += ["--advertise-client-urls", url, "--listen-client-urls"]
+            command += [url, HTTP_FLAG, http_url] if has_http_flag else [f"{url},{http_url}"]
             command += ["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer]
             command += ["--initial-cluster", members]
-            self.run(directory / f"etcd-{index}", command)
+            if self._tls:
+                ca, cert, key = certificates.files(certs, name)
+                command += ["--cert-file", cert, "--key-file", key, "--peer-trusted-ca-file", ca]
+                command += ["--peer-cert-file", cert, "--peer-key-file", key]
+            self.run(directory / f"etcd-{name}", command)
         wait_until(self._serves, START_S, lambda: "etcd to start")
+
+    def _url(self, port: int) -> str:
+        return f"{'https' if self._tls else 'http'}://{HOST}:{port}"
 
     def _serves(self) -> bool:
         self.check()
-        key, value = (base64.b64encode(it).decode() for it in (b"key", VALUE_BYTES * b"x"))
         try:
-            for port in self._ports:
-                ask(port, "kv/put", key=key, value=value)
-        except OSError:  # also while no leader is elected
+            return all("leader" in status for status in self._statuses())
+        except OSError:
             return False
-        return True
 
     def _statuses(self) -> list[dict[str, str]]:
         """Return the status of each member. Its numbers are strings."""
-        return [ask(port, "maintenance/status") for port in self._ports]
+        return [status_of(port) for port in self._http_ports]
 
     def target(self) -> Target:
         def led() -> Target | None:
             for port, pid, status in zip(self._ports, self.pids(), self._statuses(), strict=True):
-                if status["header"]["member_id"] == status["leader"]:  # type: ignore[index]
+                if status["header"]["member_id"] == status.get("leader"):  # type: ignore[index]
                     return Target(port, pid, (pid, int(status["raftTerm"])))
             return None
 
         return wait_until(led, SETTLE_S, lambda: "etcd to elect a leader")
+
+    def routes(self) -> list[Route]:
+        return [Route(0, SLOTS - 1, self.target().port)]
 
     def settle(self) -> None:
         def applied() -> bool:
@@ -64,8 +87,8 @@ class Etcd(Servers):
         wait_until(applied, SETTLE_S, lambda: "the followers of etcd")
 
 
-def ask(port: int, path: str, **fields: str) -> dict[str, str]:
-    """Call a member's JSON gateway."""
-    with urlopen(f"http://{HOST}:{port}/v3/{path}", orjson.dumps(fields), ANSWER_S) as reply:
+def status_of(port: int) -> dict[str, str]:
+    """Ask a member's JSON gateway."""
+    with urlopen(f"http://{HOST}:{port}/v3/maintenance/status", b"{}", ANSWER_S) as reply:
         found: dict[str, str] = orjson.loads(reply.read())
         return found

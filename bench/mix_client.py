@@ -8,10 +8,11 @@ from dataclasses import dataclass, replace
 import orjson
 
 from bench.clients import HOST, output
+from bench.etcd import Etcd
 from bench.kvrocks import Kvrocks
-from bench.mixes import GETS, SET, SETS, Mix, Setup
+from bench.mixes import GETS, PORTABLE, SET, SETS, Mix, Setup
 from bench.programs import compiled, has_header
-from bench.systems import Store
+from bench.systems import ONE_GROUP, Store
 from eraft.cli import admin
 
 USER = PASSWORD = "bench"
@@ -43,12 +44,19 @@ def generator(tls: bool) -> str:
     return compiled("mix")
 
 
+def serves(store: Store, mix: Mix) -> bool:
+    """Return whether a system takes part in a load. etcd has no pipelines."""
+    if isinstance(store, Etcd | Kvrocks):
+        return mix.name in PORTABLE and (mix.pipeline == 1 or isinstance(store, Kvrocks))
+    return mix.beside_one_group or store.name != ONE_GROUP
+
+
 def fill(store: Store, setup: Setup) -> None:
     """Write every key; LoadFailed if a request fails."""
-    if not isinstance(store, Kvrocks):
+    if not isinstance(store, Etcd | Kvrocks):
         _visit_keys(store, setup, SETS)
         return
-    # Kvrocks syncs each SET of a pipeline by itself, but a transaction only once.
+    # Kvrocks syncs each SET of a pipeline by itself, but a transaction only once. So does etcd.
     size = len(TRANSACTION)
     whole = replace(setup, keys=-(-setup.keys // size) * size)
     _generate(store, Mix("", "", TRANSACTION, whole, FILL_CLIENTS, size), "--each-key")
@@ -56,7 +64,8 @@ def fill(store: Store, setup: Setup) -> None:
 
 def warm(store: Store, setup: Setup) -> None:
     """Read every key, so that the caches hold what fits; LoadFailed if one is missing."""
-    _visit_keys(store, setup, GETS)
+    if not isinstance(store, Etcd):  # it has no cache but the kernel's, and would take minutes
+        _visit_keys(store, setup, GETS)
 
 
 def _visit_keys(store: Store, setup: Setup, requests: tuple[str, ...]) -> None:
@@ -84,6 +93,7 @@ def _tell_leaders(store: Store, *command: str) -> None:
 def _generate(store: Store, mix: Mix, *options: str) -> Run:
     setup = mix.setup
     command = [generator(setup.tls), *options, *["--tls"] * setup.tls, *["--shared"] * mix.shared]
+    command += ["--etcd"] * isinstance(store, Etcd)
     command += [f"--route={it.first}-{it.last}:{it.port}" for it in store.routes()]
     command += [f"--pid={pid}" for pid in store.pids()]
     command += [f"--keys={setup.keys}", f"--value-bytes={setup.value_bytes}"]

@@ -26,6 +26,11 @@ from eraft.errors import ConfigError
 LINE = "{:<14}{:<15}{:>10}{:>8}{:>11}{:>9}{:>9}{:>9}  {}"
 HEAD = LINE.format("", "", "ops/s", "CPU us", "client us", "p50 ms", "p99", "p99.9", "eraft has")
 SUBJECT = "eraft"
+CLIENTS = "64 clients unless a load says otherwise."
+GUARANTEES = (
+    "eraft and etcd answer a write when 2 of 3 nodes have synced it; "
+    "+2 means that only the primary has, and two replicas follow."
+)
 
 
 @dataclass(slots=True)
@@ -68,9 +73,8 @@ class Results:
         """Return how the rows were measured."""
         return [
             f"Medians of {self.rounds} rounds; a fixed rate runs once. {self.machine}.",
-            "64 clients unless a load says otherwise. CPU time is that of all servers for an "
-            "operation. Latencies are those of whole pipelines, and at a fixed rate count from "
-            "the planned moment.",
+            f"{CLIENTS} CPU time is that of all servers for an operation. Latencies are those of "
+            "whole pipelines, and at a fixed rate count from the planned moment.",
             *self.notes,
             *(f"Repeated: {it}" for it in self.repeated),
             *(f"Failed: {it}" for it in self.failures),
@@ -149,11 +153,13 @@ def draw(results: Results) -> str:
     panels = []
     for row in results.rows:
         title = row.title + ": p99 in ms" * row.fixed_rate
-        if differing := [it for it in row.setup.split(", ") if it not in common.split(", ")]:
+        known = [*common.split(", "), *title.split()]
+        if differing := [it for it in row.setup.split(", ") if it not in known]:
             title += f" ({', '.join(differing)})"
         measure = "p99_ms" if row.fixed_rate else "ops_per_s"
         panels.append(Panel(title, [(it, row.median(it, measure)) for it in row.runs]))
-    return chart.draw(f"operations per second: {common}", panels)
+    notes = [GUARANTEES, f"{CLIENTS} All share {results.machine}."]
+    return chart.draw(f"Operations per second: {common}", panels, notes)
 
 
 def main(argv: Sequence[str] | None = None) -> int:

@@ -37,7 +37,8 @@ class Pace(NamedTuple):
         return self.fixed_rate_s if mix.rate else self.sustained_s if mix.sustained else self.run_s
 
 
-FULL, SHORT, QUICK = Pace(1, 3, 15, 90), Pace(0.3, 1.2, 5, 30), Pace(0.1, 0.3, 0.5, 1)
+FULL, HALF = Pace(1, 3, 15, 90), Pace(0.5, 1.5, 7.5, 90)
+SHORT, QUICK = Pace(0.3, 1.2, 5, 30), Pace(0.1, 0.3, 0.5, 1)
 
 Stores = Callable[[Setup], list[Store]]
 """Returns the systems for a setup, not yet started."""
@@ -47,6 +48,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the flags that only mixed loads have."""
     parser.add_argument(
         "--short", action="store_true", help="shorter runs: all mixed loads in ten minutes"
+    )
+    parser.add_argument(
+        "--half", action="store_true", help="runs of half the length, except for the fixed rate"
     )
     parser.add_argument(
         "--keys",
@@ -61,7 +65,7 @@ class MixRounds:
 
     def __init__(self, args: argparse.Namespace, rounds: int, stores: Stores) -> None:
         self.results = Results(rounds)
-        self._pace = QUICK if args.quick else SHORT if args.short else FULL
+        self._pace = QUICK if args.quick else SHORT if args.short else HALF if args.half else FULL
         self._keys: int | None = args.keys or (FEW_KEYS if args.quick else None)
         self._directory: str | None = args.dir
         self._stores = stores
@@ -92,8 +96,9 @@ class MixRounds:
 
     def _measure_setup(self, setup: Setup, mixes: list[Mix], save: Callable[[], None]) -> None:
         stores = self._stores(setup)
-        if any(mix.beside_one_group for mix in mixes) and "eraft" in [it.name for it in stores]:
+        if "eraft" in [it.name for it in stores]:
             stores.append(Eraft(ONE_GROUP, "eraft, 1 group", "cython"))
+        stores = [it for it in stores if any(mix_client.serves(it, mix) for mix in mixes)]
         reads = any("GET" in request for mix in mixes for request in mix.requests)
         with running(stores, self._directory) as self.results.machine:
             for store in stores:
@@ -113,7 +118,7 @@ class MixRounds:
                 save()
 
     def _measure_mix(self, mix: Mix, stores: list[Store]) -> Row:
-        stores = [it for it in stores if mix.beside_one_group or it.name != ONE_GROUP]
+        stores = [it for it in stores if mix_client.serves(it, mix)]
         seconds = self._pace.seconds(mix)
         row = Row(mix.name, mix.title, str(mix.setup), seconds, bool(mix.rate), {})
         # The tail of a fixed rate comes from rare stalls, which a median of short runs would hide.
@@ -140,11 +145,13 @@ class MixRounds:
 
 
 def shortened(pace: Pace) -> str:
-    return (
-        f"The runs are shortened: {pace.run_s:g} s instead of {FULL.run_s:g}, sustained loads "
-        f"{pace.sustained_s:g} s instead of {FULL.sustained_s:g}, and the fixed rate "
-        f"{pace.fixed_rate_s:g} s instead of {FULL.fixed_rate_s:g}. They meet fewer compactions."
-    )
+    kinds = ("", "sustained loads ", "the fixed rate ")
+    changes = [
+        f"{kind}{run_s:g} s instead of {full_s:g}"
+        for kind, run_s, full_s in zip(kinds, pace[1:], FULL[1:], strict=True)
+        if run_s != full_s
+    ]
+    return f"The runs are shortened: {', '.join(changes)}. They meet fewer compactions."
 
 
 def wait_for_quiet(pids: list[int]) -> None:

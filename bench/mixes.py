@@ -54,8 +54,6 @@ class Mix:
     """The key pattern of the clients' user; without one they are the default user."""
     beside_one_group: bool = False
     """Whether eraft with one group is measured too."""
-    optional: bool = False
-    """Whether it runs only if it is named."""
 
     def with_at_most(self, keys: int) -> Mix:
         return replace(self, setup=replace(self.setup, keys=min(keys, self.setup.keys)))
@@ -68,6 +66,8 @@ def ratio(sets: int, gets: int) -> tuple[str, ...]:
 SETS, GETS = (f"1 {SET}",), (f"1 {GET}",)
 ALTERNATING = f"1 {SET}", f"then {GET}"
 ONE_GROUP = Setup(groups=1)
+WITH_TLS = Setup(groups=3, tls=True)
+"""TLS needs `eraft up`, which makes a group for each node."""
 FEW_KEYS = 10_000
 
 MIXES = (
@@ -95,7 +95,7 @@ MIXES = (
     Mix("ycsb-c", "YCSB C: only reads", GETS, zipf=ZIPF),
     Mix("ycsb-f", "YCSB F: 50% read-modify-write", (*GETS, *GETS, f"same {SET}"), zipf=ZIPF),
     Mix("tls", "SET:GET 1:10 with TLS", ratio(1, 10), Setup(3, FEW_KEYS, tls=True)),
-    Mix("tls-million", "SET:GET 1:10 with TLS", ratio(1, 10), Setup(3, tls=True), optional=True),
+    Mix("tls-million", "SET:GET 1:10 with TLS", ratio(1, 10), WITH_TLS),
     Mix(
         "limiter",
         "a rate limiter as a script",
@@ -126,6 +126,8 @@ MIXES = (
         sustained=True,
     ),
 )
+PORTABLE = {mix.name for mix in MIXES if mix.setup in (Setup(), WITH_TLS)}
+"""The loads that share a million keys, with TLS or without. They need nothing but SET and GET."""
 ALL = "mixed"
 WORDS = (ALL, "ycsb", *(mix.name for mix in MIXES))
 """The words of --only that choose mixed loads."""
@@ -136,9 +138,7 @@ def named(words: list[str]) -> list[Mix]:
     return [
         mix
         for mix in MIXES
-        if (ALL in words and not mix.optional)
-        or mix.name in words
-        or ("ycsb" in words and mix.name.startswith("ycsb"))
+        if ALL in words or mix.name in words or ("ycsb" in words and mix.name.startswith("ycsb"))
     ]
 
 

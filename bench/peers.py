@@ -3,20 +3,22 @@
 Each has three members on this machine, or two replicas, and keeps its data on disk. Redis, Valkey,
 KeyDB and Kvrocks sync every write on the primary and replicate afterwards; etcd has eraft's
 guarantee. Missing programs are named and skipped. The rounds and the measurements are those of
-`make bench-redis`: first mixed loads on a million keys, for the stores that speak Redis's protocol,
-then only SETs and only GETs on 10,000 keys.
+`make bench-redis`: first the mixed loads, then only SETs and only GETs on 10,000 keys. Kvrocks and
+etcd get the mixed loads that share a million keys, etcd only those without pipelines.
+`python -m bench.mix_report FILE.json` prints their saved results as Markdown, and draws them.
 """
 
 from __future__ import annotations
 
 import argparse
+import re
 import shutil
 import sys
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from bench import mix_rounds, mixes
-from bench.clients import Point, SetAndWait
+from bench import mix_client, mix_rounds, mixes
+from bench.clients import KEYS, VALUE_BYTES, Point, SetAndWait, output
 from bench.comparison import (
     DATA,
     POINTS,
@@ -28,71 +30,60 @@ from bench.comparison import (
     save,
     tables,
 )
+from bench.eraft_tls import EraftWithTls
 from bench.etcd import Etcd
 from bench.kvrocks import Kvrocks
 from bench.mix_rounds import MixRounds
-from bench.mixes import Mix, Setup
+from bench.mixes import Setup
 from bench.programs import say
-from bench.systems import Eraft, Redis, Store, System
+from bench.systems import Eraft, Redis, Store
 from eraft.cli.arguments import positive
 from eraft.cli.status.status_report import columns
 
-MIXES = [mix for mix in mixes.MIXES if mix.setup == Setup()]
-"""The mixed loads that share a million keys. They need nothing but SET and GET."""
-
 
 class Peer(NamedTuple):
-    """A store, and the programs that it needs."""
+    """A store, and its program."""
 
-    system: System
-    programs: tuple[str, ...]
+    system: Store
+    program: str
     how: str
-    """How to install the programs."""
+    """How to install the program."""
+
+    @property
+    def installed(self) -> bool:
+        return shutil.which(self.program) is not None
+
+    def version(self) -> str:
+        found = re.search(r"\d+\.\d+\.\d+", output([self.program, "--version"]))
+        return f"{self.program} {found[0] if found else 'of unknown version'}"
 
 
-def peers() -> list[Peer]:
+def peers(tls: bool = False) -> list[Peer]:
     """Return all stores that can be compared with eraft."""
     redis = "Debian's redis-server, or conda-forge's"
     return [
+        Peer(Redis("wait", "Redis+WAIT", 2, SetAndWait()), "redis-server", redis),
+        Peer(Redis("redis", "Redis+2", 2, tls=tls), "redis-server", redis),
         Peer(
-            Etcd(),
-            ("etcd", "benchmark"),
-            "Debian's etcd-server; and etcd's own load, in a checkout of etcd: "
-            "go build ./tools/benchmark",
-        ),
-        Peer(Redis("wait", "Redis+WAIT", 2, SetAndWait()), ("redis-server",), redis),
-        Peer(Redis("redis", "Redis+2", 2), ("redis-server",), redis),
-        Peer(
-            Redis("valkey", "Valkey+2", 2, server="valkey-server"),
-            ("valkey-server",),
+            Redis("valkey", "Valkey+2", 2, server="valkey-server", tls=tls),
+            "valkey-server",
             "conda-forge's valkey-server, or Debian's as of version 13",
         ),
         Peer(
-            Redis("keydb", "KeyDB+2", 2, server="keydb-server"),
-            ("keydb-server",),
+            Redis("keydb", "KeyDB+2", 2, server="keydb-server", tls=tls),
+            "keydb-server",
             "its makers' packages or source: github.com/Snapchat/KeyDB",
         ),
-        Peer(Kvrocks(), ("kvrocks",), "conda-forge's kvrocks"),
+        Peer(Kvrocks(tls), "kvrocks", "conda-forge's kvrocks"),
+        Peer(Etcd(tls), "etcd", "its makers' releases: github.com/etcd-io/etcd"),
     ]
 
 
-def missing(peer: Peer) -> list[str]:
-    """Return the programs that are not installed."""
-    return [name for name in peer.programs if shutil.which(name) is None]
-
-
 def stores(setup: Setup) -> list[Store]:
-    """Return the installed systems that can serve mixed loads, and eraft."""
-    installed = [peer.system for peer in peers() if not missing(peer)]
-    found = [it for it in installed if isinstance(it, Redis) and it.name != "wait"]
-    return [*found, Eraft("eraft", "eraft", "cython", groups=setup.groups)]
-
-
-def chosen(text: str) -> list[Mix]:
-    """Return the mixed loads that --only names."""
-    if found := [mix for mix in mixes.chosen(text) if mix in MIXES]:
-        return found
-    raise argparse.ArgumentTypeError(f"only `make bench-redis` has {text}")
+    """Return eraft, and the installed systems that can serve mixed loads."""
+    kind = EraftWithTls if setup.tls else Eraft
+    others = [it.system for it in peers(setup.tls) if it.installed and it.system.name != "wait"]
+    return [kind("eraft", "eraft", "cython", groups=setup.groups), *others]
 
 
 def report(comparison: Comparison) -> list[str]:
@@ -123,9 +114,9 @@ def main(argv: Sequence[str] | None = None) -> int:
     parser.add_argument("--dir", help="where all systems keep their data (default build/)")
     parser.add_argument(
         "--only",
-        type=chosen,
+        type=mixes.chosen,
         metavar="WORD,...",
-        help=f"only mixed loads: {mixes.ALL}, ycsb, {', '.join(mix.name for mix in MIXES)}",
+        help=f"only mixed loads: {', '.join(mixes.WORDS)}",
     )
     mix_rounds.add_arguments(parser)
     parser.add_argument("--json", metavar="FILE", help="save the results of the mixed loads")
@@ -134,22 +125,27 @@ def main(argv: Sequence[str] | None = None) -> int:
 
 
 def compare(args: argparse.Namespace) -> None:
-    systems: list[System] = [Eraft("eraft", "eraft", "cython")]
+    systems: list[Store] = [Eraft("eraft", "eraft", "cython")]
     for peer in peers():
-        if lacking := missing(peer):
-            say(f"{peer.system.title} is left out: no {', '.join(lacking)} ({peer.how})")
-        else:
+        if peer.installed:
             systems.append(peer.system)
+        else:
+            say(f"{peer.system.title} is left out: no {peer.program} ({peer.how})")
     mixing = MixRounds(args, args.rounds, stores)
-    mixing.measure(args.only or MIXES, lambda: save(args.json, {"mixed": mixing.results}))
+    versions = dict.fromkeys(peer.version() for peer in peers() if peer.installed)
+    mixing.results.notes.append(f"Compared with: {', '.join(versions) or 'nothing'}.")
+    mixing.measure(args.only or mixes.MIXES, lambda: save(args.json, {"mixed": mixing.results}))
     if not args.only:
         compare_points(args, systems)
     mixing.check()
 
 
-def compare_points(args: argparse.Namespace, systems: list[System]) -> None:
-    comparison = Comparison(systems, POINTS, QUICK_RUN_S if args.quick else RUN_S)
+def compare_points(args: argparse.Namespace, systems: list[Store]) -> None:
+    comparison = Comparison([*systems], POINTS, QUICK_RUN_S if args.quick else RUN_S)
     with running(systems, args.dir) as machine:
+        for system in systems:
+            if isinstance(system, Etcd):  # `prepare` writes the keys in pipelines
+                mix_client.fill(system, Setup(keys=KEYS, value_bytes=VALUE_BYTES))
         comparison.prepare()
         for number in range(args.rounds):
             comparison.round(number + 1, args.rounds)

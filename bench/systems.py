@@ -78,7 +78,7 @@ class Route(NamedTuple):
 
 
 class Store(System, Protocol):
-    """A system that speaks Redis's protocol, and so can serve the mixed loads."""
+    """A system for mixed loads: it speaks Redis's protocol, or etcd's."""
 
     login: Credentials
 
@@ -183,11 +183,7 @@ class Redis(Servers):
     def _command(self, index: int, port: int) -> list[str]:
         """Return the command of the primary, whose index is 0, or of a replica."""
         command = [program(self._server), "--bind", HOST, "--port", "0" if self._tls else str(port)]
-        if self._tls:
-            ca, cert, key = certificates.files(self._certs, certificates.MACHINES[index])
-            command += ["--tls-port", str(port), "--tls-ca-cert-file", ca]
-            command += ["--tls-cert-file", cert, "--tls-key-file", key]
-            command += ["--tls-auth-clients", "no", "--tls-replication", "yes"]
+        command += self._tls_arguments(index, port)
         # A rewrite of the append-only file during a run would spoil the measurement.
         command += ["--appendonly", "yes", "--appendfsync", "always"]
         command += ["--auto-aof-rewrite-percentage", "0", "--save", ""]
@@ -197,6 +193,14 @@ class Redis(Servers):
         else:  # A replica that lags under a sustained load must not be dropped.
             command += ["--client-output-buffer-limit", "replica", "0", "0", "0"]
         return command
+
+    def _tls_arguments(self, index: int, port: int) -> list[str]:
+        if not self._tls:
+            return []
+        ca, cert, key = certificates.files(self._certs, certificates.MACHINES[index])
+        arguments = ["--tls-port", str(port), "--tls-ca-cert-file", ca]
+        arguments += ["--tls-cert-file", cert, "--tls-key-file", key]
+        return [*arguments, "--tls-auth-clients", "no", "--tls-replication", "yes"]
 
     def _serves(self) -> bool:
         self.check()

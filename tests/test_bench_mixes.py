@@ -1,6 +1,6 @@
 """The mixed loads of `make bench-redis` and `make bench-peers`."""
 
-import argparse
+import shutil
 import socketserver
 import threading
 import time
@@ -11,9 +11,11 @@ from pathlib import Path
 
 import pytest
 
-from bench import mix_client, mix_report, mixes, peers, redis
+from bench import mix_client, mix_report, mixes, redis
 from bench.clients import HOST, LoadFailed
-from bench.comparison import save
+from bench.comparison import running, save
+from bench.etcd import Etcd
+from bench.kvrocks import Kvrocks
 from bench.mix_client import Run
 from bench.mix_report import Results, Row
 from bench.mix_rounds import MixRounds
@@ -203,14 +205,27 @@ def test_saved_results_are_printed_and_drawn(
 
 @pytest.mark.parametrize(
     ("text", "count", "points"),
-    [("", 19, 8), ("mixed", 19, 0), ("eraft", 0, 8), ("ycsb,tls", 5, 0), ("1:10,set", 1, 4)],
+    [("", 20, 8), ("mixed", 20, 0), ("eraft", 0, 8), ("ycsb,tls", 5, 0), ("1:10,set", 1, 4)],
 )
 def test_the_argument_only_chooses_mixed_loads(text: str, count: int, points: int) -> None:
     found = redis.chosen(text)
     assert (len(found.mixes), len(found.points)) == (count, points)
 
 
-def test_other_stores_get_only_loads_that_all_can_serve() -> None:
-    assert peers.chosen("mixed") == peers.MIXES
-    with pytest.raises(argparse.ArgumentTypeError, match="only `make bench-redis` has tls"):
-        peers.chosen("tls")
+def test_other_stores_get_only_loads_that_they_can_serve() -> None:
+    loads = mixes.named(["get-p16", "1:10", "tls-million", "limiter"])
+    served = [[it.name for it in loads if mix_client.serves(to, it)] for to in (Kvrocks(), Etcd())]
+    assert served == [["get-p16", "1:10", "tls-million"], ["1:10", "tls-million"]]
+
+
+@pytest.mark.skipif(not shutil.which("etcd"), reason="etcd is not installed")
+def test_etcd_is_filled_and_loaded_and_its_refusals_fail_the_run(tmp_path: Path) -> None:
+    etcd, (reads, mix) = Etcd(), mixes.named(["ycsb-c", "ycsb-f"])
+    reads, mix = (replace(it.with_at_most(300), clients=2) for it in (reads, mix))
+    with running([etcd], str(tmp_path)):
+        with pytest.raises(LoadFailed, match="a key is missing"):
+            mix_client.run(etcd, reads, 0, 0)
+        mix_client.fill(etcd, mix.setup)
+        assert mix_client.run(etcd, mix, 0.1, 0).ops_per_s > 0
+        with pytest.raises(LoadFailed, match="refused"):  # a transaction has at most 128 operations
+            mix_client.run(etcd, replace(reads, pipeline=200), 0, 0)

@@ -1,7 +1,6 @@
 """The tools behind `make bench`, `make bench-redis` and `make bench-memory`."""
 
 import argparse
-import os
 import signal
 import socket
 import struct
@@ -14,7 +13,7 @@ import pytest
 
 from bench import __main__ as hot
 from bench import commands, memory, move, peers, pipelines, profile, redis, scale
-from bench.clients import EtcdBenchmark, LoadFailed, Point, RedisBenchmark, SetAndWait
+from bench.clients import LoadFailed, Point, RedisBenchmark, SetAndWait
 from bench.commands import Cost, Costs
 from bench.comparison import Comparison, running
 from bench.loads import Measurement
@@ -373,30 +372,13 @@ def test_sets_are_counted_without_the_wait(floor: Floor) -> None:
         SetAndWait().run(int(port), point, 24)
 
 
-def fake(path: Path, output: str) -> None:
-    """Write a program that prints this."""
-    path.write_text(f"#!/bin/sh\ncat <<END\n{output}\nEND\n")
-    path.chmod(0o755)
-
-
-def test_the_speed_of_etcds_own_load(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
-    text = "  Requests/sec:\t7000.5\n  50% in 0.002 secs.\n  99% in 0.01 secs."
-    fake(tmp_path / "benchmark", text)
-    assert EtcdBenchmark().run(1, Point("SET", 64), 10) == (7000.5, 2.0, 10.0)
-    fake(tmp_path / "benchmark", f"{text}\nError distribution:\n  [10]\tno leader")
-    with pytest.raises(LoadFailed, match="no leader"):
-        EtcdBenchmark().run(1, Point("GET", 64), 10)
-
-
-def test_a_store_that_is_not_installed_is_named(
+def test_the_installed_stores_are_named_with_their_versions(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
-    fake(tmp_path / "etcd", "")
-    lacking = {peer.system.name: peers.missing(peer) for peer in peers.peers()}
-    assert lacking["etcd"] == ["benchmark"]
-    assert lacking["valkey"] == ["valkey-server"]
+    (tmp_path / "etcd").write_text("#!/bin/sh\necho etcd Version: 3.7.4\n")
+    (tmp_path / "etcd").chmod(0o755)
+    assert [peer.version() for peer in peers.peers() if peer.installed] == ["etcd 3.7.4"]
 
 
 @pytest.mark.parametrize(

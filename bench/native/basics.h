@@ -25,6 +25,11 @@ static inline _Noreturn void die(const char *what) {
     exit(1);
 }
 
+static inline _Noreturn void fail(const char *why) {
+    fprintf(stderr, "%s\n", why);
+    exit(1);
+}
+
 /* Bytes that grow, and bytes of others. */
 
 typedef struct {

@@ -8,9 +8,12 @@
  *
  * A client sends a batch of requests, each to the server of its key, and the next batch when it has
  * all replies. Latencies are those of batches. The result is one line of JSON. An error reply or a
- * missing key ends the program with status 1. With -DTLS, link it with OpenSSL. */
+ * missing key ends the program with status 1. With -DTLS, link it with OpenSSL.
+ *
+ * With --etcd a request that has a VALUE is a Put, any other a Range, and a batch a transaction. */
 
 #include "basics.h"
+#include "etcd.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -41,8 +44,9 @@ static struct {
     double zipf;          /* the exponent of the skew, below 1; 0 for uniform keys */
     double rate;          /* batches per second; latencies then count from the planned moment */
     int each_key;         /* use every key once, in order, instead of running for a time */
+    long requests;        /* send so many, instead of running for a time */
     int shared;           /* all clients share one connection to each server */
-    int tls;
+    int tls, etcd;
     const char *prefix;   /* of the keys */
     const char *login;    /* a command with which each connection begins */
     const char *ports[SERVERS];
@@ -50,11 +54,6 @@ static struct {
     int port_count, clock_count;
     uint8_t server_of[SLOTS];
 } load = {.clients = 1, .pipeline = 1, .keys = 1, .prefix = "key:", .login = "PING"};
-
-static _Noreturn void fail(const char *why) {
-    fprintf(stderr, "%s\n", why);
-    exit(1);
-}
 
 static void *zeroed(size_t count, size_t size) {
     void *memory = calloc(count, size);
@@ -185,6 +184,7 @@ typedef struct {
     void *tls;
     Buffer input, output;
     Buffer parts; /* a queue of Part, in the order in which they were sent */
+    Call call;    /* only for etcd */
 } Connection;
 
 static int poller;
@@ -195,6 +195,7 @@ static void start_tls(Connection *connection) {
     if (!context) {
         context = SSL_CTX_new(TLS_client_method());
         SSL_CTX_set_read_ahead(context, 1);
+        if (load.etcd) SSL_CTX_set_alpn_protos(context, (const uint8_t *)"\2h2", 3);
         SSL_CTX_set_mode(
             context, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
     }
@@ -274,9 +275,10 @@ static void open_connection(Connection *connection, const char *port, const Requ
     connection->socket = connect_to(port);
     if (load.tls) start_tls(connection);
     watch(connection, EPOLL_CTL_ADD);
-    append(&connection->output, login->bytes.data, login->bytes.size);
+    if (load.etcd) append_preface(&connection->output);
+    else append(&connection->output, login->bytes.data, login->bytes.size);
     flush(connection);
-    for (long replies = 1; !read_reply(content(&connection->input), &replies);)
+    for (long replies = 1; !load.etcd && !read_reply(content(&connection->input), &replies);)
         read_input(connection);
     connection->input.size = 0;
     fcntl(connection->socket, F_SETFL, O_NONBLOCK);
@@ -329,7 +331,8 @@ static void measure(const Client *client) {
     }
     append(&run.latencies, &latency_s, sizeof latency_s);
     run.requests += client->requests;
-    if (load.each_key ? run.requests == load.keys : at_s >= run.begin_s + load.seconds) report();
+    if (load.requests ? run.requests >= load.requests : at_s >= run.begin_s + load.seconds)
+        report();
 }
 
 /* Clients. */
@@ -338,15 +341,23 @@ static Client *clients, **idle; /* idle is a ring, so that a fixed rate uses all
 static long batches_sent, idle_count, keys_used;
 static Connection *connections;
 
-static void append_request(Buffer *to, const Request *request) {
+static Text draw_value(void) {
+    return (Text){letters + lrand48() % LETTERS, (size_t)load.value_bytes};
+}
+
+static void append_request(Connection *connection, const Request *request) {
+    if (load.etcd) {
+        Text value = request->values ? draw_value() : (Text){0};
+        add_operation(&connection->call, (Text){key, key_bytes}, value);
+        return;
+    }
+    Buffer *to = &connection->output;
     size_t start = to->size;
     append(to, request->bytes.data, request->bytes.size);
     for (int i = 0; i < request->keys; i++)
         memcpy(to->data + start + request->key_at[i], key, key_bytes);
-    for (int i = 0; i < request->values; i++) {
-        const char *value = letters + lrand48() % LETTERS;
-        memcpy(to->data + start + request->value_at[i], value, (size_t)load.value_bytes);
-    }
+    for (int i = 0; i < request->values; i++)
+        memcpy(to->data + start + request->value_at[i], draw_value().data, load.value_bytes);
 }
 
 static void send_batch(Client *client, double since_s) {
@@ -360,11 +371,12 @@ static void send_batch(Client *client, double since_s) {
         for (long i = 1, rest = client->key; i <= DIGITS; i++, rest /= 10)
             key[key_bytes - (size_t)i] = (char)('0' + rest % 10);
         int server = load.server_of[slot_of(key, key_bytes)];
-        append_request(&own[server].output, request);
-        replies[server] += request->commands;
+        append_request(&own[server], request);
+        replies[server] = load.etcd ? 1 : replies[server] + request->commands;
     }
     for (int server = 0; server < load.port_count; server++) {
         if (!replies[server]) continue;
+        if (load.etcd) append_call(&own[server].output, &own[server].call, load.tls);
         append(&own[server].parts, &(Part){client, replies[server]}, sizeof(Part));
         client->parts++;
         flush(&own[server]);
@@ -386,7 +398,9 @@ static void read_replies(Connection *connection) {
     Text input = content(&connection->input);
     while (connection->parts.size) {
         Part *part = (Part *)connection->parts.data;
-        size_t size = read_reply(input, &part->replies);
+        size_t size = load.etcd
+            ? read_frame(input, &connection->call, &connection->output, &part->replies)
+            : read_reply(input, &part->replies);
         if (size == INCOMPLETE) break;
         input = after(input, size);
         if (part->replies) continue;
@@ -459,7 +473,7 @@ static void parse_options(int count, char **arguments) {
         {"keys", 1, 0, 'k'}, {"value-bytes", 1, 0, 'v'}, {"seconds", 1, 0, 's'},
         {"warm-up-s", 1, 0, 'w'}, {"zipf", 1, 0, 'z'}, {"rate", 1, 0, 'f'}, {"prefix", 1, 0, 'x'},
         {"login", 1, 0, 'l'}, {"each-key", 0, &load.each_key, 1}, {"shared", 0, &load.shared, 1},
-        {"tls", 0, &load.tls, 1}, {0},
+        {"tls", 0, &load.tls, 1}, {"etcd", 0, &load.etcd, 1}, {"requests", 1, 0, 'n'}, {0},
     };
     for (int option; (option = getopt_long(count, arguments, "", options, NULL)) != -1;) {
         switch (option) {
@@ -468,6 +482,7 @@ static void parse_options(int count, char **arguments) {
         case 'c': load.clients = atol(optarg); break;
         case 'p': load.pipeline = atol(optarg); break;
         case 'k': load.keys = atol(optarg); break;
+        case 'n': load.requests = atol(optarg); break;
         case 'v': load.value_bytes = atol(optarg); break;
         case 's': load.seconds = atof(optarg); break;
         case 'w': load.warm_up_s = atof(optarg); break;
@@ -484,6 +499,7 @@ int main(int count, char **arguments) {
     signal(SIGPIPE, SIG_IGN);
     srand48(getpid());
     parse_options(count, arguments);
+    if (load.each_key) load.requests = load.keys;
     key_bytes = (size_t)asprintf(&key, "%s%0*d", load.prefix, DIGITS, 0);
     letters = zeroed(LETTERS + (size_t)load.value_bytes, 1);
     for (long i = 0; i < LETTERS + load.value_bytes; i++) letters[i] = (char)('a' + lrand48() % 26);
