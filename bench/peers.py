@@ -134,6 +134,8 @@ def compare(args: argparse.Namespace) -> None:
     mixing = MixRounds(args, args.rounds, stores)
     versions = dict.fromkeys(peer.version() for peer in peers() if peer.installed)
     mixing.results.notes.append(f"Compared with: {', '.join(versions) or 'nothing'}.")
+    if any(isinstance(it, Kvrocks) for it in systems):
+        mixing.results.notes.append("With TLS, Kvrocks still replicates without it.")
     mixing.measure(args.only or mixes.MIXES, lambda: save(args.json, {"mixed": mixing.results}))
     if not args.only:
         compare_points(args, systems)

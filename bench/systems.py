@@ -183,7 +183,8 @@ class Redis(Servers):
     def _command(self, index: int, port: int) -> list[str]:
         """Return the command of the primary, whose index is 0, or of a replica."""
         command = [program(self._server), "--bind", HOST, "--port", "0" if self._tls else str(port)]
-        command += self._tls_arguments(index, port)
+        if self._tls:
+            command += [*self._tls_arguments(index, port), "--tls-replication", "yes"]
         # A rewrite of the append-only file during a run would spoil the measurement.
         command += ["--appendonly", "yes", "--appendfsync", "always"]
         command += ["--auto-aof-rewrite-percentage", "0", "--save", ""]
@@ -195,12 +196,10 @@ class Redis(Servers):
         return command
 
     def _tls_arguments(self, index: int, port: int) -> list[str]:
-        if not self._tls:
-            return []
         ca, cert, key = certificates.files(self._certs, certificates.MACHINES[index])
         arguments = ["--tls-port", str(port), "--tls-ca-cert-file", ca]
         arguments += ["--tls-cert-file", cert, "--tls-key-file", key]
-        return [*arguments, "--tls-auth-clients", "no", "--tls-replication", "yes"]
+        return [*arguments, "--tls-auth-clients", "no"]
 
     def _serves(self) -> bool:
         self.check()
