@@ -19,6 +19,19 @@ REPORTS: Final = ROOT / "reports"
 TESTS: Final = (
     "tests/hot",
     "tests/fuzz",
+    # Compiled code that only whole nodes reach in all its states.
+    "tests/node/clients/test_riding_reads.py",
+    "tests/node/clients/test_fast_path_rights.py",
+    "tests/node/clients/test_script_fast_path.py",
+    "tests/node/disk/test_prefetching.py",
+    "tests/node/shards/test_uncached_reads.py",
+    "tests/net/clients/test_tls_transport.py",
+    "tests/net/peers/test_peer_link.py",
+    "tests/scripting/test_lua.py",
+    "tests/scripting/test_safety.py",
+    "tests/shardkv/test_fast_calls.py",
+    "tests/storage/test_replica_rows.py",
+    "tests/cluster/test_tls.py",
     "tests/cluster/test_stock_commands.py",
     "tests/cluster/test_long_pipelines.py",
     # It bounds the node's memory, of which ASan keeps hundreds of megabytes for its own checks.

@@ -1,13 +1,15 @@
 """Fast-path commands for fuzz targets, from the node's own command table."""
 
 import re
-from functools import cache
+from functools import lru_cache
 from types import ModuleType
 from typing import Any, Final
 
 from eraft import limits
+from eraft.fast_syntax import KeyPattern
 from eraft.shardkv import handlers  # noqa: F401 (declares all commands)
 from eraft.shardkv.command_table.fast_commands import fast_path_commands
+from eraft.shardkv.permissions import _fast_patterns, _key_rule
 from tests.hot.parsing import command
 
 _MAX_BYTES: Final = 2 * limits.CHEAP_WRITE_BYTES
@@ -23,10 +25,19 @@ EXAMPLES: Final = [
 """An example of each fast-path command, and of each of its options."""
 
 
-@cache
-def command_table(resp: ModuleType, prefixes: tuple[bytes, ...] = ()) -> Any:
-    """Return the table of a user who may call every command on keys with these prefixes."""
-    return resp.CommandTable(fast_path_commands(), prefixes, (b"MULTI", b"EXEC", b"ERAFT.ONCE"))
+def key_patterns(text: bytes) -> tuple[KeyPattern, ...]:
+    """Return the parser's patterns for rules such as `%R~a*b`, which a space separates."""
+    rules = [_key_rule(it.decode("latin-1")) for it in text.split(b" ") if b"~" in it]
+    return tuple(_fast_patterns(rules))
+
+
+@lru_cache(64)
+def command_table(
+    resp: ModuleType, prefixes: tuple[bytes, ...] = (), patterns: tuple[KeyPattern, ...] = ()
+) -> Any:
+    """Return the table of a user who may call every command on these keys."""
+    wrappers = b"MULTI", b"EXEC", b"ERAFT.ONCE"
+    return resp.CommandTable(fast_path_commands(), prefixes, wrappers, patterns)
 
 
 def canonical(text: bytes) -> bytes:

@@ -5,11 +5,14 @@ from functools import partial
 from types import ModuleType
 from typing import Any, Final
 
+from eraft import limits
+from eraft._core.client import pending_replies as compiled_replies
 from eraft._core.client import resp as compiled
+from eraft._pure.client import pending_replies as pure_replies
 from eraft._pure.client import resp as pure
 from eraft._pure.kv.row_codec import data_key
 from eraft.types import BUCKETS
-from tests.fuzz.client_commands import EXAMPLES, canonical, command_table
+from tests.fuzz.client_commands import EXAMPLES, canonical, command_table, key_patterns
 from tests.fuzz.inputs import Target, number, steps
 from tests.fuzz.oracle import same
 from tests.hot.parsing import PREFIXES
@@ -23,22 +26,25 @@ _REDIRECTS: Final = dict.fromkeys(range(0, BUCKETS, 3), b"-MOVED 1 a:1\r\n")
 class _Connection:
     """The parser of one twin, on a node that leads two groups. Its methods are the steps."""
 
-    def __init__(self, resp: ModuleType) -> None:
+    def __init__(self, resp: ModuleType, replies: ModuleType) -> None:
         self._resp = resp
         self._admit = bytearray(b"\1\2") * (BUCKETS // 2)
         self._batches = [resp.WriteBatch(prefix, _BATCH_BYTES) for prefix in PREFIXES]
         for batch in self._batches:
             batch.large_rows = {data_key(batch.prefix, b"a")}
+            batch.bucket_states = bytearray(b"\1") * BUCKETS
         self._parser = resp.Parser(
             command_table(resp), self._admit, [None, *self._batches], *_LIMITS
         )
         self._parser.admits_multi = True
+        self._parser.replies = replies.Queue(print, print, print, print)
 
     def observe(self, action: Callable[..., Any], argument: bytes) -> Any:
         """Take a step, and return its result and the state after it."""
         result, parser = action(self, argument), self._parser
-        batches = [(it.size_bytes, it.full, it.large_rows) for it in self._batches]
-        return result, parser.stopped, parser.buffered_bytes, parser.last_fast_command, batches
+        batches = [(it.size_bytes, it.growth_bytes, it.full, it.large_rows) for it in self._batches]
+        sizes = parser.buffered_bytes, parser.reserved_bytes
+        return result, parser.stopped, sizes, parser.last_fast_command, batches
 
     def statistics(self) -> Any:
         calls = self._parser.calls.items()
@@ -72,6 +78,21 @@ class _Connection:
         prefixes = ((), (b"a",), (b"b", b"{a}"))[number(argument) % 3]
         self._parser.table = command_table(self._resp, prefixes)
 
+    def change_patterns(self, argument: bytes) -> None:
+        self._parser.table = command_table(self._resp, (), key_patterns(argument))
+
+    def change_unanswered(self, argument: bytes) -> None:
+        """Choose the groups of the unanswered writes and riding reads, by two digits."""
+        replies = self._parser.replies
+        replies.writing, replies.riding = number(argument) // 10 % 3, number(argument) % 10 % 3
+
+    def change_reserved(self, argument: bytes) -> None:
+        self._parser.reserved_bytes = max(0, limits.RESERVED_REPLY_BYTES - number(argument))
+
+    def change_moves(self, argument: bytes) -> None:
+        for batch in self._batches:
+            batch.bucket_states[:] = bytes([1, number(argument) % 4]) * (BUCKETS // 2)
+
     def raise_limits(self, _: bytes) -> None:
         self._parser.limit(2**20, 2**20, 2**20)
 
@@ -95,6 +116,10 @@ _ACTIONS: Final[dict[bytes, Callable[[_Connection, bytes], Any]]] = {
     b"t": _Connection.take_batches,
     b"a": _Connection.change_routes,
     b"k": _Connection.change_prefixes,
+    b"g": _Connection.change_patterns,
+    b"u": _Connection.change_unanswered,
+    b"v": _Connection.change_reserved,
+    b"b": _Connection.change_moves,
     b"l": _Connection.raise_limits,
     b"o": _Connection.toggle_fast_path,
     b"m": _Connection.toggle_transaction,
@@ -102,7 +127,7 @@ _ACTIONS: Final[dict[bytes, Callable[[_Connection, bytes], Any]]] = {
 
 
 def check(data: bytes) -> None:
-    twins = _Connection(compiled), _Connection(pure)
+    twins = _Connection(compiled, compiled_replies), _Connection(pure, pure_replies)
     for action, argument in steps(data + b"|~p|~t", _ACTIONS):
         same(twins, _Connection.observe, action, argument)
     same(twins, _Connection.statistics)
@@ -124,5 +149,10 @@ TARGET: Final = Target(
         b"|~l|~cSET b *16384;APPEND b x|~t|~sSET *65536 1|~t|~cSET b *131040",
         b"|~rMULTI\r\n" + canonical(b"SET b 1;EXEC") + b"|~p|~rERAFT.ONCE b t INCR b\n",
         b"|~a0|~cSET b 1;GET c;GET d;GET f|~k1|~cSET a 1|~o|~wSET a 2|~p",
+        b"|~cGET b;TTL b;SET b 1;GET b;EXISTS b;PTTL b;SET c 1;GET a;PING|~u11|~p|~u22|~sGET c",
+        b"|~u20|~v20000|~cGET c;GET c;GET c|~b2|~v99999|~p|~cGET c;DEL c|~u10|~rGET b\n",
+        b"|~cMULTI;GET b;SET b 1 GET;TTL b;EXEC;GET b|~t|~sGET b;GET b;GET b;INCR b",
+        b"|~g~*ey:* %R~b?[a-c]* %W~c[^x]\\*|~cGET key:1;SET b1a 1;GET b1a;SET cy* 1 GET|~p|~p",
+        b"|~l|~g~x*x ~{a}*?|~cGET *255;MGET {a}x {a};SET  1|~p|~cMULTI;GET xx;DEL xx;EXEC",
     ],
 )
