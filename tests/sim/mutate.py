@@ -2,7 +2,8 @@
 
 Each file in `mutations/` describes a change of the code that breaks one rule. The change is applied
 to a copy of the tree, and seeds are run until one fails. If a module has a compiled twin, the pure
-one is changed. The results are recorded in `mutations/found.json`.
+one is changed. The results are recorded in `mutations/found.json`. A bug that seeds cannot show, or
+only rarely, names a test instead, which has to fail.
 
     python -m tests.sim.mutate              all bugs, which takes long; records the results
     python -m tests.sim.mutate --list       each bug, the rule that it breaks, and what finds it
@@ -52,6 +53,8 @@ class Mutation:
     """Path, old and new text."""
     moves: bool
     """Whether only seeds with moves can find it."""
+    test: str = ""
+    """The test that finds it instead of a seed, as FILE::NAME."""
 
     def broken(self, root: Path) -> dict[str, str]:
         """Return the changed files by path. ValueError if an old text is not there exactly once."""
@@ -93,9 +96,8 @@ def mutations() -> dict[str, Mutation]:
             )
             for edit in form["edits"]
         )
-        found[path.stem] = Mutation(
-            path.stem, form["what"], form["source"], edits, form.get("moves", False)
-        )
+        moves, test = form.get("moves", False), form.get("test", "")
+        found[path.stem] = Mutation(path.stem, form["what"], form["source"], edits, moves, test)
     return found
 
 
@@ -104,25 +106,39 @@ def notes() -> dict[str, Found]:
     return {name: Found(**fields) for name, fields in json.loads(NOTES.read_text()).items()}
 
 
-def hunt(mutation: Mutation, first: int, limit: int) -> Found | None:
-    """Run up to `limit` seeds on a broken copy of the tree. Return the first failure, if any."""
+def run_broken(mutation: Mutation, *command: str) -> subprocess.CompletedProcess[str]:
+    """Run a module with its arguments on a broken copy of the tree."""
     with tempfile.TemporaryDirectory(prefix="eraft-mutation-") as directory:
         tree = Path(directory)
-        for part in ("eraft", "tests/linear", "tests/shardkv", "tests/sim"):
-            ignored = shutil.ignore_patterns("*.c", "*.html", "__pycache__", "mutations")
+        tests = ("tests",) if mutation.test else ("tests/linear", "tests/shardkv", "tests/sim")
+        for part in ("eraft", *tests):
+            ignored = shutil.ignore_patterns("*.c", "*.html", "mutations")
             shutil.copytree(ROOT / part, tree / part, ignore=ignored)
+        shutil.copy(ROOT / "pyproject.toml", tree)
         for path, text in mutation.broken(ROOT).items():
             (tree / path).write_text(text)
-        command = ["--seed", str(first), "--seeds", str(limit), "--hunt"]
-        command += ["--moves"] * mutation.moves
-        done = subprocess.run(
-            [sys.executable, "-m", "tests.sim", *command],
+        return subprocess.run(
+            [sys.executable, "-m", *command],
             cwd=tree,
             env={**os.environ, "ERAFT_IMPL": mutation.implementation, "PYTHONPATH": str(tree)},
             capture_output=True,
             text=True,
             check=False,
         )
+
+
+def fails_its_test(mutation: Mutation) -> bool:
+    """Return whether the test that a mutation names fails on a broken copy of the tree."""
+    done = run_broken(mutation, "pytest", "-qx", "--tb=line", mutation.test)
+    if done.returncode not in (0, 1) or "NameError" in done.stdout:
+        raise RuntimeError(f"mutation {mutation.name}: {done.stdout}{done.stderr}")
+    return done.returncode == 1
+
+
+def hunt(mutation: Mutation, first: int, limit: int) -> Found | None:
+    """Run up to `limit` seeds on a broken copy of the tree. Return the first failure, if any."""
+    arguments = ["--seed", str(first), "--seeds", str(limit), *["--moves"] * mutation.moves]
+    done = run_broken(mutation, "tests.sim", "--hunt", *arguments)
     if done.returncode not in (0, 1) or not done.stdout:
         raise RuntimeError(f"mutation {mutation.name}: {done.stderr}")
     answer: dict[str, Any] | None = json.loads(done.stdout.splitlines()[-1])
@@ -146,6 +162,8 @@ def check_of(why: str) -> str:
 def described(mutation: Mutation, found: Found | None) -> str:
     """Return two lines: what the bug is, then the rule that it breaks and what has found it."""
     result = f'found by "{found.check}" in seed {found.seed}' if found else "no seed has found it"
+    if mutation.test:
+        result = f"found by {mutation.test}"
     return f"{mutation.name}: {mutation.what}\n    breaks {mutation.source}; {result}"
 
 
@@ -166,14 +184,18 @@ def main() -> int:
         chosen = [
             mutation
             for mutation in chosen
-            if mutation.name in known and known[mutation.name].seeds <= CHECKED_SEEDS
+            if mutation.test
+            or (mutation.name in known and known[mutation.name].seeds <= CHECKED_SEEDS)
         ]
     if args.list:
         for mutation in chosen:
             print(described(mutation, known.get(mutation.name)))
         return 0
 
-    def attempt(mutation: Mutation) -> Found | None:
+    def attempt(mutation: Mutation) -> Found | str | None:
+        """Return the seed or the test that finds a bug."""
+        if mutation.test:
+            return mutation.test if fails_its_test(mutation) else None
         if args.check:
             return hunt(mutation, known[mutation.name].seed, CHECK_LIMIT)
         return hunt(mutation, 1, args.seeds)
@@ -182,11 +204,11 @@ def main() -> int:
     with ThreadPoolExecutor(args.jobs) as pool:
         for mutation, found in zip(chosen, pool.map(attempt, chosen), strict=True):
             failed += found is None
-            result = f"seed {found.seed}, {found.check}" if found else "NOT FOUND"
-            print(f"{mutation.name}: {result}", flush=True)
+            result = f"seed {found.seed}, {found.check}" if isinstance(found, Found) else found
+            print(f"{mutation.name}: {result or 'NOT FOUND'}", flush=True)
             if not args.check:
                 known.pop(mutation.name, None)
-                if found is not None:
+                if isinstance(found, Found):
                     known[mutation.name] = found
                 kept = {name: asdict(known[name]) for name in sorted(known) if name in every}
                 NOTES.write_text(json.dumps(kept, indent=1) + "\n")

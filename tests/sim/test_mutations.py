@@ -1,5 +1,7 @@
 """The planted bugs still apply to the code; `make mutations` checks that they are found."""
 
+from dataclasses import replace
+
 import pytest
 
 from tests.sim.mutate import ROOT, Found, Mutation, check_of, described, mutations
@@ -11,6 +13,9 @@ MUTATIONS = mutations()
 def test_a_planted_bug_applies_to_the_code(mutation: Mutation) -> None:
     for path, text in mutation.broken(ROOT).items():
         compile(text, path, "exec")
+    if mutation.test:
+        path, name = mutation.test.split("::")
+        assert f"def {name}(" in (ROOT / path).read_text()
 
 
 def test_the_list_says_what_a_bug_breaks_and_what_finds_it() -> None:
@@ -19,6 +24,7 @@ def test_the_list_says_what_a_bug_breaks_and_what_finds_it() -> None:
     assert lines[0] == "half_quorum: Half of the votes win."
     assert lines[1] == ('    breaks Raft paper, figure 2; found by "majority of votes" in seed 7')
     assert described(bug, None).endswith("; no seed has found it")
+    assert described(replace(bug, test="a.py::test_b"), None).endswith("; found by a.py::test_b")
 
 
 def test_the_name_of_a_check_is_taken_from_its_error() -> None:
