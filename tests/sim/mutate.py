@@ -18,6 +18,7 @@ lacks a fault or a check.
 from __future__ import annotations
 
 import argparse
+import compileall
 import json
 import os
 import shutil
@@ -35,6 +36,7 @@ from eraft._sources import sources
 ROOT = Path(__file__).parents[2]
 DIRECTORY = Path(__file__).parent / "mutations"
 NOTES = DIRECTORY / "found.json"
+SIMULATED = ("eraft", "tests/linear", "tests/shardkv", "tests/sim")
 SEEDS_LIMIT = 5000
 CHECK_LIMIT = 200
 CHECKED_SEEDS = 5
@@ -110,9 +112,9 @@ def run_broken(mutation: Mutation, *command: str) -> subprocess.CompletedProcess
     """Run a module with its arguments on a broken copy of the tree."""
     with tempfile.TemporaryDirectory(prefix="eraft-mutation-") as directory:
         tree = Path(directory)
-        tests = ("tests",) if mutation.test else ("tests/linear", "tests/shardkv", "tests/sim")
-        for part in ("eraft", *tests):
-            ignored = shutil.ignore_patterns("*.c", "*.html", "mutations")
+        for part in ("eraft", "tests") if mutation.test else SIMULATED:
+            # Other processes may be writing bytecode, into files with a number at the end.
+            ignored = shutil.ignore_patterns("*.c", "*.html", "*.pyc.*", "mutations")
             shutil.copytree(ROOT / part, tree / part, ignore=ignored)
         shutil.copy(ROOT / "pyproject.toml", tree)
         for path, text in mutation.broken(ROOT).items():
@@ -200,6 +202,8 @@ def main() -> int:
             return hunt(mutation, known[mutation.name].seed, CHECK_LIMIT)
         return hunt(mutation, 1, args.seeds)
 
+    for part in SIMULATED:  # once, not in each copy
+        compileall.compile_dir(ROOT / part, quiet=1)
     failed = 0
     with ThreadPoolExecutor(args.jobs) as pool:
         for mutation, found in zip(chosen, pool.map(attempt, chosen), strict=True):
