@@ -50,7 +50,7 @@ _READ_ERRORS = {
 }
 """The errors of riding reads, by that of their entry. A read can always be sent again."""
 
-Held: TypeAlias = tuple[CommandSpec | None, list[bytes], float, Account | None]
+Held: TypeAlias = "tuple[CommandSpec | None, list[bytes], float, Account | None]"
 """A held command: its declaration (None before the lookup), its arguments, when its turn came, and
 the user that was authorized to call it."""
 
