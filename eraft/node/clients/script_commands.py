@@ -10,6 +10,7 @@ from eraft import limits
 from eraft._impl import hashing, pending_replies, resp
 from eraft.fast_syntax import READ, WRITE
 from eraft.node.clients.authorization import check_permissions
+from eraft.node.clients.cold_scripts import hold_for_rows
 from eraft.node.clients.connection import Connection, PendingScript
 from eraft.node.clients.paused_router import Paused
 from eraft.node.commands.function_cache import CachedFunction
@@ -162,7 +163,15 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
     if len(keys) > 1 or (keys and len(keys[0]) > limits.KEY_SIZE_BYTES):  # one short key passes
         validation.check_key_list(keys)
     bucket = hashing.bucket_of(keys[0]) if keys else find_bucket(connection, run)
-    if bucket >= 0:
+    if bucket < 0:
+        return
+    batches = connection.service.batches
+    shard = batches.shards[batches.admit[bucket]]
+    if (
+        shard is None
+        or not shard.read_times.slow
+        or not hold_for_rows(connection, shard, keys, spec, args, since_s)
+    ):
         submit(connection, bucket, run, spec, args, since_s)
 
 
