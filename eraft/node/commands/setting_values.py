@@ -73,11 +73,11 @@ def one_of(*words: bytes) -> Read:
     return read
 
 
-def output_limits(normal: bytes, why: bytes) -> Read:
+def output_limits(normal: bytes, former: bytes, why: bytes) -> Read:
     """Read the output buffer limits by client class: hard limit, soft limit and soft seconds.
 
-    All clients are `normal`, and that limit is fixed; `why` says so. The other classes have no
-    clients, so any limit is accepted for them.
+    All clients are `normal`, and that limit is fixed; `why` says so. The `former` one of earlier
+    releases stands for it. The other classes have no clients, so any limit is accepted for them.
     """
     size, seconds = number(memory=True), number()
 
@@ -96,8 +96,9 @@ def output_limits(normal: bytes, why: bytes) -> Read:
             except InvalidValue:
                 text = b"Error in hard, soft or soft_seconds setting in buffer limit configuration."
                 raise InvalidValue(text) from None
-        if found[b"normal"] != normal:
+        if found[b"normal"] not in (normal, former):
             raise InvalidValue(why)
+        found[b"normal"] = normal
         return b" ".join(b"%b %b" % it for it in found.items())
 
     return read

@@ -25,6 +25,7 @@ from eraft.node.commands.setting_values import (
     yes_or_no,
 )
 from eraft.node.options import NodeOptions
+from eraft.node.session.reply_queue import output_limit_bytes
 from eraft.node.turn import Turn
 from eraft.types import split_address
 
@@ -35,8 +36,6 @@ _NO_DUMPS: Final = b"there are no dumps: each write is in the log on disk before
 _LOGGED: Final = b"each write is in the log on disk before its reply"
 _REPLICATED: Final = b"each write is on a majority of the group's nodes before its reply"
 _FIXED: Final = b"can't set immutable config"
-_OUTPUT: Final = b"%d 0 0" % limits.CLIENT_OUTPUT_BYTES
-_OUTPUT_FIXED: Final = b"each client's replies may take %d bytes" % limits.CLIENT_OUTPUT_BYTES
 
 _LOG_LEVELS: Final = {
     b"debug": logging.DEBUG,
@@ -140,9 +139,7 @@ def _own(options: NodeOptions, client_address: str) -> dict[bytes, _Setting]:
         b"activedefrag": _Setting(b"no", yes_or_no, b"there is nothing to defragment"),
         b"appendfsync": _Setting(b"always", one_of(b"everysec", b"always", b"no"), _LOGGED),
         b"appendonly": _Setting(b"yes", yes_or_no, _LOGGED),
-        b"client-output-buffer-limit": _Setting(
-            b"normal %b slave 0 0 0 pubsub 0 0 0" % _OUTPUT, output_limits(_OUTPUT, _OUTPUT_FIXED)
-        ),
+        b"client-output-buffer-limit": _output(output_limit_bytes(options.client_memory_bytes)),
         b"cluster-require-full-coverage": _Setting(
             b"no", yes_or_no, b"the slots that have a leader are served"
         ),
@@ -165,6 +162,13 @@ def _own(options: NodeOptions, client_address: str) -> dict[bytes, _Setting]:
         ),
         b"timeout": _Setting(b"0", number(0, _INT_MAX)),
     }
+
+
+def _output(limit_bytes: int) -> _Setting:
+    """Return the setting of a node at which each client's replies may take `limit_bytes`."""
+    normal, former = b"%d 0 0" % limit_bytes, b"%d 0 0" % limits.CLIENT_OUTPUT_BYTES
+    read = output_limits(normal, former, b"each client's replies may take %d bytes" % limit_bytes)
+    return _Setting(b"normal %b slave 0 0 0 pubsub 0 0 0" % normal, read)
 
 
 def _clients(max_clients: int) -> _Setting:

@@ -24,7 +24,7 @@ latency-tracking no | lua-time-limit 10 | busy-reply-threshold 200 | proto-max-b
 repl-diskless-load disabled | repl-diskless-sync no | repl-diskless-sync-delay 0
 sanitize-dump-payload no | activedefrag no | min-slaves-to-write 0 | rdbcompression no
 latency-monitor-threshold 0 | cluster-require-full-coverage no | stream-node-max-entries 10
-client-output-buffer-limit "normal 67108864 0 0 slave 1 0 0 pubsub 0 0 0"
+client-output-buffer-limit "normal 536870912 0 0 slave 1 0 0 pubsub 0 0 0"
 """
 PROMISES = """
 notify-keyspace-events KEA | save "900 1" | appendonly no | appendfsync everysec | maxmemory 100mb
@@ -151,3 +151,11 @@ def test_no_more_clients_are_allowed_than_the_machine_can_serve() -> None:
     refusal = node.execute(session, "CONFIG SET maxclients 101")
     assert refusal.endswith(b"specified number of clients, try with 100")
     assert allowed == [7]
+
+
+def test_the_output_limit_of_earlier_releases_is_still_taken() -> None:
+    node, name = LocalNode(), b"client-output-buffer-limit"
+    session = node.connect()
+    assert node.execute(session, [b"CONFIG", b"SET", name, b"normal 64mb 0 0"]) == resp.OK
+    shown = node.execute(session, [b"CONFIG", b"GET", name])[name]
+    assert shown.startswith(b"normal 536870912 0 0")
