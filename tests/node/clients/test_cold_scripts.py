@@ -24,3 +24,18 @@ def test_a_script_runs_although_its_rows_stay_cold(
     client.send(encoded(b"EVAL", b"return redis.call('STRLEN', KEYS[1])", b"1", KEYS[0]))
     world.tick(2)
     assert client.received == b":1\r\n"
+
+
+def test_a_script_is_not_late_because_its_client_reads_late() -> None:
+    world, client = cold()
+    turn = world.nodes[client.node_id].turn
+    client.ask(SCRIPT.replace(b"{k}", b"{j}"))  # a new script would wait to be compiled
+    client.send(SCRIPT)
+    client.client.output_full = True
+    late_s = turn.now_s + turn.hold_s
+    world.until(lambda: turn.now_s > late_s)
+    client.client.output_full = False
+    with world.acting(client.node_id):
+        client.client.resume()
+    world.settle()
+    assert client.received == b":1\r\n:2\r\n"
