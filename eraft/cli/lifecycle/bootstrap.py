@@ -11,7 +11,7 @@ from itertools import chain
 
 from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed
-from eraft.cli.lifecycle.config_table import unregistered
+from eraft.cli.lifecycle.config_table import has_empty_group, unregistered
 
 
 def make_groups(where: str, groups: Mapping[int, Sequence[int]], password_digest: str = "") -> bool:
@@ -40,7 +40,7 @@ def open_buckets(where: str) -> None:
 
     Another machine may be faster, and want fewer groups. Then the later ones get their share now.
     """
-    if not _ask_once(where, "OPEN"):
+    if not _ask_once(where, "OPEN") and has_empty_group(admin.ask(where, "META", "QUERY")):
         admin.ask(where, "META", "REBALANCE")
 
 

@@ -22,6 +22,12 @@ def unregistered(table: Table, node_ids: list[int]) -> list[int]:
     return [it for it in node_ids if not table["nodes"].get(str(it), {}).get("store_id")]
 
 
+def has_empty_group(table: Table) -> bool:
+    """Return whether a group other than the metaserver owns no bucket."""
+    owners = {gid for _, _, gid in table["buckets"]}
+    return not {*map(int, table["groups"])} <= {METASERVER_GID, *owners}
+
+
 def next_group(table: Table) -> int:
     """Return the number of the next new group. Numbers are never used again."""
     return 1 + max(map(int, [*table["groups"], *table["removed_groups"]]))

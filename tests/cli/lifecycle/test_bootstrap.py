@@ -80,6 +80,15 @@ def test_a_faster_machine_may_want_fewer_groups(
     assert [meta.table.wanted_owners().count(gid) for gid in GROUPS] == [8192, 8192]
 
 
+def test_a_slower_machine_leaves_an_operators_move_alone(meta: Metaserver) -> None:
+    assert bootstrap.make_groups("", GROUPS)
+    meta.request(Open())
+    admin.ask("", "META", "MOVE", 2, "0-99")
+    wanted = meta.table.wanted
+    bootstrap.open_buckets("")
+    assert meta.table.wanted == wanted != ()
+
+
 def test_groups_wait_for_their_nodes(meta: Metaserver) -> None:
     with pytest.raises(CommandFailed, match="node 3 has not registered yet"):
         bootstrap.make_groups("", {**GROUPS, 3: [3, 1]}, DIGEST)
