@@ -362,7 +362,7 @@ PREFETCH_TICKS = 100  # in which none of those has waited for the disk: it ends
 DISK_WAIT_WORK_BYTES = 2 * MIB  # of a read for which the event loop has waited
 PREFETCH_THREADS = 8
 PREFETCH_BATCH_ROWS = 16  # that a thread reads in one call, one after the other
-PREFETCH_READS = 16 * 1024  # that wait for a thread; with more, the oldest waits for its deadline
+PREFETCH_READS = 64 * 1024  # about one for a client and group; with more, the oldest one expires
 LOOKAHEAD_ROWS = 2 * 1024  # of a replica's committed entries, that wait for a thread
 LOOKAHEAD_COMMANDS = 1024  # and keys, that a replica scans in a turn: takes 2 ms
 
