@@ -40,6 +40,9 @@ WARM_UP_S = 1.0
 VALUE_BYTES = 64
 MAX_KEYS = 10_000_000
 MAX_RATE = 100_000_000
+MAX_CLIENTS = 100_000
+MAX_UNANSWERED = 5_000_000
+"""Commands of all clients together, which take about 300 bytes each and their values."""
 
 TEXT = """
 Loads a running cluster as Redis Cluster clients do and reports, for each
@@ -142,7 +145,7 @@ def add_parser(commands: Commands) -> None:
         "--zipf",
         type=up_to(operations.MAX_ZIPF),
         metavar="X",
-        help="skew of the keys, below 1 (default 0, which is uniform; 0.99 for YCSB)",
+        help=f"skew of the keys, up to {operations.MAX_ZIPF} (default 0: uniform; 0.99 for YCSB)",
     )
     parser.add_argument(
         "--value-bytes",
@@ -206,11 +209,22 @@ def run(args: argparse.Namespace) -> int:
 def given_load(args: argparse.Namespace) -> Load:
     """Return the load that the flags describe; ConfigError if a number is too large."""
     given = {it.name: value for it in fields(Load) if (value := getattr(args, it.name)) is not None}
-    maxima = {"keys": MAX_KEYS, "value_bytes": limits.VALUE_SIZE_BYTES, "rate": MAX_RATE}
+    maxima = {
+        "clients": MAX_CLIENTS,
+        "keys": MAX_KEYS,
+        "value_bytes": limits.VALUE_SIZE_BYTES,
+        "rate": MAX_RATE,
+    }
     for name, maximum in maxima.items():
         if given.get(name, 0) > maximum:
             raise ConfigError(f"--{name.replace('_', '-')} {given[name]}: at most {maximum}")
-    return replace(COMPARED if args.compare else Load(), **given)
+    load = replace(COMPARED if args.compare else Load(), **given)
+    if load.clients * load.pipeline > MAX_UNANSWERED:
+        raise ConfigError(
+            f"--pipeline {load.pipeline} with {load.clients} clients:"
+            f" at most {MAX_UNANSWERED} commands at a time in all"
+        )
+    return load
 
 
 def compare(load: Load) -> dict[str, Report]:

@@ -237,7 +237,8 @@ class LoadGenerator:
             now_s = time.perf_counter()
             if self._left == 0 or now_s >= self._end_s:
                 if len(self._free) == len(self._clients):
-                    self.outcome.elapsed_s = now_s - self._started_s
+                    # At a fixed rate, the last window has its whole interval like the others.
+                    self.outcome.elapsed_s = max(now_s, self._planned_s) - self._started_s
                     self._all_done.set_result(None)
                 return
             if now_s < self._planned_s:

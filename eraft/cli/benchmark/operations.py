@@ -64,7 +64,7 @@ def named(name: str) -> Operation:
         return Operation(b"SET", value=True, get_share=int(ratio[2]) / total)
     raise argparse.ArgumentTypeError(
         f"there is no operation {name!r}; there are {', '.join(OPERATIONS)},"
-        " and ratios of SETs to GETs such as 1:10"
+        " and ratios of SETs to GETs such as 1:10, with up to 9 digits each and not both 0"
     )
 
 

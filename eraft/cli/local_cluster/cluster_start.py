@@ -129,6 +129,7 @@ def new_cluster(directory: Path, flags: StartFlags) -> Cluster:
             f"--replicas {replicas}: a group can have one replica on each of the {count} nodes,"
             f" and at most {limits.GROUP_REPLICAS}"
         )
+    node_settings.load(None, {**flags.settings, "data_dir": str(directory)})  # only checks them
     check_empty(directory)
     cluster_id = new_cluster_id(flags.settings.get("tls_cert"))
     ports_per_node = len(free_ports.port_kinds(tls="tls_cert" in flags.settings))

@@ -200,7 +200,7 @@ def test_a_run_keeps_to_its_rate(local):
     topology.learn()
     outcome = load(topology, writes(b"v"), 200, clients=8, pipeline=1, per_s=200.0)
     assert not outcome.errors
-    assert outcome.elapsed_s > 0.8
+    assert outcome.elapsed_s > 0.9999  # so it never reports more than its rate
 
 
 def test_commands_for_an_unreachable_node_are_given_up(monkeypatch):
@@ -262,6 +262,8 @@ def test_addresses_of_this_machine():
         (("--compare",), "not allowed with"),
         (("--clients", "0"), "0 is not a positive whole number"),
         (("--requests", "5", "--seconds", "5"), "not allowed with"),
+        (("--clients", "99999999999"), "--clients 99999999999: at most"),
+        (("--pipeline", "10000000"), "--pipeline 10000000 with 64 clients: at most"),
         (("--keys", "10000001"), "--keys 10000001: at most"),
         (("--value-bytes", "99999999"), "--value-bytes 99999999: at most"),
     ],

@@ -258,3 +258,10 @@ def test_a_slow_start_says_what_it_waits_for(cluster, tmp_path, capsys, monkeypa
 
     cluster_start.Starter(tmp_path, cluster, 60.0)._wait(step)
     assert capsys.readouterr().err == "waiting: n1 does not answer\nwaiting: n2 does not answer\n"
+
+
+def test_a_wrong_setting_is_refused_before_a_node_starts(cli, tmp_path):
+    result = cli("cluster", "start", "--dir", str(tmp_path), "--cache-bytes", "1")
+    assert result.status == 2
+    assert "--cache-bytes: 1 is less than" in result.err
+    assert not (tmp_path / "n1").exists()
