@@ -16,6 +16,8 @@ from eraft.storage.write_ahead_log import LogOptions, WriteRequest, format_log
 from tests.sim.conditions import Conditions
 from tests.sim.memory_files import MemoryFile, MemoryFiles
 
+BLOCK_BYTES = 4096
+
 
 class PowerFails(Exception):
     """The power fails before the next change of a file."""
@@ -211,9 +213,11 @@ class Disk:
         return disk
 
     def write(self, request: WriteRequest) -> None:
-        """Write a record. It is durable after a sync."""
-        offset = request.offset
+        """Write a record, and zeros as the log writer does. It is durable after a sync."""
         if self.misdirects:
             self.misdirects = False
-            offset = max(0, offset - 4096)
-        request.file.pwrite(request.data, offset)
+            request.file.pwrite(request.data, max(0, request.offset - BLOCK_BYTES))
+            return
+        request.file.pwrite(request.data, request.offset)
+        end = request.offset + len(request.data)
+        request.file.erase(end, -end % BLOCK_BYTES)

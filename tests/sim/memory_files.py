@@ -82,6 +82,11 @@ class MemoryFile:
         """Write all of `data` at `offset`; `crash` may undo it until `sync`."""
         self._content.write(data, offset)
 
+    def erase(self, offset: int, size_bytes: int) -> None:
+        """Write zeros that no crash undoes: the worst case for what was there."""
+        end = min(offset + size_bytes, self.size())
+        self._content.data[offset:end] = bytes(end - offset)
+
     def reserve(self, size_bytes: int) -> None:
         """Extend the file to that length, with zeros."""
         self.pwrite(bytes(max(size_bytes - self.size(), 0)), self.size())
