@@ -47,6 +47,7 @@ CLIENT_STALLED_S = 10.0  # that a client may neither send nor read while others 
 OWN_PAGES_BYTES = 8 * MIB  # freed blocks of memory from this size on return to the machine at once
 HEAP_SPARE_BYTES = 16 * MIB  # of smaller ones, that stay at the end of a heap for the next ones
 HEAP_TRIM_S = 30.0  # after which the free pages of the heap return to the machine
+HEAP_TRIM_LOAD = 0.05  # if the event loop was busy for less than this share of that time
 UNCOUNTED_BYTES = 4 * KIB  # of a connection's memory: up to this size it is not counted
 REPLY_PIECE_BYTES = 8 * MIB
 CLIENT_PENDING_REPLIES = 16 * 1024  # pending replies of a connection; with more, its input waits

@@ -22,7 +22,7 @@ from eraft.net.peers.peer_link import PeerLinks
 from eraft.net.ports.exposure import check_exposed, with_directory
 from eraft.net.ports.listeners import Listeners
 from eraft.net.process.descriptors import client_connections
-from eraft.net.process.heap import reuse_blocks, trim_regularly
+from eraft.net.process.heap import reuse_blocks, trim_when_idle
 from eraft.net.shell import Shell
 from eraft.net.ticker import Ticker
 from eraft.node.node import Node
@@ -156,7 +156,7 @@ async def _serve(options: NodeOptions, directory: DataDirectory) -> int:
     server = Server(options, directory)
     check_exposed(server.options)
     await server.start()
-    trim_regularly()
+    trim_when_idle()
     return await server.run()
 
 

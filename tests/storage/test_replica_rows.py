@@ -1,5 +1,6 @@
 """Both stores behave as StateStore says; the overlay above them reads its own writes."""
 
+import copy
 import random
 import tempfile
 from pathlib import Path
@@ -416,3 +417,9 @@ def test_the_keys_of_large_rows_are_known_once_all_rows_are_loaded(
     rows.put(key[5], large)
     rows.write()
     assert rows.large_rows == {key[5]}
+
+
+def test_programs_can_copy_the_rows_of_a_replica() -> None:
+    rows = ReplicaRows(MemoryStore(), 1)
+    rows.set_meta(b"name", b"value")
+    assert copy.copy(rows).meta(b"name") == b"value"

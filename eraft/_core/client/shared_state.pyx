@@ -1,6 +1,7 @@
 # cython: boundscheck=True, wraparound=True
 """Compiled twin of `eraft._pure.client.shared_state`, which has the documentation."""
 
+cimport cython
 from libc.stdint cimport INT64_MAX
 
 from eraft._pure.client.shared_state import UNBOUNDED_MS
@@ -53,6 +54,7 @@ cdef class ReadsBase:
         self.collecting = []
 
 
+@cython.auto_pickle(True)  # the library's ReplicaRows can be copied
 cdef class RowsBase:
     cdef readonly object store
     cdef public dict rows

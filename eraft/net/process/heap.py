@@ -4,6 +4,7 @@ import asyncio
 import ctypes
 import os
 import sys
+import time
 
 from eraft import limits
 
@@ -36,12 +37,15 @@ def reuse_blocks() -> None:
         mallopt(_M_TRIM_THRESHOLD, limits.HEAP_SPARE_BYTES)
 
 
-def trim_regularly() -> None:
+def trim_when_idle(busy_before_s: float = 0.0) -> None:
     """Return the heap's free pages to the machine, for as long as the event loop runs.
 
-    By itself glibc only shortens the heap, so one small block keeps all free ones before it.
+    By itself glibc only shortens the heap, so one small block keeps all free ones before it. A trim
+    of a large heap takes tens of milliseconds. So a busy node does without, and reuses the blocks.
     """
     malloc_trim = getattr(ctypes.CDLL(None), "malloc_trim", None)
-    if malloc_trim is not None:
+    if malloc_trim is None:
+        return
+    if time.thread_time() - busy_before_s < limits.HEAP_TRIM_LOAD * limits.HEAP_TRIM_S:
         malloc_trim(ctypes.c_size_t(0))
-        asyncio.get_running_loop().call_later(limits.HEAP_TRIM_S, trim_regularly)
+    asyncio.get_running_loop().call_later(limits.HEAP_TRIM_S, trim_when_idle, time.thread_time())
