@@ -12,7 +12,7 @@ from tests.fuzz.inputs import SEPARATOR, Target
 from tests.fuzz.oracle import same
 from tests.fuzz.twins import both
 
-_STOPPED: Final = b"ERR Error running script: "
+_STOPPED: Final = re.compile(rb"ERR Error running script: |FUNCTION LOAD timeout")
 _UNREPEATABLE: Final = re.compile(rb"collectgarbage|gcinfo")
 """Functions whose results depend on earlier scripts."""
 _ADDRESS: Final = re.compile(rb"0[xX][0-9a-fA-F]{6,}")
@@ -69,7 +69,7 @@ def check(data: bytes) -> None:
     source, *args = data.split(SEPARATOR)
     results = [engine.run(source, args) for engine in _ENGINES]
     # The twins count instructions and time differently, so they stop at different points.
-    if not _UNREPEATABLE.search(source) and not any(_STOPPED in reply for reply, _ in results):
+    if not _UNREPEATABLE.search(source) and not any(_STOPPED.search(it) for it, _ in results):
         same(results, _without_addresses)
 
 
