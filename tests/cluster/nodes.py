@@ -6,6 +6,7 @@ import json
 import signal
 import socket
 import subprocess
+from collections import deque
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -16,7 +17,7 @@ from redis.cluster import RedisCluster
 from bench.memory import rss_bytes
 from eraft.cli import admin
 from eraft.cli.lifecycle import processes
-from eraft.cli.local_cluster.free_ports import choose_base_port
+from eraft.cli.local_cluster.free_ports import PORTS_PER_NODE, choose_base_port
 from eraft.node.options import NodeOptions
 from eraft.storage.directory import format_directory
 from tests.cli.local import ERAFT, SEGMENT_SIZE_BYTES, WAIT_S, Local, answers, wait_until
@@ -123,13 +124,25 @@ def running(path: Path, *flags: object) -> Iterator[Cluster]:
         cluster.end()
 
 
+_recent_bases: deque[int] = deque(maxlen=16)
+
+
+def _unused_base_port() -> int:
+    """Return the first of a node's ports. Those of the last nodes look free until they start."""
+    base = choose_base_port(1)
+    while any(abs(base - it) < PORTS_PER_NODE for it in _recent_bases):
+        base = choose_base_port(1)
+    _recent_bases.append(base)
+    return base
+
+
 class Node:
     """One node with its own directory and free ports."""
 
     def __init__(self, path: Path, *flags: object) -> None:
         self.path = path
         self.log = path.with_suffix(".log")
-        base = choose_base_port(1)
+        base = _unused_base_port()
         self.client, self.peer, self.admin, self.client_tls = (
             f"127.0.0.1:{base + n}" for n in range(4)
         )
