@@ -1,5 +1,6 @@
 """Clients that write much before they read: the node stops to work for them until they do."""
 
+import socket
 from pathlib import Path
 
 import pytest
@@ -14,6 +15,9 @@ async def test_the_node_waits_each_time_that_a_client_does_not_read(
 ) -> None:
     async with serving_tls(tmp_path) as server:
         stream = await (Stream.with_tls(server) if tls else Stream.to(server.options.client))
+        # By itself the kernel lets this buffer grow, on some machines until all replies fit in it.
+        sock = stream.writer.get_extra_info("socket")
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1_000_000)
         assert await stream.ask("PING") == b"+PONG\r\n"
         (connection,) = server.shell.traffic.clients
         for _ in range(2):
