@@ -93,10 +93,15 @@ def sleep_and_wake_alone(target: Target) -> Iterator[None]:
     """
     victim, cluster = target.victim, target.cluster
     led = [gid for gid, group in victim.groups().items() if group["serving"]]
+
+    def is_settled(gid: int) -> bool:
+        """A group that was leaving may be gone instead."""
+        is_gone = not any(gid in node.groups() for node in target.others if node.running)
+        return is_gone or cluster.leader(gid) is not None
+
     with cut_off(target):
         with pause(target):
-            for gid in led:
-                wait_until(lambda gid=gid: cluster.leader(gid) is not None, "it has a new leader")
+            wait_until(lambda: all(map(is_settled, led)), "its groups have new leaders")
         yield
 
 

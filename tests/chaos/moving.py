@@ -222,7 +222,7 @@ class Steps:
         """Let a fault happen for a while."""
         rng = self._rng
         fault = rng.choice(self._faults)
-        target = Target(self._cluster, draw_victim(self._cluster, rng), rng)
+        target = Target(self._cluster, draw_victim(self._cluster, self._cluster.groups(), rng), rng)
         self.counts[fault.__name__] += 1
         with fault(target):
             self._raw.pass_time(rng.uniform(*FAULT_S))

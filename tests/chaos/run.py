@@ -155,9 +155,10 @@ def inject(cluster: ChaosCluster, load: Load, happening: list[Fault], rng: Rando
     load.pass_time(rng.uniform(*CALM_S))
     duration_s = rng.uniform(*FAULT_S)
     names = []
+    gids = cluster.groups()  # now: during the first fault, the node that is asked may be cut off
     with ExitStack() as stack:
         for fault in happening:
-            target = Target(cluster, draw_victim(cluster, rng), rng)
+            target = Target(cluster, draw_victim(cluster, gids, rng), rng)
             names.append(f"{fault.__name__} {target.victim.name}")
             stack.enter_context(fault(target))
         before = load.answered().total()
@@ -171,11 +172,11 @@ def inject(cluster: ChaosCluster, load: Load, happening: list[Fault], rng: Rando
     return f"{summary}: {duration_s:.1f} s, {answered} answered, healthy after {recovered_s:.1f} s"
 
 
-def draw_victim(cluster: ChaosCluster, rng: Random) -> ChaosNode:
+def draw_victim(cluster: ChaosCluster, gids: list[int], rng: Random) -> ChaosNode:
     """Choose a node, often the leader of a group."""
     found = None
     if rng.random() < LEADER_SHARE:
-        found = cluster.leader(rng.choice((0, *cluster.groups())))
+        found = cluster.leader(rng.choice((0, *gids)))
     return found or rng.choice([node for node in cluster.nodes if node.running])
 
 

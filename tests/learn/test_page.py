@@ -125,15 +125,14 @@ def test_a_link_is_cut_and_a_message_held_back_without_a_mouse(browser, address)
 
 
 def test_a_message_is_held_back_by_a_click_while_it_moves(browser, address):
-    visit(browser, address, "lesson=log&t=20")
+    visit(browser, address, "lesson=log&t=31")
     browser.call("Emulation.setEmulatedMedia", features=[])
-    press(browser, "Play")
     place = "(({ x, y, width, height }) => [x + width / 2, y + height / 2])"
-    wait_until(lambda: browser.ask("now > 30 && going === 'play'"), "it plays")
     x, y = browser.ask(f"{place}(document.querySelector('.letter').getBoundingClientRect())")
     button = {"x": x, "y": y, "button": "left", "clickCount": 1}
     browser.call("Input.dispatchMouseEvent", type="mousePressed", **button)
     pressed = browser.ask("now")
+    press(browser, "Play")  # only now: on a busy machine the message would be gone before the press
     wait_until(lambda: browser.ask("now") > pressed + 10, "it moves on")
     browser.call("Input.dispatchMouseEvent", type="mouseReleased", **button)
     wait_until(lambda: "Let go “x=1”" in browser.ask("$('letters').textContent"), "it is held")

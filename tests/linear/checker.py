@@ -169,9 +169,12 @@ def explain_all(histories: Mapping[bytes, Iterable[Operation]]) -> str:
 
 
 def _without_unseen(operations: list[Operation]) -> list[Operation]:
-    """Leave out writes of unknown outcome whose value was never read: most are not needed."""
+    """Leave out writes of unknown outcome whose value was never read: most are not needed.
+
+    Those with a time to live stay, as they also show by the absence of the key.
+    """
     seen = b"\n".join(op.result for op in operations if op.known and isinstance(op.result, bytes))
-    return [op for op in operations if op.known or not op.value or op.value in seen]
+    return [op for op in operations if op.known or op.lapses or not op.value or op.value in seen]
 
 
 def _lapse(write: Operation, window: tuple[float, float]) -> Operation:

@@ -354,3 +354,10 @@ def test_long_histories_with_many_unknown_operations_are_decided_fast() -> None:
         last = max((op for op in history if op.name == "GET"), key=lambda op: op.called)
         last.result = next(op.result for op in history if op.name == "GET" and op.result)
         assert explain(history)
+
+
+def test_a_write_that_shows_only_by_its_lapse_is_found_without_trying_all_other_orders() -> None:
+    history = [Operation("APPEND", b"%d;" % number, 0, 1) for number in range(10)]
+    history.append(Operation("SETPX", b"unseen;", 2, lapses=(2, inf)))
+    history.append(Operation("GET", b"", 4, 5, None))
+    assert explain(history, limit=1000) == ""
