@@ -17,6 +17,18 @@ def placement(table: Table) -> dict[int, list[int]]:
     }
 
 
+def zones(table: Table) -> dict[int, str]:
+    """Return the zone of each node, "" if it has none."""
+    return {int(node_id): node.get("zone", "") for node_id, node in table["nodes"].items()}
+
+
+def unused_machines(table: Table) -> list[str]:
+    """Return the machines of an open cluster that have no replica."""
+    machines = {int(node_id): node.get("machine", "") for node_id, node in table["nodes"].items()}
+    used = {machines[node_id] for nodes in placement(table).values() for node_id in nodes}
+    return sorted({*machines.values()} - used - {""}) if table["opened"] else []
+
+
 def unregistered(table: Table, node_ids: list[int]) -> list[int]:
     """Return those of the nodes that the metaserver does not know yet."""
     return [it for it in node_ids if not table["nodes"].get(str(it), {}).get("store_id")]

@@ -1,20 +1,28 @@
-"""Replica placement: a group's replicas on different machines, and equal counts per node."""
+"""Replica placement: a group's replicas on different machines and zones, equal counts per node.
+
+`machine_of` has the machine of each node that may get replicas. `zone_of` has the zone of each
+node that has one, also of those that are down; any other machine is a zone of its own.
+"""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from itertools import chain
+from types import MappingProxyType
 from typing import NamedTuple, TypeVar
 
 from eraft.types import METASERVER_GID
 
 Node = TypeVar("Node", int, str)
+Names = Mapping[int, str]
+"""The machine or the zone of nodes, by node id."""
 
 REPLICAS = 3
 """How many replicas a group has, if there are as many machines."""
 _METASERVERS = (1, 1, 3, 3, 5)
 """The number of metaserver replicas on 1, 2, ... machines."""
+_NO_ZONES: Names = MappingProxyType({})
 
 
 def wanted_replicas(gid: int, machines: int) -> int:
@@ -25,11 +33,47 @@ def wanted_replicas(gid: int, machines: int) -> int:
 
 
 class Change(NamedTuple):
-    """A replica that is to move from one node to another, or a further one."""
+    """A replica that is to move from one node to another, a further one, or one less."""
 
     gid: int
-    add: int
+    add: int | None
     remove: int | None = None
+
+
+class _Topology(NamedTuple):
+    """The failure domains of nodes."""
+
+    machine_of: Names
+    zone_of: Names
+
+    def machine(self, node: int) -> str | int:
+        return self.machine_of.get(node, node)
+
+    def zone(self, node: int) -> tuple[str, str | int]:
+        zone = self.zone_of.get(node, "")
+        return zone, "" if zone else self.machine(node)
+
+    def neighbours(self, node: int, nodes: Iterable[int]) -> tuple[int, int]:
+        """Return how many of the other nodes share a node's machine, and how many its zone."""
+        others = [it for it in nodes if it != node]
+        return (
+            [*map(self.machine, others)].count(self.machine(node)),
+            [*map(self.zone, others)].count(self.zone(node)),
+        )
+
+    def wanted(self, gid: int) -> int:
+        """Return a group's number of replicas: not five if three would have to share a zone."""
+        zones = Counter({self.machine(it): self.zone(it) for it in self.machine_of}.values())
+        spread = sum(min(machines, 2) for machines in zones.values())
+        has_three = len({*zones, *(self.zone(it) for it, name in self.zone_of.items() if name)}) > 2
+        return wanted_replicas(gid, spread if has_three else zones.total())
+
+    def further(self, nodes: Sequence[int], load: Mapping[int, int]) -> int | None:
+        """Return the best node for one more replica, None if all machines have one."""
+        free = [
+            it for it in self.machine_of if it not in nodes and not self.neighbours(it, nodes)[0]
+        ]
+        return min(free, key=lambda it: (self.neighbours(it, nodes), load[it], it), default=None)
 
 
 def in_turn(nodes: Sequence[Node], groups: int, replicas: int) -> dict[int, list[Node]]:
@@ -40,8 +84,13 @@ def in_turn(nodes: Sequence[Node], groups: int, replicas: int) -> dict[int, list
     }
 
 
+def first_metaserver(machine_of: Names, zone_of: Names) -> list[int]:
+    """Return the nodes of the metaserver of a new cluster."""
+    return new_group({}, machine_of, _Topology(machine_of, zone_of).wanted(METASERVER_GID), zone_of)
+
+
 def first_groups(
-    machines: Mapping[str, Sequence[int]], *, per_node: bool = True
+    machines: Mapping[str, Sequence[int]], zone_of: Names = _NO_ZONES, *, per_node: bool = True
 ) -> dict[int, list[int]]:
     """Return the nodes of as many groups as there are nodes, or else as there are machines."""
     machine_of = {node: machine for machine, nodes in machines.items() for node in nodes}
@@ -49,99 +98,115 @@ def first_groups(
         machine_of, key=lambda node: (machines[machine_of[node]].index(node), machine_of[node])
     )
     groups = in_turn(nodes, len(nodes if per_node else machines), min(REPLICAS, len(machines)))
-    even_out(groups, machine_of)
+    even_out(groups, machine_of, zone_of)
     return groups
 
 
 def new_group(
-    groups: Mapping[int, Sequence[int]], machine_of: Mapping[int, str], replicas: int = REPLICAS
+    groups: Mapping[int, Sequence[int]],
+    machine_of: Names,
+    replicas: int = REPLICAS,
+    zone_of: Names = _NO_ZONES,
 ) -> list[int]:
-    """Return the nodes for one more group: those with the fewest replicas, on other machines."""
-    load = Counter(chain(*groups.values()))
+    """Return the nodes for one more group: far from each other, and with the fewest replicas."""
+    topology, load = _Topology(machine_of, zone_of), Counter(chain(*groups.values()))
     found: list[int] = []
-    while len(found) < min(replicas, len({*machine_of.values()})):
-        used = {machine_of[node] for node in found}
-        free = [node for node in machine_of if machine_of[node] not in used]
-        found.append(min(free, key=lambda node: (load[node], node)))
+    while len(found) < replicas and (node := topology.further(found, load)) is not None:
+        found.append(node)
     return found
 
 
-def next_changes(groups: dict[int, list[int]], machine_of: Mapping[int, str]) -> list[Change]:
+def next_changes(
+    groups: dict[int, list[int]], machine_of: Names, zone_of: Names = _NO_ZONES
+) -> list[Change]:
     """Return changes that bring each machine nearer to its share, at most one for each group.
 
     First all groups get as many replicas as they can have, then replicas move.
     """
     found: dict[int, Change] = {}
-    for change in additions(groups, machine_of) or even_out(groups, machine_of):
+    for change in (
+        additions(groups, machine_of, zone_of)
+        or even_out(groups, machine_of, zone_of)
+        or surplus(groups, machine_of, zone_of)
+    ):
         if change.gid in found:
             break
         found[change.gid] = change
     return [*found.values()]
 
 
-def additions(groups: Mapping[int, Sequence[int]], machine_of: Mapping[int, str]) -> list[Change]:
+def additions(
+    groups: Mapping[int, Sequence[int]], machine_of: Names, zone_of: Names = _NO_ZONES
+) -> list[Change]:
     """Return a further replica for each group that has too few for the machines."""
-    load = Counter(chain(*groups.values()))
+    topology, load = _Topology(machine_of, zone_of), Counter(chain(*groups.values()))
     found = []
     for gid, nodes in sorted(groups.items()):
-        used = {machine_of.get(node) for node in nodes}
-        free = [node for node in machine_of if machine_of[node] not in used]
-        if free and len(nodes) < wanted_replicas(gid, len({*machine_of.values()})):
-            node = min(free, key=lambda it: (load[it], it))
+        node = topology.further(nodes, load)
+        if node is not None and len(nodes) < topology.wanted(gid):
             load[node] += 1
             found.append(Change(gid, node))
     return found
+
+
+def surplus(groups: Mapping[int, Sequence[int]], machine_of: Names, zone_of: Names) -> list[Change]:
+    """Return the removal of a replica of the metaserver, if only that spreads it over the zones."""
+    topology, nodes = _Topology(machine_of, zone_of), groups.get(METASERVER_GID, ())
+    zones = Counter(map(topology.zone, nodes))
+    if len(zones) < 3 or 2 * max(zones.values()) < len(nodes) or {*nodes} - {*topology.machine_of}:
+        return []
+    if len(nodes) <= topology.wanted(METASERVER_GID):
+        return []
+    return [Change(METASERVER_GID, None, max(nodes, key=lambda it: (zones[topology.zone(it)], it)))]
 
 
 def successor(
     groups: Mapping[int, Sequence[int]],
     gid: int,
     leaving: int,
-    machine_of: Mapping[int, str],
+    machine_of: Names,
     spared: Collection[str] = (),
+    zone_of: Names = _NO_ZONES,
 ) -> int | None:
     """Return the node to which a replica moves from `leaving`, None if there is none.
 
-    `machine_of` has the machine of each node that may get replicas. The `spared` machines get
-    replicas only if the others are too few to keep a group's replicas apart. Two replicas share a
-    machine only as a last resort.
+    The `spared` machines get replicas only if the others are too few to keep a group's replicas
+    apart. Two replicas share a machine only as a last resort.
     """
-    load = Counter(chain(*groups.values()))
-    used = {machine_of.get(node) for node in groups[gid] if node != leaving}
-    free = [node for node in machine_of if node not in groups[gid]]
+    topology, load = _Topology(machine_of, zone_of), Counter(chain(*groups.values()))
+    staying = [node for node in groups[gid] if node != leaving]
     return min(
-        free,
-        key=lambda it: (machine_of[it] in used, machine_of[it] in spared, load[it], it),
+        (node for node in machine_of if node not in groups[gid]),
+        key=lambda it: (topology.neighbours(it, staying), machine_of[it] in spared, load[it], it),
         default=None,
     )
 
 
-def even_out(groups: dict[int, list[int]], machine_of: Mapping[int, str]) -> list[Change]:
-    """Spread the replicas in `groups` evenly, over all machines first; return the fewest moves."""
+def even_out(
+    groups: dict[int, list[int]], machine_of: Names, zone_of: Names = _NO_ZONES
+) -> list[Change]:
+    """Spread the replicas in `groups` over machines, zones and nodes; return the fewest moves."""
     found = []
-    while (change := _best_move(groups, machine_of)) is not None:
-        gid, add, remove = change
+    while (move := _best_move(groups, _Topology(machine_of, zone_of))) is not None:
+        gid, remove, add = move
         groups[gid] = [add if node == remove else node for node in groups[gid]]
-        found.append(change)
+        found.append(Change(gid, add, remove))
     return found
 
 
-def _best_move(groups: Mapping[int, Sequence[int]], machine_of: Mapping[int, str]) -> Change | None:
+def _best_move(groups: Mapping[int, Sequence[int]], topology: _Topology) -> tuple[int, ...] | None:
+    """Return the group, the old node and the new node of the move that helps most."""
     load = Counter(chain(*groups.values()))
     candidates = []
     for gid, nodes in groups.items():
-        machines = Counter(machine_of.get(node, "") for node in nodes)
         for leaving in nodes:
-            machine = machine_of.get(leaving, "")
-            shared = machines[machine] > 1
-            for node in machine_of.keys() - nodes:
+            staying = [node for node in nodes if node != leaving]
+            before = topology.neighbours(leaving, staying)
+            for node in topology.machine_of.keys() - nodes:
                 gain = load[leaving] - load[node]
-                apart = machine_of[node] not in machines or (
-                    machine_of[node] == machine and not shared
-                )
-                if apart and (shared or gain > 1):
-                    candidates.append((not shared, -gain, gid, leaving, node))
-    if not candidates:
-        return None
-    *_, gid, remove, add = min(candidates)
-    return Change(gid, add, remove)
+                if gain <= 1 and not any(before):
+                    continue
+                after = topology.neighbours(node, staying)
+                if not after[0] and (after < before or (after == before and gain > 1)):
+                    candidates.append((after == before, -gain, gid, leaving, node))
+    return min(candidates)[2:] if candidates else None

@@ -14,9 +14,8 @@ from functools import partial
 from typing import Annotated, TypeAlias, TypeVar
 
 from eraft import limits, schema
-from eraft.cli.lifecycle.replica_placement import wanted_replicas
+from eraft.cli.lifecycle.replica_placement import first_metaserver
 from eraft.schema import Codec, Reader, array, optional, whole
-from eraft.types import METASERVER_GID
 
 _K = TypeVar("_K")
 _V = TypeVar("_V")
@@ -68,6 +67,8 @@ class Report:
     started."""
     known: Annotated[tuple[str, ...], array(schema.name, limits.TABLE_NODES)] = ()
     """All machines in the config table, as far as its nodes tell."""
+    zone: Annotated[str, schema.Since(1)] = ""
+    """Told only to machines that ask for it: earlier releases refuse unknown fields."""
 
 
 REPORT = Codec(Report)
@@ -172,8 +173,12 @@ def _plan(own: Report, reports: Mapping[str, Report], digits: str) -> Plan:
     for report in everybody:
         node_ids[report.name] = tuple(range(count + 1, count + 1 + len(report.peers)))
         count += len(report.peers)
-    members = wanted_replicas(METASERVER_GID, len(everybody))
-    metaserver = {node_ids[it.name][0]: it.peers[0] for it in everybody[:members]}
+    firsts = {node_ids[it.name][0]: it for it in everybody}
+    members = first_metaserver(
+        {node: it.name for node, it in firsts.items()},
+        {node: it.zone for node, it in firsts.items()},
+    )
+    metaserver = {node: firsts[node].peers[0] for node in sorted(members)}
     return Plan(f"{own.cluster}:{digits}", node_ids, metaserver)
 
 

@@ -20,9 +20,15 @@ from eraft.cli.arguments import (
     if_interrupted,
     seconds,
 )
-from eraft.cli.lifecycle import move_progress
+from eraft.cli.lifecycle import config_table, move_progress
 from eraft.cli.lifecycle.member_changes import Members, Target
-from eraft.cli.lifecycle.replica_placement import new_group, next_changes, successor
+from eraft.cli.lifecycle.replica_placement import (
+    Change,
+    new_group,
+    next_changes,
+    successor,
+    surplus,
+)
 from eraft.cli.machines import port
 from eraft.cli.machines.up_settings import supervisor_of
 from eraft.cli.nodes import add_nodes, named_nodes
@@ -44,8 +50,8 @@ EXAMPLES = """
 """
 BALANCE_TEXT = """
 Gives each machine its share: as many groups as there are nodes, each with three replicas
-on as many machines if there are so many, evenly spread, and the buckets divided between
-the groups.
+on as many machines and in as many zones if there are so many, evenly spread, and the
+buckets divided between the groups.
 """
 DRAIN_TEXT = """
 Moves all replicas from the nodes of a machine to others. The machine stays in the
@@ -57,7 +63,8 @@ Drains a machine, which need not run, and removes its nodes from the cluster. St
 """
 REPLACE_TEXT = """
 Lets a machine whose data is lost begin anew. `eraft up` has to run there, with an empty
-directory; it waits for this command. Its new nodes take the places of the old ones.
+directory; it waits for this command. Its new nodes take the places of the old ones,
+unless it is in another zone now: then the replicas go where their groups stay spread.
 """
 
 
@@ -112,6 +119,17 @@ def _machines(members: Members) -> dict[int, str]:
     return {it: nodes[str(it)]["machine"] or str(it) for it in serving if str(it) in nodes}
 
 
+def _zones(members: Members) -> dict[int, str]:
+    return config_table.zones(members.table())
+
+
+def _carry_out(members: Members, changes: list[Change]) -> None:
+    for gid, add, remove in changes:
+        members.check(gid, add, remove)
+        members.change(gid, add, remove)
+    members.wait_completed()
+
+
 def _drain(members: Members, machine: str) -> list[int]:
     """Move all replicas off a machine, and return its nodes.
 
@@ -121,10 +139,11 @@ def _drain(members: Members, machine: str) -> list[int]:
     machine_of = {node: where for node, where in _machines(members).items() if node not in leaving}
     used = {machine_of.get(node) for node in chain(*members.placement().values())}
     spared = {*machine_of.values()} - used
+    choose = partial(successor, machine_of=machine_of, spared=spared, zone_of=_zones(members))
     for node_id in leaving:
-        members.move(
-            node_id, partial(successor, leaving=node_id, machine_of=machine_of, spared=spared)
-        )
+        members.move(node_id, partial(choose, leaving=node_id))
+    while changes := surplus(members.placement(), machine_of, _zones(members)):
+        _carry_out(members, changes)
     return leaving
 
 
@@ -177,12 +196,9 @@ def run_balance(args: argparse.Namespace) -> int:
     members = access(args)
     with _resumable("balance", args):
         _add_groups(members)
-        while changes := next_changes(members.placement(), _machines(members)):
-            for gid, add, remove in changes:
-                members.check(gid, add, remove)
-                members.change(gid, add, remove)
-            members.wait_completed()
-        move_progress.rebalance(members.nodes, "buckets")
+        while changes := next_changes(members.placement(), _machines(members), _zones(members)):
+            _carry_out(members, changes)
+        move_progress.rebalance(members.nodes, "balance")
     every = {it["machine"] for it in members.table()["nodes"].values()}
     if silent := sorted(every - {*_machines(members).values()} - {""}):
         names = ", ".join(silent)
@@ -200,7 +216,7 @@ def _add_groups(members: Members) -> None:
     """Add groups until there are as many as nodes, each on the nodes with the fewest replicas."""
     machine_of = _machines(members)
     for _ in range(len(machine_of) - (len(members.placement()) - 1)):
-        nodes = new_group(members.placement(), machine_of)
+        nodes = new_group(members.placement(), machine_of, zone_of=_zones(members))
         gid = members.join(nodes)
         members.say(f"group {gid} is founded on nodes {', '.join(map(str, nodes))}")
 
@@ -232,8 +248,13 @@ def run_replace(args: argparse.Namespace) -> int:
         if not new:
             _begin_anew(args.machine, old, members.table()["removed_nodes"])
             new = _wait_for_new(members, args.machine, old)
+        zones = _zones(members)
+        anywhere = partial(successor, machine_of=_machines(members), zone_of=zones)
         for index, node_id in enumerate(sorted(old)):
-            members.move(node_id, _among(new, index))
+            stays = zones[node_id] in ("", zones[new[0]])
+            members.move(
+                node_id, _among(new, index) if stays else partial(anywhere, leaving=node_id)
+            )
             members.forget(node_id)
     print(f"{args.machine} has new nodes: {', '.join(map(str, new))}")
     return 0

@@ -92,8 +92,10 @@ class Supervisor:
 
     def _answer(self, request: dict[str, Any]) -> object:
         match request:
-            case {"ask": "report"}:
+            case {"ask": "report", "zone": True}:
                 return self._report()
+            case {"ask": "report"}:
+                return REPORT.write(replace(self._report(), zone=""), version=0)
             case {"ask": "join", "nodes": int(nodes)} if self._table and 0 < nodes <= _MAX_NODES:
                 return self._invite(nodes)
             case {"ask": "begin anew", "old": list(old)}:
@@ -117,6 +119,7 @@ class Supervisor:
             known.plan if known else None,
             known.founded if known else False,
             tuple(sorted({it["machine"] for it in self._table.get("nodes", {}).values()} - {""})),
+            settings.node_settings.get("zone", ""),
         )
 
     def _invite(self, nodes: int) -> Plan:
@@ -222,7 +225,7 @@ class Supervisor:
 
     async def _ask(self, name: str) -> Report | str:
         try:
-            request = {"ask": "report"}
+            request = {"ask": "report", "zone": True}
             where = self._settings.supervisor(name)
             return REPORT.read(await port.ask(where, request, self._dialling()), "report")
         except ProtocolError as error:
@@ -283,8 +286,17 @@ class Supervisor:
         Any machine can do this, also several at the same time, or after a crash in the middle.
         """
         where, digest = self._settings.port("admin"), self._settings.password_digest
-        groups = first_groups(plan.node_ids, per_node=self._settings.group_per_node)
         try:
+            table = admin.ask(where, "META", "QUERY")
+            if table["opened"]:
+                return ""
+            firsts = [nodes[0] for nodes in plan.node_ids.values()]
+            if missing := config_table.unregistered(table, firsts):
+                return f"node {missing[0]} has not registered yet"
+            # By the first nodes, so that all machines choose the same groups.
+            zones = config_table.zones(table)
+            zone_of = {node: zones[nodes[0]] for nodes in plan.node_ids.values() for node in nodes}
+            groups = first_groups(plan.node_ids, zone_of, per_node=self._settings.group_per_node)
             if bootstrap.make_groups(where, groups, digest):
                 bootstrap.open_buckets(where)
         except EraftError as error:
@@ -307,3 +319,5 @@ class Supervisor:
                 f"add {', '.join(sorted(unlisted))} to `machines` here: if all that are listed lost"
                 " their data at the same time, they would found another cluster"
             )
+        elif self._name in config_table.unused_machines(self._table):
+            self._say(f"{self._name} has no replicas: `eraft machine balance` gives it its share")

@@ -47,6 +47,7 @@ class NodeState(NamedTuple):
     """Whether its log is damaged, so that all of its replicas are lost."""
     quarantined: tuple[tuple[int, str], ...] = ()
     """The groups whose replicas are quarantined there, each with the reason."""
+    zone: str = ""
 
     def lacks(self, gid: int) -> bool:
         """Whether its replica of a group takes no part now."""
@@ -134,6 +135,22 @@ def shared_machines(node_ids: Iterable[int], machines: Mapping[int, str]) -> lis
     """Return the machines that have several of these nodes; `machines` are by node."""
     counts = Counter(machines.get(node_id, "") for node_id in node_ids)
     return sorted(name for name, count in counts.items() if name and count > 1)
+
+
+def vital(voters: Collection[int], names: Mapping[int, str]) -> list[str]:
+    """Return the machines or zones without which these nodes have no majority.
+
+    `names` has the machine or the zone of each node of the cluster. If there is only one, its loss
+    ends everything anyway, and it is left out.
+    """
+    counts = Counter(names.get(node_id, "") for node_id in voters)
+    found = sorted(name for name, count in counts.items() if name and 2 * count >= len(voters))
+    return found if len({*names.values()}) > 1 else []
+
+
+def has_three(names: Mapping[int, str]) -> bool:
+    """Return whether there are enough machines or zones for a group to survive the loss of any."""
+    return len({*names.values()} - {""}) > 2
 
 
 def count_buckets(ranges: Iterable[tuple[int, int]]) -> int:

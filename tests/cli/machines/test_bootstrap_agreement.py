@@ -232,3 +232,14 @@ def founders(machines: list[Machine]) -> set[str]:
 def check_one_cluster(machines: list[Machine]) -> None:
     running = {it.report.plan.cluster_id for it in machines if it.report.founded and it.report.plan}
     assert len(running) <= 1
+
+
+def test_the_first_metaserver_is_spread_over_the_zones() -> None:
+    listed = {**LIST, "m4": "10.0.0.4:6379"}
+    machines = [Machine(name, listed) for name in listed]
+    for machine, zone in zip(machines, "aabc", strict=True):
+        machine.report = replace(machine.report, zone=zone)
+    found_all(machines)
+    plan = machines[0].report.plan
+    assert plan is not None
+    assert [*plan.metaserver] == [1, 5, 7]
