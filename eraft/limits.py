@@ -121,11 +121,19 @@ FLUSH_LOG_BYTES = 64 * MIB  # logged since the last flush: a restart reads this 
 FLUSH_INTERVAL_S = 600.0
 FLUSH_RETRY_S = 1.0  # after one for which the disk had no room
 COMPACT_INTERVAL_S = 20.0  # min time between two compactions that free deleted ranges
+GARBAGE_BYTES = 8 * MIB  # of deleted rows, below which no compaction is made for them
+GARBAGE_CHECK_S = 5.0  # between two estimates of them
 COMPACTION_SLICE_GROUPS = 256  # examined for each record, to free old segments
 COMPACTION_SLICE_BYTES = 256 * KIB  # of entries that are read for that
 COMPACTION_SLICE_ROWS = 8  # of the log's index; the entries of one row can be spread over 1 MiB
 COPIED_DIVISOR = 4  # at most 1/4 of the retained log is copies of entries that groups still need
 FREE_DISK_BYTES = 256 * MIB
+
+# Slow disks
+SLOW_SYNC_S = 0.1  # from here on, a sync of the log counts as slow
+SLOW_DISK_S = 2.0  # of such syncs, after which a node warns and transfers its leaderships
+SLOW_SYNC_KEPT_S = 30.0  # for which an idle node still takes its disk for slow
+LONGEST_SYNC_S = 5.0  # to which election timeouts adapt
 
 # Hosts with their own state machine
 HOSTED_PAYLOAD_BYTES = 32 * MIB
@@ -293,6 +301,7 @@ TICK_S = 0.05
 ELECTION_TICKS = 10
 HEARTBEAT_TICKS = 2
 CLOCKS_AGREE_MS = 1000  # difference between wall clocks that are still trusted
+CLOCK_OFF_MS = 5000  # between a group's clock and the wall clocks, from which a node warns
 CLOCK_STEER_SHARE = 0.01  # by which a group's clock may run faster or slower than real time
 CLOCK_STEER_S = 10.0  # in which that clock corrects its error, if the share allows it
 LEADS_INTERVAL_S = 1.0
@@ -307,6 +316,8 @@ ACL_KEYS_BYTES = MIB  # of a command's keys, to match against the ACL patterns o
 FAST_PATTERNS = 8  # of a user's key patterns other than `~prefix*`, those that the parser matches
 FAST_PATTERN_KEY_BYTES = 1 * KIB  # longer keys are matched on the slow path
 MATCH_WORK_BYTES = 16 * KIB  # of keys that are compared with a pattern in one slice of a job
+SCAN_SLICE_S = 0.002  # in RocksDB, after which a scan may pause
+SCAN_TOMBSTONES = 512  # that RocksDB skips in one call: takes 0.2 ms
 KEYS_LOADED = 512  # at a time into the index of a replica, after a start
 KEYS_LOADED_WORK_BYTES = 3 * MIB  # which takes as long as to copy this much
 ROWS_FETCHED_BYTES = 1 * MIB  # copied from the store at a time, or a single larger row
@@ -375,6 +386,7 @@ DIGEST_DISPUTES = 3  # checks without a majority, while a missing replica may st
 # Between a node and the metaserver
 TABLE_REQUEST_INTERVAL_S = 0.5
 REGISTER_AGAIN_S = 5.0  # after a refusal, which also takes an entry in the metaserver's log
+COPY_WARN_S = 60.0  # for which a node warns after a copy of it has registered
 META_REQUESTS = 256
 META_REQUEST_S = 10.0
 META_RESEND_S = 0.3

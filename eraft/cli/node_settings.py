@@ -24,8 +24,9 @@ HELP: Final = {
     "advertise_peer": "address that other nodes are told, if it differs from the bound one",
     "advertise_admin": "address that `eraft status` is told, if it differs from the bound one",
     "advertise_http": "address of the HTTP port that others are told, if it differs",
+    "peers_at": "where nodes or machines are now, if all have new addresses",
     "machine": "name of the machine; replicas of a group belong on different ones",
-    "zone": "name of the room, building or region where the machine is",
+    "zone": "name of the room, building or region; replicas of a group belong in different ones",
     "tls_cert": "this node's certificate, made by `eraft certs`",
     "tls_key": "the key of tls_cert",
     "tls_ca": "the certificate of the cluster's authority",
@@ -89,6 +90,8 @@ def add_flags(parser: argparse.ArgumentParser, without: tuple[str, ...] = ()) ->
         metavar = "N" if kind is not str else "H:P" if name in ADDRESSES else "NAME"
         if name.startswith("tls"):
             metavar = "FILE"
+        if name == "peers_at":
+            metavar = "ID=H:P,..."
         default = f" (default {defaults[name]})" if defaults[name] not in ("",) else ""
         if name == "data_dir":
             default, metavar = "", "DIR"
@@ -171,6 +174,13 @@ def check(options: NodeOptions, named: Mapping[str, str]) -> None:
         text = getattr(options, name)
         if text or name in REQUIRED:
             address.parse(text, named.get(name, name), port_zero=name in PORTS)
+    if options.peers_at:
+        what = named.get("peers_at", "peers_at")
+        listed = address.named(options.peers_at, what, "NODE_ID=HOST:PEERPORT")
+        for index, (name, where) in enumerate(listed):
+            address.parse(where, what)
+            if name in dict(listed[:index]):
+                raise ConfigError(f"{what}: {name} is listed twice")
     for name, choices in CHOICES.items():
         text = getattr(options, name)
         if text not in choices:

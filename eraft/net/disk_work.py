@@ -22,6 +22,7 @@ from eraft.storage.log_files import DiskFiles
 from eraft.storage.replica_rows import RocksStore
 from eraft.storage.segments import Preparation
 from eraft.storage.write_ahead_log import LogOptions, WriteAheadLog
+from eraft.types import METASERVER_GID
 
 logger = logging.getLogger("eraft")
 
@@ -86,6 +87,8 @@ class DiskWork:
         disk.store.read_times.clock = time.monotonic
         self._compact_s = 0.0
         """When the next compaction may begin."""
+        self._plan_s = 0.0
+        """When the store next looks whether all rows are to be compacted."""
         self._loop.add_reader(shell.log_writer, shell.poll_log_writer)
 
     def prepare_segments(self) -> None:
@@ -131,20 +134,43 @@ class DiskWork:
 
     def measure(self) -> None:
         """Tell the node how much space is free, and do what waits for space or time."""
-        self._shell.node.on_free_disk(self._disk.directory.free_bytes())
+        free_bytes = self._disk.directory.free_bytes()
+        self._shell.node.on_free_disk(free_bytes)
         if self._disk.log is not None and not self._shell.node.quarantined:
             self._disk.log.retry_preparation()
             self.prepare_segments()
-        if self._store.wants_compaction and self._loop.time() >= self._compact_s:
+        garbage, now_s = self._store.garbage, self._loop.time()
+        garbage.count_large_rows(self._large_rows())
+        if garbage.requested and self._compact_s < inf:
+            self._plan_s = self._compact_s = now_s
+        if now_s < self._compact_s:
+            return
+        if now_s >= self._plan_s:
+            self._plan_s = now_s + limits.GARBAGE_CHECK_S
+            self._store.plan_compaction(free_bytes)
+        if self._store.wants_compaction:
             self._compact_store()
+
+    def _large_rows(self) -> int | None:
+        """Return the number of large rows of all data groups, None if one does not know its own."""
+        replicas = self._shell.node.replicas
+        known = [it.rows.large_rows for gid, it in replicas.items() if gid != METASERVER_GID]
+        return None if None in known else sum(len(rows or ()) for rows in known)
 
     def _compact_store(self) -> None:
         def finished(future: asyncio.Future[None]) -> None:
             error = future.exception()
-            if error is not None:
+            if isinstance(error, StoreStalled):
+                logger.warning("%s", error)
+            elif error is not None:
                 self._shell.fail(error)
-            self._compact_s = self._loop.time() + limits.COMPACT_INTERVAL_S
+            now_s = self._loop.time()
+            # Between two pieces, clients have the disk and the CPU for as long as a piece took.
+            goes_on = self._store.garbage.pieces and error is None
+            interval_s = 0 if goes_on else limits.COMPACT_INTERVAL_S
+            self._compact_s = now_s + max(now_s - began_s, interval_s)
 
+        began_s = self._loop.time()
         self._compact_s = inf
         future = self._loop.run_in_executor(self._compactor, self._store.compact)
         future.add_done_callback(finished)

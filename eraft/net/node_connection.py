@@ -8,6 +8,7 @@ the event loop calls, the loop may leave a connection open that is no longer rea
 
 from __future__ import annotations
 
+import errno
 import functools
 import logging
 from collections.abc import Callable
@@ -17,6 +18,13 @@ from eraft.errors import stops_node
 from eraft.net.shell import Shell
 
 logger = logging.getLogger("eraft.net")
+
+_UNREACHABLE = (errno.ETIMEDOUT, errno.EHOSTUNREACH, errno.EHOSTDOWN, errno.ENETUNREACH)
+
+
+def is_network_error(error: object) -> bool:
+    """Return whether the other end of a connection is gone, which deserves no traceback."""
+    return isinstance(error, ConnectionError) or getattr(error, "errno", 0) in _UNREACHABLE
 
 
 class NodeConnection:
@@ -38,7 +46,7 @@ class NodeConnection:
         """Apply the rule to an error that came up in a callback of this connection."""
         if stops_node(error):
             self.shell.fail(error)
-        elif not isinstance(error, ConnectionError):
+        elif not is_network_error(error):
             logger.error("a connection ends because of an error", exc_info=error)
         self.abort()
 

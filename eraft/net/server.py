@@ -17,6 +17,7 @@ from eraft.errors import ConfigError, InvariantViolation, StorageError, TooOld
 from eraft.net.clients.connections import Traffic
 from eraft.net.clock import Clock
 from eraft.net.disk_work import DiskWork, open_disk
+from eraft.net.node_connection import is_network_error
 from eraft.net.node_ports import NodePorts
 from eraft.net.peers.peer_link import PeerLinks
 from eraft.net.ports.exposure import check_exposed, with_directory
@@ -148,7 +149,7 @@ class Server:
         error = context.get("exception")
         if isinstance(error, (InvariantViolation, StorageError)):
             self.shell.fail(error)
-        elif not isinstance(error, ConnectionError):
+        elif not is_network_error(error):
             logger.error("%s", context.get("message"), exc_info=error)
 
 

@@ -57,6 +57,7 @@ class Ticker:
         shell.poll_log_writer()
         shell.set_time()
         try:
+            node.disk_speed.measure()
             node.tick()
         except Exception as error:
             shell.fail(error)

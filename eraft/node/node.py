@@ -24,6 +24,7 @@ from eraft.node.clients import command_handlers
 from eraft.node.clients.connection import Connection
 from eraft.node.clients.rejected_writes import Rejected
 from eraft.node.clients.service import Service
+from eraft.node.disk.disk_speed import DiskSpeed
 from eraft.node.disk.flushing import Flushing
 from eraft.node.disk.generations import Generations
 from eraft.node.disk.journal import Journal
@@ -119,6 +120,7 @@ class Node:
         self.disk_space = DiskSpace(identity.node_id, options.free_disk_bytes, self.peers)
 
         self.journal = Journal(log, corrupt, turn, self.outbox)
+        self.disk_speed = DiskSpeed(identity.node_id, turn, self.journal, self.peers, self.gossip)
         self.writing = Writing(self.replicas)
         self.flushing = Flushing(
             turn,
@@ -131,8 +133,10 @@ class Node:
         self.generations = Generations(store)
         self.prefetching = Prefetching(turn, store)
 
-        self.leadership = Leadership(self, self.router, self.gossip, self.disk_space, self.replicas)
-        self.ticking = Ticking(self, self.leadership, self.replicas)
+        self.leadership = Leadership(
+            self, self.router, self.gossip, self.disk_space, self.disk_speed, self.replicas
+        )
+        self.ticking = Ticking(self, self.leadership, self.disk_speed, self.replicas)
         self.meta = MetaClient(turn, self.router, self.outbox, random, self.request_meta)
         self.catalog = Catalog(
             ReplicaRows(store, NODE_GENERATION),
@@ -428,6 +432,8 @@ class Node:
                     clocks.append(clock)
         memory_bytes = self.service.context.usage.memory_bytes
         figures = self.load.measure(memory_bytes, self.disk_space.free_bytes)
+        if slow_us := int(self.disk_speed.own_s * 1e6):
+            figures = figures._replace(sync_us=slow_us)
         self.gossip.announce(
             Announcement(
                 leads=tuple(leads),

@@ -18,7 +18,8 @@ class NodeOptions:
     With `tls_cert`, `tls_key` and `tls_ca` a node speaks TLS as well as plain; with `tls_only`,
     only TLS. With `insecure` other machines need neither a password nor TLS.
     For a `cache_bytes` of 0, `eraft serve` takes a share of the memory, and a node in a program of
-    your own takes the minimum.
+    your own takes the minimum. `peers_at` is a list like `2=HOST:PORT,m3=HOST:PORT`: where nodes or
+    machines are dialled if they do not answer at their addresses in the config table.
     """
 
     data_dir: str
@@ -56,6 +57,7 @@ class NodeOptions:
     log_format: str = "text"
     insecure: bool = False
     cache_bytes: int = 0
+    peers_at: str = ""
 
     @property
     def election_s(self) -> float:

@@ -5,8 +5,10 @@ from __future__ import annotations
 import logging
 from collections import deque
 from collections.abc import Mapping
+from math import ceil
 
 from eraft import limits
+from eraft.node.disk.disk_speed import DiskSpeed
 from eraft.node.leading.leadership import Leadership
 from eraft.node.replica.replica import Replica
 from eraft.node.replica.replica_host import ReplicaHost
@@ -18,11 +20,17 @@ class Ticking:
     """Ticks each replica once for each tick of the node, unless that takes longer than a tick."""
 
     def __init__(
-        self, host: ReplicaHost, leadership: Leadership, replicas: Mapping[int, Replica]
+        self,
+        host: ReplicaHost,
+        leadership: Leadership,
+        disk_speed: DiskSpeed,
+        replicas: Mapping[int, Replica],
     ) -> None:
         self._host = host
         self._leadership = leadership
+        self._disk_speed = disk_speed
         self._replicas = replicas
+        self._ticks = 0
         self.left: deque[Replica] = deque()
         """The replicas that have not had the last tick yet."""
 
@@ -30,21 +38,23 @@ class Ticking:
         """Begin a tick of the node; it is left out if not all replicas have had the last one."""
         self._limit_tails()
         if not self.left:
+            self._ticks += 1
             self.left.extend(self._replicas.values())
         self.advance()
 
     def advance(self) -> None:
-        """Tick the next replicas; while the disk stalls they neither lead nor campaign."""
+        """Tick the next replicas; they leave leading to better disks while this one stalls."""
         host, options = self._host, self._host.options
         busy_s = host.journal.busy_s
         stalled = busy_s > options.election_s
-        may_campaign = not stalled and not self._leadership.leaving
+        speed, leaving = self._disk_speed, self._leadership.leaving
         for _ in range(min(len(self.left), limits.TICK_REPLICAS)):
             replica = self.left.popleft()
             if replica.retired:
                 continue
-            replica.raft.may_campaign = may_campaign
-            if stalled and replica.leading:
+            yields = stalled and speed.most_are_better(replica.members.voter_nodes, busy_s)
+            replica.raft.may_campaign = not (yields or leaving)
+            if yields and replica.leading:
                 logger.warning(
                     "group %d: stepping down, the log has been waiting for the disk for %.1f s",
                     replica.gid,
@@ -52,7 +62,19 @@ class Ticking:
                 )
                 replica.raft.step_down("the disk does not answer")
                 host.turn.touch(replica)
+            replica.election_waits = bool(speed.slow) and self._waits_for_votes(replica)
             replica.tick()
+
+    def _waits_for_votes(self, replica: Replica) -> bool:
+        """Return whether a replica's election timer skips this tick, as votes wait for slow disks.
+
+        Heartbeats and pre-votes need no disk, so a lost leader is noticed as soon as ever.
+        """
+        raft = replica.raft
+        if raft.leader_id or raft.term == replica.led_term:
+            return False
+        election_s = self._disk_speed.election_s(replica.members.voter_nodes)
+        return self._ticks % (1 + ceil(election_s / self._host.options.election_s)) > 0
 
     def _limit_tails(self) -> None:
         """Drop applied entries from memory if the log tails of all groups exceed their limit."""

@@ -15,6 +15,8 @@ _OTHER_KIND = 0x40
 """No bucket begins with such a byte. So a cursor that does has the kind of its row there."""
 _SKIPPED_PER_ROW = 8
 """The number of old dirty marks that cost as much as a row."""
+PAUSES_PER_PAGE = 3
+"""Of a scan among tombstones. Each page costs a round trip, also while the buckets are frozen."""
 
 
 class Page(NamedTuple):
@@ -59,7 +61,7 @@ def read(
     rows = state_machine.rows
     found: list[Command] = []
     cursors: list[bytes] = []
-    size_bytes = skipped = 0
+    size_bytes = skipped = pauses = 0
     first, after = _read_cursor(cursor)
     for kind in layout.DIRTY_MARKS:
         if kind < first:
@@ -68,10 +70,17 @@ def read(
         start, end = layout.bucket_range(rows.generation, scanned, run.start, run.end)
         if kind == first and after:
             start = max(start, layout.prefix(rows.generation, scanned) + after + b"\0")
-        scan = rows.scan(start, end)
+        scan = rows.sliced_scan(start, end)
         for key, value in scan:
             name = key[layout.PREFIX_BYTES :]
-            cursor = name if kind == layout.DATA else bytes((_OTHER_KIND | kind,)) + name
+            if value is None:
+                pauses += 1
+                # The next page begins behind the cursor, and this key may have a row.
+                if pauses < PAUSES_PER_PAGE or key[:-1] <= start:
+                    continue
+                scan.close()
+                return Page(found, cursors, _cursor(kind, name[:-1]), last=False)
+            start, cursor = key, _cursor(kind, name)
             if copied and int.from_bytes(value, "big") <= upto:
                 rows.discard(key)
                 skipped += 1
@@ -87,7 +96,12 @@ def read(
             if size_bytes >= limit_bytes or len(found) + skipped // _SKIPPED_PER_ROW >= limit_rows:
                 scan.close()
                 return Page(found, cursors, cursor, last=False)
+        scan.close()
     return Page(found, cursors, cursor, last=True)
+
+
+def _cursor(kind: int, name: bytes) -> bytes:
+    return name if kind == layout.DATA else bytes((_OTHER_KIND | kind,)) + name
 
 
 def _read_cursor(cursor: bytes) -> tuple[int, bytes]:

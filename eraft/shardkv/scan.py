@@ -38,6 +38,8 @@ _POS = slice(layout.PREFIX_BYTES, layout.PREFIX_BYTES + 6)
 _POS_BYTES = 6
 _KEY = slice(_POS.stop, None)
 ROWS_PER_SLICE = 64
+SCAN_PAUSES = 50
+"""After so many pauses of the store, SCAN answers with fewer keys than its COUNT."""
 _ALL_SHARDS = "request_policy:all_shards"
 _CURSOR_CHARS = 20
 _ROW_BYTES = 1 * limits.KIB
@@ -156,6 +158,10 @@ class Space:
             for first, last in shard.ownership.served_runs
         ]
         self.runs = sorted(runs, key=lambda run: run.start)
+        self.store_pauses = 0
+        """How often the store has paused, as among tombstones."""
+        self.reached = 0
+        """The position of the last such pause."""
 
     def keys(
         self, start: int = 0, end: int = _LAST_POS, *, verify: bool = True
@@ -166,31 +172,37 @@ class Space:
         """
         for run in self.runs:
             if run.start < end and run.end > start:
-                yield from _scan(run.shard, max(run.start, start), min(run.end, end), verify)
+                yield from self._scan(run.shard, max(run.start, start), min(run.end, end), verify)
 
-
-def _scan(shard: ShardStateMachine, start: int, end: int, verify: bool) -> Iterator[Item | None]:
-    rows = shard.rows
-    prefix = rows.data_prefix
-    scan = rows.scan(
-        prefix + start.to_bytes(_POS_BYTES, "big"),
-        prefix + end.to_bytes(_POS_BYTES, "big"),
-        verify=verify,
-    )
-    try:
-        rows_left = ROWS_PER_SLICE
-        for row_key, row in scan:
-            flags, _, expiry_ms = codec.decode_header(row)
-            size_bytes = len(row_key) + len(row)
-            if not expiry_ms or expiry_ms > shard.clock_ms:
-                yield int.from_bytes(row_key[_POS], "big"), row_key[_KEY], size_bytes, flags
-            rows_left -= 1 + size_bytes // _ROW_BYTES
-            while rows_left <= 0:
-                yield None
-                rows_left += ROWS_PER_SLICE
-    finally:
-        scan.close()
-    yield None
+    def _scan(
+        self, shard: ShardStateMachine, start: int, end: int, verify: bool
+    ) -> Iterator[Item | None]:
+        rows = shard.rows
+        prefix = rows.data_prefix
+        scan = rows.sliced_scan(
+            prefix + start.to_bytes(_POS_BYTES, "big"),
+            prefix + end.to_bytes(_POS_BYTES, "big"),
+            verify=verify,
+        )
+        try:
+            rows_left = ROWS_PER_SLICE
+            for row_key, row in scan:
+                if row is None:
+                    self.store_pauses += 1
+                    self.reached = int.from_bytes(row_key[_POS], "big")
+                    yield None
+                    continue
+                flags, _, expiry_ms = codec.decode_header(row)
+                size_bytes = len(row_key) + len(row)
+                if not expiry_ms or expiry_ms > shard.clock_ms:
+                    yield int.from_bytes(row_key[_POS], "big"), row_key[_KEY], size_bytes, flags
+                rows_left -= 1 + size_bytes // _ROW_BYTES
+                while rows_left <= 0:
+                    yield None
+                    rows_left += ROWS_PER_SLICE
+        finally:
+            scan.close()
+        yield None
 
 
 # Each of these functions is a generator; the groups are read while it runs.
@@ -298,6 +310,8 @@ def scan(
     seen = size_bytes = last_pos = 0
     for item in space.keys(cursor):
         if item is None:
+            if space.store_pauses >= SCAN_PAUSES and space.reached > max(cursor, last_pos):
+                return [b"%d" % space.reached, found]
             yield
             continue
         pos, key, _, flags = item

@@ -316,11 +316,12 @@ class ShardStateMachine:
         commands: list[list[bytes]] = []
         start, end = layout.kind_range(rows.generation, layout.EXPIRY)
         first, next_expiry_key = b"", _LAST_EXPIRY_KEY
-        scan = rows.scan(start + data.next_expiry_key, end)
-        for looked, (key, _) in enumerate(scan):
+        scan = rows.sliced_scan(start + data.next_expiry_key, end)
+        for looked, (key, row) in enumerate(scan):
             expiry_key = key[layout.PREFIX_BYTES :]
             expiry_ms = int.from_bytes(expiry_key[:_EXPIRY_BYTES], "big")
-            if expiry_ms > now_ms or len(commands) == limit or looked == limits.EXPIRE_CHECKS:
+            is_enough = row is None or len(commands) == limit or looked == limits.EXPIRE_CHECKS
+            if expiry_ms > now_ms or is_enough:
                 next_expiry_key = expiry_key
                 break
             row_tail = expiry_key[_EXPIRY_BYTES:]

@@ -34,10 +34,10 @@ class Sweeper:
             self._gone = ownership.gone
             if State.GONE not in states:
                 return
-        scan = rows.scan(self._next or start, end)
+        scan = rows.sliced_scan(self._next or start, end)
         self._next = b""
-        for looked, (key, _) in enumerate(scan):
-            if looked == limits.SWEEP_EXPIRY_ENTRIES:
+        for looked, (key, row) in enumerate(scan):
+            if row is None or looked == limits.SWEEP_EXPIRY_ENTRIES:
                 self._next = key
                 break
             if states[int.from_bytes(key[_BUCKET], "big")] == State.GONE:

@@ -92,6 +92,10 @@ class MemoryStore:
         """Return the rows with start <= key < end in key order, as of now."""
         return self.snapshot(start, end)
 
+    def sliced_scan(self, start: bytes, end: bytes, *, verify: bool = True) -> MemoryScan:
+        """Return the rows of `snapshot`: without tombstones there is no reason to pause."""
+        return self.snapshot(start, end)
+
     def snapshot(self, start: bytes, end: bytes) -> MemoryScan:
         """Return the rows with start <= key < end as of now, to be read in any order."""
         self._shared = True
@@ -137,6 +141,9 @@ class MemoryStore:
                 self._put(key, row)
         self._flushed += len(self._undo)
         self._undo.clear()
+
+    def request_compaction(self) -> None:
+        """Do nothing: deleted rows take no room here."""
 
     def stats(self) -> dict[str, int]:
         """Return statistics."""

@@ -1,8 +1,8 @@
 """The rows of a state machine: an overlay of unwritten rows above the state store."""
 
 from bisect import bisect_left
-from collections.abc import Iterator, Sequence
-from typing import TypeAlias
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import Generic, TypeAlias, TypeVar
 
 from eraft import limits
 from eraft._impl import key_index, shared_state
@@ -14,6 +14,7 @@ from eraft.storage.items import decode_conf, encode_conf
 from eraft.storage.key_ranges import Range, add_range, covers
 from eraft.storage.memory_store import MemoryScan, MemoryStore
 from eraft.storage.rocks import RocksScan, RocksStore
+from eraft.storage.sliced_scan import SlicedScan
 from eraft.storage.token_filters import PERHAPS
 from eraft.types import ConfState, ReplicaAddress
 
@@ -22,6 +23,7 @@ __all__ = ["MemoryStore", "ReplicaRows", "RocksStore", "StateStore"]
 NO_TOKENS = -1
 """The token period of a group that has never had an idempotency token."""
 _UP_TO = b"deleted up to "
+_Row = TypeVar("_Row", bound=bytes | None)
 
 
 StateStore: TypeAlias = RocksStore | MemoryStore
@@ -230,19 +232,32 @@ class ReplicaRows(shared_state.RowsBase):
 
     def scan(
         self, start: bytes, end: bytes, *, verify: bool = True
-    ) -> "RocksScan | MemoryScan | _MergedScan":
+    ) -> "RocksScan | MemoryScan | _MergedScan[bytes]":
         """Return the rows with start <= key < end in key order, as of the call.
 
         The overlay is merged in, not written first: a write in the middle of an applied range would
         not be atomic.
         """
         stored = self.store.scan(start, end, verify=verify)
-        if not self.rows and not self._ranges:
-            return stored
-        keys, rows = codec.sorted_rows(self.rows, start, end)
-        if not keys and not self._ranges:
-            return stored
-        return _MergedScan(stored, keys, rows, tuple(self._ranges))
+        overlay = self._overlay(start, end)
+        return _MergedScan(stored, stored.close, *overlay) if any(overlay) else stored
+
+    def sliced_scan(
+        self, start: bytes, end: bytes, *, verify: bool = True
+    ) -> "SlicedScan | MemoryScan | _MergedScan[bytes | None]":
+        """Return the rows of `scan`, and between them keys with None: chances to pause.
+
+        All rows before such a key have come. Close the scan after use.
+        """
+        stored = self.store.sliced_scan(start, end, verify=verify)
+        overlay = self._overlay(start, end)
+        return _MergedScan(stored, stored.close, *overlay) if any(overlay) else stored
+
+    def _overlay(
+        self, start: bytes, end: bytes
+    ) -> tuple[list[bytes], list[bytes | None], tuple[Range, ...]]:
+        """Return the unwritten keys of a range, their rows, and all unwritten range deletions."""
+        return *codec.sorted_rows(self.rows, start, end), tuple(self._ranges)
 
     def load_keys(self, limit: int) -> None:
         """Add the next keys to `key_index`, at most `limit` from the store.
@@ -257,8 +272,11 @@ class ReplicaRows(shared_state.RowsBase):
         found: dict[bytes, bytes | None] = {}
         size_bytes = 0
         end = layout.prefix_end(self.data_prefix)
-        scan = self.store.scan(start, end, verify=False)
+        scan = self.store.sliced_scan(start, end, verify=False)
         for looked, (key, row) in enumerate(scan, 1):
+            if row is None:
+                cursor = key
+                break
             if not self._ranges or not self._deleted(key):
                 found[key] = row
             size_bytes += len(row)
@@ -321,33 +339,34 @@ class ReplicaRows(shared_state.RowsBase):
         return covers(self._ranges, key)
 
 
-class _MergedScan:
+class _MergedScan(Generic[_Row]):
     """A scan of the store with the unwritten rows of an overlay above it."""
 
     def __init__(
         self,
-        stored: RocksScan | MemoryScan,
+        stored: Iterable[tuple[bytes, _Row]],
+        close: Callable[[], None],
         own_keys: list[bytes],
         own_rows: list[bytes | None],
         ranges: tuple[Range, ...],
     ) -> None:
-        self._stored = stored
+        self._stored, self._close = stored, close
         self._merged = self._merge(own_keys, own_rows, ranges)
 
-    def __iter__(self) -> Iterator[tuple[bytes, bytes]]:
+    def __iter__(self) -> Iterator[tuple[bytes, _Row | bytes]]:
         return self
 
-    def __next__(self) -> tuple[bytes, bytes]:
+    def __next__(self) -> tuple[bytes, _Row | bytes]:
         return next(self._merged)
 
     def close(self) -> None:
         """Release the store's scan; this one is exhausted afterwards."""
-        self._stored.close()
+        self._close()
         self._merged = iter(())
 
     def _merge(
         self, own_keys: list[bytes], own_rows: list[bytes | None], ranges: tuple[Range, ...]
-    ) -> Iterator[tuple[bytes, bytes]]:
+    ) -> Iterator[tuple[bytes, _Row | bytes]]:
         index, count = 0, len(own_keys)
         for key, row in self._stored:
             while index < count and own_keys[index] < key:
@@ -355,9 +374,9 @@ class _MergedScan:
                 index += 1
                 if own_row is not None:
                     yield own_keys[index - 1], own_row
-            if index < count and own_keys[index] == key:
-                continue  # ours replaces it, and is yielded before the store's next key
-            if not covers(ranges, key):
+            # If ours replaces it, that is yielded before the store's next key.
+            is_replaced = index < count and own_keys[index] == key
+            if row is None or not (is_replaced or covers(ranges, key)):
                 yield key, row
         for own_key, own_row in zip(own_keys[index:], own_rows[index:], strict=True):
             if own_row is not None:

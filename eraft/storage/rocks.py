@@ -27,8 +27,10 @@ from eraft._impl import row_codec as codec
 from eraft.errors import StorageError, StoreStalled
 from eraft.storage.cache import Head, first_rows, head_of
 from eraft.storage.filters import lacks_filter
+from eraft.storage.garbage import Garbage, Usage
 from eraft.storage.key_ranges import Range, add_range
 from eraft.storage.read_times import ReadTimes
+from eraft.storage.sliced_scan import SlicedScan
 from eraft.storage.token_filters import TokenFilters
 
 WRITE_BUFFER_BYTES = 8 * limits.MIB
@@ -97,6 +99,7 @@ _PROPERTIES = {
     "table_readers_bytes": "rocksdb.estimate-table-readers-mem",
     "block_cache_bytes": "rocksdb.block-cache-usage",
     "files_bytes": "rocksdb.total-sst-files-size",
+    "blob_files_bytes": "rocksdb.total-blob-file-size",
     "files_level0": "rocksdb.num-files-at-level0",
     "flushes_pending": "rocksdb.num-immutable-mem-table",
     "compaction_pending_bytes": "rocksdb.estimate-pending-compaction-bytes",
@@ -196,7 +199,7 @@ class RocksStore:
         self.read_times = ReadTimes()
         self.copied_bytes = 0
         """Total size of the rows that were read from the database since they were not cached."""
-        self._scans: weakref.WeakSet[RocksScan] = weakref.WeakSet()
+        self._scans: weakref.WeakSet[RocksScan | SlicedScan] = weakref.WeakSet()
         self.deleted: list[Range] = []
         """Deleted ranges whose rows still take disk space, until `compact`."""
         self._rewritten_bytes = COMPACTION * write_buffer_bytes
@@ -217,6 +220,9 @@ class RocksStore:
             """Files that may lack a filter: earlier releases wrote them so after a restart."""
         except Exception as error:
             raise StorageError(f"{path}: {_open_error(str(error))}") from error
+        self.garbage = Garbage(self._unchecked)
+        self._renewed = BLOB_RENEWED
+        """The present setting of RocksDB."""
         self._sorted_rows, self._with_ranges = _write_options(True), _write_options(False)
 
     def get(self, key: bytes) -> bytes | None:
@@ -286,14 +292,18 @@ class RocksStore:
         self._scans.add(snapshot)
         return snapshot
 
+    def sliced_scan(self, start: bytes, end: bytes, *, verify: bool = True) -> SlicedScan:
+        """Return the rows of `snapshot`, with chances to pause if `read_times` has a clock."""
+        options, clock = _scan_options(verify), self.read_times.clock
+        scan = SlicedScan(self._database.iter, options, (start, end), clock, self.path)
+        self._scans.add(scan)
+        return scan
+
     def _iterator(
         self, start: bytes, end: bytes, verify: bool = True
     ) -> tuple[RdictIter, ReadOptions]:
-        options = ReadOptions()
+        options = _scan_options(verify)
         options.set_iterate_upper_bound(max(start, end))
-        options.set_verify_checksums(verify)
-        # A scan would evict hot blocks from the cache. (The type stub lacks the argument.)
-        options.fill_cache(False)  # type: ignore[call-arg]
         try:
             rows = self._database.iter(options)
             rows.seek(start)
@@ -321,7 +331,8 @@ class RocksStore:
             changes.delete_range(start, end)
         # RocksDB inserts sorted rows several times as fast.
         keys, values = codec.sorted_rows(rows)
-        if None in values:
+        deletions = values.count(None)
+        if deletions:
             for key, row in zip(keys, values, strict=True):
                 if row is None:
                     changes.delete(key)
@@ -336,6 +347,7 @@ class RocksStore:
                 self._refuse(str(error))
             raise StorageError(f"{self.path}: cannot write: {error}") from error
         self._refusals = 0
+        self.garbage.tombstones += deletions
         if ranges:
             for start, end in ranges:
                 add_range(self.deleted, start, end)
@@ -378,29 +390,59 @@ class RocksStore:
     @property
     def wants_compaction(self) -> bool:
         """Whether `compact` may have something to do."""
-        return bool(self.deleted or self._unchecked)
+        return bool(self.deleted or self._unchecked or self.garbage.pieces)
+
+    def request_compaction(self) -> None:
+        """Compact all rows soon, however few of them are deleted."""
+        self.garbage.requested = True
+
+    def plan_compaction(self, free_bytes: int) -> None:
+        """Begin to compact all rows if many are deleted; `compact` does that piece by piece."""
+        if self.garbage.may_be_due:
+            value = self._database.property_int_value
+            blob_bytes = value(_PROPERTIES["blob_files_bytes"]) or 0
+            dead_bytes = value("rocksdb.live-blob-file-garbage-size") or 0
+            usage = Usage(self._database.live_files(), blob_bytes, dead_bytes, free_bytes)
+            self.garbage.plan(usage, self._rewritten_bytes, BLOB_RENEWED)
 
     def compact(self) -> None:
         """Do compactions that RocksDB may never do by itself.
 
-        They free the disk space of deleted ranges, and give files without a filter one, some files
-        in each call. Call it in a thread, as `flush`. It takes a part of a second for each of a few
-        ranges, and longer for large ones.
+        They free the disk space of deleted ranges and rows, and give files without a filter one,
+        some files in each call. Call it in a thread, as `flush`. It takes a part of a second for
+        each of a few ranges, and longer for large ones.
+
+        Raises:
+            StoreStalled: the disk is too full; try again later.
         """
         deleted, self.deleted = self.deleted, []
-        options = CompactOptions()
-        options.set_exclusive_manual_compaction(False)
         try:
             for start, end in deleted:
-                self._database.compact_range(start, end, options)
+                self._database.compact_range(start, end, _compact_options(last_level_too=False))
             self._add_filters()
+            if self.garbage.pieces:
+                self._compact_piece()
         except Exception as error:
+            if any(text in str(error) for text in _WAIT):
+                raise StoreStalled(f"{self.path}: cannot compact: {error}") from error
             raise StorageError(f"{self.path}: cannot compact: {error}") from error
 
+    def _compact_piece(self) -> None:
+        pieces = self.garbage.pieces
+        self._renew(self.garbage.blob_share)
+        self._database.compact_range(*pieces[0], _compact_options(last_level_too=True))
+        if len(pieces) == 1:
+            self._renew(BLOB_RENEWED)
+        pieces.popleft()
+
+    def _renew(self, blob_share: float) -> None:
+        """Change a setting only if needed: that syncs a file, and holds the GIL meanwhile."""
+        if blob_share != self._renewed:
+            self._database.set_options({"blob_garbage_collection_age_cutoff": f"{blob_share:f}"})
+            self._renewed = blob_share
+
     def _add_filters(self) -> None:
-        options = CompactOptions()
-        options.set_exclusive_manual_compaction(False)
-        options.set_bottommost_level_compaction(BottommostLevelCompaction.force_optimized())
+        options = _compact_options(last_level_too=True)
         left_bytes = self._rewritten_bytes
         while self._unchecked and left_bytes > 0:
             file = self._unchecked.pop()
@@ -415,6 +457,8 @@ class RocksStore:
         stats = {name: value(key) or 0 for name, key in _PROPERTIES.items()}
         return stats | {
             "stalls": self.stalls,
+            "tombstones": self.garbage.tombstones,
+            "compaction_steps_left": self.garbage.requested + len(self.garbage.pieces),
             "cache_limit_bytes": self._cache_bytes,
             "row_cache_bytes": self.cached.size_bytes,
             "row_cache_hits": self.cached.hits,
@@ -475,6 +519,23 @@ def _options(cache: Cache, write_buffer_bytes: int) -> Options:
     options.set_keep_log_file_num(INFO_LOG_FILES)
     options.set_stats_dump_period_sec(0)
     options.set_stats_persist_period_sec(0)
+    return options
+
+
+def _scan_options(verify: bool) -> ReadOptions:
+    options = ReadOptions()
+    options.set_verify_checksums(verify)
+    # A scan would evict hot blocks from the cache. (The type stub lacks the argument.)
+    options.fill_cache(False)  # type: ignore[call-arg]
+    return options
+
+
+def _compact_options(*, last_level_too: bool) -> CompactOptions:
+    """Return the settings of a compaction that lets those of RocksDB go on."""
+    options = CompactOptions()
+    options.set_exclusive_manual_compaction(False)
+    if last_level_too:
+        options.set_bottommost_level_compaction(BottommostLevelCompaction.force_optimized())
     return options
 
 

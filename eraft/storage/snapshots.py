@@ -42,6 +42,8 @@ ROWS = 2
 END = 3
 ROWS_PER_CHECK = 64
 """After this many rows a source checks whether it may continue."""
+PAUSES_PER_CHUNK = 256
+"""After this many pauses among tombstones a chunk ends, even empty, or the sink would give up."""
 
 _CHECKSUM = struct.Struct("<I")
 _HEADER = struct.Struct("<IIQQB")
@@ -114,15 +116,13 @@ class SnapshotSource:
         """Where the next chunk begins."""
         self.finished = False
         """Whether the end has been returned."""
-        self._snapshot = rows.store.snapshot(*layout.generation_range(rows.generation))
+        self._snapshot = rows.store.sliced_scan(*layout.generation_range(rows.generation))
         self._generation = rows.generation.to_bytes(4, "big")
         self._chunk_bytes = chunk_bytes
         self._rows: Rows = []
-        self._size_bytes = 0
+        self._size_bytes = self._pauses = 0
         applied_key = layout.applied_key(rows.generation)
-        self._snapshot.seek(applied_key)
-        key, row = next(self._snapshot, (b"", b""))
-        index, term, _, _ = layout.decode_applied(row if key == applied_key else None)
+        index, term, _, _ = layout.decode_applied(rows.store.get(applied_key))
         self.head = replace(
             state,
             replica_id=0,
@@ -145,6 +145,11 @@ class SnapshotSource:
             return self._chunk(0, HEAD, orjson.dumps(self.head))
         prefix_bytes = len(self._generation)
         for looked, (key, row) in enumerate(self._snapshot, 1):
+            if row is None:
+                self._pauses += 1
+                if self._pauses < PAUSES_PER_CHUNK:
+                    return None
+                break
             self._rows.append((key[prefix_bytes:], row))
             self._size_bytes += _ROW.size + len(key) - prefix_bytes + len(row)
             if self._size_bytes >= self._chunk_bytes:
@@ -152,7 +157,7 @@ class SnapshotSource:
             if looked % ROWS_PER_CHECK == 0 and not more():
                 return None
         number = self.cursor.number
-        if self._rows:
+        if self._rows or self._pauses >= PAUSES_PER_CHUNK:
             body = _encode_rows(self._rows)
             self.cursor = self.cursor.after(body, self._rows)
             chunk = self._chunk(number, ROWS, body)
@@ -161,11 +166,13 @@ class SnapshotSource:
             end = _END.pack(self.cursor.rows, self.cursor.checksum)
             chunk = self._chunk(number, END, end)
         self._rows = []
-        self._size_bytes = 0
+        self._size_bytes = self._pauses = 0
         return chunk
 
     def resume(self, cursor: Cursor) -> None:
         """Continue from the sink's cursor."""
+        if cursor == self.cursor and not self.finished:
+            return  # the sink is impatient: the tombstones so far are not crossed again
         self.cursor = cursor
         self.finished = False
         self._rows = []

@@ -1,6 +1,8 @@
 """A run of buckets moves from one group to another while it is written to."""
 
 from collections.abc import Callable
+from itertools import count
+from pathlib import Path
 
 import pytest
 
@@ -12,6 +14,7 @@ from eraft.shardkv.bucket_transfer import ACTIVATED
 from eraft.shardkv.ownership import State
 from eraft.shardkv.shard_state_machine import NotOwned, ShardStateMachine
 from eraft.storage import rows as layout
+from eraft.storage.rocks import RocksStore
 from eraft.types import BUCKETS
 from tests.hot.parsing import command
 from tests.shardkv.group import START_MS, Group
@@ -306,3 +309,16 @@ def test_a_watched_key_does_not_move(mover: Mover, during_the_move: bool) -> Non
     mover.copy()
     assert mover.activate() == resp.OK
     assert mover.target.entry(transaction) == [resp.NO_ARRAY]
+
+
+def test_a_page_that_ends_at_a_pause_loses_no_row(tmp_path: Path) -> None:
+    store = RocksStore(str(tmp_path))
+    store.read_times.clock = count().__next__  # a scan pauses before each row
+    mover = Mover(5, FIRST, LAST, Group(store), Group(own=None))
+    for key in KEYS:
+        mover.source.execute("SET", key, "old")
+    mover.begin()
+    assert not mover.pull()
+    mover.copy()
+    assert rows_of(mover.target, layout.DATA) == rows_of(mover.source, layout.DATA)
+    store.close()

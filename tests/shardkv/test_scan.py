@@ -1,7 +1,9 @@
 """SCAN, KEYS, DBSIZE, RANDOMKEY and the keys of a slot, over one group and several."""
 
+import itertools
 import random
 from collections import Counter
+from pathlib import Path
 from zlib import crc32
 
 import pytest
@@ -10,7 +12,7 @@ from eraft import limits
 from eraft._impl import hashing, resp
 from eraft.shardkv import scan
 from eraft.shardkv.ownership import Run, State
-from eraft.storage.replica_rows import MemoryStore
+from eraft.storage.replica_rows import MemoryStore, RocksStore
 from eraft.types import BUCKETS
 from tests.shardkv.group import Group, finish
 
@@ -255,3 +257,22 @@ def test_the_reply_to_keys_is_bounded(group: Group) -> None:
         assert isinstance(group.execute(*args), resp.ReplyError)
     assert group.execute("DBSIZE") == count + 1
     assert len(group.execute("CLUSTER", "GETKEYSINSLOT", bucket, count)) == count
+
+
+def test_keys_among_tombstones_are_found_in_short_slices(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(limits, "SCAN_TOMBSTONES", 8)
+    monkeypatch.setattr(scan, "SCAN_PAUSES", 5)
+    store = RocksStore(str(tmp_path))
+    store.read_times.clock = itertools.count().__next__  # each step takes long
+    group = Group(store)
+    names = [b"key%d" % n for n in range(1000)]
+    kept = names[::200]
+    group.entry(*([b"SET", name, b"v"] for name in names))
+    group.rows.write()
+    group.entry(*([b"DEL", name] for name in names if name not in kept))
+    group.rows.write()
+    assert group.execute("SCAN", 0, "COUNT", 1000)[0] != b"0"
+    assert scan_all(group) == group.execute("KEYS", "*") == sorted(kept, key=place)
+    assert group.execute("RANDOMKEY") in kept
+    assert Group(store, own=None).execute("DBSIZE") == len(kept)
+    store.close()

@@ -378,7 +378,9 @@ class Checks:
         if self._under_way.get(node_id):
             stalled_s = (self._world.now_us - self._since_us[node_id]) / 1e6
         for gid, replica in node.replicas.items():
-            if stalled_s > STALLED_S and replica.leading:
+            others = {*replica.members.voter_nodes} - {node_id}
+            are_fast = others and others.isdisjoint({*node.disk_speed.slow, *node.disk_speed.away})
+            if stalled_s > STALLED_S and replica.leading and are_fast:
                 raise Violation(
                     f"stalled disk: node {node_id} leads group {gid} although its disk has not"
                     f" answered for {stalled_s} s"

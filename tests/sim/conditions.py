@@ -24,6 +24,8 @@ class Conditions:
     notice_us: Span = (0, 0)
     """How long a node takes to notice that the other end of a connection is gone."""
     disk_us: Span = (0, 0)
+    measures_disks: bool = False
+    """Whether nodes find out which disks are slow. Otherwise they are as earlier releases."""
     flush_us: Span = (0, 0)
     read_us: Span = (0, 0)
     """How long a prefetch takes. If it takes time, nodes find their reads slow now and then."""

@@ -82,7 +82,7 @@ class DiskWork:
         flight = world.nodes[node_id].journal.flight
         if flight is not None and flight.answers and world.rng.random() < ANSWERS_SHARE:
             answers, flight.answers = flight.answers, answers
-        delay_us = world.rng.within(world.conditions.disk_us)
+        delay_us = world.rng.within(world.conditions.disk_us) + world.slow_us.get(node_id, 0)
         world.later(delay_us, node_id, self._written, node_id, request, answers)
 
     def flush(self, node_id: int) -> None:

@@ -80,6 +80,7 @@ class Nemesis:
         # A fault that happens all the time meets all others.
         often = rng.choice((None, None, None, leadership.reconfigure, self.leave_behind))
         self.kinds += [often] * len(self.kinds) if often else []
+        self.kinds += [self.slow_disks] * 2 if world.conditions.measures_disks else []
         early_kinds: list[Callable[[int, int], None]] = [
             leadership.change_early,
             leadership.hand_over_early,
@@ -156,6 +157,7 @@ class Nemesis:
         world.trace("everything is repaired")
         world.heal()
         world.stalled.clear()
+        world.slow_us.clear()
         world.paused.clear()
         world.wall_offset_ms.clear()
         for node_id in world.ids:
@@ -400,6 +402,14 @@ class Nemesis:
     def stall_disk(self) -> None:
         """Stall a disk."""
         self.stall(self._node())
+
+    def slow_disks(self) -> None:
+        """Slow down one disk or all of them for a while."""
+        node_ids = self.rng.choice(([self._node()], [self._leader()], self.world.ids))
+        delay_us = self.rng.within((100_000, 700_000))
+        self._trace(f"each sync of nodes {node_ids} takes {delay_us} us longer")
+        self.world.slow_us |= dict.fromkeys(node_ids, delay_us)
+        self._undo_later(self.world.slow_us.clear)
 
     def stall_leader(self) -> None:
         """Stall the disk of a leader."""

@@ -54,6 +54,8 @@ TOKENS_EVERY = 2
 """In one seed in so many a client repeats its requests until they are answered."""
 SLOW_READS_EVERY = 5
 """In one seed in so many the rows are not in the page cache, and have to be prefetched."""
+SLOW_DISKS_EVERY = 7
+"""In one seed in so many nodes measure their disks, and these are slow now and then."""
 READ_US = (100, 30_000)
 REPLACE_TICKS = 1200
 KEYS_LOADED = 2
@@ -116,6 +118,7 @@ class Simulation:
         self.world = self._open(start)
         if seed % SLOW_READS_EVERY == 4:
             conditions.read_us = READ_US
+        conditions.measures_disks = seed % SLOW_DISKS_EVERY == 0
         self.world.trace_lines = trace_lines
         self.world.trace(f"seed {seed}: {conditions}")
         self.world.conditions = conditions

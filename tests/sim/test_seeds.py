@@ -15,8 +15,18 @@ import pytest
 
 from eraft import limits
 from eraft.cli.lifecycle import processes
+from eraft.shardkv import bucket_export
+from eraft.storage.memory_store import MemoryStore
 from tests.sim.moving import simulate_moves
-from tests.sim.run import OPENS_EVERY, OPERATIONS_LEAST, STRIKES_LEAST, Profile, simulate
+from tests.sim.run import (
+    OPENS_EVERY,
+    OPERATIONS_LEAST,
+    SLOW_DISKS_EVERY,
+    STRIKES_LEAST,
+    Profile,
+    simulate,
+)
+from tests.storage.pausing import PausingScan
 
 FIRST_SEED = int(os.environ.get("ERAFT_SEED", "1"))
 SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("ERAFT_SEEDS", "4")))
@@ -46,6 +56,18 @@ def test_clients_wait_for_room_in_entries(seed: int, monkeypatch: pytest.MonkeyP
     """An entry is full after one command, so clients and their pipelines wait in line."""
     monkeypatch.setattr(limits, "ENTRY_TARGET_BYTES", 1)
     simulate(seed)
+
+
+def test_slow_disks() -> None:
+    simulate(SLOW_DISKS_EVERY)
+
+
+@pytest.mark.parametrize("run", [simulate, simulate_moves])
+def test_scans_may_pause_anywhere(run, monkeypatch: pytest.MonkeyPatch) -> None:
+    """As those of RocksDB do among tombstones."""
+    monkeypatch.setattr(MemoryStore, "sliced_scan", PausingScan.of_store)
+    monkeypatch.setattr(bucket_export, "PAUSES_PER_PAGE", 1)
+    run(1)
 
 
 @pytest.mark.parametrize("seed", [1, 2])

@@ -72,6 +72,8 @@ class World(Timeline):
         self.nodes: dict[int, Node] = {}
         self.inbounds: dict[int, Inbound] = {}
         self.stalled: set[int] = set()
+        self.slow_us: dict[int, int] = {}
+        """By node: how much longer each sync of its log takes."""
         self.conversations: dict[int, list[Conversation]] = {}
         self.on_failure: Callable[[int, StorageError], None] | None = None
         """Called when the disk of a node fails. Without it the error is raised."""
@@ -342,6 +344,8 @@ class World(Timeline):
     def _tick(self, node_id: int) -> None:
         self._tick_later(node_id)
         with self.acting(node_id) as node:
+            if self.conditions.measures_disks:
+                node.disk_speed.measure()
             node.tick()
             self._ticks[node_id] += 1
             if self._ticks[node_id] % DISK_CHECK_TICKS == 0:

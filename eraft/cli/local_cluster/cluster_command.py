@@ -75,7 +75,7 @@ def add_parser(commands: Commands) -> None:
     start.add_argument(
         "--timeout-s", type=seconds, default=60.0, metavar="S", help="time-out (default 60)"
     )
-    node_settings.add_flags(start, without=("data_dir", *node_settings.ADDRESSES))
+    node_settings.add_flags(start, without=("data_dir", "peers_at", *node_settings.ADDRESSES))
     stop = add_command(inner, "stop", run_stop, "stop all nodes cleanly (SIGTERM)")
     shown = add_command(inner, "status", status_command.run, "the same as `eraft status --dir DIR`")
     shown.set_defaults(node=None)

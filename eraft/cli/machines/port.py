@@ -8,6 +8,7 @@ import socket
 import ssl
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
+from functools import partial
 from typing import Any
 
 import orjson
@@ -20,6 +21,7 @@ from eraft.net.ports import binding
 from eraft.net.ports.acceptor import Acceptor, Context
 from eraft.net.ports.advertised import reason
 from eraft.net.ports.listeners import accept_some
+from eraft.net.ports.lookup import look_up
 from eraft.net.ports.refusal_log import RefusalLog
 from eraft.net.ports.wrong_protocol import needs_tls
 from eraft.net.tls.remote_certificate import is_member
@@ -115,14 +117,33 @@ def _error(why: str) -> bytes:
     return orjson.dumps({"error": why}) + b"\n"
 
 
+async def _connect(
+    host: str, port: int, context: ssl.SSLContext | None
+) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+    """Connect to the first address of a host that takes the connection."""
+    connect = partial(
+        asyncio.open_connection,
+        ssl=context,
+        server_hostname=None if context is None else host,
+        limit=limits.MACHINE_REPORT_BYTES,
+    )
+    *others, last = await look_up(host)
+    for target in others:
+        try:
+            return await connect(target, port)
+        except ssl.SSLError:
+            raise
+        except OSError:
+            continue
+    return await connect(last, port)
+
+
 async def ask(where: str, request: Mapping[str, Any], context: ssl.SSLContext | None) -> Any:
     """Return the answer of another machine; ProtocolError says why there is none."""
     host, port = address.parse(where, "machine")
     try:
         async with asyncio.timeout(limits.MACHINE_ASK_S):
-            reader, writer = await asyncio.open_connection(
-                host, port, ssl=context, limit=limits.MACHINE_REPORT_BYTES
-            )
+            reader, writer = await _connect(host, port, context)
             try:
                 writer.write(orjson.dumps(request) + b"\n")
                 line = await reader.readline()

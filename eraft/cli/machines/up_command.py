@@ -67,6 +67,7 @@ _REQUIRED: Final = ("machine", "machines", "data_dir")
 _NOT_FOR_NODES: Final = (
     *node_settings.ADDRESSES,
     *("machine", "data_dir", "insecure", "tls_cert", "tls_key", "tls_ca", "tls_only"),
+    "peers_at",
 )
 
 

@@ -81,6 +81,10 @@ class Settings:
         kinds = ["peer", "admin", "http", "client_tls" if self.certs else "client"]
         found: dict[str, Any] = {kind: self.port(kind, index) for kind in kinds}
         found |= {"data_dir": str(self.data_dir / f"n{node_id}"), "machine": self.machine}
+        found["peers_at"] = ",".join(
+            f"{name}={_with_offset(where, OFFSETS['peer'])}"
+            for name, where in self.machines.items()
+        )
         if self.certs:
             found |= {"client": "", "tls_only": True, **self.tls}
         return {**found, "insecure": self.insecure, **self.node_settings}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import re
 from collections.abc import Callable, Sequence
 from http import HTTPStatus
 from pathlib import Path
@@ -26,6 +27,8 @@ from eraft.node.monitoring.cluster_watch import Watch
 from eraft.node.monitoring.metrics import Exposition
 from eraft.node.monitoring.overview import Overview
 from eraft.node.node import Node
+from eraft.node.options import PORTS
+from eraft.types import is_name, split_address
 
 _TEXT = "text/plain; charset=utf-8"
 _HTML = "text/html; charset=utf-8"
@@ -34,19 +37,37 @@ _INDEX = b"""\
 /         the cluster, for people
 /metrics  figures for Prometheus
 /health   200 if nothing is wrong with this node
-/ready    200 if clients should use this node
+/ready    200 if clients and the other nodes can rely on this node
 """
 
 
 _FOR_ALL = (b"/health", b"/ready")
 """Pages for load balancers, which cannot log in."""
 _LOG_IN = b"log in as a user of the cluster who may call INFO\n"
+_OTHER_HOST = b"this node has another host name: use that or its IP address, or log in\n"
+_PRIVATE_DOMAINS = (".localhost", ".local", ".internal", ".home.arpa", ".svc")
+
+
+def _header(request: h11.Request, name: bytes) -> bytes:
+    return next((value for it, value in request.headers if it == name), b"")
+
+
+def _is_own_host(request: h11.Request, node: Node) -> bool:
+    """Return whether a request names a host that no stranger's web page can have.
+
+    Such a page can point its own name to this node (DNS rebinding), and so read it from a browser
+    that needs no password here.
+    """
+    text = _header(request, b"host").decode("latin-1").lower()
+    host = re.sub(r":\d*$", "", text).strip("[]").rstrip(".")
+    own = (node.options.http, *(getattr(node.address, port) for port in PORTS))
+    is_public = is_name(host) and "." in host and not host.endswith(_PRIVATE_DOMAINS)
+    return not is_public or host in {split_address(it)[0].lower().rstrip(".") for it in own}
 
 
 def _logged_in(authenticator: Authenticator, request: h11.Request, ends: Ends) -> Account | None:
     """Return the user of a request's Authorization header, None without the right password."""
-    header = next((value for name, value in request.headers if name == b"authorization"), b"")
-    kind, _, encoded = header.partition(b" ")
+    kind, _, encoded = _header(request, b"authorization").partition(b" ")
     try:
         name, _, password = base64.b64decode(encoded, validate=True).partition(b":")
     except ValueError:
@@ -69,7 +90,8 @@ class Web:
 
     def __init__(self, shell: Shell, watch: Watch) -> None:
         self.shell = shell
-        self.exposition = Exposition(shell.node)
+        self.watch = watch
+        self.exposition = Exposition(shell.node, watch)
         self.overview = Overview(shell.node, watch)
         self.page = _page()
         self.connections = LimitedConnections[WebConnection](limits.WEB_CONNECTIONS)
@@ -103,8 +125,8 @@ class WebConnection(NodeConnection, asyncio.Protocol):
             b"/": lambda: self._send(200, self._web.page, _HTML),
             b"/cluster.json": lambda: self._send(200, self._web.overview.body(), _JSON),
             b"/metrics": self._send_metrics,
-            b"/health": lambda: self._send_findings(health.faults),
-            b"/ready": lambda: self._send_findings(health.unready_reasons),
+            b"/health": lambda: self._send_findings(health.faults(self.shell.node)),
+            b"/ready": lambda: self._send_findings(self._web.watch.unready_reasons()),
         }
 
     @property
@@ -205,24 +227,28 @@ class WebConnection(NodeConnection, asyncio.Protocol):
             self._send(405, b"only GET and HEAD\n")
         elif page is None:
             self._send(404, b"no such page; there are:\n" + _INDEX)
-        elif path not in _FOR_ALL and not self._may_read(request):
-            self._send(401, _LOG_IN)
+        elif path not in _FOR_ALL and (refusal := self._refusal(request)):
+            self._send(*refusal)
         else:
             self.shell.set_time()
             page()
             self.shell.schedule_if_needed()
 
-    def _may_read(self, request: h11.Request) -> bool:
-        """Return whether a request may see what the command INFO tells."""
+    def _refusal(self, request: h11.Request) -> tuple[int, bytes] | None:
+        """Return the answer to a request that may not see what the command INFO tells."""
         node, transport = self.shell.node, self._transport
         if is_member(transport, node.identity.cluster_id):
-            return True
+            return None
         ends = (
             shown_address(transport.get_extra_info("peername")),
             shown_address(transport.get_extra_info("sockname")),
         )
-        account = _logged_in(node.authenticator, request, ends) or node.authenticator.enter(*ends)
-        return account is not None and b"INFO" in account.permissions.commands
+        named = _logged_in(node.authenticator, request, ends)
+        account = named or node.authenticator.enter(*ends)
+        if account is None or b"INFO" not in account.permissions.commands:
+            return 401, _LOG_IN
+        is_trusted = named or transport.get_extra_info("ssl_object") or _is_own_host(request, node)
+        return None if is_trusted else (403, _OTHER_HOST)
 
     def _refuse(self, status: int, why: str) -> None:
         """Answer with an error, and end the connection."""
@@ -236,10 +262,8 @@ class WebConnection(NodeConnection, asyncio.Protocol):
     def _send_metrics(self) -> None:
         self._web.exposition.get(lambda text: self._send(200, text, CONTENT_TYPE_LATEST))
 
-    def _send_findings(self, look: Callable[[Node], Sequence[str]]) -> None:
-        node = self.shell.node
-        found = look(node)
-        lines = found or ["ok", *health.warnings(node)]
+    def _send_findings(self, found: Sequence[str]) -> None:
+        lines = found or ["ok", *health.warnings(self.shell.node)]
         self._send(503 if found else 200, ("\n".join(lines) + "\n").encode())
 
     @closes_on_error  # the node calls it in its turn

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import errno
-import socket
 import ssl
 from collections.abc import Callable
-from typing import Any, cast
+from typing import cast
 
 from eraft import limits
 from eraft._impl import tls_records
+from eraft.net.ports.lookup import look_up
 from eraft.types import split_address
 
 Factory = Callable[[tls_records.RecordLayer | None], asyncio.BaseProtocol]
@@ -23,20 +23,16 @@ class Dialler:
     If the name service does not answer, it is dialled at its last known addresses.
     """
 
-    def __init__(self) -> None:
-        self._lookup: asyncio.Future[Any] | None = None
+    def __init__(self, address: str) -> None:
+        self._address = address
+        self._lookup: asyncio.Future[list[str]] | None = None
         """The lookup under way: a slow name service is not asked again before it has answered."""
-        self._address = ""
-        """The address that `_targets` belongs to."""
         self._targets: list[str] = []
 
-    async def connect(self, factory: Factory, address: str, context: ssl.SSLContext | None) -> None:
+    async def connect(self, factory: Factory, context: ssl.SSLContext | None) -> None:
         """Connect to the first address that takes the connection; OSError if none does."""
-        host, port = split_address(address)
-        if address != self._address:
-            self.close()
-            self._address, self._targets = address, []
-        await self._resolve(host, port)
+        host, port = split_address(self._address)
+        await self._resolve(host)
         problem: OSError = TimeoutError("the host name has not been resolved in time")
         for target in self._targets:
             records = None if context is None else tls_records.RecordLayer(context, host)
@@ -57,17 +53,15 @@ class Dialler:
             self._lookup.cancel()
             self._lookup = None
 
-    async def _resolve(self, host: str, port: int) -> None:
+    async def _resolve(self, host: str) -> None:
         if self._lookup is None:
-            found = asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
-            self._lookup = asyncio.ensure_future(found)
-            self._lookup.add_done_callback(lambda it: it.cancelled() or it.exception())
+            self._lookup = look_up(host)
         done, _ = await asyncio.wait((self._lookup,), timeout=limits.DIAL_TIMEOUT_S)
         if not done:
             return
         lookup, self._lookup = self._lookup, None
         try:
-            self._targets = list(dict.fromkeys(target[0] for *_, target in lookup.result()))
+            self._targets = lookup.result()
         except OSError:
             if not self._targets:
                 raise

@@ -11,6 +11,7 @@ import contextlib
 import logging
 import socket
 import ssl
+from collections import deque
 from typing import TYPE_CHECKING, cast
 
 from eraft import limits
@@ -22,7 +23,7 @@ from eraft.net.ports.advertised import reason
 from eraft.net.shell import Shell
 from eraft.net.tls.remote_certificate import check_certificate
 from eraft.node.faults import Code, Fault
-from eraft.node.peers import handshake
+from eraft.node.peers import addresses, handshake
 from eraft.types import NodeAddress, split_address
 
 if TYPE_CHECKING:
@@ -41,7 +42,10 @@ class PeerLink(NodeConnection, asyncio.Protocol):
         self._certificates = certificates
         self._node_id = node_id
         self._channel = channel
-        self._dialler = Dialler()
+        self._diallers: dict[str, Dialler] = {}
+        """By address: where the node may be."""
+        self._failures = 0
+        """Of dials since the last connection; they try one address after the other."""
         self._transport: asyncio.Transport | None = None
         self._wire: wal_writer.Wire | None = None
         """Sends what can leave at once."""
@@ -49,7 +53,8 @@ class PeerLink(NodeConnection, asyncio.Protocol):
         """Set with TLS. The transport knows nothing of that, so that the wire can bypass it."""
         self._reader = frames.FrameReader(limits.PEER_HANDSHAKE_BYTES)
         self._lost = asyncio.Event()
-        self._last_reason = ""
+        self._reasons: deque[str] = deque(maxlen=addresses.CANDIDATES)
+        """The last reasons that were logged."""
         self._quiet_until_s = asyncio.get_running_loop().time() + limits.START_QUIET_S
         """Nodes start one after the other, so a closed port is no fault at first."""
         self._forget: handshake.Forget | None = None
@@ -98,7 +103,8 @@ class PeerLink(NodeConnection, asyncio.Protocol):
     def close(self) -> None:
         """End the link for good."""
         self._task.cancel()
-        self._dialler.close()
+        for dialler in self._diallers.values():
+            dialler.close()
         self.abort()
 
     def abort(self) -> None:
@@ -116,10 +122,11 @@ class PeerLink(NodeConnection, asyncio.Protocol):
             except Exception as error:  # whatever it is, this node has to go on dialling
                 self.close_on_error(error)
             if self._forget is not None:
-                delay_s = limits.DIAL_FIRST_DELAY_S
+                delay_s, self._failures = limits.DIAL_FIRST_DELAY_S, 0
                 self._down()
             else:
-                self._tls_reversed = not self._tls_reversed
+                self._failures += 1
+                self._tls_reversed ^= self._failures % max(len(self._diallers), 1) == 0
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(self._dial_now.wait(), delay_s)
             delay_s = min(2 * delay_s, limits.DIAL_LAST_DELAY_S)
@@ -135,15 +142,24 @@ class PeerLink(NodeConnection, asyncio.Protocol):
         wanted = self.shell.node.options.tls_only or node.encrypts != self._tls_reversed
         return certificates.dialling if wanted else None
 
+    def _next_address(self) -> str:
+        node, node_id = self.shell.node, self._node_id
+        told, listed = node.peers[node_id].address, node.options.peers_at
+        found = addresses.candidates(node_id, node.table, told, listed)
+        for address in self._diallers.keys() - found:
+            self._diallers.pop(address).close()
+        self._diallers |= {it: Dialler(it) for it in found if it not in self._diallers}
+        return found[self._failures % len(found)]
+
     async def _connect(self, node: NodeAddress) -> None:
         """Dial once, and return when that has failed or the connection is lost."""
-        address = node.peer
+        address = self._next_address()
         host = split_address(address)[0]
         try:
-            await self._dialler.connect(self._protocol, address, self._context(node))
+            await self._diallers[address].connect(self._protocol, self._context(node))
         except (OSError, UnicodeError) as error:
             is_early = asyncio.get_running_loop().time() < self._quiet_until_s
-            if is_early and isinstance(error, ConnectionRefusedError) and not self._last_reason:
+            if is_early and isinstance(error, ConnectionRefusedError) and not self._reasons:
                 return
             of_tls = isinstance(error, ssl.SSLError)
             why = str(error) if of_tls else reason(error, host)
@@ -174,8 +190,8 @@ class PeerLink(NodeConnection, asyncio.Protocol):
         """Note why there is no connection, and log it once for each reason."""
         if self._channel == handshake.MAIN:
             self.shell.node.peers[self._node_id].refusal = why if is_refusal else ""
-        if why != self._last_reason:
-            self._last_reason = why
+        if why not in self._reasons:
+            self._reasons.append(why)
             subject = f"node {self._node_id} "  # some reasons begin with it
             logger.warning("%s%s", subject, why.removeprefix(subject))
 
@@ -238,7 +254,7 @@ class PeerLink(NodeConnection, asyncio.Protocol):
     def _up(self, found: handshake.Hello) -> None:
         self._forget = self.shell.node.handshakes.keep(found, self._hang_up)
         self._unanswered = False
-        self._last_reason = ""
+        self._reasons.clear()
         if self._channel == handshake.MAIN:
             logger.info("node %d: connected", self._node_id)
             if self._wire is not None:

@@ -16,14 +16,14 @@ from eraft.node.admin.copy_command import Copying
 from eraft.node.admin.recover_command import recover
 from eraft.node.auth.authenticator import BEHIND, NOT_READY
 from eraft.node.commands.acl import WRONG_PASSWORD
-from eraft.node.monitoring import bucket_statistics, node_status
+from eraft.node.monitoring import bucket_statistics, last_backup, node_status
 from eraft.node.node import Node
 from eraft.node.replica.proposals import NEVER
 from eraft.node.session.reply_queue import PendingReply, ReplyQueue, do_nothing
 from eraft.shardkv.permissions import check_command_rules
 from eraft.types import BUCKETS
 
-COMMANDS = "STATUS, META, COPY, ADOPT, RECOVER or PING"
+COMMANDS = "STATUS, META, COPY, BACKED-UP, COMPACT, ADOPT, RECOVER or PING"
 ACCEPTED = (b"ACCEPT-DATA-LOSS", b"ACCEPT-TOTAL-LOSS")
 """The arguments by which an operator accepts the loss of RECOVER; the second begins anew."""
 
@@ -168,6 +168,13 @@ class AdminClient:
                 self._copying.read_next(lambda data: self._resolve(slot, data))
             except ProtocolError as error:
                 answer({"error": str(error)})
+        elif name == b"BACKED-UP" and len(args) == 2 and args[1].isdigit() and len(args[1]) < 16:
+            last_backup.note(node.catalog, int(args[1]))
+            succeed(None)
+        elif name == b"COMPACT" and len(args) == 1:
+            node.writing.write_all()
+            node.store.request_compaction()
+            succeed(None)
         elif name == b"RECOVER" and len(args) == 3 and _is_gid(args[1]) and args[2] in ACCEPTED:
             recover(node, int(args[1]), answer, self._gone, anew=args[2] == ACCEPTED[1])
         elif name == b"META":

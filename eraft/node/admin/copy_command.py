@@ -28,12 +28,11 @@ class Copy:
         index, term = shard.rows.applied()[:2]
         self._keys = 0
         self._clock_ms = shard.state_machine.clock_ms
+        self._offset_ms = shard.clock_offset_ms
+        """The copy has expiry times by the wall clocks, as any other database takes them."""
         self._served = bytes(ownership.served)
         generation = shard.rows.generation
-        self._rows = shard.rows.store.snapshot(
-            layout.prefix(generation, layout.DATA), layout.prefix(generation, layout.DATA + 1)
-        )
-        self._rows.seek(layout.prefix(generation, layout.DATA))
+        self._rows = shard.rows.store.sliced_scan(*layout.kind_range(generation, layout.DATA))
         self.head = {
             "gid": shard.gid,
             "index": index,
@@ -48,6 +47,9 @@ class Copy:
         parts: list[bytes] = []
         size_bytes = slice_rows = 0
         for row_key, row in self._rows:
+            if row is None:
+                yield
+                continue
             expiry_ms = codec.decode_header(row)[2]
             expired = expiry_ms and expiry_ms <= self._clock_ms
             if self._served[int.from_bytes(row_key[_BUCKET], "big")] and not expired:
@@ -60,7 +62,7 @@ class Copy:
             if slice_rows >= limits.COPY_SLICE_ROWS:
                 slice_rows = 0
                 yield
-        return b"".join(parts) if parts else self._keys
+        return row_commands.shifted(b"".join(parts), -self._offset_ms) if parts else self._keys
 
     def close(self) -> None:
         """Release the snapshot."""

@@ -1,7 +1,7 @@
 """Leadership transfers: leader balancing, and draining of nodes that should not lead.
 
 A node should not lead while it is about to stop, or while its disk is full: its groups would take
-no writes, although other replicas could.
+no writes, although other replicas could. Nor should it while its disk is much slower than theirs.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ from collections.abc import Collection, Mapping
 
 from eraft import limits
 from eraft.errors import NotApplied
+from eraft.node.disk.disk_speed import DiskSpeed
 from eraft.node.peers.gossip import Gossip
 from eraft.node.replica.disk_space import DiskSpace
 from eraft.node.replica.replica import Replica
@@ -67,6 +68,7 @@ class Leadership:
         router: Router,
         gossip: Gossip,
         disk_space: DiskSpace,
+        disk_speed: DiskSpeed,
         replicas: Mapping[int, Replica],
     ) -> None:
         self.leaving = False
@@ -77,6 +79,7 @@ class Leadership:
         self._router = router
         self._gossip = gossip
         self._disk_space = disk_space
+        self._disk_speed = disk_speed
         self._replicas = replicas
         self._interval_s = host.options.balance_interval_s
         self._tried: dict[int, set[int]] = {}
@@ -95,6 +98,10 @@ class Leadership:
             if now_s >= self._try_s:  # it may last long, and no other node may be able to take over
                 self._try_s = now_s + limits.LEADS_INTERVAL_S
                 self._transfer_all()
+        elif self._disk_speed.warning:  # an election takes long now, and balance is not worth one
+            if now_s >= self._try_s:
+                self._try_s = now_s + limits.LEADS_INTERVAL_S
+                self._transfer_to_better_disks()
         elif now_s >= self._due_s:
             self._tried.clear()
             self._due_s = self._next_s()
@@ -132,7 +139,7 @@ class Leadership:
             return  # elections, unless these groups still have no leader the next time
         leads = {gid: node_id for gid, node_id in leads.items() if node_id}
         successors = {
-            gid: self._successors(self._replicas[gid])
+            gid: self._successors(self._replicas[gid], but=self._disk_speed.slow)
             for gid, node_id in leads.items()
             if node_id == router.node_id and gid in self._replicas
         }
@@ -150,6 +157,16 @@ class Leadership:
                     self._tried.setdefault(replica.gid, set()).add(successor)
                     self._transfer(replica, successor)
 
+    def _transfer_to_better_disks(self) -> None:
+        speed = self._disk_speed
+        no_better = {it for it in self._peers if not speed.is_better(it, speed.own_s)}
+        for replica in self._replicas.values():
+            is_free = replica.leading and not replica.raft.transferee
+            if is_free and speed.most_are_better(replica.members.voter_nodes, speed.own_s):
+                successor = next(iter(self._successors(replica, but=no_better).values()), 0)
+                if successor:
+                    self._transfer(replica, successor)
+
     def _candidates(self, replica: Replica) -> list[PeerStatus]:
         """Return the voters that could lead instead, now or soon."""
         voters, heard_s = replica.raft.conf.voters, self._turn.now_s - limits.LEAD_STALE_S
@@ -163,13 +180,16 @@ class Leadership:
                     candidates.append(status)
         return candidates
 
-    def _successors(self, replica: Replica) -> dict[int, int]:
-        """Return the voters that could lead instead now, the best one first: node -> replica."""
+    def _successors(self, replica: Replica, but: Collection[int] = ()) -> dict[int, int]:
+        """Return the voters that could lead instead now, the best one first: node -> replica.
+
+        The nodes in `but` are left out.
+        """
         tried = self._tried.get(replica.gid, ())
         ranked = sorted(
             (it.replica_id in tried, not it.active, -it.match_index, it.replica_id)
             for it in self._candidates(replica)
-            if it.state == "replicate"
+            if it.state == "replicate" and replica.members.nodes[it.replica_id] not in but
         )
         return {replica.members.nodes[replica_id]: replica_id for *_, replica_id in ranked}
 

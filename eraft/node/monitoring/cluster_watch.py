@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from collections import deque
 from math import inf
 from typing import Any, NamedTuple
@@ -9,7 +10,7 @@ from typing import Any, NamedTuple
 from eraft import limits
 from eraft.metaserver.table import ConfigTable
 from eraft.node.faults import Code, Fault
-from eraft.node.monitoring import advice, node_reports, problems
+from eraft.node.monitoring import advice, health, node_reports, problems
 from eraft.node.monitoring.advice import NodeState
 from eraft.node.monitoring.cluster_history import History, NodeSecond
 from eraft.node.monitoring.node_reports import MoveProgress, Report
@@ -21,8 +22,11 @@ from eraft.node.monitoring.problems import (
     Problem,
     State,
 )
+from eraft.node.monitoring.readiness import Readiness
 from eraft.node.node import Node
 from eraft.node.peers.node_load import UNKNOWN, LoadStats
+
+logger = logging.getLogger("eraft.node")
 
 Key = tuple[object, ...]
 
@@ -75,6 +79,8 @@ class Watch:
         self._worst: dict[Key, Event] = {}
         """Each present problem at its largest extent, by its key."""
         self._node = node
+        self._readiness = Readiness(node)
+        self._clock_warning = ""
         self._cpu = CpuMeter()
         self._measured_s = node.load.measured_s
         self._informed_s = node.turn.now_s + limits.LEAD_STALE_S
@@ -94,6 +100,17 @@ class Watch:
         report = node_reports.decode(form, f"report of node {node_id}")
         self._arrived.setdefault(node_id, []).append(report)
         self.reports[node_id] = report
+        self._readiness.on_report(report)
+        self._node.peers[node_id].address = report.peer
+
+    def unready_reasons(self) -> list[str]:
+        """Return why `/ready` fails: clients or the other nodes cannot rely on this one yet."""
+        return health.unready_reasons(self._node) + self._readiness.reasons(*self._present())
+
+    def _present(self) -> tuple[dict[int, Report], list[int]]:
+        """Return the reports of the nodes that are up, and all of these nodes."""
+        up = [node_id for node_id in self._node.table.nodes if self.is_up(node_id)]
+        return {it: self.reports[it] for it in up if it in self.reports}, up
 
     def tick(self) -> None:
         """Send and evaluate the reports of the last second, if the node has just measured it."""
@@ -105,15 +122,21 @@ class Watch:
         self._measured_s = node.load.measured_s
         usage = node.service.context.usage
         cpu_percent = self._cpu.percent(node.turn.now_s, usage.cpu_user_s + usage.cpu_system_s)
-        own = node_reports.of_node(node, cpu_percent)
+        own = node_reports.of_node(node, cpu_percent, filter(self.is_up, node.table.nodes))
         frame = node_reports.encode(own)
         for node_id, peer in node.peers.items():
             if peer.connected:
                 node.outbox.send_frame(node_id, frame)
         self.reports[node.node_id] = own
         self._arrived[node.node_id] = [own]
+        self._readiness.on_report(own)
+        self._readiness.tick(*self._present())
         self._evaluate()
         self._arrived.clear()
+        clock_warning = health.clock_warning(node)
+        if clock_warning and not self._clock_warning:
+            logger.warning("%s", clock_warning)
+        self._clock_warning = clock_warning
 
     def is_up(self, node_id: int) -> bool:
         """Whether a node has answered lately."""
@@ -253,14 +276,16 @@ class Watch:
         return self._static[1]
 
     def _node_state(self, node_id: int) -> NodeState:
-        machine = self._node.table.nodes[node_id].machine
+        address = self._node.table.nodes[node_id]
+        machine, zone = address.machine, address.zone
         up = self.is_up(node_id)
         peer = self._node.peers.get(node_id)
         refusal = peer.refusal if peer and not up else ""
         report = self.reports.get(node_id)
         if report is None:  # a node of an earlier release tells only that its disk is full
             full = Fault("no writes are taken: free disk space is low", Code.DISK_FULL)
-            return NodeState(machine, up, refusal, (full,) if up and peer and peer.full else ())
+            faults = (full,) if up and peer and peer.full else ()
+            return NodeState(machine, up, refusal, faults, zone=zone)
         return NodeState(
             machine,
             up,
@@ -269,6 +294,7 @@ class Watch:
             report.warnings,
             report.damaged,
             report.quarantined,
+            zone,
         )
 
     def _hanging(self, table: ConfigTable) -> list[HangingMove]:

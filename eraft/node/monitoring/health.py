@@ -5,6 +5,7 @@ from __future__ import annotations
 from eraft import limits
 from eraft.node.faults import Code, Fault
 from eraft.node.node import Node
+from eraft.node.shards.shard_replica import ShardReplica
 
 
 def faults(node: Node) -> list[Fault]:
@@ -18,7 +19,8 @@ def faults(node: Node) -> list[Fault]:
     ]
     if node.disk_space.full:
         found.append(Fault(f"no writes are taken: {node.disk_space.full}", Code.DISK_FULL))
-    if (busy_s := node.journal.busy_s) > max(node.options.election_s, limits.DISK_BUSY_S):
+    busy_s = node.journal.busy_s
+    if busy_s > max(node.options.election_s, limits.DISK_BUSY_S, node.disk_speed.overdue_s):
         found.append(Fault(f"the disk has not answered for {busy_s:.1f} s", Code.DISK_STALLED))
     return found
 
@@ -28,7 +30,25 @@ def warnings(node: Node) -> list[str]:
 
     A node whose certificate has expired keeps the connections that it has until it is restarted.
     """
-    return list(node.expiry.warnings)
+    found = (node.disk_speed.warning, clock_warning(node), node.catalog.copy_warning)
+    return [*node.expiry.warnings, *filter(None, found)]
+
+
+def clock_warning(node: Node) -> str:
+    """Return by how much the clock of a group led here is off, "" if none is."""
+    led = [it for it in node.replicas.values() if it.serving and isinstance(it, ShardReplica)]
+    offset_ms, gid = max(((it.clock_offset_ms, it.gid) for it in led), key=_size, default=(0, 0))
+    if abs(offset_ms) < limits.CLOCK_OFF_MS:
+        return ""
+    how, when = ("ahead of", "early") if offset_ms > 0 else ("behind", "late")
+    return (
+        f"the clock of group {gid} is {abs(offset_ms) // 1000} s {how} the wall clocks, so absolute"
+        f" expiry times come so much too {when}: see docs/operations.md, A wrong clock"
+    )
+
+
+def _size(offset: tuple[int, int]) -> int:
+    return abs(offset[0])
 
 
 def unready_reasons(node: Node) -> list[str]:

@@ -10,7 +10,8 @@ from prometheus_client.exposition import generate_latest
 from prometheus_client.metrics_core import Metric
 
 from eraft import IMPL, __version__, limits
-from eraft.node.monitoring import health
+from eraft.node.monitoring import health, last_backup
+from eraft.node.monitoring.cluster_watch import Watch
 from eraft.node.node import Node
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.node.timings import BOUNDS_S, Histogram
@@ -29,8 +30,9 @@ _STORE_COUNTERS = {
 class Exposition:
     """The metrics as text, cached for limits.METRICS_S."""
 
-    def __init__(self, node: Node) -> None:
+    def __init__(self, node: Node, watch: Watch) -> None:
         self._node = node
+        self._watch = watch
         self._text = b""
         self._made_s = -limits.METRICS_S
         self._waiting: list[Callable[[bytes], None]] = []
@@ -43,7 +45,7 @@ class Exposition:
             return
         self._waiting.append(on_done)
         if len(self._waiting) == 1:
-            turn.start(Job(_render(self._node), self._made))
+            turn.start(Job(_render(self._node, self._watch), self._made))
 
     def _made(self, text: bytes) -> None:
         self._text, self._made_s = text, self._node.turn.now_s
@@ -62,20 +64,20 @@ class _Single:
         return [self._family]
 
 
-def _render(node: Node) -> Generator[None, None, bytes]:
+def _render(node: Node, watch: Watch) -> Generator[None, None, bytes]:
     """Return all families as text, one family in each slice."""
     parts = []
-    for family in _families(node):
+    for family in _families(node, watch):
         parts.append(generate_latest(_Single(family)))
         yield
     return b"".join(parts)
 
 
-def _families(node: Node) -> Iterator[Metric]:
+def _families(node: Node, watch: Watch) -> Iterator[Metric]:
     yield from _process(node)
     yield from _clients(node)
     yield from _disk(node)
-    yield from _cluster(node)
+    yield from _cluster(node, watch)
     if len(node.replicas) <= limits.METRICS_GROUPS:
         yield from _groups(node)
 
@@ -191,9 +193,20 @@ def _disk(node: Node) -> Iterator[Metric]:
             yield _gauge(f"store_{name}", f"State store: {name.replace('_', ' ')}.", value)
 
 
-def _cluster(node: Node) -> Iterator[Metric]:
+def _cluster(node: Node, watch: Watch) -> Iterator[Metric]:
     yield _gauge("ailments", "What /health says is wrong.", len(health.faults(node)))
-    yield _gauge("obstacles", "What /ready says is in the way.", len(health.unready_reasons(node)))
+    yield _gauge("obstacles", "What /ready says is in the way.", len(watch.unready_reasons()))
+    shards = [it for it in node.replicas.values() if isinstance(it, ShardReplica) and it.serving]
+    yield _gauge(
+        "clock_offset_seconds",
+        "How far the clock of a group led here is ahead of the wall clocks, at worst.",
+        max((it.clock_offset_ms for it in shards), key=abs, default=0) / 1000,
+    )
+    yield _gauge(
+        "last_backup_seconds",
+        "When the last complete backup began, in Unix time. 0 if none is known.",
+        last_backup.read(node.catalog) / 1000,
+    )
     others = [node_id for node_id in node.table.nodes if node_id != node.node_id]
     connected = sum(node.peers[node_id].connected for node_id in others)
     yield _gauge("table_version", "Version of the config table.", node.table.version)

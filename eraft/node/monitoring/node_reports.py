@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import partial
 from typing import Annotated, Any, NamedTuple
 
 import orjson
@@ -14,7 +15,7 @@ from eraft.node.monitoring import health
 from eraft.node.node import Node
 from eraft.node.peers.node_load import LATENCIES, Latencies
 from eraft.node.table.meta_client import REPORT_ID, encode_answer
-from eraft.schema import U63, array, optional, whole
+from eraft.schema import U32, U63, array, optional, whole
 
 
 def _read_text(value: object, where: str) -> str:
@@ -46,11 +47,21 @@ class GroupText(NamedTuple):
     why: _Text
 
 
+class Commit(NamedTuple):
+    """A group, and its commit index."""
+
+    gid: int
+    commit: int
+
+
 _GroupTexts = Annotated[
     tuple[GroupText, ...], array(schema.Codec(GroupText).read_array, limits.REPORT_TEXTS)
 ]
 _Moves = Annotated[
     tuple[MoveProgress, ...], array(schema.Codec(MoveProgress).read_array, limits.MOVES_OPEN)
+]
+_Commits = Annotated[
+    tuple[Commit, ...], array(schema.Codec(Commit).read_array, limits.TABLE_GROUPS)
 ]
 _Number = Annotated[int | None, optional(whole(0, U63))]
 
@@ -80,14 +91,20 @@ class Report(NamedTuple):
     """The moves to the groups led there."""
     vetoes: _GroupTexts = ()
     """The groups without a leader whose replicas there have refused a vote, and why."""
+    commits: _Commits = ()
+    """Of the groups led there."""
+    reaches: Annotated[tuple[int, ...], array(whole(1, U32), limits.TABLE_NODES)] = ()
+    """The other nodes that are up, as seen from there."""
+    peer: Annotated[str, partial(schema.address, optional=True)] = ""
+    """Its peer address, which the config table may not have yet."""
 
 
 _REPORT = schema.Codec(Report)
 _UNKNOWN = orjson.loads(schema.dumps(Report()._asdict()))
 
 
-def of_node(node: Node, cpu_percent: int | None) -> Report:
-    """Return the report of this node."""
+def of_node(node: Node, cpu_percent: int | None, up: Iterable[int] = ()) -> Report:
+    """Return the report of this node; `up` are the nodes that have answered lately."""
     leading = [it for it in node.replicas.values() if it.serving and it.leading]
     refusing = [(replica.gid, node.disk_space.rejection_reason(replica)) for replica in leading]
     context = node.service.context
@@ -113,6 +130,9 @@ def of_node(node: Node, cpu_percent: int | None) -> Report:
             for move in node.mover.progress()
         ),
         _by_group((replica.gid, replica.role_log.rejection) for replica in node.replicas.values()),
+        tuple(Commit(it.gid, it.raft.commit) for it in node.replicas.values() if it.leading),
+        tuple(it for it in up if it != node.node_id),
+        node.address.peer,
     )
 
 

@@ -196,5 +196,6 @@ def _group(node: Node, replica: Replica, keys: int | None) -> dict[str, Any]:
             }
             for peer in status.peers
         ],
+        "clock_offset_ms": replica.clock_offset_ms if isinstance(replica, ShardReplica) else 0,
         "digest": {"index": noted.index, "digest": f"{noted.digest:08x}"},
     }

@@ -350,6 +350,17 @@ def _badly_placed(state: State) -> Iterator[Problem]:
             balance,
             key=("crowded",),
         )
+    zones = {node_id: node.zone for node_id, node in state.nodes.items()}
+    in_one_zone = [gid for gid, it in stable.items() if advice.vital(it.voters, zones)]
+    if in_one_zone and advice.has_three(zones):
+        yield Problem(
+            Level.RISK,
+            f"{_groups(in_one_zone)} would stop with the loss of one zone.",
+            "Half of the replicas or more are in that zone.",
+            "Spread them",
+            "eraft machine balance",
+            key=("zone",),
+        )
     if alone:
         yield Problem(
             Level.RISK,

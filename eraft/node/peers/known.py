@@ -12,6 +12,8 @@ class Peer:
     connected: bool = False
     refusal: str = ""
     """The reason for which the handshake fails, "" if none is known."""
+    address: str = ""
+    """Its peer address by its own word, "" if it has not told one."""
     full: bool = False
     """Whether its disk is full."""
     leaving: bool = False

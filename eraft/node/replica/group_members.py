@@ -44,6 +44,11 @@ class Members:
         self.nodes = {it.replica_id: it.node_id for it in addresses}
         """The nodes of the members, by replica id."""
 
+    @property
+    def voter_nodes(self) -> list[int]:
+        """The nodes of the members that vote."""
+        return [node for replica, node in self.nodes.items() if self._raft.conf.votes(replica)]
+
     def node_of(self, replica_id: int) -> int:
         """Return the node of a replica of the group, 0 if that is not known."""
         return self.nodes.get(replica_id) or self._issued.get(replica_id, 0)

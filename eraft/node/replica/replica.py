@@ -111,6 +111,10 @@ class Replica:
         self.applying = Applying(self)
         self.leader_known_s = host.turn.now_s
         """When this replica knew a leader last."""
+        self.led_term = hard_state.term
+        """The term of that leader, or that of the start: in a later one, an election has begun."""
+        self.election_waits = False
+        """Whether the next tick does not count for the election timeout."""
         self.proposing: Proposer | None = None
         """None if each write is an entry of its own."""
         self.reads = ReadQueue(self)
@@ -185,9 +189,10 @@ class Replica:
 
     def tick(self) -> None:
         """Advance the election and heartbeat timers, and the deadlines of what waits, by a tick."""
-        self.raft.tick()
+        if not self.election_waits:
+            self.raft.tick()
         if self.raft.leader_id:
-            self.leader_known_s = self.turn.now_s
+            self.leader_known_s, self.led_term = self.turn.now_s, self.raft.term
         self.proposals.expire(self.turn.now_s)
         self.reads.expire(self.turn.now_s)
         self.checks.tick()

@@ -9,7 +9,7 @@ from typing import Any, Protocol
 from eraft import limits
 from eraft._impl import entry_log, resp
 from eraft.node.disk.prefetching import Prefetching
-from eraft.node.peers.clocks import agreed_by
+from eraft.node.peers.clocks import Span, agreed_by
 from eraft.node.peers.gossip import GroupTime
 from eraft.node.replica.disk_space import DiskSpace
 from eraft.node.replica.proposals import Waiter
@@ -151,6 +151,13 @@ class ShardBase(Replica):
         return self._clock.read(self.turn.now_s)
 
     @property
+    def clock_offset_ms(self) -> int:
+        """How far the group's clock is ahead of the wall clocks, 0 if it agrees with them."""
+        now_ms, (earliest_ms, latest_ms) = self.now_ms, self._wall_span()
+        offset_ms = now_ms - min(max(now_ms, earliest_ms), latest_ms)
+        return offset_ms if self._clock.is_set and abs(offset_ms) > limits.CLOCKS_AGREE_MS else 0
+
+    @property
     def group_time(self) -> GroupTime:
         return GroupTime(self.gid, self.now_ms, self._clock.is_set)
 
@@ -163,11 +170,12 @@ class ShardBase(Replica):
         self._clock.lead(clock_ms, self.turn.now_s)
 
     def _steer_clock(self) -> None:
-        turn, host = self.turn, self.host
-        if self._clock.due(turn.now_s):
-            nodes = {*self.members.nodes.values()}
-            span = agreed_by(nodes, host.peers, host.node_id, turn.wall_ms, turn.now_s)
-            self._clock.steer(span, turn.now_s)
+        if self._clock.due(self.turn.now_s):
+            self._clock.steer(self._wall_span(), self.turn.now_s)
+
+    def _wall_span(self) -> Span:
+        turn, host, nodes = self.turn, self.host, {*self.members.nodes.values()}
+        return agreed_by(nodes, host.peers, host.node_id, turn.wall_ms, turn.now_s)
 
     def want_clock(self) -> None:
         if not self.batch.count:

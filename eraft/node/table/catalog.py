@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 from collections import deque
 from collections.abc import Callable, Iterable
+from math import inf
 from typing import Any
 
 import orjson
@@ -71,6 +72,8 @@ class Catalog:
         """The last versions, the newest last, as far as this node has seen them."""
         self.refusal = ""
         """Why the metaserver did not take this node's last registration, "" if it did."""
+        self._copy = "", -inf
+        """The peer address at which a copy of this node has last registered, and when."""
         self._address = address
         self._on_table = on_table
         self._turn = host.turn
@@ -176,6 +179,7 @@ class Catalog:
             before = None
         self.chain.append(table, before)
         known(table)
+        self._notice_copy(table)
         self._members_durable = self._members_durable and table.same_members(self.newest)
         self.newest = table
         self.recent.append(table)
@@ -227,6 +231,25 @@ class Catalog:
             self._on_table(table)
 
     # Registration
+
+    @property
+    def copy_warning(self) -> str:
+        """The warning of a copy of this node that runs, "" if none has registered lately."""
+        where, seen_s = self._copy
+        if self._turn.now_s - seen_s > limits.COPY_WARN_S:
+            return ""
+        return f"a copy of its directory runs at {where}: stop that, or writes can be lost"
+
+    def _notice_copy(self, table: ConfigTable) -> None:
+        """Note if another process has replaced this node's registration, with the same store."""
+        own = self._address
+        other = table.nodes.get(own.node_id, own)
+        was_own = self.newest.nodes.get(own.node_id) == own
+        if was_own and other.store_id == own.store_id and other.peer != own.peer:
+            was_known = bool(self.copy_warning)
+            self._copy = other.peer, self._turn.now_s
+            if not was_known:
+                logger.error("%s", self.copy_warning)
 
     def _register(self) -> None:
         """Tell the metaserver this node's store and addresses until the table has them."""

@@ -75,6 +75,7 @@ def getbit(view: View, key: bytes, offset: int) -> Reply:
     use="RW access update",
     copies=True,
     reaches=lambda key, offset, bit: offset // 8 + 1,
+    differs="costs as much as a SET of the whole value: spread a large bitmap over several keys",
     protocol=2,
 )
 def setbit(data: Data, key: bytes, offset: int, bit: int) -> Reply:

@@ -291,6 +291,7 @@ def msetnx(data: Data, pairs: list[tuple[bytes, bytes]]) -> Reply:
     flags="denyoom fast",
     use="RW insert",
     copies=True,
+    differs="costs as much as a SET of the whole value",
 )
 def append(data: Data, key: bytes, value: bytes) -> Reply:
     head = data.string_head(key)
@@ -312,6 +313,7 @@ def append(data: Data, key: bytes, value: bytes) -> Reply:
     flags="denyoom",
     copies=True,
     reaches=lambda key, offset, value: offset + len(value),
+    differs="costs as much as a SET of the whole value",
 )
 def setrange(data: Data, key: bytes, offset: int, value: bytes) -> Reply:
     """A gap is filled with zeros."""

@@ -4,17 +4,20 @@ Strings without further fields are SETs everywhere. For eraft, all other rows tr
 what they have of types and fields needs no code here. Only for Redis they are translated.
 """
 
+import re
 from typing import Final
 
 from eraft._impl import apply, resp
 from eraft._impl import row_codec as codec
 from eraft.errors import ProtocolError
+from eraft.schema import U63
 from eraft.shardkv.types.value_types import Command, check, fields_of, type_of
 
 RESTORE: Final = b"ERAFT.RESTORE"
 """The command that sets a key to a row: see `eraft.shardkv.commands.copies`."""
 RESTORE_ARGS: Final = 3
 _SHOWN_BYTES = 60
+_TIME: Final = re.compile(rb"[1-9]\d{0,18}")
 
 
 def for_group(key: bytes, row: bytes | None) -> Command:
@@ -60,6 +63,28 @@ def for_redis(commands: bytes) -> bytes:
         else:
             parts.append(payload[start:pos])
     return b"".join(parts)
+
+
+def shifted(commands: bytes, offset_ms: int) -> bytes:
+    """Return commands of `for_backup` with their absolute expiry times later by `offset_ms`."""
+    if not offset_ms:
+        return commands
+    parts: list[bytes] = []
+    payload, pos = bytes(apply.COMMANDS_OFFSET) + commands, apply.COMMANDS_OFFSET
+    while pos < len(payload):
+        args, pos = apply.read_command(payload, pos)
+        if args[0].upper() == RESTORE:
+            _, version, expiry_ms = codec.decode_header(args[2])
+            later_ms = expiry_ms and _later(expiry_ms, offset_ms)
+            args[2] = codec.patch_row(args[2], version, later_ms, 0, b"")
+        elif len(args) == 5 and args[3].upper() == b"PXAT" and _TIME.fullmatch(args[4]):
+            args[4] = b"%d" % _later(int(args[4]), offset_ms)
+        parts.append(_encode(args))
+    return b"".join(parts)
+
+
+def _later(expiry_ms: int, offset_ms: int) -> int:
+    return min(max(expiry_ms + offset_ms, 1), U63)
 
 
 def _made_anew(key: bytes, row: bytes) -> list[Command]:

@@ -237,3 +237,19 @@ async def test_requests_in_a_row_are_answered_in_their_order(node: Node, count: 
         for _ in range(count):
             assert [(await answer(stream))[0] for _ in range(3)] == [200, 200, 404]
         assert await stream.rest() == b""
+
+
+async def test_a_page_of_a_stranger_cannot_read_the_node_by_its_own_name(node: Node) -> None:
+    async with browsing(node) as browser:
+
+        async def status(target: bytes, host: bytes, more: bytes = b"") -> int:
+            stream = await browser.connect()
+            stream.writer.write(b"GET %b HTTP/1.1\r\nHost: %b\r\n%b\r\n" % (target, host, more))
+            return (await answer(stream))[0]
+
+        for host in (b"localhost:1", b"[::1]:80", b"10.0.0.1", b"m1", b"a.b.svc.cluster.local."):
+            assert await status(b"/cluster.json", host) == 200
+        assert await status(b"/cluster.json", b"stranger.example:8379") == 403
+        assert await status(b"/health", b"balancer.example") == 200
+        login = b"Authorization: Basic %b\r\n" % base64.b64encode(b"default:any")
+        assert await status(b"/metrics", b"scraped.example", login) == 200

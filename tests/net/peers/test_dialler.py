@@ -14,6 +14,7 @@ import pytest
 
 from eraft import limits
 from eraft.net.peers.dialler import Dialler
+from eraft.net.ports.lookup import look_up
 
 NAME = "shop1.example"
 
@@ -34,7 +35,7 @@ def hosts(monkeypatch: pytest.MonkeyPatch) -> dict[str, list[str]]:
 
 def test_the_name_is_resolved_for_each_connection(hosts: dict[str, list[str]]) -> None:
     async def main(port: int) -> None:
-        dialler = Dialler()
+        dialler = Dialler(f"{NAME}:{port}")
 
         async def reached() -> str:
             made: list[Any] = []
@@ -43,7 +44,7 @@ def test_the_name_is_resolved_for_each_connection(hosts: dict[str, list[str]]) -
                 def connection_made(self, transport: asyncio.BaseTransport) -> None:
                     made.append(transport)
 
-            await dialler.connect(lambda _: Protocol(), f"{NAME}:{port}", None)
+            await dialler.connect(lambda _: Protocol(), None)
             (transport,) = made
             transport.abort()
             return str(transport.get_extra_info("peername")[0])
@@ -75,10 +76,10 @@ def test_a_slow_name_service_is_asked_once_and_stops_nothing(
         return []
 
     async def main() -> None:
-        dialler = Dialler()
+        dialler = Dialler(f"{NAME}:1")
         for _ in range(3):
             with pytest.raises(TimeoutError, match="has not been resolved in time"):
-                await dialler.connect(lambda _: asyncio.Protocol(), f"{NAME}:1", None)
+                await dialler.connect(lambda _: asyncio.Protocol(), None)
         assert asked == [NAME]
         answers.set()
         dialler.close()
@@ -103,7 +104,7 @@ async def test_a_connection_that_ends_at_once_closes_its_descriptor_only_once() 
 
     with socket.create_server(("127.0.0.1", 0)) as listener:
         address = f"127.0.0.1:{listener.getsockname()[1]}"
-        await Dialler().connect(lambda _: Protocol(), address, None)
+        await Dialler(address).connect(lambda _: Protocol(), None)
         fd = await reused
     gc.collect()
     os.close(fd)
@@ -122,4 +123,22 @@ async def test_a_failed_handshake_makes_no_protocol(answer: bytes, error: type[O
         address = f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         with pytest.raises(error):
-            await Dialler().connect(lambda _: pytest.fail("made"), address, context)
+            await Dialler(address).connect(lambda _: pytest.fail("made"), context)
+
+
+async def test_names_without_an_answer_hold_up_no_other_name(monkeypatch) -> None:
+    answers = threading.Event()
+
+    def getaddrinfo(host: str, *_: Any, **__: Any) -> list[Any]:
+        if host != NAME:
+            answers.wait()
+        return [(socket.AF_INET, socket.SOCK_STREAM, 0, "", ("127.0.0.2", 0))]
+
+    monkeypatch.setattr(socket, "getaddrinfo", getaddrinfo)
+    hanging = [look_up(f"dead{number}.example") for number in range(40)]
+    try:
+        assert await look_up(NAME) == ["127.0.0.2"]
+        assert not any(it.done() for it in hanging)
+    finally:
+        answers.set()
+    await asyncio.gather(*hanging)

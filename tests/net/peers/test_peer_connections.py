@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import errno
 import socket
 from collections import Counter
 from collections.abc import Iterator
@@ -121,3 +122,11 @@ async def test_a_long_frame_waits_until_its_connection_has_the_place_of_its_node
         for stream in streams:
             stream.writer.close()
     assert taken == [(20 * limits.MIB, 0)]
+
+
+async def test_a_connection_that_times_out_logs_no_traceback(node: Node, caplog) -> None:
+    async with serving(node.options()):
+        for error in (OSError(errno.ETIMEDOUT, "timed out"), ValueError("a bug")):
+            context = {"message": "Fatal error on transport", "exception": error}
+            asyncio.get_running_loop().call_exception_handler(context)
+    assert [type(it.exc_info[1]) for it in caplog.records if it.exc_info] == [ValueError]

@@ -12,36 +12,11 @@ from eraft.metaserver.parts import Move
 from eraft.node.inbound import Inbound
 from eraft.node.monitoring import node_reports
 from eraft.node.monitoring.advice import buckets_to_move
-from eraft.node.monitoring.cluster_watch import CpuMeter, Watch
+from eraft.node.monitoring.cluster_watch import CpuMeter
 from eraft.node.monitoring.node_reports import MoveProgress, Report
 from eraft.node.monitoring.problems import Level, Problem
 from eraft.node.peers.node_load import Latencies
-from eraft.types import METASERVER_GID
-from tests.sim.world import World
-
-
-class Watched:
-    """A cluster of three nodes, of which some watch; the others are as those of 040397c."""
-
-    def __init__(self, *node_ids: int) -> None:
-        self.world = World()
-        self.watches = {it: Watch(self.world.nodes[it]) for it in node_ids}
-        self.world.until(lambda: self.world.ready(METASERVER_GID))
-        self.order("JOIN", "1", "1", "2", "3")
-        self.order("OPEN", ticks=100)
-
-    def order(self, *words: str, ticks: int = 0) -> None:
-        leader = self.world.leader(METASERVER_GID)
-        assert self.world.meta(leader, *words).startswith(b"$")
-        self.tick(ticks)
-
-    def tick(self, ticks: int) -> None:
-        for _ in range(ticks):
-            self.world.tick()
-            for node_id, watch in self.watches.items():
-                if node_id in self.world.nodes:
-                    with self.world.acting(node_id):
-                        watch.tick()
+from tests.node.monitoring.watched import Watched
 
 
 def test_nodes_know_each_others_reports_and_faults() -> None:
@@ -70,6 +45,7 @@ def test_nodes_of_other_versions_know_the_fields_of_reports() -> None:
     sent = (
         *("commands_per_s", "latencies", "cpu_percent", "uptime_s", "ailments", "warnings"),
         *("damaged", "quarantined", "refusing", "moves", "vetoes"),
+        *("commits", "reaches", "peer"),
     )
     assert Report._fields == sent
 

@@ -1,0 +1,123 @@
+"""Slow disks: this node's, and those of the others.
+
+A slow disk costs a node its leaderships only if others are better. If all are slow, as on shared
+storage, the leaders stay, and elections wait as long as votes need to become durable.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Collection
+
+from eraft import limits
+from eraft.node.disk.journal import Journal
+from eraft.node.peers.gossip import Gossip
+from eraft.node.peers.known import Peers
+from eraft.node.turn import Turn
+
+logger = logging.getLogger("eraft.node")
+
+_BETTER = 4
+"""A disk is better if it is so many times as fast. Announcements may be too low by half."""
+_SYNCS_PER_ELECTION = 4
+"""The votes of the candidate and of a voter, each behind a record that is under way."""
+
+
+class DiskSpeed:
+    """The time that a sync takes on each node."""
+
+    def __init__(self, node_id: int, turn: Turn, journal: Journal, peers: Peers, gossip: Gossip):
+        self.own_s = 0.0
+        """The time of a sync on this node, 0 unless it is slow."""
+        self.warning = ""
+        """Set once syncs have been slow for limits.SLOW_DISK_S."""
+        self.slow: set[int] = set()
+        """The nodes whose syncs are slow, this one included."""
+        self.away: set[int] = set()
+        """The nodes that do not answer: whatever their disks are, they cannot lead."""
+        self._node_id = node_id
+        self._turn = turn
+        self._journal = journal
+        self._peers = peers
+        self._gossip = gossip
+        self._seen = 0, 0.0
+        """The number of all syncs at the last measurement, and the sum of their times."""
+        self._last_s = 0.0
+        """The mean time of the syncs that ended between the last two measurements with any."""
+        self._steady_s = 0.0
+        """The lesser of the last two such means: a single stall does not make a disk slow."""
+        self._synced_s = self._fast_s = turn.now_s
+        """When the last sync ended, and when the last one did that left the disk fast."""
+        self._told_s = 0.0
+        """The last `own_s` that was announced at once."""
+        self._sync_s: dict[int, float] = {}
+        """By node: the time of a sync, 0 if it has had none lately."""
+
+    def measure(self) -> None:
+        """Look at the last syncs and at the announcements of the others; call it at each tick."""
+        now_s = self._turn.now_s
+        self._take_syncs(now_s)
+        own_s = max(self._steady_s, self._journal.busy_s)
+        self.own_s = own_s if own_s >= limits.SLOW_SYNC_S else 0.0
+        # The leaders have to hear of it before they take their own disks for the only slow ones.
+        if self.own_s > 2 * self._told_s:
+            self._told_s = self.own_s
+            self._gossip.announce_soon()
+            if self._journal.busy_s > max(limits.SLOW_DISK_S, self.overdue_s):
+                logger.warning("the log has been waiting for the disk for %.0f s", own_s)
+        self._told_s = min(self._told_s, self.own_s)
+        heard_s, peers = now_s - limits.LEAD_STALE_S, self._peers
+        self.away = {
+            it for it, peer in peers.items() if not peer.connected or peer.heard_s < heard_s
+        }
+        self._sync_s = {it: peers[it].stats.sync_us / 1e6 for it in peers if it not in self.away}
+        self._sync_s[self._node_id] = self.own_s
+        self.slow = {it for it, sync_s in self._sync_s.items() if sync_s >= limits.SLOW_SYNC_S}
+
+    def _take_syncs(self, now_s: float) -> None:
+        syncs = self._turn.timings.log_syncs
+        count, sum_s = self._seen
+        if syncs.sum_s != sum_s:
+            self._seen = sum(syncs.counts), syncs.sum_s
+            mean_s = (syncs.sum_s - sum_s) / (self._seen[0] - count)
+            if self._steady_s < limits.SLOW_SYNC_S:
+                self._fast_s = now_s
+            self._steady_s, self._last_s, self._synced_s = min(self._last_s, mean_s), mean_s, now_s
+        elif now_s - self._synced_s > limits.SLOW_SYNC_KEPT_S:
+            self._steady_s = self._last_s = 0.0
+        self._warn(
+            self._steady_s >= limits.SLOW_SYNC_S
+            and self._synced_s - self._fast_s >= limits.SLOW_DISK_S
+        )
+
+    def _warn(self, is_slow: bool) -> None:
+        if is_slow and not self.warning:
+            self.warning = f"the disk is slow: a sync takes {self._steady_s * 1000:.0f} ms"
+            logger.warning("%s", self.warning)
+        elif self.warning and not is_slow:
+            self.warning = ""
+            logger.info("the disk is no longer slow")
+
+    @property
+    def overdue_s(self) -> float:
+        """After this time a sync has stalled, and is not just as slow as the last ones."""
+        return _BETTER * self._steady_s
+
+    def is_better(self, node_id: int, sync_s: float) -> bool:
+        """Return whether a node's disk is much faster than one that needs `sync_s`."""
+        return node_id not in self.away and _BETTER * self._sync_s.get(node_id, 0.0) <= sync_s
+
+    def most_are_better(self, voters: Collection[int], sync_s: float) -> bool:
+        """Return whether the other nodes of a group would be faster without this one."""
+        others = [it for it in voters if it != self._node_id]
+        return 2 * sum(self.is_better(it, sync_s) for it in others) > len(others)
+
+    def election_s(self, voters: Collection[int]) -> float:
+        """Return the time that the disks of a candidate here and of a quorum add to an election."""
+        others_s = sorted(
+            self._sync_s[it] if it in self.slow else 0.0
+            for it in voters
+            if it != self._node_id and it not in self.away
+        )
+        needed_s = max([self.own_s, *others_s[: len(voters) // 2]])
+        return _SYNCS_PER_ELECTION * min(needed_s, limits.LONGEST_SYNC_S)

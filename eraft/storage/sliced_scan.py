@@ -1,0 +1,143 @@
+"""Scans of RocksDB that can pause, however many tombstones they cross.
+
+An iterator skips tombstones within one call, which takes a second for millions. It can be told to
+give up after some, but then does not say where it is. So this scan narrows the iterator's upper
+bound to a window with fewer tombstones, and crosses them window by window.
+"""
+
+import ctypes
+from collections.abc import Callable, Generator, Iterator
+from typing import Final, TypeAlias
+
+from rocksdict import RdictIter, ReadOptions
+
+from eraft import limits
+from eraft.errors import StorageError
+
+Step: TypeAlias = tuple[bytes, bytes | None]
+"""A key and its row. With None it is a chance to pause: all rows before that key have come."""
+
+_BOUND_BYTES: Final = 32
+_BITS: Final = 8 * _BOUND_BYTES
+_GAVE_UP: Final = "Too many internal keys skipped"
+_STREAK: Final = 4
+"""After so many changes of a window's width in one direction, the width is searched anew."""
+
+
+class _Window:
+    """The width of the next window, as a power of two: a binary search, then steps of one."""
+
+    def __init__(self) -> None:
+        self.bits = _BITS
+        self._step = 1
+        self._streak = 1 - _STREAK  # the first run of tombstones begins a search
+
+    @property
+    def is_settled(self) -> bool:
+        """Whether the width fits the tombstones, so that a window crosses many of them."""
+        return self._step == 1
+
+    def change(self, direction: int) -> None:
+        """Widen with 1, after a window was crossed; narrow with -1, if it had too many."""
+        if self.is_settled:
+            self._streak = direction + (self._streak if self._streak * direction > 0 else 0)
+        if abs(self._streak) == _STREAK:
+            self._streak, self._step = 0, _BITS
+        self._step = max(self._step // 2, 1)
+        self.bits = min(max(self.bits + direction * self._step, 0), _BITS)
+
+
+class SlicedScan:
+    """The rows of a range as they were when the scan was made, with chances to pause.
+
+    It pins files and memory of the database until it is closed.
+    """
+
+    def __init__(
+        self,
+        iterate: Callable[[ReadOptions], RdictIter],
+        options: ReadOptions,
+        span: tuple[bytes, bytes],
+        clock: Callable[[], float],
+        path: str,
+    ) -> None:
+        """`iterate` makes an iterator with `options`; nothing is written between two calls."""
+        self._start, self._end = span
+        self._clock = clock
+        self._path = path
+        self._bound = bytes(_BOUND_BYTES)
+        """The upper bound of both iterators. It is changed in place: rocksdict lends its bytes to
+        RocksDB, which reads them anew at each seek. A new iterator would see another moment."""
+        options.set_iterate_upper_bound(self._bound)
+        unlimited = iterate(options)
+        options.set_max_skippable_internal_keys(limits.SCAN_TOMBSTONES)
+        self._iterators = [iterate(options), unlimited]
+        self._steps = self._walk(self._start)
+
+    def __iter__(self) -> Iterator[Step]:
+        return self._steps
+
+    def __next__(self) -> Step:
+        return next(self._steps)
+
+    def seek(self, key: bytes) -> None:
+        """Continue with the first row at or after the key, also after the end."""
+        if not self._iterators:
+            raise StorageError(f"{self._path}: the snapshot is closed")
+        self._steps = self._walk(max(key, self._start))
+
+    def close(self) -> None:
+        """Release what is pinned; the scan is exhausted afterwards."""
+        self._steps.close()
+        self._iterators = []
+
+    def _walk(self, start: bytes) -> Generator[Step, None, None]:
+        """Yield the rows, and a pause after each limits.SCAN_SLICE_S that was spent on them."""
+        clock, spent_s = self._clock, 0.0
+        began_s = clock()
+        for step in self._cross(start):
+            spent_s += clock() - began_s
+            # A pause always comes with progress, so callers may begin a new scan at its key.
+            if spent_s >= limits.SCAN_SLICE_S and step[0] > start:
+                start, spent_s = step[0], 0.0
+                yield start, None
+            if step[1] is not None:
+                yield step
+            began_s = clock()
+
+    def _cross(self, start: bytes) -> Iterator[Step]:
+        """Yield the rows, and the ends of windows."""
+        window, end = _Window(), self._end
+        last = min(_number(end) + 1, (1 << _BITS) - 1)
+        while start < end:
+            number = min(_number(start) + (1 << window.bits), last)
+            bound = number.to_bytes(_BOUND_BYTES, "big")
+            ctypes.memmove(ctypes.c_char_p(self._bound), bound, _BOUND_BYTES)
+            # No bound separates keys that have a longer common prefix.
+            rows = self._iterators[0 if window.bits else 1]
+            key = None
+            try:
+                rows.seek(start)
+                while rows.valid():
+                    if (key := rows.key()) >= end:
+                        return
+                    yield key, rows.value()
+                    rows.next()
+                rows.status()
+            except Exception as error:
+                if _GAVE_UP not in str(error):
+                    raise StorageError(f"{self._path}: cannot scan: {error}") from error
+                start = start if key is None else key + b"\0"
+                window.change(-1)
+                continue
+            if number == last:
+                return
+            start = bound
+            if start < end and (window.is_settled or not window.bits):
+                yield start, None
+            window.change(1)
+
+
+def _number(key: bytes) -> int:
+    """Return the beginning of a key as a number, in the order of the keys."""
+    return int.from_bytes(key[:_BOUND_BYTES].ljust(_BOUND_BYTES, b"\0"), "big")

@@ -1,0 +1,116 @@
+"""Deleted rows give their disk space back."""
+
+import os
+from pathlib import Path
+
+import pytest
+
+from eraft import limits
+from eraft.storage.garbage import Garbage, Usage
+from eraft.storage.rocks import RocksStore
+
+ROOM = 1 << 40
+
+
+def size_bytes(store: RocksStore) -> int:
+    stats = store.stats()
+    return stats["files_bytes"] + stats["blob_files_bytes"]
+
+
+def filled(path: Path, count: int, value_bytes: int) -> tuple[RocksStore, list[bytes]]:
+    store = RocksStore(str(path), write_buffer_bytes=256 * limits.KIB)
+    keys = [os.urandom(8) for _ in range(count)]
+    step = count // 12
+    for first in range(0, count, step):
+        store.write(dict.fromkeys(keys[first : first + step], bytes(value_bytes)))
+        store.flush()
+    return store, keys
+
+
+def compacts(store: RocksStore, free_bytes: int = ROOM) -> bool:
+    store.plan_compaction(free_bytes)
+    is_due = bool(store.garbage.pieces)
+    while store.wants_compaction:
+        store.compact()
+        store.plan_compaction(free_bytes)
+    return is_due
+
+
+@pytest.mark.parametrize("value_bytes", [1024, 64 * 1024], ids=["tables", "blobs"])
+@pytest.mark.parametrize("restart", [False, True], ids=["running", "restarted"])
+def test_four_fifths_come_back(
+    tmp_path: Path, value_bytes: int, restart: bool, monkeypatch
+) -> None:
+    monkeypatch.setattr(limits, "GARBAGE_BYTES", limits.MIB)
+    store, keys = filled(tmp_path, 15 * limits.MIB // value_bytes, value_bytes)
+    before_bytes = size_bytes(store)
+    store.garbage.count_large_rows(len(keys))
+    store.write({key: None for number, key in enumerate(keys) if number % 10})
+    store.garbage.count_large_rows(len(keys) // 10)
+    if restart:
+        store.close()
+        store = RocksStore(str(tmp_path))
+    assert compacts(store)
+    assert size_bytes(store) < before_bytes / 5
+    assert [key for key, _ in store.scan(b"", b"\xff" * 9)] == sorted(keys[::10])
+    assert not compacts(store)
+    store.close()
+
+
+def test_few_deletions_count_only_on_a_full_disk_or_by_request(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(limits, "GARBAGE_BYTES", 1)
+    store, keys = filled(tmp_path, 1200, 1024)
+    store.write(dict.fromkeys(keys[::10]))
+    assert not compacts(store)
+    assert compacts(store, free_bytes=1000)
+    store.request_compaction()
+    assert compacts(store)
+    store.close()
+
+
+def test_a_few_large_rows_among_many_small_ones_count_by_their_size(tmp_path: Path) -> None:
+    store, _ = filled(tmp_path, 1200, 10)
+    large = [b"large %d" % number for number in range(10)]
+    store.write(dict.fromkeys(large, bytes(limits.MIB)))
+    store.flush()
+    store.garbage.count_large_rows(10)
+    store.write(dict.fromkeys(large))
+    store.garbage.count_large_rows(0)
+    assert compacts(store)
+    assert size_bytes(store) < limits.MIB
+    store.close()
+
+
+def test_deleted_small_rows_do_not_rewrite_the_large_ones(tmp_path: Path) -> None:
+    store, _ = filled(tmp_path, 24, limits.MIB)
+    store.garbage.count_large_rows(24)
+    store.write({b"lock %d" % number: None for number in range(1000)})
+    store.garbage.count_large_rows(24)
+    assert not compacts(store)
+    store.close()
+
+
+def test_with_little_room_blobs_are_copied_in_several_sweeps(tmp_path: Path) -> None:
+    store, keys = filled(tmp_path, 480, 64 * limits.KIB)
+    store.garbage.count_large_rows(None)
+    store.write(dict.fromkeys(keys[::2]))
+    store.garbage.count_large_rows(None)
+    store.plan_compaction(8 * limits.MIB)
+    shares = []
+    while store.wants_compaction:
+        shares.append(store.garbage.blob_share)
+        store.compact()
+        store.plan_compaction(8 * limits.MIB)
+    assert max(shares) < 0.3
+    assert size_bytes(store) < 15 * limits.MIB + limits.GARBAGE_BYTES + limits.MIB
+    store.close()
+
+
+def test_blobs_are_not_copied_again_if_that_has_not_helped() -> None:
+    garbage = Garbage([])
+    usage = Usage([], 100 * limits.MIB, 50 * limits.MIB, ROOM)
+    garbage.requested = True
+    for is_due in (True, True, False):
+        garbage.plan(usage, limits.MIB, 0.25)
+        assert bool(garbage.pieces) == is_due
+        garbage.pieces.clear()
