@@ -71,7 +71,26 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "one of 100 writes to the log of {{ $labels.instance }} takes longer than 0.1 s"
-          description: Every write of clients waits for the disks of a majority. A disk that does not answer for 0.5 s costs the node its leaderships.
+          description: Every write of clients waits for the disks of a majority. A node transfers its leaderships if the disks of the others are much faster.
+
+      - alert: EraftClockOff
+        expr: abs(eraft_clock_offset_seconds) > 5
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "the clock of a group on {{ $labels.instance }} is off by {{ $value | humanizeDuration }}"
+          description: Keys with an absolute expiry time expire too early or too late. See A wrong clock in docs/operations.md.
+
+      - alert: EraftBackupOld
+        # For daily backups. A cluster that has never had one is left alone.
+        expr: |
+          0 < max by (cluster, exported_cluster) (
+            eraft_last_backup_seconds * on (job, instance) group_left (cluster, exported_cluster) eraft_build_info
+          ) < time() - 26 * 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "the last backup of cluster {{ $labels.cluster }} is of {{ $value | humanizeTimestamp }}"
+          description: "`journalctl -u eraft-backup` says why, on the machine that makes them."
 
       - alert: EraftLeadersChange
         # More than two for each replica. An upgrade, which restarts all nodes, has about one. Nodes that

@@ -138,3 +138,23 @@ tests:
         eval_time: 20m
         exp_samples:
           - {labels: '{alertname="EraftClusterDown", cluster="shop:1"}', value: 1}
+
+  - name: a wrong clock, and backups that have ceased in one of three clusters
+    interval: 1m
+    input_series:
+      - {series: 'eraft_build_info{job="eraft", instance="a", cluster="old"}', values: 1x1700}
+      - {series: 'eraft_build_info{job="eraft", instance="b", cluster="new"}', values: 1x1700}
+      - {series: 'eraft_build_info{job="eraft", instance="c", cluster="new"}', values: 1x1700}
+      - {series: 'eraft_build_info{job="eraft", instance="d", cluster="none"}', values: 1x1700}
+      - {series: 'eraft_last_backup_seconds{job="eraft", instance="a"}', values: 1x1700}
+      - {series: 'eraft_last_backup_seconds{job="eraft", instance="b"}', values: 1x1700}
+      - {series: 'eraft_last_backup_seconds{job="eraft", instance="c"}', values: 0+60x1700}
+      - {series: 'eraft_last_backup_seconds{job="eraft", instance="d"}', values: 0x1700}
+      - {series: 'eraft_clock_offset_seconds{job="eraft", instance="a"}', values: -7200x1700}
+      - {series: 'eraft_clock_offset_seconds{job="eraft", instance="b"}', values: 2x1700}
+    promql_expr_test:
+      - expr: 'count by (alertname, cluster, instance) (ALERTS{alertstate="firing"})'
+        eval_time: 27h
+        exp_samples:
+          - {labels: '{alertname="EraftClockOff", instance="a"}', value: 1}
+          - {labels: '{alertname="EraftBackupOld", cluster="old"}', value: 1}

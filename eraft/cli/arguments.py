@@ -5,8 +5,9 @@ from __future__ import annotations
 import argparse
 import contextlib
 import signal
+import sys
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING, Any, TypeAlias
 
 from eraft.cli import output
 from eraft.errors import EraftError
@@ -55,8 +56,37 @@ class _Formatter(argparse.RawDescriptionHelpFormatter):
         super().__init__(prog, max_help_position=32, width=100)
 
 
+class _Store(argparse.Action):
+    """Stores an argument. The lists of a repeated flag are joined; other values get a warning."""
+
+    _given: tuple[argparse.Namespace, Any] | None = None
+
+    def __call__(
+        self,
+        parser: argparse.ArgumentParser,
+        namespace: argparse.Namespace,
+        values: Any,
+        option_string: str | None = None,
+    ) -> None:
+        if self._given is not None and self._given[0] is namespace:
+            before = self._given[1]
+            if self.nargs in ("+", "*"):
+                values = before + values
+            elif values != before:
+                print(f"eraft: {option_string} is repeated: only the last counts", file=sys.stderr)
+        self._given = namespace, values
+        setattr(namespace, self.dest, values)
+
+
 class Parser(argparse.ArgumentParser):
-    """A parser whose exit status after a failed write is the same in all Python versions."""
+    """A parser that drops no flag silently.
+
+    Its exit status after a failed write is the same in all Python versions.
+    """
+
+    def __init__(self, **options: Any) -> None:
+        super().__init__(**options)
+        self.register("action", None, _Store)
 
     def _print_message(self, message: str, file: SupportsWrite[str] | None = None) -> None:
         try:

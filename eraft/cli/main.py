@@ -29,7 +29,7 @@ How Raft works:              eraft learn
 
 def build_parser() -> argparse.ArgumentParser:
     # Each module defers its expensive imports until its command runs.
-    from eraft.cli import credentials, init, serve, upgrade
+    from eraft.cli import compact, credentials, init, serve, upgrade
     from eraft.cli.benchmark import bench_command
     from eraft.cli.certificates import certs_command
     from eraft.cli.demo import demo_command
@@ -65,6 +65,7 @@ def build_parser() -> argparse.ArgumentParser:
         upgrade,
         backups,
         transfer,
+        compact,
         recover_groups,
         bench_command,
         demo_command,

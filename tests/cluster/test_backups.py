@@ -7,12 +7,17 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
+from urllib.request import urlopen
 
 import pytest
+from redis import Redis
 
 from eraft._impl import hashing
 from eraft.cli import admin
+from eraft.cli.backups import archive
+from eraft.cli.backups.command_reader import BEGIN_MARK, END_MARK
 from eraft.cli.backups.group_copies import moves_held
+from eraft.cli.local_cluster.free_ports import choose_base_port
 from eraft.cli.nodes import Nodes
 from tests.cli.local import ERAFT, WAIT_S, eraft, wait_until
 from tests.cluster.nodes import Cluster, running
@@ -138,7 +143,7 @@ def test_keys_go_to_redis_and_come_back(cluster: Cluster, tmp_path: Path) -> Non
         with (tmp_path / "all.resp").open("rb") as file:
             words = ["redis-cli", "-p", str(redis.port), "--pipe"]
             piped = subprocess.run(words, stdin=file, capture_output=True, text=True, check=True)
-        assert "errors: 0, replies: 300" in piped.stdout
+        assert "errors: 0, replies: 302" in piped.stdout
         client.flushall()
         redis.execute(b"RPUSH", b"list", b"a")
         result = eraft("import", f"redis://127.0.0.1:{redis.port}", "--node", node)
@@ -172,7 +177,7 @@ def test_an_exported_file_can_be_loaded_again_and_again(cluster: Cluster, export
             assert 400 < client.ttl(b"\xff\r\n297") <= 500
             assert client.ttl(b"\xff\r\n298") == -1
             assert client.get("large") == bytes(5_000_000)
-    exported.write_bytes(exported.read_bytes()[:-1])
+    exported.write_bytes(exported.read_bytes()[: -1 - len(END_MARK)])
     result = eraft("import", exported, "--node", node)
     assert result.returncode == 2
     assert "this command is not complete: the end is missing; 299 keys are loaded" in result.stderr
@@ -203,7 +208,7 @@ def test_an_export_whose_reader_has_seen_enough_ends_silently(cluster: Cluster) 
     with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
         assert process.stdout is not None
         assert process.stderr is not None
-        assert process.stdout.read(4) == b"*3\r\n"
+        assert process.stdout.read(4) == b"*2\r\n"
         process.stdout.close()
         assert process.stderr.read() == b""
         assert process.wait() == 1
@@ -236,3 +241,81 @@ def test_a_backup_waits_for_buckets_on_their_way(cluster: Cluster) -> None:
     finally:
         ok("meta", "rate", "0", "--node", node)
         ok("meta", "move", owner, bucket, "--wait", "--node", node)
+
+
+def test_an_export_that_is_empty_or_cut_between_commands_is_no_success(
+    cluster: Cluster, tmp_path: Path
+) -> None:
+    node, file = cluster.node("n1")["admin"], tmp_path / "keys.resp"
+    one = admin.encode("SET", "a", "b")
+    for data, status, message in (
+        (b"", 2, "is empty"),
+        (BEGIN_MARK + one, 2, "the export is not complete"),
+        (one, 0, "has no end mark"),
+    ):
+        file.write_bytes(data)
+        result = eraft("import", file, "--node", node)
+        assert (result.returncode, message in result.stderr) == (status, True), result.stderr
+
+
+def test_a_backup_is_one_stream_that_is_checked_to_its_end(
+    cluster: Cluster, empty: Cluster
+) -> None:
+    def piped(operation: str, data: bytes, *words: str) -> subprocess.CompletedProcess[bytes]:
+        command = [*ERAFT, "backup", operation, "-", *words]
+        return subprocess.run(command, input=data, capture_output=True, check=False)
+
+    with cluster.client() as client:
+        client.flushall()
+        for number in range(30):
+            client.set(f"key{number}", "value" * 10_000, ex=1000)
+    made = piped("create", b"", "--node", cluster.node("n1")["admin"])
+    assert (made.returncode, b"30 keys" in made.stderr) == (0, True), made.stderr
+    target = ("--node", empty.node("n1")["admin"])
+    assert b"are not as they were" in piped("verify", made.stdout.replace(b"key7", b"kex7")).stderr
+    cut = piped("restore", made.stdout[: len(made.stdout) // 2], *target)
+    assert (cut.returncode, b"serves nobody" in cut.stderr) == (2, True), cut.stderr
+    assert b"30 keys are restored" in piped("restore", made.stdout, *target).stdout
+    with empty.client() as restored:
+        assert restored.get("key7") == "value" * 10_000
+        assert restored.ttl("key7") > 800
+
+
+def test_only_the_newest_backups_are_kept(cluster: Cluster, tmp_path: Path) -> None:
+    unfinished = tmp_path / "20000101T000000.000Z"
+    unfinished.mkdir()
+    words = ("backup", "create", tmp_path, "--keep", 2, "--node", cluster.node("n1")["admin"])
+    made = [Path(ok(*words).partition(":")[0]) for _ in range(3)]
+    assert sorted(tmp_path.iterdir()) == [unfinished, *made[1:]]
+    assert f"the newest is {made[-1]}" in eraft("backup", "verify", tmp_path).stderr
+    with urlopen(f"http://{cluster.node('n2')['http']}/metrics") as page:
+        (line,) = [it for it in page if it.startswith(b"eraft_last_backup_seconds")]
+    assert float(line.split()[1]) == archive.read(made[-1]).began_ms / 1000
+
+
+@pytest.mark.skipif(SERVER is None, reason="redis-server is not installed")
+def test_an_import_names_the_databases_and_functions_that_it_leaves(
+    cluster: Cluster, tmp_path: Path
+) -> None:
+    node, socket_path = cluster.node("n1")["admin"], str(tmp_path / "redis")
+    port = choose_base_port(1)
+    words = [SERVER, "--bind", "127.0.0.1", "--port", str(port), "--unixsocket", socket_path]
+    with subprocess.Popen(
+        [*words, "--save", ""], cwd=tmp_path, stdout=subprocess.DEVNULL
+    ) as server:
+        try:
+            wait_until(Path(socket_path).exists, "Redis listens")
+            with Redis(port=port, db=3) as source:
+                source.set("third", "3")
+                source.function_load(LIBRARY.replace("read", "left"))
+                result = eraft("import", f"redis://127.0.0.1:{port}", "--node", node)
+                assert result.returncode == 1
+                assert "1 keys in database 3" in result.stderr
+                assert "the functions of lefting" in result.stderr
+                source.function_flush()
+            for end in ("/3", "?db=3"):
+                assert "1 strings" in ok("import", f"redis://127.0.0.1:{port}{end}", "--node", node)
+        finally:
+            server.kill()
+    with cluster.client() as client:
+        assert client.get("third") == "3"

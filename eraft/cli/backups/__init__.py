@@ -1,7 +1,8 @@
 """Backup, restore, export and import.
 
 Start with `backup_command.py` and `transfer.py`. A backup is a directory (`archive.py`) with the
-keys of each group as commands. `group_copies.py` gets them from the groups' leaders, and
-`command_reader.py` reads them. `command_sender.py` sends commands to a cluster: those of a backup
-(`restoring.py`), of an exported file, or of another database (`redis_import.py`).
+keys of each group as commands, or a stream (`stream.py`). `group_copies.py` gets them from the
+groups' leaders, and `command_reader.py` reads them. `command_sender.py` sends commands to a
+cluster: those of a backup (`restoring.py`), of an exported file, or of another database
+(`redis_import.py`).
 """

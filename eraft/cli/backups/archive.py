@@ -28,8 +28,8 @@ from eraft.storage.log_files import names_in
 from eraft.types import BUCKETS
 
 FORMAT: Final = 1
-_FILE: Final = "manifest.json"
-_USERS: Final = "users.json"
+MANIFEST: Final = "manifest.json"
+USERS: Final = "users.json"
 
 
 def _read_range(value: object, where: str) -> tuple[int, int]:
@@ -86,7 +86,7 @@ class Manifest:
         return sum(part.size_bytes for part in self.parts)
 
 
-_MANIFEST: Final = schema.Codec(Manifest)
+_CODEC: Final = schema.Codec(Manifest)
 
 
 @contextmanager
@@ -110,15 +110,25 @@ def prepared(directory: Path) -> Iterator[None]:
 
 
 def write(directory: Path, manifest: Manifest, accounts: Accounts | None) -> Manifest:
-    """Complete a backup whose parts are written."""
+    """Complete a backup in a directory whose parts are written."""
+
+    def add(name: str, data: bytes) -> None:
+        replace_file(directory / name, data, 0o600 if name == USERS else 0o666)
+
+    return complete(add, manifest, accounts)
+
+
+def complete(
+    add: Callable[[str, bytes], None], manifest: Manifest, accounts: Accounts | None
+) -> Manifest:
+    """Call `add` with the name and the contents of each file that follows the parts."""
     if accounts is not None:
         body = accounts.to_json()
-        replace_file(directory / _USERS, body, 0o600)
+        add(USERS, body)
         manifest = replace(manifest, users_sha256=hashlib.sha256(body).hexdigest())
     manifest = replace(manifest, eraft=__version__)
     form = {"format": FORMAT, **asdict(manifest)}
-    text = orjson.dumps(form, option=orjson.OPT_INDENT_2 | orjson.OPT_APPEND_NEWLINE)
-    replace_file(directory / _FILE, text)
+    add(MANIFEST, orjson.dumps(form, option=orjson.OPT_INDENT_2 | orjson.OPT_APPEND_NEWLINE))
     return manifest
 
 
@@ -129,13 +139,18 @@ def private(path: str, flags: int) -> int:
 
 def read(directory: Path) -> Manifest:
     """Return the manifest of a complete backup; Damaged if there is none."""
-    path = directory / _FILE
+    path = directory / MANIFEST
     try:
         text = text_files.as_utf8(path.read_bytes())
     except FileNotFoundError:
-        raise Damaged(f"{directory} has no {_FILE}: it is no backup, or not complete") from None
+        raise Damaged(f"{directory} has no {MANIFEST}: it is no backup, or not complete") from None
     except OSError as error:
         raise Damaged(f"{path}: {error.strerror}") from error
+    return parse(text, str(path))
+
+
+def parse(text: bytes, path: str) -> Manifest:
+    """Return the manifest in the contents of a file."""
     try:
         form = schema.mapping(schema.document(text, "manifest"), "manifest")
         version = schema.integer(form.pop("format", None), "format", 1, schema.U63)
@@ -144,7 +159,7 @@ def read(directory: Path) -> Manifest:
                 f"{path} has format {version}, this program knows {FORMAT}: take the newer eraft"
                 f" {form.get('eraft')} that has made it"
             )
-        manifest = _MANIFEST.read(form, "manifest")
+        manifest = _CODEC.read(form, "manifest")
     except ProtocolError as error:
         raise Damaged(f"{path} is damaged: {error}") from error
     check_buckets({part.gid: part.buckets for part in manifest.parts})
@@ -167,11 +182,16 @@ def check_buckets(buckets: Mapping[int, Iterable[Sequence[int]]]) -> None:
 
 def users(directory: Path, manifest: Manifest) -> Accounts | None:
     """Return the users and the libraries of a backup, None if it has none."""
+    path = directory / USERS
+    return parse_users(path.read_bytes, manifest, str(path))
+
+
+def parse_users(load: Callable[[], bytes], manifest: Manifest, path: str) -> Accounts | None:
+    """Return the users in the file that `load` reads, None if the manifest names none."""
     if not manifest.users_sha256:
         return None
-    path = directory / _USERS
     try:
-        body = path.read_bytes()
+        body = load()
     except OSError as error:
         raise Damaged(f"{path}: {error.strerror}") from error
     if hashlib.sha256(body).hexdigest() != manifest.users_sha256:
@@ -211,3 +231,17 @@ def commands(
     if (size_bytes, keys, digest.hexdigest()) != (part.size_bytes, part.keys, part.sha256):
         raise Damaged(f"{path} is not as it was written: {size_bytes} bytes with {keys} keys")
     yield last
+
+
+class Reader:
+    """A backup in a directory, which can be read again and again."""
+
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
+        self.manifest = read(directory)
+        self.accounts = users(directory, self.manifest)
+
+    def commands(self, on_read: Callable[[int], None]) -> Iterator[list[Command]]:
+        """Yield the commands of all parts in batches."""
+        for part in self.manifest.parts:
+            yield from commands(self._directory, part, on_read)

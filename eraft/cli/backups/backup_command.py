@@ -3,36 +3,57 @@
 from __future__ import annotations
 
 import argparse
+import sys
 import time
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
-from eraft.cli import progress_line
-from eraft.cli.arguments import Commands, add_command, if_interrupted, interruptible, positive
-from eraft.cli.backups import archive, group_copies, restoring
-from eraft.cli.backups.archive import Manifest
+from eraft.cli import admin, progress_line
+from eraft.cli.arguments import (
+    CommandFailed,
+    Commands,
+    add_command,
+    if_interrupted,
+    interruptible,
+    positive,
+)
+from eraft.cli.backups import archive, group_copies, restoring, retention, stream
+from eraft.cli.backups.archive import Manifest, Part
+from eraft.cli.backups.command_reader import Damaged
 from eraft.cli.backups.meter import Meter
 from eraft.cli.files import text_files
-from eraft.cli.nodes import add_nodes, all_nodes
+from eraft.cli.nodes import Nodes, add_nodes, all_nodes
+from eraft.errors import ConfigError, EraftError
 from eraft.metaserver.users import Accounts
 
 TEXT = """
 A backup is a directory with all keys, functions and users of a cluster. It is made while
 clients read and write: each group's keys are as of one moment. Buckets do not move meanwhile.
+With - in place of DIR it is one stream, on standard output or standard input.
 """
 EXAMPLES = """
   eraft backup create /backups/monday --node 10.0.0.1:26379
   eraft backup verify /backups/monday
   eraft backup restore /backups/monday --node 10.1.0.1:26379
+  eraft backup create /backups --keep 7 --node 10.0.0.1:26379
+  eraft backup create - --node 10.0.0.1:26379 | aws s3 cp - s3://bucket/monday.tar
+  aws s3 cp s3://bucket/monday.tar - | eraft backup restore - --node 10.1.0.1:26379
 """
 CREATE_TEXT = """
-Writes a backup to DIR on this machine; the keys come from the nodes' admin ports. DIR
-must be missing or empty. An interrupted backup has no manifest.json, and is none.
+Writes a backup to DIR on this machine, or with - to standard output; the keys come from the
+nodes' admin ports. Without --keep, DIR must be missing or empty. An interrupted backup has no
+manifest.json, and is none.
 """
 RESTORE_TEXT = """
 Brings a backup into an empty cluster, which may have other groups and nodes than the
 one that it is of. Until all is there, the cluster serves nobody else. If the command is
-interrupted, that stays so; when it is given again, it begins anew.
+interrupted, that stays so; when it is given again, it begins anew. A directory is verified
+first, standard input (-) while it is loaded.
 """
+_UNFINISHED = "the cluster serves nobody until this command is given again and ends"
 
 
 def add_parser(commands: Commands) -> None:
@@ -47,32 +68,87 @@ def add_parser(commands: Commands) -> None:
         inner, "restore", run_restore, "bring a backup into an empty cluster", RESTORE_TEXT
     )
     for operation in (create, verify, restore):
-        operation.add_argument("directory", type=text_files.directory, metavar="DIR")
+        operation.add_argument("directory", type=text_files.local, metavar="DIR")
     create.add_argument(
         "--bytes-per-s", type=positive, default=0, metavar="N", help="read no faster than this"
+    )
+    create.add_argument(
+        "--keep",
+        type=positive,
+        metavar="N",
+        help="make it in DIR, named by its time; then delete all but the newest N there",
     )
     for operation in (create, restore):
         add_nodes(operation)
 
 
 def run_create(args: argparse.Namespace) -> int:
-    nodes, directory = all_nodes(args), args.directory
-    meter = Meter("backup", bytes_per_s=args.bytes_per_s)
+    to_stream = args.directory == "-"
+    if to_stream and args.keep:
+        raise ConfigError("--keep needs a directory")
+    if to_stream and sys.stdout.isatty():
+        raise ConfigError("a backup is not for a terminal: pipe it into a program or a file")
+    nodes, meter = all_nodes(args), Meter("backup", bytes_per_s=args.bytes_per_s)
     began_ms = time.time_ns() // 1_000_000
-    with interruptible(), archive.prepared(directory):
-        with group_copies.moves_held(nodes):
-            parts = group_copies.copy_all(nodes, directory, meter)
-        archive.check_buckets({part.gid: part.buckets for part in parts})
-        accounts = None if args.without_users else Accounts.from_dict(nodes.ask("META", "USERS"))
-        cluster_id = nodes.ask("STATUS")["cluster_id"]
-        manifest = archive.write(directory, Manifest(cluster_id, began_ms, parts), accounts)
+    directory = Path(args.directory, retention.name(began_ms) if args.keep else "")
+    copy = partial(_copy, nodes, began_ms, with_users=not args.without_users)
+    with interruptible():
+        if to_stream:
+            manifest = _to_stream(copy, nodes, meter)
+        else:
+            with archive.prepared(directory):
+                copied = copy(lambda: group_copies.copy_all(nodes, directory, meter))
+                manifest = archive.write(directory, *copied)
+    _tell_nodes(nodes, began_ms)
     progress_line.clear()
-    print(f"{directory}: {manifest.keys} keys of {len(parts)} groups, {meter.rate()}")
+    name, file = ("standard output", sys.stderr) if to_stream else (directory, sys.stdout)
+    print(
+        f"{name}: {manifest.keys} keys of {len(manifest.parts)} groups, {meter.rate()}", file=file
+    )
+    for old in retention.prune(directory, args.keep) if args.keep else ():
+        print(f"{old} is deleted")
     return 0
 
 
+CopyParts = Callable[[], tuple[Part, ...]]
+Copied = tuple[Manifest, Accounts | None]
+
+
+def _copy(nodes: Nodes, began_ms: int, copy_parts: CopyParts, *, with_users: bool) -> Copied:
+    with group_copies.moves_held(nodes):
+        parts = copy_parts()
+    archive.check_buckets({part.gid: part.buckets for part in parts})
+    accounts = Accounts.from_dict(nodes.ask("META", "USERS")) if with_users else None
+    return Manifest(nodes.ask("STATUS")["cluster_id"], began_ms, parts), accounts
+
+
+def _to_stream(copy: Callable[[CopyParts], Copied], nodes: Nodes, meter: Meter) -> Manifest:
+    try:
+        with open(1, "wb", closefd=False) as file:
+            writer = stream.Writer(file)
+            manifest = archive.complete(writer.add, *copy(lambda: writer.copy_all(nodes, meter)))
+            writer.end()
+    except OSError as error:
+        why = f"standard output: {error.strerror}; the backup is not complete"
+        raise CommandFailed(why) from error
+    return manifest
+
+
+def _tell_nodes(nodes: Nodes, began_ms: int) -> None:
+    """Give the nodes the time of this backup, for their metrics. One that knows it is enough."""
+
+    def tell(where: str) -> None:
+        with suppress(EraftError):
+            admin.ask(where, "BACKED-UP", began_ms)
+
+    with ThreadPoolExecutor() as pool:
+        pool.map(tell, nodes.addresses.values())
+
+
 def run_verify(args: argparse.Namespace) -> int:
-    manifest, meter = _verify(args.directory)
+    backup = _open(args.directory)
+    meter = _verify(backup)
+    manifest = backup.manifest
     made = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(manifest.began_ms / 1000))
     has_users = "with users" if manifest.users_sha256 else "without users"
     maker = f"made by eraft {manifest.eraft or 'of an unknown version'}"
@@ -80,23 +156,39 @@ def run_verify(args: argparse.Namespace) -> int:
     return 0
 
 
-def _verify(directory: Path) -> tuple[Manifest, Meter]:
-    manifest = archive.read(directory)
-    archive.users(directory, manifest)
-    meter = Meter("verify", manifest.size_bytes)
-    for part in manifest.parts:
-        for _ in archive.commands(directory, part, meter.add):
-            pass
+def _open(name: str) -> archive.Reader | stream.Reader:
+    if name == "-":
+        return stream.Reader(sys.stdin.buffer)
+    if Path(name).is_file():
+        raise Damaged(f"{name} is no directory; for a stream, give - and: < {name}")
+    is_other = Path(name).is_dir() and not Path(name, archive.MANIFEST).exists()
+    if is_other and (kept := retention.backups(Path(name))):
+        raise Damaged(f"{name} has backups, and is none itself; the newest is {kept[0]}")
+    return archive.Reader(Path(name))
+
+
+def _meter(name: str, backup: archive.Reader | stream.Reader) -> Meter:
+    return Meter(name, backup.manifest.size_bytes if isinstance(backup, archive.Reader) else 0)
+
+
+def _verify(backup: archive.Reader | stream.Reader) -> Meter:
+    meter = _meter("verify", backup)
+    for _ in backup.commands(meter.add):
+        pass
     progress_line.clear()
-    return manifest, meter
+    return meter
 
 
 def run_restore(args: argparse.Namespace) -> int:
-    nodes = all_nodes(args)
-    manifest, _ = _verify(args.directory)
-    hint = "the cluster serves nobody until this command is given again and ends"
-    with interruptible(), if_interrupted(hint):
-        meter = restoring.restore(nodes, args.directory, manifest)
+    nodes, backup = all_nodes(args), _open(args.directory)
+    if isinstance(backup, archive.Reader):
+        _verify(backup)
+    meter = _meter("restore", backup)
+    try:
+        with interruptible(), if_interrupted(_UNFINISHED):
+            restoring.restore(nodes, backup.commands(meter.add), lambda: backup.accounts)
+    except Damaged as error:
+        raise Damaged(f"{error}; {_UNFINISHED}") from error
     progress_line.clear()
-    print(f"{manifest.keys} keys are restored, {meter.rate()}")
+    print(f"{backup.manifest.keys} keys are restored, {meter.rate()}")
     return 0

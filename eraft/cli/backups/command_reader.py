@@ -1,6 +1,7 @@
 """Streaming parser for the RESP commands in backups and exports.
 
-The commands are SETs. For keys that SET cannot make, backups have ERAFT.RESTORE.
+The commands are SETs. For keys that SET cannot make, backups have ERAFT.RESTORE. An export begins
+and ends with a mark: an ECHO, which any Redis takes.
 """
 
 from __future__ import annotations
@@ -25,6 +26,16 @@ _HEADER_BYTES: Final = 40
 _NAMES: Final = (b"$3\r\nSET\r\n$", b"$13\r\nERAFT.RESTORE\r\n$")
 _SHOWN_BYTES: Final = 20
 
+_BEGIN: Final = b"eraft export begins"
+_END: Final = b"eraft export ends"
+_MARK_FORM: Final = b"*2\r\n$4\r\nECHO\r\n$%d\r\n%b\r\n"
+BEGIN_MARK: Final = _MARK_FORM % (len(_BEGIN), _BEGIN)
+END_MARK: Final = _MARK_FORM % (len(_END), _END)
+
+_LINE_ENDS: Final = (
+    "git or an editor has changed its line ends, and with them the values: take the original, and"
+    " keep such files binary (*.resp -text in .gitattributes)"
+)
 _LOAD_IT: Final = "let a redis-server load it, and copy from there: eraft import redis://HOST:PORT"
 _FOREIGN: Final = (
     (b"REDIS", f"this is an RDB file of Redis: {_LOAD_IT}"),
@@ -32,6 +43,9 @@ _FOREIGN: Final = (
     (b"\x1f\x8b", "it is compressed: zcat FILE | eraft import -"),
     (b"\x28\xb5\x2f\xfd", "it is compressed: zstdcat FILE | eraft import -"),
     (b"\xfd7zXZ", "it is compressed: xzcat FILE | eraft import -"),
+    (b"eraft-backup\0", "this is a backup: eraft backup restore - < FILE"),
+    ((b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"), "an editor or a shell has saved it as text"),
+    (tuple(b"*%d%b" % (n, end) for n in (2, 3, 5) for end in (b"\n", b"\r\r")), _LINE_ENDS),
 )
 
 
@@ -46,15 +60,41 @@ class Command(NamedTuple):
     data: bytes
 
 
+class Marks:
+    """The marks that a file has had so far. It may have several exports, one after the other."""
+
+    def __init__(self) -> None:
+        self.seen = False
+        self.open = False
+        """Whether an export has begun, and not ended."""
+        self.cut = False
+        """Whether another one has begun then."""
+
+    def skip(self, data: bytes, start: int) -> int:
+        """Return the offset behind the marks and blank lines at `start`."""
+        while True:
+            if data.startswith(BEGIN_MARK, start):
+                self.seen, self.open, self.cut = True, True, self.cut or self.open
+                start += len(BEGIN_MARK)
+            elif data.startswith(END_MARK, start):
+                self.open, self.cut = False, self.cut or not self.open
+                start += len(END_MARK)
+            elif data[start : start + 1].isspace():
+                start += 1
+            else:
+                return start
+
+
 def commands(
-    file: BinaryIO, name: str, on_read: Callable[[bytes], None]
+    file: BinaryIO, name: str, on_read: Callable[[bytes], None], marks: Marks | None = None
 ) -> Iterator[list[Command]]:
     """Yield all commands in batches; Damaged names the offset of the first invalid byte."""
+    marks = marks or Marks()
     offset, rest, is_wrong = 0, b"", False
     while data := file.read(_READ_BYTES):
         on_read(data)
         rest += data
-        found, end, is_wrong = _split(rest)
+        found, end, is_wrong = _split(rest, marks)
         yield found
         offset, rest = offset + end, rest[end:]
         if is_wrong:
@@ -62,21 +102,26 @@ def commands(
     if rest:
         foreign = [why for start, why in _FOREIGN if not offset and rest.startswith(start)]
         raise Damaged(f"{name}: byte {offset}: {foreign[0] if foreign else _why(rest, is_wrong)}")
+    if marks.open or marks.cut:
+        raise Damaged(f"{name}: byte {offset}: the export is not complete: it is cut off")
 
 
 def _why(rest: bytes, is_wrong: bool) -> str:
     """Return why the remaining data is invalid or truncated."""
     starts = (b"*%b\r\n%b" % (rest[1:2], name) for name in _NAMES)
-    if any(start.startswith(rest[: len(start)].upper()) for start in starts):
-        return f"this command is {'damaged' if is_wrong else 'not complete: the end is missing'}"
+    is_command = any(start.startswith(rest[: len(start)].upper()) for start in starts)
+    if is_command and is_wrong:
+        return "this command is damaged, as by git or an editor that changes line ends"
+    if is_command or BEGIN_MARK.startswith(rest) or END_MARK.startswith(rest):
+        return "this command is not complete: the end is missing"
     return f"this is no SET, as `eraft export` writes them: {rest[:_SHOWN_BYTES]!r}"
 
 
-def _split(data: bytes) -> tuple[list[Command], int, bool]:
+def _split(data: bytes, marks: Marks) -> tuple[list[Command], int, bool]:
     """Return the leading commands, their end offset, and whether invalid data follows."""
     found: list[Command] = []
     size_bytes, start = len(data), 0
-    while head := _HEAD.match(data, start):
+    while head := _HEAD.match(data, start) or _HEAD.match(data, start := marks.skip(data, start)):
         first, last = head.end(), head.end() + int(head[3])
         end = last
         for _ in range(int(head[1]) - 2):

@@ -14,6 +14,7 @@ from eraft.cli.arguments import CommandFailed
 from eraft.cli.backups.command_reader import Command
 from eraft.cli.credentials import Credentials, mine
 from eraft.errors import EraftError
+from eraft.shardkv.types import row_commands
 from eraft.types import BUCKETS
 
 _PIPELINE: Final = 4096
@@ -36,6 +37,8 @@ class CommandSender:
         self._login = Credentials(user, password, mine.context) if user else mine
         self._connections: dict[str, admin.Connection] = {}
         self._owners: list[str] = []
+        self.offsets_ms: Sequence[int] = ()
+        """By bucket: what is added to absolute expiry times, as its group's clock is off."""
         self._pool = ThreadPoolExecutor(16)
 
     def close(self) -> None:
@@ -71,7 +74,7 @@ class CommandSender:
     def send(self, commands: Sequence[Command]) -> None:
         """Execute all commands; CommandFailed if the cluster refuses one."""
         deadline_s = time.monotonic() + _RETRY_TIMEOUT_S
-        left: Sequence[Command] = commands
+        left = self._shifted(commands) if self.offsets_ms else commands
         while left:
             why = ""
             try:
@@ -93,6 +96,12 @@ class CommandSender:
                     raise CommandFailed(f"{len(left)} commands were not executed: {why}")
                 self._owners = []
                 time.sleep(0.2)
+
+    def _shifted(self, commands: Sequence[Command]) -> Sequence[Command]:
+        return [
+            Command(key, row_commands.shifted(data, self.offsets_ms[hashing.bucket_of(key)]))
+            for key, data in commands
+        ]
 
     def _sorted(self, commands: Sequence[Command]) -> tuple[list[str], list[list[Command]]]:
         """Group the commands by node; return the nodes and their commands."""

@@ -110,15 +110,23 @@ def _copy_part(nodes: Nodes, directory: Path, gid: int, meter: Meter) -> Part:
 
 
 def _write_part(nodes: Nodes, path: Path, gid: int, meter: Meter) -> Part:
-    digest = hashlib.sha256()
     with open(path, "wb", opener=private) as file:
-
-        def write(data: bytes) -> None:
-            file.write(data)
-            digest.update(data)
-
-        head = copy_group(nodes, gid, write, meter)
+        part = copy_part(nodes, gid, file.write, meter)
         file.flush()
         os.fsync(file.fileno())
-        ranges = tuple((first, last) for first, last in head["buckets"])
-        return Part(gid, head["index"], ranges, head["keys"], file.tell(), digest.hexdigest())
+        return part
+
+
+def copy_part(nodes: Nodes, gid: int, write: Write, meter: Meter) -> Part:
+    """Write the commands of a group; return what the manifest says of them."""
+    digest, size_bytes = hashlib.sha256(), 0
+
+    def count(data: bytes) -> None:
+        nonlocal size_bytes
+        write(data)
+        digest.update(data)
+        size_bytes += len(data)
+
+    head = copy_group(nodes, gid, count, meter)
+    ranges = tuple((first, last) for first, last in head["buckets"])
+    return Part(gid, head["index"], ranges, head["keys"], size_bytes, digest.hexdigest())

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import re
 import ssl
-import time
 from collections import Counter
 from collections.abc import Iterator
+from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
-from urllib.parse import unquote, urlsplit
+from urllib.parse import parse_qsl, unquote, urlsplit
 
 from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed
@@ -24,32 +25,85 @@ _KEYS: Final = 500
 _WRONG_TYPE: Final = "WRONGTYPE"
 
 
-def copy(source: str, sender: CommandSender, meter: Meter) -> tuple[int, Counter[str]]:
-    """Copy all strings; return their number, and that of the other keys by type."""
-    keys = 0
-    others: Counter[str] = Counter()
-    host, login = _parse(source)
+@dataclass(slots=True)
+class Left:
+    """The data of the source that is not copied."""
+
+    types: Counter[str] = field(default_factory=Counter)
+    """The number of keys by type."""
+    databases: Counter[int] = field(default_factory=Counter)
+    """The number of keys by database."""
+    libraries: dict[str, bytes] = field(default_factory=dict)
+    """The code of each library of functions, by name."""
+    unknown: set[str] = field(default_factory=set)
+    """The commands that would show more of it, and that the user may not call."""
+
+    def reasons(self) -> list[str]:
+        """Return each kind in words, with the next step."""
+        types = [f"{count} of type {name}" for name, count in sorted(self.types.items())]
+        databases = [f"{count} keys in database {n}" for n, count in sorted(self.databases.items())]
+        kinds = (
+            ("not copied, as eraft has only strings: {}", types),
+            ("not copied: {}; copy a database with redis://HOST:PORT/NUMBER", databases),
+            ("not copied: the functions of {}; use FUNCTION DUMP and RESTORE", self.libraries),
+            ("more may be left, as the source refuses {}", self.unknown),
+        )
+        return [text.format(", ".join(sorted(items))) for text, items in kinds if items]
+
+
+def copy(source: str, sender: CommandSender, meter: Meter) -> tuple[int, Left]:
+    """Copy all strings of a database; return their number, and what stays behind."""
+    keys, left = 0, Left()
+    host, login, database = _parse(source)
     with admin.Connection(host, answer_s=_ANSWER_S, login=login) as first:
         masters = _masters(first, host)
     for master in masters:
         with _connect(master, login) as connection:
+            if database:
+                _select(connection, host, database)
             for names in _scan(connection):
-                commands = _read(connection, names, others)
+                commands = _read(connection, names, left.types)
                 sender.send(commands)
                 keys += len(commands)
                 meter.add(sum(len(command.data) for command in commands))
-    return keys, others
+            if database is None:
+                info = _ask(connection, left, "INFO", "keyspace") or b""
+                found = re.findall(rb"^db([1-9]\d*):keys=(\d+)", info, re.MULTILINE)
+                left.databases.update({int(number): int(count) for number, count in found})
+            for library in _ask(connection, left, "FUNCTION", "LIST", "WITHCODE") or ():
+                left.libraries[library[1].decode("ascii", "backslashreplace")] = library[-1]
+    return keys, left
 
 
-def _parse(source: str) -> tuple[str, Credentials]:
+def _select(connection: admin.Connection, host: str, database: int) -> None:
+    try:
+        connection.call("SELECT", database)
+    except admin.Refused as error:
+        raise CommandFailed(f"{host} refuses database {database}: {error}") from error
+
+
+def _ask(connection: admin.Connection, left: Left, *words: str) -> Any:
+    """Return the reply to a command, None if the source lacks or refuses it."""
+    try:
+        return connection.call(*words)
+    except admin.Refused as error:
+        if words[0] == "INFO" or str(error).startswith("NOPERM"):  # before Redis 7: no functions
+            left.unknown.add(" ".join(words))
+        return None
+
+
+def _parse(source: str) -> tuple[str, Credentials, int | None]:
+    """Return the address, the credentials, and the database if one is named."""
     url = urlsplit(source)
-    if url.scheme not in SCHEMES or not url.hostname or url.path.strip("/") not in ("", "0"):
-        raise ConfigError(f"{source!r} is not redis://[user:password@]host:port")
+    database = dict(parse_qsl(url.query)).get("db", url.path.strip("/"))  # as in redis-py
+    if url.scheme not in SCHEMES or not url.hostname or not re.fullmatch("[0-9]{0,9}", database):
+        raise ConfigError(f"{source!r} is not redis://[user:password@]host:port[/database]")
     password = unquote(url.password or "").encode()
     user = unquote(url.username or "") or ("default" if password else "")
     context = ssl.create_default_context() if url.scheme == "rediss" else None
     host = f"[{url.hostname}]" if ":" in url.hostname else url.hostname
-    return f"{host}:{url.port or 6379}", Credentials(user, password, context)
+    login = Credentials(user, password, context)
+    return f"{host}:{url.port or 6379}", login, int(database) if database else None
 
 
 class _Master(NamedTuple):
@@ -125,7 +179,6 @@ def _read(connection: admin.Connection, names: list[bytes], others: Counter[str]
     """Return the SETs that recreate these keys; count keys of other types in `others`."""
     asked = b"".join(admin.encode("PTTL", it) + admin.encode("GET", it) for it in names)
     replies: list[Any] = connection.pipeline(asked, 2 * len(names))
-    now_ms = time.time_ns() // 1_000_000
     found = []
     for name, left_ms, value in zip(names, replies[::2], replies[1::2], strict=True):
         if isinstance(value, admin.Refused):
@@ -134,6 +187,7 @@ def _read(connection: admin.Connection, names: list[bytes], others: Counter[str]
             kind = connection.call("TYPE", name)
             others[kind.decode() if isinstance(kind, bytes) else "unknown"] += 1
         elif isinstance(value, bytes):
-            expiry = (b"PXAT", b"%d" % (now_ms + left_ms)) if left_ms >= 0 else ()
+            # Relative, as the clocks of the source, this machine and the group may all differ.
+            expiry = (b"PX", b"%d" % max(left_ms, 1)) if left_ms >= 0 else ()
             found.append(Command(name, admin.encode(b"SET", name, value, *expiry)))
     return found

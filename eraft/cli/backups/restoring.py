@@ -5,17 +5,15 @@ from __future__ import annotations
 import hashlib
 import secrets
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing, contextmanager
-from pathlib import Path
 from typing import Final
 
 from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed
-from eraft.cli.backups import archive
-from eraft.cli.backups.archive import Manifest
+from eraft.cli.backups import clock_offsets
+from eraft.cli.backups.command_reader import Command
 from eraft.cli.backups.command_sender import CommandSender
-from eraft.cli.backups.meter import Meter
 from eraft.cli.credentials import Credentials, mine
 from eraft.cli.nodes import Nodes
 from eraft.cli.status import status_report
@@ -140,14 +138,15 @@ def _delete_keys(nodes: Nodes, sender: CommandSender) -> None:
             sender.flush(node[kind])
 
 
-def restore(nodes: Nodes, directory: Path, manifest: Manifest) -> Meter:
-    """Load everything; the cluster is open for all when this returns."""
-    accounts = archive.users(directory, manifest)
-    meter = Meter("restore", manifest.size_bytes)
+def restore(
+    nodes: Nodes, batches: Iterable[list[Command]], users: Callable[[], Accounts | None]
+) -> None:
+    """Load the keys, and then the users; the cluster is open for all when this returns."""
     with reserved(nodes) as (sender, operator):
-        for part in manifest.parts:
-            for commands in archive.commands(directory, part, meter.add):
-                sender.send(commands)
+        sender.offsets_ms = clock_offsets.by_bucket(nodes)
+        for commands in batches:
+            sender.send(commands)
+        accounts = users()
         if accounts is not None and accounts.libraries:
             sender.call("FUNCTION", "FLUSH")
             for library in accounts.libraries:
@@ -156,7 +155,6 @@ def restore(nodes: Nodes, directory: Path, manifest: Manifest) -> Meter:
             # The password of `default` comes last: the operator may need it for a rerun.
             for name, user in sorted(accounts.users.items(), key=lambda it: it[0] == DEFAULT):
                 operator.call("META", "SETUSER", name.encode("latin-1"), *_rules(user))
-    return meter
 
 
 def _rules(user: User) -> list[bytes]:

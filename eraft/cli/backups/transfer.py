@@ -16,7 +16,14 @@ from urllib.parse import urlsplit
 
 from eraft.cli import admin, output, progress_line
 from eraft.cli.arguments import CommandFailed, Commands, add_command, interruptible, positive
-from eraft.cli.backups import archive, command_reader, group_copies, redis_import, restoring
+from eraft.cli.backups import (
+    archive,
+    clock_offsets,
+    command_reader,
+    group_copies,
+    redis_import,
+    restoring,
+)
 from eraft.cli.backups.command_sender import CommandSender
 from eraft.cli.backups.meter import Meter
 from eraft.cli.credentials import mine
@@ -24,6 +31,7 @@ from eraft.cli.files import text_files
 from eraft.cli.files.replacing import replaced
 from eraft.cli.nodes import Nodes, add_nodes, all_nodes
 from eraft.errors import ConfigError, EraftError, ProtocolError
+from eraft.metaserver.users import Accounts
 from eraft.shardkv.types import row_commands
 
 EXPORT_TEXT = """
@@ -40,8 +48,9 @@ Loads a file that `eraft export` has written, or standard input with -. Keys of 
 get the value in the file, and others stay. After an error the command can be repeated.
 
 Or copies all strings, with their times to live, from a running Redis, Valkey or Redis
-Cluster (redis://[user:password@]host:port, or rediss:// for TLS). It goes over the keys
-once: what is written there meanwhile may be missed. Other types are counted and named.
+Cluster (redis://[user:password@]host:port[/database], or rediss:// for TLS). It goes over
+the keys once: what is written there meanwhile may be missed. What stays behind is named, with
+exit status 1: other types, functions, and other databases unless the address names one.
 """
 IMPORT_EXAMPLES = """
   eraft import keys.resp --node 10.0.0.1:26379
@@ -55,7 +64,7 @@ def add_parser(commands: Commands) -> None:
     export = add_command(
         commands, "export", run_export, "write all keys as commands", EXPORT_TEXT, EXPORT_EXAMPLES
     )
-    export.add_argument("file", type=text_files.path, metavar="FILE")
+    export.add_argument("file", type=text_files.local, metavar="FILE")
     export.add_argument(
         "--bytes-per-s", type=positive, default=0, metavar="N", help="read no faster than this"
     )
@@ -107,6 +116,7 @@ def _export(nodes: Nodes, file: BinaryIO, meter: Meter) -> int:
             raise CommandFailed(f"{error}: take the newer eraft that the cluster has") from error
 
     with group_copies.moves_held(nodes):
+        file.write(command_reader.BEGIN_MARK)
         heads = [
             group_copies.copy_group(nodes, gid, write, meter) for gid in group_copies.leaders(nodes)
         ]
@@ -114,13 +124,16 @@ def _export(nodes: Nodes, file: BinaryIO, meter: Meter) -> int:
         archive.check_buckets({head["gid"]: head["buckets"] for head in heads})
     except command_reader.Damaged as error:
         raise CommandFailed(f"buckets have moved meanwhile, so try again: {error}") from error
+    file.write(command_reader.END_MARK)
     return sum(head["keys"] for head in heads)
 
 
 def run_import(args: argparse.Namespace) -> int:
-    with interruptible(), _sender(all_nodes(args)) as sender:
+    nodes = all_nodes(args)
+    with interruptible(), _sender(nodes) as sender:
         if urlsplit(args.source).scheme in redis_import.SCHEMES:
-            return _import_from_server(args.source, sender)
+            return _import_from_server(args.source, sender, nodes)
+        sender.offsets_ms = clock_offsets.by_bucket(nodes)
         return _import_file(args.source, sender)
 
 
@@ -150,24 +163,28 @@ def _sender(nodes: Nodes) -> Iterator[CommandSender]:
         nodes.ask("META", "DELUSER", user)
 
 
-def _import_from_server(source: str, sender: CommandSender) -> int:
+def _import_from_server(source: str, sender: CommandSender, nodes: Nodes) -> int:
     meter = Meter("import")
-    keys, others = redis_import.copy(source, sender, meter)
+    keys, left = redis_import.copy(source, sender, meter)
     progress_line.clear()
     print(f"{keys} strings are copied, {meter.rate()}; what was written meanwhile may be missing")
-    if others:
-        left = ", ".join(f"{count} of type {name}" for name, count in sorted(others.items()))
-        raise CommandFailed(f"not copied, as eraft has only strings: {left}")
+    if left.libraries:
+        loaded = Accounts.from_dict(nodes.ask("META", "USERS")).libraries
+        codes = {library.code.encode("latin-1") for library in loaded}
+        left.libraries = {name: code for name, code in left.libraries.items() if code not in codes}
+    if reasons := left.reasons():
+        raise CommandFailed("; ".join(reasons))
     return 0
 
 
 def _import_file(source: str, sender: CommandSender) -> int:
-    name, keys = text_files.path(source), 0
+    name, keys, marks = text_files.path(source), 0, command_reader.Marks()
     try:
         with open(0 if name == "-" else name, "rb", closefd=name != "-") as file:
             status = os.fstat(file.fileno())
             meter = Meter("import", status.st_size if stat.S_ISREG(status.st_mode) else 0)
-            for commands in command_reader.commands(file, name, lambda data: meter.add(len(data))):
+            batches = command_reader.commands(file, name, lambda it: meter.add(len(it)), marks)
+            for commands in batches:
                 sender.send(commands)
                 keys += len(commands)
     except FileNotFoundError:
@@ -186,5 +203,10 @@ def _import_file(source: str, sender: CommandSender) -> int:
             f"at least {keys} keys are loaded; the command can be repeated"
         ) from None
     progress_line.clear()
+    if not (marks.seen or keys):
+        raise ConfigError(f"{name} is empty: even an export without keys has two marks")
+    if not marks.seen:
+        warning = "has no end mark, as exports before eraft 0.4.0: it may be cut off"
+        print(f"eraft: {name} {warning}", file=sys.stderr)
     print(f"{keys} keys are loaded, {meter.rate()}")
     return 0

@@ -17,7 +17,8 @@ _ENCODINGS: Final = (
     (codecs.BOM_UTF16_BE, "utf-16-be"),
 )
 _VARIABLE: Final = re.compile(r"\$(\w+|\{[^}]*\})")
-_WINDOWS: Final = re.compile(r"[A-Za-z]:[\\/]")
+_URL = re.compile(r"[A-Za-z][A-Za-z0-9+.-]+://")
+_WINDOWS = re.compile(r"[A-Za-z]:[\\/]")
 
 
 def as_utf8(data: bytes) -> bytes:
@@ -50,6 +51,16 @@ def path(text: str) -> str:
     if unknown:
         raise ConfigError(f"{text}: the environment has no variable {unknown[0]}")
     return found
+
+
+def local(text: str) -> str:
+    """Return the path that a flag means, which eraft may create: so a URL is refused."""
+    if _URL.match(text):
+        raise ConfigError(
+            f"{text}: this is a URL, and eraft has only files. Give - instead, and pipe to or from"
+            " a program such as `aws s3 cp` or `rclone`"
+        )
+    return path(text)
 
 
 def directory(text: str) -> Path:

@@ -8,7 +8,7 @@ import orjson
 
 from eraft.cli.arguments import Commands, add_command, add_json
 from eraft.cli.nodes import add_nodes, runnable
-from eraft.cli.status import move_status, silent
+from eraft.cli.status import move_status, redundancy, silent
 from eraft.cli.status.status_report import (
     Status,
     buckets_owned,
@@ -22,7 +22,7 @@ from eraft.cli.status.status_report import (
     size,
     trouble,
 )
-from eraft.node.monitoring.advice import NodeState, name_of, next_step, warned
+from eraft.node.monitoring.advice import NodeState, has_three, listed, name_of, next_step, warned
 from eraft.types import BUCKETS, METASERVER_GID
 
 TEXT = """
@@ -35,7 +35,8 @@ implementation. Problems come first: nodes that do not answer, quarantined nodes
 Exit status 0 if everything is served: every bucket has an owner, and every group
 with buckets has a leader that takes reads and writes. One dead node does not
 change that. A node that runs but takes no part does, for example because its peers
-refuse it. Otherwise the exit status is 1, also if no node answers.
+refuse it. So does one that is behind or cannot connect to another one for 3 s: no
+other node may be stopped then. Otherwise the exit status is 1, also if no node answers.
 
 For a health check name several nodes, and use --no-keys: a node that has just
 started reads all its keys to count them, a million in about a second.
@@ -66,7 +67,7 @@ def add_output(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    report = find(args, count_keys=args.count_keys)
+    report = redundancy.settled(lambda: find(args, count_keys=args.count_keys))
     print(
         orjson.dumps(report).decode() if args.json else runnable("\n".join(describe(report)), args)
     )
@@ -79,6 +80,10 @@ def describe(report: Status) -> list[str]:
     opened = "open" if report["opened"] else "not open yet"
     lines.append(f"config table version {report['table_version']}, {opened}")
     lines += _mixed_versions(report["nodes"])
+    lines += [
+        f"machine {name} has no replicas; to give it its share: eraft machine balance"
+        for name in report.get("unused_machines", ())
+    ]
     lines += ["", *columns(NODE_TITLES, [node_cells(node) for node in report["nodes"]])]
     lines += ["", *columns(GROUP_TITLES, [group_cells(group) for group in report["groups"]])]
     owned = buckets_owned(report["groups"])
@@ -123,7 +128,31 @@ def alarms(report: Status) -> list[str]:
         lines.append("!! nobody is served, as a backup is being restored")
         lines.append("   if that was interrupted: give `eraft backup restore` again")
     lines += _without_leader(report, states)
-    return lines + [line for group in report["groups"] for line in _alarms_of_group(group, report)]
+    lines += [line for group in report["groups"] for line in _alarms_of_group(group, report)]
+    return lines + _vital(report, "zone") + _vital(report, "machine")
+
+
+def _vital(report: Status, kind: str) -> list[str]:
+    """Return which groups the loss of one zone or machine would stop.
+
+    It is an alarm only if a third one is there to mend that.
+    """
+    stopped: dict[str, list[int]] = {}
+    for group in report["groups"]:
+        is_told = kind == "machine" and (group["crowded"] or group["alone"])
+        for name in () if is_told else group[f"vital_{kind}s"]:
+            stopped.setdefault(name, []).append(group["gid"])
+    lines = [
+        f"the loss of {kind} {name} would stop {listed('group', gids)}"
+        for name, gids in sorted(stopped.items())
+    ]
+    unused = report.get("unused_machines", ()) if kind == "machine" else ()
+    names = {
+        it["node_id"]: it.get(kind, "") for it in report["nodes"] if it.get(kind) not in unused
+    }
+    if not lines or not has_three(names):
+        return [f"{line}; to survive that, a group needs three {kind}s" for line in lines]
+    return [*(f"!! {line}" for line in lines), "   to spread the replicas: eraft machine balance"]
 
 
 def _alarms_of_node(node: Status, report: Status) -> list[str]:
@@ -157,7 +186,7 @@ def _alarms_of_node(node: Status, report: Status) -> list[str]:
         )
     if node.get("refuses_writes"):
         lines.append(f"{name} REFUSES WRITES: {node['refuses_writes']}")
-    return lines
+    return [*lines, *redundancy.alarms(node)]
 
 
 def _alarms_of_group(group: Status, report: Status) -> list[str]:

@@ -9,11 +9,12 @@ from typing import Any
 
 from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed
+from eraft.cli.lifecycle import config_table
 from eraft.cli.nodes import named_nodes
 from eraft.cli.status import first_release, inactive, move_status, silent
 from eraft.errors import EraftError
 from eraft.node.faults import read_codes
-from eraft.node.monitoring.advice import NodeState, buckets_to_move, shared_machines
+from eraft.node.monitoring.advice import NodeState, buckets_to_move, shared_machines, vital
 from eraft.types import BUCKETS, METASERVER_GID
 
 STATUS_S = 3.0
@@ -81,6 +82,7 @@ def gather(addresses: dict[int, str], cluster_id: str = "", *, count_keys: bool 
         "paused": table["paused"],
         "move_bytes_per_s": table["move_bytes_per_s"],
         "moves": move_status.open_moves(table, rows, {it["gid"] for it in groups if leader_of(it)}),
+        "unused_machines": config_table.unused_machines(table),
         "moved": move_status.ended_moves(rows),
         "nodes": rows,
         "groups": groups,
@@ -214,6 +216,7 @@ def group_rows(nodes: list[Status], table: Status | None = None) -> list[Status]
         int(node_id): node.get("machine", "")
         for node_id, node in (table["nodes"] if table else {}).items()
     }
+    zones = config_table.zones(table) if table else {}
     failure_domains = {machine or node_id for node_id, machine in machines.items()}
     owners = {gid for _, _, gid in table["buckets"]} if table else set()
     awaiting = move_status.awaiting(table) if table else set()
@@ -226,6 +229,7 @@ def group_rows(nodes: list[Status], table: Status | None = None) -> list[Status]
     rows = []
     for gid in sorted(replicas):
         node_ids = nodes_of.get(gid, set())
+        voters = [it["node_id"] for it in groups[gid]["replicas"]] if gid in groups else []
         hosts = {it: states.get(it, NodeState()) for it in node_ids}
         reported = sorted(replicas[gid], key=lambda it: it["node_id"])
         leaders = [it for it in reported if it["role"] == "leader"]
@@ -246,6 +250,8 @@ def group_rows(nodes: list[Status], table: Status | None = None) -> list[Status]
                 "replicas": reported,
                 **silent.of_group(gid, reported, hosts, unreached),
                 "crowded": shared_machines(node_ids, machines),
+                "vital_machines": vital(voters, machines),
+                "vital_zones": vital(voters, zones),
                 "alone": len(node_ids) == 1 and len(failure_domains) > 2,
             }
         )
@@ -255,7 +261,7 @@ def group_rows(nodes: list[Status], table: Status | None = None) -> list[Status]
 GROUP_FIELDS = (
     *("serving", "refuses_writes"),
     *("term", "commit", "applied", "last_index", "log_size_bytes", "buckets", "keys"),
-    *("voters", "outgoing", "learners", "change", "progress"),
+    *("voters", "outgoing", "learners", "change", "progress", "clock_offset_ms"),
 )
 
 

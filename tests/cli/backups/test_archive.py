@@ -8,7 +8,7 @@ import pytest
 
 import eraft
 from eraft.cli import admin
-from eraft.cli.backups import archive
+from eraft.cli.backups import archive, retention
 from eraft.cli.backups.archive import Damaged, Manifest
 from eraft.errors import ConfigError
 from eraft.metaserver.users import Accounts
@@ -128,3 +128,12 @@ def test_nothing_is_left_of_a_backup_that_fails(tmp_path: Path) -> None:
             raise KeyboardInterrupt
         assert directory.exists() == left
     assert [path.name for path in tmp_path.iterdir()] == ["lost+found"]
+
+
+def test_backups_of_another_cluster_are_not_pruned(tmp_path: Path) -> None:
+    made = [tmp_path / retention.name(began_ms) for began_ms in range(3)]
+    for directory, cluster_id in zip(made, ("other", "test", "test"), strict=True):
+        directory.mkdir()
+        archive.write(directory, Manifest(cluster_id, 5, (part(1, [], (0, LAST)),)), None)
+    retention.prune(made[2], keep=1)
+    assert sorted(tmp_path.iterdir()) == [made[0], made[2]]

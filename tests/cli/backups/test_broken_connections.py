@@ -18,7 +18,7 @@ import pytest
 
 from eraft.cli import admin
 from eraft.cli.backups import command_sender
-from eraft.cli.backups.command_reader import Command
+from eraft.cli.backups.command_reader import END_MARK, Command
 from eraft.cli.main import main
 from tests.cli.local import wait_until
 from tests.cluster.nodes import Cluster, Node, command, running
@@ -150,7 +150,7 @@ def test_a_backup_comes_back_whole(
 def test_an_export_has_every_key_once(full: Node, run: Callable[..., None], tmp_path: Path) -> None:
     run("export", tmp_path / "all", "--node", full.admin)
     expected = sorted(command("SET", key, value) for key, value in KEYS.items())
-    found = (tmp_path / "all").read_bytes().split(b"*3\r\n")[1:]
+    found = (tmp_path / "all").read_bytes().removesuffix(END_MARK).split(b"*3\r\n")[1:]
     assert sorted(b"*3\r\n" + it for it in found) == expected
 
 

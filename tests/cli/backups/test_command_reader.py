@@ -7,7 +7,7 @@ import pytest
 
 from eraft.cli import admin
 from eraft.cli.backups import command_reader
-from eraft.cli.backups.command_reader import Damaged
+from eraft.cli.backups.command_reader import BEGIN_MARK, END_MARK, Damaged
 
 COMMANDS = [
     admin.encode("SET", "a", b"\r\n$3\r\n*3\r\n"),
@@ -17,6 +17,7 @@ COMMANDS = [
     admin.encode("ERAFT.RESTORE", "r", bytes(17) + b"a string"),
 ]
 FILE = b"".join(COMMANDS)
+EXPORT = BEGIN_MARK + FILE + END_MARK
 
 
 def read(data: bytes) -> list[bytes]:
@@ -29,6 +30,13 @@ def test_commands_are_read_however_the_data_arrive(monkeypatch, read_bytes):
     monkeypatch.setattr(command_reader, "_READ_BYTES", read_bytes)
     assert read(FILE) == COMMANDS
     assert read(b"") == []
+    assert read(EXPORT + b"\n" + EXPORT + b"\r\n\r\n") == 2 * COMMANDS
+
+
+def test_an_export_that_is_cut_anywhere_is_refused():
+    for size_bytes in range(1, len(EXPORT)):
+        with pytest.raises(Damaged, match="not complete"):
+            read(EXPORT[:size_bytes])
 
 
 @pytest.mark.parametrize("read_bytes", [7, 10_000])
@@ -56,6 +64,11 @@ def test_a_file_that_ends_too_early_is_refused_with_the_offset(monkeypatch, read
         (admin.encode("PING"), "byte 0: this is no SET"),
         (b"REDIS0011\xfa\x09redis-ver", "byte 0: this is an RDB file of Redis: let a redis-server"),
         (admin.encode("SELECT", 0) + FILE, "byte 0: this is an append-only file of Redis"),
+        (EXPORT.replace(b"\r\n", b"\n"), "byte 0: git or an editor has changed its line ends"),
+        (EXPORT.replace(b"\n", b"\r\n"), "byte 0: git or an editor has changed its line ends"),
+        (b"\xef\xbb\xbf" + EXPORT, "byte 0: an editor or a shell has saved it as text"),
+        (BEGIN_MARK + FILE + EXPORT, "the export is not complete"),
+        (FILE + END_MARK, "the export is not complete"),
         (gzip.compress(FILE), "byte 0: it is compressed: zcat FILE | eraft import -"),
     ],
 )

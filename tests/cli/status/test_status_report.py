@@ -6,7 +6,7 @@ import pytest
 
 from eraft.cli.arguments import CommandFailed
 from eraft.cli.machines.machine_command import machine_rows
-from eraft.cli.status import move_status, silent, status_command, status_report
+from eraft.cli.status import move_status, redundancy, silent, status_command, status_report
 from eraft.cli.table import recover_groups
 from eraft.node.monitoring.advice import buckets_to_move
 
@@ -406,3 +406,50 @@ def test_changes_of_the_members_are_shown():
         "group 1: replica 6 on node 6 is a learner: receives a snapshot",
         "group 1: the leader waits until the joint configuration is left",
     ]
+
+
+@pytest.mark.parametrize(("zones", "begin"), [("aabc", "!! the loss"), ("aabb", "the loss")])
+def test_a_zone_whose_loss_stops_a_group_is_an_alarm_if_that_can_be_mended(zones, begin):
+    places = {str(n): {"machine": f"m{n}", "zone": zone} for n, zone in enumerate(zones, 1)}
+    known = {**table({1: [1, 2, 3], 2: [1, 3, 4]}, 1, 2), "nodes": places}
+    nodes = [node(n, group(1, "leader"), group(2, "leader")) | places[str(n)] for n in range(1, 5)]
+    lines = status_command.alarms(report(*nodes, known=known))
+    assert lines[0].startswith(f"{begin} of zone a would stop group 1")
+    assert ("zone b would stop group 2" in "".join(lines)) == (zones == "aabb")
+
+
+def replicated(commit, applied, unconnected=()):
+    """Return a report in which node 2 has applied so much of what node 1 has committed."""
+    leader = node(1, group(1, "leader", commit=commit, applied=commit, voters=[1, 2, 3]))
+    follower = node(2, group(1, "follower", applied=applied, replica_id=2))
+    follower["unconnected"] = [{"node_id": it, "refusal": None} for it in unconnected]
+    return {**report(leader, follower, DOWN), "served": True}
+
+
+@pytest.mark.parametrize(
+    ("reports", "alarm"),
+    [
+        ([(10, 9), (20, 19)], ""),
+        ([(10, 10, [3])], ""),
+        ([(10, 10, [1]), (10, 10)], ""),
+        ([(400, 40), (400, 50)], "!! node 2 IS BEHIND in group 1"),
+        ([(10, 10, [1, 3])] * 2, "!! node 2 CANNOT CONNECT to node 1"),
+    ],
+)
+def test_a_node_that_stays_behind_or_cut_off_fails_the_status(reports, alarm, monkeypatch):
+    monkeypatch.setattr(redundancy, "PATIENCE_S", 0.0)
+    monkeypatch.setattr(redundancy, "LAG_S", 0.0)
+    found = redundancy.settled((replicated(*it) for it in reports).__next__)
+    assert found["served"] == (not alarm)
+    assert [*redundancy.alarms(found["nodes"][1])][:1] == ([alarm] if alarm else [])
+
+
+def test_a_change_of_leaders_is_waited_for():
+    electing = {**report(node(1, group(1, "candidate"))), "served": False}
+    assert redundancy.settled(iter([electing, replicated(10, 10)]).__next__)["served"]
+
+
+def test_a_learner_that_is_behind_does_not_fail_the_status():
+    found = replicated(400, 40)
+    found["groups"][0]["voters"] = [1, 3]
+    assert redundancy.mark(found, found)

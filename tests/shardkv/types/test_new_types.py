@@ -14,7 +14,7 @@ from eraft import limits
 from eraft._impl import apply, resp
 from eraft._impl import row_codec as codec
 from eraft.cli import admin
-from eraft.cli.backups import archive, group_copies, transfer
+from eraft.cli.backups import archive, command_reader, group_copies, transfer
 from eraft.cli.backups.archive import Manifest
 from eraft.cli.backups.command_reader import Damaged
 from eraft.cli.backups.meter import Meter
@@ -193,7 +193,9 @@ def test_a_snapshot_takes_them_along(known: pytest.MonkeyPatch) -> None:
 
 def copy_of(group: Group) -> bytes:
     """The answers to COPY."""
-    shard = SimpleNamespace(gid=1, rows=group.rows, state_machine=group.state_machine)
+    shard = SimpleNamespace(
+        gid=1, rows=group.rows, state_machine=group.state_machine, clock_offset_ms=0
+    )
     copy, found = Copy(cast(Any, shard)), b""
     while True:
         try:
@@ -238,6 +240,8 @@ def test_an_export_tells_them_to_any_redis(source: Group, monkeypatch: pytest.Mo
     file = BytesIO()
     transfer._export(cast(Any, None), file, Meter("export"))
     assert set(split(file.getvalue())) == {
+        command_reader.BEGIN_MARK,
+        command_reader.END_MARK,
         admin.encode("RPUSH", KEYS[0], 1, 2),
         admin.encode("RPUSH", KEYS[1], 3),
         admin.encode("ZADD", "scores", 7, KEYS[1]),

@@ -1,0 +1,19 @@
+"""Expiry times of files, which are by the wall clocks, for groups whose clocks are off."""
+
+from __future__ import annotations
+
+from eraft.cli.nodes import Nodes
+from eraft.cli.status import status_report
+from eraft.types import BUCKETS
+
+
+def by_bucket(nodes: Nodes) -> list[int]:
+    """Return by how many ms each bucket's clock is ahead of the wall clocks, [] if none is off."""
+    report = status_report.gather(dict(nodes.addresses))
+    by_group = {group["gid"]: group["clock_offset_ms"] or 0 for group in report["groups"]}
+    if not any(by_group.values()):
+        return []
+    offsets_ms = [0] * BUCKETS
+    for first, last, gid in nodes.ask("STATUS", "TABLE")["buckets"]:
+        offsets_ms[first : last + 1] = [by_group.get(gid, 0)] * (last - first + 1)
+    return offsets_ms

@@ -1,0 +1,109 @@
+"""A backup as one stream, which needs no room on this machine.
+
+The stream is a tar archive. Its first member has the format. Members with whole commands follow,
+as tar needs each size in advance. Then come the users and the manifest, as in a directory.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import io
+import itertools
+import re
+import tarfile
+import time
+from collections import defaultdict
+from collections.abc import Callable, Iterator
+from typing import BinaryIO, Final
+
+from eraft import limits
+from eraft.cli.backups import archive, command_reader, group_copies
+from eraft.cli.backups.archive import Manifest, Part
+from eraft.cli.backups.command_reader import Command, Damaged
+from eraft.cli.backups.meter import Meter
+from eraft.cli.nodes import Nodes
+from eraft.metaserver.users import Accounts
+
+_NAME: Final = "standard input"
+_FIRST: Final = "eraft-backup"
+_FORMAT: Final = b"1\n"
+_PIECE: Final = re.compile(r"group-(\d{1,10})\.\d+\.resp")
+
+
+class Writer:
+    """Writes a backup to a file that cannot seek."""
+
+    def __init__(self, file: BinaryIO) -> None:
+        self._file = file
+        self.add(_FIRST, _FORMAT)
+
+    def add(self, name: str, data: bytes) -> None:
+        """Write a member."""
+        member = tarfile.TarInfo(name)
+        member.size, member.mode, member.mtime = len(data), 0o600, int(time.time())
+        self._file.write(member.tobuf() + data + bytes(-len(data) % tarfile.BLOCKSIZE))
+
+    def copy_all(self, nodes: Nodes, meter: Meter) -> tuple[Part, ...]:
+        """Write the keys of one group after the other."""
+        return tuple(self._copy(nodes, gid, meter) for gid in group_copies.leaders(nodes))
+
+    def _copy(self, nodes: Nodes, gid: int, meter: Meter) -> Part:
+        names = (f"group-{gid}.{number:08}.resp" for number in itertools.count())
+        return group_copies.copy_part(nodes, gid, lambda data: self.add(next(names), data), meter)
+
+    def end(self) -> None:
+        """Write the end of the archive, after the manifest."""
+        self._file.write(bytes(2 * tarfile.BLOCKSIZE))
+
+
+class Reader:
+    """A backup that is read once. Its checksums are known only at its end."""
+
+    def __init__(self, file: BinaryIO) -> None:
+        """Read the first member; Damaged if this is no backup."""
+        self.manifest: Manifest
+        self.accounts: Accounts | None
+        """Both are set once `commands` has ended."""
+        self._members = _members(file)
+        name, body = next(self._members, ("", b""))
+        if name != _FIRST:
+            raise Damaged(f"{_NAME}: this is not what `eraft backup create -` writes")
+        if body != _FORMAT:
+            raise Damaged(f"{_NAME} has another format: take the newer eraft that has made it")
+
+    def commands(self, on_read: Callable[[int], None]) -> Iterator[list[Command]]:
+        """Yield all commands in batches; Damaged at the end if the manifest has others."""
+        digests = defaultdict(hashlib.sha256)  # type: ignore[var-annotated]
+        files: dict[str, bytes] = {}
+        for name, body in self._members:
+            if piece := _PIECE.fullmatch(name):
+                digests[int(piece[1])].update(body)
+                where = f"{_NAME}: {name}"
+                yield from command_reader.commands(
+                    io.BytesIO(body), where, lambda data: on_read(len(data))
+                )
+            elif name in (archive.MANIFEST, archive.USERS):
+                files[name] = body
+        if archive.MANIFEST not in files:
+            raise Damaged(f"{_NAME} ends before {archive.MANIFEST}: the backup is not complete")
+        self.manifest = archive.parse(files[archive.MANIFEST], f"{_NAME}: {archive.MANIFEST}")
+        written = {part.gid: part.sha256 for part in self.manifest.parts}
+        for gid in sorted({*written, *digests}):
+            if digests[gid].hexdigest() != written.get(gid):
+                raise Damaged(f"{_NAME}: the keys of group {gid} are not as they were written")
+        self.accounts = archive.parse_users(
+            lambda: files.get(archive.USERS, b""), self.manifest, f"{_NAME}: {archive.USERS}"
+        )
+
+
+def _members(file: BinaryIO) -> Iterator[tuple[str, bytes]]:
+    try:
+        with tarfile.open(fileobj=file, mode="r|*") as members:
+            while member := members.next():
+                if member.size > limits.ADMIN_REPLY_BYTES:
+                    raise Damaged(f"{_NAME}: {member.name!r} is larger than any part of a backup")
+                if member.isfile() and (body := members.extractfile(member)):
+                    yield member.name, body.read()
+                members.members.clear()  # type: ignore[attr-defined]  # it would keep them all
+    except tarfile.TarError as error:
+        raise Damaged(f"{_NAME}: this is no complete backup: {error}") from error

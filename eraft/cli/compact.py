@@ -1,0 +1,69 @@
+"""`eraft compact`: free the disk space of deleted keys now."""
+
+from __future__ import annotations
+
+import argparse
+import time
+from math import inf
+
+from eraft.cli import admin
+from eraft.cli.arguments import CommandFailed, Commands, add_command, if_interrupted
+from eraft.cli.nodes import add_nodes
+from eraft.cli.status import status_report
+from eraft.cli.status.status_report import Status, size
+from eraft.errors import EraftError
+
+TEXT = """
+Lets one node after the other rewrite its keys without the deleted ones, while clients read
+and write. Nodes do that by themselves once a quarter of their data is deleted.
+"""
+EXAMPLES = """
+  eraft compact --node 10.0.0.1:26379
+"""
+_POLL_S = 0.2
+_STEP_S = 600.0
+
+
+def add_parser(commands: Commands) -> None:
+    summary = "free the disk space of deleted keys"
+    add_nodes(add_command(commands, "compact", run, summary, TEXT, EXAMPLES))
+
+
+def run(args: argparse.Namespace) -> int:
+    problems = []
+    for node in status_report.find(args)["nodes"]:
+        name = f"node {node['node_id']}"
+        try:
+            with if_interrupted(f"{name} goes on by itself"):
+                after = _compact(node)
+            print(f"{name}: {_size(node)} before, {_size(after)} now", flush=True)
+        except EraftError as error:
+            problems.append(f"{name} is not compacted: {error}")
+    if problems:
+        raise CommandFailed("; ".join(problems))
+    return 0
+
+
+def _compact(node: Status) -> Status:
+    """Return the status of a node after a compaction."""
+    if "error" in node:
+        raise CommandFailed(node["error"])
+    if "compaction_steps_left" not in node["stats"]:
+        raise CommandFailed(f"eraft {node['version']} cannot be asked for that")
+    admin.ask(node["asked"], "COMPACT")
+    left, until_s = 0, inf
+    while time.monotonic() < until_s:
+        status: Status = admin.ask(node["asked"], "STATUS")
+        if status["pid"] != node["pid"]:
+            raise CommandFailed("it has started again meanwhile")
+        before, left = left, status["stats"]["compaction_steps_left"]
+        if not left:
+            return status
+        if left != before:
+            until_s = time.monotonic() + _STEP_S
+        time.sleep(_POLL_S)
+    raise CommandFailed(f"no progress for {_STEP_S:g} s, as on a full disk; it keeps trying")
+
+
+def _size(node: Status) -> str:
+    return size(node["stats"]["files_bytes"] + node["stats"]["blob_files_bytes"])

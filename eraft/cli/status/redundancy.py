@@ -1,0 +1,74 @@
+"""The part of `eraft status` about nodes that run, but that the others cannot rely on."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator
+
+from eraft.cli.status import silent
+from eraft.cli.status.silent import Status
+from eraft.node.monitoring.advice import listed
+
+PATIENCE_S = 3.0
+"""For which the nodes are asked again: they may be connecting, electing, or a moment behind."""
+LAG_S = 1.0
+"""A replica is not behind if it has applied what was committed so long before."""
+_POLL_S = 0.05
+
+
+def settled(gather: Callable[[], Status]) -> Status:
+    """Return a report whose nodes have `behind` (gids) and `cut_from` (node ids).
+
+    With either of them it does not count as `served`. Under load some replica always lacks the
+    last entries, so a single report cannot tell.
+    """
+    report = earlier = gather()
+    began_s = earlier_s = time.monotonic()
+    is_sound = mark(report, earlier)
+    while not is_sound or any(map(_is_electing, report["groups"])):
+        time.sleep(_POLL_S)
+        asked_s, report = time.monotonic(), gather()
+        is_sound = mark(report, earlier)
+        if asked_s - earlier_s >= LAG_S:
+            if asked_s - began_s >= PATIENCE_S:
+                break
+            earlier, earlier_s = report, time.monotonic()
+    return report | {"served": report["served"] and is_sound}
+
+
+def _is_electing(group: Status) -> bool:
+    """Return whether a group may be between two leaders, as after each transfer."""
+    return not group["serving"] and 2 * len(group["replicas"]) > len(group["members"])
+
+
+def mark(report: Status, earlier: Status) -> bool:
+    """Mark the nodes that lack connections, or what an earlier report shows as committed.
+
+    Return whether there are none.
+    """
+    others = ("error", "quarantined", "formatted_again", "removed", "inactive")
+    running = {it["node_id"]: it for it in report["nodes"] if not any(map(it.get, others))}
+    commits = {it["gid"]: it["commit"] for it in earlier["groups"] if it["leader"] is not None}
+    for node in report["nodes"]:
+        node["behind"], node["cut_from"] = [], []
+    for node in running.values():
+        unconnected = {it["node_id"] for it in node.get("unconnected", ())}
+        node["cut_from"] = sorted(unconnected & {*running})
+    for group in report["groups"]:
+        for replica in group["replicas"]:
+            votes = replica["replica_id"] in (group["voters"] or ())
+            lags = replica["applied"] < commits.get(group["gid"], 0)
+            if votes and lags and replica["node_id"] in running and not replica.get("quarantined"):
+                running[replica["node_id"]]["behind"].append(group["gid"])
+    return not any(node["behind"] or node["cut_from"] for node in running.values())
+
+
+def alarms(node: Status) -> Iterator[str]:
+    """Yield the lines about a marked node."""
+    name = f"!! node {node['node_id']}"
+    if node.get("behind"):
+        yield f"{name} IS BEHIND in {listed('group', node['behind'])}"
+        yield "   stop no other node until it has caught up"
+    if node.get("cut_from"):
+        yield f"{name} CANNOT CONNECT to {silent.named(node['cut_from'])}"
+        yield "   look at the network and the firewall of the peer ports; stop no node until then"
