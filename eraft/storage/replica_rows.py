@@ -22,6 +22,8 @@ __all__ = ["MemoryStore", "ReplicaRows", "RocksStore", "StateStore"]
 
 NO_TOKENS = -1
 """The token period of a group that has never had an idempotency token."""
+_PAUSES_PER_LOAD = 4
+"""Of the scan in `load_keys`. A new scan seeks in every file, and loses the readahead."""
 _UP_TO = b"deleted up to "
 _Row = TypeVar("_Row", bound=bytes | None)
 
@@ -270,11 +272,14 @@ class ReplicaRows(shared_state.RowsBase):
             return
         cursor = None
         found: dict[bytes, bytes | None] = {}
-        size_bytes = 0
+        size_bytes = pauses = 0
         end = layout.prefix_end(self.data_prefix)
         scan = self.store.sliced_scan(start, end, verify=False)
         for looked, (key, row) in enumerate(scan, 1):
             if row is None:
+                pauses += 1
+                if pauses < _PAUSES_PER_LOAD:
+                    continue
                 cursor = key
                 break
             if not self._ranges or not self._deleted(key):
