@@ -221,7 +221,7 @@ class Node:
         return sum(group["buckets"] or 0 for group in self.status()["groups"])
 
     def status(self) -> dict[str, Any]:
-        found: dict[str, Any] = admin.ask(self.admin, "STATUS", "KEYS")
+        found: dict[str, Any] = admin.ask(self.admin, "STATUS", "KEYS", answer_s=WAIT_S)
         return found
 
     def text(self) -> str:
