@@ -36,8 +36,7 @@ def warnings(node: Node) -> list[str]:
 
 def clock_warning(node: Node) -> str:
     """Return by how much the clock of a group led here is off, "" if none is."""
-    led = [it for it in node.replicas.values() if it.serving and isinstance(it, ShardReplica)]
-    offset_ms, gid = max(((it.clock_offset_ms, it.gid) for it in led), key=_size, default=(0, 0))
+    offset_ms, gid = worst_clock(node)
     if abs(offset_ms) < limits.CLOCK_OFF_MS:
         return ""
     how, when = ("ahead of", "early") if offset_ms > 0 else ("behind", "late")
@@ -47,8 +46,11 @@ def clock_warning(node: Node) -> str:
     )
 
 
-def _size(offset: tuple[int, int]) -> int:
-    return abs(offset[0])
+def worst_clock(node: Node) -> tuple[int, int]:
+    """Return the largest offset in ms of the clock of a group led here, and that group."""
+    led = [it for it in node.replicas.values() if it.serving and isinstance(it, ShardReplica)]
+    offsets = [(it.clock_offset_ms, it.gid) for it in led]
+    return max(offsets, key=lambda it: abs(it[0]), default=(0, 0))
 
 
 def unready_reasons(node: Node) -> list[str]:

@@ -196,11 +196,10 @@ def _disk(node: Node) -> Iterator[Metric]:
 def _cluster(node: Node, watch: Watch) -> Iterator[Metric]:
     yield _gauge("ailments", "What /health says is wrong.", len(health.faults(node)))
     yield _gauge("obstacles", "What /ready says is in the way.", len(watch.unready_reasons()))
-    shards = [it for it in node.replicas.values() if isinstance(it, ShardReplica) and it.serving]
     yield _gauge(
         "clock_offset_seconds",
         "How far the clock of a group led here is ahead of the wall clocks, at worst.",
-        max((it.clock_offset_ms for it in shards), key=abs, default=0) / 1000,
+        health.worst_clock(node)[0] / 1000,
     )
     yield _gauge(
         "last_backup_seconds",
