@@ -54,7 +54,7 @@ def serves(store: Store, mix: Mix) -> bool:
 def fill(store: Store, setup: Setup) -> None:
     """Write every key; LoadFailed if a request fails."""
     if not isinstance(store, Etcd | Kvrocks):
-        _visit_keys(store, setup, SETS)
+        each_key(store, Mix("", "", SETS, setup))
         return
     # Kvrocks syncs each SET of a pipeline by itself, but a transaction only once. So does etcd.
     size = len(TRANSACTION)
@@ -65,12 +65,13 @@ def fill(store: Store, setup: Setup) -> None:
 def warm(store: Store, setup: Setup) -> None:
     """Read every key, so that the caches hold what fits; LoadFailed if one is missing."""
     if not isinstance(store, Etcd):  # it has no cache but the kernel's, and would take minutes
-        _visit_keys(store, setup, GETS)
+        each_key(store, Mix("", "", GETS, setup))
 
 
-def _visit_keys(store: Store, setup: Setup, requests: tuple[str, ...]) -> None:
-    pipeline = max(1, FILL_BATCH_BYTES // setup.value_bytes)
-    _generate(store, Mix("", "", requests, setup, FILL_CLIENTS, pipeline), "--each-key")
+def each_key(store: Store, mix: Mix) -> None:
+    """Send the request of a load once for each of its keys, as fast as possible."""
+    pipeline = max(1, FILL_BATCH_BYTES // mix.setup.value_bytes)
+    _generate(store, replace(mix, clients=FILL_CLIENTS, pipeline=pipeline, rate=0), "--each-key")
 
 
 def run(store: Store, mix: Mix, seconds: float, warm_up_s: float) -> Run:

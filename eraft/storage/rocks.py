@@ -7,19 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final, NoReturn
 
-from rocksdict import (
-    BlockBasedOptions,
-    BottommostLevelCompaction,
-    Cache,
-    CompactOptions,
-    DBCompressionType,
-    Options,
-    Rdict,
-    RdictIter,
-    ReadOptions,
-    WriteBatch,
-    WriteOptions,
-)
+from rocksdict import Cache, Rdict, RdictIter, ReadOptions, WriteBatch
 
 from eraft import limits
 from eraft._impl import row_cache
@@ -30,58 +18,18 @@ from eraft.storage.filters import lacks_filter
 from eraft.storage.garbage import Garbage, Usage
 from eraft.storage.key_ranges import Range, add_range
 from eraft.storage.read_times import ReadTimes
+from eraft.storage.rocks_options import (
+    BLOB_RENEWED,
+    BLOCK_CACHE_BYTES,
+    COMPACTION,
+    WRITE_BUFFER_BYTES,
+    compact_options,
+    database_options,
+    scan_options,
+    write_options,
+)
 from eraft.storage.sliced_scan import SlicedScan
 from eraft.storage.token_filters import TokenFilters
-
-WRITE_BUFFER_BYTES = 8 * limits.MIB
-"""Small enough for the CPU cache: a row costs 2.4 us in one of 16 MiB, 1.3 us in one of 4."""
-WRITE_BUFFERS = 3
-"""One is filled, one is flushed and one is spare: with two, writers wait for a flush."""
-ARENA_BLOCKS = 32
-"""The pieces in which a write buffer is allocated, each smaller than limits.OWN_PAGES_BYTES.
-
-So the heap uses them again. With page faults for new ones, rows of 1 KiB take half as long again.
-"""
-MEMORY_FILTER = 0.02
-"""The share of a write buffer for its Bloom filter, which saves up to 2 us per read."""
-BLOCK_CACHE_BYTES = limits.MIN_CACHE_BYTES // 2
-"""The rest of `cache_bytes` is for rows. The kernel caches the files too, so with ten times as many
-blocks a read from RocksDB is no faster."""
-BLOOM_BITS_PER_KEY = 10
-INFO_LOG_FILES = 2
-BLOB_BYTES = 32 * limits.KIB
-"""Values from this size on are in blob files, of which compactions rewrite only the oldest.
-
-In the LSM tree, their write amplification would take most of a node's CPU time. A lower limit would
-double the time of a read of 16 KiB: rocksdict computes the CRC-32C of a blob in software.
-"""
-BLOB_RENEWED = 0.1
-"""The share of the blob files, the oldest ones, from which compactions remove obsolete values."""
-
-BYTES_PER_SYNC = 1 * limits.MIB
-"""New files go to the disk bit by bit. All at once, the log's next sync would wait for that."""
-
-# Bounds of the disk use, in write buffers. Each level below the first has a key at most once. So
-# the bound depends on how far the first level grows, how much work compactions may leave undone,
-# and how much a running compaction stores twice.
-LEVEL0_COMPACTION = 16
-LEVEL0_STALL = 24
-LEVEL1 = 64
-LEVEL_GROWTH = 6
-"""The size ratio of adjacent levels.
-
-A ratio of 10, with half as many files in the first level, doubles the write amplification up to 1
-GiB.
-"""
-TABLE_FILE = 4
-COMPACTION = 16
-COMPACTION_DEBT = 512
-MANIFEST = 1 / 4
-"""RocksDB's own journal of its files, which would grow to 1 GiB."""
-INFO_LOG = 1 / 16
-OVERHEAD_BUFFERS = 52
-"""A database takes at most three times its rows and this, in write buffers, however often rows are
-overwritten."""
 
 _UNKNOWN: Final = object()
 """Stands for a row that is not cached."""
@@ -211,7 +159,7 @@ class RocksStore:
         self._misses = 0
         self._last_large: dict[bytes, bytes] = {}
         """The large row that was read last: if many clients read it, it is copied once."""
-        options = _options(self._blocks, write_buffer_bytes)
+        options = database_options(self._blocks, write_buffer_bytes)
         try:
             # Without the last argument, rocksdict takes the settings with which the database was
             # open before, and loses the filter and the cache, which RocksDB cannot store.
@@ -220,10 +168,10 @@ class RocksStore:
             """Files that may lack a filter: earlier releases wrote them so after a restart."""
         except Exception as error:
             raise StorageError(f"{path}: {_open_error(str(error))}") from error
-        self.garbage = Garbage(self._unchecked)
+        self.garbage = Garbage(self._unchecked, self._rewritten_bytes)
         self._renewed = BLOB_RENEWED
         """The present setting of RocksDB."""
-        self._sorted_rows, self._with_ranges = _write_options(True), _write_options(False)
+        self._sorted_rows, self._with_ranges = write_options(True), write_options(False)
 
     def get(self, key: bytes) -> bytes | None:
         """Return the value of `key`, None if there is none."""
@@ -294,7 +242,7 @@ class RocksStore:
 
     def sliced_scan(self, start: bytes, end: bytes, *, verify: bool = True) -> SlicedScan:
         """Return the rows of `snapshot`, with chances to pause if `read_times` has a clock."""
-        options, clock = _scan_options(verify), self.read_times.clock
+        options, clock = scan_options(verify), self.read_times.clock
         scan = SlicedScan(self._database.iter, options, (start, end), clock, self.path)
         self._scans.add(scan)
         return scan
@@ -302,7 +250,7 @@ class RocksStore:
     def _iterator(
         self, start: bytes, end: bytes, verify: bool = True
     ) -> tuple[RdictIter, ReadOptions]:
-        options = _scan_options(verify)
+        options = scan_options(verify)
         options.set_iterate_upper_bound(max(start, end))
         try:
             rows = self._database.iter(options)
@@ -403,7 +351,7 @@ class RocksStore:
             blob_bytes = value(_PROPERTIES["blob_files_bytes"]) or 0
             dead_bytes = value("rocksdb.live-blob-file-garbage-size") or 0
             usage = Usage(self._database.live_files(), blob_bytes, dead_bytes, free_bytes)
-            self.garbage.plan(usage, self._rewritten_bytes, BLOB_RENEWED)
+            self.garbage.plan(usage, BLOB_RENEWED)
 
     def compact(self) -> None:
         """Do compactions that RocksDB may never do by itself.
@@ -418,7 +366,7 @@ class RocksStore:
         deleted, self.deleted = self.deleted, []
         try:
             for start, end in deleted:
-                self._database.compact_range(start, end, _compact_options(last_level_too=False))
+                self._database.compact_range(start, end, compact_options(last_level_too=False))
             self._add_filters()
             if self.garbage.pieces:
                 self._compact_piece()
@@ -428,12 +376,12 @@ class RocksStore:
             raise StorageError(f"{self.path}: cannot compact: {error}") from error
 
     def _compact_piece(self) -> None:
-        pieces = self.garbage.pieces
-        self._renew(self.garbage.blob_share)
-        self._database.compact_range(*pieces[0], _compact_options(last_level_too=True))
-        if len(pieces) == 1:
+        garbage = self.garbage
+        self._renew(garbage.blob_share)
+        self._database.compact_range(*garbage.pieces[0], compact_options(last_level_too=True))
+        if len(garbage.pieces) == 1:
             self._renew(BLOB_RENEWED)
-        pieces.popleft()
+        garbage.advance(self._database.live_files())
 
     def _renew(self, blob_share: float) -> None:
         """Change a setting only if needed: that syncs a file, and holds the GIL meanwhile."""
@@ -442,7 +390,7 @@ class RocksStore:
             self._renewed = blob_share
 
     def _add_filters(self) -> None:
-        options = _compact_options(last_level_too=True)
+        options = compact_options(last_level_too=True)
         left_bytes = self._rewritten_bytes
         while self._unchecked and left_bytes > 0:
             file = self._unchecked.pop()
@@ -473,84 +421,6 @@ class RocksStore:
             self._database.close()
         except Exception as error:
             raise StorageError(f"{self.path}: cannot close: {error}") from error
-
-
-def _options(cache: Cache, write_buffer_bytes: int) -> Options:
-    """Return the settings of the database: little memory, bounded disk use."""
-    table = BlockBasedOptions()
-    table.set_block_cache(cache)
-    table.set_bloom_filter(BLOOM_BITS_PER_KEY, False)
-    # In the cache, data blocks would evict indexes and filters: 96 us for a random get, not 5.
-    table.set_cache_index_and_filter_blocks(False)
-    options = Options(raw_mode=True)
-    options.create_if_missing(True)
-    options.set_block_based_table_factory(table)
-    options.set_write_buffer_size(write_buffer_bytes)
-    options.set_max_write_buffer_number(WRITE_BUFFERS)
-    options.set_arena_block_size(write_buffer_bytes // ARENA_BLOCKS)
-    options.set_memtable_prefix_bloom_ratio(MEMORY_FILTER)
-    options.set_memtable_whole_key_filtering(True)
-    # Insert hints (see `_write_options`) need this. Its weaker guarantees matter only if several
-    # threads write.
-    options.set_unordered_write(True)
-    # This keeps most of the rows in the last level, whatever their number.
-    options.set_level_compaction_dynamic_level_bytes(True)
-    options.set_level_zero_file_num_compaction_trigger(LEVEL0_COMPACTION)
-    options.set_level_zero_slowdown_writes_trigger(LEVEL0_STALL)
-    options.set_level_zero_stop_writes_trigger(LEVEL0_STALL)
-    options.set_max_bytes_for_level_base(LEVEL1 * write_buffer_bytes)
-    options.set_max_bytes_for_level_multiplier(LEVEL_GROWTH)
-    options.set_target_file_size_base(TABLE_FILE * write_buffer_bytes)
-    options.set_max_compaction_bytes(COMPACTION * write_buffer_bytes)
-    options.set_soft_pending_compaction_bytes_limit(COMPACTION_DEBT * write_buffer_bytes)
-    options.set_hard_pending_compaction_bytes_limit(COMPACTION_DEBT * write_buffer_bytes)
-    options.set_enable_blob_files(True)
-    options.set_min_blob_size(BLOB_BYTES)
-    options.set_blob_file_size(write_buffer_bytes)
-    options.set_enable_blob_gc(True)
-    options.set_blob_gc_age_cutoff(BLOB_RENEWED)
-    options.set_max_manifest_file_size(int(MANIFEST * write_buffer_bytes))
-    options.set_compression_type(DBCompressionType.none())  # LZ4 doubles the time of a bulk load
-    options.set_bytes_per_sync(BYTES_PER_SYNC)
-    # Otherwise the end of a scan deletes the files that it has pinned, on the event loop.
-    options.set_avoid_unnecessary_blocking_io(True)
-    options.set_max_open_files(limits.DATABASE_FILES)
-    options.set_max_log_file_size(int(INFO_LOG * write_buffer_bytes))
-    options.set_keep_log_file_num(INFO_LOG_FILES)
-    options.set_stats_dump_period_sec(0)
-    options.set_stats_persist_period_sec(0)
-    return options
-
-
-def _scan_options(verify: bool) -> ReadOptions:
-    options = ReadOptions()
-    options.set_verify_checksums(verify)
-    # A scan would evict hot blocks from the cache. (The type stub lacks the argument.)
-    options.fill_cache(False)  # type: ignore[call-arg]
-    return options
-
-
-def _compact_options(*, last_level_too: bool) -> CompactOptions:
-    """Return the settings of a compaction that lets those of RocksDB go on."""
-    options = CompactOptions()
-    options.set_exclusive_manual_compaction(False)
-    if last_level_too:
-        options.set_bottommost_level_compaction(BottommostLevelCompaction.force_optimized())
-    return options
-
-
-def _write_options(hints: bool) -> WriteOptions:
-    """Return the settings of a batch.
-
-    With `hints`, RocksDB searches the position of each row from that of the previous one. That
-    takes a third off the write of sorted rows. If such a batch also deletes ranges, RocksDB
-    crashes.
-    """
-    options = WriteOptions()
-    options.disable_wal = True  # type: ignore[method-assign,assignment]
-    options.no_slowdown = True
-    options.memtable_insert_hint_per_batch = hints
-    return options
 
 
 def _open_error(text: str) -> str:

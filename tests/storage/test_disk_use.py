@@ -16,7 +16,7 @@ from rocksdict import Env
 
 from eraft import limits
 from eraft.errors import StoreStalled
-from eraft.storage import rocks
+from eraft.storage import rocks, rocks_options
 from eraft.storage.rocks import RocksStore
 from eraft.storage.rows import DATA, generation_range, prefix
 from eraft.storage.snapshots import delete_generation
@@ -24,7 +24,7 @@ from tests.cli.local import wait_until
 
 BUFFER = 256 * limits.KIB
 ROW = 1000
-FIXED = rocks.OVERHEAD_BUFFERS * BUFFER
+FIXED = rocks_options.OVERHEAD_BUFFERS * BUFFER
 
 
 def size(path: Path, pattern: str = "*") -> int:
@@ -126,7 +126,7 @@ def test_large_values_that_are_overwritten_take_no_more(tmp_path: Path) -> None:
     """They lie in files that compactions leave alone, but not for ever."""
     live = 32 * BUFFER
     store = RocksStore(str(tmp_path), BUFFER)
-    rows = Overwriter(store, 1, live, 2 * rocks.BLOB_BYTES)
+    rows = Overwriter(store, 1, live, 2 * rocks_options.BLOB_BYTES)
 
     def compacted() -> bool:
         figures = store.stats()
@@ -146,8 +146,8 @@ def test_overwrites_take_bounded_space_while_much_is_to_be_compacted(
     """That work need not be in the first level, whose limits usually come before this one."""
     monkeypatch.setattr(rocks, "LEVEL0_STALL", 1 << 20)
     buffer = 64 * limits.KIB
-    live = rocks.COMPACTION_DEBT // 2 * buffer
-    bound = 3 * live + rocks.OVERHEAD_BUFFERS * buffer
+    live = rocks_options.COMPACTION_DEBT // 2 * buffer
+    bound = 3 * live + rocks_options.OVERHEAD_BUFFERS * buffer
     store = RocksStore(str(tmp_path), buffer)
     with watched(tmp_path) as sizes:
         with no_compactions():

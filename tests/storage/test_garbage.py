@@ -90,7 +90,7 @@ def test_deleted_small_rows_do_not_rewrite_the_large_ones(tmp_path: Path) -> Non
     store.close()
 
 
-def test_with_little_room_blobs_are_copied_in_several_sweeps(tmp_path: Path) -> None:
+def test_with_little_room_blobs_are_copied_in_several_passes(tmp_path: Path) -> None:
     store, keys = filled(tmp_path, 480, 64 * limits.KIB)
     store.garbage.count_large_rows(None)
     store.write(dict.fromkeys(keys[::2]))
@@ -107,10 +107,24 @@ def test_with_little_room_blobs_are_copied_in_several_sweeps(tmp_path: Path) -> 
 
 
 def test_blobs_are_not_copied_again_if_that_has_not_helped() -> None:
-    garbage = Garbage([])
+    garbage = Garbage([], limits.MIB)
     usage = Usage([], 100 * limits.MIB, 50 * limits.MIB, ROOM)
     garbage.requested = True
     for is_due in (True, True, False):
-        garbage.plan(usage, limits.MIB, 0.25)
+        garbage.plan(usage, 0.25)
         assert bool(garbage.pieces) == is_due
         garbage.pieces.clear()
+
+
+def test_the_rest_of_a_pass_is_divided_by_the_files_that_are_left() -> None:
+    def tables(*ends: bytes) -> list[dict]:
+        return [{"end_key": it, "size": 10, "num_deletions": 0, "num_entries": 1} for it in ends]
+
+    garbage = Garbage([], 20)
+    garbage.requested = True
+    garbage.plan(Usage(tables(b"a", b"b", b"c", b"d", b"e", b"f", b"g"), 0, 0, ROOM), 0.1)
+    assert garbage.pieces == [(None, b"b"), (b"b\0", b"d"), (b"d\0", b"f"), (b"f\0", None)]
+    garbage.advance(tables(b"a", b"b", b"d", b"g"))
+    assert garbage.pieces == [(b"b\0", None)]
+    garbage.advance(tables(b"a", b"b", b"c", b"d", b"e", b"f", b"g"))
+    assert not garbage.pieces

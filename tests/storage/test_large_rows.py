@@ -4,7 +4,8 @@ from contextlib import closing
 from pathlib import Path
 
 from eraft import limits
-from eraft.storage.rocks import BLOCK_CACHE_BYTES, RocksStore
+from eraft.storage.rocks import RocksStore
+from eraft.storage.rocks_options import BLOCK_CACHE_BYTES
 
 
 def test_a_deleted_row_stays_deleted_when_the_row_cache_forgets_it(tmp_path: Path) -> None:

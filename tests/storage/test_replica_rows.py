@@ -15,7 +15,7 @@ from eraft.errors import StorageError, StoreStalled
 from eraft.storage import rows as layout
 from eraft.storage.cache import head_of
 from eraft.storage.replica_rows import MemoryStore, ReplicaRows, RocksStore, StateStore
-from eraft.storage.rocks import BLOB_BYTES
+from eraft.storage.rocks_options import BLOB_BYTES
 
 
 def everything(store: StateStore) -> dict[bytes, bytes]:

@@ -10,43 +10,43 @@ from rocksdict import Cache, Options, Rdict
 
 from eraft import limits
 from eraft.errors import StoreStalled
-from eraft.storage import rocks
+from eraft.storage import rocks, rocks_options
 from eraft.storage.filters import lacks_filter
 from eraft.storage.rocks import RocksStore
 
-BUFFER = rocks.WRITE_BUFFER_BYTES
+BUFFER = rocks_options.WRITE_BUFFER_BYTES
 ROWS = {b"%05d" % number: bytes(100) for number in range(0, 20_000, 2)}
 MISSING = b"00001"
 
 SETTINGS = {
-    "arena_block_size": str(BUFFER // rocks.ARENA_BLOCKS),
+    "arena_block_size": str(BUFFER // rocks_options.ARENA_BLOCKS),
     "avoid_unnecessary_blocking_io": "true",
     "blob_file_size": str(BUFFER),
     "blob_garbage_collection_age_cutoff": "0.100000",
-    "bytes_per_sync": str(rocks.BYTES_PER_SYNC),
+    "bytes_per_sync": str(rocks_options.BYTES_PER_SYNC),
     "compression": "kNoCompression",
     "enable_blob_files": "true",
     "enable_blob_garbage_collection": "true",
     "filter_policy": "bloomfilter",
-    "hard_pending_compaction_bytes_limit": str(rocks.COMPACTION_DEBT * BUFFER),
-    "keep_log_file_num": str(rocks.INFO_LOG_FILES),
-    "level0_file_num_compaction_trigger": str(rocks.LEVEL0_COMPACTION),
-    "level0_slowdown_writes_trigger": str(rocks.LEVEL0_STALL),
-    "level0_stop_writes_trigger": str(rocks.LEVEL0_STALL),
-    "max_bytes_for_level_base": str(rocks.LEVEL1 * BUFFER),
-    "max_bytes_for_level_multiplier": f"{rocks.LEVEL_GROWTH:.6f}",
-    "max_compaction_bytes": str(rocks.COMPACTION * BUFFER),
+    "hard_pending_compaction_bytes_limit": str(rocks_options.COMPACTION_DEBT * BUFFER),
+    "keep_log_file_num": str(rocks_options.INFO_LOG_FILES),
+    "level0_file_num_compaction_trigger": str(rocks_options.LEVEL0_COMPACTION),
+    "level0_slowdown_writes_trigger": str(rocks_options.LEVEL0_STALL),
+    "level0_stop_writes_trigger": str(rocks_options.LEVEL0_STALL),
+    "max_bytes_for_level_base": str(rocks_options.LEVEL1 * BUFFER),
+    "max_bytes_for_level_multiplier": f"{rocks_options.LEVEL_GROWTH:.6f}",
+    "max_compaction_bytes": str(rocks_options.COMPACTION * BUFFER),
     "max_log_file_size": str(BUFFER // 16),
     "max_manifest_file_size": str(BUFFER // 4),
     "max_open_files": str(limits.DATABASE_FILES),
-    "max_write_buffer_number": str(rocks.WRITE_BUFFERS),
-    "memtable_prefix_bloom_size_ratio": f"{rocks.MEMORY_FILTER:.6f}",
+    "max_write_buffer_number": str(rocks_options.WRITE_BUFFERS),
+    "memtable_prefix_bloom_size_ratio": f"{rocks_options.MEMORY_FILTER:.6f}",
     "memtable_whole_key_filtering": "true",
-    "min_blob_size": str(rocks.BLOB_BYTES),
-    "soft_pending_compaction_bytes_limit": str(rocks.COMPACTION_DEBT * BUFFER),
+    "min_blob_size": str(rocks_options.BLOB_BYTES),
+    "soft_pending_compaction_bytes_limit": str(rocks_options.COMPACTION_DEBT * BUFFER),
     "stats_dump_period_sec": str(0),
     "stats_persist_period_sec": str(0),
-    "target_file_size_base": str(rocks.TABLE_FILE * BUFFER),
+    "target_file_size_base": str(rocks_options.TABLE_FILE * BUFFER),
     "unordered_write": "true",
     "write_buffer_size": str(BUFFER),
 }
@@ -65,7 +65,7 @@ def open_as_defaults(path: Path) -> Rdict:
 
 def open_as_earlier_releases(path: Path) -> Rdict:
     """Open a database as 040397c did: from the second time on it has no filters."""
-    return Rdict(str(path), rocks._options(Cache(limits.MIB), BUFFER))
+    return Rdict(str(path), rocks_options.database_options(Cache(limits.MIB), BUFFER))
 
 
 def test_every_setting_holds_at_every_start(tmp_path: Path) -> None:
@@ -75,7 +75,7 @@ def test_every_setting_holds_at_every_start(tmp_path: Path) -> None:
         store = RocksStore(str(tmp_path))
         cache_bytes = store._database.property_int_value("rocksdb.block-cache-capacity")
         store.close()
-        assert cache_bytes == rocks.BLOCK_CACHE_BYTES
+        assert cache_bytes == rocks_options.BLOCK_CACHE_BYTES
         found = settings(tmp_path)
         assert {name: found[name] for name in SETTINGS} == SETTINGS
         assert {name for name in found if found[name] != defaults.get(name)} <= SETTINGS.keys()

@@ -1,0 +1,142 @@
+"""The settings of RocksDB, each with its reason."""
+
+from rocksdict import (
+    BlockBasedOptions,
+    BottommostLevelCompaction,
+    Cache,
+    CompactOptions,
+    DBCompressionType,
+    Options,
+    ReadOptions,
+    WriteOptions,
+)
+
+from eraft import limits
+
+WRITE_BUFFER_BYTES = 8 * limits.MIB
+"""Small enough for the CPU cache: a row costs 2.4 us in one of 16 MiB, 1.3 us in one of 4."""
+WRITE_BUFFERS = 3
+"""One is filled, one is flushed and one is spare: with two, writers wait for a flush."""
+ARENA_BLOCKS = 32
+"""The pieces in which a write buffer is allocated, each smaller than limits.OWN_PAGES_BYTES.
+
+So the heap uses them again. With page faults for new ones, rows of 1 KiB take half as long again.
+"""
+MEMORY_FILTER = 0.02
+"""The share of a write buffer for its Bloom filter, which saves up to 2 us per read."""
+BLOCK_CACHE_BYTES = limits.MIN_CACHE_BYTES // 2
+"""The rest of `cache_bytes` is for rows. The kernel caches the files too, so with ten times as many
+blocks a read from RocksDB is no faster."""
+BLOOM_BITS_PER_KEY = 10
+INFO_LOG_FILES = 2
+BLOB_BYTES = 32 * limits.KIB
+"""Values from this size on are in blob files, of which compactions rewrite only the oldest.
+
+In the LSM tree, their write amplification would take most of a node's CPU time. A lower limit would
+double the time of a read of 16 KiB: rocksdict computes the CRC-32C of a blob in software.
+"""
+BLOB_RENEWED = 0.1
+"""The share of the blob files, the oldest ones, from which compactions remove obsolete values."""
+
+BYTES_PER_SYNC = 1 * limits.MIB
+"""New files go to the disk bit by bit. All at once, the log's next sync would wait for that."""
+
+# Bounds of the disk use, in write buffers. Each level below the first has a key at most once. So
+# the bound depends on how far the first level grows, how much work compactions may leave undone,
+# and how much a running compaction stores twice.
+LEVEL0_COMPACTION = 16
+LEVEL0_STALL = 24
+LEVEL1 = 64
+LEVEL_GROWTH = 6
+"""The size ratio of adjacent levels.
+
+A ratio of 10, with half as many files in the first level, doubles the write amplification up to 1
+GiB.
+"""
+TABLE_FILE = 4
+COMPACTION = 16
+COMPACTION_DEBT = 512
+MANIFEST = 1 / 4
+"""RocksDB's own journal of its files, which would grow to 1 GiB."""
+INFO_LOG = 1 / 16
+OVERHEAD_BUFFERS = 52
+"""A database takes at most three times its rows and this, in write buffers, however often rows are
+overwritten."""
+
+
+def database_options(cache: Cache, write_buffer_bytes: int) -> Options:
+    """Return the settings of the database: little memory, bounded disk use."""
+    table = BlockBasedOptions()
+    table.set_block_cache(cache)
+    table.set_bloom_filter(BLOOM_BITS_PER_KEY, False)
+    # In the cache, data blocks would evict indexes and filters: 96 us for a random get, not 5.
+    table.set_cache_index_and_filter_blocks(False)
+    options = Options(raw_mode=True)
+    options.create_if_missing(True)
+    options.set_block_based_table_factory(table)
+    options.set_write_buffer_size(write_buffer_bytes)
+    options.set_max_write_buffer_number(WRITE_BUFFERS)
+    options.set_arena_block_size(write_buffer_bytes // ARENA_BLOCKS)
+    options.set_memtable_prefix_bloom_ratio(MEMORY_FILTER)
+    options.set_memtable_whole_key_filtering(True)
+    # Insert hints (see `write_options`) need this. Its weaker guarantees matter only if several
+    # threads write.
+    options.set_unordered_write(True)
+    # This keeps most of the rows in the last level, whatever their number.
+    options.set_level_compaction_dynamic_level_bytes(True)
+    options.set_level_zero_file_num_compaction_trigger(LEVEL0_COMPACTION)
+    options.set_level_zero_slowdown_writes_trigger(LEVEL0_STALL)
+    options.set_level_zero_stop_writes_trigger(LEVEL0_STALL)
+    options.set_max_bytes_for_level_base(LEVEL1 * write_buffer_bytes)
+    options.set_max_bytes_for_level_multiplier(LEVEL_GROWTH)
+    options.set_target_file_size_base(TABLE_FILE * write_buffer_bytes)
+    options.set_max_compaction_bytes(COMPACTION * write_buffer_bytes)
+    options.set_soft_pending_compaction_bytes_limit(COMPACTION_DEBT * write_buffer_bytes)
+    options.set_hard_pending_compaction_bytes_limit(COMPACTION_DEBT * write_buffer_bytes)
+    options.set_enable_blob_files(True)
+    options.set_min_blob_size(BLOB_BYTES)
+    options.set_blob_file_size(write_buffer_bytes)
+    options.set_enable_blob_gc(True)
+    options.set_blob_gc_age_cutoff(BLOB_RENEWED)
+    options.set_max_manifest_file_size(int(MANIFEST * write_buffer_bytes))
+    options.set_compression_type(DBCompressionType.none())  # LZ4 doubles the time of a bulk load
+    options.set_bytes_per_sync(BYTES_PER_SYNC)
+    # Otherwise the end of a scan deletes the files that it has pinned, on the event loop.
+    options.set_avoid_unnecessary_blocking_io(True)
+    options.set_max_open_files(limits.DATABASE_FILES)
+    options.set_max_log_file_size(int(INFO_LOG * write_buffer_bytes))
+    options.set_keep_log_file_num(INFO_LOG_FILES)
+    options.set_stats_dump_period_sec(0)
+    options.set_stats_persist_period_sec(0)
+    return options
+
+
+def scan_options(verify: bool) -> ReadOptions:
+    options = ReadOptions()
+    options.set_verify_checksums(verify)
+    # A scan would evict hot blocks from the cache. (The type stub lacks the argument.)
+    options.fill_cache(False)  # type: ignore[call-arg]
+    return options
+
+
+def compact_options(*, last_level_too: bool) -> CompactOptions:
+    """Return the settings of a compaction that lets those of RocksDB go on."""
+    options = CompactOptions()
+    options.set_exclusive_manual_compaction(False)
+    if last_level_too:
+        options.set_bottommost_level_compaction(BottommostLevelCompaction.force_optimized())
+    return options
+
+
+def write_options(hints: bool) -> WriteOptions:
+    """Return the settings of a batch.
+
+    With `hints`, RocksDB searches the position of each row from that of the previous one. That
+    takes a third off the write of sorted rows. If such a batch also deletes ranges, RocksDB
+    crashes.
+    """
+    options = WriteOptions()
+    options.disable_wal = True  # type: ignore[method-assign,assignment]
+    options.no_slowdown = True
+    options.memtable_insert_hint_per_batch = hints
+    return options
