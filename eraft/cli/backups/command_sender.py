@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections import defaultdict, deque
-from collections.abc import Iterable, Sequence
+from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Final
 
@@ -30,8 +30,12 @@ _RETRYABLE: Final = ("MOVED", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "MISCONF", "
 class CommandSender:
     """A blocking cluster client with one connection to each node's client port."""
 
-    def __init__(self, addresses: Iterable[str], user: str = "", password: bytes = b"") -> None:
-        """One node that answers is enough. Without a user, the command line's one is used."""
+    def __init__(self, addresses: Mapping[str, str], user: str = "", password: bytes = b"") -> None:
+        """`addresses` has where each node is dialled, by the address that clients are told.
+
+        One node that answers is enough. Without a user, the command line's one is used.
+        """
+        self._dialled = addresses
         self._nodes = deque(addresses)
         """All nodes that are known; the first one is asked who serves which bucket."""
         self._login = Credentials(user, password, mine.context) if user else mine
@@ -120,7 +124,8 @@ class CommandSender:
 
     def _to(self, where: str) -> admin.Connection:
         if where not in self._connections:
-            self._connections[where] = admin.Connection(where, answer_s=30.0, login=self._login)
+            dialled = self._dialled.get(where, where)
+            self._connections[where] = admin.Connection(dialled, answer_s=30.0, login=self._login)
         return self._connections[where]
 
     def _lose(self, where: str) -> None:

@@ -28,8 +28,8 @@ _CHECK_USER: Final = "eraft-look-"
 _KNOWN_S: Final = 5.0
 
 
-def client_addresses(nodes: Nodes) -> list[str]:
-    """Return the nodes' client addresses, the TLS ones if this program uses TLS.
+def client_addresses(nodes: Nodes) -> dict[str, str]:
+    """Return where to dial each node's client address, the TLS one if this program uses TLS.
 
     The node that has answered comes first, if the table lists it under the given admin address.
     """
@@ -40,7 +40,8 @@ def client_addresses(nodes: Nodes) -> list[str]:
     if not found:
         hint = ": give --tls-ca" if kind == "client" else ""
         raise CommandFailed(f"no node has a {kind} port{hint}")
-    return found
+    direct = status_report.direct(status_report.ask_all(nodes.addresses).values())
+    return {it: direct.get(it, it) for it in found}
 
 
 @contextmanager

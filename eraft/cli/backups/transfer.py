@@ -154,7 +154,7 @@ def _sender(nodes: Nodes) -> Iterator[CommandSender]:
     nodes.ask("META", "SETUSER", user, "reset", "on", f"#{digest}", "~*", "+set", "+cluster|slots")
     sender = CommandSender(addresses, user, password)
     try:
-        for where in addresses:
+        for where in addresses.values():
             with contextlib.suppress(admin.Unreachable):
                 restoring.logged_in(where, user, password).close()
         yield sender

@@ -242,6 +242,7 @@ def measure(status: status_report.Status, load: Load, impl: str | None) -> Repor
     """Load the cluster that has this status, and return the report."""
     nodes = measurable([node for node in status["nodes"] if "error" not in node], impl)
     topology = Topology(client_addresses(nodes))
+    topology.direct = status_report.direct(nodes)
     topology.learn()
     bench = Bench(load, topology, local_pids(nodes))
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
@@ -287,7 +288,8 @@ def measurable(nodes: list[dict[str, Any]], impl: str | None) -> list[dict[str, 
 
 def local_pids(nodes: list[dict[str, Any]]) -> list[int]:
     """Return the process ids of the nodes, or none unless all of them run on this machine."""
-    addresses = [node["client"] or node["client_tls"] for node in nodes]
+    told, direct = [it["client"] or it["client_tls"] for it in nodes], status_report.direct(nodes)
+    addresses = [direct.get(it, it) for it in told]
     if all(is_here(address.parse(where, "client address")[0]) for where in addresses):
         return [node["pid"] for node in nodes]
     return []

@@ -73,13 +73,15 @@ class Topology:
     def __init__(self, nodes: Iterable[str]) -> None:
         self.nodes = list(nodes)
         self.owners: list[str] = [self.nodes[0]] * BUCKETS
+        self.direct: dict[str, str] = {}
+        """Where nodes are dialled whose names are those of published ports."""
         self._asked_s = 0.0
 
     def learn(self) -> None:
         """Read CLUSTER SLOTS from the first node that answers; EraftError if none does. Blocks."""
         for index, where in enumerate(self.nodes):
             try:
-                with admin.Connection(where, answer_s=2.0) as connection:
+                with admin.Connection(self.direct.get(where, where), answer_s=2.0) as connection:
                     admin.read_slots(connection.call("CLUSTER", "SLOTS"), self.owners)
                 return
             except EraftError:
@@ -306,7 +308,8 @@ class _Client:
     def _channel(self, where: str) -> _Channel:
         channel = self._channels.get(where)
         if channel is None or channel.closed:
-            channel = self._channels[where] = _Channel(self, where)
+            dialled = self._generator.topology.direct.get(where, where)
+            channel = self._channels[where] = _Channel(self, dialled)
         return channel
 
     def answered(self, count: int) -> None:

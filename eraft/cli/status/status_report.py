@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
@@ -154,6 +155,11 @@ def trouble(group: Status) -> str:
     if not group["serving"]:
         return "IS NOT SERVED YET: its leader has just been elected"
     return f"REFUSES WRITES: {group['refuses_writes']}" if group["refuses_writes"] else ""
+
+
+def direct(nodes: Iterable[Status]) -> dict[str, str]:
+    """Return where this program reaches the client ports that are published on another host."""
+    return {told: where for node in nodes for told, where in node.get("direct", {}).items()}
 
 
 def ask_all(

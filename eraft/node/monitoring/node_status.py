@@ -16,7 +16,7 @@ from eraft.node.shards.shard_replica import ShardReplica
 from eraft.node.turn import Job
 from eraft.raft import Role, Status
 from eraft.shardkv import scan
-from eraft.types import METASERVER_GID, GroupState
+from eraft.types import METASERVER_GID, GroupState, is_loopback, is_unspecified, split_address
 
 
 def with_keys(
@@ -64,6 +64,7 @@ def of_node(node: Node, keys: Mapping[int, int]) -> dict[str, Any]:
         "admin": node.address.admin,
         "client_tls": node.address.client_tls,
         "http": node.address.http,
+        "direct": _direct(node),
         "machine": node.address.machine,
         "zone": node.address.zone,
         "role": view.role,
@@ -86,6 +87,24 @@ def of_node(node: Node, keys: Mapping[int, int]) -> dict[str, Any]:
         "stats": {**context.statistics.counters, **node.store.stats()},
         **({"codes": codes} if codes else {}),
     }
+
+
+def _direct(node: Node) -> dict[str, str]:
+    """Return the client ports as others in a container's network reach them, by what they are told.
+
+    Clients on the container's host are told its loopback address, where the ports are published.
+    """
+    options, (host, _, admin_port) = node.options, node.address.admin.rpartition(":")
+    found = {}
+    for told, bound in (
+        (options.advertise_client, options.client),
+        (options.advertise_client_tls, options.client_tls),
+    ):
+        bound_host, port = split_address(bound)
+        is_published = is_loopback(split_address(told)[0]) and is_unspecified(bound_host)
+        if is_published and options.admin.endswith(f":{admin_port}"):
+            found[told] = f"{host}:{port}"
+    return found
 
 
 def _unregistered(node: Node) -> str | None:

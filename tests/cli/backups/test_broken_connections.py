@@ -164,7 +164,7 @@ def test_connections_that_were_lost_meanwhile_are_made_again(
 ) -> None:
     monkeypatch.setattr(command_sender, "_RETRY_TIMEOUT_S", 2.0)
     commands = [Command(key, command("SET", key, value)) for key, value in KEYS.items()]
-    sender = command_sender.CommandSender([empty.node("n1")["client"]])
+    sender = command_sender.CommandSender({(where := empty.node("n1")["client"]): where})
     try:
         for _ in range(2):
             sender.send(commands)
@@ -190,7 +190,7 @@ def test_refused_commands_are_not_forgotten_if_the_connection_breaks_after_them(
 
     commands = [Command(key, command("SET", key, value)) for key, value in KEYS.items()]
     where = empty.node("n1")["client"]
-    sender = command_sender.CommandSender([where])
+    sender = command_sender.CommandSender({where: where})
     with monkeypatch.context() as patch:
         patch.setattr(admin.Connection, "pipeline", break_after)
         left, _ = sender._deliver(where, commands)
