@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the wheel into an empty environment, and starts a one-node cluster from there.
+# Installs the wheel into an empty environment, and runs a one-node cluster and the demo from there.
 # Usage: ci/installed.sh DIST
 set -euo pipefail
 dist=$(realpath "$1")
@@ -13,7 +13,7 @@ trap cleanup EXIT
 cd "$work" # not the checkout: nothing may come from there
 
 "${PYTHON:-python3}" -m venv venv
-venv/bin/pip install --quiet --disable-pip-version-check "$dist"/*.whl
+venv/bin/pip install --quiet --disable-pip-version-check "$dist"/*manylinux*.whl
 eraft=$work/venv/bin/eraft
 "$eraft" --version
 "$eraft" learn --text buckets
@@ -21,3 +21,4 @@ ERAFT_IMPL=cython "$eraft" cluster start --dir "$work/cluster" --nodes 1 --group
 "$eraft" cluster status --dir "$work/cluster"
 "$eraft" cluster stop --dir "$work/cluster"
 eraft=""
+ERAFT_IMPL=cython venv/bin/eraft demo

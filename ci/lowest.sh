@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs a short suite with the lowest version of each dependency that pyproject.toml allows, also of
-# the client extra. Those versions shadow the ones in .venv, so nothing is compiled again.
+# Runs a short suite with the lowest version of each dependency that pyproject.toml allows.
+# Those versions shadow the ones in .venv, so nothing is compiled again.
 # Usage: ci/lowest.sh [ARGUMENTS OF PYTEST], after `make build`
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -18,7 +18,7 @@ from packaging.requirements import Requirement
 from packaging.specifiers import SpecifierSet
 
 project = tomllib.loads(Path("pyproject.toml").read_text())["project"]
-for text in project["dependencies"] + project["optional-dependencies"]["client"]:
+for text in project["dependencies"]:
     requirement = Requirement(text)
     bounds = [it.version for it in requirement.specifier if it.operator == ">="]
     if len(bounds) != 1:

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # Runs the tests in which a version of Python can make a difference: those of the compiled modules,
-# of sockets, processes and the command line, and the demo. The others take time and found nothing.
-# Then it tries the wheel.  Usage: ci/newest.sh DIRECTORY, after ci/newest_build.sh has filled that
+# of sockets, processes and the command line. The others take time and found nothing.
+# Then it runs the demo from the wheel.
+# Usage: ci/newest.sh DIRECTORY, after ci/newest_build.sh has filled that
 set -euo pipefail
 cd "$1/source"
 
 make test ARGS="--loadscope-reorder tests/hot tests/host tests/examples tests/net \
     tests/cli/test_usage.py tests/cli/lifecycle/test_processes.py tests/cli/test_node_settings.py"
-make demo
 PYTHON=$PWD/.venv/bin/python ci/installed.sh dist

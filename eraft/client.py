@@ -1,4 +1,4 @@
-"""Exactly-once writes for redis-py, by idempotency tokens. Needs `eraft[client]`."""
+"""Exactly-once writes for redis-py, by idempotency tokens."""
 
 from __future__ import annotations
 

@@ -14,6 +14,7 @@ import tempfile
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
@@ -43,7 +44,6 @@ replicas each. Writes and reads with redis-py, and with redis-cli if it is
 installed. Kills a leader, adds a node and a group, which gets its share of the
 buckets, takes a group away, and kills all nodes. Checks that no acknowledged
 write is lost. At the end it stops all processes and removes its directory.
-Needs redis-py.
 
 Exit status 0 if all checks pass; otherwise 1, and the failed check is named.
 """
@@ -65,10 +65,8 @@ def add_parser(commands: Commands) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    try:
-        import redis  # noqa: F401
-    except ImportError:
-        raise CommandFailed("the demo needs redis-py: pip install 'redis>=5'") from None
+    if find_spec("redis") is None:  # nodes run without it, so their check lets that pass
+        raise CommandFailed("the demo needs redis-py: pip install 'redis>=5'")
     if args.dir:
         directory = Path(args.dir).absolute()
         if directory.exists() and any(directory.iterdir()):

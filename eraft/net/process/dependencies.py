@@ -19,6 +19,7 @@ _MINIMUM: Final = re.compile(r">=\s*([\d.]+)")
 _RELEASE: Final = re.compile(r"[\d.]*")
 _MODULES: Final = {"lupa": "lupa.lua51"}
 """The module that eraft needs of a package, where a build of the package may lack it."""
+_NOT_FOR_NODES: Final = ("redis",)
 
 
 def check() -> None:
@@ -38,7 +39,8 @@ def _requirements() -> list[str]:
         declared = metadata.requires("eraft") or []
     except metadata.PackageNotFoundError:  # a source tree on the path
         return []
-    return [it for it in declared if ";" not in it]  # the others belong to extras
+    needed = [it for it in declared if ";" not in it]  # the others belong to extras
+    return [it for it in needed if _NAME.findall(it)[0] not in _NOT_FOR_NODES]
 
 
 def _problem(requirement: str) -> str:
