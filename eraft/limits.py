@@ -242,6 +242,7 @@ MACHINE_REPORT_BYTES = 1 * MIB
 MACHINE_CONNECTIONS = 64
 MACHINE_ASK_S = 5.0
 MACHINE_OPEN_S = 5.0  # for which each machine leaves the opening to those before it
+MACHINE_JOIN_STEPS = 10  # polls for which a joining machine waits for the first one in the list
 MACHINE_STEP_S = 1.0  # between two polls of the other machines
 
 # History of the cluster's last hour

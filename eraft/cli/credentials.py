@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import argparse
 import logging
-import os
 import ssl
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from eraft.cli import environment
 from eraft.cli.files import password_files, text_files
 from eraft.errors import ConfigError
 from eraft.metaserver.users import DEFAULT
@@ -68,7 +68,7 @@ def add_flags(parser: argparse.ArgumentParser, *, again: bool = False) -> None:
     """Add the flags. With `again`, a subcommand's flags override the global ones if given."""
     group = parser.add_argument_group("who asks the nodes", TEXT)
     for name, (metavar, text) in _FLAGS.items():
-        default = argparse.SUPPRESS if again else os.environ.get(f"ERAFT_{name.upper()}", "")
+        default = argparse.SUPPRESS if again else environment.text(name).strip()
         flag = "--" + name.replace("_", "-")
         group.add_argument(
             flag,

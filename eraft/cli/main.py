@@ -35,7 +35,7 @@ def build_parser() -> argparse.ArgumentParser:
     from eraft.cli.demo import demo_command
     from eraft.cli.learn import learn_command
     from eraft.cli.local_cluster import cluster_command
-    from eraft.cli.machines import up_command
+    from eraft.cli.machines import ready_command, up_command
     from eraft.cli.status import status_command
     from eraft.cli.table import meta_operations, recover_groups
 
@@ -55,6 +55,7 @@ def build_parser() -> argparse.ArgumentParser:
     commands = parser.add_subparsers(title="commands", metavar="COMMAND", required=True)
     for module in (
         up_command,
+        ready_command,
         machines,
         init,
         serve,

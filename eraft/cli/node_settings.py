@@ -24,6 +24,7 @@ HELP: Final = {
     "advertise_peer": "address that other nodes are told, if it differs from the bound one",
     "advertise_admin": "address that `eraft status` is told, if it differs from the bound one",
     "advertise_http": "address of the HTTP port that others are told, if it differs",
+    "loopback": "serve clients, operators and HTTP at 127.0.0.1 too",
     "peers_at": "where nodes or machines are now, if all have new addresses",
     "machine": "name of the machine; replicas of a group belong on different ones",
     "zone": "name of the room, building or region; replicas of a group belong in different ones",

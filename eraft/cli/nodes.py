@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from eraft.cli import address, admin, credentials
+from eraft.cli import address, admin, credentials, environment
 from eraft.cli.files import text_files
 from eraft.cli.local_cluster import cluster_file
 
@@ -57,12 +57,13 @@ class Nodes:
 
 def add_nodes(parser: argparse.ArgumentParser) -> argparse._MutuallyExclusiveGroup:
     """Add the flags that name the cluster, for `named_nodes`; return their group."""
-    where = parser.add_mutually_exclusive_group(required=True)
+    where = parser.add_mutually_exclusive_group(required=not _in_environment())
     where.add_argument(
         "--node",
         action="append",
         metavar="HOST:ADMINPORT",
-        help="any node's admin address; may be repeated: one node that answers is enough",
+        help="any node's admin address; may be repeated: one node that answers is enough. Or set"
+        " ERAFT_NODE, with commas",
     )
     where.add_argument(
         "--dir", type=text_files.path, metavar="DIR", help="the directory of a local cluster"
@@ -71,18 +72,25 @@ def add_nodes(parser: argparse.ArgumentParser) -> argparse._MutuallyExclusiveGro
     return where
 
 
+def _in_environment() -> list[str]:
+    return environment.text("node").replace(",", " ").split()
+
+
 def runnable(text: str, args: argparse.Namespace) -> str:
     """Return a text whose `eraft` commands name the cluster by the same flags as this command."""
+    if not (args.node or args.dir):
+        return text
     where = f"--node {args.node[0]}" if args.node else f"--dir {shlex.quote(args.dir)}"
     return _COMMAND.sub(lambda command: f"{command[0]} {where}", text)
 
 
 def named_nodes(args: argparse.Namespace) -> Nodes:
-    """Return the nodes that --node or --dir names."""
-    if args.node:
-        for where in args.node:
-            address.parse(where, "--node")
-        return Nodes({-n: where for n, where in enumerate(args.node)})
+    """Return the nodes that --node or --dir names, or else ERAFT_NODE."""
+    if args.dir is None:
+        given = args.node or _in_environment()
+        for where in given:
+            address.parse(where, "--node" if args.node else environment.variable("node"))
+        return Nodes({-n: where for n, where in enumerate(given)})
     cluster = cluster_file.read(Path(args.dir).absolute())
     return Nodes({node.id: node.admin for node in cluster.nodes}, cluster.cluster_id)
 

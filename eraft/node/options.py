@@ -19,7 +19,8 @@ class NodeOptions:
     only TLS. With `insecure` other machines need neither a password nor TLS.
     For a `cache_bytes` of 0, `eraft serve` takes a share of the memory, and a node in a program of
     your own takes the minimum. `peers_at` is a list like `2=HOST:PORT,m3=HOST:PORT`: where nodes or
-    machines are dialled if they do not answer at their addresses in the config table.
+    machines are dialled if they do not answer at their addresses in the config table. With
+    `loopback`, all ports but that for peers are also open at 127.0.0.1.
     """
 
     data_dir: str
@@ -58,6 +59,7 @@ class NodeOptions:
     insecure: bool = False
     cache_bytes: int = 0
     peers_at: str = ""
+    loopback: bool = False
 
     @property
     def election_s(self) -> float:

@@ -79,6 +79,8 @@ class Wait:
     """Poll again; `why` is the reason for the wait."""
 
     why: str
+    is_fault: bool = False
+    """Whether the machine has lost its data, so that the wait does not end by itself."""
 
 
 @dataclass(slots=True, frozen=True)
@@ -157,7 +159,8 @@ def _join(own: Report, founded: list[Report], anew: bool) -> Step:
     if own.name in (known or planned) and not anew:
         return Wait(
             f"{own.name} belongs to a cluster, and its data_dir is empty: is that the right one?"
-            f" If the data is lost, let it begin anew: eraft machine replace {own.name}"
+            f" If the data is lost, let it begin anew: eraft machine replace {own.name}",
+            is_fault=True,
         )
     informed = [it.name for it in founded if it.known]
     if not informed:

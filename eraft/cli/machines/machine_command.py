@@ -18,6 +18,7 @@ from eraft.cli.arguments import (
     add_command,
     add_json,
     if_interrupted,
+    positive,
     seconds,
 )
 from eraft.cli.lifecycle import config_table, move_progress
@@ -83,6 +84,10 @@ def add_parser(commands: Commands) -> None:
         operation = add_command(inner, name, run, summary, text)
         if name in ("drain", "replace", "remove"):
             operation.add_argument("machine", metavar="NAME")
+        if name == "balance":
+            operation.add_argument(
+                "--wait-for", type=positive, metavar="N", help="begin once so many nodes serve"
+            )
         if name != "list":
             operation.add_argument(
                 "--timeout-s", type=seconds, default=3600.0, metavar="S", help="most seconds (3600)"
@@ -195,6 +200,8 @@ def machine_rows(report: status_report.Status) -> list[dict[str, Any]]:
 def run_balance(args: argparse.Namespace) -> int:
     members = access(args)
     with _resumable("balance", args):
+        if args.wait_for:
+            members.wait(partial(_too_few, members, args.wait_for))
         _add_groups(members)
         while changes := next_changes(members.placement(), _machines(members), _zones(members)):
             _carry_out(members, changes)
@@ -210,6 +217,14 @@ def run_balance(args: argparse.Namespace) -> int:
     else:
         print("each machine has its share")
     return 0
+
+
+def _too_few(members: Members, wanted: int) -> str:
+    """Return how many nodes serve, "" if those are enough."""
+    for node_id, node in members.table()["nodes"].items():
+        members.nodes.know(int(node_id), node["admin"])
+    count = len(_machines(members))
+    return "" if count >= wanted else f"{count} of {wanted} nodes serve"
 
 
 def _add_groups(members: Members) -> None:

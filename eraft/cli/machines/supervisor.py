@@ -34,7 +34,9 @@ from eraft.cli.machines.agreement import (
 )
 from eraft.cli.machines.keeper import Keeper
 from eraft.cli.machines.record import Record
+from eraft.cli.machines.stream_server import StreamServer
 from eraft.cli.machines.up_settings import Settings
+from eraft.cli.machines.waiting_port import WaitingPort
 from eraft.errors import ConfigError, EraftError, ProtocolError
 from eraft.storage.directory import format_directory
 
@@ -42,7 +44,7 @@ if TYPE_CHECKING:
     from eraft.net.tls.certificates import Certificates
 
 _MAX_NODES = limits.MACHINE_NODES
-_NOT_THERE_YET = (errno.EADDRNOTAVAIL, socket.EAI_AGAIN)
+_NOT_THERE_YET = (errno.EADDRNOTAVAIL, socket.EAI_AGAIN, socket.EAI_NONAME, socket.EAI_NODATA)
 """Transient errors: the address is not assigned yet, or the name does not resolve yet."""
 
 logger = logging.getLogger("eraft.machine")
@@ -64,6 +66,8 @@ class Supervisor:
         """The config table, as far as this machine's nodes tell."""
         self._reserved = 0
         """The last node id that a joining machine was told to use."""
+        self._passed_over = 0
+        """The steps in which this machine could have joined, but not by the first in the list."""
         self._said = ""
         self._certificates: Certificates | None = None
         if settings.certs is not None:
@@ -71,6 +75,8 @@ class Supervisor:
 
             self._certificates = Certificates(settings.options(), settings.cluster)
             credentials.mine.context = self._certificates.dialling
+        own = self._certificates
+        self._waiting = WaitingPort(settings, None if own is None else lambda: own.operators)
 
     async def run(self) -> int:
         """Run until SIGTERM or SIGINT; return the exit status of the process."""
@@ -135,22 +141,24 @@ class Supervisor:
     # From the first start to running nodes
 
     async def _supervise(self, keeper: Keeper) -> None:
-        with closing(await self._listen()):
+        with closing(self._waiting), closing(await self._listen()):
             if self._record is None:
                 logger.info("nodes: %d, for %s", self._settings.nodes, capacity.measure())
+            if self._record is None or not self._record.founded:
+                self._waiting.open()
             while self._record is None or not self._record.founded:
                 if not await self._step():
                     await self._pause()
             await self._run_nodes(keeper, self._record)
 
-    async def _listen(self) -> port.MachinePort:
+    async def _listen(self) -> StreamServer:
         """Open the machine's port, as soon as its address is there."""
         certificates, settings = self._certificates, self._settings
         context = None if certificates is None else lambda: certificates.peers
         while True:
             try:
-                return port.MachinePort(
-                    settings.supervisor(),
+                return port.serve(
+                    settings.listening("supervisor"),
                     self._answer,
                     context,
                     settings.cluster,
@@ -159,7 +167,9 @@ class Supervisor:
             except CommandFailed as error:
                 if getattr(error.__cause__, "errno", None) not in _NOT_THERE_YET:
                     raise
-                self._say(f"waiting: {error}")
+                if not self._said:
+                    self._waiting.open()
+                self._wait(Wait(str(error)))
             await self._pause()
 
     async def _run_nodes(self, keeper: Keeper, known: Record) -> None:
@@ -172,6 +182,7 @@ class Supervisor:
         room, given = capacity.measure(), self._settings.node_settings
         memory_bytes = given.get("client_memory_bytes", limits.CLIENT_MEMORY_BYTES)
         cache_bytes = given.get("cache_bytes") or room.cache_bytes(len(node_ids), memory_bytes)
+        self._waiting.close()
         for index, node_id in enumerate(node_ids):
             if (self._directory(node_id) / "identity.json").exists():
                 settings = self._settings.node(node_id, index)
@@ -211,8 +222,8 @@ class Supervisor:
             anew=self._anew,
         )
         match step:
-            case Wait(why):
-                self._say(f"waiting: {why}")
+            case Wait():
+                self._wait(step)
                 return False
             case Store(plan):
                 await self._remember(Record(self._name, plan, False))
@@ -220,7 +231,8 @@ class Supervisor:
                 assert self._record is not None, "only a machine with a plan founds a cluster"
                 await self._remember(Record(self._name, self._record.plan, True))
             case Join(by):
-                return await self._join(by)
+                earlier = answers[: others.index(by)]
+                return await self._join(by, is_first=all(isinstance(it, Report) for it in earlier))
         return True
 
     async def _ask(self, name: str) -> Report | str:
@@ -231,13 +243,18 @@ class Supervisor:
         except ProtocolError as error:
             return str(error)
 
-    async def _join(self, by: str) -> bool:
+    async def _join(self, by: str, *, is_first: bool) -> bool:
+        # Machines that join at the same time get different node ids only if they ask the same one.
+        self._passed_over = 0 if is_first else self._passed_over + 1
+        if 0 < self._passed_over <= limits.MACHINE_JOIN_STEPS:
+            self._wait(Wait(f"a machine before {by} in the list does not answer"))
+            return False
         request = {"ask": "join", "nodes": self._settings.nodes}
         try:
             found = await port.ask(self._settings.supervisor(by), request, self._dialling())
             plan = PLAN.read(found, by)
         except ProtocolError as error:
-            self._say(f"waiting: {by} lets no machine join yet: {error}")
+            self._wait(Wait(f"{by} lets no machine join yet: {error}"))
             return False
         own = replace(plan, node_ids={self._name: plan.node_ids[""]})
         await self._remember(Record(self._name, own, True))
@@ -249,6 +266,11 @@ class Supervisor:
     async def _remember(self, known: Record) -> None:
         await asyncio.to_thread(record.write, self._settings.data_dir, known)
         self._record = known
+
+    def _wait(self, wait: Wait) -> None:
+        """Tell the log and the HTTP port why there are no nodes yet."""
+        self._waiting.wait = wait
+        self._say(f"waiting: {wait.why}")
 
     def _say(self, text: str) -> None:
         """Log a message, unless it repeats the previous one."""

@@ -5,18 +5,21 @@ from __future__ import annotations
 import argparse
 import hashlib
 import logging
+import socket
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
 
 from eraft import limits
-from eraft.cli import credentials, node_settings
+from eraft.cli import address, credentials, environment, node_settings
 from eraft.cli.arguments import Commands, add_command, positive
 from eraft.cli.files import text_files
 from eraft.cli.machines import capacity
-from eraft.cli.machines.up_settings import Settings, parse_machines
+from eraft.cli.machines.up_settings import Settings, parse_machines, with_port
 from eraft.errors import ConfigError
-from eraft.net.ports.advertised import check_name
+from eraft.metaserver.users import DEFAULT
+from eraft.net.ports.advertised import check_name, unusable
 from eraft.node.options import NodeOptions
 from eraft.types import is_loopback, split_address
 
@@ -39,9 +42,12 @@ With --certs, everything speaks TLS: DIR has ca.crt, NAME.crt and NAME.key, as
 `eraft certs` makes them. Machines that others reach need them, or --insecure.
 --password-file gives the user `default` its password when the cluster is founded.
 
-Each setting is a flag and a key of the TOML file, and so are those of `eraft serve`
-that are no addresses. The clients' ports begin with 6379, or with TLS at 7379; the
-others are 2000 (HTTP), 10000 (peers) and 20000 (admin) above 6379.
+Each setting is a flag, an environment variable (ERAFT_DATA_DIR) and a key of the TOML
+file, and the first of these counts. So are those of `eraft serve` that are no addresses.
+
+The clients' ports begin with 6379, or with TLS at 7379; the others are 2000 (HTTP), 10000
+(peers) and 20000 (admin) above 6379. They are open at the machine's address in the list and
+at 127.0.0.1, or in a container with --listen 0.0.0.0 at all addresses.
 
 In paths, ~ and $NAME count as in a shell. A relative path in the file is looked for in
 the working directory, and then beside the file. Write whole paths for a service.
@@ -51,6 +57,8 @@ EXAMPLES = """
       --data-dir /var/lib/eraft --certs /etc/eraft/certs --password-file /etc/eraft/password
   eraft up --config /etc/eraft.toml
   eraft up --machine m1 --machines m1=127.0.0.1 --data-dir ./try --nodes 2
+  ERAFT_MACHINES=m1=m1,m2=m2,m3=m3 ERAFT_DATA_DIR=/data eraft up --insecure \\
+      --listen 0.0.0.0 --advertise-client 203.0.113.7:6380
 """
 
 _OWN: Final[dict[str, type]] = {
@@ -62,27 +70,36 @@ _OWN: Final[dict[str, type]] = {
     "certs": str,
     "password_file": str,
     "insecure": bool,
+    "listen": str,
+    "loopback": bool,
+    "advertise_client": str,
+    "advertise_http": str,
 }
-_REQUIRED: Final = ("machine", "machines", "data_dir")
+_REQUIRED: Final = ("machines", "data_dir")
 _NOT_FOR_NODES: Final = (
     *node_settings.ADDRESSES,
     *("machine", "data_dir", "insecure", "tls_cert", "tls_key", "tls_ca", "tls_only"),
-    "peers_at",
+    *("peers_at", "loopback"),
 )
+_IN_ENVIRONMENT: Final = {
+    name: kind for name, kind in node_settings.KINDS.items() if name not in _NOT_FOR_NODES
+} | _OWN
+_OTHER_VARIABLES: Final = ("config", "node")
 
 
 def add_parser(commands: Commands) -> None:
     parser = add_command(commands, "up", run, "run the nodes of this machine", TEXT, EXAMPLES)
-    parser.add_argument(
-        "--config", type=text_files.path, metavar="FILE.toml", help="settings; flags override it"
-    )
+    add_config(parser)
     for flag, metavar, text in (
-        ("--machine", "NAME", "the name of this machine"),
+        ("--machine", "NAME", "the name of this machine (its host name)"),
         ("--machines", "NAME=HOST[:PORT],...", "all machines; PORT is the first for clients"),
         ("--data-dir", "DIR", "where the nodes keep their data"),
         ("--cluster-id", "NAME", "name of the cluster, as in the certificates (eraft)"),
         ("--certs", "DIR", "ca.crt, and this machine's certificate and key"),
         ("--password-file", "FILE", "the password of the user `default` in a new cluster"),
+        ("--listen", "HOST", "where the ports are open (this machine's host in the list)"),
+        ("--advertise-client", "HOST[:PORT]", "the first port for clients, as they reach it"),
+        ("--advertise-http", "HOST[:PORT]", "the first HTTP port, as browsers reach it"),
     ):
         kind = text_files.path if metavar in ("DIR", "FILE") else str
         parser.add_argument(flag, type=kind, default=argparse.SUPPRESS, metavar=metavar, help=text)
@@ -99,7 +116,25 @@ def add_parser(commands: Commands) -> None:
         default=argparse.SUPPRESS,
         help="allow ports that others reach without TLS and without a password",
     )
+    parser.add_argument(
+        "--no-loopback",
+        dest="loopback",
+        action="store_false",
+        default=argparse.SUPPRESS,
+        help="leave 127.0.0.1 to other programs",
+    )
     node_settings.add_flags(parser, without=_NOT_FOR_NODES)
+
+
+def add_config(parser: argparse.ArgumentParser) -> None:
+    """Add the flag for the file with the settings of a machine."""
+    parser.add_argument(
+        "--config",
+        type=text_files.path,
+        default=environment.text("config").strip() or None,
+        metavar="FILE.toml",
+        help="settings; flags and environment variables override it",
+    )
 
 
 def run(args: argparse.Namespace) -> int:
@@ -107,12 +142,13 @@ def run(args: argparse.Namespace) -> int:
 
     from eraft.cli.machines.supervisor import Supervisor
     from eraft.cli.serve import start_logging
-    from eraft.net.process import dependencies
+    from eraft.net.process import dependencies, descriptors
 
     dependencies.check()
     values = read(args)
-    settings = _settings(values)
+    settings = settings_of(values)
     start_logging(str(settings.node_settings.get("log_format", "text")))
+    descriptors.raise_limit(NodeOptions("", **settings.node_settings))
     for remark in remarks(args, values):
         logger.warning("%s", remark)
 
@@ -123,16 +159,27 @@ def run(args: argparse.Namespace) -> int:
 
 
 def read(args: argparse.Namespace) -> dict[str, Any]:
-    """Return the settings from the file and the flags."""
+    """Return the settings from the file, the environment and the flags."""
     known = {**node_settings.KINDS, **_OWN}
-    given = {name: value for name, value in vars(args).items() if name in known}
-    values = {**(node_settings.read_file(args.config, known) if args.config else {}), **given}
-    named = {
-        name: node_settings.flag(name) if name in given else f"{args.config}: {name}"
-        for name in values
-    }
+    values = node_settings.read_file(args.config, known) if args.config else {}
+    named = {name: f"{args.config}: {name}" for name in values}
+    flags = {name: value for name, value in vars(args).items() if name in known}
+    variables = _from_environment()
+    for given, name_of in ((variables, environment.variable), (flags, node_settings.flag)):
+        values |= given
+        named |= {name: name_of(name) for name in given}
     _check_node_settings(values, named)
     return values
+
+
+def _from_environment() -> dict[str, Any]:
+    found = environment.read(_IN_ENVIRONMENT)
+    if environment.text("user") not in ("", DEFAULT):
+        found.pop("password_file", None)  # it is that of an operator
+    return {
+        name: text_files.path(it) if name in node_settings.PATHS else it
+        for name, it in found.items()
+    }
 
 
 def _check_node_settings(values: dict[str, Any], named: dict[str, str]) -> None:
@@ -144,33 +191,35 @@ def _check_node_settings(values: dict[str, Any], named: dict[str, str]) -> None:
 
 def remarks(args: argparse.Namespace, values: dict[str, Any]) -> Iterator[str]:
     """Yield warnings of settings that may not mean what the operator wants."""
+    yield from environment.misspelt([*_IN_ENVIRONMENT, *_OTHER_VARIABLES])
     file = credentials.mine.from_file
     if file is not None and file.remark:
         yield file.remark
     path = Path(values["data_dir"])
     is_elsewhere = args.config and Path(args.config).absolute().parent != Path.cwd()
-    if is_elsewhere and "data_dir" not in args and not path.is_absolute() and not path.exists():
+    is_of_file = "data_dir" not in args and not environment.text("data_dir")
+    if is_elsewhere and is_of_file and not path.is_absolute() and not path.exists():
         yield (
             f"{args.config}: data_dir: {path.absolute()} is new. A start from another directory"
             " would make another one: write the whole path"
         )
 
 
-def _settings(values: dict[str, Any]) -> Settings:
+def settings_of(values: dict[str, Any]) -> Settings:
     """Return the settings of a machine; a ConfigError names the wrong one."""
     for name in _REQUIRED:
         if not values.get(name):
-            raise ConfigError(f"{node_settings.flag(name)} is missing")
+            flag, variable = node_settings.flag(name), environment.variable(name)
+            raise ConfigError(f"{flag} is missing (or {variable}, or {name} in the file)")
     machines = parse_machines(values["machines"])
-    if values["machine"] not in machines:
-        raise ConfigError(f"--machine {values['machine']} is not in the list of machines")
+    machine = _own_name(values.get("machine", ""), machines)
     memory_bytes = values.get("client_memory_bytes", limits.CLIENT_MEMORY_BYTES)
     fitting = capacity.measure().nodes(memory_bytes, values.get("cache_bytes", 0))
     nodes = values.get("nodes", fitting)
     if not 1 <= nodes <= limits.MACHINE_NODES:
         raise ConfigError(f"--nodes: from 1 to {limits.MACHINE_NODES}")
     found = Settings(
-        machine=values["machine"],
+        machine=machine,
         machines=machines,
         data_dir=Path(values["data_dir"]).absolute(),
         cluster=values.get("cluster_id", "eraft"),
@@ -180,8 +229,46 @@ def _settings(values: dict[str, Any]) -> Settings:
         insecure=bool(values.get("insecure")),
         node_settings=_node_settings(values),
         group_per_node="nodes" in values,
+        listen=_listen(values.get("listen", "")),
+        loopback=values.get("loopback", True),
     )
+    found = replace(found, advertised=_advertised(values, found))
     _check_exposed(found)
+    return found
+
+
+def _own_name(given: str, machines: dict[str, str]) -> str:
+    """Return the name of this machine: by default its host name, with or without the domain."""
+    host = socket.gethostname()
+    for name in [given] if given else [host, host.partition(".")[0]]:
+        if name in machines:
+            return name
+    if given:
+        raise ConfigError(f"--machine {given} is not in the list of machines")
+    raise ConfigError(
+        f"--machine is missing, and the host name {host} is none of {', '.join(machines)}"
+    )
+
+
+def _listen(text: str) -> str:
+    """Return the host of the setting `listen`, which may be an IPv6 address without brackets."""
+    if text.rpartition("]")[2].count(":") == 1:
+        raise ConfigError(f"--listen {text}: give only a host; the port is that in `machines`")
+    return text and address.parse(f"[{text.strip('[]')}]:1", "--listen")[0]
+
+
+def _advertised(values: dict[str, Any], settings: Settings) -> dict[str, str]:
+    """Return the ports that are reached through NAT, by kind."""
+    found = {}
+    clients = "client_tls" if settings.certs else "client"
+    for name, kind in (("advertise_client", clients), ("advertise_http", "http")):
+        if text := values.get(name):
+            flag = node_settings.flag(name)
+            found[kind] = with_port(text, split_address(settings.port(kind))[1], flag)
+            if why := unusable(found[kind], ()):
+                raise ConfigError(f"{flag} {text}: {why}")
+            if split_address(found[kind])[1] + limits.MACHINE_NODES > 1 << 16:
+                raise ConfigError(f"{flag} {text}: further nodes need the ports above that")
     return found
 
 
@@ -205,9 +292,16 @@ def _node_settings(values: dict[str, Any]) -> dict[str, Any]:
 
 
 def _check_exposed(settings: Settings) -> None:
-    host = split_address(settings.machines[settings.machine])[0]
+    own = settings.machines[settings.machine]
+    if why := unusable(own, ()):
+        raise ConfigError(
+            f"machines: {settings.machine}={own}: {why}. List the address or name by which the"
+            " others reach this machine, or 127.0.0.1 if it is alone, and give --listen"
+            f" {split_address(own)[0]}"
+        )
+    host = split_address(settings.listening("peer"))[0]
     if settings.certs is None and not settings.insecure and not is_loopback(host):
-        check_name(host, f"machines: {settings.machine}")
+        check_name(host, "--listen" if settings.listen else f"machines: {settings.machine}")
         raise ConfigError(
             f"{host} is not loopback, and nothing there would be encrypted: give --certs, which"
             " `eraft certs` makes, or --insecure in a network that you trust"

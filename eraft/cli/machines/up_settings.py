@@ -10,14 +10,21 @@ from typing import Any, Final
 from eraft import limits
 from eraft.cli import address
 from eraft.errors import ConfigError
+from eraft.net.ports.advertised import format_address
 from eraft.node.options import NodeOptions
 from eraft.types import split_address
 
 PORT: Final = 6379
 """The first port for clients, unless the list of machines says otherwise."""
-OFFSETS: Final = {"client": 0, "client_tls": 1000, "http": 2000, "peer": 10000, "admin": 20000}
+OFFSETS: Final = {
+    "client": 0,
+    "client_tls": 1000,
+    "http": 2000,
+    "supervisor": 9999,
+    "peer": 10000,
+    "admin": 20000,
+}
 """The first node's ports, relative to the first client port. Further nodes add their index."""
-_MACHINE_OFFSET: Final = 9999
 _MAX_PORT: Final = 32767 - OFFSETS["admin"] - limits.MACHINE_NODES
 
 
@@ -27,15 +34,19 @@ def parse_machines(text: str) -> dict[str, str]:
     for name, where in address.named(text, "machines", "NAME=HOST or NAME=HOST:PORT"):
         if name in found:
             raise ConfigError(f"machines: {name} is listed twice")
-        has_port = where.rpartition("]")[2].count(":") == 1  # other colons are those of IPv6
-        complete = where if has_port else f"{where}:{PORT}"
-        found[name] = address.known(complete, f"machines: {name}")
+        found[name] = with_port(where, PORT, f"machines: {name}")
         port = split_address(found[name])[1]
         if not 1024 <= port <= _MAX_PORT:
             raise ConfigError(f"machines: {name}: its port must be from 1024 to {_MAX_PORT}")
     if len(set(found.values())) < len(found):
         raise ConfigError("machines: two have the same address")
     return found
+
+
+def with_port(where: str, port: int, what: str) -> str:
+    """Return HOST:PORT, with this port for a bare HOST; a ConfigError names `what`."""
+    has_port = where.rpartition("]")[2].count(":") == 1  # other colons are those of IPv6
+    return address.known(where if has_port else f"{where}:{port}", what)
 
 
 @dataclass(slots=True, frozen=True)
@@ -56,14 +67,24 @@ class Settings:
     group_per_node: bool = False
     """Whether a new cluster gets a group for each node: it does if the operator chose their number.
     Otherwise it gets one for each machine, as further groups pay only with many clients."""
+    listen: str = ""
+    """The host at which all ports are open, "" for that in the list of machines."""
+    loopback: bool = True
+    advertised: dict[str, str] = field(default_factory=dict)
+    """By kind: the first node's port as reached through NAT. Further nodes add their index."""
 
     def port(self, kind: str, index: int = 0) -> str:
         """Return the address of a port of one of this machine's nodes."""
         return _with_offset(self.machines[self.machine], OFFSETS[kind] + index)
 
-    def supervisor(self, machine: str = "") -> str:
-        """Return the address of a machine's supervisor; "" stands for this machine."""
-        return _with_offset(self.machines[machine or self.machine], _MACHINE_OFFSET)
+    def listening(self, kind: str, index: int = 0) -> str:
+        """Return the address at which such a port is bound."""
+        where = self.port(kind, index)
+        return format_address(self.listen, split_address(where)[1]) if self.listen else where
+
+    def supervisor(self, machine: str) -> str:
+        """Return the address of a machine's supervisor."""
+        return _with_offset(self.machines[machine], OFFSETS["supervisor"])
 
     @property
     def tls(self) -> dict[str, Any]:
@@ -79,7 +100,12 @@ class Settings:
     def node(self, node_id: int, index: int) -> dict[str, Any]:
         """Return the settings of a node."""
         kinds = ["peer", "admin", "http", "client_tls" if self.certs else "client"]
-        found: dict[str, Any] = {kind: self.port(kind, index) for kind in kinds}
+        found: dict[str, Any] = {kind: self.listening(kind, index) for kind in kinds}
+        for kind in kinds:
+            if kind in self.advertised:
+                found[f"advertise_{kind}"] = _with_offset(self.advertised[kind], index)
+            elif self.listen:
+                found[f"advertise_{kind}"] = self.port(kind, index)
         found |= {"data_dir": str(self.data_dir / f"n{node_id}"), "machine": self.machine}
         found["peers_at"] = ",".join(
             f"{name}={_with_offset(where, OFFSETS['peer'])}"
@@ -87,7 +113,7 @@ class Settings:
         )
         if self.certs:
             found |= {"client": "", "tls_only": True, **self.tls}
-        return {**found, "insecure": self.insecure, **self.node_settings}
+        return {**found, "insecure": self.insecure, "loopback": self.loopback, **self.node_settings}
 
     def options(self) -> NodeOptions:
         """Return the supervisor's own TLS options."""
@@ -97,7 +123,7 @@ class Settings:
 def supervisor_of(peers: Iterable[str]) -> str:
     """Return the address of a machine's supervisor, given the peer addresses of its nodes."""
     first = min(peers, key=lambda where: int(where.rpartition(":")[2]))
-    return _with_offset(first, _MACHINE_OFFSET - OFFSETS["peer"])
+    return _with_offset(first, OFFSETS["supervisor"] - OFFSETS["peer"])
 
 
 def _with_offset(where: str, offset: int) -> str:

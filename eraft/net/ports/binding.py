@@ -7,9 +7,10 @@ import socket
 from collections.abc import Iterable
 from typing import Any, Final
 
-from eraft.types import is_loopback, is_name, split_address
+from eraft.types import is_loopback, is_name, is_unspecified, split_address
 
 _NOT_HERE = (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT)
+_LOOPBACK: Final = "127.0.0.1"
 
 Target = tuple[int, tuple[Any, ...]]
 """The address family and the socket address."""
@@ -33,6 +34,23 @@ def bind(
     targets = _resolve(host, socket.SOCK_STREAM)
     if is_name(host) and host != "localhost" and all(map(_is_local, targets)):
         targets = _EVERYWHERE if encrypted else targets + _towards(others)
+    return _bind_all(targets, port)
+
+
+def bind_everywhere(port: int) -> list[socket.socket]:
+    """Return sockets that are bound at all addresses of this machine, present and future."""
+    return _bind_all(_EVERYWHERE, port)
+
+
+def bind_loopback(host: str, port: int, bound: list[socket.socket]) -> list[socket.socket]:
+    """Return a socket at 127.0.0.1 for the port of a host, unless that is loopback itself."""
+    hosts = [sock.getsockname()[0] for sock in bound]
+    if is_loopback(host) or _LOOPBACK in hosts or any(map(is_unspecified, hosts)):
+        return []
+    return bind(_LOOPBACK, port)
+
+
+def _bind_all(targets: list[Target], port: int) -> list[socket.socket]:
     found: list[socket.socket] = []
     problem: OSError | None = None
     for family, target in targets:

@@ -67,13 +67,20 @@ class Listeners:
                 self.advertised[name] = given or address
                 _parse(name, self.advertised[name])
         for name, address in self.advertised.items():
-            why = address and unusable(address, (*self._members, self.advertised["peer"]))
+            members = () if self._is_published(name) else (*self._members, self.advertised["peer"])
+            why = address and unusable(address, members)
             if not why:
                 continue
             what = f"{name} address {address}: {why}; set advertise_{name} to what they can reach"
             if self._strict:
                 raise ConfigError(what)
             logger.warning("%s", what)
+
+    def _is_published(self, name: str) -> bool:
+        """Return whether a port may be published at the loopback of a container's host."""
+        is_given = bool(getattr(self._options, f"advertise_{name}"))
+        host = getattr(self._options, name).rpartition(":")[0].strip("[]")
+        return name in (*_OF_CLIENTS, "http") and is_given and not is_loopback(host)
 
     def _bind(self, name: str, address: str) -> list[socket.socket]:
         host, port = _parse(name, address)
@@ -88,6 +95,11 @@ class Listeners:
             )
         except (OSError, UnicodeError) as error:
             raise ConfigError(f"{name} address {address}: {reason(error, host)}") from error
+        if self._options.loopback and name != "peer":
+            try:
+                sockets += binding.bind_loopback(host, sockets[0].getsockname()[1], sockets)
+            except OSError as error:
+                logger.warning("%s address %s: not at 127.0.0.1: %s", name, address, error.strerror)
         for sock in sockets:
             # Accepted connections inherit these: one whose other end has vanished ends.
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)

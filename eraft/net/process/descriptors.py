@@ -2,6 +2,7 @@
 
 import logging
 import resource
+from contextlib import suppress
 
 from eraft import limits
 from eraft.errors import ConfigError
@@ -13,6 +14,28 @@ logger = logging.getLogger("eraft")
 def reserved(options: NodeOptions) -> int:
     """Return how many files the node needs for itself: the log has all its segments open."""
     return limits.RESERVED_FILES + options.log_retention_bytes // options.segment_size_bytes
+
+
+def raise_limit(options: NodeOptions) -> None:
+    """Raise the limit of open files as far as this process may, for the nodes that it starts.
+
+    Raises:
+        ConfigError: no node could run.
+    """
+    hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    needed = options.connections + reserved(options)
+    for allowed in (max(hard, needed), hard):  # only CAP_SYS_RESOURCE allows more than `hard`
+        with suppress(ValueError):
+            resource.setrlimit(resource.RLIMIT_NOFILE, (allowed, allowed))
+            break
+    _check(allowed, reserved(options))
+
+
+def _check(allowed: int, own: int) -> None:
+    if allowed <= own:
+        raise ConfigError(
+            f"this process may have {allowed} files open (ulimit -Hn), a node needs more than {own}"
+        )
 
 
 def client_connections(options: NodeOptions) -> int:
@@ -30,11 +53,8 @@ def client_connections(options: NodeOptions) -> int:
     allowed = needed if hard == resource.RLIM_INFINITY else min(hard, needed)
     if soft != resource.RLIM_INFINITY and soft < allowed:
         resource.setrlimit(resource.RLIMIT_NOFILE, (allowed, hard))
+    _check(allowed, own)
     fitting = allowed - own
-    if fitting < 1:
-        raise ConfigError(
-            f"this process may have {hard} files open (ulimit -Hn), a node needs more than {own}"
-        )
     if fitting < wanted:
         logger.warning(
             "only %d client connections instead of %d: this process may have %d files open "

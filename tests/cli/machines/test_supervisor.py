@@ -1,11 +1,15 @@
 """The supervisor of a machine lets others join, and has the cluster opened."""
 
+import asyncio
+from contextlib import closing
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
+from eraft import limits
 from eraft.cli import admin, credentials
-from eraft.cli.machines import record
+from eraft.cli.machines import port, record
 from eraft.cli.machines.agreement import Plan
 from eraft.cli.machines.record import Record
 from eraft.cli.machines.supervisor import Supervisor
@@ -52,3 +56,24 @@ def test_a_machine_without_the_password_leaves_the_opening_to_others(
     monkeypatch.setattr(admin, "ask", refuse)
     monkeypatch.setattr(credentials.mine, "user", user)
     assert supervisor._prevents_opening(PLAN) == waits_for
+
+
+def test_a_machine_joins_by_a_later_one_only_if_the_first_stays_silent(tmp_path: Path) -> None:
+    first, second = (f"127.0.0.1:{free_port()}" for _ in range(2))
+
+    class Listed(Settings):
+        def supervisor(self, machine: str) -> str:
+            return {"m0": first, "m1": second}[machine]
+
+    machines = {name: f"127.0.0.{n}:6379" for n, name in enumerate(("m0", "m1", "m2"), 1)}
+    settings = Listed("m1", machines, tmp_path / "m1", "shop", 3, None)
+    record.write(settings.data_dir, Record("m1", PLAN, founded=True, formatted=True))
+    member = Supervisor(settings)
+    member._table = Cluster({"m1": 3}).table()
+    joining = Supervisor(replace(settings, machine="m2", data_dir=tmp_path / "m2"))
+
+    async def steps() -> list[bool]:
+        with closing(port.serve(second, member._answer, None, "shop")):
+            return [await joining._step() for _ in range(limits.MACHINE_JOIN_STEPS + 1)]
+
+    assert asyncio.run(steps()) == [False] * limits.MACHINE_JOIN_STEPS + [True]

@@ -206,9 +206,7 @@ async def status(where: str, with_context: ssl.SSLContext, user: bytes = b"") ->
 async def test_a_machine_answers_only_machines_of_its_cluster(certs: Path) -> None:
     options = Node(certs / "n1").options(**certificate_of(certs))
     certificates = Certificates(options, "test")
-    machine = port.MachinePort(
-        options.admin, lambda request: request, lambda: certificates.peers, "test"
-    )
+    machine = port.serve(options.admin, lambda request: request, lambda: certificates.peers, "test")
     with closing(machine):
         assert await port.ask(options.admin, {"a": 1}, context(certs, "right")) == {"a": 1}
         for name in (*STRANGERS, ""):

@@ -1,0 +1,50 @@
+"""Settings from environment variables: `ERAFT_DATA_DIR` is the setting `data_dir`."""
+
+from __future__ import annotations
+
+import difflib
+import os
+from collections.abc import Collection, Iterator, Mapping
+from typing import Any, Final
+
+from eraft.cli.files.toml_file import EXPECTED
+from eraft.errors import ConfigError
+
+_PREFIX: Final = "ERAFT_"
+_TRUTHS: Final = {
+    **dict.fromkeys(("true", "yes", "on", "1"), True),
+    **dict.fromkeys(("false", "no", "off", "0"), False),
+}
+_SIMILAR: Final = 0.9
+"""Of a misspelt name. Kubernetes makes variables such as ERAFT_PORT, which are nobody's mistake."""
+
+
+def variable(name: str) -> str:
+    """Return the variable of a setting."""
+    return _PREFIX + name.upper()
+
+
+def text(name: str) -> str:
+    """Return a setting as it is in the environment, "" if it is not there."""
+    return os.environ.get(variable(name), "")
+
+
+def read(kinds: Mapping[str, type]) -> dict[str, Any]:
+    """Return the settings whose variables are not empty; ConfigError names a wrong one."""
+    return {name: _typed(name, kind) for name, kind in kinds.items() if text(name).strip()}
+
+
+def _typed(name: str, kind: type) -> Any:
+    given = text(name).strip()  # a file of variables may have the line ends of Windows
+    try:
+        return _TRUTHS[given.lower()] if kind is bool else kind(given)
+    except (KeyError, ValueError):
+        raise ConfigError(f"{variable(name)}={given!r} is not {EXPECTED[kind]}") from None
+
+
+def misspelt(names: Collection[str]) -> Iterator[str]:
+    """Yield a warning for each variable that is nearly that of one of these settings."""
+    known = [*map(variable, names)]
+    for given in sorted(os.environ.keys() - known):
+        if near := difflib.get_close_matches(given.upper(), known, 1, _SIMILAR):
+            yield f"the variable {given} is ignored: did you mean {near[0]}?"

@@ -1,0 +1,63 @@
+"""`eraft ready`: whether all nodes of this machine are ready, for health checks."""
+
+from __future__ import annotations
+
+import argparse
+import ssl
+from http.client import HTTPConnection, HTTPException, HTTPSConnection
+
+from eraft import limits
+from eraft.cli.arguments import Commands, add_command
+from eraft.cli.machines import record, up_command
+from eraft.cli.machines.up_settings import Settings
+from eraft.net.ports.advertised import reason
+from eraft.types import is_unspecified, split_address
+
+TEXT = """
+Asks /ready of each node that `eraft up` runs on this machine, and prints why one is not
+ready. It finds them by the same file and environment variables as `eraft up`.
+
+Exit status 0 if all are ready: then the next machine may be restarted. Otherwise 1.
+"""
+EXAMPLES = """
+  eraft ready                                  in a container
+  until eraft ready --config /etc/eraft/eraft.toml; do sleep 1; done
+"""
+
+
+def add_parser(commands: Commands) -> None:
+    summary = "check that the nodes of this machine are ready"
+    up_command.add_config(add_command(commands, "ready", run, summary, TEXT, EXAMPLES))
+
+
+def run(args: argparse.Namespace) -> int:
+    settings = up_command.settings_of(up_command.read(args))
+    known = record.read(settings.data_dir)
+    node_ids = known.plan.node_ids[known.name] if known and known.formatted else ()
+    names = [f"node {it}" for it in node_ids] or [settings.machine]
+    problems = [f"{name}: {why}" for n, name in enumerate(names) if (why := _ask(settings, n))]
+    print("\n".join(problems) or "ready")
+    return 1 if problems else 0
+
+
+def _ask(settings: Settings, index: int) -> str:
+    """Return why a node is not ready, "" if it is."""
+    host, port = split_address(settings.listening("http", index))
+    if is_unspecified(host):
+        host = "::1" if ":" in host else "127.0.0.1"
+    if settings.certs is None:
+        connection = HTTPConnection(host, port, limits.MACHINE_ASK_S)
+    else:
+        # Nothing secret is sent, and a certificate need not name the loopback address.
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        connection = HTTPSConnection(host, port, timeout=limits.MACHINE_ASK_S, context=context)
+    try:
+        connection.request("GET", "/ready")
+        response = connection.getresponse()
+        lines = response.read(limits.MACHINE_REPORT_BYTES).decode(errors="replace").splitlines()
+    except (OSError, UnicodeError, HTTPException) as error:
+        return f"port {port} does not answer: {reason(error, host)}"
+    finally:
+        connection.close()
+    return "" if response.status == 200 else "; ".join(lines) or f"status {response.status}"
