@@ -10,7 +10,7 @@ SANITIZED := build/sanitized
 SOURCES := $(shell find eraft -name '*.pyx' -o -name '*.pxd' -o -name '*.h')
 SOURCES += $(wildcard $(SOURCES:.pxd=.py)) setup.py
 
-.PHONY: help build demo check test test-clients sim soak mutations spec chaos sanitized sanitize fuzz coverage profile bench bench-redis bench-peers bench-memory bench-move bench-scale lint format dist clean
+.PHONY: help build demo check test test-clients test-containers sim soak mutations spec chaos sanitized sanitize fuzz coverage profile bench bench-redis bench-peers bench-memory bench-move bench-scale lint format dist clean
 
 help:
 	@echo "make build        make .venv with eraft, its compiled modules and the development tools"
@@ -18,6 +18,7 @@ help:
 	@echo "make check        run ruff and the quick tests, which start no processes; under a minute"
 	@echo "make test         run the whole test suite (ARGS='-k name' for a part, ARGS='-n 0' for one process)"
 	@echo "make test-clients run the tests that download client libraries and packages, with npm, go and pip"
+	@echo "make test-containers build the image, and run the Compose file and the Helm chart with it; needs root"
 	@echo "make chaos        test real processes under real faults, and measure; long, needs root (ARGS='run --seconds 60')"
 	@echo "make sim          simulate SEEDS=1000 clusters with random faults, on all cores (FIRST=1)"
 	@echo "make soak         simulate new seeds for MINUTES=60, and keep those that fail"
@@ -35,7 +36,7 @@ help:
 	@echo "make bench-scale  measure what operations cost at one and at ten times the size (ARGS=--quick for less)"
 	@echo "make lint         run ruff, mypy and cython-lint"
 	@echo "make format       fix and format the code with ruff"
-	@echo "make dist         make an sdist, and from that a wheel, in dist/"
+	@echo "make dist         make an sdist, and from that a manylinux wheel, in dist/"
 	@echo "make clean        remove everything that was built, .venv too"
 
 # With ERAFT_IMPL=python nothing is compiled, and tests of compiled modules are skipped.
@@ -74,6 +75,9 @@ test: build
 
 test-clients: build
 	$(if $(filter test,$(MAKECMDGOALS)),@:,$(PY) -m pytest $(SPREAD) --downloads -m downloads $(ARGS))
+
+test-containers: build
+	$(PY) -m pytest --containers tests/containers $(ARGS)
 
 chaos: build
 	$(PY) -m tests.chaos $(or $(ARGS),all)
@@ -162,6 +166,9 @@ format: build
 dist: build
 	rm -rf dist
 	$(PY) -m build --no-isolation --outdir dist $(ARGS) .
+	for wheel in $$(find dist -name '*-linux_*.whl'); do \
+		PATH="$(VENV)/bin:$$PATH" auditwheel repair --wheel-dir dist $$wheel && rm $$wheel || exit; \
+	done
 
 clean:
 	rm -rf build dist *.egg-info .venv htmlcov .coverage* .mypy_cache .ruff_cache .pytest_cache

@@ -65,6 +65,9 @@ spin spin
 prometheus prometheus
 promtool prometheus
 chromium chromium
+buildah buildah
+debootstrap debootstrap
+bwrap bubblewrap
 END
     "$PYTHON" -c 'import ensurepip' 2>/dev/null || echo python3-venv
     "$PYTHON" -c 'import os, sysconfig; os.stat(sysconfig.get_path("include") + "/Python.h")' \
@@ -93,6 +96,7 @@ begin spec make spec ARGS=--quick
 make build
 make dist ARGS=--sdist >/dev/null
 begin newest-build ci/newest_build.sh dist/*.tar.gz "$work/newest"
+begin image .venv/bin/python -m tests.containers.image
 
 simulate() {
     step simulation
@@ -122,10 +126,16 @@ make chaos ARGS="moves --seconds 20"
 step demo
 make demo
 
+step "the image, which began after the build; then Compose and the Helm chart with it"
+finish image
+micromamba create --yes --quiet --prefix "$work/kubernetes" --override-channels --channel conda-forge \
+    etcd kubernetes-server kubernetes-client kubernetes-helm docker-compose
+PATH=$PATH:$work/kubernetes/bin make test-containers
+
 step "the newest Python: its build from the sdist, which began after the other build"
 finish newest-build
 
-step "the newest Python: tests, demo, and the wheel in an empty environment"
+step "the newest Python: tests, and the demo from the wheel in an empty environment"
 ci/newest.sh "$work/newest"
 
 step "the protocol of moves, with planted bugs, which began before the build"

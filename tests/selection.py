@@ -2,7 +2,8 @@
 
 `make check` leaves out `slow` tests: those that start processes, or take more than about half a
 second with all their cases. `make test` leaves out only `downloads`, which `make test-clients`
-runs. A test that starts a process or an installer without its marker fails.
+runs, and the tests that need the container image, which `make test-containers` runs.
+A test that starts a process or an installer without its marker fails.
 """
 
 import os
@@ -33,6 +34,7 @@ SLOW_PATHS = (
     "compat/test_manual_upgrade.py",
     "compat/test_programs.py",
     "compat/test_surface.py",
+    "containers",
     "deploy",
     "docs/test_learn.py",
     "examples",
@@ -97,6 +99,7 @@ INSTALLERS = (" npm ci ", " npm install ", " go mod ", " go build ", " pip insta
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--downloads", action="store_true", help="run tests that install packages")
+    parser.addoption("--containers", action="store_true", help="run tests that need the image")
 
 
 @cache
@@ -114,6 +117,8 @@ def pytest_itemcollected(item: pytest.Function) -> None:
         item.add_marker("slow")
     if downloads and not item.config.getoption("downloads"):
         item.add_marker(pytest.mark.skip("installs packages: `make test-clients` runs it"))
+    if "image" in item.fixturenames and not item.config.getoption("containers"):
+        item.add_marker(pytest.mark.skip("builds the image: `make test-containers` runs it"))
 
 
 def check_markers(item: pytest.Item) -> Generator[None, None, None]:

@@ -7,4 +7,5 @@ from pathlib import Path
 
 PAGE = (Path(__file__).resolve().parents[2] / "docs/deploy.md").read_text()
 BLOCKS = re.findall(r"^```sh\n(.*?)^```$", PAGE, re.MULTILINE | re.DOTALL)
-CERTS, SETTINGS, SERVICE, UP, STATUS, CLIENTS, USER, METRICS, BACKUP, TRIAL, RESTORE = BLOCKS
+_, SECRETS, HELM_INSTALL, *SYSTEMD = BLOCKS
+CERTS, SETTINGS, SERVICE, UP, STATUS, CLIENTS, USER, METRICS, BACKUP, TRIAL, RESTORE = SYSTEMD

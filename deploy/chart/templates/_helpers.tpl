@@ -1,0 +1,142 @@
+{{/* Short enough for the suffixes of pods, revisions and jobs. */}}
+{{- define "eraft.name" -}}
+{{- $name := ternary .Release.Name (print .Release.Name "-eraft") (contains "eraft" .Release.Name) -}}
+{{- if gt (len $name) 40 -}}
+{{- fail (print "the name " $name " has more than 40 characters: choose a shorter one for the release") -}}
+{{- end -}}
+{{- $name -}}
+{{- end -}}
+
+{{- define "eraft.labels" -}}
+app.kubernetes.io/name: eraft
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end -}}
+
+{{/* Of the pods that serve; those of jobs have another component. */}}
+{{- define "eraft.selector" -}}
+{{ include "eraft.labels" . }}
+app.kubernetes.io/component: machine
+{{- end -}}
+
+{{/* What follows the name of a pod in its host name. */}}
+{{- define "eraft.domain" -}}
+{{ include "eraft.name" . }}-pods.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end -}}
+
+{{- define "eraft.clientPort" -}}
+{{ if .Values.tls.secretName }}7379{{ else }}6379{{ end }}
+{{- end -}}
+
+{{/* A value as text: printed directly, a large number would get an exponent. */}}
+{{- define "eraft.text" -}}
+{{ kindIs "string" . | ternary . (toJson .) }}
+{{- end -}}
+
+{{- define "eraft.container" -}}
+image: "{{ .Values.image.repository }}:{{ include "eraft.text" (.Values.image.tag | default .Chart.AppVersion) }}"
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
+{{- end -}}
+
+{{- define "eraft.pod" -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+securityContext: {{ toJson .Values.podSecurityContext }}
+imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
+nodeSelector: {{ toJson .Values.nodeSelector }}
+tolerations: {{ toJson .Values.tolerations }}
+{{- end -}}
+
+{{/* Lets the commands of eraft in, by the certificate of the pod ERAFT_MACHINE or by password. */}}
+{{- define "eraft.credentials" -}}
+{{- if .Values.tls.secretName }}
+- {name: ERAFT_TLS_CA, value: /etc/eraft/tls/ca.crt}
+- {name: ERAFT_TLS_CERT, value: "/etc/eraft/tls/$(ERAFT_MACHINE).crt"}
+- {name: ERAFT_TLS_KEY, value: "/etc/eraft/tls/$(ERAFT_MACHINE).key"}
+{{- else if .Values.password.secretName }}
+- {name: ERAFT_PASSWORD_FILE, value: /etc/eraft/password/password}
+{{- end }}
+{{- end -}}
+
+{{- define "eraft.secretMounts" -}}
+{{- if .Values.tls.secretName }}
+- {name: tls, mountPath: /etc/eraft/tls, readOnly: true}
+{{- end }}
+{{- if .Values.password.secretName }}
+- {name: password, mountPath: /etc/eraft/password, readOnly: true}
+{{- end }}
+{{- end -}}
+
+{{- define "eraft.secretVolumes" -}}
+{{- with .Values.tls.secretName }}
+- name: tls
+  secret:
+    secretName: {{ quote . }}
+{{- end }}
+{{- with .Values.password.secretName }}
+- name: password
+  secret:
+    secretName: {{ quote . }}
+    items: [{key: {{ quote $.Values.password.key }}, path: password}]
+{{- end }}
+{{- end -}}
+
+{{/* The pod of a job that runs `command` as an operator; with `backups` it has their volume. */}}
+{{- define "eraft.operatorPod" -}}
+{{- $name := include "eraft.name" .root }}
+{{- $nodes := list }}
+{{- range until (int .root.Values.replicas) }}
+{{- $nodes = append $nodes (printf "%s-%d.%s:26379" $name . (include "eraft.domain" $.root)) }}
+{{- end -}}
+metadata:
+  labels:
+    {{- include "eraft.labels" .root | nindent 4 }}
+    app.kubernetes.io/component: job
+spec:
+  {{- include "eraft.pod" .root | nindent 2 }}
+  restartPolicy: Never
+  containers:
+    - name: eraft
+      {{- include "eraft.container" .root | nindent 6 }}
+      command: {{ toJson .command }}
+      resources:
+        requests: {cpu: 100m, memory: 256Mi}
+        limits: {memory: 1Gi}
+      env:
+        - {name: ERAFT_MACHINE, value: {{ $name }}-0}
+        - {name: ERAFT_NODE, value: {{ join "," $nodes | quote }}}
+        {{- include "eraft.credentials" .root | indent 8 }}
+      volumeMounts:
+        {{- include "eraft.secretMounts" .root | indent 8 }}
+        {{- if .backups }}
+        - {name: backups, mountPath: /backups}
+        {{- end }}
+  volumes:
+    {{- include "eraft.secretVolumes" .root | indent 4 }}
+    {{- if .backups }}
+    - name: backups
+      persistentVolumeClaim:
+        claimName: {{ required "backup.restore needs backup.claimName" .root.Values.backup.claimName | quote }}
+    {{- end }}
+{{- end -}}
+
+{{/* A job for which Helm waits at `hook`. It is kept for its log until it runs again. */}}
+{{- define "eraft.hook" -}}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ include "eraft.name" .root }}-{{ .name }}
+  labels:
+    {{- include "eraft.labels" .root | nindent 4 }}
+  annotations:
+    helm.sh/hook: {{ .hook }}
+spec:
+  backoffLimit: 3
+  ttlSecondsAfterFinished: 86400
+  template:
+    {{- include "eraft.operatorPod" . | nindent 4 }}
+{{- end -}}

@@ -1,0 +1,20 @@
+{{- $name := include "eraft.name" . }}
+{{- $wanted := int .Values.replicas }}
+{{- $removes := "pre-rollback" }}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- $nodes := index .metadata.annotations "eraft/nodes" }}
+{{- if ne $nodes (toString $.Values.nodes) }}
+{{- fail (print "each pod has " $nodes " nodes, which cannot be changed: set nodes=" $nodes ", or restore a backup into a new release") }}
+{{- end }}
+{{- if lt $wanted (int .spec.replicas) }}
+{{- $removes = "pre-upgrade,pre-rollback" }}
+{{- else if gt $wanted (int .spec.replicas) }}
+{{- /* Only then: other upgrades leave a drained machine drained. */}}
+{{- $command := list "eraft" "machine" "balance" (print "--wait-for=" (mul $wanted $.Values.nodes)) }}
+{{ include "eraft.hook" (dict "root" $ "name" "balance" "hook" "post-upgrade" "command" $command) }}
+{{- end }}
+{{- end }}
+---
+{{- /* Removes the machines whose pods are about to go. If it fails, Helm stops before any does. */}}
+{{- $command := list "sh" "-ec" (.Files.Get "remove.sh") "remove" $name (toString $wanted) }}
+{{ include "eraft.hook" (dict "root" . "name" "remove" "hook" $removes "command" $command) }}

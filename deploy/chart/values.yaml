@@ -1,0 +1,82 @@
+# The settings of the chart: see docs/deploy.md. Each pod is a machine of eraft.
+
+image:
+  # Your registry's copy of what deploy/Containerfile builds.
+  repository: eraft
+  # By default the chart's version.
+  tag: ""
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+# Change it with `helm upgrade`, which moves the data. `kubectl scale` does not.
+replicas: 3
+# Nodes in each pod: give each a CPU and 1 GiB. A pod keeps the number with which it has joined,
+# so this cannot be changed later.
+nodes: 1
+# `helm upgrade` is refused while a pod is not ready, but for those named here, with blanks between.
+mayBeUnready: ""
+# As in the certificates. By default the name of the StatefulSet.
+clusterId: ""
+clusterDomain: cluster.local
+
+tls:
+  # A Secret with ca.crt, and POD.crt and POD.key of each pod, as `eraft certs` makes them.
+  secretName: ""
+password:
+  # A Secret with the password of the user `default`. It is set when the cluster is bootstrapped.
+  secretName: ""
+  key: password
+# Needed without either of these: whoever can reach the pods can then read and write everything.
+insecure: false
+
+# Further settings of `eraft up`, such as `cache_bytes: 1073741824`, or `listen: "::"` for IPv6.
+settings: {}
+
+# Kubernetes does not let a StatefulSet change these. To grow a volume, edit its claim.
+storage:
+  size: 10Gi
+  className: ""
+
+resources:
+  requests:
+    cpu: 500m
+    memory: 1Gi
+  limits:
+    # A node sizes its caches by this limit.
+    memory: 1Gi
+
+zones:
+  # Spreads the pods over the zones, and tells each the zone of its Kubernetes node. For that the
+  # chart makes a ClusterRole that may read nodes, and only an init container gets its token.
+  enabled: true
+  label: topology.kubernetes.io/zone
+# With `true` two pods never share a Kubernetes node; with `false` only if there are too few.
+onePodPerNode: false
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podAnnotations: {}
+podLabels: {}
+# With OpenShift, set the first three to null.
+podSecurityContext:
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001
+  fsGroupChangePolicy: OnRootMismatch
+  runAsNonRoot: true
+  seccompProfile:
+    type: RuntimeDefault
+
+# For the Prometheus operator.
+serviceMonitor:
+  enabled: false
+  interval: 15s
+  labels: {}
+
+backup:
+  # An existing PersistentVolumeClaim. With one, a CronJob makes backups there.
+  claimName: ""
+  schedule: "0 3 * * *"
+  keep: 7
+  # The name of a backup in that claim, which `helm install` restores into the new cluster.
+  restore: ""

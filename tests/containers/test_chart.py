@@ -1,0 +1,167 @@
+"""The Helm chart with a real control plane, by the commands of docs/deploy.md."""
+
+import json
+import re
+import signal
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+import eraft
+from tests.cli.local import wait_until
+from tests.containers import control_plane
+from tests.containers import kubelet as kubelets
+from tests.containers.image import ROOT
+from tests.containers.kubelet import API, DOMAIN, Kubelet
+from tests.containers.runtime import Container, Mount, Runtime, Spec
+from tests.containers.tools import need
+from tests.deploy.manual import HELM_INSTALL, SECRETS
+
+CHART = ROOT / "deploy/chart"
+UPGRADE = "helm upgrade eraft deploy/chart --reuse-values --wait --set "
+CLAIM = """kubectl create -f - <<END
+{"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "backups"},
+ "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}}
+END
+"""
+
+
+def helm(*words: str) -> subprocess.CompletedProcess[str]:
+    need("helm")
+    return subprocess.run(["helm", *words, CHART], capture_output=True, text=True, check=False)
+
+
+@pytest.mark.parametrize(
+    "values",
+    [
+        "insecure=true,zones.enabled=false,onePodPerNode=true,nodes=2,serviceMonitor.enabled=true",
+        "tls.secretName=a,password.secretName=b,serviceMonitor.enabled=true,backup.claimName=c",
+    ],
+)
+def test_it_passes_the_linter(values: str) -> None:
+    done = helm("lint", "--strict", "--set", values)
+    assert done.returncode == 0, done.stdout
+
+
+@pytest.mark.parametrize(
+    ("values", "error"),
+    [
+        ("replicas=3", "set tls.secretName and password.secretName"),
+        ("tls.secretName=a", "set tls.secretName and password.secretName"),
+        ("insecure=true,replica=5", "replica"),
+        ("insecure=true,backup.restore=a", "backup.restore needs backup.claimName"),
+    ],
+)
+def test_unsafe_and_misspelt_values_are_refused(values: str, error: str) -> None:
+    done = helm("template", "--set", values)
+    assert (done.returncode, error in done.stderr) == (1, True), done.stderr
+
+
+def test_large_numbers_stay_as_they_are_written(tmp_path: Path) -> None:
+    values = tmp_path / "values.yaml"
+    values.write_text("image: {tag: 20260101}\nsettings: {cache_bytes: 67108864}")
+    text = helm("template", "--set", "insecure=true", "-f", str(values)).stdout
+    assert '"eraft:20260101"' in text
+    assert '"67108864"' in text
+
+
+def test_it_has_the_version_of_eraft() -> None:
+    versions = re.findall(r"^(?:appV|v)ersion: (.*)", (CHART / "Chart.yaml").read_text(), re.M)
+    assert versions == [eraft.__version__] * 2
+
+
+@pytest.fixture
+def kubelet(runtime: Runtime, tmp_path: Path) -> Iterator[Kubelet]:
+    need(*control_plane.TOOLS)
+    with (
+        control_plane.started(tmp_path / "plane") as plane,
+        kubelets.running(plane, runtime) as kubelet,
+    ):
+        yield kubelet
+
+
+def application(kubelet: Kubelet, *count: str) -> Container:
+    """Start a client that knows only the name of the service."""
+    runtime, name = kubelet.runtime, f"eraft.{DOMAIN}"
+    (port,) = kubelet.plane.ask("GET", f"{API}/services/eraft")["spec"]["ports"]
+    runtime.resolve(name, kubelet.pods["eraft-0"].address)
+    url = f"rediss://default:a%20long%20password@{name}:{port['port']}?ssl_ca_certs=/run/ca.crt"
+    mounts = [
+        Mount(Path(__file__).with_name("application.py"), "/run/application.py", True),
+        Mount(kubelet.plane.shell / "certs/ca.crt", "/run/ca.crt", True),
+    ]
+    command = ["python3", "/run/application.py", url, *count]
+    return runtime.start(Spec("application", runtime.new_host(), command, mounts=mounts))
+
+
+def machines(kubelet: Kubelet) -> dict[str, dict]:
+    rows = json.loads(kubelet.pods["eraft-0"].do("eraft", "machine", "list", "--json"))
+    return {row["machine"]: row for row in rows}
+
+
+def test_no_write_is_lost_in_the_life_of_a_release(kubelet: Kubelet) -> None:
+    plane, pods = kubelet.plane, kubelet.pods
+    plane.do(SECRETS + HELM_INSTALL)
+    assert [it["zone"] for it in machines(kubelet).values()] == ["a", "b", "c"]
+    assert "!!" not in pods["eraft-0"].do("eraft", "status")
+    plain = ["redis-cli", "-p", "7379", "--tls", "--cacert", "/etc/eraft/tls/ca.crt", "PING"]
+    assert "NOAUTH" in pods["eraft-1"].do(*plain)  # at loopback, as for `kubectl port-forward`
+    writer = application(kubelet)
+
+    def writes_go_on() -> None:
+        before = writer.output().count(".")
+        wait_until(lambda: writer.output().count(".") > before + 50, "the application writes")
+
+    # A rolling upgrade, which waits only for readiness.
+    writes_go_on()
+    old = dict(pods)
+    plane.do(
+        CLAIM + UPGRADE + "image.tag=next,settings.cache_bytes=67108864,backup.claimName=backups"
+    )
+    assert all(it.status == 0 and pods[name].address != it.address for name, it in old.items())
+    status = json.loads(pods["eraft-0"].do("eraft", "status", "--json"))
+    assert {it["stats"]["cache_limit_bytes"] for it in status["nodes"]} == {67108864}
+    writes_go_on()
+
+    # A lost volume.
+    plane.do("kubectl delete pvc data-eraft-0 --wait=false; kubectl delete pod eraft-0")
+    advice = b"eraft machine replace eraft-0"
+    wait_until(
+        lambda: advice in pods["eraft-0"].run("eraft", "ready").stdout, "it says why it waits"
+    )
+    assert "eraft-0 is not ready, so a restart" in plane.run(UPGRADE + "image.tag=later")[1]
+    pods["eraft-1"].do(*advice.decode().split())
+    plane.do("kubectl wait --for=condition=Ready pod/eraft-0 --timeout=60s")
+    writes_go_on()
+
+    # A fourth pod comes and goes, and no other one restarts for that.
+    old = dict(pods)
+    plane.do(UPGRADE + "replicas=4")
+    assert machines(kubelet)["eraft-3"]["replicas"] > 0
+    writes_go_on()
+    plane.do(UPGRADE + "replicas=3")
+    assert "eraft-3" not in machines(kubelet)
+    assert all(it.status is None for it in old.values())
+    assert "!!" not in pods["eraft-0"].do("eraft", "status")
+    plane.do("kubectl delete pvc data-eraft-3; " + UPGRADE + "replicas=4")
+    plane.do("helm rollback eraft --wait")
+    assert "eraft-3" not in machines(kubelet)
+    assert "cannot be changed" in plane.run(UPGRADE + "nodes=2")[1]
+    writes_go_on()
+    assert writer.stop(signal.SIGTERM) == 0, writer.output()
+    count = writer.output().split()[-1]
+
+    # A backup of the CronJob, and a new release from it, with two nodes in each pod.
+    plane.do("kubectl create job now --from=cronjob/eraft-backup")
+    plane.do("kubectl wait --for=condition=Complete job/now --timeout=60s")
+    (job,) = (it for name, it in pods.items() if name.startswith("now-"))
+    name = job.output().partition(":")[0].removeprefix("/backups/")
+    plane.do("helm uninstall eraft --wait; kubectl delete pvc -l app.kubernetes.io/instance=eraft")
+    plane.do(
+        f"{HELM_INSTALL.rstrip()} --set nodes=2,backup.claimName=backups,backup.restore={name}"
+    )
+    assert [len(it["nodes"]) for it in machines(kubelet).values()] == [2, 2, 2]
+    reader = application(kubelet, count)
+    assert reader.wait() == 0, reader.output()

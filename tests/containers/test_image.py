@@ -1,0 +1,35 @@
+"""The image, run as its Containerfile says."""
+
+import os
+from pathlib import Path
+
+import redis
+
+import eraft
+from tests.cli.local import wait_until
+from tests.containers.runtime import Mount, Runtime, Spec
+
+
+def test_it_has_compiled_modules_and_no_compiler(runtime: Runtime) -> None:
+    script = "eraft --version; id -u; ! command -v cc gcc ld pip; ! touch /opt/eraft/file"
+    container = runtime.start(Spec("look", runtime.new_host(), ["sh", "-ec", script]))
+    assert container.wait() == 0, container.output()
+    assert container.output().splitlines()[:2] == [f"eraft {eraft.__version__} (cython)", "10001"]
+
+
+def test_one_container_serves_and_is_healthy(runtime: Runtime, tmp_path: Path) -> None:
+    volume, host = tmp_path / "volume", runtime.new_host()
+    volume.mkdir()
+    owner = (runtime.image.root / "var/lib/eraft").stat()
+    os.chown(volume, owner.st_uid, owner.st_gid)  # as Docker does for a new volume
+    variables = {"ERAFT_MACHINES": "m1=127.0.0.1", "ERAFT_INSECURE": "true"}
+    variables["ERAFT_ADVERTISE_CLIENT"] = runtime.network.addresses[host]
+    spec = Spec("m1", host, environment=variables, mounts=[Mount(volume, "/var/lib/eraft")])
+    _, *check = runtime.image.config["Healthcheck"]["Test"]
+    for expected in (1, 2):
+        container = runtime.start(spec)
+        wait_until(lambda it=container: it.run(*check).returncode == 0, "it is healthy")
+        with redis.RedisCluster(container.address, 6379) as client:
+            assert client.incr("starts") == expected
+        assert "m1" in container.do("eraft", "status")
+        assert container.stop() == 0
