@@ -9,13 +9,14 @@ from typing import Any
 
 import orjson
 
-from eraft import limits
+from eraft import __version__, limits
 from eraft.errors import ProtocolError
 from eraft.metaserver.change_texts import changes
+from eraft.metaserver.parts import Group
 from eraft.metaserver.table import ConfigTable
 from eraft.node.monitoring.advice import buckets_to_move
-from eraft.node.monitoring.cluster_watch import Watch
-from eraft.node.monitoring.problems import Problem
+from eraft.node.monitoring.cluster_watch import Event, Watch
+from eraft.node.monitoring.problems import Problem, Shown
 from eraft.node.node import Node
 from eraft.node.peers.node_load import percentile_us
 
@@ -60,20 +61,21 @@ class Overview:
         for start, end, gid in table.buckets:
             buckets[gid] += end - start + 1
         points = watch.history.points
+        problems = [it for it in watch.found if Shown.NOW in it.shown]
         return {
             "cluster": node.identity.cluster_id,
             "node": node.node_id,
             "version": table.version,
+            "protocol": table.protocol,
             "opened": table.opened,
             "time_ms": node.turn.wall_ms,
             "watches_since_ms": self._wall_ms(watch.began_s),
             "headline": watch.headline,
-            "problems": [self._problem(it, watch.since_s(it)) for it in watch.found],
+            "problems": [self._problem(it, watch.since_s(it)) for it in problems],
             "events": [
-                {**self._problem(it.problem, it.since_s), "until_ms": self._wall_ms(it.until_s)}
-                for it in watch.events
+                self._event(it) for it in watch.events if Shown.AFTERWARDS in it.problem.shown
             ],
-            "alarms": [problem.what for problem in watch.found],
+            "alarms": [problem.what for problem in problems],
             "nodes": self._nodes(leaders),
             "groups": [
                 {
@@ -82,6 +84,11 @@ class Overview:
                     "nodes": list(group.node_ids),
                     "buckets": buckets[gid],
                     "changing": group.changing,
+                    "joining": [
+                        it.node_id for it in group.replicas if it.replica_id in group.joining
+                    ],
+                    "leaving": [it.node_id for it in group.leaving],
+                    "quarantined": self._quarantined(gid, group),
                 }
                 for gid, group in sorted(table.groups.items())
             ],
@@ -114,7 +121,28 @@ class Overview:
             "buckets": [list(it) for it in problem.ranges[:_MAX_RANGES]],
             "since_ms": self._wall_ms(since_s),
             "since_start": since_s <= watch.first_s,
+            "nodes": list(problem.node_ids),
+            "elsewhere": problem.elsewhere,
         }
+
+    def _event(self, event: Event) -> dict[str, Any]:
+        """Return a past problem; it is `cut_short` if a node that had it is silent since."""
+        until_ms = self._wall_ms(event.until_s)
+        silent = [it for it in event.problem.node_ids if not self._watch.is_up(it)]
+        return {
+            **self._problem(event.problem, event.since_s),
+            "until_ms": until_ms,
+            "cut_short": any(self._heard_ms(it) < until_ms for it in silent),
+        }
+
+    def _quarantined(self, gid: int, group: Group) -> list[int]:
+        """Return the nodes that answer, but whose replicas of a group take no part."""
+        reports = self._watch.reports
+        return [
+            it
+            for it in group.node_ids
+            if it in reports and (reports[it].damaged or gid in dict(reports[it].quarantined))
+        ]
 
     def _nodes(self, leaders: dict[int, int]) -> list[dict[str, Any]]:
         node, watch = self._node, self._watch
@@ -131,8 +159,14 @@ class Overview:
                     "id": node_id,
                     "machine": address.machine,
                     "zone": address.zone,
+                    "client": address.client,
+                    "client_tls": address.client_tls,
+                    "peer": address.peer,
+                    "admin": address.admin,
                     "http": address.http,
                     "encrypts": address.encrypts,
+                    "version": __version__ if node_id == node.node_id else None,
+                    "protocol": address.protocol,
                     "up": up,
                     "heard_ms": self._heard_ms(node_id),
                     "leads": leads[node_id],

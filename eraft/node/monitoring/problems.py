@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from enum import StrEnum
+from enum import Flag, StrEnum, auto
 from typing import NamedTuple
 
 from eraft.metaserver.bucket_ranges import coalesced
@@ -36,6 +36,20 @@ class Level(StrEnum):
     """Everything is served, but an operator is needed: the next failure could change that."""
     NOTE = "note"
     """Something waits for an operator."""
+
+
+class Shown(Flag):
+    """When the console shows a problem.
+
+    A problem that is no longer found counts as over. So one that a worse problem only implies is
+    still found, and shown AFTERWARDS alone.
+    """
+
+    NOW = auto()
+    """While it lasts."""
+    AFTERWARDS = auto()
+    """As an event, once it is over."""
+    ALWAYS = NOW | AFTERWARDS
 
 
 class GroupState(NamedTuple):
@@ -102,6 +116,11 @@ class Problem:
     """Identifies the problem while its text changes."""
     subjects: tuple[int, ...] = (0,)
     """The groups or nodes that it is about: each may have joined the others later."""
+    node_ids: tuple[int, ...] = ()
+    """The nodes that have the problem. Only an answer of theirs shows that it is over."""
+    elsewhere: bool = False
+    """Whether the next step leads to the console of another node."""
+    shown: Shown = Shown.ALWAYS
 
 
 def find(state: State) -> list[Problem]:
@@ -114,6 +133,7 @@ def find(state: State) -> list[Problem]:
         *_unserved(state, causes),
         *_refusing(state),
         *_unreachable(state, silent, told),
+        *_absences(state, silent),
         *_faulty(state),
         *_warned(state),
         *_moves(state),
@@ -152,6 +172,7 @@ def _closed(state: State) -> Iterator[Problem]:
             Level.UNSERVED,
             "Nobody is served while a backup is being restored.",
             todo="If the restore was interrupted, give the same `eraft backup restore` again.",
+            past="Nobody was served while a backup was being restored",
             ranges=((0, BUCKETS - 1),),
             key=("restoring",),
         )
@@ -161,6 +182,7 @@ def _closed(state: State) -> Iterator[Problem]:
             "No group serves clients yet.",
             todo="Once all groups have joined, open the cluster",
             command="eraft meta open",
+            past="No group served clients yet",
             key=("closed",),
         )
 
@@ -193,14 +215,16 @@ def _unserved(state: State, causes: Mapping[Cause, _Leaderless]) -> Iterator[Pro
         if why is Cause.UNKNOWN and rejection:
             cause = cause._replace(why=f"{cause.why} {_sentence(rejection)}")
         data = [gid for gid in groups.gids if gid != METASERVER_GID]
-        if not data:
+        if METASERVER_GID in groups.gids:
             yield Problem(
                 Level.RISK,
                 "The metaserver has no leader: nothing about the cluster can be changed.",
                 *cause,
                 past="The metaserver had no leader",
                 key=("metaserver",),
+                shown=Shown.AFTERWARDS if data else Shown.ALWAYS,
             )
+        if not data:
             continue
         if METASERVER_GID in groups.gids:
             both = "Nor has the metaserver a leader: nothing about the cluster can be changed."
@@ -248,7 +272,9 @@ def _unreachable(state: State, silent: set[int], told: set[int]) -> Iterator[Pro
             "Either all others are down, or this one is cut off and the cluster serves without it."
             + example,
             _sentence(refusal and advice.next_step(refusal)) or "Look at the page of another node.",
+            past=f"Node {state.node_id} reached no other node",
             key=CUT_OFF,
+            elsewhere=not refusal,
         )
         return
     by_step: dict[str, list[int]] = {}
@@ -256,17 +282,31 @@ def _unreachable(state: State, silent: set[int], told: set[int]) -> Iterator[Pro
         refusal = state.nodes[node_id].refusal
         by_step.setdefault(refusal and advice.next_step(refusal), []).append(node_id)
     for step, node_ids in by_step.items():
-        where = nodes_by_machine(node_ids, _machines(state))
-        where = where[0].upper() + where[1:]
         them, they_run = _verb(node_ids, "it", "them"), _verb(node_ids, "it runs", "they run")
         yield Problem(
             Level.RISK,
-            f"{where} cannot be reached.",
+            f"{_capital(nodes_by_machine(node_ids, _machines(state)))} cannot be reached.",
             _sentence(state.nodes[node_ids[0]].refusal) or _spare(state, node_ids),
             _sentence(step) or f"Start {them} again. If {they_run}, look at the network.",
-            past=f"{where} could not be reached",
             key=(UNREACHABLE, step),
             subjects=tuple(node_ids),
+            shown=Shown.NOW,
+        )
+
+
+def _absences(state: State, silent: set[int]) -> Iterator[Problem]:
+    """Yield a problem for each node that does not answer, which lasts until that node is back."""
+    machines = _machines(state)
+    for node_id in sorted(silent):
+        name = _capital(nodes_by_machine([node_id], machines))
+        yield Problem(
+            Level.RISK,
+            f"{name} cannot be reached.",
+            past=f"{name} could not be reached",
+            key=(UNREACHABLE, node_id),
+            subjects=(node_id,),
+            node_ids=(node_id,),
+            shown=Shown.AFTERWARDS,
         )
 
 
@@ -277,11 +317,7 @@ def _spare(state: State, node_ids: Sequence[int]) -> str:
         up = sum(state.nodes[it].up for it in group.voters if it in state.nodes)
         if {*group.voters} & {*node_ids} and group.leader and up == len(group.voters) // 2 + 1:
             tight.append(gid)
-    if not tight:
-        return ""
-    data = [gid for gid in tight if gid != METASERVER_GID]
-    named = listed("group", data) if data else "the metaserver"
-    return f"One more failure could stop {named}."
+    return f"One more failure could stop {_groups(tight)}." if tight else ""
 
 
 def _faulty(state: State) -> Iterator[Problem]:
@@ -289,8 +325,8 @@ def _faulty(state: State) -> Iterator[Problem]:
     for node_id, node in sorted(state.nodes.items()):
         for why in node.faults:
             code = code_of(why)
-            if code is Code.DISK_FULL and why.endswith(tuple(read_only)):
-                continue  # the groups that take no writes have the same message
+            # The groups that take no writes have the same message.
+            implied = code is Code.DISK_FULL and why.endswith(tuple(read_only))
             # The message of a stalled disk has a time, which changes while the fault lasts.
             subject = code if code is Code.DISK_STALLED else why.partition(":")[0]
             yield Problem(
@@ -298,6 +334,8 @@ def _faulty(state: State) -> Iterator[Problem]:
                 f"Node {node_id}{node.machine and f' on {node.machine}'}: {why}.",
                 todo=_sentence(advice.next_step(why)),
                 key=("faulty", node_id, subject),
+                node_ids=(node_id,),
+                shown=Shown.AFTERWARDS if implied else Shown.ALWAYS,
             )
 
 
@@ -305,7 +343,10 @@ def _warned(state: State) -> Iterator[Problem]:
     """Yield the warnings of nodes; the same warning of several nodes is one problem."""
     for warning, node_ids in advice.warned(dict(sorted(state.nodes.items()))).items():
         yield Problem(
-            Level.RISK, f"{listed('Node', node_ids)}: {warning}.", key=("warned", warning)
+            Level.RISK,
+            f"{listed('Node', node_ids)}: {warning}.",
+            key=("warned", warning),
+            node_ids=tuple(node_ids),
         )
 
 
@@ -314,13 +355,14 @@ def _moves(state: State) -> Iterator[Problem]:
     for move in state.hanging:
         by_cause.setdefault((move.source, move.target, move.why), []).append(move.buckets)
     for (source, target, why), ranges in by_cause.items():
+        name = f"The move of {_named_ranges(ranges)} from group {source} to group {target}"
         yield Problem(
             Level.RISK,
-            f"The move of {_named_ranges(ranges)} from group {source} to group {target}"
-            " makes no progress.",
+            f"{name} makes no progress.",
             _sentence(why),
             "See what it waits for",
             "eraft status",
+            past=f"{name} made no progress",
             key=("hanging", source, target),
         )
     if state.paused:
@@ -329,6 +371,7 @@ def _moves(state: State) -> Iterator[Problem]:
             "Buckets are to move, but moves are paused.",
             todo="Let them go on",
             command="eraft meta resume",
+            past="Buckets were to move, but moves were paused",
             key=("paused",),
         )
 
@@ -342,32 +385,38 @@ def _badly_placed(state: State) -> Iterator[Problem]:
     names = {*machines.values()} - {""}
     balance = "eraft machine balance" if names else ""
     if crowded:
+        name = _capital(_groups(crowded))
         yield Problem(
             Level.RISK,
-            f"{_groups(crowded)} {_verb(crowded, 'has', 'have')} several replicas on one machine.",
+            f"{name} {_verb(crowded, 'has', 'have')} several replicas on one machine.",
             "If that machine fails, they fail together.",
             "Spread them" if len(names) > 1 else "Add machines, then spread them",
             balance,
+            past=f"{name} had several replicas on one machine",
             key=("crowded",),
         )
     zones = {node_id: node.zone for node_id, node in state.nodes.items()}
     in_one_zone = [gid for gid, it in stable.items() if advice.vital(it.voters, zones)]
     if in_one_zone and advice.has_three(zones):
+        name = _capital(_groups(in_one_zone))
         yield Problem(
             Level.RISK,
-            f"{_groups(in_one_zone)} would stop with the loss of one zone.",
+            f"{name} would stop with the loss of one zone.",
             "Half of the replicas or more are in that zone.",
             "Spread them",
             "eraft machine balance",
+            past=f"{name} depended on one zone",
             key=("zone",),
         )
     if alone:
+        name = _capital(_groups(alone))
         yield Problem(
             Level.RISK,
-            f"{_groups(alone)} {_verb(alone, 'has', 'have')} a single replica.",
+            f"{name} {_verb(alone, 'has', 'have')} a single replica.",
             "If its node is lost, the data is lost.",
             "Give it more",
             balance or f"eraft meta replicas {alone[0]} --add NODE_ID NODE_ID",
+            past=f"{name} had a single replica",
             key=("alone",),
         )
 
@@ -382,7 +431,11 @@ def _ranges_of(state: State, gids: Iterable[int]) -> tuple[BucketRange, ...]:
 
 
 def _groups(gids: Sequence[int]) -> str:
-    return "The metaserver" if [*gids] == [METASERVER_GID] else listed("Group", gids)
+    """Return the names of groups; the console never calls the metaserver group 0."""
+    data = [gid for gid in gids if gid != METASERVER_GID]
+    if not data:
+        return "the metaserver"
+    return f"{'the metaserver and ' if METASERVER_GID in gids else ''}{listed('group', data)}"
 
 
 def _named_ranges(ranges: Sequence[BucketRange]) -> str:
@@ -397,6 +450,10 @@ def _verb(of: Sequence[object], singular: str, plural: str) -> str:
     return singular if len(of) == 1 else plural
 
 
+def _capital(text: str) -> str:
+    return text[0].upper() + text[1:]
+
+
 def _sentence(text: str) -> str:
     """Return a text that another part of eraft has written, as a sentence."""
-    return f"{text[0].upper()}{text[1:].rstrip('.')}." if text else ""
+    return f"{_capital(text).rstrip('.')}." if text else ""

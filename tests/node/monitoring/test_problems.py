@@ -8,7 +8,7 @@ import pytest
 
 from eraft.node.monitoring import problems
 from eraft.node.monitoring.advice import NodeState
-from eraft.node.monitoring.problems import GroupState, HangingMove, Level, State
+from eraft.node.monitoring.problems import GroupState, HangingMove, Level, Problem, Shown, State
 from eraft.types import METASERVER_GID
 
 AGAIN = "node 2 comes with another store: its directory was formatted again"
@@ -33,9 +33,13 @@ def down(state: State, *node_ids: int, refusal: str = "") -> State:
     return replace(state, nodes={**state.nodes, **change})
 
 
+def shown(state: State) -> list[Problem]:
+    return [it for it in problems.find(state) if Shown.NOW in it.shown]
+
+
 def told(state: State) -> str:
     """Return all that the console says about the state."""
-    found = problems.find(state)
+    found = shown(state)
     lines = [f"{it.what} {it.why} {it.todo} {it.command}" for it in found]
     return "\n".join([problems.headline(state, found), *lines])
 
@@ -105,8 +109,8 @@ def test_the_headline_adds_up_what_has_different_causes() -> None:
 
 def test_a_dead_node_says_what_the_next_failure_would_stop() -> None:
     assert told(down(HEALTHY, 3)) == (
-        "Everything is served\nNode 3 on m3 cannot be reached. One more failure could stop groups 1"
-        " and 2. Start it again. If it runs, look at the network. "
+        "Everything is served\nNode 3 on m3 cannot be reached. One more failure could stop the"
+        " metaserver and groups 1 and 2. Start it again. If it runs, look at the network. "
     )
     refused = told(down(HEALTHY, 3, refusal="comes with a certificate of cluster 'x'"))
     assert "Give it a certificate of this cluster: eraft certs." in refused
@@ -121,6 +125,11 @@ def test_a_node_that_reaches_nobody_doubts_itself() -> None:
     assert "Give it a certificate of this cluster" in refused
 
 
+def test_the_metaserver_is_not_called_group_0() -> None:
+    state = replace(HEALTHY, nodes={**HEALTHY.nodes, 3: NodeState("m2")})
+    assert "The metaserver and groups 1 and 2 have several replicas on one machine" in told(state)
+
+
 def test_a_full_disk_is_told_once_as_what_it_means_for_clients() -> None:
     why = "free disk space 1 MiB is below 256 MiB on node 1"
     state = replace(
@@ -132,6 +141,7 @@ def test_a_full_disk_is_told_once_as_what_it_means_for_clients() -> None:
         "75% of all keys can only be read\nGroup 2 takes no writes. Free disk space 1 MiB is below"
         " 256 MiB on node 1. Free disk space there; then writes go on by themselves. "
     )
+    assert [it.shown for it in problems.find(state) if it.node_ids] == [Shown.AFTERWARDS]
 
 
 @pytest.mark.parametrize(
@@ -156,8 +166,8 @@ def test_a_hundred_failures_fit_on_a_page() -> None:
     }
     gone = [gid for gid, it in groups.items() if sum(nodes[at].up for at in it.voters) < 2]
     state = without_leader(State(1, nodes, groups), *gone)
-    found = problems.find(state)
+    found = shown(state)
     assert len(found) == 1
-    found += problems.find(State(1, nodes, {}))
+    found += shown(State(1, nodes, {}))
     assert len(found) == 2
     assert all(len(f"{it.what}{it.why}{it.todo}") < 500 for it in found)
