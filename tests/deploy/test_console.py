@@ -6,12 +6,13 @@ from pathlib import Path
 
 import pytest
 
+from eraft import __version__
 from eraft._impl import hashing
 from tests.cli.local import eraft, wait_until
 from tests.cluster.nodes import Cluster, running
 from tests.deploy.browser import CHROMIUM, Browser
 
-WIDTHS = (390, 1400, 2500)
+WIDTHS = (390, 1024, 1400, 2500)
 
 
 @pytest.fixture(scope="module")
@@ -34,6 +35,12 @@ def shows(browser: Browser, *texts: str) -> None:
     wait_until(lambda: all(text in browser.text for text in texts), f"the page shows {texts}")
 
 
+def values(browser: Browser, selector: str, field: str = "textContent") -> list[str]:
+    return list(
+        browser.ask(f"[...document.querySelectorAll('{selector}')].map((it) => it.{field})")
+    )
+
+
 def fits(browser: Browser) -> bool:
     """Whether nothing is cut at the right edge, whatever the width."""
     for width in WIDTHS:
@@ -49,14 +56,52 @@ def fits(browser: Browser) -> bool:
     return True
 
 
+def with_change(browser: Browser, change: str) -> str:
+    """Return the text of the page after a change of `it`, a copy of the node's last answer."""
+    script = f"const it = structuredClone(last); {change}; show(it); document.body.innerText"
+    return str(browser.ask(f"{{ {script} }}"))
+
+
+def check_names_are_text(browser: Browser) -> None:
+    name = "<img src=x>`<b>`"
+    change = f"it.headline = it.nodes[1].machine = it.nodes[1].zone = {json.dumps(name)}"
+    assert with_change(browser, change).count(name) == 3
+
+
+def check_counts_agree(browser: Browser) -> None:
+    text = with_change(browser, "it.groups.forEach((group) => { group.leader = 1 })")
+    assert "2 of 2 groups led, metaserver led" in text
+    assert "2 groups, metaserver" in text
+
+
+def check_an_axis_has_one_unit(browser: Browser) -> None:
+    assert browser.ask("labels(axis([9000]))") == ["0", "2.5k", "5k", "7.5k", "10k"]
+    assert browser.ask("labels(axis([2e4, 1e6], true), true)") == ["10 ms", "100 ms", "1,000 ms"]
+
+
+def check_upgrades_are_told(browser: Browser) -> None:
+    assert "eraft upgrade" not in browser.text
+    assert "different versions" in with_change(browser, "it.nodes[1].version = '9.0'")
+    assert "formats 9" in with_change(browser, "it.nodes[1].protocol = 9")
+    assert "All nodes know newer formats" in with_change(browser, "it.protocol = 1")
+
+
+def check_links_use_tls_where_needed(browser: Browser) -> None:
+    scheme = "link({{ http: 'h:1', encrypts: true }}, {{ node: 1, nodes: [{}] }}).protocol"
+    assert browser.ask(scheme.format("{ id: 1, encrypts: false }")) == "https:"
+    assert browser.ask(scheme.format("{ id: 1, encrypts: true }")) == "http:"
+
+
 @pytest.mark.skipif(CHROMIUM is None, reason="needs chromium")
 def test_an_operator_sees_what_is_served_and_what_to_do(cluster: Cluster, browser: Browser) -> None:
     shows(browser, "Everything is served", "3 of 3 nodes up, 2 of 2 groups led", "busiest second")
     assert fits(browser)
-    named = json.dumps("<img src=x>`<b>`")
-    browser.ask(f"show(JSON.parse(JSON.stringify(last).replaceAll('Everything', {named})))")
-    assert "<img src=x>`<b>` is served" in browser.text
-    assert browser.ask("document.images.length") == 0
+    # One test, as the starts of a cluster and a browser take most of the time.
+    check_names_are_text(browser)
+    check_counts_agree(browser)
+    check_an_axis_has_one_unit(browser)
+    check_upgrades_are_told(browser)
+    check_links_use_tls_where_needed(browser)
     with cluster.client() as client:
         for key in [key for key in map(str, range(9999)) if hashing.bucket_of(key.encode()) < 256]:
             client.set(key, bytes(50_000))
@@ -66,13 +111,19 @@ def test_an_operator_sees_what_is_served_and_what_to_do(cluster: Cluster, browse
     assert eraft("meta", "move", 2, "0-255", *meta).returncode == 0
     shows(browser, "Everything is served", "Node 3 cannot be reached.", "no answer since")
     shows(browser, "0 of 256 have moved", "buckets 0–255: group 1 → 2")
+    shows(browser, cluster.node("n3")["client"], __version__)
+    assert values(browser, "#groups td:nth-last-child(-n + 2)") == ["nodes 1, 2", "node 3"] * 3
     assert fits(browser)
 
     cluster.do("kill", "n2")
     shows(browser, "No key is served", "Start nodes 2 and 3 again.", "Buckets 0–16383")
     assert "eraft recover" not in browser.text
+    shows(browser, "Node 3 stopped answering and is not back", "another node: node 2, node 3")
+    assert "could not be reached" not in browser.text
+    pages = [f"http://{cluster.node(name)['http']}/" for name in ("n2", "n3")]
+    assert values(browser, "#problems a", "href") == pages
 
     cluster.do("restart", "n2")
-    shows(browser, "Everything is served", "Groups 1 and 2 were not served")
+    shows(browser, "Everything is served", "Groups 1 and 2 were not served", "Node 2 could not be")
     cluster.do("kill", "n1")
     shows(browser, "Node 1, which serves this page, does not answer.", "Look at node 2")

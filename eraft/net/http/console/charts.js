@@ -1,7 +1,7 @@
 // The last hour: one point for each interval, with the busiest and the slowest second in it.
 
 const COMMANDS = 0, PEAK = 1, READ = 2, WRITE = 4, SYNC = 6, UNSERVED = 10, SEEN = 11;  // of a point
-const LEFT = 48, RIGHT = 6, TOP = 8, BOTTOM = 20;
+const LEFT = 60, RIGHT = 6, TOP = 8, BOTTOM = 20;
 const MIN_POINTS = 12;  // that a chart has room for, also right after the start
 
 // The first line of a chart is the faint one.
@@ -16,7 +16,14 @@ const CHARTS = [
 
 let pointed = null;  // which interval the pointer or the arrow keys are at, counted from the newest
 
-const short = (value) => (value >= 1e6 ? `${value / 1e6}M` : value >= 1e4 ? `${value / 1e3}k` : count(value));
+const TICK = new Intl.NumberFormat("en", { maximumFractionDigits: 3 });
+
+// The labels of an axis, all in one unit: ms for times, otherwise the one that suits the largest.
+function labels(ticks, log) {
+  const max = ticks.at(-1);
+  const [factor, unit] = log ? [1e3, " ms"] : max >= 1e6 ? [1e6, "M"] : max >= 1e4 ? [1e3, "k"] : [1, ""];
+  return ticks.map((tick) => (tick ? `${TICK.format(tick / factor)}${unit}` : "0"));
+}
 
 // The values at the axis: powers of ten for times, otherwise up to five round numbers.
 function axis(values, log) {
@@ -64,9 +71,10 @@ function chart(kind, { points, interval, end }, width, height) {
   const ago = (intervals) => width - RIGHT - (intervals / span) * (width - LEFT - RIGHT);
   const x = (n) => ago(points.length - 1 - n);
   const y = (value) => TOP + (1 - (scale(value) - low) / (high - low)) * (height - TOP - BOTTOM);
-  const parts = ticks.map((tick) => [
+  const texts = labels(ticks, kind.log);
+  const parts = ticks.map((tick, n) => [
     make("line.grid", { x1: LEFT, x2: width - RIGHT, y1: y(tick), y2: y(tick) }),
-    make("text", { x: LEFT - 6, y: y(tick) + 4, "text-anchor": "end" }, (kind.log ? latency : short)(tick)),
+    make("text", { x: LEFT - 6, y: y(tick) + 4, "text-anchor": "end" }, texts[n]),
   ]);
   for (const at of times(end, span * interval, width)) {
     const position = { x: ago((end - at) / interval), y: height - 4, "text-anchor": "middle" };
@@ -74,7 +82,8 @@ function chart(kind, { points, interval, end }, width, height) {
   }
   const step = Math.max(ago(0) - ago(1), 2);
   points.forEach((point, n) => {
-    const box = { x: x(n) - step / 2, width: step, y: TOP, height: height - TOP - BOTTOM };
+    const left = Math.max(x(n) - step / 2, LEFT), right = Math.min(x(n) + step / 2, width - RIGHT);
+    const box = { x: left, width: right - left, y: TOP, height: height - TOP - BOTTOM };
     if (point[UNSERVED]) parts.push(make("rect.unserved", box));
   });
   const [faint, main] = columns.map((column) =>
@@ -102,9 +111,11 @@ function panel(kind, found, width, height) {
   const words = `${kind.title}, ${kind.unit}: ${shown.map(([text, name]) => `${name} ${text}`).join(", ")}.`
     + ` Highest: ${kind.show(points[top][worst])} at ${when(top)}.`;
   const [faint, main] = shown.map(([text, name]) => [make("b", text), ` ${name}`]);
+  const idle = kind.log && points[at][SEEN] && !points[at][worst];
   return make("figure", { tabindex: 0, role: "img", "aria-label": words },
     make("figcaption",
       make("h3", kind.title, make("small", pointed === null ? ` ${kind.unit}` : ` at ${when(at)}`)),
-      make("p", make("span", main), make("span.faint", faint))),
+      idle ? make("p.soft", pointed === null ? "none just now" : "none")
+        : make("p", make("span", main), make("span.faint", faint))),
     chart(kind, found, width, height));
 }

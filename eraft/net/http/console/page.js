@@ -1,7 +1,8 @@
-// Asks the node every two seconds, and shows what it says.
+// The console: it asks its node every two seconds, and shows the answer.
 
 const SHOWN_MS = 2000, HIDDEN_MS = 20000, ANSWER_MS = 5000;
-const MANY = 16, MANY_MOVES = 6, MANY_EVENTS = 8;
+const MANY = 16, MANY_MOVES = 6, MANY_EVENTS = 8, MANY_LINKS = 8;
+const METASERVER = 0;  // its gid
 const $ = (id) => document.getElementById(id);
 let last = null;  // what the node has answered last
 let answered = 0;  // when, by the clock of this page
@@ -11,35 +12,64 @@ function section(id, children) {
   $(id).hidden = !children.length;
   fill($(id), children);
 }
-const link = (node) => make("a", { href: `${node.encrypts ? "https" : "http"}://${node.http}/` }, where(node));
 const where = (node) => (node.machine ? `node ${node.id} on ${node.machine}` : `node ${node.id}`);
 const isDown = (node) => !node.up;
 const isOutage = (it) => it.level === "unserved" || it.level === "read-only";
+const isData = (group) => group.gid !== METASERVER;
+const ownNode = (found) => found.nodes.find((it) => it.id === found.node);
+const commas = (items) => items.flatMap((it, n) => (n ? [", ", it] : [it]));
+const nodeNames = (items) => [items.length > 1 ? "nodes " : "node ", make("span.ids", commas(items))];
+
+// Links
+
+// A node with a certificate may take plain HTTP too. If this page came that way from such a node,
+// the browser may not know the cluster's CA, so the link stays plain.
+function link(node, found, text) {
+  const scheme = !node.encrypts ? "http:" : ownNode(found)?.encrypts ? location.protocol : "https:";
+  return make("a", { href: `${scheme}//${node.http}/` }, text);
+}
+
+// Links to the consoles of the other nodes. If none of them answers, this node may be the one that
+// is cut off, so all are worth a try.
+function elsewhere(found) {
+  const others = found.nodes.filter((it) => it.http && it.id !== found.node);
+  const up = others.filter((it) => it.up);
+  return commas((up.length ? up : others).slice(0, MANY_LINKS).map((it) => link(it, found, where(it))));
+}
 
 // Problems
 
-function problem(it, now) {
+function nextStep(it, found) {
+  const links = it.elsewhere ? elsewhere(found) : [];
+  if (links.length) return [it.todo.replace(/\.$/, ": "), links];
+  return [prose(it.todo), it.command && [": ", make("code", it.command)]];
+}
+
+function problem(it, found) {
+  const now = found.time_ms;
   const about = it.buckets.length ? `B${buckets(it.buckets).slice(1)}. ` : "";
   const since = [it.since_start ? "since before " : "since ", time(it.since_ms, now)];
   return make("article", { class: it.level },
     make("h3", prose(it.what), " ", make("span.soft", since, `, ${duration(now - it.since_ms)}`)),
     (about || it.why) && make("p", about, prose(it.why)),
-    it.todo && make("p", make("b", "Next: "), prose(it.todo), it.command && [": ", make("code", it.command)]));
+    it.todo && make("p", make("b", "Next: "), nextStep(it, found)));
 }
 
 function status(found) {
   const { node, nodes, headline, problems, events, time_ms: now } = found;
   $("status").className = !headline ? "note" : problems[0]?.level ?? "good";
   fill($("headline"), [headline || `Node ${node} has just started, and looks for the others`]);
-  const groups = found.groups.filter((it) => it.gid), led = groups.filter((it) => it.leader);
+  const groups = found.groups.filter(isData), led = groups.filter((it) => it.leader);
+  const metaserver = found.groups.find((it) => !isData(it));
   const since = events.find(isOutage)?.until_ms ?? found.watches_since_ms;
   const quiet = headline && found.opened && !problems.some(isOutage);
   const up = nodes.filter((it) => it.up);
   fill($("summary"), [
     `${up.length} of ${nodes.length} nodes up, ${led.length} of ${groups.length} groups led`
+    + `, metaserver ${metaserver?.leader ? "led" : "not led"}`
     + (quiet ? `, no outage seen for ${duration(now - since)}` : ""),
   ]);
-  fill($("problems"), problems.map((it) => problem(it, now)));
+  fill($("problems"), problems.map((it) => problem(it, found)));
 }
 
 // Moves
@@ -77,12 +107,13 @@ function load(found) {
   const data = { points, interval: found.moment_s * 1000, end: found.time_ms };
   fill($("ranges"), Object.keys(RANGES).map((it) =>
     make("button", { type: "button", "aria-pressed": String(it === range) }, it)));
+  $("outages").hidden = !points.some((it) => it[UNSERVED]);
   $("charts").style.gridTemplateColumns = `repeat(${columns}, 1fr)`;
   fill($("charts"), CHARTS.map((kind) => panel(kind, data, width, height)));
 }
 
 // Show the values of an interval, null for the newest ones.
-function look_at(intervals) {
+function lookAt(intervals) {
   if (!last) return;
   const max = Math.min(last.points.length, RANGES[range]) - 1;
   pointed = intervals === null ? null : Math.min(Math.max(intervals, 0), max);
@@ -93,92 +124,170 @@ function point(event) {
   const box = event.target.closest("svg")?.getBoundingClientRect();
   if (!box || !last) return;
   const span = Math.max(Math.min(last.points.length, RANGES[range]), MIN_POINTS) - 1;
-  look_at(Math.round(((box.right - RIGHT - event.clientX) / (box.width - LEFT - RIGHT)) * span));
+  lookAt(Math.round(((box.right - RIGHT - event.clientX) / (box.width - LEFT - RIGHT)) * span));
 }
 
 // Nodes
 
-const TITLES = ["Leads", "Commands/s", "Reads p99", "Writes p99", "Log sync", "Processor", "Memory", "Free disk"];
+const TITLES = ["Leads", "Commands/s", "Reads p99", "Writes p99", "Log sync", "CPU", "Memory", "Free disk"];
+const PORTS = { client: "Clients", client_tls: "Clients, TLS", peer: "Peers", admin: "Admin", http: "HTTP" };
+const RECENT_S = 600;  // for so long after its start, a node's row says when that was
 
-function statistics(node) {
-  const told = (value, show) => (value === null ? "–" : show(value));
+const heading = (title) => make("th", { scope: "col", role: "columnheader" }, title);
+const cell = (title, content) => make("td", { role: "cell", "data-title": title }, content);
+
+// The roles keep a table one for screen readers where a narrow window lays it out as cards.
+const cards = (titles, bodies) => make("table.cards", { role: "table" },
+  make("thead", { role: "rowgroup" }, make("tr", { role: "row" }, titles.map(heading))),
+  bodies.map((rows) => make("tbody", { role: "rowgroup" }, rows)));
+
+// The groups that a node leads. As everywhere on the page, the metaserver is not counted among them.
+function leads(node, found) {
+  const led = found.groups.filter((it) => it.leader === node.id), data = led.filter(isData).length;
+  const groups = data && `${data} group${data > 1 ? "s" : ""}`;
+  return [groups, led.length > data && "metaserver"].filter(Boolean).join(", ") || "–";
+}
+
+function statistics(node, found) {
   const busy = node.cpu_percent >= 10
-    && make("i.busy", { style: `width: ${Math.min(node.cpu_percent, 100) / 25}rem` });
+    && make("i.busy", { style: `width: ${Math.min(node.cpu_percent, 100) / 40}rem` });
   return [
-    `${node.leads} of ${node.replicas}`, count(node.commands_per_s), told(node.read_p99_us, latency),
-    told(node.write_p99_us, latency), latency(node.sync_us), [busy, told(node.cpu_percent, (it) => `${it}%`)],
+    leads(node, found), count(node.commands_per_s),
+    latency(node.read_p99_us), latency(node.write_p99_us), latency(node.sync_us),
+    node.cpu_percent === null ? "–" : [busy, `${node.cpu_percent}%`],
     size(node.memory_bytes), size(node.free_bytes),
   ];
 }
 
+// The release of a node, and the version of its formats if that says more.
+function version(node, found) {
+  const formats = !node.version || found.nodes.some((it) => it.protocol !== node.protocol);
+  return [node.version, formats && `formats ${node.protocol}`].filter(Boolean).join(", ");
+}
+
+// What is left to do of an upgrade. It is no alarm: every upgrade passes through these states.
+function upgrade({ nodes, protocol, opened }) {
+  const several = (field) => new Set(nodes.map((it) => it[field]).filter(Boolean)).size > 1;
+  const mixed = several("version") || several("protocol");
+  if (!mixed && !(opened && nodes.some((it) => it.protocol > protocol))) return null;
+  const state = mixed ? "The nodes run different versions" : "All nodes know newer formats";
+  return make("p.note", `${state}, and the cluster uses formats ${protocol}: `, make("code", "eraft upgrade status"));
+}
+
+function nodeName(node, found) {
+  const troubled = found.problems.some((it) => it.nodes.includes(node.id));
+  const state = !node.up ? "down" : troubled ? "troubled" : "up";
+  const name = `Node ${node.id}`;
+  const recent = node.up && node.uptime_s !== null && node.uptime_s < RECENT_S;
+  return make("th.node", { scope: "row", role: "rowheader" },
+    make("span", make("i", { class: state, role: "img", "aria-label": state }),
+      node.http && node.id !== found.node ? link(node, found, name) : name),
+    recent && [" ", make("small", `started ${clock(found.time_ms - node.uptime_s * 1000)}`)]);
+}
+
+function silence(node, found) {
+  if (!node.heard_ms) return `down: no answer since node ${found.node} started`;
+  return ["down: no answer since ", time(node.heard_ms, found.time_ms), `, ${duration(found.time_ms - node.heard_ms)}`];
+}
+
 function row(node, found, machine) {
-  const name = make("th.node", { scope: "row", role: "rowheader" },
-    make("i", { class: node.up ? "up" : "down" }), `Node ${node.id}`,
-    node.up && node.uptime_s !== null && node.uptime_s < 600 && make("span.soft", ` started ${clock(found.time_ms - node.uptime_s * 1000)}`));
-  if (node.up) {
-    return make("tr", { role: "row" }, machine, name,
-      statistics(node).map((it, n) => make("td", { role: "cell", "data-title": TITLES[n] }, it)));
+  return make("tr", { role: "row", class: node.up ? null : "down" }, machine, nodeName(node, found),
+    make("td.address", { role: "cell", "data-title": "Address" }, node.client || node.client_tls),
+    make("td.version", { role: "cell", "data-title": "Version" }, version(node, found)),
+    node.up ? statistics(node, found).map((it, n) => cell(TITLES[n], it))
+      : make("td.silence", { colspan: TITLES.length, role: "cell" }, silence(node, found)));
+}
+
+// The nodes by zone and machine. Among many, the machines that need somebody come first.
+function byMachine(nodes) {
+  const machines = new Map();
+  for (const node of nodes) {
+    const key = `${node.zone} ${node.machine}`;
+    machines.set(key, [...machines.get(key) ?? [], node]);
   }
-  const heard = node.heard_ms
-    ? ["no answer since ", time(node.heard_ms, found.time_ms), `, ${duration(found.time_ms - node.heard_ms)}`]
-    : `no answer since node ${found.node} started`;
-  return make("tr.down", { role: "row" }, machine, name,
-    make("td", { colspan: TITLES.length, role: "cell" }, heard));
+  const order = ([a, first], [b, second]) =>
+    (nodes.length > MANY && second.some(isDown) - first.some(isDown)) || a.localeCompare(b, "en", { numeric: true });
+  return [...machines].sort(order).map(([, those]) => those);
+}
+
+function addresses(nodes) {
+  const ports = Object.keys(PORTS).filter((port) => nodes.some((it) => it[port]));
+  const row = (node) => make("tr", { role: "row" },
+    make("th", { scope: "row", role: "rowheader" }, `Node ${node.id}`),
+    ports.map((port) => make("td.address", { role: "cell", "data-title": PORTS[port] }, node[port] || "–")));
+  return make("details", { id: "addresses" }, make("summary", "All addresses"),
+    cards(["Node", ...ports.map((port) => PORTS[port])], nodes.map(row)));
 }
 
 function nodes(found) {
-  const machines = new Map(found.nodes.map((it) => [it.machine, []]));
-  for (const node of found.nodes) machines.get(node.machine).push(node);
-  const named = machines.size > 1 || !machines.has("");
-  const many = found.nodes.length > MANY;  // then those that need somebody come first
-  const order = ([a, first], [b, second]) =>
-    (many && second.some(isDown) - first.some(isDown)) || a.localeCompare(b, "en", { numeric: true });
-  const body = ([name, those]) => {
-    const machine = make("th.machine", { scope: "rowgroup", role: "rowheader", rowspan: those.length },
-      name || "–", those[0].zone && make("span.soft", ` ${those[0].zone}`));
-    return make("tbody", { role: "rowgroup" }, those.map((it, n) => row(it, found, named && !n && machine)));
+  const any = (field) => found.nodes.some((it) => it[field]);
+  const title = any("machine") ? "Machine" : any("zone") && "Zone";
+  const body = (those) => {
+    const [{ machine, zone }] = those;
+    const name = title && make("th.machine", { scope: "rowgroup", role: "rowheader", rowspan: those.length },
+      machine || zone && `zone ${zone}` || "–", machine && zone && [" ", make("small", `zone ${zone}`)]);
+    return those.map((it, n) => row(it, found, !n && name));
   };
-  const titles = [named && "Machine", "Node", ...TITLES].filter(Boolean)
-    .map((it) => make("th", { scope: "col", role: "columnheader" }, it));
+  const titles = [title, "Node", "Address", "Version", ...TITLES].filter(Boolean);
   return [
     make("h2", "Nodes"),
-    make("table.cards", { role: "table" },
-      make("thead", { role: "rowgroup" }, make("tr", { role: "row" }, titles)),
-      [...machines].sort(order).map(body)),
+    make("div", upgrade(found)),
+    cards(titles, byMachine(found.nodes).map(body)),
+    addresses(found.nodes),
   ];
 }
 
 // Groups
 
+const REMARKS = { quarantined: "quarantined", joining: "joins", leaving: "leaves" };
+
 function groups(found) {
-  const all = found.groups.filter((it) => it.gid), total = all.reduce((sum, it) => sum + it.buckets, 0);
+  const all = found.groups.filter(isData), total = all.reduce((sum, it) => sum + it.buckets, 0);
   const down = new Set(found.nodes.filter(isDown).map((it) => it.id));
-  const replicas = (it) => it.nodes.filter((node) => node !== it.leader)
-    .map((node, n) => [n ? ", " : "", down.has(node) ? make("b.gone", `${node} down`) : `${node}`]);
-  const titles = ["Group", "Buckets", "Leader", "Other replicas"].map((it) => make("th", { scope: "col" }, it));
+  const row = (group) => {
+    const named = (id) => {
+      const state = Object.keys(REMARKS).find((it) => group[it].includes(id));
+      return state ? `${id} (${REMARKS[state]})` : `${id}`;
+    };
+    const isOut = (id) => down.has(id) || group.quarantined.includes(id);
+    const ids = [...group.nodes].sort((a, b) => a - b);
+    const list = (those) => (those.length ? nodeNames(those.map(named)) : "–");
+    const out = ids.filter(isOut);
+    return make("tr",
+      make("th", { scope: "row" }, isData(group) ? `${group.gid}` : "Metaserver"),
+      make("td", isData(group) && total ? share(group.buckets / total) : "–"),
+      group.leader ? make("td", `node ${group.leader}`) : make("td.gone", "none"),
+      make("td", list(ids.filter((id) => !isOut(id)))),
+      make("td", { class: out.length ? "gone" : "soft" }, list(out)));
+  };
   const list = make("table",
-    make("thead", make("tr", titles)),
-    make("tbody", found.groups.map((it) => make("tr", { class: it.leader ? null : "down" },
-      make("th", { scope: "row" }, it.gid ? `${it.gid}` : "Metaserver"),
-      make("td", it.gid && total ? share(it.buckets / total) : "–"),
-      make("td", it.leader ? `node ${it.leader}` : "none"),
-      make("td", replicas(it), it.changing && " (changing)")))));
-  const many = all.length > MANY;
-  return [make("h2", "Groups"), many ? make("details", make("summary", `All ${all.length} groups`), list) : list];
+    make("thead", make("tr", ["Group", "Buckets", "Leader", "Up", "Down"].map(heading))),
+    make("tbody", found.groups.map(row)));
+  const summary = make("summary", `All ${all.length} groups, and the metaserver`);
+  return [make("h2", "Groups"), all.length > MANY ? make("details", summary, list) : list];
 }
 
 // Past events
 
 function events(found) {
+  const now = found.time_ms;
   const ended = found.events.map((it) => ({
-    at: it.since_ms, text: it.past, level: it.level, lasted: ` for ${duration(it.until_ms - it.since_ms)}`,
+    at: it.since_ms,
+    text: it.past,
+    remark: make("span.soft", ` for ${it.cut_short || it.since_start ? "at least " : ""}${duration(it.until_ms - it.since_ms)}`),
+  }));
+  const absent = found.nodes.filter((it) => isDown(it) && it.heard_ms).map((it) => ({
+    at: it.heard_ms,
+    text: `N${where(it).slice(1)} stopped answering`,
+    remark: make("span.gone", " and is not back"),
   }));
   const changes = found.history  // without single moves, of which there are hundreds
     .map((it) => ({ at: it.time_ms, text: it.changes.filter((line) => !/^move \d/.test(line)).join("; ") }))
-    .filter((it) => it.text);
-  const lines = [...ended, ...changes].sort((a, b) => b.at - a.at).map((it) =>
-    make("li", { class: it.level }, time(it.at, found.time_ms),
-      make("span", it.text, it.lasted && make("span.soft", it.lasted))));
+    .filter((it) => it.text)
+    .map(({ at, text }) => ({ at, text: text.replace(/\bgroup 0\b/g, "metaserver").replace(/^./, (it) => it.toUpperCase()) }));
+  const lines = [...absent, ...ended, ...changes].sort((a, b) => b.at - a.at).map((it) =>
+    make("li", time(it.at, now), make("span", it.text, it.remark)));
+  if (!lines.length) return [];
   const rest = lines.splice(MANY_EVENTS);
   const earlier = make("details", make("summary", `${rest.length} earlier`), make("ol", rest));
   return [make("h2", "What has happened"), make("ol", lines), ...(rest.length ? [earlier] : [])];
@@ -186,27 +295,18 @@ function events(found) {
 
 // The whole page
 
-// Links to the same page of other nodes.
-function elsewhere(found) {
-  const others = found.nodes.filter((it) => it.up && it.http && it.id !== found.node).slice(0, 8);
-  return others.flatMap((it, n) => (n ? [", ", link(it)] : [link(it)]));
-}
-
 function show(found) {
   const name = found.cluster.split(":")[0], bad = found.problems.length;
   document.title = `${bad ? `(${bad}) ` : ""}${name} – eraft`;
   if (document.hidden) return;
-  const own = found.nodes.find((it) => it.id === found.node);
   fill($("cluster"), [name]);
-  fill($("seen"), [`as ${where(own ?? { id: found.node })} sees it, `, time(found.time_ms, found.time_ms)]);
+  fill($("seen"), [`as ${where(ownNode(found) ?? { id: found.node })} sees it, `, time(found.time_ms, found.time_ms)]);
   status(found);
   section("moving", moving(found));
   load(found);
   section("nodes", nodes(found));
   section("groups", groups(found));
   section("events", events(found));
-  const others = elsewhere(found);
-  fill($("elsewhere"), others.length ? ["The same page from ", ...others] : []);
 }
 
 function lose(why) {
@@ -250,15 +350,15 @@ window.addEventListener("resize", () => last && load(last));
 $("ranges").addEventListener("click", (event) => {
   if (event.target.tagName !== "BUTTON") return;
   range = event.target.textContent;
-  look_at(null);
+  lookAt(null);
 });
 $("charts").addEventListener("pointermove", point);
-$("charts").addEventListener("pointerleave", () => look_at(null));
-$("charts").addEventListener("focusout", () => look_at(null));
+$("charts").addEventListener("pointerleave", () => lookAt(null));
+$("charts").addEventListener("focusout", () => lookAt(null));
 $("charts").addEventListener("keydown", (event) => {
   const step = { ArrowLeft: 1, ArrowRight: -1 }[event.key];
   if (!step) return;
   event.preventDefault();
-  look_at((pointed ?? 0) + step);
+  lookAt((pointed ?? 0) + step);
 });
 ask();
