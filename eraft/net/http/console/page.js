@@ -75,7 +75,7 @@ function status(found) {
 // Moves
 
 function move(it) {
-  const how = it.phase ? [it.phase, `${count(it.rows)} keys`, size(it.bytes), it.waits] : [];
+  const how = [it.phase, it.rows && `${count(it.rows)} keys`, it.bytes >= 2 ** 20 && size(it.bytes), it.waits];
   return make("li", `${buckets([it.buckets])}: group ${it.from} → ${it.to} `,
     make("span.soft", how.filter(Boolean).join(", ")));
 }
@@ -100,7 +100,7 @@ const RANGES = { "10 min": 60, "1 hour": 361 };  // intervals
 let range = "1 hour";
 
 function load(found) {
-  const space = $("charts").clientWidth, columns = space >= 1000 ? 4 : space >= 600 ? 2 : 1;
+  const space = $("charts").clientWidth, columns = space >= 1250 ? 4 : space >= 600 ? 2 : 1;
   const width = Math.floor((space - (columns - 1) * 32) / columns);
   const height = columns > 1 ? Math.max(150, width / 2.6) : 130;
   const points = found.points.slice(-RANGES[range]);
@@ -274,19 +274,19 @@ function events(found) {
   const ended = found.events.map((it) => ({
     at: it.since_ms,
     text: it.past,
-    remark: make("span.soft", ` for ${it.cut_short || it.since_start ? "at least " : ""}${duration(it.until_ms - it.since_ms)}`),
+    remark: make("span.soft", `for ${it.cut_short || it.since_start ? "at least " : ""}${duration(it.until_ms - it.since_ms)}`),
   }));
   const absent = found.nodes.filter((it) => isDown(it) && it.heard_ms).map((it) => ({
     at: it.heard_ms,
     text: `N${where(it).slice(1)} stopped answering`,
-    remark: make("span.gone", " and is not back"),
+    remark: make("span.gone", "and is not back"),
   }));
   const changes = found.history  // without single moves, of which there are hundreds
     .map((it) => ({ at: it.time_ms, text: it.changes.filter((line) => !/^move \d/.test(line)).join("; ") }))
     .filter((it) => it.text)
     .map(({ at, text }) => ({ at, text: text.replace(/\bgroup 0\b/g, "metaserver").replace(/^./, (it) => it.toUpperCase()) }));
   const lines = [...absent, ...ended, ...changes].sort((a, b) => b.at - a.at).map((it) =>
-    make("li", time(it.at, now), make("span", it.text, it.remark)));
+    make("li", time(it.at, now), make("span", it.text, " ", it.remark)));
   if (!lines.length) return [];
   const rest = lines.splice(MANY_EVENTS);
   const earlier = make("details", make("summary", `${rest.length} earlier`), make("ol", rest));
