@@ -355,11 +355,12 @@ def _moves(state: State) -> Iterator[Problem]:
     for move in state.hanging:
         by_cause.setdefault((move.source, move.target, move.why), []).append(move.buckets)
     for (source, target, why), ranges in by_cause.items():
-        name = f"The move of {_named_ranges(ranges)} from group {source} to group {target}"
+        named = _named_ranges(coalesced(ranges))
+        name = f"The move of {named} from group {source} to group {target}"
         yield Problem(
             Level.RISK,
             f"{name} makes no progress.",
-            _sentence(why),
+            why and f"The leader of group {target} reports: {why}.",
             "See what it waits for",
             "eraft status",
             past=f"{name} made no progress",

@@ -151,6 +151,10 @@ def test_a_full_disk_is_told_once_as_what_it_means_for_clients() -> None:
         ({"restoring": True}, "No key is served\nNobody is served while a backup is being"),
         ({"paused": True}, "Buckets are to move, but moves are paused. "),
         ({"hanging": [HangingMove((0, 9), 1, 2, "group 2 is full")]}, "buckets 0-9 from group 1"),
+        (
+            {"hanging": [HangingMove(it, 1, 2, "no answer") for it in ((0, 4), (5, 9))]},
+            "0-9 from group 1 to group 2 makes no progress. The leader of group 2 reports: no",
+        ),
     ],
 )
 def test_other_states_that_need_somebody(change: dict[str, object], text: str) -> None:
