@@ -328,11 +328,14 @@ def _faulty(state: State) -> Iterator[Problem]:
             # The groups that take no writes have the same message.
             implied = code is Code.DISK_FULL and why.endswith(tuple(read_only))
             # The message of a stalled disk has a time, which changes while the fault lasts.
-            subject = code if code is Code.DISK_STALLED else why.partition(":")[0]
+            stalled = code is Code.DISK_STALLED
+            subject = code if stalled else why.partition(":")[0]
+            name = _capital(nodes_by_machine([node_id], {node_id: node.machine}))
             yield Problem(
                 Level.RISK,
-                f"Node {node_id}{node.machine and f' on {node.machine}'}: {why}.",
+                f"{name}: {why}.",
                 todo=_sentence(advice.next_step(why)),
+                past=f"{name}: the disk did not answer" if stalled else "",
                 key=("faulty", node_id, subject),
                 node_ids=(node_id,),
                 shown=Shown.AFTERWARDS if implied else Shown.ALWAYS,

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from eraft.node.faults import Code, Fault
 from eraft.node.monitoring import problems
 from eraft.node.monitoring.advice import NodeState
 from eraft.node.monitoring.problems import GroupState, HangingMove, Level, Problem, Shown, State
@@ -128,6 +129,14 @@ def test_a_node_that_reaches_nobody_doubts_itself() -> None:
 def test_the_metaserver_is_not_called_group_0() -> None:
     state = replace(HEALTHY, nodes={**HEALTHY.nodes, 3: NodeState("m2")})
     assert "The metaserver and groups 1 and 2 have several replicas on one machine" in told(state)
+
+
+def test_the_event_of_a_stalled_disk_has_no_duration_of_its_own() -> None:
+    node = NodeState(
+        "m1", faults=(Fault("the disk has not answered for 0.5 s", Code.DISK_STALLED),)
+    )
+    (found,) = problems.find(replace(HEALTHY, nodes={**HEALTHY.nodes, 1: node}))
+    assert found.past == "Node 1 on m1: the disk did not answer"
 
 
 def test_a_full_disk_is_told_once_as_what_it_means_for_clients() -> None:
