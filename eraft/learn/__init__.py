@@ -6,7 +6,8 @@ something. `docs/learn.md` shows how to write one. Where to read on:
 * `world`: what a scene can do. `scene_clock` and `network`: simulated time, and messages on their
   way.
 * `scene_node`: a host of the real core. It tells what the core tells it, in the words of
-  `sentences`.
+  `sentences` and `member_sentences`. `clients`: its requests. `snapshot`: its compacted entries.
+* `without_joint`: a world with one rule of Raft switched off.
 * `shard_world`: the same with two groups, between which a bucket moves. `shard_node` sends clients
   to it, `shard` lends a node to the real mover, and `metaserver` keeps the config table.
 * `playback`: runs a scene up to a moment, with what a person has clicked. The same link gives the

@@ -9,6 +9,7 @@ from eraft import limits
 from eraft.errors import ConfigError
 from eraft.learn.registry import Lesson
 from eraft.learn.shard_world import ShardWorld
+from eraft.learn.without_joint import WorldWithoutJoint
 from eraft.learn.world import SceneOver, World
 
 AFTER_SCENE_MS = 100
@@ -24,6 +25,7 @@ VERBS: dict[str, tuple[int, Callable[..., None]]] = {
     "reconnect": (1, World.reconnect),
     "cut": (2, World.cut),
     "join": (2, World.join),
+    "compact": (1, World.compact),
     "hold": (1, World.hold),
     "move": (1, ShardWorld.move),
 }
@@ -58,7 +60,8 @@ def _click(part: str, size: int, groups: int) -> Click:
     found = re.fullmatch(r"(\d{1,6})-([a-z_]+)((?:-\d{1,6})+)", part, re.ASCII)
     if found and found[2] in VERBS:
         numbers = tuple(map(int, found[3][1:].split("-")))
-        most = {"hold": 999_999, "move": groups if groups > 1 else 0}.get(found[2], size * groups)
+        highest = {"move": 0} if groups == 1 else {"move": groups, "compact": 0}
+        most = {"hold": 999_999, **highest}.get(found[2], size * groups)
         known = all(1 <= number <= most for number in numbers)
         if known and len({*numbers}) == len(numbers) == VERBS[found[2]][0]:
             return Click(int(found[1]), found[2], numbers)
@@ -70,8 +73,15 @@ def play(lesson: Lesson, seed: int = 1, clicks: Sequence[Click] = (), until_ms: 
 
     At the first click the scene ends. What it does at that very moment comes before the click.
     """
-    kind = ShardWorld if lesson.groups > 1 else World
-    world = kind(lesson.size, seed, lesson.leader, single_entries=lesson.single_entries)
+    one_group = World if lesson.joint_consensus else WorldWithoutJoint
+    kind = ShardWorld if lesson.groups > 1 else one_group
+    world = kind(
+        lesson.size,
+        seed,
+        lesson.leader,
+        single_entries=lesson.single_entries,
+        learners=lesson.learners,
+    )
     longest_ms = world.limit_ms
     world.limit_ms = min([until_ms or longest_ms, longest_ms, *(click.at_ms for click in clicks)])
     with contextlib.suppress(SceneOver):

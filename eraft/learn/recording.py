@@ -1,27 +1,32 @@
 """What a page needs to show a run: plain data, from which it draws every moment."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from eraft.learn import shard_sentences
+from eraft.learn.clients import Request
+from eraft.learn.entries import label_of
 from eraft.learn.network import Frame, Letter, Network
 from eraft.learn.scene_clock import Clock
 from eraft.learn.scene_node import TICK_MS, Node
-from eraft.learn.sentences import text_of, writes
 from eraft.learn.story import Story
 from eraft.raft import EntryLog, Role
 from eraft.types import HardState, Message, MessageKind
 
 Facts = dict[str, Any]
 
+REQUESTS = 20
+"""A frame has the newest requests only, so that its size has a limit."""
+
 WORDS = {
-    MessageKind.PRE_VOTE: ("may I?", ""),
-    MessageKind.PRE_VOTE_REPLY: ("go on", "no"),
+    MessageKind.PRE_VOTE: ("pre-vote?", ""),
+    MessageKind.PRE_VOTE_REPLY: ("I would", "no"),
     MessageKind.VOTE: ("vote?", ""),
     MessageKind.VOTE_REPLY: ("yes", "no"),
     MessageKind.APPEND_REPLY: ("ok", "no"),
     MessageKind.HEARTBEAT: ("", ""),
     MessageKind.HEARTBEAT_REPLY: ("", ""),
+    MessageKind.SNAPSHOT: ("snapshot", ""),
     MessageKind.READ_INDEX: ("read?", ""),
     MessageKind.READ_INDEX_REPLY: ("read", "no"),
 }
@@ -38,7 +43,7 @@ def word_of(message: Message | Frame) -> str:
     if not message.entries:
         return "same log?"
     last = log.extend(message.index + 1, message.entries)
-    texts = writes(log, range(message.index + 1, last + 1))
+    texts = [it for index in range(message.index + 1, last + 1) if (it := label_of(log, index))]
     return (texts[0] + (" …" if len(texts) > 1 else "")) if texts else "I lead"
 
 
@@ -51,13 +56,15 @@ class Recording:
         network: Network,
         story: Story,
         nodes: Mapping[int, Node],
+        requests: Sequence[Request],
         facts: Callable[[], Facts],
     ) -> None:
         self._clock, self._network, self._story, self._nodes = clock, network, story, nodes
+        self._requests = requests
         self._facts_of_world = facts
-        self._entries: dict[tuple[int, int, int], list[tuple[int, str]]] = {}
-        """Whole logs, by group, and by index and term of the last entry: logs of a group that share
-        one are the same up to there (Raft paper, figure 3, Log Matching)."""
+        self._entries: dict[tuple[int, ...], list[tuple[int, str]]] = {}
+        """Whole logs, by node, base, and index and term of the last entry: logs that share that
+        entry are the same up to there (Raft paper, figure 3, Log Matching)."""
         self._last: Facts = {}
         self._frames: list[Facts] = []
 
@@ -72,6 +79,8 @@ class Recording:
         """Note what has changed."""
         now: Facts = {str(node.id): self._node(node) for node in self._nodes.values()}
         now["cuts"] = sorted(sorted(link) for link in self._network.cuts)
+        newest = range(len(self._requests))[-REQUESTS:]
+        now["requests"] = [{"id": n + 1, **vars(self._requests[n])} for n in newest]
         now |= self._facts_of_world()
         if changed := {name: facts for name, facts in now.items() if self._last.get(name) != facts}:
             self._frames.append({"t": self._clock.now_ms, **changed})
@@ -80,12 +89,12 @@ class Recording:
     def _node(self, node: Node) -> Facts:
         raft = node.raft
         if raft is None:
-            log, hard_state = node.disk, node.hard_state
-            return self._facts(node.gid, "stopped", hard_state, log)
+            return self._facts(node, "stopped", node.hard_state, node.disk)
         state = HardState(raft.term, raft.vote, raft.commit)
-        facts = self._facts(node.gid, raft.role.value, state, raft.log)
+        facts = self._facts(node, raft.role.value, state, raft.log)
         facts["x"] = node.x
-        if raft.role is not Role.LEADER:
+        facts["voters"] = [half for half in (raft.conf.outgoing, raft.conf.voters) if half]
+        if raft.role is not Role.LEADER and raft.conf.votes(node.id):
             status = raft.status()
             now_ms = self._clock.now_ms
             facts["since"] = now_ms - now_ms % TICK_MS - status.waited_ticks * TICK_MS
@@ -93,15 +102,17 @@ class Recording:
             facts["votes"] = status.votes
         return facts
 
-    def _facts(self, gid: int, role: str, state: HardState, log: EntryLog) -> Facts:
-        end = (gid, log.last_index, log.last_term)
+    def _facts(self, node: Node, role: str, state: HardState, log: EntryLog) -> Facts:
+        end = (node.id, log.base_index, log.last_index, log.last_term)
         if end not in self._entries:
-            indexes = range(1, log.last_index + 1)
-            self._entries[end] = [(log.term(index), text_of(log, index)) for index in indexes]
+            indexes = range(log.first_index, log.last_index + 1)
+            self._entries[end] = [(log.term(index), label_of(log, index)) for index in indexes]
+        snapshot = node.snapshot
         return {
             "role": role,
             "term": state.term,
             "vote": state.vote,
+            "snapshot": {"index": snapshot.index, "term": snapshot.term, "x": snapshot.x},
             "log": self._entries[end],
             "commit": state.commit,
         }
@@ -126,6 +137,7 @@ def _letter(letter: Letter) -> Facts:
         "from": message.sender,
         "to": message.to,
         "word": word_of(message),
+        "term": 0 if isinstance(message, Frame) else message.term,
         "takes": letter.takes_ms,
         "way": letter.way,
         "state": letter.state,

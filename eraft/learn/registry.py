@@ -34,6 +34,12 @@ class Lesson:
     single_entries: bool
     """Whether each message carries one entry at most."""
     groups: Literal[1, 2]
+    line: str = ""
+    """A part of the deciding line of `code`, which the page marks."""
+    learners: int = 0
+    """How many of the nodes, the last ones, do not vote at the beginning."""
+    joint_consensus: bool = True
+    """False switches that rule off, to show what it prevents."""
 
 
 LESSONS: dict[str, Lesson] = {}
@@ -50,6 +56,9 @@ def lesson(
     paper: str = "",
     single_entries: bool = False,
     groups: Literal[1, 2] = 1,
+    line: str = "",
+    learners: int = 0,
+    joint_consensus: bool = True,
 ) -> Callable[[Scene], Scene]:
     """Add a lesson with this scene. `Lesson` says what each argument means."""
 
@@ -68,6 +77,9 @@ def lesson(
             paper=paper,
             single_entries=single_entries,
             groups=groups,
+            line=line,
+            learners=learners,
+            joint_consensus=joint_consensus,
         )
         return scene
 

@@ -1,14 +1,17 @@
 """One node of a lesson: the real Raft core with a disk, and a state machine that knows only x."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from dataclasses import replace
 from random import Random
 
 from eraft import limits
-from eraft.errors import NotApplied
-from eraft.learn import sentences
-from eraft.learn.entries import write_of
+from eraft.errors import ConfChangeRefused, NotApplied
+from eraft.learn import member_sentences, sentences
+from eraft.learn.clients import Outcome, Request
+from eraft.learn.entries import change_of, text_of, write_of
+from eraft.learn.snapshot import Snapshot
 from eraft.raft import Config, EntryLog, RaftReplica, Ready, Role
-from eraft.types import ConfState, HardState, Message
+from eraft.types import ConfState, EntryKind, HardState, Message
 
 TICK_MS = 10
 ELECTION_TICKS = 20
@@ -18,19 +21,22 @@ HEARTBEAT_TICKS = 8
 class Node:
     """A host of the core. Its disk is as fast as its memory, and survives a crash.
 
-    `tell` gets what happens here, and `send` the messages to the others.
+    `tell` gets what happens here, `send` the messages to the others, and `requests` what clients
+    ask.
     """
 
     def __init__(
         self,
         node_id: int,
-        members: tuple[int, ...],
+        conf: ConfState,
         random: Random,
         *,
         single_entries: bool,
         tell: Callable[[str, int], None],
         send: Callable[[Message], None],
+        requests: list[Request],
         gid: int = 1,
+        core: type[RaftReplica] = RaftReplica,
     ) -> None:
         self.id = node_id
         self.gid = gid
@@ -38,12 +44,15 @@ class Node:
         self.raft: RaftReplica | None = None
         """None while the node is stopped."""
         self.hard_state = HardState()
+        self.snapshot = Snapshot(conf)
         self.disk = EntryLog()
+        """The entries after the snapshot."""
         self.x = ""
+        self._core = core
         self._config = Config(
             gid=gid,
             replica_id=node_id,
-            conf=ConfState(members),
+            conf=conf,
             random=random,
             election_ticks=ELECTION_TICKS,
             heartbeat_ticks=HEARTBEAT_TICKS,
@@ -52,8 +61,16 @@ class Node:
         )
         self._send = send
         self._tell_all = tell
-        self._reads: dict[int, int] = {}
-        """By ticket: the entry that has to be applied first, or 0 while it is not known."""
+        self._requests = requests
+        self._proposed: dict[Request, tuple[int, int]] = {}
+        """The writes that wait, with the index and term of their entries."""
+        self._reads: dict[int, Request] = {}
+        """The reads that wait, by ticket."""
+        self._read_indexes: dict[int, int] = {}
+        """By ticket: the entry that has to be applied first, once it is known."""
+        self._offers: dict[int, int] = {}
+        """By peer: the ticks until the snapshot that was sent to it counts as lost."""
+        self._half_agreed = ""
 
     def _tell(self, pattern: str) -> None:
         if pattern:
@@ -63,48 +80,127 @@ class Node:
 
     def start(self) -> None:
         """Start with what is on the disk."""
-        log = EntryLog()
-        if self.disk.last_index:
-            log.extend(1, self.disk.slice(1, self.disk.last_index, self.disk.size_bytes)[0])
-        self.raft = RaftReplica(self._config, self.hard_state, log)
-        self.x, self._reads = "", {}
+        disk, snapshot = self.disk, self.snapshot
+        log = EntryLog(snapshot.index, snapshot.term)
+        if disk.last_index > snapshot.index:
+            entries, _ = disk.slice(disk.first_index, disk.last_index, disk.size_bytes)
+            log.extend(disk.first_index, entries)
+        config = replace(self._config, conf=snapshot.conf)
+        self.raft = self._core(config, self.hard_state, log, snapshot.index)
+        self.x = snapshot.x
 
     def stop(self) -> None:
         """Lose everything but the disk."""
         self.raft = None
+        self._abandon([*self._proposed, *self._reads.values()])
+        self._proposed, self._reads, self._read_indexes, self._offers = {}, {}, {}, {}
+
+    def compact(self) -> None:
+        """Replace the applied entries by a snapshot."""
+        raft = self.raft
+        if raft is None or raft.applied == self.snapshot.index:
+            self._tell(sentences.NOTHING_TO_COMPACT)
+            return
+        self.snapshot = Snapshot(raft.conf, raft.applied, raft.log.term(raft.applied), self.x)
+        self.disk.compact(raft.applied)
+        raft.compact(raft.applied)
+        self._tell(sentences.compacted(self.snapshot))
+
+    def change_voters(self, voters: Sequence[int]) -> None:
+        """As leader, propose these voters. All other nodes become learners."""
+        assert self.raft is not None, "a leader runs"
+        change = change_of(self.raft.conf, voters)
+        rest = "Node {} adds the change to its log."
+        try:
+            if change.changes:
+                self.raft.propose_conf_change(change)
+            else:
+                rest = member_sentences.NO_CHANGE
+        except ConfChangeRefused:
+            rest = member_sentences.TOO_EARLY
+        self._tell(member_sentences.wanted(voters, rest))
+        self.turn()
+
+    # Clients
 
     def write(self, text: str) -> None:
-        """Take a write from a client, as leader."""
-        if self.raft is None:
-            self._tell(sentences.NOBODY)
-            return
-        try:
-            self.raft.propose(write_of(text))
-        except NotApplied:
-            self._tell(sentences.redirected(text, self.raft.leader_id))
-            return
-        self._tell(sentences.WRITES.format(text))
-        self.turn()
+        """Take a write from a new client."""
+        self._requests.append(Request(text, self.id))
+        self.ask(self._requests[-1])
 
     def read(self) -> None:
-        """Take a read from a client. The answer comes once the core confirms it."""
+        """Take a read from a new client."""
+        self.write("")
+
+    def ask(self, request: Request) -> None:
+        """Take a request. The answer comes once the core has committed or confirmed it."""
+        request.node = self.id
         if self.raft is None:
             self._tell(sentences.NOBODY)
-            return
+            request.end(Outcome.UNKNOWN)
+        else:
+            self._serve(self.raft, request)
+
+    def _serve(self, raft: RaftReplica, request: Request) -> None:
+        text, leader_id = request.text, raft.leader_id
         try:
-            self._reads[self.raft.read_index()] = 0
+            if text:
+                self._proposed[request] = raft.propose(write_of(text)), raft.term
+            else:
+                self._reads[raft.read_index()] = request
         except NotApplied:
-            self._tell(sentences.NO_READ)
+            self._tell(sentences.redirected(text, leader_id) if text else sentences.NO_READ)
+            request.end(Outcome.REFUSED, f"ask node {leader_id}" if leader_id else "no leader")
             return
-        leads = self.raft.role is Role.LEADER
-        self._tell(sentences.ASKS_MAJORITY if leads else sentences.ASKS_LEADER)
+        self._tell(sentences.asked(text, leads=raft.role is Role.LEADER))
         self.turn()
+
+    def _abandon(self, requests: Sequence[Request]) -> None:
+        for request in requests:
+            self._tell(sentences.unanswered(request.text))
+            request.end(Outcome.UNKNOWN)
+
+    def _take_proposed(self, last: int) -> dict[Request, int]:
+        """Return the writes that wait for entries up to `last`, with the terms of these."""
+        found = {it: term for it, (index, term) in self._proposed.items() if index <= last}
+        for request in found:
+            del self._proposed[request]
+        return found
+
+    def _answer_writes(self, raft: RaftReplica, index: int) -> None:
+        for request, term in self._take_proposed(index).items():
+            if term != raft.log.term(index):
+                self._tell(sentences.not_written(request.text, index))
+                request.end(Outcome.REFUSED, "not written")
+                continue
+            if raft.role is not Role.LEADER or term != raft.term:
+                self._tell(sentences.written_after_all(request.text))
+            request.end(Outcome.DONE, "OK")
+
+    def _answer_reads(self, raft: RaftReplica, ready: Ready) -> None:
+        self._read_indexes.update(ready.reads)
+        for ticket in ready.lost_reads:
+            if request := self._reads.pop(ticket, None):
+                self._tell(sentences.LOST_READ)
+                request.end(Outcome.REFUSED, "refused")
+        for ticket, request in list(self._reads.items()):
+            if 0 < self._read_indexes.get(ticket, 0) <= raft.applied:
+                del self._reads[ticket], self._read_indexes[ticket]
+                self._answer_read(request)
+
+    def _answer_read(self, request: Request) -> None:
+        self._tell(sentences.answers(self.x))
+        request.end(Outcome.DONE, sentences.value(self.x))
 
     # What happens to it
 
     def tick(self) -> None:
         """Let time pass."""
         if self.raft is not None:
+            self._offers = {peer: left - 1 for peer, left in self._offers.items() if left}
+            for peer, left in self._offers.items():
+                if not left:
+                    self.raft.on_snapshot_failed(peer)  # no effect if the peer has answered
             self.raft.tick()
             self.turn()
 
@@ -113,6 +209,10 @@ class Node:
         if self.raft is not None:
             self.raft.step(message)
             self.turn()
+            why = member_sentences.half_agrees(self.raft)
+            if why != self._half_agreed:
+                self._half_agreed = why
+                self._tell(why)
 
     def on_disconnected(self, node_id: int) -> None:
         """Called when the connection to another node breaks."""
@@ -141,6 +241,9 @@ class Node:
                 self._send(message)
             if ready.apply is not None:
                 self._apply(raft, *ready.apply)
+            self._send_snapshots(raft, ready)
+            if ready.offer is not None:
+                self._install(raft, Snapshot.offered(ready.offer))
             self._answer_reads(raft, ready)
 
     def _tell_reasons(self, raft: RaftReplica, ready: Ready) -> None:
@@ -152,6 +255,8 @@ class Node:
             self._tell(sentences.voted(message))
 
     def _persist(self, raft: RaftReplica, ready: Ready) -> None:
+        if ready.restored is not None:
+            self.disk = EntryLog(ready.restored.index, ready.restored.term)
         if ready.hard_state is not None:
             self.hard_state = ready.hard_state
         if not ready.entries:
@@ -165,21 +270,28 @@ class Node:
 
     def _apply(self, raft: RaftReplica, first: int, last: int) -> None:
         entries = range(first, last + 1)
-        for text in sentences.writes(raft.log, entries):
-            self.x = text.partition("=")[2]
         for pattern in sentences.committed(raft, entries):
             self._tell(pattern)
+        for index in entries:
+            if raft.log.kind(index) == EntryKind.CONF_CHANGE:
+                raft.apply_conf_change(index, raft.log.payload(index))
+                self._tell(member_sentences.changed(raft.conf))
+            elif text := text_of(raft.log, index):
+                self.x = text.partition("=")[2]
+            self._answer_writes(raft, index)
         raft.on_applied(last)
 
-    def _answer_reads(self, raft: RaftReplica, ready: Ready) -> None:
-        self._reads.update(ready.reads)
-        for ticket in ready.lost_reads:
-            if self._reads.pop(ticket, None) is not None:
-                self._tell(sentences.LOST_READ)
-        for ticket, index in list(self._reads.items()):
-            if 0 < index <= raft.applied:
-                del self._reads[ticket]
-                self._answer_read()
+    def _send_snapshots(self, raft: RaftReplica, ready: Ready) -> None:
+        for fetch in ready.fetches:  # the disk has no more entries than the memory
+            self._tell(sentences.sends_snapshot(fetch))
+            raft.on_fetch_failed(fetch.replica_id, compacted=True)
+        for peer in ready.snapshots:
+            snapshot = self.snapshot
+            raft.offer_snapshot(peer, snapshot.index, snapshot.term, snapshot.metadata)
+            self._offers[peer] = ELECTION_TICKS
 
-    def _answer_read(self) -> None:
-        self._tell(sentences.answers(self.x))
+    def _install(self, raft: RaftReplica, snapshot: Snapshot) -> None:
+        if raft.restore(snapshot.index, snapshot.term, snapshot.conf):
+            self.snapshot, self.x = snapshot, snapshot.x
+            self._tell(sentences.installed(snapshot))
+            self._abandon([*self._take_proposed(snapshot.index)])

@@ -5,10 +5,11 @@
 
 from collections.abc import Iterable, Sequence
 
-from eraft.learn.entries import name_of
+from eraft.learn.entries import text_of
+from eraft.learn.snapshot import Snapshot
 from eraft.learn.story import Event, names
-from eraft.raft import Cause, EntryLog, RaftReplica, Reason, Refusal, Role, RoleChange
-from eraft.types import EntryKind, Message, MessageKind
+from eraft.raft import Cause, EntryLog, Fetch, RaftReplica, Reason, Refusal, Role, RoleChange
+from eraft.types import Message, MessageKind
 
 NODES = "[Node|Nodes] {} "
 
@@ -24,6 +25,7 @@ ASKS_MAJORITY = (
 )
 NO_READ = "Node {} knows no leader, so it does not answer the client: its x may be old."
 LOST_READ = "Node {} gets no answer in time. It refuses the read, because its x may be old."
+NOTHING_TO_COMPACT = "Node {} has nothing to compact now."
 
 
 def beginning(leaders: Sequence[int], others: Sequence[int]) -> str:
@@ -35,17 +37,49 @@ def beginning(leaders: Sequence[int], others: Sequence[int]) -> str:
     return " ".join(Event(0, NODES + does, [*nodes]).text for nodes, does in parts if nodes)
 
 
+def asked(text: str, *, leads: bool) -> str:
+    """What a node does with a write that it takes, or with a read if `text` is empty."""
+    if text:
+        return WRITES.format(text)
+    return ASKS_MAJORITY if leads else ASKS_LEADER
+
+
 def redirected(text: str, leader_id: int) -> str:
     """What a node that does not lead does with a write."""
-    asked = f"A client asks node {{}} to write {text}, but node {{}} does not lead."
+    wish = f"A client asks node {{}} to write {text}, but node {{}} does not lead."
     if leader_id:
-        return f"{asked} It sends the client to node {leader_id}."
-    return f"{asked} It knows no leader to whom it could send the client."
+        return f"{wish} It sends the client to node {leader_id}."
+    return f"{wish} It knows no leader to whom it could send the client."
 
 
-def answers(value: str) -> str:
+def value(x: str) -> str:
+    """Return `x is 1`, for example."""
+    return f"x is {x or 'not set'}"
+
+
+def answers(x: str) -> str:
     """The end of a read that was confirmed."""
-    return f"Now node {{}} is sure, and answers the client: x is {value or 'not set'}."
+    return f"Now node {{}} is sure, and answers the client: {value(x)}."
+
+
+def unanswered(text: str) -> str:
+    """What it means for a client that a node will never answer it."""
+    if not text:
+        return "A client gets no answer from node {}. It can read x again."
+    return f"A client gets no answer from node {{}}, and cannot know whether {text} was written."
+
+
+def not_written(text: str, index: int) -> str:
+    """The answer to a write in whose place another entry is committed."""
+    return (
+        f"Node {{}} tells the client that {text} was not written: something else is committed as"
+        f" entry {index}."
+    )
+
+
+def written_after_all(text: str) -> str:
+    """The answer to a write that a later leadership has committed."""
+    return f"Node {{}} can now answer the client that has waited: {text} is written."
 
 
 def role_changed(change: RoleChange) -> str:
@@ -53,13 +87,13 @@ def role_changed(change: RoleChange) -> str:
     term, leader_id = change.term, change.leader_id
     if change.role is Role.PRE_CANDIDATE:
         return NODES + (
-            "[has|have] waited long enough without a leader and [asks|ask]: may I start an"
-            " election?"
+            "[has|have] waited long enough without a leader and [asks|ask] for a pre-vote: would"
+            " you vote for me?"
         )
     if change.role is Role.CANDIDATE:
         return (
-            f"A majority agrees, so [node|nodes] {{}} [starts|start] term {term}. [It|Each] votes"
-            " for itself and asks for the other votes."
+            f"A majority grants the pre-vote, so [node|nodes] {{}} [starts|start] term {term}."
+            " [It|Each] votes for itself and asks for the real votes."
         )
     if change.role is Role.LEADER:
         return f"Node {{}} has the votes of a majority: it leads term {term}."
@@ -68,6 +102,8 @@ def role_changed(change: RoleChange) -> str:
             "Node {} has heard from no majority for a while. It stops leading, because it could"
             " not commit anything."
         )
+    if change.was is Role.LEADER and change.why == Cause.NO_VOTER:
+        return "Node {} is no voter any more, so it stops leading."
     if change.was is Role.LEADER:
         return f"Node {{}} learns that term {term} has begun, so it no longer leads."
     if leader_id:
@@ -133,11 +169,6 @@ def voted(message: Message) -> str:
     return NODES + f"[votes|vote] for node {message.to} in term {message.term}."
 
 
-def text_of(log: EntryLog, index: int) -> str:
-    """Return what a client has written with an entry, nothing for the first one of a leader."""
-    return name_of(log.payload(index)) if log.kind(index) == EntryKind.COMMANDS else ""
-
-
 def writes(log: EntryLog, indexes: Iterable[int]) -> list[str]:
     """Return what clients have written with these entries."""
     return [text for index in indexes if (text := text_of(log, index))]
@@ -165,13 +196,47 @@ def committed(raft: RaftReplica, indexes: Sequence[int]) -> list[str]:
             f" {names(earlier)} {_is(earlier)} committed too."
         )
     if done := writes(log, [index for index in indexes if log.term(index) == raft.term]):
-        peers = raft.status().peers
-        have = 1 + sum(peer.match_index >= indexes[-1] for peer in peers)
+        enough = "both majorities" if raft.conf.outgoing else "a majority"
         found.append(
-            f"{names(done)} {_is(done)} on {have} of {len(peers) + 1} nodes, a majority. Node {{}}"
+            f"{names(done)} {_is(done)} on {copies(raft, indexes[-1])}, {enough}. Node {{}}"
             f" commits and answers the client{'s' if len(done) > 1 else ''}."
         )
     return found
+
+
+def copies(raft: RaftReplica, index: int) -> str:
+    """Return how many of those that count have an entry of this leader: `2 of 3 nodes`."""
+    have = {raft.replica_id}
+    have |= {peer.replica_id for peer in raft.status().peers if peer.match_index >= index}
+    conf = raft.conf
+    old, new = (f"{len(have & {*half})} of {len(half)}" for half in (conf.outgoing, conf.voters))
+    if conf.outgoing:
+        return f"{new} new voters and {old} old ones"
+    return f"{new} {'voters' if conf.learners else 'nodes'}"
+
+
+def compacted(snapshot: Snapshot) -> str:
+    """Return what a node keeps of the entries that it drops."""
+    return NODES + (
+        f"[compacts its log|compact their logs] up to entry {snapshot.index}. Only the result"
+        f" stays, as a snapshot: {value(snapshot.x)}."
+    )
+
+
+def sends_snapshot(fetch: Fetch) -> str:
+    """Return why a leader sends no entries to a peer."""
+    return (
+        f"Node {fetch.replica_id} needs entry {fetch.first_index}, which node {{}} no longer has."
+        " So it gets the snapshot instead."
+    )
+
+
+def installed(snapshot: Snapshot) -> str:
+    """Return what a node does with the snapshot of its leader."""
+    return NODES + (
+        f"[replaces its|replace their] state and log with the snapshot: {value(snapshot.x)}. The"
+        f" log goes on after entry {snapshot.index}."
+    )
 
 
 def _is(words: Sequence[str]) -> str:

@@ -7,6 +7,7 @@ from typing import Any
 from eraft import limits
 from eraft._impl import frames, hashing
 from eraft.learn import sentences, shard_sentences
+from eraft.learn.clients import Outcome, Request
 from eraft.learn.entries import entry_of
 from eraft.learn.metaserver import Metaserver
 from eraft.learn.network import Frame
@@ -16,13 +17,13 @@ from eraft.learn.shard import Shard
 from eraft.node.routing.router import FROZEN, Decision, Moved, Serve
 from eraft.raft import RaftReplica, Ready, Role
 from eraft.shardkv.shard_state_machine import NotOwned
-from eraft.types import EntryKind, Message
+from eraft.types import ConfState, EntryKind, Message
 
 KEY = b"x"
 BUCKET = hashing.bucket_of(KEY)
 
-Redirect = Callable[[int, str], None]
-"""Sends a client to a node, with the write that it wants, or "" if it reads."""
+Redirect = Callable[[int, Request], None]
+"""Sends a client to another node."""
 
 
 class ShardNode(Node):
@@ -41,25 +42,40 @@ class ShardNode(Node):
         *,
         tell: Callable[[str, int], None],
         send: Callable[[Message | Frame], None],
+        requests: list[Request],
         redirect: Redirect,
         on_applied: Callable[[Shard], None],
     ) -> None:
         super().__init__(
-            node_id, members, random, single_entries=False, tell=tell, send=send, gid=gid
+            node_id,
+            ConfState(members),
+            random,
+            single_entries=False,
+            tell=tell,
+            send=send,
+            requests=requests,
+            gid=gid,
         )
-        self.answered: list[str] = []
-        """The writes of which a client knows that they are done."""
-        self.unanswered: list[str] = []
-        """Those of which no client will ever know that."""
         self._clock = clock
         self._metaserver = metaserver
         self._send_frame = send
         self._redirect = redirect
         self._on_applied = on_applied
-        self._proposed: dict[int, tuple[int, str]] = {}
-        """By index: the term of a write that a client waits for, and its text."""
-        self._held: list[str] = []
-        """What clients want that has to wait, or to be asked again."""
+        self._held: list[Request] = []
+        """Requests that have to wait, or to be routed again."""
+
+    @property
+    def answered(self) -> list[str]:
+        """The writes of which a client knows that they are done."""
+        return [text for text in self._ended(Outcome.DONE) if text]
+
+    @property
+    def unanswered(self) -> list[str]:
+        """Those of which no client will ever know that."""
+        return self._ended(Outcome.UNKNOWN)
+
+    def _ended(self, outcome: Outcome) -> list[str]:
+        return [it.text for it in self._requests if it.node == self.id and it.outcome is outcome]
 
     def start(self) -> None:
         super().start()
@@ -69,10 +85,8 @@ class ShardNode(Node):
 
     def stop(self) -> None:
         super().stop()
-        for text in (*self._held, *(text for _, text in self._proposed.values())):
-            self._tell(shard_sentences.unanswered(text))
-            self.unanswered.append(text)
-        self._held, self._proposed = [], {}
+        self._abandon(self._held)
+        self._held = []
 
     def _look(self) -> None:
         """Note the time, and what the config table says."""
@@ -82,53 +96,38 @@ class ShardNode(Node):
 
     # Clients
 
-    def write(self, text: str) -> None:
-        self.ask(text)
-
-    def read(self) -> None:
-        self.ask("")
-
-    def ask(self, text: str) -> None:
-        """Take a write from a client, or a read if `text` is empty, as the router decides."""
-        if self.raft is None:
-            self._tell(sentences.NOBODY)
-            self.unanswered.append(text)
-            return
-        decision = self._route(text)
+    def _serve(self, raft: RaftReplica, request: Request) -> None:
+        """Do with a request what the router decides."""
+        decision = self._route(request)
         if isinstance(decision, Moved):
             node_id = int(decision.reply.rpartition(b":")[2])
-            self._tell(shard_sentences.moved(text, node_id))
-            self._redirect(node_id, text)
-        elif not isinstance(decision, Serve):
-            self._tell(shard_sentences.held(text, frozen=decision is FROZEN))
-            self._held.append(text)
-        elif text:
-            self._proposed[self.raft.last_index + 1] = self.raft.term, text
-            super().write(text)
+            self._tell(shard_sentences.moved(request.text, node_id))
+            self._redirect(node_id, request)
+        elif isinstance(decision, Serve):
+            super()._serve(raft, request)
         else:
-            super().read()
+            self._tell(shard_sentences.held(request.text, frozen=decision is FROZEN))
+            self._held.append(request)
 
-    def _route(self, text: str) -> Decision:
+    def _route(self, request: Request) -> Decision:
         self._look()
         router, now_s = self.shard.router, self.shard.turn.now_s
-        return router.route(BUCKET, now_s, write=bool(text), readonly=False)
+        return router.route(BUCKET, now_s, write=bool(request.text), readonly=False)
 
-    def _answer_read(self) -> None:
-        if isinstance(self._route(""), Serve):
-            super()._answer_read()
+    def _answer_read(self, request: Request) -> None:
+        if isinstance(self._route(request), Serve):
+            super()._answer_read(request)
         else:  # the bucket has moved since the client has asked
-            self._held.append("")
+            self._held.append(request)
 
     def _answer_write(self, raft: RaftReplica, index: int, replies: list[Any]) -> None:
-        term, text = self._proposed.pop(index, (0, ""))
-        if not text:
-            return
-        if term != raft.log.term(index) or isinstance(replies[0], NotOwned):
-            self._held.append(text)  # it was certainly not executed, so it is asked again
-            return
-        self.answered.append(text)
-        for pattern in sentences.committed(raft, [index]):
-            self._tell(pattern)
+        for request, term in self._take_proposed(index).items():
+            if term != raft.log.term(index) or isinstance(replies[0], NotOwned):
+                self._held.append(request)  # it was certainly not executed, so it is asked again
+                continue
+            request.end(Outcome.DONE, "OK")
+            for pattern in sentences.committed(raft, [index]):
+                self._tell(pattern)
 
     # What happens to it
 
@@ -158,11 +157,11 @@ class ShardNode(Node):
         self._look()
         self.shard.mover.advance()
         held, self._held = self._held, []
-        for text in held:
-            if isinstance(self._route(text), Serve | Moved):
-                self.ask(text)
+        for request in held:
+            if isinstance(self._route(request), Serve | Moved):
+                self.ask(request)
             else:
-                self._held.append(text)
+                self._held.append(request)
         super().turn()  # for what was proposed
 
     def _send_all(self, node_id: int, data: bytes) -> None:

@@ -52,13 +52,6 @@ def held(text: str, *, frozen: bool) -> str:
     return f"Node {{}} lets the client that wants to {_wish(text)} wait: {why}."
 
 
-def unanswered(text: str) -> str:
-    """What a crash means for a client that waits."""
-    if not text:
-        return "A client gets no answer from node {}. It can read x again."
-    return f"A client gets no answer from node {{}}, and cannot know whether {text} was written."
-
-
 def word_of(frame: Frame) -> str:
     """Return what a leader tells that of the other group, in a word or two."""
     if frame.kind == frames.MOVE_PULL:

@@ -4,7 +4,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from random import Random
 
+from eraft.errors import ConfigError
 from eraft.learn import shard_sentences
+from eraft.learn.clients import Request
 from eraft.learn.metaserver import Metaserver
 from eraft.learn.network import Frame
 from eraft.learn.portable_random import PortableRandom
@@ -40,13 +42,15 @@ class Progress:
 
 
 class ShardWorld(World):
-    """Two groups of `size` nodes, in which all works that people can do with one."""
+    """Two groups of `size` nodes, which neither compact their logs nor change their voters."""
 
     group_count = 2
     beginning_ms = -500
     nodes: Mapping[int, ShardNode]
 
-    def _make_nodes(self, size: int, random: Random) -> Mapping[int, Node]:
+    def _make_nodes(self, size: int, learners: int, random: Random) -> Mapping[int, Node]:
+        if learners:
+            raise ConfigError("only a lesson with one group can have learners")
         self.groups = {1: tuple(range(1, size + 1)), 2: tuple(range(size + 1, 2 * size + 1))}
         """The nodes of each group."""
         self._progress = dict.fromkeys(self.groups, Progress())
@@ -61,6 +65,7 @@ class ShardWorld(World):
                 self._metaserver,
                 tell=self._tell,
                 send=self._network.send,
+                requests=self.requests,
                 redirect=self._redirect,
                 on_applied=self._on_applied,
             )
@@ -89,8 +94,14 @@ class ShardWorld(World):
         else:
             super()._deliver(message)
 
-    def _redirect(self, node_id: int, text: str) -> None:
-        self._clock.after(self._network.delay_ms[0], lambda: self.nodes[node_id].ask(text))
+    def _redirect(self, node_id: int, request: Request) -> None:
+        self._clock.after(self._network.delay_ms[0], lambda: self.nodes[node_id].ask(request))
+
+    def compact(self, *node_ids: int) -> None:
+        raise ConfigError("only a lesson with one group can compact a log")
+
+    def change_voters(self, *node_ids: int) -> None:
+        raise ConfigError("only a lesson with one group can change its voters")
 
     # Buckets
 

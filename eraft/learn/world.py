@@ -5,15 +5,16 @@ from random import Random
 
 from eraft import limits
 from eraft.errors import ConfigError
-from eraft.learn import sentences
+from eraft.learn import member_sentences, sentences
+from eraft.learn.clients import Request
 from eraft.learn.network import MESSAGE_MS, Frame, Letter, Network
 from eraft.learn.portable_random import PortableRandom
 from eraft.learn.recording import Facts, Recording
 from eraft.learn.scene_clock import Clock
 from eraft.learn.scene_node import TICK_MS, Node
 from eraft.learn.story import Story, names
-from eraft.raft import Role
-from eraft.types import Message
+from eraft.raft import RaftReplica, Role
+from eraft.types import ConfState, Message
 
 
 class SceneOver(Exception):
@@ -31,44 +32,62 @@ class World:
     A run depends only on the arguments and on what is done when. All times are in milliseconds.
     """
 
+    core = RaftReplica
     group_count = 1
     beginning_ms = -300
     """If a scene begins with a leader, its election and the first heartbeats happen before time 0.
     """
 
     def __init__(
-        self, size: int = 3, seed: int = 1, leader: int = 0, *, single_entries: bool = False
+        self,
+        size: int = 3,
+        seed: int = 1,
+        leader: int = 0,
+        *,
+        single_entries: bool = False,
+        learners: int = 0,
     ) -> None:
         if not (0 <= leader <= size and 1 <= size <= limits.LEARN_NODES // self.group_count):
             raise ConfigError(f"no lesson can have {size} nodes and leader {leader}")
+        if not 0 <= learners <= size - max(leader, 1):
+            raise ConfigError(
+                f"the last {learners} of {size} nodes cannot be learners: a leader votes"
+            )
         random = PortableRandom(seed)
         self.limit_ms = limits.LEARN_MS
         """Time does not pass beyond this moment."""
         self._clock = Clock(self.beginning_ms if leader else 0)
         self._network = Network(self._clock, random, self._deliver)
         self._story = Story()
+        self.requests: list[Request] = []
+        """All requests of clients with their answers, oldest first."""
         self._writes = 0
         self._single_entries = single_entries
-        self.nodes: Mapping[int, Node] = _Nodes(self._make_nodes(size, random))
+        self.nodes: Mapping[int, Node] = _Nodes(self._make_nodes(size, learners, random))
         for node in self.nodes.values():
             node.start()
         self._clock.after(TICK_MS, self._tick)
-        self.recording = Recording(self._clock, self._network, self._story, self.nodes, self._facts)
+        self.recording = Recording(
+            self._clock, self._network, self._story, self.nodes, self.requests, self._facts
+        )
         if leader:
             self.time_out(*self._first_leaders(leader))
             self.wait(-self.beginning_ms)
         self.recording.begin()
 
-    def _make_nodes(self, size: int, random: Random) -> Mapping[int, Node]:
+    def _make_nodes(self, size: int, learners: int, random: Random) -> Mapping[int, Node]:
         members = tuple(range(1, size + 1))
+        conf = ConfState(members[: size - learners], members[size - learners :])
         return {
             node_id: Node(
                 node_id,
-                members,
+                conf,
                 PortableRandom(random.getrandbits(32)),
                 single_entries=self._single_entries,
                 tell=self._tell,
                 send=self._network.send,
+                requests=self.requests,
+                core=self.core,
             )
             for node_id in members
         }
@@ -141,13 +160,13 @@ class World:
 
     def stop(self, *node_ids: int) -> None:
         """Let nodes crash. The others notice that their connections to them break."""
-        for node_id in node_ids:
-            node = self.nodes[node_id]
-            if node.raft is not None:
-                self._tell(sentences.CRASHES, node_id)
-                node.stop()
-                for other in self.nodes.values():
-                    other.on_disconnected(node_id)
+        running = [it for it in dict.fromkeys(node_ids) if self.nodes[it].raft is not None]
+        if running:
+            self._tell(sentences.CRASHES, *sorted(running))
+        for node_id in running:
+            self.nodes[node_id].stop()
+            for other in self.nodes.values():
+                other.on_disconnected(node_id)
         self.recording.look()
 
     def start(self, *node_ids: int) -> None:
@@ -167,6 +186,30 @@ class World:
         for node_id in node_ids:
             self.nodes[node_id].campaign()
         self.recording.look()
+
+    def compact(self, *node_ids: int) -> None:
+        """Let these nodes replace the entries that they have applied by a snapshot."""
+        for node_id in node_ids:
+            self.nodes[node_id].compact()
+        self.recording.look()
+
+    # Members
+
+    def change_voters(self, *node_ids: int) -> None:
+        """Ask the leader to make these nodes the voters, and all others learners."""
+        voters = sorted({self.nodes[node_id].id for node_id in node_ids})
+        if not voters:
+            raise ConfigError("a group needs a voter")
+        if leader := self.leader():
+            self.nodes[leader].change_voters(voters)
+        else:
+            self._tell(member_sentences.wanted(voters, member_sentences.NO_LEADER))
+        self.recording.look()
+
+    def voters(self, node_id: int) -> set[int]:
+        """Return the nodes that this one counts, old and new; none while it is stopped."""
+        raft = self.nodes[node_id].raft
+        return set() if raft is None else {*raft.conf.voters, *raft.conf.outgoing}
 
     # The network
 

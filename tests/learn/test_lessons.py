@@ -1,5 +1,7 @@
 """What each lesson is about really happens in its scene."""
 
+from collections import Counter
+
 import pytest
 
 from eraft.learn import LESSONS, play
@@ -30,11 +32,26 @@ def text_of(name):
     return " ".join(event["text"] for event in play(LESSONS[name]).recording.trace()["events"])
 
 
+def answers(name):
+    return [(it.text, it.outcome, it.answer) for it in play(LESSONS[name]).requests]
+
+
+def test_the_first_lesson_has_three_nodes_and_one_write_that_waits_for_a_majority():
+    name = next(iter(LESSONS))
+    assert (LESSONS[name].size, answers(name)) == (3, [("x=1", "done", "OK")])
+    facts = {}
+    for frame in play(LESSONS[name]).recording.trace()["frames"]:
+        facts |= frame
+        assert any(it["answer"] for it in facts["requests"]) == bool(committed(facts["1"]))
+    assert all(committed(facts[node]) == ["x=1"] for node in "123")
+
+
 def test_split_brain_the_smaller_side_decides_nothing():
     run = moments("split-brain")
     assert any(writes(nodes["1"]) == ["x=1"] for nodes in run)
     assert not any("x=1" in committed(node) for nodes in run for node in nodes.values())
     assert all(committed(node) == ["x=2"] for node in run[-1].values())
+    assert answers("split-brain") == [("x=1", "refused", "not written"), ("x=2", "done", "OK")]
 
 
 def test_majority_two_of_five_decide_nothing_and_three_do():
@@ -54,6 +71,7 @@ def test_log_a_node_that_was_away_gets_the_rest():
 def test_why_leader_only_the_leader_takes_writes_and_all_have_its_order():
     nodes = moments("why-leader")[-1]
     assert [writes(node) for node in nodes.values()] == [["x=2", "x=3"]] * 3
+    assert answers("why-leader")[0] == ("x=1", "refused", "ask node 1")
 
 
 def test_one_leader_two_stand_and_one_wins():
@@ -103,6 +121,8 @@ def test_old_leader_two_lead_and_the_old_one_does_not_answer_with_its_old_value(
     told = text_of("old-leader")
     assert "Now node 1 is sure, and answers the client: x is 1." in told
     assert "Node 1 gets no answer in time. It refuses the read" in told
+    reads = [it[1:] for it in answers("old-leader") if not it[0]]
+    assert reads == [("done", "x is 1"), ("refused", "refused")]
 
 
 def test_logs_disagree_until_the_old_leader_removes_what_was_never_committed():
@@ -117,6 +137,7 @@ def test_crash_of_all_loses_nothing_and_a_write_without_an_answer_may_survive():
     assert any(len(in_role(nodes, "stopped")) == 3 for nodes in run)
     assert [committed(node) for node in run[-1].values()] == [["x=1", "x=2"]] * 3
     assert "x=2 is on" not in text_of("crash")
+    assert answers("crash")[1] == ("x=2", "unknown", "")
 
 
 def test_majority_not_committed_an_entry_on_a_majority_is_replaced():
@@ -128,6 +149,44 @@ def test_majority_not_committed_an_entry_on_a_majority_is_replaced():
     assert "A majority has x=1. Node 2 does not commit it yet" in told
     assert "it ends with entry 2 of term 1, while its own ends with entry 3 of term 2" in told
     assert "while its own ends with entry 3 of term 3" not in told
+
+
+def test_snapshots_a_node_gets_the_result_of_entries_that_it_never_has():
+    run = moments("snapshots")
+    assert not any("x=1" in writes(nodes["3"]) for nodes in run)
+    last = run[-1]
+    assert last["3"]["snapshot"] == last["1"]["snapshot"] == {"index": 3, "term": 1, "x": "2"}
+    assert (last["3"]["log"], last["3"]["x"]) == ([(1, "x=3")], "3")
+    assert "Node 3 needs entry 2, which node 1 no longer has." in text_of("snapshots")
+
+
+def disagreements(name, seed=1):
+    """Return the indexes at which two different entries were ever committed."""
+    entries = {
+        (index, entry)
+        for nodes in moments(name, seed)
+        for node in nodes.values()
+        for index, entry in enumerate(node["log"][: node["commit"]], 1)
+    }
+    return [index for index, times in Counter(index for index, _ in entries).items() if times > 1]
+
+
+def test_two_majorities_commit_different_entries_without_joint_consensus():
+    assert disagreements("two-majorities") == [3]
+    assert answers("two-majorities") == [("x=1", "done", "OK")]
+    assert "x=1" not in writes(in_role(moments("two-majorities")[-1], "leader")[0])
+    told = text_of("two-majorities")
+    assert "Entry 3 is committed twice: as x=1 of term 1 on node 1 and the empty entry" in told
+    assert "cannot take the log of node 2" in told
+
+
+def test_members_the_same_split_does_no_harm_with_joint_consensus():
+    assert not any(disagreements("members", seed) for seed in range(1, 4))
+    run, old, new = moments("members"), (1, 2, 3), (1, 2, 3, 4, 5)
+    assert [*dict.fromkeys((*it["1"]["voters"],) for it in run)] == [(old,), (old, new), (new,)]
+    assert all(node["voters"] == [new] for node in run[-1].values())
+    assert answers("members") == [("x=1", "refused", "not written"), ("x=2", "done", "OK")]
+    assert text_of("members").count("x=1 is on 3 of 5 new voters and 1 of 3 old ones.") == 1
 
 
 def test_no_lesson_has_more_events_than_people_follow():

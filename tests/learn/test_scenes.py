@@ -4,7 +4,7 @@ import pytest
 
 from eraft import limits
 from eraft.errors import ConfigError
-from eraft.learn import LESSONS, Click, World, clicks_of, find, play
+from eraft.learn import LESSONS, Click, ShardWorld, World, clicks_of, find, play
 from eraft.learn.portable_random import PortableRandom
 from eraft.learn.story import Story
 
@@ -61,7 +61,7 @@ def test_each_message_of_an_election_has_its_word():
     world.time_out(1)
     world.wait(130)
     words = [message["word"] for message in world.recording.trace()["messages"]]
-    assert words == ["may I?", "go on", "vote?", "yes", "I lead"]
+    assert words == ["pre-vote?", "I would", "vote?", "yes", "I lead"]
 
 
 def test_a_node_that_asks_for_an_election_too_late_is_told_so():
@@ -163,6 +163,76 @@ def test_a_stopped_node_that_is_cut_off_does_not_run():
     world.cut_off(1)
     assert texts(world)[0] == "The network fails: node 2 is cut off. It still runs."
     assert texts(world)[-1] == "The network fails: node 1 is cut off. It is stopped."
+
+
+def test_a_former_leader_answers_a_write_that_the_next_one_commits():
+    world = World(3, leader=1)
+    world.write(1)
+    world.wait(40)
+    world.cut_off(1)
+    world.until_leader(other_than=1)
+    assert world.requests[0].outcome == "waits"
+    world.heal()
+    world.wait(300)
+    assert world.requests[0].answer == "OK"
+    assert "Node 1 can now answer the client that has waited: x=1 is written." in texts(world)
+
+
+def test_a_node_starts_again_from_its_snapshot():
+    world = World(3, leader=1)
+    world.change_voters(1, 2)
+    world.write(1)
+    world.wait(200)
+    world.compact(2)
+    world.stop(2)
+    world.start(2)
+    assert (world.nodes[2].x, world.voters(2)) == ("1", {1, 2})
+
+
+def test_a_snapshot_that_gets_lost_is_sent_again():
+    world = World(3, leader=1)
+    world.cut_off(3)
+    world.change_voters(1, 2)
+    world.write(1)
+    world.wait(100)
+    world.compact(1)
+    world.heal()
+    while "gets the snapshot" not in texts(world)[-1]:
+        world.wait(1)
+    world.cut(1, 3)
+    world.heal()
+    world.wait(500)
+    assert (world.nodes[3].x, world.voters(3)) == ("1", {1, 2})
+
+
+def test_a_snapshot_hides_what_became_of_a_write():
+    world = World(3, leader=1)
+    world.cut_off(1)
+    world.write(1)
+    new = world.until_leader(other_than=1)
+    world.wait(100)
+    world.compact(new)
+    world.heal()
+    world.wait(300)
+    assert world.requests[0].outcome == "unknown"
+
+
+def test_one_change_of_the_voters_waits_for_the_other():
+    world = World(4, leader=1, learners=1)
+    world.change_voters(2, 3, 4)
+    world.change_voters(1, 2)
+    assert texts(world)[-1].endswith("Node 1 refuses: an earlier change may still be under way.")
+    assert world.until_leader(other_than=1) in (2, 3, 4)
+    assert "Node 1 is no voter any more, so it stops leading." in texts(world)
+
+
+def test_two_groups_keep_their_logs_and_voters():
+    with pytest.raises(ConfigError, match="nobody can do"):
+        clicks_of("5-compact-1", 3, 2)
+    world = ShardWorld()
+    for call in (world.compact, world.change_voters):
+        with pytest.raises(ConfigError, match="only a lesson with one group"):
+            call(1)
 
 
 @pytest.mark.parametrize(

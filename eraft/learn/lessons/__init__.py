@@ -1,5 +1,5 @@
 """What eraft teaches, in this order."""
 
-from eraft.learn.lessons import basics, elections, failures, sharding
+from eraft.learn.lessons import basics, elections, failures, growth, sharding
 
-__all__ = ["basics", "elections", "failures", "sharding"]
+__all__ = ["basics", "elections", "failures", "growth", "sharding"]

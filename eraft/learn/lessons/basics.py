@@ -1,38 +1,84 @@
-"""Why there is a majority, a log and a leader."""
+"""A first write, and why there is a leader, a log and a majority."""
 
 from eraft.learn.registry import lesson
 from eraft.learn.world import World
 
 
 @lesson(
-    "What is split brain, and what is the answer to it?",
+    "What happens to a write?",
     """
-    When the network splits, each side may think that the other one is dead. If both went on, they
-    would give two different answers to the same question. That is split brain.
+    Three nodes keep the same data, so that one of them may fail. One node leads for a while, which
+    is called a term. Each term has a number, and here also a colour.
 
-    The answer is to count. Only the side with more than half of all nodes may decide anything.
-    There cannot be two such sides, so the smaller one has to wait.
+    A client sends its write to the leader. The leader adds it to its log, as the entry with the
+    next number, and sends it to the others.
 
-    One node leads for a while, which is called a term. It takes what clients write, adds it to its
-    log, and sends it to the others. Once a majority has a write, it is committed: it stays, and the
-    client gets its answer.
+    Once a majority has the entry, it is committed: it stays, whichever node fails. Only then does
+    the client get its answer.
     """,
-    "Write to both sides while the network is split. Which write gets an answer?",
-    size=5,
+    "Stop node 3 and write to node 1. Then stop node 2 as well and write again. Which write gets an"
+    " answer?",
     leader=1,
-    code="eraft.raft.quorum:commit_index",
+    code="eraft.raft.leader:Leadership.on_append_reply",
+    line="return self._committable(",
     paper="5.3",
 )
-def split_brain(world: World) -> None:
+def first_write(world: World) -> None:
     world.wait(20)
-    world.partition(1, 2)
+    world.write(1)
+    world.wait(140)
+
+
+@lesson(
+    "Why a leader?",
+    """
+    Two clients may write at the same moment. Someone has to say which write comes first, and it is
+    simplest if one node says so for all. That node is the leader.
+
+    The others copy the leader's log and never argue about the order. They send clients to the
+    leader. When it fails, they choose another one, which costs a short break.
+    """,
+    "Write to node 3. Then stop the leader and write to node 3 again at once.",
+    leader=1,
+    code="eraft.raft.leader:Leadership.send_appends",
+    line="while peer.next <= last",
+    paper="5",
+)
+def why_leader(world: World) -> None:
+    world.wait(20)
+    world.write(2)
     world.wait(30)
     world.write(1)
-    new = world.until_leader(other_than=1)
+    world.write(1)
+    world.wait(240)
+
+
+@lesson(
+    "Why a log?",
+    """
+    Nodes that do the same things in the same order come to the same result. The log is that order:
+    a list that only grows at its end, with a number for each entry.
+
+    It also helps those who were away. A node that comes back says how far its log goes, and gets
+    the rest. Nobody has to compare the data itself.
+    """,
+    "Stop node 3 again, write three times and start it. How many messages does it need to catch"
+    " up?",
+    leader=1,
+    code="eraft.raft.follower:append_entries",
+    line="if prev > last:",
+    paper="5.3",
+)
+def log(world: World) -> None:
+    world.wait(10)
+    world.write(1)
+    world.wait(140)
+    world.stop(3)
+    world.write(1)
     world.wait(80)
-    world.write(new)
-    world.wait(120)
-    world.heal()
+    world.write(1)
+    world.wait(100)
+    world.start(3)
     world.wait(240)
 
 
@@ -49,6 +95,7 @@ def split_brain(world: World) -> None:
     size=5,
     leader=1,
     code="eraft.raft.quorum:vote_result",
+    line="return VoteResult.PENDING if",
     paper="5.4.3",
 )
 def majority(world: World) -> None:
@@ -67,51 +114,29 @@ def majority(world: World) -> None:
 
 
 @lesson(
-    "Why a log?",
+    "What is split brain, and what is the answer to it?",
     """
-    Nodes that do the same things in the same order come to the same result. The log is that order:
-    a list that only grows at its end, with a number for each entry.
+    When the network splits, each side may think that the other one is dead. If both went on, they
+    would give two different answers to the same question. That is split brain.
 
-    It also helps those who were away. A node that comes back says how far its log goes, and gets
-    the rest. Nobody has to compare the data itself.
+    The answer is to count. Only the side with more than half of all nodes may decide anything.
+    There cannot be two such sides, so the smaller one has to wait.
     """,
-    "Stop node 3 again, write three times and start it. How many messages does it need to catch"
-    " up?",
+    "Write to both sides while the network is split. Which write gets an answer?",
+    size=5,
     leader=1,
-    code="eraft.raft.follower:append_entries",
+    code="eraft.raft.quorum:commit_index",
+    line="commit.quorum_index(",
     paper="5.3",
 )
-def log(world: World) -> None:
-    world.wait(10)
-    world.write(1)
-    world.wait(140)
-    world.stop(3)
-    world.write(1)
-    world.wait(80)
-    world.write(1)
-    world.wait(100)
-    world.start(3)
-    world.wait(240)
-
-
-@lesson(
-    "Why a leader?",
-    """
-    Two clients may write at the same moment. Someone has to say which write comes first, and it is
-    simplest if one node says so for all. That node is the leader.
-
-    The others copy the leader's log and never argue about the order. They send clients to the
-    leader. When it fails, they choose another one, which costs a short break.
-    """,
-    "Write to node 3. Then stop the leader and write to node 3 again at once.",
-    leader=1,
-    code="eraft.raft.leader:Leadership.send_appends",
-    paper="5",
-)
-def why_leader(world: World) -> None:
+def split_brain(world: World) -> None:
     world.wait(20)
-    world.write(2)
+    world.partition(1, 2)
     world.wait(30)
     world.write(1)
-    world.write(1)
+    new = world.until_leader(other_than=1)
+    world.wait(80)
+    world.write(new)
+    world.wait(120)
+    world.heal()
     world.wait(240)

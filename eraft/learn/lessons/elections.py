@@ -12,10 +12,14 @@ from eraft.learn.world import World
 
     To lead, a node needs the votes of more than half. Two nodes cannot both have that in the same
     term.
+
+    Before the election comes a trial, the pre-vote. It changes no term and binds nobody, so a node
+    may grant it to several others.
     """,
     "Stop a node just after it has voted and start it again. Does it still know its vote?",
     size=5,
     code="eraft.raft.rules:ReplicaRules._on_vote",
+    line="granted = self.vote in",
     paper="5.2",
 )
 def one_leader(world: World) -> None:
@@ -34,13 +38,15 @@ def one_leader(world: World) -> None:
     A node that was away sees a higher number than its own. So it knows that its own term is over,
     and follows the sender.
 
-    A node that hears nothing asks before it starts a term. Unless a majority agrees, it keeps the
-    old one. So a node that was cut off does not disturb the others when it comes back.
+    A node that hears nothing holds a pre-vote before it starts a term. Unless a majority would vote
+    for it, it keeps the old one. So a node that was cut off does not disturb the others when it
+    comes back.
     """,
     "While node 1 is stopped, cut it off, then start it. What does it do without news, and what"
     " happens to its term?",
     leader=1,
     code="eraft.raft.rules:ReplicaRules._on_other_term",
+    line="self._become_follower(message.term",
     paper="5.1",
 )
 def new_leader(world: World) -> None:
@@ -63,6 +69,7 @@ def new_leader(world: World) -> None:
     """,
     "Stop node 3 when the term begins. Can two nodes still elect a leader?",
     code="eraft.raft.rules:ReplicaRules._count_vote",
+    line="if result is VoteResult.LOST:",
     paper="5.2",
 )
 def split_vote(world: World) -> None:
@@ -85,6 +92,7 @@ def split_vote(world: World) -> None:
     size=5,
     leader=1,
     code="eraft.raft.state:ReplicaState._draw_timeout",
+    line="random.randrange(",
     paper="5.2",
 )
 def random_waits(world: World) -> None:
@@ -106,6 +114,7 @@ def random_waits(world: World) -> None:
     "Go back to where messages become slow. How long does it take until someone leads?",
     leader=1,
     code="eraft.raft.rules:ReplicaRules.tick",
+    line="if self._elapsed >= self._timeout:",
     paper="5.6",
 )
 def timeout(world: World) -> None:

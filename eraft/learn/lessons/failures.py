@@ -17,6 +17,7 @@ from eraft.learn.world import World
     "Connect node 1 again while both lead. Which of them gives up, and why?",
     leader=1,
     code="eraft.raft.leader:Leadership.quorum_active",
+    line="return vote_result(",
     paper="8",
 )
 def old_leader(world: World) -> None:
@@ -55,6 +56,7 @@ def old_leader(world: World) -> None:
     " it starts again?",
     leader=1,
     code="eraft.raft.follower:append_entries",
+    line="log.truncate(first)",
     paper="5.3",
 )
 def logs_disagree(world: World) -> None:
@@ -88,6 +90,7 @@ def logs_disagree(world: World) -> None:
     "While all are stopped, start only node 2. What can it do before a second one is there?",
     leader=1,
     code="eraft.raft.state:check_restart",
+    line="if max(hard_state.commit, applied)",
     paper="5.5",
 )
 def crash(world: World) -> None:
@@ -118,6 +121,7 @@ def crash(world: World) -> None:
     size=5,
     leader=1,
     code="eraft.raft.leader:Leadership._committable",
+    line="return index if index >=",
     paper="5.4.2",
     single_entries=True,  # otherwise x=1 and the first entry of the new term travel together
 )
@@ -143,7 +147,7 @@ def majority_not_committed(world: World) -> None:
     world.stop(2, 3, 4, 5)
     world.wait(40)
     world.start(3, 4, 5)
-    world.wait(170)
+    world.wait(80)
     world.time_out(other)
     world.until_leader()
     world.start(1, 2)

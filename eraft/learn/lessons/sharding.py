@@ -20,6 +20,7 @@ from eraft.learn.shard_world import ShardWorld
     groups=2,
     leader=1,
     code="eraft.node.moves.move_target:next_step",
+    line="Step.COPY",
 )
 def buckets(world: ShardWorld) -> None:
     world.wait(20)

@@ -1,0 +1,30 @@
+"""The snapshot of a node in a lesson."""
+
+import json
+from dataclasses import astuple, dataclass
+from typing import Self
+
+from eraft.raft import SnapshotOffer
+from eraft.types import ConfState
+
+
+@dataclass(frozen=True)
+class Snapshot:
+    """The result of all entries up to `index`, which is of `term`."""
+
+    conf: ConfState
+    index: int = 0
+    term: int = 0
+    x: str = ""
+
+    @property
+    def metadata(self) -> bytes:
+        """The state is so small that it travels in the offer. A cluster streams its own."""
+        return json.dumps([self.x, *astuple(self.conf)]).encode()
+
+    @classmethod
+    def offered(cls, offer: SnapshotOffer) -> Self:
+        """Return the snapshot in the offer of a leader."""
+        x, voters, learners, outgoing, learners_next, auto_leave = json.loads(offer.metadata)
+        conf = ConfState((*voters,), (*learners,), (*outgoing,), (*learners_next,), auto_leave)
+        return cls(conf, offer.index, offer.log_term, x)

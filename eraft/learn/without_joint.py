@@ -1,0 +1,49 @@
+"""A world whose nodes skip joint consensus, to show what that rule prevents."""
+
+from functools import cached_property
+
+from eraft.errors import LogCorrupt, ProtocolError
+from eraft.learn import member_sentences
+from eraft.learn.network import Frame
+from eraft.learn.world import World
+from eraft.raft import RaftReplica, confchange
+from eraft.types import ConfState, Message
+
+
+class _Replica(RaftReplica):
+    """The real core, except that it goes from the old voters straight to the new ones."""
+
+    def _reconfigure(self, conf: ConfState) -> None:
+        super()._reconfigure(confchange.leave_joint(conf) if conf.outgoing else conf)
+
+
+class WorldWithoutJoint(World):
+    """Tells when nodes commit different entries, and when the core notices that."""
+
+    core = _Replica
+    _has_disagreed = False
+
+    @cached_property
+    def _contradicted(self) -> set[int]:
+        """The nodes of which that was told: their leader tries again and again."""
+        return set()
+
+    def _deliver(self, message: Message | Frame) -> None:
+        try:
+            super()._deliver(message)
+        except (ProtocolError, LogCorrupt):
+            if message.to not in self._contradicted:
+                self._contradicted.add(message.to)
+                self._tell(member_sentences.contradicted(message.sender), message.to)
+        if not self._has_disagreed and (text := self._disagreement()):
+            self._has_disagreed = True
+            self._tell(text)
+
+    def _disagreement(self) -> str:
+        first: dict[int, RaftReplica] = {}
+        for raft in (node.raft for node in self.nodes.values() if node.raft is not None):
+            for index in range(raft.log.first_index, raft.commit + 1):
+                other = first.setdefault(index, raft)
+                if other.log.term(index) != raft.log.term(index):
+                    return member_sentences.disagree(index, other, raft)
+        return ""
