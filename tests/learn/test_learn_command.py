@@ -98,6 +98,13 @@ def test_a_wrong_name_of_code_is_told_at_once(tmp_path):
     assert eraft("learn", "--text", path).stderr == f"eraft: {path}, line 4: {why}\n"
 
 
+def test_a_deciding_line_that_the_code_lacks_is_told_at_once(tmp_path):
+    path = tmp_path / "own.py"
+    path.write_text(OWN.replace("one.", 'one.", code="eraft.raft.quorum:vote_result", line="42'))
+    why = "ConfigError: no line of vote_result has '42'"
+    assert eraft("learn", "--text", path).stderr == f"eraft: {path}: {why}\n"
+
+
 def test_a_loop_in_an_own_file_that_never_ends_is_told(tmp_path):
     path = tmp_path / "own.py"
     path.write_text(OWN.replace("world.write(1)", "while True: pass"))
@@ -163,6 +170,7 @@ def test_a_run_has_its_lesson_and_the_code_that_decides_it(address):
         found = json.loads(body)
         assert (status, found["lesson"], found["note"]) == (200, name, "")
         assert found["code"]["source"].startswith(("def ", "class "))
+        assert found["code"]["source"].count(found["code"]["line"]) == 1, name
         assert found["paper"] or name == "buckets"  # the Raft paper has only one group
 
 

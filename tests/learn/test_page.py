@@ -12,6 +12,32 @@ from tests.learn.pages import served
 
 pytestmark = pytest.mark.skipif(CHROMIUM is None, reason="needs chromium")
 
+CODE_IS_WHOLE = """((pre) =>
+  pre.scrollWidth <= pre.clientWidth && pre.scrollHeight <= pre.clientHeight
+  && pre.querySelector("mark").textContent.includes(run.code.line))($("code").lastChild)"""
+# The moments, one after each event, at which a message has no bubble, or it covers something.
+COVERED = """run.events.map((it) => it.t + 3).filter((time) => {
+  now = Math.min(time, run.until);
+  drawRing($("ring"), run, frameAt(now), now);
+  const boxes = (name) => [...$("ring").querySelectorAll(name)].map((it) => it.getBBox());
+  const bubbles = boxes(".bubble");
+  const all = [...bubbles, ...boxes(".body, .label, .group, .request rect")];
+  const letters = run.messages.filter((it) => it.word && progress(it, now, run.until) !== null);
+  return letters.length !== bubbles.length
+    || bubbles.some((a) => all.some((b) => a !== b && overlap(a, b)));
+})"""
+LEAST_CONTRAST = """Math.min(...numbersTo(TERM_COLOURS).flatMap((term) => {
+  const probe = document.body.appendChild(make(`i.${termLook(term)}`));
+  const light = (name) => {
+    probe.style.color = `var(--${name})`;
+    const [r, g, b] = getComputedStyle(probe).color.match(/\\d+/g)
+      .map((it) => (it < 11 ? it / 3294.6 : ((it / 255 + 0.055) / 1.055) ** 2.4));
+    return 0.2126 * r + 0.7152 * g + 0.0722 * b + 0.05;
+  };
+  return [["ink", "fill"], ["edge", "paper"], ["edge", "on"]]
+    .map((pair) => pair.map(light)).map(([a, b]) => Math.max(a / b, b / a));
+}))"""
+
 
 @pytest.fixture(scope="module")
 def address():
@@ -55,7 +81,7 @@ def shows(browser, text):
 
 
 def test_next_goes_through_all_lessons(browser, address):
-    visit(browser, address, "lesson=split-brain")
+    visit(browser, address, f"lesson={next(iter(LESSONS))}")
     for name in LESSONS:
         wait_until(lambda: browser.ask("typeof run === 'object' && run.lesson") == name, name)  # noqa: B023
         shows(browser, "Press Next to begin.")
@@ -70,7 +96,63 @@ def test_next_goes_through_all_lessons(browser, address):
 def test_no_lesson_is_wider_than_the_window(browser, address, width):
     for name in LESSONS:
         visit(browser, address, f"lesson={name}&t=500", width)
+        browser.ask("$('code').open = true")
         assert browser.ask("[innerWidth, document.documentElement.scrollWidth]") == [width, width]
+        assert browser.ask(CODE_IS_WHOLE), name
+        if width == 390:
+            assert browser.ask(COVERED) == [], name
+
+
+@pytest.mark.parametrize("name", ["members", "buckets"])
+def test_a_phone_shows_the_sentence_the_picture_and_all_logs_together(browser, address, name):
+    visit(browser, address, f"lesson={name}", 390)
+    phone = {"width": 390, "height": 700, "deviceScaleFactor": 1, "mobile": True}
+    browser.call("Emulation.setDeviceMetricsOverride", **phone)
+    wait_until(lambda: browser.ask("innerHeight") == 700, "the window is that of a phone")
+    press(browser, "Next")
+    edges = browser.ask(
+        "['now', 'ring', 'logs', 'time'].map((it) => $(it).getBoundingClientRect())"
+        ".flatMap(({ top, bottom }) => [top, bottom]).map(Math.round)"
+    )
+    assert [0, *edges, 700] == sorted([0, *edges, 700])
+
+
+def test_entries_stand_below_their_numbers_in_the_colours_of_their_terms(browser, address):
+    visit(browser, address, "lesson=logs-disagree&t=700")
+    entries = browser.ask(
+        "[...document.querySelectorAll('.entry')].map((it) => [it.firstChild.textContent,"
+        " getComputedStyle(it).borderColor])"
+    )
+    assert len({*map(tuple, entries)}) == len({colour for _, colour in entries}) == 2
+    visit(browser, address, "lesson=snapshots&t=600")
+    left = (
+        "[...$('table').querySelectorAll('td, th')].filter((it) => {}).map((it) => it.offsetLeft)"
+    )
+    column = browser.ask(left.format("it.textContent === '4'"))
+    assert browser.ask(left.format("it.textContent.includes('x=3')")) == column * 3
+
+
+@pytest.mark.parametrize("scheme", ["light", "dark"])
+def test_the_colours_of_terms_have_the_contrast_that_text_needs(browser, address, scheme):
+    visit(browser, address, "lesson=log")
+    browser.resize(1400, scheme)
+    assert browser.ask(LEAST_CONTRAST) >= 4.5  # WCAG 2, level AA
+
+
+def test_the_picture_has_the_client_and_its_answers(browser, address):
+    cards = "[...document.querySelectorAll('.request')].map((it) => it.textContent)"
+    visit(browser, address, "lesson=crash&t=190")
+    assert browser.ask(cards) == ["x=1 → node 1✓ OK", "x=2 → node 1… waits"]
+    press(browser, "Next")
+    assert browser.ask(cards)[1] == "x=2 → node 1? no answer"
+    assert browser.ask("$('requests').lastChild.textContent") == "x=2 to node 1: no answer"
+
+
+def test_a_log_is_compacted_without_a_mouse(browser, address):
+    visit(browser, address, "lesson=first-write&t=100")
+    browser.ask("$('network').open = true")
+    press(browser, "Compact log 1")
+    shows(browser, "Node 1 compacts its log up to entry 2.")
 
 
 def test_in_a_narrow_window_people_read_first_and_then_see_what_happens(browser, address):
@@ -97,13 +179,13 @@ def test_in_a_narrow_window_nothing_lies_over_what_people_use(browser, address):
 
 def test_the_browser_s_back_undoes_a_click(browser, address):
     visit(browser, address, "lesson=log&t=200")
-    press(browser, "Stop: node 1")
-    shows(browser, "Node 1 crashes.")
-    assert browser.ask("document.activeElement.ariaLabel") == "Start: node 1"
-    press(browser, "Start: node 1")
-    shows(browser, "Node 1 starts again")
+    press(browser, "Stop: node 2")
+    shows(browser, "Node 2 crashes.")
+    assert browser.ask("document.activeElement.ariaLabel") == "Start: node 2"
+    press(browser, "Start: node 2")
+    shows(browser, "Node 2 starts again")
     browser.ask("history.back()")
-    shows(browser, "Node 1 crashes.")
+    shows(browser, "Node 2 crashes.")
     browser.ask("history.back()")
     wait_until(lambda: "do=" not in browser.ask("location.search"), "no click is left")
     shows(browser, "Node 2 learns that x=1 is committed.")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import functools
 import textwrap
 import webbrowser
 from typing import TYPE_CHECKING
@@ -71,13 +72,14 @@ def _tell(lesson: Lesson) -> None:
     nodes = {int(name): it for name, it in trace["frames"][0].items() if name.isdigit()}
     leaders = [node for node, it in nodes.items() if it["role"] == "leader"]
     first = {"t": 0, "text": beginning(leaders, [node for node in nodes if node not in leaders])}
+    fill = functools.partial(textwrap.fill, width=80, break_on_hyphens=False)
     print(lesson.question)
     for paragraph in lesson.text:
-        print("\n" + textwrap.fill(paragraph, 80))
+        print("\n" + fill(paragraph))
     print()
     for event in [first, *trace["events"]]:
         when = f"{event['t']:5} ms  "
-        print(textwrap.fill(event["text"], 80, initial_indent=when, subsequent_indent=" " * 10))
+        print(fill(event["text"], initial_indent=when, subsequent_indent=" " * 10))
     if trace["until"] == limits.LEARN_MS:
         print(f"{limits.LEARN_MS} ms  This is the end: no lesson lasts longer.")
 

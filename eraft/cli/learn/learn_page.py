@@ -2,13 +2,9 @@
 
 from __future__ import annotations
 
-import ast
 import inspect
 import json
 import sys
-import textwrap
-from collections.abc import Callable
-from contextlib import suppress
 from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 from socketserver import ForkingTCPServer
@@ -18,13 +14,14 @@ from urllib.parse import parse_qsl, urlsplit
 import eraft
 from eraft import limits
 from eraft.cli.arguments import CommandFailed
+from eraft.cli.learn.deciding_code import code_of
 from eraft.cli.learn.own_file import mistakes_in
 from eraft.errors import ConfigError
-from eraft.learn import LESSONS, Lesson, clicks_of, find, play
+from eraft.learn import LESSONS, clicks_of, find, play
 from eraft.net.http import document
 
 FOLDER = Path(__file__).with_name("page")
-PARTS = ("style.css", "ring.js", "panel.js", "page.js")
+PARTS = ("style.css", "ring.js", "letters.js", "client.js", "logs.js", "panel.js", "page.js")
 OWN_HOSTS = ("127.0.0.1", "localhost")
 """The accepted Host headers. Others are refused, against DNS rebinding."""
 
@@ -40,30 +37,6 @@ def _number(query: dict[str, str], name: str, default: int, maximum: int) -> int
     if not (text.isascii() and text.isdigit() and len(text) < 10 and int(text) <= maximum):
         raise ConfigError(f"{name}={text} is not a whole number up to {maximum}")
     return int(text)
-
-
-def code_of(lesson: Lesson) -> dict[str, str]:
-    """Return the code that decides a lesson, and where it is; nothing if the lesson names none."""
-    if not lesson.code:
-        return {}
-    return {
-        "name": lesson.code.__qualname__,
-        "where": f"{lesson.code.__module__.replace('.', '/')}.py",
-        "source": _source_of(lesson.code),
-    }
-
-
-def _source_of(function: Callable[..., Any]) -> str:
-    """Return the source of a function; `inspect` finds none for one that is compiled in place."""
-    with suppress(OSError, TypeError):
-        return textwrap.dedent(inspect.getsource(function))
-    path = Path(inspect.getfile(sys.modules[function.__module__]))
-    text = path.with_name(path.name.partition(".")[0] + ".py").read_text()
-    node: Any = ast.parse(text)
-    for name in function.__qualname__.split("."):
-        node = next(it for it in node.body if getattr(it, "name", "") == name)
-    first = min(it.lineno for it in (node, *node.decorator_list))
-    return textwrap.dedent("".join(text.splitlines(keepends=True)[first - 1 : node.end_lineno]))
 
 
 def answer(query: dict[str, str]) -> dict[str, Any]:

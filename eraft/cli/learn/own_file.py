@@ -10,6 +10,7 @@ from collections.abc import Iterator
 
 from eraft import limits
 from eraft.cli.arguments import CommandFailed
+from eraft.cli.learn.deciding_code import code_of
 from eraft.learn import LESSONS, Lesson, play
 
 
@@ -24,6 +25,7 @@ def first_lesson(path: str) -> Lesson:
         own = [lesson for lesson in LESSONS.values() if lesson not in known]
         for lesson in own:
             play(lesson)
+            code_of(lesson)
     if not own:
         raise CommandFailed(f"{path} has no function with the decorator `lesson`")
     return own[0]

@@ -3,11 +3,12 @@
 
 const $ = (id) => document.getElementById(id);
 const CALM = matchMedia("(prefers-reduced-motion: reduce)");
+const NARROW = matchMedia("(max-width: 900px)");
 const MS_PER_S = 50; // of the scene, for each second that people watch
 const MORE_MS = 1000;
 
 // `now` is the moment, and `told` the last event that was told: several can happen at one moment.
-let run, now = 0, told = -1, going = "", resting = 0, lastFrame = 0, seen = -1, shown = "", pressed;
+let run, now = 0, told = -1, going = "", resting = 0, lastFrame = 0, seen = -1, shown = "", logsWidth = 0, pressed;
 
 const query = () => new URLSearchParams(location.search);
 const eventAt = (time) => run.events.findLastIndex((it) => it.t <= time);
@@ -29,6 +30,9 @@ async function load(until) {
   run = await reply.json();
   let all = {};
   run.frames = run.frames.map((changed) => (all = { ...all, ...changed }));
+  noteLatest(run.frames);
+  run.hasLearners = run.frames.some((frame) => numbersTo(run.size).some((id) => isLearner(id, frame[id])));
+  $("buckets").hidden = !all.groups;
   $("at").max = run.until;
   $("marks").replaceChildren(...run.events.map((it) => make("i", { style: `left: calc(8px + (100% - 16px) * ${it.t / run.until})` })));
   $("events").replaceChildren(...run.events.map((it, n) => make("li", make("button", { "data-event": n }, it.text))));
@@ -58,8 +62,10 @@ function draw() {
   const key = `${frame.t} ${told} ${going}`;
   if (key !== shown || ($("network").open && !going)) {
     shown = key;
-    fill($("nodes"), numbersTo(size).map((id) => rowOf(id, frame[id], frame, size)));
-    $("buckets").hidden = !frame.groups;
+    fill($("acts"), numbersTo(size).map((id) => actsOf(id, frame[id], frame, size)));
+    showLogs(frame);
+    fill($("requests"), requestsOf(frame));
+    fill($("compactions"), compactionsOf(run, frame));
     if (frame.groups) fill($("buckets"), bucketsOf(frame));
     const [links, letters] = networkOf(run, frame, now);
     fill($("links"), links);
@@ -68,11 +74,17 @@ function draw() {
   }
 }
 
+// Logs that are too long for the window show their ends.
+function showLogs(frame) {
+  fill($("table"), logsOf(frame, run.size, run.hasLearners));
+  if ($("logs").scrollWidth !== logsWidth) $("logs").scrollLeft = logsWidth = $("logs").scrollWidth;
+}
+
 function tell() {
   $("now").textContent = told < 0 ? "Press Next to begin." : run.events[told].text;
   $("next").textContent = !following() && !isOwn() && nextLesson() ? "Next lesson" : "Next";
   // In a narrow window, the picture is below the text.
-  if (seen < 0 && told === 0) $("now").scrollIntoView({ block: "nearest" });
+  if (seen < 0 && told === 0 && NARROW.matches) $("ring").scrollIntoView();
   seen = Math.max(seen, told);
   [...$("events").children].forEach((item, n) => {
     item.hidden = n > seen; // so that people can guess first
@@ -193,7 +205,7 @@ addEventListener("click", ({ target }) => {
   else if (event) go(run.events[event].t, Number(event));
 });
 addEventListener("keydown", (event) => {
-  if (event.ctrlKey || event.metaKey || event.altKey || event.target.matches("input, select, pre")) return;
+  if (event.ctrlKey || event.metaKey || event.altKey || event.target.matches("input, select, #logs")) return;
   if (event.key === "ArrowRight") next();
   else if (event.key === "ArrowLeft") back();
   else if (event.key === " " && !event.target.matches("button, summary, a")) {

@@ -7,25 +7,15 @@ const isCut = (frame, a, b) => frame.cuts.some(([c, d]) => c === a && d === b);
 
 const doing = (click, label, name) => make("button", { "data-do": click, "aria-label": name }, label);
 
-function logOf({ log, commit }) {
-  if (!log.length) return make("span.soft", "empty");
-  return make("ol.log", log.map(([term, text], n) => make("li", { class: n < commit ? "kept" : null, title: text ? null : "An empty entry, with which a leader begins" },
-    text || [make("span", { "aria-hidden": true }, "–"), make("span.unseen", "empty entry")], make("small", `term ${term}`), make("span.unseen", n < commit ? ", committed" : ", not committed"))));
-}
-
-function rowOf(id, node, frame, size) {
+function actsOf(id, node, frame, size) {
   const off = size > 1 && frame.cuts.filter((link) => link.includes(id)).length === size - 1;
   const button = (verb, label) => doing(`${verb}-${id}`, label, `${label}: node ${id}`);
-  const group = (frame.groups ?? []).findIndex((it) => it.nodes.includes(id)) + 1;
-  return make("tr",
-    make("th", { scope: "row" }, `Node ${id} `, group > 0 && make("span.unseen", `of group ${group}, `), make("small", ROLES[node.role]),
-      make("p", make("span", `term ${node.term}, `), node.vote ? `voted for ${node.vote}` : "no vote yet")),
-    make("td.logs", logOf(node)),
-    make("td.x", node.x && `x is ${node.x}`),
-    make("td.acts", button("write", "Write"), button("read", "Read"),
-      node.role === "stopped" ? button("start", "Start") : button("stop", "Stop"),
-      off ? button("reconnect", "Connect") : button("cut_off", "Cut off")));
+  return make("div", make("span", `Node ${id}`), button("write", "Write"), button("read", "Read"),
+    node.role === "stopped" ? button("start", "Start") : button("stop", "Stop"),
+    off ? button("reconnect", "Connect") : button("cut_off", "Cut off"));
 }
+
+const compactionsOf = (run, frame) => (frame.groups ? [] : numbersTo(run.size).map((id) => doing(`compact-${id}`, `Compact log ${id}`)));
 
 function networkOf(run, frame, now) {
   const links = linksOf(groupsOf(run, frame)).map(([a, b]) => {
@@ -52,6 +42,12 @@ function bucketsOf({ buckets, home, groups }) {
   ];
 }
 
+// Each line wraps below its own indentation, so that no window cuts the code.
+function codeOf({ where, source, line }) {
+  const lines = [`# ${where}`, ...source.trimEnd().split("\n")], deciding = line ? lines.findIndex((it) => it.includes(line)) : -1;
+  return lines.map((it, n) => make(n === deciding ? "mark" : "span", { style: `--indent: ${it.length - it.trimStart().length}` }, `${it.trimStart()}\n`));
+}
+
 // What belongs to the lesson, and not to a moment.
 function showLesson(run, isOwn) {
   const number = run.lessons.findIndex(([name]) => name === run.lesson), next = run.lessons[number + 1];
@@ -63,7 +59,7 @@ function showLesson(run, isOwn) {
   $("try").replaceChildren(...(run.try ? [make("b", "Try this. "), run.try] : []));
   $("code").hidden = !run.code.source;
   $("code").firstChild.textContent = `The code that decides it: ${run.code.name}`;
-  $("code").lastChild.textContent = `# ${run.code.where}\n${run.code.source}`;
+  $("code").lastChild.replaceChildren(...(run.code.source ? codeOf(run.code) : []));
   $("further").replaceChildren(...[
     run.paper && make("span.soft", `Raft paper, section ${run.paper}`),
     next && make("a", { href: `?lesson=${next[0]}` }, `Next: ${next[1]}`),

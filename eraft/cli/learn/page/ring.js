@@ -1,87 +1,70 @@
-// The picture: nodes on a ring, and the messages between them.
+// The picture: the client above, nodes on a ring, and the messages between them.
 
-const ROLES = { pre_candidate: "asks", candidate: "candidate", leader: "leader", follower: "follower", stopped: "stopped" };
+const ROLES = { pre_candidate: "pre-candidate", candidate: "candidate", leader: "leader", follower: "follower", stopped: "stopped" };
+const TERM_COLOURS = 6;
 
-// Two groups have a ring each: side by side, or on a phone one below the other.
-function boxesOf(groups, width, height) {
-  const across = width >= 600, w = across ? width / groups.length : width, h = across ? height : height / groups.length;
-  return groups.map((nodes, n) => ({ nodes, x: across ? n * w : 0, y: across ? 0 : n * h, w, h }));
-}
+const termLook = (term) => (term ? `term${((term - 1) % TERM_COLOURS) + 1}` : "term0");
+const isLearner = (id, node) => node.voters && !node.voters.flat().includes(id);
+const roleOf = (id, node) => (isLearner(id, node) ? "learner" : ROLES[node.role]);
+const around = ([x, y], width, height = width) => ({ x: x - width / 2, y: y - height / 2, width, height });
 
-// Where each node of a ring is; a corner has a margin for its label.
-function placesOf({ nodes: { length: size }, x: x0, y: y0, w: width, h: height }) {
+// `letter` is the width of a character of small text, at most, and `line` the height of a line.
+const scaleOf = (width) => (width < 600 ? { radius: 18, letter: 6.6, line: 14, card: 103 } : { radius: 27, letter: 7.8, line: 17, card: 132 });
+
+// Where each node of a ring is, with a margin for the labels below.
+function placesOf(size, box, { radius, line }) {
   const angles = Array.from({ length: size }, (_, n) => (2 * Math.PI * n) / size);
   const raw = angles.map((it) => [Math.sin(it), -Math.cos(it)]);
-  const wide = Math.min(width, 700), side = width < 400 ? 52 : 90;
-  const span = (axis) => [Math.min(...raw.map((it) => it[axis])), Math.max(...raw.map((it) => it[axis]))];
-  const [left, right] = span(0), [top, bottom] = span(1);
-  return raw.map(([x, y]) => [
-    x0 + (width - wide) / 2 + side + ((x - left) / (right - left || 1)) * (wide - 2 * side),
-    y0 + 68 + ((y - top) / (bottom - top || 1)) * (height - 136),
-  ]);
+  const wide = Math.min(box.width, 680) - 2 * (radius + line + 6), high = box.height - 2 * (radius + 8 + line);
+  const along = (axis, value) => {
+    const low = Math.min(...raw.map((it) => it[axis])), span = Math.max(...raw.map((it) => it[axis])) - low;
+    return span < 0.01 ? 0.5 : (value - low) / span;
+  };
+  return raw.map(([x, y]) => [box.x + (box.width - wide) / 2 + along(0, x) * wide, box.y + radius + 8 + along(1, y) * high]);
 }
 
-function labelOf(node, size, narrow) {
-  const votes = node.role === "candidate" && `${node.votes} of ${size} votes`;
-  if (narrow && (votes || node.role === "follower")) return votes || `term ${node.term}`;
-  return `${votes || ROLES[node.role]} · term ${node.term}`;
+// The label of the top node is beside it, so that the way to the client is free.
+function labelOf(id, node, [x, y], isTop, width, { radius, letter, line }) {
+  const votes = node.role === "candidate" && `${node.votes} of ${new Set(node.voters.flat()).size} votes`;
+  const lines = [votes || roleOf(id, node), `term ${node.term}`];
+  const half = (Math.max(...lines.map((it) => it.length)) * letter) / 2, aside = radius + 10 + half;
+  const middle = isTop ? [x + aside + half <= width ? x + aside : x - aside, y - 6]
+    : [Math.min(Math.max(x, half), width - half), y + radius + 8 + line];
+  return { lines, middle, box: around(middle, 2 * half, 2 * line) };
 }
 
-function drawNode(id, node, [x, y], now, size, box, narrow) {
-  const around = 2 * Math.PI * 35;
+function drawNode(id, node, [cx, cy], { lines, middle: [x, y] }, now, { radius, line }) {
+  const r = radius + 5, full = 2 * Math.PI * r;
   const left = node.timeout ? Math.max(0, 1 - (now - node.since) / node.timeout) : 0;
-  const label = labelOf(node, size, narrow), half = label.length * 3.5;
-  return make(`g.${node.role}`,
-    make("circle.body", { cx: x, cy: y, r: 28 }),
-    make("text.number", { x, y }, id),
-    left > 0 && make("circle.timer", { cx: x, cy: y, r: 35, transform: `rotate(-90 ${x} ${y})`, "stroke-dasharray": `${left * around} ${around}` }),
-    make("text.label", { x: Math.min(Math.max(x, half), box.width - half), y: y + (y < box.height / 3 ? -49 : 51) }, label));
+  return make("g", { class: `node ${node.role} ${roleOf(id, node)} ${termLook(node.term)}` },
+    make("circle.body", { cx, cy, r: radius }),
+    make("text.number", { x: cx, y: cy }, id),
+    left > 0 && make("circle.timer", { cx, cy, r, transform: `rotate(-90 ${cx} ${cy})`, "stroke-dasharray": `${left * full} ${full}` }),
+    make("text.label", { x, y: y - line / 2 }, lines[0]), make("text.label", { x, y: y + line / 2 }, lines[1]));
 }
 
-// How much of its way a message has gone, from 0 to 1; nothing when it is not on its way.
-function progress(letter, now, until) {
-  const { way, takes, state } = letter, [end] = way.at(-1);
-  if (now < way[0][0] || (now >= end && state !== "held")) return null;
-  const n = way.findIndex(([at]) => at > now);
-  if (n < 0) return now <= until ? way.at(-1)[1] / takes : null;
-  const [from, gone] = way[n - 1], [to, next] = way[n];
-  return (gone + ((next - gone) * (now - from)) / (to - from)) / takes;
-}
-
-const isHeld = ({ way, state }, now) => {
-  const n = way.findIndex(([at]) => at > now);
-  return n < 0 ? state === "held" : n > 0 && way[n - 1][1] === way[n][1];
-};
-
-function drawLetter(letter, now, until, places) {
-  const gone = progress(letter, now, until);
-  if (gone === null) return null;
-  const [x1, y1] = places[letter.from - 1], [x2, y2] = places[letter.to - 1], { word } = letter;
-  const long = Math.hypot(x2 - x1, y2 - y1), gap = (word ? 56 : 38) / long, at = gap + gone * (1 - 2 * gap);
-  const across = [(y1 - y2) / long, (x2 - x1) / long], wide = word.length * 7 + 16;
-  // Each direction keeps to its own side of the link.
-  const aside = word ? Math.min(wide / 2 / Math.abs(across[0]), 11 / Math.abs(across[1])) + 2 : 6;
-  const x = x1 + (x2 - x1) * at + across[0] * aside, y = y1 + (y2 - y1) * at + across[1] * aside;
-  const opacity = letter.state === "lost" ? Math.min(1, (letter.way.at(-1)[0] - now) / 6) : null;
-  if (!word) return make("circle.beat", { cx: x, cy: y, r: 3.5, opacity });
-  return make("g", { class: isHeld(letter, now) ? "letter held" : "letter", opacity, "data-do": `hold-${letter.id}` },
-    make("rect.reach", { x: x - wide / 2 - 11, y: y - 22, width: wide + 22, height: 44 }),
-    make("rect", { x: x - wide / 2, y: y - 11, width: wide, height: 22, rx: 11 }), make("text", { x, y }, word));
-}
-
-function drawRing(ring, run, frame, now) {
-  const groups = groupsOf(run, frame);
-  ring.classList.toggle("two", groups.length > 1);
-  const box = ring.getBoundingClientRect();
-  const boxes = boxesOf(groups, box.width, box.height), places = boxes.flatMap(placesOf);
-  const narrow = box.width < (groups.length > 1 ? 800 : 600) && run.size > 3;
-  const links = linksOf(groups).flatMap(([a, b]) => {
+function drawLinks(groups, frame, places) {
+  return linksOf(groups).flatMap(([a, b]) => {
     const [x1, y1] = places[a - 1], [x2, y2] = places[b - 1], cut = isCut(frame, a, b), ends = { x1, y1, x2, y2 };
     return [make("line", { ...ends, class: cut ? "link cut" : "link" }), make("line.hit", { ...ends, "data-do": `${cut ? "join" : "cut"}-${a}-${b}` })];
   });
-  ring.setAttribute("viewBox", `0 0 ${box.width} ${box.height}`);
-  fill(ring, [...links,
-    ...(groups.length > 1 ? boxes.map(({ x, y }, n) => make("text.group", { x, y: y + 14 }, `Group ${n + 1}`)) : []),
-    ...places.map((place, n) => drawNode(`${n + 1}`, frame[n + 1], place, now, groups[0].length, box, narrow)),
-    ...run.messages.map((letter) => drawLetter(letter, now, run.until, places)).filter((it) => it)]);
+}
+
+function drawRing(ring, run, frame, now) {
+  const { width, height } = ring.getBoundingClientRect(), scale = scaleOf(width), groups = groupsOf(run, frame);
+  const top = clientHeight(scale) + 1.6 * scale.line, area = { x: 0, y: top, width, height: height - top };
+  const boxes = groups.map((_, n) => ({ ...area, x: (n * width) / groups.length, width: width / groups.length }));
+  const places = boxes.flatMap((box, n) => placesOf(groups[n].length, box, scale));
+  const labels = places.map((place, n) => labelOf(n + 1, frame[n + 1], place, n % groups[0].length === 0, width, scale));
+  const titles = groups.length < 2 ? [] : groups.map(([first]) => [places[first - 1][0] - 2.5 * scale.radius - 17, places[first - 1][1] + 26]);
+  const taken = [...titles.map((it) => around(it, 8 * scale.letter, scale.line)), ...places.map((it) => around(it, 2 * scale.radius + 8)), ...labels.map((it) => it.box)];
+  ring.setAttribute("viewBox", `0 0 ${width} ${height}`);
+  ring.classList.toggle("narrow", width < 600);
+  fill(ring, [
+    make("g", drawLinks(groups, frame, places)),
+    make("g", titles.map(([x, y], n) => make("text.group", { x, y }, `Group ${n + 1}`))),
+    drawClient(frame, places, width, scale),
+    make("g", places.map((place, n) => drawNode(n + 1, frame[n + 1], place, labels[n], now, scale))),
+    drawLetters(run, now, places, taken, area, scale),
+  ]);
 }
