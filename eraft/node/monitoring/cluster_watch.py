@@ -64,6 +64,8 @@ class Watch:
         self.history = History(node.turn.now_s)
         self.reports: dict[int, Report] = {}
         """The last report of each node that is up and sends reports."""
+        self.versions: dict[int, str] = {}
+        """The release of each node when it was last up, "" if it did not tell that."""
         self.found: list[Problem] = []
         """The present problems, the worst first."""
         self.events: deque[Event] = deque(maxlen=limits.CONSOLE_EVENTS)
@@ -171,6 +173,7 @@ class Watch:
                 self.headline = problems.headline(state, self.found)
         self._follow_moves()
         up = [node_id for node_id in node.table.nodes if self.is_up(node_id)]
+        self.versions |= {it: self.reports[it].version if it in self.reports else "" for it in up}
         self.history.add(
             now_s,
             [NodeSecond(self.stats(it), self._arrived.get(it, [])) for it in up],

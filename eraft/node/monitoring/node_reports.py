@@ -8,7 +8,7 @@ from typing import Annotated, Any, NamedTuple
 
 import orjson
 
-from eraft import limits, schema
+from eraft import __version__, limits, schema
 from eraft.errors import ProtocolError
 from eraft.node.faults import Fault, read_codes, write_codes
 from eraft.node.monitoring import health
@@ -97,6 +97,8 @@ class Report(NamedTuple):
     """The other nodes that are up, as seen from there."""
     peer: Annotated[str, partial(schema.address, optional=True)] = ""
     """Its peer address, which the config table may not have yet."""
+    version: _Text = ""
+    """Its release of eraft; "" from nodes that do not tell it yet."""
 
 
 _REPORT = schema.Codec(Report)
@@ -133,6 +135,7 @@ def of_node(node: Node, cpu_percent: int | None, up: Iterable[int] = ()) -> Repo
         tuple(Commit(it.gid, it.raft.commit) for it in node.replicas.values() if it.leading),
         tuple(it for it in up if it != node.node_id),
         node.address.peer,
+        __version__,
     )
 
 

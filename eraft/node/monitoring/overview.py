@@ -9,7 +9,7 @@ from typing import Any
 
 import orjson
 
-from eraft import __version__, limits
+from eraft import limits
 from eraft.errors import ProtocolError
 from eraft.metaserver.change_texts import changes
 from eraft.metaserver.parts import Group
@@ -165,7 +165,7 @@ class Overview:
                     "admin": address.admin,
                     "http": address.http,
                     "encrypts": address.encrypts,
-                    "version": __version__ if node_id == node.node_id else None,
+                    "version": watch.versions.get(node_id) or None,
                     "protocol": address.protocol,
                     "up": up,
                     "heard_ms": self._heard_ms(node_id),

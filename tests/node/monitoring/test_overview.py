@@ -51,13 +51,13 @@ def test_the_fault_of_a_node_that_falls_silent_is_not_known_to_be_over() -> None
 
 
 def test_addresses_and_versions_are_known_of_nodes_that_are_down_too() -> None:
-    cluster = Watched(1)
+    cluster = Watched(1, 3)
     cluster.world.crash(3)
     cluster.tick(80)
-    own, _, down = overview(cluster)["nodes"]
+    own, old, down = overview(cluster)["nodes"]
     address = cluster.world.nodes[1].table.nodes[3]
     assert (own["version"], own["protocol"]) == (__version__, PROTOCOL)
-    assert not down["up"]
+    assert (old["version"], down["version"], down["up"]) == (None, __version__, False)
     for field in ("client", "client_tls", "peer", "admin", "protocol"):
         assert down[field] == getattr(address, field)
 
