@@ -76,6 +76,8 @@ class Watch:
         """Number of buckets that were to move when the moves under way began."""
         self.moving_s = 0.0
         """Begin of the moves under way."""
+        self._counted_version = node.table.version
+        """The last version of the config table whose moves were counted."""
         self._since_s: dict[tuple[Key, int], float] = {}
         """When each present problem began, by its key and subject."""
         self._worst: dict[Key, Event] = {}
@@ -191,7 +193,12 @@ class Watch:
         elif self.to_move and not left:
             moved = Problem(Level.NOTE, f"{self.to_move} buckets were on the move")
             self.events.appendleft(Event(moved, self.moving_s, now_s))
-        self.to_move = max(self.to_move, left) if left else 0
+        # Moves may have ended in the versions between two seconds.
+        versions = range(self._counted_version + 1, table.version)
+        passed = (it for it in self._node.catalog.recent if it.version in versions)
+        counts = (advice.buckets_to_move(it.moves, it.wanted) for it in passed)
+        self.to_move = max(self.to_move, left, *counts) if left else 0
+        self._counted_version = table.version
 
     def since_s(self, problem: Problem) -> float:
         """Return when a present problem began."""

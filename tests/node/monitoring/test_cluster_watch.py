@@ -113,6 +113,17 @@ def test_moves_are_counted_from_their_begin_to_their_end() -> None:
     assert watch.events[0].problem.what == "8192 buckets were on the move"
 
 
+def test_moves_that_end_between_two_seconds_are_counted() -> None:
+    cluster = Watched(1)
+    watch = cluster.watches.pop(1)
+    cluster.order("JOIN", "2", "1", "2", "3", ticks=50)
+    cluster.order("REBALANCE", ticks=5)
+    cluster.order("PAUSE", ticks=50)
+    watch._follow_moves()
+    table = cluster.world.nodes[1].table
+    assert 0 < buckets_to_move(table.moves, table.wanted) < watch.to_move == 8192
+
+
 def test_a_move_hangs_if_nothing_but_its_reason_changes() -> None:
     cluster = Watched(1)
     node, watch = cluster.world.nodes[1], cluster.watches[1]
