@@ -9,6 +9,7 @@ import pytest
 
 from eraft import limits
 from eraft.cli import admin, credentials
+from eraft.cli.local_cluster.free_ports import choose_base_port
 from eraft.cli.machines import port, record
 from eraft.cli.machines.agreement import Plan
 from eraft.cli.machines.record import Record
@@ -59,7 +60,8 @@ def test_a_machine_without_the_password_leaves_the_opening_to_others(
 
 
 def test_a_machine_joins_by_a_later_one_only_if_the_first_stays_silent(tmp_path: Path) -> None:
-    first, second = (f"127.0.0.1:{free_port()}" for _ in range(2))
+    base = choose_base_port(2)
+    first, second = f"127.0.0.1:{base}", f"127.0.0.1:{base + 1}"
 
     class Listed(Settings):
         def supervisor(self, machine: str) -> str:
