@@ -8,6 +8,9 @@ from eraft.raft import EntryLog
 from eraft.raft.confchange import Change, ChangeKind, ConfChange, decode
 from eraft.types import ConfState, EntryKind
 
+LEAVE = "leave"
+"""The name of the entry that ends a joint configuration."""
+
 
 def entry_of(*commands: Sequence[bytes]) -> bytes:
     """Return the payload of an entry with these commands."""
@@ -51,4 +54,4 @@ def label_of(log: EntryLog, index: int) -> str:
         return text_of(log, index)
     changes = decode(log.payload(index)).changes
     signs = {ChangeKind.ADD_VOTER: "+", ChangeKind.ADD_LEARNER: "-"}
-    return " ".join(f"{signs[it.kind]}{it.replica_id}" for it in changes) or "leave"
+    return " ".join(f"{signs[it.kind]}{it.replica_id}" for it in changes) or LEAVE

@@ -1,11 +1,11 @@
 """Sentences about changes of the voters. `story.Event` explains the patterns."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
-from eraft.learn.entries import label_of
-from eraft.learn.sentences import NODES, copies, writes
+from eraft.learn.entries import LEAVE, label_of
+from eraft.learn.sentences import NODES, copies, quorum, writes
 from eraft.learn.story import names
-from eraft.raft import RaftReplica
+from eraft.raft import RaftReplica, Role
 from eraft.raft.quorum import commit_index
 from eraft.types import ConfState
 
@@ -19,18 +19,39 @@ def wanted(voters: Sequence[int], rest: str) -> str:
     return f"An operator wants {names(voters)} as the voters. {rest}"
 
 
-def changed(conf: ConfState) -> str:
-    """Return what it means that a node has applied a change, and now has this configuration."""
-    if conf.outgoing:
-        return NODES + (
-            "[learns|learn] that the change is committed, and [enters|enter] the joint"
-            f" configuration: each decision needs a majority of {names(conf.outgoing)}, and also"
-            f" one of {names(conf.voters)}."
-        )
-    return NODES + (
-        "[learns|learn] that the change is committed: each decision now needs only a majority of"
-        f" {names(conf.voters)}."
+def committed(raft: RaftReplica, index: int) -> str:
+    """Return how a node knows that a change is committed, by the voters before that change."""
+    change = f"“{label_of(raft.log, index)}”"
+    if raft.role is not Role.LEADER:
+        return NODES + f"[learns|learn] that {change} is committed."
+    if raft.log.term(index) == raft.term:
+        return f"{change} is on {quorum(raft, index)}. Node {{}} commits it."
+    return (
+        f"Entry {raft.commit} of term {raft.term} is on {quorum(raft, raft.commit)}. So node {{}}"
+        f" commits it, and {change} with it."
     )
+
+
+def changed(before: ConfState, conf: ConfState) -> str:
+    """Return what it means that a node has applied a change."""
+    if conf.outgoing:
+        return (
+            "[It enters|They enter] the joint configuration: from now on each decision needs a"
+            f" majority of {names(conf.outgoing)}, and also one of {names(conf.voters)}."
+        )
+    if before.outgoing:
+        return (
+            "That ends the joint configuration: from now on a majority of"
+            f" {names(conf.voters)} is enough."
+        )
+    return f"Only now [does it|do they] count {names(conf.voters)} as the voters."
+
+
+def appended(raft: RaftReplica, indexes: Iterable[int]) -> str:
+    """Return that a leader begins the second step of a change with these entries, if so."""
+    if raft.role is Role.LEADER and any(label_of(raft.log, it) == LEAVE for it in indexes):
+        return f"Node {{}} begins the second step: it adds “{LEAVE}” to its log."
+    return ""
 
 
 def half_agrees(raft: RaftReplica) -> str:

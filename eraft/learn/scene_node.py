@@ -248,7 +248,7 @@ class Node:
 
     def _tell_reasons(self, raft: RaftReplica, ready: Ready) -> None:
         for change in ready.role_changes:
-            self._tell(sentences.role_changed(change))
+            self._tell(sentences.role_changed(change, raft.conf))
         for refusal in ready.refusals:
             self._tell(sentences.refused(raft, refusal))
         for message in ready.persisted_messages:
@@ -267,6 +267,8 @@ class Node:
                 self._tell(sentences.removed(gone, raft.leader_id))
             self.disk.truncate(ready.first_index)
         self.disk.extend(ready.first_index, ready.entries)
+        new = range(ready.first_index, self.disk.last_index + 1)
+        self._tell(member_sentences.appended(raft, new))
 
     def _apply(self, raft: RaftReplica, first: int, last: int) -> None:
         entries = range(first, last + 1)
@@ -274,8 +276,9 @@ class Node:
             self._tell(pattern)
         for index in entries:
             if raft.log.kind(index) == EntryKind.CONF_CHANGE:
+                before, known = raft.conf, member_sentences.committed(raft, index)
                 raft.apply_conf_change(index, raft.log.payload(index))
-                self._tell(member_sentences.changed(raft.conf))
+                self._tell(f"{known} {member_sentences.changed(before, raft.conf)}")
             elif text := text_of(raft.log, index):
                 self.x = text.partition("=")[2]
             self._answer_writes(raft, index)

@@ -9,7 +9,7 @@ from eraft.learn.entries import text_of
 from eraft.learn.snapshot import Snapshot
 from eraft.learn.story import Event, names
 from eraft.raft import Cause, EntryLog, Fetch, RaftReplica, Reason, Refusal, Role, RoleChange
-from eraft.types import Message, MessageKind
+from eraft.types import ConfState, Message, MessageKind
 
 NODES = "[Node|Nodes] {} "
 
@@ -82,7 +82,7 @@ def written_after_all(text: str) -> str:
     return f"Node {{}} can now answer the client that has waited: {text} is written."
 
 
-def role_changed(change: RoleChange) -> str:
+def role_changed(change: RoleChange, conf: ConfState) -> str:
     """Return what a change of role means, nothing if another sentence says it."""
     term, leader_id = change.term, change.leader_id
     if change.role is Role.PRE_CANDIDATE:
@@ -98,9 +98,10 @@ def role_changed(change: RoleChange) -> str:
     if change.role is Role.LEADER:
         return f"Node {{}} has the votes of a majority: it leads term {term}."
     if change.was is Role.LEADER and change.why == Cause.NO_QUORUM:
+        heard = "not heard from both majorities" if conf.outgoing else "heard from no majority"
         return (
-            "Node {} has heard from no majority for a while. It stops leading, because it could"
-            " not commit anything."
+            f"Node {{}} has {heard} for a while. It stops leading, because it could not commit"
+            " anything."
         )
     if change.was is Role.LEADER and change.why == Cause.NO_VOTER:
         return "Node {} is no voter any more, so it stops leading."
@@ -196,12 +197,16 @@ def committed(raft: RaftReplica, indexes: Sequence[int]) -> list[str]:
             f" {names(earlier)} {_is(earlier)} committed too."
         )
     if done := writes(log, [index for index in indexes if log.term(index) == raft.term]):
-        enough = "both majorities" if raft.conf.outgoing else "a majority"
         found.append(
-            f"{names(done)} {_is(done)} on {copies(raft, indexes[-1])}, {enough}. Node {{}}"
+            f"{names(done)} {_is(done)} on {quorum(raft, indexes[-1])}. Node {{}}"
             f" commits and answers the client{'s' if len(done) > 1 else ''}."
         )
     return found
+
+
+def quorum(raft: RaftReplica, index: int) -> str:
+    """Return why a leader can commit an entry: `2 of 3 nodes, a majority`."""
+    return f"{copies(raft, index)}, {'both majorities' if raft.conf.outgoing else 'a majority'}"
 
 
 def copies(raft: RaftReplica, index: int) -> str:

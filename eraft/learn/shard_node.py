@@ -172,7 +172,7 @@ class ShardNode(Node):
         """Tell only who leads. Other lessons have what comes before that."""
         for change in ready.role_changes:
             if Role.LEADER in (change.role, change.was):
-                self._tell(sentences.role_changed(change))
+                self._tell(sentences.role_changed(change, raft.conf))
 
     def _apply(self, raft: RaftReplica, first: int, last: int) -> None:
         for index in range(first, last + 1):

@@ -180,6 +180,25 @@ def test_two_majorities_commit_different_entries_without_joint_consensus():
     assert "cannot take the log of node 2" in told
 
 
+def test_two_majorities_node_2_commits_by_the_old_voters_and_then_counts_the_new():
+    assert (
+        "Entry 3 of term 2 is on 2 of 3 voters, a majority. So node 2 commits it, and “+4 +5” with"
+        " it. Only now does it count 1, 2, 3, 4 and 5 as the voters."
+    ) in text_of("two-majorities")
+
+
+def test_members_the_second_step_is_told():
+    told = text_of("members")
+    assert "Node 2 begins the second step: it adds “leave” to its log." in told
+    assert "both majorities. Node 2 commits it. That ends the joint configuration" in told
+    assert "learn that “leave” is committed. That ends the joint configuration" in told
+
+
+def test_members_a_leader_that_hears_only_one_majority_stops_leading():
+    assert "Node 1 has not heard from both majorities for a while." in text_of("members")
+    assert "Node 1 has heard from no majority for a while." in text_of("split-brain")
+
+
 def test_members_the_same_split_does_no_harm_with_joint_consensus():
     assert not any(disagreements("members", seed) for seed in range(1, 4))
     run, old, new = moments("members"), (1, 2, 3), (1, 2, 3, 4, 5)

@@ -59,15 +59,16 @@ def _split_while_growing(world: World) -> int:
     "Why must two majorities never exist?",
     """
     Nodes 1, 2 and 3 vote. Nodes 4 and 5 are learners: they get the log, but do not count yet. Now
-    all five are to vote. That change is an entry in the log, so nodes learn of it at different
-    moments.
+    all five are to vote. That change, “+4 +5”, is an entry in the log. For this scene one rule of
+    Raft is switched off: each node goes straight from the old voters to the new ones.
 
-    For this scene one rule of Raft is switched off: each node goes straight from the old voters to
-    the new ones.
+    In eraft, as in etcd, a node takes that step when it applies the entry, once it knows that it is
+    committed. In the Raft paper it does so when the entry reaches its log.
 
-    Nodes 2 and 3 are a majority of the old three. Nodes 1, 4 and 5 are a majority of the new five.
-    The two have no node in common, so each decides without knowing of the other. This is figure 10
-    of the Raft paper.
+    When the network splits, nodes 2 and 3 have the entry, but do not know that it is committed. So
+    they still count three voters, and are a majority of these. Nodes 1, 4 and 5 are a majority of
+    the new five. The two have no node in common, so each decides without knowing of the other. This
+    is like figure 10 of the paper.
     """,
     "Go back to before the network splits, and write to node 1. Does anything go wrong without a"
     " failure?",
@@ -91,11 +92,11 @@ def two_majorities(world: World) -> None:
     configuration, in which each decision needs a majority of the old voters and one of the new.
     Once that is committed, a second entry, “leave”, ends it: only the new voters count.
 
-    So nodes that are one step apart always need a node in common. Here the network splits as in the
-    lesson before, but nodes 1, 4 and 5 cannot decide alone.
+    So if two nodes are one step apart, their majorities always have a node in common. Here the
+    network splits as in the lesson before, but nodes 1, 4 and 5 cannot decide alone.
 
-    In eraft, as in etcd, a node takes a step when it applies the entry. In the paper it does so
-    when the entry reaches its log.
+    Nodes 2 and 3 still count the old three, so node 2 wins and commits with only two of five nodes.
+    That is safe: the other side needs a majority of the old three too, and so one of these two.
     """,
     "While x=1 waits, mend the link between nodes 1 and 2. Is that enough for both majorities?",
     size=5,
