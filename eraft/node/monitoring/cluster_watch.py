@@ -38,6 +38,8 @@ class Event(NamedTuple):
     """The problem at its largest extent."""
     since_s: float
     until_s: float
+    cut_short: bool = False
+    """Whether a node that had the problem was silent at its end, so it may have lasted longer."""
 
 
 class CpuMeter:
@@ -222,7 +224,9 @@ class Watch:
             self._worst[problem.key] = event
         for key, event in before.items():
             if key not in self._worst:
-                self.events.appendleft(event._replace(until_s=self._node.turn.now_s))
+                silent = not all(map(self.is_up, event.problem.node_ids))
+                ended = event._replace(until_s=self._node.turn.now_s, cut_short=silent)
+                self.events.appendleft(ended)
 
     def _first_s(self, problem: Problem, subject: int) -> float:
         """Return when a problem began that was not known before."""
@@ -310,8 +314,10 @@ class Watch:
     def _hanging(self, table: ConfigTable) -> list[HangingMove]:
         """Return the moves that have made no progress for long."""
         now_s = self._node.turn.now_s
-        told = {move.epoch: move for report in self.reports.values() for move in report.moves}
         before, self._moves = self._moves, {}
+        # Nobody reports a move while its target elects a leader: the last progress stands.
+        told = {epoch: progress._replace(waits="") for epoch, (progress, _) in before.items()}
+        told |= {move.epoch: move for report in self.reports.values() for move in report.moves}
         found = []
         for move in table.moves:
             if move.epoch not in told:

@@ -126,13 +126,10 @@ class Overview:
         }
 
     def _event(self, event: Event) -> dict[str, Any]:
-        """Return a past problem; it is `cut_short` if a node that had it is silent since."""
-        until_ms = self._wall_ms(event.until_s)
-        silent = [it for it in event.problem.node_ids if not self._watch.is_up(it)]
         return {
             **self._problem(event.problem, event.since_s),
-            "until_ms": until_ms,
-            "cut_short": any(self._heard_ms(it) < until_ms for it in silent),
+            "until_ms": self._wall_ms(event.until_s),
+            "cut_short": event.cut_short,
         }
 
     def _quarantined(self, gid: int, group: Group) -> list[int]:
@@ -149,6 +146,8 @@ class Overview:
         table = node.table
         leads = Counter(leaders.values())
         replicas = Counter(node_id for group in table.groups.values() for node_id in group.node_ids)
+        # Also by problems that are not shown now, because a worse one implies them.
+        troubled = {node_id for problem in watch.found for node_id in problem.node_ids}
         found = []
         for node_id, address in sorted(table.nodes.items()):
             up = watch.is_up(node_id)
@@ -168,6 +167,7 @@ class Overview:
                     "version": watch.versions.get(node_id) or None,
                     "protocol": address.protocol,
                     "up": up,
+                    "troubled": node_id in troubled,
                     "heard_ms": self._heard_ms(node_id),
                     "leads": leads[node_id],
                     "replicas": replicas[node_id],

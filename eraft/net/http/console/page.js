@@ -175,8 +175,7 @@ function upgrade({ nodes, protocol, opened }) {
 }
 
 function nodeName(node, found) {
-  const troubled = found.problems.some((it) => it.nodes.includes(node.id));
-  const state = !node.up ? "down" : troubled ? "troubled" : "up";
+  const state = !node.up ? "down" : node.troubled ? "troubled" : "up";
   const name = `Node ${node.id}`;
   const recent = node.up && node.uptime_s !== null && node.uptime_s < RECENT_S;
   return make("th.node", { scope: "row", role: "rowheader" },
