@@ -27,7 +27,7 @@ def run(monkeypatch: pytest.MonkeyPatch) -> Run:
         monkeypatch.setattr(machine_command, "access", lambda args: cluster)
         monkeypatch.setattr(machine_command, "_begin_anew", begin_anew)
         monkeypatch.setattr(move_progress, "rebalance", lambda *_: cluster.ask("REBALANCE"))
-        operation(Namespace(machine=name, node=None))
+        operation(Namespace(machine=name, node=None, wait_for=None))
 
     return run
 
@@ -68,3 +68,10 @@ def check_spread(cluster: Cluster) -> None:
         used = [cluster.now.nodes[node_id].machine for node_id in group.node_ids]
         assert len({*used}) == min(len(used), len(machines)), f"group {gid} is on {used}"
         assert len(used) >= replica_placement.wanted_replicas(gid, len(machines))
+
+
+def test_balance_waits_for_at_least_so_many_nodes_that_serve() -> None:
+    cluster = Cluster({"m1": 2, "m2": 2, "m3": 1})
+    cluster.down = {5}
+    found = [machine_command._too_few(cluster, wanted) for wanted in (3, 4, 5)]
+    assert found == ["", "", "4 of 5 nodes serve"]
