@@ -128,3 +128,11 @@ def test_the_rest_of_a_pass_is_divided_by_the_files_that_are_left() -> None:
     assert garbage.pieces == [(b"b\0", None)]
     garbage.advance(tables(b"a", b"b", b"c", b"d", b"e", b"f", b"g"))
     assert not garbage.pieces
+
+
+def test_the_blobs_that_are_copied_count_for_the_size_of_a_piece() -> None:
+    tables = [{"end_key": it, "size": 10, "num_deletions": 0} for it in (b"a", b"b", b"c")]
+    garbage = Garbage([], 100)
+    garbage.requested = True
+    garbage.plan(Usage(tables, 300, 0, ROOM), 0.1)
+    assert garbage.pieces == [(None, b"a"), (b"a\0", b"b"), (b"b\0", None)]

@@ -150,3 +150,8 @@ def test_listening_and_advertising_are_apart():
 def test_addresses_with_which_no_node_can_run_are_refused_at_once(flags, error):
     with pytest.raises(ConfigError, match=error):
         settings("--machine=m", "--data-dir=d", *flags.split())
+
+
+def test_an_empty_variable_with_the_line_end_of_windows_is_not_set(monkeypatch):
+    monkeypatch.setenv("ERAFT_NODES", "\r")
+    assert "nodes" not in up_command.read(build_parser().parse_args(["up"]))

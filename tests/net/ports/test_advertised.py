@@ -2,7 +2,10 @@
 
 import pytest
 
+from eraft.errors import ConfigError
 from eraft.net.ports.advertised import unusable
+from eraft.net.ports.listeners import Listeners
+from eraft.node.options import NodeOptions
 
 HERE = ["127.0.0.1:1", "localhost:2", "[::1]:3"]
 THERE = ["10.0.0.1:1", "10.0.0.2:1"]
@@ -30,3 +33,16 @@ def test_loopback_is_good_for_a_cluster_on_one_machine(address):
 
 def test_a_port_is_needed():
     assert unusable("10.0.0.1:0", HERE) == "others must be told a port"
+
+
+def test_only_ports_for_clients_and_browsers_may_be_published_at_loopback():
+    def check(name):
+        ports = {"client": "", "peer": "", "admin": "", name: "0.0.0.0:1"}
+        options = NodeOptions("d", **ports, **{f"advertise_{name}": "127.0.0.1:2"})
+        Listeners(options, THERE).bind(())
+
+    for name in ("client", "client_tls", "http"):
+        check(name)
+    for name in ("peer", "admin"):
+        with pytest.raises(ConfigError, match="only this machine can use it"):
+            check(name)

@@ -1,6 +1,8 @@
 """The file descriptors that a node reserves for itself, however many clients it has."""
 
 import resource
+import subprocess
+import sys
 
 import pytest
 
@@ -24,3 +26,17 @@ def test_clients_leave_files_for_all_segments_of_a_long_log(
     long = NodeOptions("", log_retention_bytes=2000 * usual.segment_size_bytes)
     found = descriptors.client_connections(usual) - descriptors.client_connections(long)
     assert found == 2000 - usual.log_retention_bytes // usual.segment_size_bytes
+
+
+@pytest.mark.slow
+def test_the_limit_is_raised_to_the_hard_one_even_if_a_node_needs_less() -> None:
+    hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    program = f"""
+import resource
+from eraft.net.process import descriptors
+from eraft.node.options import NodeOptions
+resource.setrlimit(resource.RLIMIT_NOFILE, (256, {hard}))
+descriptors.raise_limit(NodeOptions("", connections=1))
+assert resource.getrlimit(resource.RLIMIT_NOFILE) == ({hard}, {hard})
+"""
+    subprocess.run([sys.executable, "-c", program], check=True)

@@ -68,3 +68,12 @@ def test_groups_name_the_replicas_that_take_no_part_on_nodes_that_answer() -> No
     reports[2] = Report(quarantined=(GroupText(1, "its state differs"),))
     reports[3] = Report(damaged=True)
     assert [it["quarantined"] for it in overview(cluster)["groups"]] == [[3], [2, 3]]
+
+
+def test_groups_name_the_nodes_whose_replicas_join_and_leave() -> None:
+    cluster = Watched(1)
+    cluster.world.crash(3)
+    cluster.tick(120)
+    cluster.order("REPLICAS", "1", "ADD", "3", "REMOVE", "3", ticks=0)
+    group = overview(cluster)["groups"][1]
+    assert (group["joining"], group["leaving"]) == ([3], [3])
