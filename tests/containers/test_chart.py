@@ -145,6 +145,7 @@ def test_no_write_is_lost_in_the_life_of_a_release(kubelet: Kubelet) -> None:
     assert "eraft-3" not in machines(kubelet)
     assert all(it.status is None for it in old.values())
     assert "!!" not in pods["eraft-0"].do("eraft", "status")
+    assert "data-eraft-3 is that of an earlier pod" in plane.run(UPGRADE + "replicas=4")[1]
     plane.do("kubectl delete pvc data-eraft-3; " + UPGRADE + "replicas=4")
     plane.do("helm rollback eraft --wait")
     assert "eraft-3" not in machines(kubelet)

@@ -9,6 +9,12 @@
 {{- if lt $wanted (int .spec.replicas) }}
 {{- $removes = "pre-upgrade,pre-rollback" }}
 {{- else if gt $wanted (int .spec.replicas) }}
+{{- range untilStep (int .spec.replicas) $wanted 1 }}
+{{- $claim := printf "data-%s-%d" $name . }}
+{{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $claim }}
+{{- fail (print "the claim " $claim " is that of an earlier pod: delete it. Only if `eraft machine list` still has that machine, bring it back with `kubectl scale`") }}
+{{- end }}
+{{- end }}
 {{- /* Only then: other upgrades leave a drained machine drained. */}}
 {{- $command := list "eraft" "machine" "balance" (print "--wait-for=" (mul $wanted $.Values.nodes)) }}
 {{ include "eraft.hook" (dict "root" $ "name" "balance" "hook" "post-upgrade" "command" $command) }}

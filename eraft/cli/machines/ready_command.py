@@ -15,9 +15,11 @@ from eraft.types import is_unspecified, split_address
 
 TEXT = """
 Asks /ready of each node that `eraft up` runs on this machine, and prints why one is not
-ready. It finds them by the same file and environment variables as `eraft up`.
+ready. It finds them by the same file and environment variables as `eraft up`, and
+does not see that command's flags.
 
-Exit status 0 if all are ready: then the next machine may be restarted. Otherwise 1.
+Exit status 0 if all are ready: then the next machine may be restarted. Otherwise 1, or 2 if
+the settings are wrong.
 """
 EXAMPLES = """
   eraft ready                                  in a container

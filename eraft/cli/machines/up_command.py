@@ -21,7 +21,7 @@ from eraft.errors import ConfigError
 from eraft.metaserver.users import DEFAULT
 from eraft.net.ports.advertised import check_name, unusable
 from eraft.node.options import NodeOptions
-from eraft.types import is_loopback, split_address
+from eraft.types import is_loopback, is_unspecified, split_address
 
 logger = logging.getLogger("eraft.machine")
 
@@ -149,7 +149,7 @@ def run(args: argparse.Namespace) -> int:
     settings = settings_of(values)
     start_logging(str(settings.node_settings.get("log_format", "text")))
     descriptors.raise_limit(NodeOptions("", **settings.node_settings))
-    for remark in remarks(args, values):
+    for remark in (*remarks(args, values), *_listens_elsewhere(settings)):
         logger.warning("%s", remark)
 
     async def supervise() -> int:
@@ -205,12 +205,24 @@ def remarks(args: argparse.Namespace, values: dict[str, Any]) -> Iterator[str]:
         )
 
 
+def _listens_elsewhere(settings: Settings) -> Iterator[str]:
+    """Yield a warning if the machine's address in the list may lead to no port."""
+    own = split_address(settings.machines[settings.machine])[0]
+    if settings.listen not in ("", own) and not is_unspecified(settings.listen):
+        yield (
+            f"--listen {settings.listen}: all nodes, also those of this machine, connect to {own}"
+            " as in `machines`. Unless that leads there, no cluster opens"
+        )
+
+
 def settings_of(values: dict[str, Any]) -> Settings:
     """Return the settings of a machine; a ConfigError names the wrong one."""
     for name in _REQUIRED:
         if not values.get(name):
-            flag, variable = node_settings.flag(name), environment.variable(name)
-            raise ConfigError(f"{flag} is missing (or {variable}, or {name} in the file)")
+            raise ConfigError(
+                f"{node_settings.flag(name)} is missing; `eraft ready` needs it as"
+                f" {environment.variable(name)} or in the file of --config, which `up` takes too"
+            )
     machines = parse_machines(values["machines"])
     machine = _own_name(values.get("machine", ""), machines)
     memory_bytes = values.get("client_memory_bytes", limits.CLIENT_MEMORY_BYTES)
@@ -252,7 +264,7 @@ def _own_name(given: str, machines: dict[str, str]) -> str:
 
 def _listen(text: str) -> str:
     """Return the host of the setting `listen`, which may be an IPv6 address without brackets."""
-    if text.rpartition("]")[2].count(":") == 1:
+    if text.isdigit() or text.rpartition("]")[2].count(":") == 1:
         raise ConfigError(f"--listen {text}: give only a host; the port is that in `machines`")
     return text and address.parse(f"[{text.strip('[]')}]:1", "--listen")[0]
 
@@ -264,6 +276,8 @@ def _advertised(values: dict[str, Any], settings: Settings) -> dict[str, str]:
     for name, kind in (("advertise_client", clients), ("advertise_http", "http")):
         if text := values.get(name):
             flag = node_settings.flag(name)
+            if text.isdigit() or "/" in text:
+                raise ConfigError(f"{flag} {text}: this is not HOST or HOST:PORT")
             found[kind] = with_port(text, split_address(settings.port(kind))[1], flag)
             if why := unusable(found[kind], ()):
                 raise ConfigError(f"{flag} {text}: {why}")

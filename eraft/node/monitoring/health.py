@@ -56,7 +56,9 @@ def worst_clock(node: Node) -> tuple[int, int]:
 def unready_reasons(node: Node) -> list[str]:
     """Return the reasons for which clients should use other nodes for now."""
     found: list[str] = [*faults(node)]
-    if node.node_id not in node.table.nodes:
+    if node.node_id in node.table.removed_nodes:
+        found.append("this node was removed from the cluster: only an empty directory can join")
+    elif node.node_id not in node.table.nodes:
         found.append("this node is not in the config table yet")
     elif not node.table.opened:
         found.append("the cluster is not open yet: see `eraft meta open`")

@@ -143,6 +143,9 @@ def test_listening_and_advertising_are_apart():
         ("--machines=m=0.0.0.0 --insecure", "127.0.0.1 if it is alone, and give --listen 0.0.0.0"),
         ("--machines=m=127.0.0.1 --listen=0.0.0.0", "0.0.0.0 is not loopback, and nothing"),
         ("--machines=m=127.0.0.1 --listen=0.0.0.0:6379", "give only a host"),
+        ("--machines=m=127.0.0.1 --listen=6379", "give only a host"),
+        ("--machines=m=127.0.0.1 --advertise-client=6380", "this is not HOST or HOST:PORT"),
+        ("--machines=m=127.0.0.1 --advertise-http=http://a:80/", "this is not HOST or HOST:PORT"),
         ("--machines=m=127.0.0.1 --advertise-client=0.0.0.0", "others cannot connect to it"),
         ("--machines=m=127.0.0.1 --advertise-http=a:65535", "further nodes need the ports"),
     ],
@@ -155,3 +158,9 @@ def test_addresses_with_which_no_node_can_run_are_refused_at_once(flags, error):
 def test_an_empty_variable_with_the_line_end_of_windows_is_not_set(monkeypatch):
     monkeypatch.setenv("ERAFT_NODES", "\r")
     assert "nodes" not in up_command.read(build_parser().parse_args(["up"]))
+
+
+@pytest.mark.parametrize(("host", "warnings"), [("127.0.0.2", 1), ("127.0.0.1", 0), ("::", 0)])
+def test_listening_where_nobody_connects_is_named(host, warnings):
+    flags = ["--machine=m", "--machines=m=127.0.0.1", "--data-dir=d", "--insecure"]
+    assert len([*up_command._listens_elsewhere(settings(*flags, "--listen", host))]) == warnings

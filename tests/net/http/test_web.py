@@ -6,6 +6,7 @@ import base64
 import re
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from pathlib import Path
 
 import orjson
@@ -14,6 +15,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from eraft import limits
 from eraft.net.server import Server
+from eraft.node.monitoring import health
 from eraft.node.monitoring.cluster_watch import Watch
 from tests.cli.local import WAIT_S
 from tests.cluster.nodes import Node
@@ -253,3 +255,12 @@ async def test_a_page_of_a_stranger_cannot_read_the_node_by_its_own_name(node: N
         assert await status(b"/health", b"balancer.example") == 200
         login = b"Authorization: Basic %b\r\n" % base64.b64encode(b"default:any")
         assert await status(b"/metrics", b"scraped.example", login) == 200
+
+
+async def test_a_removed_node_does_not_say_that_it_is_still_to_join(node: Node) -> None:
+    async with browsing(node) as browser:
+        running = browser.server.node
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(running, "table", replace(running.table, nodes={}, removed_nodes=(1,)))
+            (why,) = health.unready_reasons(running)
+    assert why.startswith("this node was removed from the cluster")
