@@ -12,6 +12,7 @@ import re
 import ssl
 import tempfile
 import threading
+import time
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
@@ -110,10 +111,13 @@ class Pod:
         assert service["spec"]["publishNotReadyAddresses"]
         name = f"{self._spec['hostname']}.{self._spec['subdomain']}.{DOMAIN}"
         self._runtime.resolve(name, container.address)
-        was_ready = None
+        probe, was_ready, ready_until_s = described["readinessProbe"], None, 0.0
+        patience_s = probe["failureThreshold"] * probe["periodSeconds"]
         while self._stays():
             assert container.status is None, container.output()
-            if (is_ready := _is_ready(container, described)) != was_ready:
+            if _is_ready(container, described):
+                ready_until_s = time.monotonic() + patience_s
+            if (is_ready := time.monotonic() < ready_until_s) != was_ready:
                 self._report("Running", was_ready := is_ready)
         if not self._kubelet.ending.is_set():
             assert container.stop() == 0, container.output()

@@ -101,11 +101,19 @@ def machines(kubelet: Kubelet) -> dict[str, dict]:
     return {row["machine"]: row for row in rows}
 
 
+def wait_until_sound(kubelet: Kubelet) -> None:
+    def is_sound() -> bool:
+        done = kubelet.pods["eraft-0"].run("eraft", "status")
+        return done.returncode == 0 and b"!!" not in done.stdout
+
+    wait_until(is_sound, "the cluster has no problem")
+
+
 def test_no_write_is_lost_in_the_life_of_a_release(kubelet: Kubelet) -> None:
     plane, pods = kubelet.plane, kubelet.pods
     plane.do(SECRETS + HELM_INSTALL)
     assert [it["zone"] for it in machines(kubelet).values()] == ["a", "b", "c"]
-    assert "!!" not in pods["eraft-0"].do("eraft", "status")
+    wait_until_sound(kubelet)
     plain = ["redis-cli", "-p", "7379", "--tls", "--cacert", "/etc/eraft/tls/ca.crt", "PING"]
     assert "NOAUTH" in pods["eraft-1"].do(*plain)  # at loopback, as for `kubectl port-forward`
     writer = application(kubelet)
@@ -144,7 +152,7 @@ def test_no_write_is_lost_in_the_life_of_a_release(kubelet: Kubelet) -> None:
     plane.do(UPGRADE + "replicas=3")
     assert "eraft-3" not in machines(kubelet)
     assert all(it.status is None for it in old.values())
-    assert "!!" not in pods["eraft-0"].do("eraft", "status")
+    wait_until_sound(kubelet)
     assert "data-eraft-3 is that of an earlier pod" in plane.run(UPGRADE + "replicas=4")[1]
     plane.do("kubectl delete pvc data-eraft-3; " + UPGRADE + "replicas=4")
     plane.do("helm rollback eraft --wait")
