@@ -16,7 +16,7 @@ from rocksdict import Env
 
 from eraft import limits
 from eraft.errors import StoreStalled
-from eraft.storage import rocks, rocks_options
+from eraft.storage import rocks_options
 from eraft.storage.rocks import RocksStore
 from eraft.storage.rows import DATA, generation_range, prefix
 from eraft.storage.snapshots import delete_generation
@@ -144,7 +144,7 @@ def test_overwrites_take_bounded_space_while_much_is_to_be_compacted(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """That work need not be in the first level, whose limits usually come before this one."""
-    monkeypatch.setattr(rocks, "LEVEL0_STALL", 1 << 20)
+    monkeypatch.setattr(rocks_options, "LEVEL0_STALL", 1 << 20)
     buffer = 64 * limits.KIB
     live = rocks_options.COMPACTION_DEBT // 2 * buffer
     bound = 3 * live + rocks_options.OVERHEAD_BUFFERS * buffer
