@@ -42,6 +42,10 @@ class Disk:
     def unmount(self) -> None:
         if self.mounted:
             run("umount", self.path)
+            # Mount namespaces that were made meanwhile, as for a container, keep the file system
+            # alive. Removing the mount point unmounts it there too.
+            self.path.rmdir()
+            self.path.mkdir()
 
     def cut_power(self) -> None:
         """Let nothing more reach the disk; every write fails from now on.

@@ -62,6 +62,21 @@ def test_a_power_cut_loses_exactly_the_data_that_was_not_synced(disk: Disk) -> N
 
 
 @real
+def test_a_disk_comes_back_though_another_mount_namespace_had_it(disk: Disk) -> None:
+    with subprocess.Popen(
+        ["unshare", "--mount", "sh", "-c", "echo; read line"],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+    ) as other:
+        other.stdout.readline()
+        disk.cut_power()
+        disk.unmount()
+        disk.mount()
+        write(disk.path / "later", b"x", sync=True)
+    assert (disk.path / "later").read_bytes() == b"x"
+
+
+@real
 def test_a_full_disk_has_room_after_the_fault(disk: Disk) -> None:
     disk.fill()
     with pytest.raises(OSError, match="No space left"):
