@@ -68,7 +68,7 @@ def add_flags(parser: argparse.ArgumentParser, *, again: bool = False) -> None:
     """Add the flags. With `again`, a subcommand's flags override the global ones if given."""
     group = parser.add_argument_group("who asks the nodes", TEXT)
     for name, (metavar, text) in _FLAGS.items():
-        default = argparse.SUPPRESS if again else environment.text(name).strip()
+        default = argparse.SUPPRESS if again else environment.text(name)
         flag = "--" + name.replace("_", "-")
         group.add_argument(
             flag,

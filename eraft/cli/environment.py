@@ -25,17 +25,17 @@ def variable(name: str) -> str:
 
 
 def text(name: str) -> str:
-    """Return a setting as it is in the environment, "" if it is not there."""
-    return os.environ.get(variable(name), "")
+    """Return a setting in the environment, "" if it is not there."""
+    return os.environ.get(variable(name), "").strip()  # a file of them may have Windows' line ends
 
 
 def read(kinds: Mapping[str, type]) -> dict[str, Any]:
     """Return the settings whose variables are not empty; ConfigError names a wrong one."""
-    return {name: _typed(name, kind) for name, kind in kinds.items() if text(name).strip()}
+    return {name: _typed(name, kind) for name, kind in kinds.items() if text(name)}
 
 
 def _typed(name: str, kind: type) -> Any:
-    given = text(name).strip()  # a file of variables may have the line ends of Windows
+    given = text(name)
     try:
         return _TRUTHS[given.lower()] if kind is bool else kind(given)
     except (KeyError, ValueError):

@@ -131,7 +131,7 @@ def add_config(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--config",
         type=text_files.path,
-        default=environment.text("config").strip() or None,
+        default=environment.text("config") or None,
         metavar="FILE.toml",
         help="settings; flags and environment variables override it",
     )

@@ -109,7 +109,9 @@ def test_a_misspelt_variable_is_named_and_others_are_not(remarks, monkeypatch):
     assert remarks(".") == ["the variable ERAFT_DATADIR is ignored: did you mean ERAFT_DATA_DIR?"]
 
 
-@pytest.mark.parametrize(("user", "is_set"), [("", True), ("default", True), ("ops", False)])
+@pytest.mark.parametrize(
+    ("user", "is_set"), [("", True), ("default", True), ("default\r", True), ("ops", False)]
+)
 def test_the_password_of_an_operator_does_not_become_that_of_a_new_cluster(
     monkeypatch, user, is_set
 ):
