@@ -20,7 +20,7 @@ def with_directory(options: NodeOptions, identity: Identity) -> NodeOptions:
     """
     if not identity.insecure or options.insecure:
         return options
-    if not options.tls_cert and any(map(_is_exposed, (getattr(options, it) for it in PORTS))):
+    if not options.tls_cert and any(map(is_exposed, (getattr(options, it) for it in PORTS))):
         logger.warning(
             "INSECURE: this directory is from an eraft without passwords and TLS, so other machines"
             " are let in without TLS, and without a password as long as there is none: see Users"
@@ -33,7 +33,7 @@ def check_exposed(options: NodeOptions) -> None:
     """Raise ConfigError for ports that others reach without TLS; with `insecure`, only warn."""
     for name in ("peer", "admin", "http"):
         text = getattr(options, name)
-        if not _is_exposed(text):
+        if not is_exposed(text):
             continue
         if not options.tls_cert:
             why = f"the {name} address {text} is not loopback, and nothing there is encrypted"
@@ -58,5 +58,6 @@ def is_encrypted(options: NodeOptions, name: str) -> bool:
     return name == "client_tls" or (options.tls_only and name != "client")
 
 
-def _is_exposed(address: str) -> bool:
+def is_exposed(address: str) -> bool:
+    """Return whether a port that is bound at an address can be reached by other machines."""
     return bool(address) and not is_loopback(address.rpartition(":")[0].strip("[]"))

@@ -11,7 +11,7 @@ from eraft import limits
 from eraft.errors import ConfigError
 from eraft.net.ports import binding
 from eraft.net.ports.advertised import check_name, format_address, is_certified, reason, unusable
-from eraft.net.ports.exposure import is_encrypted
+from eraft.net.ports.exposure import is_encrypted, is_exposed
 from eraft.node.options import PORTS, NodeOptions
 from eraft.types import is_loopback, is_name, split_address
 
@@ -79,8 +79,8 @@ class Listeners:
     def _is_published(self, name: str) -> bool:
         """Return whether a port may be published at the loopback of a container's host."""
         is_given = bool(getattr(self._options, f"advertise_{name}"))
-        host = getattr(self._options, name).rpartition(":")[0].strip("[]")
-        return name in (*_OF_CLIENTS, "http") and is_given and not is_loopback(host)
+        is_outward = name in (*_OF_CLIENTS, "http")
+        return is_outward and is_given and is_exposed(getattr(self._options, name))
 
     def _bind(self, name: str, address: str) -> list[socket.socket]:
         host, port = _parse(name, address)
