@@ -11,7 +11,6 @@ from __future__ import annotations
 import argparse
 import os
 import sys
-import tempfile
 import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -22,14 +21,14 @@ from statistics import median
 from typing import NamedTuple
 
 from bench import mix_client
+from bench.comparison import exit_code
 from bench.mix_client import Run
 from bench.mixes import GETS, Mix, Setup
-from bench.programs import BUILD, say
-from bench.systems import Eraft, built, stop
+from bench.programs import say
+from bench.systems import Eraft, alone
 from eraft import limits
 from eraft.cli.arguments import CommandFailed, positive
 from eraft.cli.status.status_report import columns
-from eraft.errors import EraftError
 
 VALUE_BYTES = 1000
 ALL_KEYS = Setup(1, 10 * limits.MIN_CACHE_BYTES // VALUE_BYTES, VALUE_BYTES)
@@ -112,23 +111,15 @@ def main(arguments: Sequence[str]) -> int:
     parser.add_argument("--rounds", type=positive, default=3, metavar="N", help="(default 3)")
     parser.add_argument("--checkout", type=Path, metavar="DIR", help="another one, which is built")
     args = parser.parse_args(arguments)
-    BUILD.mkdir(exist_ok=True)
-    try:
-        python = built(args.checkout) if args.checkout else sys.executable
-        cluster = SmallCaches("eraft", "eraft", "cython", python)
-        with tempfile.TemporaryDirectory(prefix="cold-", dir=BUILD) as directory:
-            try:
-                cluster.start(Path(directory))
-                say(f"writing {ALL_KEYS}")
-                mix_client.fill(cluster, ALL_KEYS)
-                cluster.settle()
-                print("\n".join(measure(cluster, args.rounds)))
-            finally:
-                stop(cluster)
-    except EraftError as error:
-        say(f"bench: {error}")
-        return 1
-    return 0
+
+    def work() -> None:
+        with alone(SmallCaches, args.checkout) as cluster:
+            say(f"writing {ALL_KEYS}")
+            mix_client.fill(cluster, ALL_KEYS)
+            cluster.settle()
+            print("\n".join(measure(cluster, args.rounds)))
+
+    return exit_code(work)
 
 
 if __name__ == "__main__":

@@ -10,7 +10,6 @@ from __future__ import annotations
 import argparse
 import os
 import sys
-import tempfile
 import time
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -19,14 +18,13 @@ from pathlib import Path
 
 from bench import mix_client
 from bench.clients import output
+from bench.comparison import exit_code
 from bench.mix_client import Run
 from bench.mixes import FEW_KEYS, SETS, Mix, Setup, ratio
-from bench.programs import BUILD, say
-from bench.systems import Eraft, built, stop
+from bench.systems import Eraft, alone
 from eraft import limits
 from eraft.cli.arguments import positive
 from eraft.cli.status.status_report import columns
-from eraft.errors import EraftError
 
 KEPT = Mix("kept", "", SETS, Setup(1, 60_000, 1000), prefix="kept:")
 DELETED = replace(KEPT, setup=replace(KEPT.setup, keys=540_000), prefix="deleted:")
@@ -90,20 +88,12 @@ def main(arguments: Sequence[str]) -> int:
     parser.add_argument("--seconds", type=positive, default=120, help="of each run (default 120)")
     parser.add_argument("--checkout", type=Path, metavar="DIR", help="another one, which is built")
     args = parser.parse_args(arguments)
-    BUILD.mkdir(exist_ok=True)
-    try:
-        python = built(args.checkout) if args.checkout else sys.executable
-        node = OneNode("eraft", "eraft", "cython", python)
-        with tempfile.TemporaryDirectory(prefix="garbage-", dir=BUILD) as directory:
-            try:
-                node.start(Path(directory))
-                print("\n".join(measure(node, args.seconds)))
-            finally:
-                stop(node)
-    except EraftError as error:
-        say(f"bench: {error}")
-        return 1
-    return 0
+
+    def work() -> None:
+        with alone(OneNode, args.checkout) as node:
+            print("\n".join(measure(node, args.seconds)))
+
+    return exit_code(work)
 
 
 if __name__ == "__main__":

@@ -6,15 +6,17 @@ import os
 import socket
 import subprocess
 import sys
+import tempfile
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, NamedTuple, Protocol, TypeVar
 
 from bench import certificates
 from bench.clients import HOST, Client, RedisBenchmark, SetAndWait
-from bench.programs import compiled, program, say
+from bench.programs import BUILD, compiled, program, say
 from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed
 from eraft.cli.benchmark.bench_command import cpu_s
@@ -24,6 +26,7 @@ from eraft.cli.status import status_report
 from eraft.errors import ConfigError, EraftError
 
 T = TypeVar("T")
+E = TypeVar("E", bound="Eraft")
 
 POLL_S = 0.02
 START_S = 60.0
@@ -411,6 +414,19 @@ def stop(system: System) -> None:
         system.stop()
     except EraftError as error:
         say(f"bench: {system.title}: {error}")
+
+
+@contextmanager
+def alone(kind: type[E], checkout: Path | None) -> Iterator[E]:
+    """Run a compiled eraft, of this checkout or of another one, in a temporary directory."""
+    cluster = kind("eraft", "eraft", "cython", built(checkout) if checkout else sys.executable)
+    BUILD.mkdir(exist_ok=True)
+    with tempfile.TemporaryDirectory(prefix="eraft-", dir=BUILD) as directory:
+        try:
+            cluster.start(Path(directory))
+            yield cluster
+        finally:
+            stop(cluster)
 
 
 def fsync_us(directory: Path, samples: int = 200) -> float:
