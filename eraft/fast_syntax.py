@@ -25,6 +25,12 @@ class ReplyShape(IntEnum):
     """One reply for all keys of a command: their values."""
     COUNT = 11
     """One reply for all keys of a command: how many exist. So EXISTS answers several keys."""
+    CALL = 12
+    """The reply of the command's own handler or function. In place of the command's row key there
+    is that key up to its bucket, and from `CALL_OFFSET` on the command as the log would have it."""
+
+
+CALL_OFFSET: Final = 7
 
 
 class FastOption(NamedTuple):

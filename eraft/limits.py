@@ -65,6 +65,21 @@ CONFIG_PATTERNS_BYTES = 4 * KIB  # of all patterns in one CONFIG GET
 PATTERN_SIZE_BYTES = 1 * KIB
 CLIENT_NAME_BYTES = 256  # of each of a connection's three names, which are not counted as memory
 
+# Collections. Logs depend on the first eight: never change them
+PAGE_BYTES = 2 * KIB  # of a tree: a larger page is split
+ITEM_BYTES = 600  # of an item in a page: the value of a larger one gets a row of its own
+ITEM_NAME_BYTES = 512  # a longer name is cut off, and ends with its SHA-256
+REMOVED_AT_ONCE = 256  # adjacent elements; the pages of more become garbage
+SWEEP_ROWS = 256  # that one `_SWEEP` deletes: takes 2 ms
+ELEMENTS_REPLY_BYTES = 32 * MIB  # of the elements in the reply to one command
+GATHERED_BYTES = 1024 * MIB  # of the elements that one command combines, sorts or copies in memory
+TRIM_SLACK = 100  # entries too many, from which a stream is trimmed with `~`
+SWEEPS = 4  # in a tick, or as many as keep up with the pages that are written
+SMALL_COLLECTION = 128  # elements, which one call of HSCAN or ZSCAN returns, as in Redis
+SMALL_INTEGER_SET = 512  # the same for a set of integers, which are returned in order
+LONG_READS = 4  # at a time in a group; each has a thread and a snapshot of the store
+SORTED_AT_ONCE = 4 * 1024  # elements: takes 3 ms
+
 # Scripts
 SCRIPT_INSTRUCTIONS = 50_000_000  # on most machines, the time ends first
 SCRIPT_TIME_S = 0.08  # of CPU time; the last step may take some milliseconds more
@@ -352,6 +367,9 @@ CHEAP_WRITE_BYTES = 128 * KIB  # max cost of a write that shares an entry with m
 EXPENSIVE_WRITE_BYTES = 8 * MIB  # of expensive writes in one entry, or a single one that costs more
 COPIES_PER_BYTE = 8  # a replica's work for each byte of an entry, in copied bytes
 COMMAND_WORK_BYTES = 1 * KIB  # of a command that is executed, without its values
+ELEMENT_WORK_BYTES = 4 * KIB  # of an element that the interpreter reads or changes
+TREE_WORK_BYTES = 256 * KIB  # after which a tree gives its command a chance to pause
+STORE_READ_WORK_BYTES = 16 * KIB  # of a read that bypasses the row cache, without its row
 DIGIT_WORK_BYTES = 32  # of a digit that INCRBYFLOAT adds: 1e4900 has 4901
 DUMP_WORK_PER_BYTE = 4  # of the payload of DUMP or RESTORE, for its checksum
 APPLY_WORK_BYTES = 8 * MIB  # of the entries that are applied in a turn

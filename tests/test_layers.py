@@ -91,6 +91,7 @@ ALLOWED = {
         ("_pure.log.wal_writer", "socket"),
     ),
     ("_pure.client.sockets", "select"),
+    ("shardkv.fiber", "threading"),  # never at the same time as the event loop
     ("_pure.lua.lua_guard", "time"),
 }
 

@@ -1,6 +1,7 @@
 -- Conversion of values between Lua and Python: a flat list of pairs (tag, value), in which the
 -- items of a container follow it. values.py has the same tags.
 local SCALAR, NULL, LIST, MAP, STATUS, ERROR, DOUBLE, VERBATIM, BIG_NUMBER = 1, 2, 3, 4, 5, 6, 7, 8, 9
+local SET = 10
 local stop, DEPTH = ... -- of a reply
 
 local type, rawget, next, error = type, rawget, next, error
@@ -136,9 +137,13 @@ function decode(flat, at, protocol)
   for _ = 1, value do
     local name
     name, at = decode(flat, at, protocol)
-    items[name], at = decode(flat, at, protocol)
+    if tag == SET then
+      items[name] = true
+    else
+      items[name], at = decode(flat, at, protocol)
+    end
   end
-  return { map = items }, at
+  return tag == SET and { set = items } or { map = items }, at
 end
 
 return encode, decode

@@ -14,7 +14,7 @@ from eraft.scripting.script import Stopped
 
 __all__ = ["flatten", "integer", "unflatten"]
 
-SCALAR, NULL, LIST, MAP, STATUS, ERROR, DOUBLE, VERBATIM, BIG_NUMBER = range(1, 10)
+SCALAR, NULL, LIST, MAP, STATUS, ERROR, DOUBLE, VERBATIM, BIG_NUMBER, SET = range(1, 11)
 
 _INT64_MIN: Final = -(1 << 63)
 
@@ -27,7 +27,7 @@ def flatten(reply: resp.Reply, protocol: int, flat: list[Any]) -> None:
     """
     if type(reply) is bytes or type(reply) is int:
         flat += (SCALAR, reply)
-    elif reply is None:
+    elif reply is None or reply is resp.NO_ARRAY:
         flat += (NULL, False)
     elif isinstance(reply, resp.Simple):
         flat += (STATUS, bytes(reply))
@@ -37,18 +37,20 @@ def flatten(reply: resp.Reply, protocol: int, flat: list[Any]) -> None:
         len(flat) + 2 * len(reply) > 2 * limits.SCRIPT_REPLY_ITEMS
     ):
         raise Stopped(f"the reply of a command has more than {limits.SCRIPT_REPLY_ITEMS} items")
+    elif isinstance(reply, dict) or type(reply) is (
+        resp.NamedPairs if protocol == 3 else resp.Pairs
+    ):
+        flat += (MAP, len(reply)) if protocol == 3 else (LIST, 2 * len(reply))
+        for name, value in reply.items() if isinstance(reply, dict) else reply:
+            flatten(name, protocol, flat)
+            flatten(value, protocol, flat)
     elif isinstance(reply, (list, tuple)):
-        flat += (LIST, len(reply))
+        flat += (SET if protocol == 3 and type(reply) is resp.Set else LIST, len(reply))
         for item in reply:
             if type(item) is bytes:  # as most are
                 flat += (SCALAR, item)
             else:
                 flatten(item, protocol, flat)
-    elif isinstance(reply, dict):
-        flat += (MAP, len(reply)) if protocol == 3 else (LIST, 2 * len(reply))
-        for name, value in reply.items():
-            flatten(name, protocol, flat)
-            flatten(value, protocol, flat)
     elif isinstance(reply, bool):
         flat += (SCALAR, reply if protocol == 3 else int(reply))
     elif isinstance(reply, float):

@@ -5,7 +5,7 @@ from typing import NamedTuple
 from eraft.shardkv import idempotency
 from eraft.shardkv.ownership import Run
 from eraft.shardkv.shard_state_machine import ShardStateMachine
-from eraft.shardkv.types import row_commands
+from eraft.shardkv.types import pages, row_commands
 from eraft.shardkv.types.value_types import Command
 from eraft.storage import rows as layout
 
@@ -54,7 +54,7 @@ def read(
         copied: Whether the other group had all rows once; then only changed ones are read.
         upto: The other group has all changes up to this index, according to its applied log.
         cursor: Where the page begins: the last row before it, of a DATA row its key from the bucket
-            on. These come first, and then the tokens.
+            on. These come first, and then the other kinds.
         limit_bytes: The size at which a page ends.
         limit_rows: The number of rows at which a page ends.
     """
@@ -115,4 +115,6 @@ def _command(kind: int, name: bytes, row: bytes | None, clock_ms: int) -> Comman
     """Return the command that copies a row, None if the other group does not need it."""
     if kind == layout.DATA:
         return row_commands.for_group(name[_NAME:], row)
+    if kind in pages.KINDS:
+        return pages.copy_command(kind, name, row)
     return idempotency.copy(name, row, clock_ms)

@@ -19,6 +19,7 @@ from eraft.shardkv import bucket_recovery
 from eraft.shardkv.errors import parse_int
 from eraft.shardkv.idempotency import Tokens
 from eraft.shardkv.ownership import MARKED, Ownership, Run, State
+from eraft.shardkv.types import pages
 from eraft.shardkv.types.keyspace import Data, Reply
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows
@@ -138,6 +139,7 @@ class Moves:
         self._rows = rows
         self._ownership = ownership
         self._tokens = tokens
+        self._clock_ms = 0
         self.imports = {
             run.epoch: decode_import(rows.meta(IMPORT_NAME + b"%d" % run.epoch))
             for run in ownership.runs
@@ -145,8 +147,9 @@ class Moves:
         }
         """Progress of each import, by the epoch of its move."""
 
-    def execute(self, args: list[bytes]) -> bytes:
-        """Execute a command of `COMMANDS`."""
+    def execute(self, args: list[bytes], clock_ms: int) -> bytes:
+        """Execute a command of `COMMANDS`, at this time of the log's clock."""
+        self._clock_ms = clock_ms
         handler, count = COMMANDS[args[0]]
         numbers = _parse(args[1:])
         if numbers is None or (count is not None and len(numbers) != count):
@@ -161,14 +164,15 @@ class Moves:
         """Remember for the other groups that the keys of exported buckets were deleted."""
         for run in self._ownership.runs:
             if run.state == State.EXPORTING:
-                self._delete(layout.DIRTY, run)
+                self._delete_marks(run)
                 self._rows.set_meta(EXPORT_NAME + b"%d" % run.epoch, b"%d" % index)
 
     def chunk(self, args: list[bytes], size_bytes: int) -> Run | resp.ReplyError:
         """`_CHUNK epoch number cursor until pass_start index flushed last frozen rows`.
 
-        The other commands of the entry are the rows: SET, `_PUT`, `_DROP`, ERAFT.RESTORE, `_TOKEN`.
-        The last entry of a move ends with `_ACTIVATE`. Return the buckets to which the rows belong.
+        The other commands of the entry are the rows: SET, `_PUT`, `_DROP`, ERAFT.RESTORE, `_ROW`,
+        `_TOKEN`. The last entry of a move ends with `_ACTIVATE`. Return the buckets to which the
+        rows belong.
         """
         numbers = _parse([*args[1:3], *args[5:]])
         if numbers is None or len(numbers) != 8:
@@ -184,7 +188,7 @@ class Moves:
         if following is None:
             return _NOT_NEXT
         if flushed > record.flushed:
-            self._delete(layout.DATA, run)
+            self._delete_keys(run)
         self._record(epoch, following)
         return run
 
@@ -304,6 +308,8 @@ class Moves:
                     self._forget_export(run)
                 if recovered.state == State.GONE and run.state not in (State.NONE, State.GONE):
                     self._delete_all(run)
+                elif run.state == State.IMPORTING:
+                    pages.abandon(self._rows, run.start, run.end, self._clock_ms)
         self._ownership.replace(found)
         return resp.OK
 
@@ -329,8 +335,17 @@ class Moves:
 
     def _delete_all(self, run: Run) -> None:
         """Delete what this group has of buckets that another one serves."""
-        self._delete(layout.DATA, run)
+        self._delete_keys(run)
         self._tokens.drop(run)
+
+    def _delete_keys(self, run: Run) -> None:
+        self._delete(layout.DATA, run)
+        pages.drop(self._rows, run.start, run.end)
+
+    def _delete_marks(self, run: Run) -> None:
+        """Delete the dirty marks of what `_delete_keys` deletes."""
+        self._delete(layout.DIRTY, run)
+        pages.drop(self._rows, run.start, run.end, marks=True)
 
     def _delete(self, kind: int, run: Run) -> None:
         rows = self._rows
@@ -345,7 +360,7 @@ class Moves:
         self._rows.delete_meta(IMPORT_NAME + b"%d" % epoch)
 
     def _forget_export(self, run: Run) -> None:
-        self._delete(layout.DIRTY, run)
+        self._delete_marks(run)
         self._tokens.drop_marks(run)
         self._rows.delete_meta(EXPORT_NAME + b"%d" % run.epoch)
 

@@ -15,15 +15,29 @@ from eraft.shardkv.command_table.validation import keys_of, keys_with_use
 from eraft.shardkv.transactions import KEYLESS, parts
 
 SizeOf: TypeAlias = Callable[[bytes], int]
-"""Returns the size of a key's value; it is called only if that matters."""
+"""Returns the size of a key's value, or the most that an element of it can have. It is called only
+if that matters."""
+CountOf: TypeAlias = Callable[[bytes], int]
+"""Returns the number of a key's elements."""
 
 
-def estimate(args: list[bytes], size_of: SizeOf) -> int:
-    """Return what an admitted write costs each replica, in bytes."""
+def _one(_key: bytes) -> int:
+    return 1
+
+
+def estimate(args: list[bytes], size_of: SizeOf, count_of: CountOf = _one) -> int:
+    """Return what an admitted write costs each replica, in bytes.
+
+    Work on many elements is spread over turns. So of them only the size in the reply counts.
+    """
     if args[0] in INTERNAL:
-        return max(_play(args, size_of)[0], sum(map(len, args)))
+        return max(_play(args, size_of, count_of)[0], sum(map(len, args)))
     spec = ALL_COMMANDS[args[0]]
     own_bytes = sum(map(len, args))
+    if spec.elements is not None:
+        count, keys = spec.elements(args), keys_of(spec, args)
+        elements_bytes = sum(min(count, max(count_of(key), 1)) * size_of(key) for key in keys)
+        return own_bytes + min(elements_bytes, limits.ELEMENTS_REPLY_BYTES)
     if spec.kind is Kind.READ:  # its reply may have the values
         keys = [key for key, use in keys_with_use(spec, args) if "access" in use]
         own_bytes += sum(map(size_of, keys))
@@ -52,26 +66,33 @@ def sizes_of_all(args: list[bytes], size_of: SizeOf) -> Iterable[tuple[bytes, in
     return sizes_after(args, size_of)
 
 
-def _play(args: list[bytes], size_of: SizeOf) -> tuple[int, dict[bytes, int]]:
+def _play(
+    args: list[bytes], size_of: SizeOf, count_of: CountOf = _one
+) -> tuple[int, dict[bytes, int]]:
     """Return what a transaction costs, and the largest sizes of its values afterwards.
 
-    Its commands copy what those before them have made.
+    Its commands copy what those before them have made. Of elements only an upper bound is known. So
+    they can make it expensive, and a write set then shows what they take, but never have it
+    refused.
     """
     sizes: dict[bytes, int] = {}
 
     def size_now(key: bytes) -> int:
         return sizes[key] if key in sizes else size_of(key)
 
-    work_bytes = 0
+    work_bytes = elements_bytes = 0
     for part in parts(args):
         if part[0] in KEYLESS:
             continue
-        work_bytes += estimate(part, size_now)
+        if not ALL_COMMANDS[part[0]].on_collections:
+            work_bytes += estimate(part, size_now)
+        else:
+            elements_bytes += estimate(part, size_now, count_of)
         if work_bytes > limits.TRANSACTION_WORK_BYTES:
             break
         if ALL_COMMANDS[part[0]].kind is Kind.WRITE:
             sizes.update(sizes_after(part, size_now))
-    return work_bytes, sizes
+    return max(work_bytes, min(elements_bytes, limits.EXPENSIVE_WRITE_BYTES)), sizes
 
 
 def sizes_after(args: list[bytes], size_of: SizeOf) -> Iterator[tuple[bytes, int]]:

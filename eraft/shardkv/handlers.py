@@ -4,9 +4,10 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final, TypeAlias
 
+from eraft._impl import resp, tree
 from eraft.shardkv import commands
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, CommandSpec, Kind
-from eraft.shardkv.errors import CommandError
+from eraft.shardkv.errors import CommandError, error
 from eraft.shardkv.types.keyspace import Data, Reply, View
 
 __all__ = ["READS", "WRITES", "commands"]
@@ -15,14 +16,24 @@ Write: TypeAlias = Callable[[Data, list[bytes], bytes], Reply]
 """Takes the keys, the arguments and the row key of the command's first key."""
 Read: TypeAlias = Callable[[View, list[bytes]], Reply]
 
+_DAMAGED: Final = error(
+    b"a key has lost elements, as its group was recovered while the key was moving: delete it"
+)
+
 
 def _execute(spec: CommandSpec, view: View, args: list[bytes], *_: Any) -> Reply:
+    succeeded = False
     try:
         values, options = spec.syntax.read(args, view.prefix)
         reply: Reply = spec.function(view, *values, **options)
+        succeeded = type(reply) is not resp.ReplyError
         return reply
-    except CommandError as error:
-        return error.reply
+    except CommandError as refusal:
+        return refusal.reply
+    except tree.DamagedTree:
+        return _DAMAGED
+    finally:
+        view.end_command(succeeded)
 
 
 def _of_kind(kind: Kind) -> dict[bytes, Callable[..., Reply]]:

@@ -1,7 +1,7 @@
 """Replies as rows keep them: in RESP3, but for one null.
 
 RESP3 writes NO_ARRAY as any other null, so that is kept as in RESP2. Then clients of both protocols
-get a cached reply in the same form as the first one.
+get a cached reply in the same form as the first one. For that reason pairs have marks of their own.
 """
 
 from collections.abc import Callable, Mapping
@@ -20,6 +20,14 @@ _LINES: Final[Mapping[bytes, Callable[[bytes], resp.Reply]]] = {
     b"_": {b"": None}.__getitem__,
 }
 """By their first byte: the replies that are a single line."""
+_LISTS: Final[Mapping[bytes, type[list[resp.Reply]]]] = {
+    b"*": list,
+    b"~": resp.Set,
+    b"&": resp.Pairs,
+    b"@": resp.NamedPairs,
+}
+"""By their first byte: the kinds of lists."""
+_MARKS: Final[Mapping[type, bytes]] = {kind: mark for mark, kind in _LISTS.items()}
 
 
 def encode(reply: resp.Reply) -> bytes:
@@ -27,7 +35,8 @@ def encode(reply: resp.Reply) -> bytes:
     if reply is resp.NO_ARRAY:
         return _NO_ARRAY
     if isinstance(reply, (list, tuple)):
-        return b"*%d\r\n%b" % (len(reply), b"".join(map(encode, reply)))
+        mark = _MARKS.get(type(reply), b"*")
+        return b"%b%d\r\n%b" % (mark, len(reply), b"".join(map(encode, reply)))
     if isinstance(reply, dict):
         items = [encode(item) for pair in reply.items() for item in pair]
         return b"%%%d\r\n%b" % (len(reply), b"".join(items))
@@ -60,12 +69,14 @@ def _read(kept: bytes, start: int) -> tuple[resp.Reply, int]:
             raise ValueError(f"no text of {count} bytes is at byte {pos}")
         text = kept[pos:end]
         return (text if mark == b"$" else resp.Verbatim(text.removeprefix(b"txt:"))), end + 2
-    if mark != b"*" and mark != b"%":
+    if mark not in _LISTS and mark != b"%":
         raise ValueError(f"no reply begins with {mark!r}")
     items = []
-    for _ in range(count if mark == b"*" else 2 * count):
+    for _ in range(count if mark in _LISTS else 2 * count):
         item, pos = _read(kept, pos)
         items.append(item)
-    if mark == b"*":
-        return items, pos
+    if mark in (b"&", b"@"):
+        items = [(first, second) for first, second in items]
+    if mark in _LISTS:
+        return _LISTS[mark](items), pos
     return dict(zip(items[::2], items[1::2], strict=True)), pos

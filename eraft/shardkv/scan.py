@@ -13,13 +13,11 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 from eraft import limits
 from eraft._impl import row_codec as codec
+from eraft.shardkv.command_table.arguments import scan_count, scan_cursor, scan_pattern
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, CommandGroup
 from eraft.shardkv.errors import (
     REPLY_TOO_LARGE,
-    SYNTAX_ERROR,
-    CommandError,
     error,
-    to_int,
 )
 from eraft.shardkv.glob_patterns import Pattern
 from eraft.shardkv.shard_state_machine import ShardStateMachine
@@ -41,43 +39,12 @@ ROWS_PER_SLICE = 64
 SCAN_PAUSES = 50
 """After so many pauses of the store, SCAN answers with fewer keys than its COUNT."""
 _ALL_SHARDS = "request_policy:all_shards"
-_CURSOR_CHARS = 20
 _ROW_BYTES = 1 * limits.KIB
 """A row of n times this size counts as n rows."""
 
 
-def _pattern(text: bytes) -> bytes:
-    if len(text) > limits.PATTERN_SIZE_BYTES:
-        size_bytes = limits.PATTERN_SIZE_BYTES
-        raise CommandError(error(b"pattern exceeds maximum allowed size (%d)" % size_bytes))
-    return text
-
-
-def _count(text: bytes) -> int:
-    """Read COUNT; above the limit it becomes the limit."""
-    number = to_int(text)
-    if number < 1:
-        raise CommandError(SYNTAX_ERROR)
-    return min(number, limits.SCAN_COUNT)
-
-
-def _cursor(text: bytes) -> int:
-    """Read a cursor as C's strtoul does: signs, leading zeros and an empty text are valid.
-
-    A NUL ends the text.
-    """
-    text = text.split(b"\0", 1)[0]
-    digits = text[1:] if text[:1] in (b"+", b"-") else text
-    if not text:
-        return 0
-    valid = digits.isdigit() and len(digits.lstrip(b"0")) <= _CURSOR_CHARS
-    if not valid or int(digits) >= 2**64:
-        raise CommandError(error(b"invalid cursor"))
-    return -int(digits) % 2**64 if text[:1] == b"-" else int(digits)
-
-
 generic = CommandGroup(
-    "generic", "keyspace", {"pattern": _pattern, "count": _count, "cursor": _cursor}
+    "generic", "keyspace", {"pattern": scan_pattern, "count": scan_count, "cursor": scan_cursor}
 )
 server = CommandGroup("server")
 cluster = CommandGroup("cluster")
@@ -124,6 +91,8 @@ def _load(shards: Sequence[ShardStateMachine]) -> Generator[None, None, None]:
         while shard.rows.key_index.cursor is not None:
             shard.rows.load_keys(limits.KEYS_LOADED)
             yield
+    while any(shard.rows.torn for shard in shards):
+        yield
 
 
 def sizes(shards: Sequence[ShardStateMachine]) -> Generator[None, None, list[int]]:
@@ -178,6 +147,8 @@ class Space:
         self, shard: ShardStateMachine, start: int, end: int, verify: bool
     ) -> Iterator[Item | None]:
         rows = shard.rows
+        while rows.torn:
+            yield None
         prefix = rows.data_prefix
         scan = rows.sliced_scan(
             prefix + start.to_bytes(_POS_BYTES, "big"),

@@ -14,6 +14,7 @@ from eraft.shardkv.permissions import Denied
 from eraft.shardkv.transactions import KEYLESS
 from eraft.shardkv.watching import changed
 from eraft.shardkv.write_set import WriteSet
+from eraft.types import PROTOCOL
 
 Judge: TypeAlias = "Callable[[CommandSpec, list[bytes]], Denied | None]"
 """Returns why the user who runs the script may not call a command, None if that is allowed."""
@@ -65,6 +66,8 @@ class ScriptCalls(fast_calls.CallsBase):
         """The work of the commands that were left to their declared functions."""
         self._data = data
         self._authorize = judge
+        self.protocol = PROTOCOL
+        """The version that the cluster uses: newer commands are unknown."""
         self.reads_only = False
         self.fast_path_commands = None
         self.refusals: list[bytes] = []
@@ -102,7 +105,7 @@ class ScriptCalls(fast_calls.CallsBase):
     def allows(self, args: list[bytes]) -> bool | None:
         """Return whether the user may call a command, None if not even Redis has it."""
         try:
-            spec = validation.lookup(args)
+            spec = validation.lookup(args, self.protocol)
         except CommandError as refusal:
             if not refusal.command:
                 return False if _is_of_redis(_name(args)) else None
@@ -132,7 +135,7 @@ class ScriptCalls(fast_calls.CallsBase):
     def _find(self, args: list[bytes]) -> CommandSpec:
         """Return the declaration of a command that this script may call."""
         try:
-            spec = validation.lookup(args)
+            spec = validation.lookup(args, self.protocol)
         except CommandError as refusal:
             if refusal.command:
                 raise CommandError(_ARITY) from None

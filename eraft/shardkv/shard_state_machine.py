@@ -1,9 +1,11 @@
 """The state machine of a data group: buckets and their keys."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Generator
 from dataclasses import dataclass
+from functools import partial
 from math import inf
-from typing import Any
+from types import GeneratorType
+from typing import Any, TypeAlias
 
 from eraft import limits
 from eraft._impl import apply, hashing, pending_replies, resp
@@ -14,17 +16,36 @@ from eraft.shardkv.bucket_transfer import Import, Moves
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, spec_of
 from eraft.shardkv.command_table.validation import keys_of
 from eraft.shardkv.errors import REPLY_TOO_LARGE, parse_int
+from eraft.shardkv.fiber import GiveWay, in_slices
 from eraft.shardkv.handlers import READS, WRITES
 from eraft.shardkv.ownership import Ownership, Run, State
 from eraft.shardkv.sweeping import Sweeper
-from eraft.shardkv.types import value_types
-from eraft.shardkv.types.keyspace import ClockBehind, Data, ReadView, Reply, TurnOver
+from eraft.shardkv.types import pages, value_types
+from eraft.shardkv.types.keyspace import (
+    ClockBehind,
+    Data,
+    EntryUnfinished,
+    ReadView,
+    Reply,
+    TurnOver,
+)
 from eraft.shardkv.watching import Watched, changed
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.types import BUCKETS
 
-__all__ = ["ClockBehind", "NotOwned", "ShardStateMachine", "State", "TurnOver", "check_row"]
+__all__ = [
+    "ClockBehind",
+    "EntryUnfinished",
+    "NotOwned",
+    "ShardStateMachine",
+    "State",
+    "TurnOver",
+    "check_row",
+]
+
+Steps: TypeAlias = Generator[None, None, Any]
+"""A command that may take several turns: it yields between them, and returns its reply."""
 
 _BUCKET_HIGH = layout.PREFIX_BYTES
 _BUCKET_LOW = layout.PREFIX_BYTES + 1
@@ -83,6 +104,8 @@ class _Entry:
     """How much of a transaction compiled code has executed; the rest follows at once."""
     begun_replies: list[Any] | None = None
     """The replies to that part."""
+    steps: Steps | None = None
+    """The command before `offset`, while it is not done."""
 
 
 def check_row(key: bytes, row: bytes) -> None:
@@ -102,6 +125,8 @@ def check_row(key: bytes, row: bytes) -> None:
     elif kind in layout.TOKENS:
         good = bucket < BUCKETS
         idempotency.check(key[1:], row)
+    elif kind in pages.KINDS:
+        pages.check_row(kind, key[1:], row)
     elif kind in layout.DIRTY_MARKS.values():
         good = len(key) > 3 and bucket < BUCKETS and len(row) == _MARK_BYTES
     elif kind == layout.EXPIRY:
@@ -133,6 +158,8 @@ class ShardStateMachine:
         self._data = Data(rows)
         self.tokens = idempotency.Tokens(rows)
         """Requests that take effect once."""
+        self.garbage = pages.Garbage(rows, self.ownership.served)
+        """The pages of deleted collections."""
         self._moves = Moves(rows, self.ownership, self.tokens)
         self._entry = _Entry(0, b"", self.ownership.served)
         self._answers = False
@@ -144,6 +171,8 @@ class ShardStateMachine:
             idempotency.COPY: self._copy_token,
             idempotency.FORGET: self._forget,
             b"_EXPIRE": self._expire,
+            pages.SWEEP: self.garbage.sweep,
+            pages.COPY: self._copy_page,
             b"_OWN": self._own,
             b"_TICK": self._tick,
             b"_CHUNK": self._chunk,
@@ -201,6 +230,7 @@ class ShardStateMachine:
             self.rows.partial = True
             if entry.begun_bytes:
                 self._execute_next(replies)
+                self.rows.torn = entry.steps is not None
         return index, size_bytes, self.clock_ms
 
     def begin(self, index: int, payload: bytes) -> None:
@@ -214,12 +244,22 @@ class ShardStateMachine:
         """Execute commands of the entry that has begun; return whether all are done.
 
         This returns after `work_bytes` of work or a wait for the disk, however much of the entry is
-        left. Each reply is a `resp` value or a `NotOwned`.
+        left. Each reply is a `resp` value or a `NotOwned`. If that is within a command or a
+        transaction, the rows are `torn`.
         """
+        done = self._advance(replies, work_bytes)
+        self.rows.torn = self._entry.steps is not None
+        if done:
+            self.rows.importing = False
+        return done
+
+    def _advance(self, replies: list[Any] | None, work_bytes: int) -> bool:
+        """Execute commands of the entry, or of the transaction in it that is under way."""
         rows, entry = self.rows, self._entry
-        payload = entry.payload
-        end = len(payload)
+        end = len(entry.payload)
         stop_bytes = rows.work_bytes + work_bytes
+        if entry.steps is not None and not self._resume(entry.steps, replies):
+            return False
         while entry.offset < end:
             start = entry.offset
             expiry_ms = apply.apply_fast_path(rows, entry, self.clock_ms, replies, work_bytes)
@@ -231,7 +271,7 @@ class ShardStateMachine:
             if rows.work_bytes >= stop_bytes and entry.offset > start and not entry.begun_bytes:
                 break
             if not self._execute_next(replies, stop_bytes):
-                break
+                return False
             work_bytes = stop_bytes - rows.work_bytes
             if work_bytes <= 0 or rows.store.read_times.waited:
                 break
@@ -249,14 +289,32 @@ class ShardStateMachine:
             return False
         entry.offset = next_offset
         reply = self._execute(args)
+        if type(reply) is GeneratorType:
+            return self._resume(reply, replies)
+        self._add_reply(reply, replies)
+        return True
+
+    def _resume(self, steps: Steps, replies: list[Any] | None) -> bool:
+        """Do the next step of a command; return whether that was the last one."""
+        entry, self._answers = self._entry, replies is not None
+        try:
+            next(steps)
+        except StopIteration as end:
+            entry.steps = None
+            self._add_reply(end.value, replies)
+            return True
+        entry.steps = steps
+        return False
+
+    def _add_reply(self, reply: Any, replies: list[Any] | None) -> None:
         if replies is not None:
+            entry = self._entry
             if type(reply) is bytes:
                 entry.left_bytes -= len(reply)
                 if entry.left_bytes < 0:
                     reply = entry.too_large
             replies.append(reply)
         self.rows.add_work(limits.COMMAND_WORK_BYTES)
-        return True
 
     def _look_up(self, args: list[bytes], stop_bytes: float) -> bool:
         """Look up a command's keys in the store before it runs; False if that takes another turn.
@@ -289,21 +347,33 @@ class ShardStateMachine:
 
         Raises:
             ClockBehind: let the log's clock pass `now_ms`, then ask again.
-            TurnOver: ask again in the next turn.
+            EntryUnfinished: ask again in the next turn.
+            TurnOver: use `read_in_slices`.
         """
-        # Of a transaction the leader has estimated the cost of all reads together.
-        work_bytes = inf if args[0] == transactions.READ else limits.READ_WORK_BYTES
-        view = ReadView(self.rows, clock_ms, now_ms, work_bytes)
-        if args[0] == transactions.READ:
-            epoch = self.ownership.epoch_of(hashing.bucket_of(args[1]))
-            reply = transactions.read(view, args, epoch)
-        else:
-            reply = READS[args[0]](view, args)
+        view = ReadView(self.rows, clock_ms, now_ms, limits.READ_WORK_BYTES)
+        reply = _read(view, args, self._epoch_for(args), counts)
         if isinstance(reply, Watched):
             reply.epoch = self.ownership.epoch_of(hashing.bucket_of(args[1]))
-        counts.hits += view.hits
-        counts.misses += view.misses
         return reply
+
+    def read_in_slices(
+        self, args: list[bytes], now_ms: int, counts: pending_replies.Counts
+    ) -> Steps:
+        """Answer a read from the rows as they are at the first step; may raise ClockBehind."""
+        epoch = self._epoch_for(args)
+        with self.rows.frozen() as rows:
+            view = ReadView(rows, self.clock_ms, now_ms, inf)
+
+            def read(give_way: GiveWay) -> Any:
+                view.limit_work(limits.READ_WORK_BYTES, give_way)
+                return _read(view, args, epoch, counts)
+
+            return (yield from in_slices(read))
+
+    def _epoch_for(self, args: list[bytes]) -> int:
+        """Return the epoch with which a read-only transaction compares its watched keys."""
+        is_transaction = args[0] == transactions.READ
+        return self.ownership.epoch_of(hashing.bucket_of(args[1])) if is_transaction else 0
 
     def due(self, now_ms: int, limit: int) -> list[list[bytes]]:
         """Return up to `limit` commands that expire due keys, for the leader to propose.
@@ -352,9 +422,13 @@ class ShardStateMachine:
             return rejected
         if not self._answers and args[0] in READS:
             return None
-        return function(data, args, row_key)
+        data.limit_work(limits.APPLY_WORK_BYTES)
+        try:
+            return function(data, args, row_key)
+        except TurnOver:
+            return in_slices(partial(_execute_long, function, data, args, row_key))
 
-    def _exec(self, args: list[bytes]) -> Any:
+    def _exec(self, args: list[bytes]) -> Steps:
         """`_EXEC`: execute the commands of a transaction, unless a watched key has changed."""
         entry, bucket = self._entry, hashing.bucket_of(args[1])
         if not entry.served[bucket]:
@@ -369,19 +443,21 @@ class ShardStateMachine:
         inner = _Entry(
             entry.index, args[3], entry.served, begun_bytes, entry.left_bytes, entry.too_large
         )
-        entry.left_bytes = self._execute_within(inner, replies)
+        entry.left_bytes = yield from self._execute_within(inner, replies)
         return replies
 
-    def _execute_within(self, inner: _Entry, replies: list[Any] | None) -> int:
+    def _execute_within(self, inner: _Entry, replies: list[Any] | None) -> Steps:
         """Execute the commands in an argument; return the space that is left for replies."""
-        outer, answers = self._entry, self._answers
-        self._entry = inner
-        while not self.execute(replies, limits.APPLY_WORK_BYTES):
-            pass
-        self._entry, self._answers = outer, answers
-        return inner.left_bytes
+        outer = self._entry
+        while True:
+            self._entry = inner
+            done = self._advance(replies, limits.APPLY_WORK_BYTES)
+            self._entry = outer
+            if done:
+                return inner.left_bytes
+            yield
 
-    def _once(self, args: list[bytes]) -> Any:
+    def _once(self, args: list[bytes]) -> Steps:
         """`_ONCE`: execute a request, unless its token is known; see `tokens`."""
         _, key, token, digest, given, command = args
         entry, bucket, clock_ms = self._entry, hashing.bucket_of(key), self.clock_ms
@@ -394,7 +470,7 @@ class ShardStateMachine:
             return idempotency.answer(known, digest)
         replies: list[Any] = []
         inner = _Entry(entry.index, command, entry.served, 0, entry.cached_bytes, REPLY_TOO_LARGE)
-        entry.cached_bytes = self._execute_within(inner, replies)
+        entry.cached_bytes = yield from self._execute_within(inner, replies)
         reply = reply_codec.decode(given) if given else replies[0]
         kept = given or reply_codec.encode(reply)
         if len(kept) > limits.TOKEN_REPLIES_BYTES:
@@ -408,6 +484,9 @@ class ShardStateMachine:
         if self._entry.served[idempotency.bucket_of(name)]:
             self.tokens.put(name, row, self.clock_ms)
         return resp.OK
+
+    def _copy_page(self, args: list[bytes]) -> Reply:
+        return pages.put_copy(self.rows, args, self._entry.served)
 
     def _forget(self, args: list[bytes]) -> Reply:
         self.tokens.forget(self.clock_ms)
@@ -426,9 +505,11 @@ class ShardStateMachine:
         if State.IMPORTING in states:
             for first, last in self.ownership.served_runs:
                 rows.delete_range(*layout.bucket_range(generation, layout.DATA, first, last))
+                pages.drop(rows, first, last)
         else:
             rows.delete_range(*layout.kind_range(generation, layout.DATA))
             rows.delete_range(*layout.kind_range(generation, layout.EXPIRY))
+            pages.drop(rows, 0, BUCKETS - 1)
         self._moves.on_flushed(self._entry.index)
         return resp.OK
 
@@ -459,15 +540,16 @@ class ShardStateMachine:
     def _move(self, args: list[bytes]) -> Reply:
         """Execute a command that begins or ends a move of buckets, or freezes them."""
         version = self.ownership.version
-        reply = self._moves.execute(args)
+        reply = self._moves.execute(args, self.clock_ms)
         if self.ownership.version != version:
             self._data.next_expiry_key = b""  # keys of buckets that are served now may be due
+            self.rows.has_garbage = self.rows.has_pages
         return reply
 
     def _chunk(self, args: list[bytes]) -> Reply:
         """`_CHUNK`: the other commands of this entry are rows of buckets that are imported."""
         entry = self._entry
-        entry.served = bytearray(BUCKETS)
+        entry.served, self.rows.importing = bytearray(BUCKETS), True
         run = self._moves.chunk(args, len(entry.payload))
         if not isinstance(run, Run):
             return run
@@ -477,3 +559,22 @@ class ShardStateMachine:
     def _tick(self, args: list[bytes]) -> Reply:
         """`_TICK`: do nothing; the entry's time is what matters."""
         return resp.OK
+
+
+def _read(view: ReadView, args: list[bytes], epoch: int, counts: pending_replies.Counts) -> Any:
+    if args[0] == transactions.READ:
+        reply = transactions.read(view, args, epoch)
+    else:
+        reply = READS[args[0]](view, args)
+    counts.hits += view.hits
+    counts.misses += view.misses
+    return reply
+
+
+def _execute_long(
+    function: Callable[..., Any], data: Data, args: list[bytes], row_key: bytes, give_way: GiveWay
+) -> Any:
+    """Execute a command in a fiber. Its thread must not keep the state machine alive."""
+    give_way()  # the first attempt has done the work of a turn
+    data.limit_work(limits.APPLY_WORK_BYTES, give_way)
+    return function(data, args, row_key)

@@ -5,6 +5,7 @@ from typing import cast
 
 from eraft._impl import fast_calls
 from eraft.shardkv.types.keyspace import Data
+from eraft.shardkv.types.value_types import extent_of
 from eraft.storage.cache import Head
 from eraft.storage.replica_rows import ReplicaRows, StateStore
 
@@ -24,8 +25,8 @@ class WriteSet(Data):
         """The latest expiry time of a key that a command has found expired."""
 
     def size_of(self, row_key: bytes) -> int:
-        """Return the size of a row that exists."""
-        return self._known(row_key)[1]
+        """Return the size of a value that exists, as `cost.SizeOf` does."""
+        return extent_of(self._known(row_key)).size_bytes
 
     def _lives(self, expiry_ms: int) -> bool:
         if expiry_ms == 0 or expiry_ms > self.clock_ms:
@@ -62,6 +63,7 @@ def new_write_set(rows: ReplicaRows, index: int, clock_ms: int) -> WriteSet:
     """
     above = ReplicaRows(cast(StateStore, _Beneath(rows)), rows.generation)
     above.late_expiries = rows.late_expiries
+    above.has_pages = True
     above.key_index.cursor = None  # `fast` lets it know the keys that it uses
     above.key_index.absent = rows.key_index.absent  # a deletion on the write set counts at once
     data = WriteSet(above, fast_calls.FastCalls(above, rows, index, clock_ms))

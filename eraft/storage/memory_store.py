@@ -8,6 +8,7 @@ from typing import cast
 from eraft._impl import row_codec as codec
 from eraft.errors import StorageError
 from eraft.storage.cache import Head, first_rows, head_of
+from eraft.storage.frozen_store import FrozenStore
 from eraft.storage.read_times import ReadTimes
 from eraft.storage.token_filters import TokenFilters
 
@@ -101,6 +102,11 @@ class MemoryStore:
         self._shared = True
         keys = self._keys[bisect_left(self._keys, start) : bisect_left(self._keys, end)]
         return MemoryScan(self._rows, keys)
+
+    def frozen(self) -> FrozenStore:
+        """Return all rows as of now, to be read one by one."""
+        self._shared = True
+        return FrozenStore(self._rows.get)
 
     def write(
         self,

@@ -2,10 +2,11 @@
 
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import Generic, TypeAlias, TypeVar
+from contextlib import closing, contextmanager, suppress
+from typing import Generic, TypeAlias, TypeVar, cast
 
 from eraft import limits
-from eraft._impl import key_index, shared_state
+from eraft._impl import key_index, shared_state, tree
 from eraft._impl import row_codec as codec
 from eraft.errors import StoreStalled
 from eraft.storage import rows as layout
@@ -68,14 +69,30 @@ class ReplicaRows(shared_state.RowsBase):
         """
         self.partial = False
         """Whether an entry is partly applied: the rows then belong to no applied index."""
+        self.torn = False
+        """Whether even a command is partly applied: nobody may read then."""
+        self.importing = False
+        """Whether the entry that is applied has rows of another group."""
+        self.has_pages = False
+        """Whether the group has ever had PAGE rows; `shardkv.types.pages` keeps this and the next
+        two up to date."""
+        self.has_garbage = False
+        """Whether there may be GARBAGE rows that no sweep is under way for."""
+        self.new_pages = 0
+        """How many PAGE rows were added since the leader looked last."""
+        self.awaited: dict[bytes, object] = {}
+        """The keys of the DATA rows on which clients are blocked."""
+        self.signalled: dict[bytes, None] = {}
+        """Those of them whose collections were written, until their clients are woken."""
         self.marked: list[Range] = []
         """Key ranges that another group copies: `write` adds dirty marks for their changes."""
         self.key_index = key_index.KeyIndex(self.data_prefix)
         """The keys of a data group's DATA rows: `shardkv.types.keyspace` keeps it up to date, and
         `load_keys` fills it after a start."""
         self.large: set[bytes] = set()
-        """The keys of rows with more than limits.CACHED_ROW_BYTES, as far as they are known. Code
-        that changes `rows` directly has to change this too."""
+        """The keys of DATA rows whose values, or elements, can have more than
+        limits.CACHED_ROW_BYTES, as far as they are known. Code that changes `rows` directly has to
+        change this too."""
         self.large_rows: set[bytes] | None = None
         """The same set once it has all of them, after `load_keys`. None if there were ever more
         than limits.LARGE_ROWS, until all keys are deleted at once, as by FLUSHALL."""
@@ -154,7 +171,7 @@ class ReplicaRows(shared_state.RowsBase):
     def put(self, key: bytes, row: bytes) -> None:
         """Set the row at the full key."""
         self._change(key, row)
-        if len(row) > limits.CACHED_ROW_BYTES:
+        if len(row) > limits.CACHED_ROW_BYTES and key.startswith(self.data_prefix):
             self.large.add(key)
         else:
             self.large.discard(key)
@@ -295,8 +312,36 @@ class ReplicaRows(shared_state.RowsBase):
             if present is not None:
                 if len(present) > limits.CACHED_ROW_BYTES:
                     self.large.add(key)
-                index.put(key, codec.decode_header(present)[2])
+                self.index_key(key, present, codec.decode_header(present)[2])
         self._check_large()
+
+    def index_key(self, key: bytes, row: bytes, expiry_ms: int) -> None:
+        """Add the row of a client's key to `key_index`, and to `large` if it has large elements."""
+        paged = bool(row[0] & layout.PAGED)
+        self.key_index.put(key, expiry_ms, paged)
+        if paged and tree.decode_root(codec.decode_row(row)[2])[0] > limits.CACHED_ROW_BYTES:
+            self.large.add(key)
+
+    @contextmanager
+    def frozen(self) -> Iterator["ReplicaRows"]:
+        """Yield rows that stay as these are now, for single reads. They cost disk space."""
+        with closing(self.store.frozen()) as store:
+            rows = ReplicaRows(cast(StateStore, store), self.generation)
+            rows.rows, rows._ranges = self.rows.copy(), self._ranges.copy()
+            rows.key_index.absent = self.key_index.absent
+            yield rows
+
+    def write_ahead(self, keys: list[bytes]) -> None:
+        """Write rows that a partly applied entry has added, unless that is not possible now.
+
+        Nothing in the store may refer to them. After a crash the entry is applied again, and writes
+        the same rows. But a range deletion could make their keys those of older rows, and they
+        would have no dirty marks.
+        """
+        if keys and self.torn and not self._ranges and not self.marked:
+            with suppress(StoreStalled):
+                self.store.write({key: self.rows[key] for key in keys})
+                self.size_hint -= sum(len(key) + len(self.rows.pop(key) or b"") for key in keys)
 
     def write(self) -> None:
         """Write all unwritten rows to the store in one atomic batch.

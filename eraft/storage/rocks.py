@@ -15,6 +15,7 @@ from eraft._impl import row_codec as codec
 from eraft.errors import StorageError, StoreStalled
 from eraft.storage.cache import Head, first_rows, head_of
 from eraft.storage.filters import lacks_filter
+from eraft.storage.frozen_store import FrozenStore
 from eraft.storage.garbage import Garbage, Usage
 from eraft.storage.key_ranges import Range, add_range
 from eraft.storage.read_times import ReadTimes
@@ -38,6 +39,8 @@ _WAIT = ("Write stall", "No space left on device")
 
 After "Disk quota exceeded" it does not, until it is opened again. `DataDirectory.free_bytes` sees
 to it that a node takes no more writes before that."""
+_NOT_FOUND = "key not found"
+"""The text of the plain `Exception` by which a snapshot of rocksdict says so."""
 _REFUSALS = 40
 """After this many refused batches in a row, an idle RocksDB is told to schedule compactions."""
 _RUNNING = ("rocksdb.num-running-flushes", "rocksdb.num-running-compactions")
@@ -147,7 +150,7 @@ class RocksStore:
         self.read_times = ReadTimes()
         self.copied_bytes = 0
         """Total size of the rows that were read from the database since they were not cached."""
-        self._scans: weakref.WeakSet[RocksScan | SlicedScan] = weakref.WeakSet()
+        self._scans: weakref.WeakSet[RocksScan | SlicedScan | FrozenStore] = weakref.WeakSet()
         self.deleted: list[Range] = []
         """Deleted ranges whose rows still take disk space, until `compact`."""
         self._rewritten_bytes = COMPACTION * write_buffer_bytes
@@ -239,6 +242,22 @@ class RocksStore:
         snapshot = RocksSnapshot(*self._iterator(start, end), start, self.path)
         self._scans.add(snapshot)
         return snapshot
+
+    def frozen(self) -> FrozenStore:
+        """Return all rows as of now, to be read one by one."""
+        snapshot = self._database.snapshot()
+
+        def read(key: bytes) -> bytes | None:
+            try:
+                return bytes(snapshot[key])
+            except Exception as error:
+                if str(error) == _NOT_FOUND:
+                    return None
+                raise StorageError(f"{self.path}: cannot read: {error}") from error
+
+        frozen = FrozenStore(read)
+        self._scans.add(frozen)
+        return frozen
 
     def sliced_scan(self, start: bytes, end: bytes, *, verify: bool = True) -> SlicedScan:
         """Return the rows of `snapshot`, with chances to pause if `read_times` has a clock."""

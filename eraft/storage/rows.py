@@ -30,6 +30,11 @@ DATA = 3
 """u16 bucket, u32 crc32(key), key -> flags, version, expiry time, value: see
 `eraft._pure.kv.row_codec`. The metaserver has rows of its own: see `eraft.metaserver.version_chain`
 and `requests` there."""
+PAGE = 4
+"""u16 bucket, u64 number -> a page or a long value of a tree: see `eraft._pure.kv.tree`. Number 0
+has the next number of the bucket, a u64."""
+PAGED = 8
+"""The bit in the flags of a DATA row which says that it refers to PAGE rows."""
 DIRTY = 5
 """Dirty marks, which exist only while a bucket is copied to another group.
 
@@ -47,10 +52,14 @@ TOKENS = (8, 9)
 u16 bucket, token -> u64 expiry time in ms, the request's digest, its cached reply. Each of the two
 kinds has the tokens of every other period, so those of a period are deleted as one range.
 """
-DIRTY_MARKS = {DATA: DIRTY, TOKENS[0]: 10, TOKENS[1]: 11}
-"""The kinds whose rows move with their bucket, each with the kind of its dirty marks."""
+GARBAGE = 12
+"""u16 bucket, u64 number -> a page whose children are to be deleted: see
+`eraft.shardkv.types.pages`."""
+DIRTY_MARKS = {DATA: DIRTY, PAGE: 7, TOKENS[0]: 10, TOKENS[1]: 11, GARBAGE: 13}
+"""The kinds whose rows move with their bucket, each with the kind of its dirty marks. The cursor of
+a move relies on their ascending order."""
 
-KINDS = (META, BUCKET, DATA, DIRTY, EXPIRY, *TOKENS, *(DIRTY_MARKS[kind] for kind in TOKENS))
+KINDS = tuple(sorted((META, BUCKET, EXPIRY, *DIRTY_MARKS, *DIRTY_MARKS.values())))
 GENERATION_BYTES = 4
 PREFIX_BYTES = 5
 NODE_GENERATION = 0

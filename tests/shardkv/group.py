@@ -8,7 +8,7 @@ from eraft._impl import pending_replies, resp
 from eraft.shardkv import scan
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind
-from eraft.shardkv.shard_state_machine import ClockBehind, ShardStateMachine
+from eraft.shardkv.shard_state_machine import ClockBehind, ShardStateMachine, TurnOver
 from eraft.storage.replica_rows import MemoryStore, ReplicaRows, StateStore
 from tests.hot.parsing import command
 
@@ -72,6 +72,15 @@ class Group:
             count += len(due)
         return count
 
+    def sweep(self) -> int:
+        """Apply sweeps until no garbage is left; return their number."""
+        count, garbage = 0, self.state_machine.garbage
+        while garbage.allowance(0):
+            due = garbage.due(10)
+            self.entry(*due)
+            count += len(due)
+        return count
+
     def dump(self) -> dict[bytes, bytes]:
         """Every row of the replica, without its generation."""
         scan = self.rows.scan(
@@ -85,10 +94,18 @@ def read(
 ) -> Any:
     """Execute a read, after a tick if its reply depends on a clock that is behind."""
     try:
-        return state_machine.read(args, state_machine.clock_ms, now_ms, pending_replies.Counts())
+        return _read(state_machine, args, now_ms)
     except ClockBehind:
         tick()
-        return state_machine.read(args, state_machine.clock_ms, now_ms, pending_replies.Counts())
+        return _read(state_machine, args, now_ms)
+
+
+def _read(state_machine: ShardStateMachine, args: list[bytes], now_ms: int) -> Any:
+    counts = pending_replies.Counts()
+    try:
+        return state_machine.read(args, state_machine.clock_ms, now_ms, counts)
+    except TurnOver:
+        return finish(state_machine.read_in_slices(args, now_ms, counts))
 
 
 def finish(slices: scan.Slices) -> Any:

@@ -13,9 +13,20 @@ from eraft._core.client.fast_reads cimport count_replies, encode
 from eraft._core.client.write_batch cimport WriteBatch
 from eraft._core.client.resp cimport _ANSWERED, _COMMAND, _MIXED, _MOVED, _READS, _WRITES, Parser
 from eraft._core.client.pending_replies cimport Counts, Queue, PendingReply
+from eraft._core.kv.fast_writes cimport MAX_ARGS, Command, find_command, read_args
+from eraft._core.kv.key_cursor cimport Key
 from eraft._core.kv.key_index cimport KeyIndex
 from eraft._core.kv.row_cache cimport RowCache, cached_row
+from eraft._core.kv.row_codec cimport Bulk, bulk_of
+from eraft._core.wire.reply cimport encode as encode_replies
 
+from eraft._core.kv.key_cursor import SlowPath
+from eraft.fast_syntax import CALL_OFFSET, ReplyShape
+from eraft.types import BUCKETS
+
+cdef int64_t _call = ReplyShape.CALL
+cdef Py_ssize_t _call_offset = CALL_OFFSET
+cdef bytes _served = b"\1" * BUCKETS  # the version of the ownership tells that
 cdef Py_ssize_t _work_per_byte = limits.REQUEST_WORK_PER_BYTE
 cdef object _unknown = object()
 cdef int64_t _max_reserved_bytes = limits.RESERVED_REPLY_BYTES
@@ -199,6 +210,8 @@ cdef class _Serving:
     cdef Py_ssize_t command_bytes
     cdef Py_ssize_t left_bytes
     cdef Py_ssize_t work_bytes
+    # None until a read needs a handler.
+    cdef Key key
 
     cdef list find(self, list keys):
         """Return the rows of the keys, None if they are large or may be."""
@@ -233,23 +246,63 @@ cdef class _Serving:
         large = self.rows.large_rows
         return _unknown if large is None or key in large else self.rows.get(key)
 
+    cdef bytes look_up(self, PendingRead pending):
+        """Return the replies that follow from rows, nothing if that is left to Python."""
+        cdef list rows = self.find(pending.keys)
+        if rows is None:
+            return None
+        return encode(
+            rows, 0, len(rows), pending.form, self.clock_ms, pending.now_ms or self.now_ms,
+            pending.protocol, pending.client.counts,
+        )
+
+    cdef bytes call(self, PendingRead pending):
+        """Return the replies of compiled handlers, nothing if that is left to Python."""
+        cdef Counts counts = pending.client.counts
+        cdef Bulk[MAX_ARGS] args
+        cdef const Command *command
+        cdef Bulk call
+        cdef int count = 0
+        cdef list replies = []
+        cdef Key key = self.key
+        if key is None:
+            if self.rows.store.read_times.slow:
+                return None
+            key = self.key = Key(self.rows, _served)
+            key.begin(0, self.clock_ms)
+            key.answers = True
+        key.now_ms, key.reply_bytes = pending.now_ms or self.now_ms, self.large_bytes
+        key.work_bytes = key.hits = key.misses = 0
+        try:
+            for encoded in pending.keys:
+                call = bulk_of(<bytes?>encoded)
+                command = NULL
+                if call.size > _call_offset and read_args(
+                    call.data + _call_offset, call.data + call.size, args, &count
+                ):
+                    command = find_command(args, count)
+                key.work_bytes += self.command_bytes
+                if command == NULL or key.work_bytes > self.piece_bytes:
+                    return None
+                key.move(&args[1])
+                replies.append(command.function(key, args, count))
+        except SlowPath:
+            return None
+        self.work_bytes = key.work_bytes
+        counts.hits += key.hits
+        counts.misses += key.misses
+        return encode_replies(replies, 0, len(replies), pending.protocol)
+
     cdef bint answer(self, PendingRead pending) except -1:
         cdef ConnectionInput client = pending.client
         cdef Queue queue = pending.queue
-        cdef list rows
         cdef bytes data
         if (
             self.left_bytes <= 0 or client.reads_large or client.output_full or client.memory.scarce
             or queue.size_bytes > self.piece_bytes or queue.first() is not pending
         ):
             return False
-        rows = self.find(pending.keys)
-        if rows is None:
-            return False
-        data = encode(
-            rows, 0, len(rows), pending.form, self.clock_ms, pending.now_ms or self.now_ms,
-            pending.protocol, client.counts,
-        )
+        data = self.call(pending) if pending.form == _call else self.look_up(pending)
         if not data:
             return False
         self.left_bytes -= self.work_bytes

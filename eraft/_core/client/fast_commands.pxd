@@ -6,7 +6,7 @@ from libc.stdint cimport int64_t, uint64_t
 from eraft._core.client.request_scanner cimport FAST_ARGS, Measure
 
 cdef enum:
-    MAX_COMMANDS = 64
+    MAX_COMMANDS = 192
     MAX_OPTIONS = 64
     # Chains of the hash table: a power of two.
     HEADS = 256

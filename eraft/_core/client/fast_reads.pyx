@@ -20,6 +20,7 @@ cdef extern from "Python.h":
 
 cdef enum:
     KIND = 0xFF
+    TYPE_BITS = 15
 
 cdef int VALUE = ReplyShape.VALUE
 cdef int EXISTS = ReplyShape.EXISTS
@@ -52,7 +53,9 @@ cdef struct Found:
     uint64_t expiry_ms
 
 
-cdef Outcome _find(object row, uint64_t clock_ms, uint64_t now_ms, Found *found) except *:
+cdef Outcome _find(
+    object row, uint64_t clock_ms, uint64_t now_ms, bint any_type, Found *found
+) except *:
     cdef const unsigned char *pos
     found.value = NULL
     found.size = 0
@@ -61,7 +64,7 @@ cdef Outcome _find(object row, uint64_t clock_ms, uint64_t now_ms, Found *found)
     if not PyBytes_Check(row):
         raise TypeError(f"a row is bytes, not {type(row).__name__}")
     pos = <const unsigned char *>PyBytes_AS_STRING(row)
-    if PyBytes_GET_SIZE(row) and pos[0] != 0:
+    if PyBytes_GET_SIZE(row) and pos[0] > (TYPE_BITS if any_type else 0):
         return OTHER
     check_row(pos, PyBytes_GET_SIZE(row))
     found.expiry_ms = eraft_row_expiry(pos)
@@ -139,6 +142,7 @@ cpdef bytes encode(
 ):
     cdef int kind = shape & KIND
     cdef bint has_values = kind == VALUE or kind == VALUES or kind == RANGE
+    cdef bint any_type = not (has_values or kind == LENGTH or kind == TYPE)
     cdef bytes null = encode_null(protocol)
     cdef Found found
     cdef Outcome outcome
@@ -150,7 +154,7 @@ cpdef bytes encode(
     if not VALUE <= kind <= COUNT:
         raise ValueError(f"no form {kind}")
     for i in range(start, stop):
-        outcome = _find(rows[i], clock_ms, now_ms, &found)
+        outcome = _find(rows[i], clock_ms, now_ms, any_type, &found)
         if outcome == BEHIND:
             return None
         if outcome == OTHER:
@@ -165,7 +169,7 @@ cpdef bytes encode(
         if kind == VALUES:
             pos = eraft_write_number(pos, b"*", <uint64_t>(stop - start), False)
         for i in range(start, stop):
-            _find(rows[i], clock_ms, now_ms, &found)
+            _find(rows[i], clock_ms, now_ms, any_type, &found)
             pos = _write(pos, shape, &found, max(clock_ms, now_ms), PyBytes_AS_STRING(null))
     counts.hits += hits
     counts.misses += stop - start - hits

@@ -10,7 +10,7 @@ from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 from cpython.dict cimport PyDict_GetItemWithError
 from cpython.mem cimport PyMem_Free, PyMem_Realloc
 from cpython.ref cimport PyObject
-from libc.stdint cimport int64_t
+from libc.stdint cimport int64_t, uint64_t
 from libc.string cimport memcpy, memmove
 
 from eraft import limits
@@ -20,18 +20,24 @@ from eraft._core.client.fast_commands cimport (
     Call, CommandTable as CTable, FastCommand, may_be_logged, returns_value,
 )
 from eraft._core.client.multi cimport Multi
+from eraft._core.kv.row_codec cimport write_big_endian
 from eraft._core.client.write_batch cimport WriteBatch as CBatch, row_key
 from eraft._core.client.request_scanner cimport ARRAY, INCOMPLETE, LINE, FAST_ARGS, Measure
 from eraft._core.client.pending_replies cimport Calls
 from eraft._core.client.fast_commands import CommandTable
 from eraft._core.client.write_batch import WriteBatch
-from eraft._core.wire.reply import NO_ARRAY, OK, Reply, ReplyError, Simple, Verbatim, encode
+from eraft._core.wire.reply import (
+    NO_ARRAY, OK, NamedPairs, Pairs, Reply, ReplyError, Set, Simple, Verbatim, encode,
+)
 from eraft._pure.client.fast_commands import MISSING_KEY_REPLIES
 from eraft._pure.client.inline_commands import HTTP_REFUSAL, is_http
-from eraft.fast_syntax import ReplyShape
+from eraft.fast_syntax import CALL_OFFSET, ReplyShape
 from eraft.types import BUCKETS
 
-__all__ = ["NO_ARRAY", "OK", "CommandTable", "Reply", "Simple", "Verbatim", "WriteBatch", "encode"]
+__all__ = [
+    "NO_ARRAY", "OK", "CommandTable", "NamedPairs", "Pairs", "Reply", "Set", "Simple", "Verbatim",
+    "WriteBatch", "encode",
+]
 """Names of other modules that `resp` offers beside its own."""
 
 cdef enum:
@@ -80,6 +86,8 @@ cdef Py_ssize_t _reads_before_write = limits.READS_BEFORE_WRITE
 cdef dict _missing_key_replies = {int(shape): it for shape, it in MISSING_KEY_REPLIES.items()}
 cdef int64_t _values = ReplyShape.VALUES
 cdef int64_t _count = ReplyShape.COUNT
+cdef int64_t _call = ReplyShape.CALL
+cdef Py_ssize_t _call_offset = CALL_OFFSET
 
 
 cdef inline bint _may_be_large(
@@ -89,6 +97,20 @@ cdef inline bint _may_be_large(
     return batch.large_rows is None or (len(batch.large_rows) > 0 and row_key(
         batch, bucket, data + measure.offsets[1], measure.sizes[1]
     ) in batch.large_rows)
+
+
+cdef bytes _as_call(
+    const Call *call, CBatch batch, int bucket, Measure measure, const unsigned char *data
+):
+    """Return what stands for a read of `ReplyShape.CALL` among row keys."""
+    cdef bytes made = PyBytes_FromStringAndSize(NULL, _call_offset + measure.size)
+    cdef unsigned char *pos = <unsigned char *>PyBytes_AS_STRING(made)
+    if len(batch.prefix) + 2 != _call_offset:
+        raise ValueError(f"{batch.prefix!r} is not the prefix of DATA rows")
+    memcpy(pos, PyBytes_AS_STRING(batch.prefix), <size_t>(_call_offset - 2))
+    write_big_endian(pos + _call_offset - 2, <uint64_t>bucket, 2)
+    measure.copy(data, call.command.name.data, pos + _call_offset)
+    return made
 
 
 @cython.no_gc_clear  # the collector would drop the view of `admit` without releasing it
@@ -523,6 +545,9 @@ cdef class Parser:
             self._row_keys = []
             self._items.append((_READS, run, self._row_keys))
             self._reads_first = True
+        if call.shape == _call:
+            self._row_keys.append(_as_call(call, batch, bucket, measure, data))
+            return ADMITTED
         for i in range(call.keys):
             self._row_keys.append(row_key(
                 batch, bucket, data + measure.offsets[call.key_at[i]],

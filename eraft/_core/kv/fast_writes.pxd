@@ -4,7 +4,8 @@ from libc.stdint cimport int64_t, uint64_t
 from libc.string cimport memcmp
 
 from eraft._core.wire.resp_h cimport eraft_read_length
-from eraft._core.kv.key_cursor cimport Bulk, Key
+from eraft._core.kv.key_cursor cimport Key
+from eraft._core.kv.row_codec cimport Bulk
 
 cdef enum:
     MAX_ARGS = 32
@@ -26,6 +27,8 @@ cdef struct Command:
 
 
 cdef const Command *find_command(const Bulk *args, int count) noexcept
+cdef int register(bytes name, int min_args, int max_args, Handler function, bint keyed=*) except -1
+cdef int64_t read_integer(const Bulk *text) except? -1
 
 
 cdef inline const unsigned char *read_args(

@@ -13,7 +13,8 @@ from libc.string cimport memcmp, memcpy, memset
 from eraft._core.wire.checksum_h cimport eraft_checksum_init, eraft_crc32
 from eraft._core.wire.reply cimport encode
 from eraft._core.wire.resp_h cimport ERAFT_LINE_BYTES, eraft_write_number
-from eraft._core.kv.key_cursor cimport Bulk, Key
+from eraft._core.kv.key_cursor cimport Key
+from eraft._core.kv.row_codec cimport Bulk
 from eraft._core.kv.row_codec_h cimport ERAFT_KEY_HEADER_BYTES
 
 from eraft import limits
@@ -82,7 +83,7 @@ cdef const Command *find_command(const Bulk *args, int count) noexcept:
     return command if command != NULL and command.min_args <= count <= command.max_args else NULL
 
 
-cdef int _register(
+cdef int register(
     bytes name, int min_args, int max_args, Handler function, bint keyed=True
 ) except -1:
     """Add a handler, with the numbers of arguments that it takes, the name included."""
@@ -106,7 +107,7 @@ cdef int _register(
 def alias(bytes name not None, bytes original not None):
     """Give a command the handler of another one."""
     cdef const Command *command = _named(_names[original], len(original))
-    _register(name, command.min_args, command.max_args, command.function, command.keyed)
+    register(name, command.min_args, command.max_args, command.function, command.keyed)
 
 
 # Reading arguments
@@ -139,7 +140,7 @@ cdef uint64_t _positive(const Bulk *text, Py_ssize_t digits) except 0:
     return number
 
 
-cdef int64_t _integer(const Bulk *text) except? -1:
+cdef int64_t read_integer(const Bulk *text) except? -1:
     """Return an integer of at most 18 digits."""
     cdef Bulk digits = text[0]
     cdef bint negative = text.size > 1 and text.data[0] == b"-"
@@ -215,20 +216,20 @@ cdef object _set(Key key, const Bulk *args, int count):
     key.set(&args[2], key.expiry_ms if options.time == KEEPTTL else options.expiry_ms)
     return old if options.get else _ok
 
-_register(b"SET", 3, MAX_ARGS, _set)
+register(b"SET", 3, MAX_ARGS, _set)
 
 
 cdef object _get(Key key, const Bulk *args, int count):
     return key.reply() if key.answers and key.find() else None
 
-_register(b"GET", 2, 2, _get)
+register(b"GET", 2, 2, _get)
 
 
 cdef object _exists(Key key, const Bulk *args, int count):
     return 1 if key.find() else 0
 
-_register(b"EXISTS", 2, 2, _exists)
-_register(b"TOUCH", 2, 2, _exists)
+register(b"EXISTS", 2, 2, _exists)
+register(b"TOUCH", 2, 2, _exists)
 
 
 cdef object _pttl(Key key, const Bulk *args, int count):
@@ -236,14 +237,14 @@ cdef object _pttl(Key key, const Bulk *args, int count):
         return -2
     return <int64_t>(key.expiry_ms - key.clock_ms) if key.expiry_ms else -1
 
-_register(b"PTTL", 2, 2, _pttl)
+register(b"PTTL", 2, 2, _pttl)
 
 
 cdef object _ttl(Key key, const Bulk *args, int count):
     cdef int64_t left_ms = _pttl(key, args, count)
     return left_ms if left_ms < 0 else (left_ms + 500) // 1000
 
-_register(b"TTL", 2, 2, _ttl)
+register(b"TTL", 2, 2, _ttl)
 
 
 cdef object _setex(Key key, const Bulk *args, int count):
@@ -252,7 +253,7 @@ cdef object _setex(Key key, const Bulk *args, int count):
     key.set(&args[3], expiry_ms)
     return _ok
 
-_register(b"SETEX", 4, 4, _setex)
+register(b"SETEX", 4, 4, _setex)
 
 
 cdef object _psetex(Key key, const Bulk *args, int count):
@@ -261,7 +262,7 @@ cdef object _psetex(Key key, const Bulk *args, int count):
     key.set(&args[3], expiry_ms)
     return _ok
 
-_register(b"PSETEX", 4, 4, _psetex)
+register(b"PSETEX", 4, 4, _psetex)
 
 
 cdef object _setnx(Key key, const Bulk *args, int count):
@@ -270,7 +271,7 @@ cdef object _setnx(Key key, const Bulk *args, int count):
     key.set(&args[2], 0)
     return 1
 
-_register(b"SETNX", 3, 3, _setnx)
+register(b"SETNX", 3, 3, _setnx)
 
 
 cdef object _getset(Key key, const Bulk *args, int count):
@@ -278,7 +279,7 @@ cdef object _getset(Key key, const Bulk *args, int count):
     key.set(&args[2], 0)
     return old
 
-_register(b"GETSET", 3, 3, _getset)
+register(b"GETSET", 3, 3, _getset)
 
 
 cdef object _getdel(Key key, const Bulk *args, int count):
@@ -289,7 +290,7 @@ cdef object _getdel(Key key, const Bulk *args, int count):
     key.delete()
     return old
 
-_register(b"GETDEL", 2, 2, _getdel)
+register(b"GETDEL", 2, 2, _getdel)
 
 
 cdef object _getex(Key key, const Bulk *args, int count):
@@ -305,7 +306,7 @@ cdef object _getex(Key key, const Bulk *args, int count):
         key.set(&key.value, options.expiry_ms)
     return value
 
-_register(b"GETEX", 2, 4, _getex)
+register(b"GETEX", 2, 4, _getex)
 
 
 cdef object _append(Key key, const Bulk *args, int count):
@@ -322,7 +323,7 @@ cdef object _append(Key key, const Bulk *args, int count):
     key.set(&whole, key.expiry_ms)
     return whole.size
 
-_register(b"APPEND", 3, 3, _append)
+register(b"APPEND", 3, 3, _append)
 
 
 cdef object _add(Key key, int64_t amount):
@@ -331,7 +332,7 @@ cdef object _add(Key key, int64_t amount):
     cdef Bulk text
     if key.find():
         key.read()
-        number += _integer(&key.value)
+        number += read_integer(&key.value)
     text.data = line + 1  # behind the mark, and without the line's end
     text.size = eraft_write_number(line, b":", <uint64_t>abs(number), number < 0) - line - 3
     key.set(&text, key.expiry_ms)
@@ -341,25 +342,25 @@ cdef object _add(Key key, int64_t amount):
 cdef object _incr(Key key, const Bulk *args, int count):
     return _add(key, 1)
 
-_register(b"INCR", 2, 2, _incr)
+register(b"INCR", 2, 2, _incr)
 
 
 cdef object _decr(Key key, const Bulk *args, int count):
     return _add(key, -1)
 
-_register(b"DECR", 2, 2, _decr)
+register(b"DECR", 2, 2, _decr)
 
 
 cdef object _incrby(Key key, const Bulk *args, int count):
-    return _add(key, _integer(&args[2]))
+    return _add(key, read_integer(&args[2]))
 
-_register(b"INCRBY", 3, 3, _incrby)
+register(b"INCRBY", 3, 3, _incrby)
 
 
 cdef object _decrby(Key key, const Bulk *args, int count):
-    return _add(key, -_integer(&args[2]))
+    return _add(key, -read_integer(&args[2]))
 
-_register(b"DECRBY", 3, 3, _decrby)
+register(b"DECRBY", 3, 3, _decrby)
 
 
 cdef object _delete(Key key, const Bulk *args, int count):
@@ -374,7 +375,7 @@ cdef object _delete(Key key, const Bulk *args, int count):
             found += 1
     return found
 
-_register(b"DEL", 2, MAX_ARGS, _delete)
+register(b"DEL", 2, MAX_ARGS, _delete)
 alias(b"UNLINK", b"DEL")
 
 
@@ -387,7 +388,7 @@ cdef object _mset(Key key, const Bulk *args, int count):
         key.set(&args[i + 1], 0)
     return _ok
 
-_register(b"MSET", 3, MAX_ARGS, _mset)
+register(b"MSET", 3, MAX_ARGS, _mset)
 
 
 cdef object _msetnx(Key key, const Bulk *args, int count):
@@ -401,33 +402,33 @@ cdef object _msetnx(Key key, const Bulk *args, int count):
     _mset(key, args, count)
     return 1
 
-_register(b"MSETNX", 3, MAX_ARGS, _msetnx)
+register(b"MSETNX", 3, MAX_ARGS, _msetnx)
 
 
 cdef object _expire_at(Key key, uint64_t expiry_ms):
     if not key.find():
         return 0
-    key.read()
-    key.set(&key.value, expiry_ms)
+    key.read_row()
+    key.set_expiry(expiry_ms)
     return 1
 
 
 cdef object _expire(Key key, const Bulk *args, int count):
     return _expire_at(key, _expiry(key, &args[2], 1000))
 
-_register(b"EXPIRE", 3, 3, _expire)
+register(b"EXPIRE", 3, 3, _expire)
 
 
 cdef object _pexpire(Key key, const Bulk *args, int count):
     return _expire_at(key, _expiry(key, &args[2], 1))
 
-_register(b"PEXPIRE", 3, 3, _pexpire)
+register(b"PEXPIRE", 3, 3, _pexpire)
 
 
 cdef object _persist(Key key, const Bulk *args, int count):
     return _expire_at(key, 0) if key.find() and key.expiry_ms else 0
 
-_register(b"PERSIST", 2, 2, _persist)
+register(b"PERSIST", 2, 2, _persist)
 
 
 cdef object _put(Key key, const Bulk *args, int count):
@@ -435,7 +436,7 @@ cdef object _put(Key key, const Bulk *args, int count):
     key.set(&args[3], _positive(&args[2], EXPIRY_DIGITS))
     return _ok
 
-_register(b"_PUT", 4, 4, _put)
+register(b"_PUT", 4, 4, _put)
 
 
 cdef object _expire_due(Key key, const Bulk *args, int count):
@@ -453,7 +454,7 @@ cdef object _expire_due(Key key, const Bulk *args, int count):
     key.delete()
     return 1
 
-_register(b"_EXPIRE", 4, 4, _expire_due, keyed=False)
+register(b"_EXPIRE", 4, 4, _expire_due, keyed=False)
 
 
 cdef bint _bit(bytearray bits, uint32_t hashed, bint mark) except -1:
@@ -542,7 +543,7 @@ cdef object _once(Key key, const Bulk *args, int count):
     _bit(rows.token_filters[newest], hashed, True)
     return reply
 
-_register(b"_ONCE", 6, 6, _once)
+register(b"_ONCE", 6, 6, _once)
 
 
 cdef object _exec(Key key, const Bulk *args, int count):
@@ -583,4 +584,4 @@ cdef object _exec(Key key, const Bulk *args, int count):
     key.begun_bytes, key.begun_replies = 0, None
     return replies
 
-_register(b"_EXEC", 4, 4, _exec)
+register(b"_EXEC", 4, 4, _exec)

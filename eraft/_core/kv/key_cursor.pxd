@@ -4,16 +4,26 @@ cimport cython
 from libc.stdint cimport uint32_t, uint64_t
 
 from eraft._core.kv.key_index cimport KeyIndex, Position
+from eraft._core.kv.row_codec cimport Bulk
+from eraft._core.kv.tree cimport Pages, Tree
 
-
-cdef struct Bulk:
-    const unsigned char *data
-    Py_ssize_t size
+cdef enum:
+    # In the flags of a row: see `eraft.shardkv.types.value_types`.
+    HASH = 1
+    LIST = 2
+    SET = 3
+    SORTED_SET = 4
+    STREAM = 5
+    PAGED = 8
 
 
 @cython.final
 cdef class Key:
     cdef uint64_t clock_ms
+    # For reads outside the log: the present time. A key that is due by then is left to Python.
+    cdef uint64_t now_ms
+    # How many collections were found, and how many were not.
+    cdef Py_ssize_t hits, misses
     # The earliest time of a new expiry index entry, 0 if there is none.
     cdef uint64_t earliest_ms
     # Bytes of the rows that were read and written.
@@ -51,21 +61,33 @@ cdef class Key:
     cdef bytes _row
     cdef bint _known
     cdef Position _pos
+    # None until a command needs them.
+    cdef Pages _pages
+    cdef dict _awaited
 
     cdef void begin(self, uint64_t version, uint64_t clock_ms) noexcept
     cdef int move(self, const Bulk *key) except -1
     cdef int move_to_row(self, const Bulk *row_tail) except -1
     cdef int look(self) except -1
     cdef bint find(self) except -1
+    cdef int read_row(self) except -1
     cdef int read(self) except -1
     cdef object reply(self)
     cdef int set(self, const Bulk *value, uint64_t expiry_ms) except -1
+    cdef int set_expiry(self, uint64_t expiry_ms) except -1
     cdef int delete(self) except -1
+    cdef Tree open(self, int kind, bint is_first=*)
+    cdef int store(self, Tree tree, int kind) except -1
+    cdef int write_pages(self) except -1
     cdef int reindex_expiry(self, uint64_t old_ms, uint64_t new_ms) except -1
     cdef int unindex_due(self, uint64_t due_ms) except -1
     cdef int save(self) except -1
 
     cdef int _move(self, int bucket) except -1
+    cdef int _put(self, bytes row, uint64_t expiry_ms, bint is_large) except -1
+    cdef int _remove(self) except -1
+    cdef int _begin_pages(self) except -1
+    cdef int _release_pages(self) except -1
     cdef int _index_expiry(self, uint64_t stored_ms, bytes row) except -1
     cdef bytes _expiry_key(self, uint64_t expiry_ms)
     cdef int _change(self, bytes row_key, bytes row) except -1

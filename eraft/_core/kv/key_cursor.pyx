@@ -16,16 +16,17 @@ from libc.stdint cimport uint64_t
 from libc.string cimport memcpy
 
 from eraft._core.wire.checksum_h cimport eraft_bucket, eraft_checksum_init
+from eraft._core.kv.key_index cimport may_be_paged, put_at, remove_at
 from eraft._core.kv.key_table_h cimport (
     eraft_keytable_expiry,
     eraft_keytable_has,
     eraft_keytable_prefetch,
-    eraft_keytable_put,
-    eraft_keytable_remove,
 )
 from eraft._core.kv.row_cache cimport cached_row
-from eraft._core.kv.row_codec cimport check_row, digest_row, new_key, new_row
-from eraft._core.kv.row_codec_h cimport ERAFT_ROW_HEADER_BYTES
+from eraft._core.kv.row_codec cimport bulk_of, check_row, digest_row, new_key, new_row
+from eraft._core.kv.row_codec_h cimport (
+    ERAFT_ROW_HEADER_BYTES, eraft_row_value_at, eraft_update_row_header,
+)
 
 from eraft import limits
 from eraft.types import BUCKETS
@@ -48,6 +49,10 @@ cdef uint64_t _index_step_ms = limits.EXPIRY_INDEX_MS
 cdef inline uint64_t _stored_ms(uint64_t expiry_ms) noexcept:
     """Return the time of the expiry index entry for an expiry time, 0 for none."""
     return (expiry_ms + _index_step_ms - 1) // _index_step_ms * _index_step_ms
+
+
+cdef inline unsigned char _flags(bytes row) noexcept:
+    return <unsigned char>PyBytes_AS_STRING(row)[0]
 
 
 class SlowPath(Exception):
@@ -124,8 +129,8 @@ cdef class Key:
             return False
         return True
 
-    cdef int read(self) except -1:
-        """Read the value of a key that exists."""
+    cdef int read_row(self) except -1:
+        """Read the row of a key that exists, of any type; `value` is the rest behind its header."""
         cdef PyObject *found = PyDict_GetItemWithError(self._unwritten, self._row_key)
         cdef object row = (
             cached_row(self._cached, self._row_key, None) if found == NULL else <object>found
@@ -142,10 +147,17 @@ cdef class Key:
         self.work_bytes += PyBytes_GET_SIZE(row)
         self.value.data = <const unsigned char *>PyBytes_AS_STRING(row)
         check_row(self.value.data, PyBytes_GET_SIZE(row))
-        if self.value.data[0] != 0:
+        if eraft_row_value_at(self.value.data) != ERAFT_ROW_HEADER_BYTES:
             raise SlowPath
         self.value.data += ERAFT_ROW_HEADER_BYTES
         self.value.size = PyBytes_GET_SIZE(row) - ERAFT_ROW_HEADER_BYTES
+        return 0
+
+    cdef int read(self) except -1:
+        """Read the string at a key that exists."""
+        self.read_row()
+        if _flags(self._row) != 0:
+            raise SlowPath
         return 0
 
     cdef object reply(self):
@@ -159,26 +171,139 @@ cdef class Key:
         return PyBytes_FromStringAndSize(<const char *>self.value.data, self.value.size)
 
     cdef int set(self, const Bulk *value, uint64_t expiry_ms) except -1:
+        """Set the key to a string, whatever it was."""
         cdef bytes row = new_row(self._version, expiry_ms, value.data, value.size)
-        if PyBytes_GET_SIZE(row) > _large_row:
+        if may_be_paged(&self._pos) or not self._known:
+            self._release_pages()
+        return self._put(row, expiry_ms, PyBytes_GET_SIZE(row) > _large_row)
+
+    cdef int set_expiry(self, uint64_t expiry_ms) except -1:
+        """Give a key of any type another expiry time, after `read_row`."""
+        cdef Py_ssize_t size = PyBytes_GET_SIZE(self._row)
+        cdef bytes row
+        if _flags(self._row) & PAGED and self._row_key in self._large:
+            raise SlowPath
+        row = PyBytes_FromStringAndSize(NULL, size)
+        memcpy(PyBytes_AS_STRING(row), PyBytes_AS_STRING(self._row), <size_t>size)
+        eraft_update_row_header(<unsigned char *>PyBytes_AS_STRING(row), self._version, expiry_ms)
+        return self._put(row, expiry_ms, False)
+
+    cdef int _put(self, bytes row, uint64_t expiry_ms, bint is_large) except -1:
+        if is_large:
             self._large.add(self._row_key)
         elif self._large:
             self._large.discard(self._row_key)
         self._change(self._row_key, row)
-        if self._known and eraft_keytable_put(
-            self._pos.table, self._pos.number, expiry_ms
-        ) < 0:
-            raise MemoryError
+        if self._known:
+            put_at(&self._pos, expiry_ms, _flags(row) & PAGED)
         return self.reindex_expiry(self.expiry_ms, expiry_ms)
 
     cdef int delete(self) except -1:
         """Delete the key after `look` or `find`."""
+        if may_be_paged(&self._pos):
+            self._release_pages()
+        return self._remove()
+
+    cdef int _remove(self) except -1:
         if self._large:
             self._large.discard(self._row_key)
         self.index.end_absence(self._row_key)
         self._change(self._row_key, None)
-        eraft_keytable_remove(self._pos.table, self._pos.number)
+        remove_at(&self._pos)
         return self.reindex_expiry(self.expiry_ms, 0)
+
+    # Collections: see `eraft.shardkv.types.roots` and `pages` there
+
+    cdef Tree open(self, int kind, bint is_first=True):
+        """Return the tree of the key, which is empty if that does not exist.
+
+        Nothing changes until `store`. The first tree of a command drops what an earlier command has
+        changed without storing it.
+        """
+        cdef Tree tree = Tree.__new__(Tree)
+        if is_first:
+            self._begin_pages()
+        if self.find():
+            self.read_row()
+            if _flags(self._row) & ~PAGED != kind or 0 < self.expiry_ms <= self.now_ms:
+                raise SlowPath
+            self.hits += 1
+        elif may_be_paged(&self._pos):
+            raise SlowPath
+        else:
+            self.value.size = 0
+            self.misses += 1
+        tree.load(self._pages, &self.value, kind == HASH or kind == SET)
+        if tree.largest_bytes > _large_row:
+            raise SlowPath
+        return tree
+
+    cdef int store(self, Tree tree, int kind) except -1:
+        """Write the changes of the key's tree, after `open` or `find`."""
+        cdef bytes row
+        self.write_pages()
+        if not tree.changed:
+            return 0
+        if kind != STREAM and tree.count() == 0:
+            return self._remove()
+        row = tree.encoded(ERAFT_ROW_HEADER_BYTES)
+        PyBytes_AS_STRING(row)[0] = <char>(kind | PAGED if tree.is_paged() else kind)
+        eraft_update_row_header(
+            <unsigned char *>PyBytes_AS_STRING(row), self._version, self.expiry_ms
+        )
+        self._put(row, self.expiry_ms, tree.largest_bytes > _large_row and tree.is_paged())
+        if self._awaited and self._row_key in self._awaited:
+            self._rows.signalled[self._row_key] = None
+        return 0
+
+    cdef int write_pages(self) except -1:
+        """Write the pages that the command has changed, and count its work."""
+        cdef Pages pages = self._pages
+        cdef dict changed
+        self.work_bytes += pages.work_bytes
+        self.fetched |= pages.fetched
+        pages.work_bytes = 0
+        if pages.changed is None:
+            return 0
+        if pages.next_number:
+            if not self._rows.has_pages:
+                raise SlowPath
+            self._rows.new_pages += pages.next_number - pages.first_number
+        if pages.has_garbage:
+            self._rows.has_garbage = True
+        changed = pages.take_changes()
+        for row_key in sorted(changed):
+            self._change(row_key, changed[row_key])
+        return 0
+
+    cdef int _begin_pages(self) except -1:
+        if self._pages is not None:
+            return self._pages.begin(self._row_key)
+        self._pages = Pages(self._rows, self._row_key, None)
+        self._pages.damaged = SlowPath
+        self._awaited = self._rows.awaited
+        return 0
+
+    cdef int _release_pages(self) except -1:
+        """Give up the rows that the key's root refers to, if it has one."""
+        cdef Tree tree
+        cdef Bulk root
+        cdef Py_ssize_t value_at
+        if not self._rows.has_pages or self._rows.importing:
+            return 0
+        head = self._rows.head(self._row_key)
+        if head is None or not _flags(head[0]) & PAGED:
+            return 0
+        root = bulk_of(head[0])
+        value_at = check_row(root.data, root.size)
+        root = Bulk(root.data + value_at, root.size - value_at)
+        self._begin_pages()
+        tree = Tree.__new__(Tree)
+        tree.load(self._pages, &root, False)
+        self._pages.discard(tree.page)
+        return self.write_pages()
+
+    # The expiry index
 
     cdef int reindex_expiry(self, uint64_t old_ms, uint64_t new_ms) except -1:
         """Move the expiry index entry of the row to `new_ms`, 0 for none: see `Data` in Python."""

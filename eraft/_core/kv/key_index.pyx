@@ -23,8 +23,6 @@ from eraft._core.kv.key_table_h cimport (
     eraft_keytable_has,
     eraft_keytable_live,
     eraft_keytable_number,
-    eraft_keytable_put,
-    eraft_keytable_remove,
 )
 from eraft._core.kv.row_codec_h cimport ERAFT_KEY_HEADER_BYTES
 
@@ -74,6 +72,7 @@ cdef class KeyIndex:
         for i in range(TABLES):
             if self._tables[i] != NULL:
                 eraft_keytable_clear(self._tables[i])
+                eraft_keytable_clear(self._tables[i] + 1)
                 PyMem_Free(self._tables[i])
 
     cdef bint knows(self, bytes key) noexcept:
@@ -86,7 +85,7 @@ cdef class KeyIndex:
         if not 0 <= bucket < _buckets:
             raise InvariantViolation(f"a key of bucket {bucket}")
         if self._tables[i] == NULL:
-            self._tables[i] = <eraft_keytable *>PyMem_Calloc(1, sizeof(eraft_keytable))
+            self._tables[i] = <eraft_keytable *>PyMem_Calloc(2, sizeof(eraft_keytable))
             if self._tables[i] == NULL:
                 raise MemoryError
         found.table = self._tables[i]
@@ -110,12 +109,11 @@ cdef class KeyIndex:
             self.absent.pop(key[:PyBytes_GET_SIZE(self.prefix) + ERAFT_KEY_HEADER_BYTES], None)
         return 0
 
-    cpdef int put(self, bytes key, uint64_t expiry_ms) except -1:
+    cpdef int put(self, bytes key, uint64_t expiry_ms, bint paged=False) except -1:
         cdef Position pos
         if self.knows(key):
             self._find(key, &pos)
-            if eraft_keytable_put(pos.table, pos.number, expiry_ms) < 0:
-                raise MemoryError
+            put_at(&pos, expiry_ms, paged)
         return 0
 
     cpdef int remove(self, bytes key) except -1:
@@ -123,7 +121,7 @@ cdef class KeyIndex:
         self.end_absence(key)
         if self.knows(key):
             self._find(key, &pos)
-            eraft_keytable_remove(pos.table, pos.number)
+            remove_at(&pos)
         return 0
 
     cpdef bint lacks(self, bytes key) except -1:
@@ -132,6 +130,13 @@ cdef class KeyIndex:
             return False
         self._find(key, &pos)
         return not eraft_keytable_has(pos.table, pos.number)
+
+    def may_be_paged(self, bytes key not None):
+        cdef Position pos
+        if not self.knows(key):
+            return True
+        self._find(key, &pos)
+        return may_be_paged(&pos)
 
     cpdef int64_t expiry_ms(self, bytes key) except -2:
         cdef Position pos
@@ -153,6 +158,7 @@ cdef class KeyIndex:
         for i in range(first // ERAFT_KEYTABLE_BUCKETS, (behind - 1) // ERAFT_KEYTABLE_BUCKETS + 1):
             if self._tables[i] != NULL:
                 eraft_keytable_drop(self._tables[i], _first(i, first), _last(i, behind - 1))
+                eraft_keytable_drop(self._tables[i] + 1, _first(i, first), _last(i, behind - 1))
 
     cdef int _bucket(self, bytes limit) noexcept:
         """Return the first bucket with keys after a limit of a range."""

@@ -8,6 +8,7 @@ cdef extern from "key_table.h" nogil:
         ERAFT_KEYTABLE_BUCKETS
     ctypedef struct eraft_keytable:
         uint32_t cells
+        uint32_t count
         uint32_t expiring
     uint64_t eraft_keytable_number(uint64_t hash, int bucket) noexcept
     void eraft_keytable_prefetch(const eraft_keytable *table, uint64_t number) noexcept

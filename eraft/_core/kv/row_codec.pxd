@@ -16,6 +16,32 @@ from eraft._core.kv.row_codec_h cimport (
 )
 
 
+cdef struct Bulk:
+    const unsigned char *data
+    Py_ssize_t size
+
+
+cdef inline Bulk bulk_of(bytes data) noexcept:
+    return Bulk(<const unsigned char *>PyBytes_AS_STRING(data), PyBytes_GET_SIZE(data))
+
+
+cdef extern from * nogil:
+    uint64_t __builtin_bswap64(uint64_t number)
+
+
+cdef inline uint64_t read_big_endian(const unsigned char *pos, size_t size) noexcept:
+    """Return a number of 1 to 8 bytes."""
+    cdef uint64_t number = 0
+    memcpy(&number, pos, size)
+    return __builtin_bswap64(number) >> 64 - 8 * size
+
+
+cdef inline void write_big_endian(unsigned char *pos, uint64_t number, size_t size) noexcept:
+    """Write the lowest 1 to 8 bytes of a number."""
+    number = __builtin_bswap64(number << 64 - 8 * size)
+    memcpy(pos, &number, size)
+
+
 cdef inline bytes new_key(bytes prefix, int bucket, const unsigned char *key, Py_ssize_t size):
     cdef Py_ssize_t prefix_size = PyBytes_GET_SIZE(prefix)
     cdef bytes found = PyBytes_FromStringAndSize(

@@ -35,6 +35,18 @@ class Verbatim(bytes):
     __slots__ = ()
 
 
+class Set(list):
+    __slots__ = ()
+
+
+class Pairs(list):
+    __slots__ = ()
+
+
+class NamedPairs(list):
+    __slots__ = ()
+
+
 OK = Simple(b"OK")
 NO_ARRAY = type("NoArray", (), {"__slots__": ()})()
 
@@ -43,6 +55,9 @@ cdef object _no_array = NO_ARRAY
 cdef object _simple = Simple
 cdef object _error = ReplyError
 cdef object _verbatim = Verbatim
+cdef object _set = Set
+cdef object _pairs = Pairs
+cdef object _named_pairs = NamedPairs
 cdef bytes _one_line = bytes.maketrans(b"\r\n", b"  ")
 
 cdef struct Output:
@@ -115,16 +130,16 @@ cdef int _null(Output *out) except -1:
 cdef int _container(Output *out, object reply) except -1:
     Py_EnterRecursiveCall(b" while encoding a reply")
     try:
-        if isinstance(reply, dict):
+        if isinstance(reply, dict) or type(reply) is (_named_pairs if out.resp3 else _pairs):
             if out.resp3:
                 _number(out, b"%", len(reply))
             else:
                 _number(out, b"*", 2 * len(reply))
-            for name, value in (<dict>reply).items():
+            for name, value in reply.items() if isinstance(reply, dict) else reply:
                 _encode(out, name)
                 _encode(out, value)
         else:
-            _number(out, b"*", len(reply))
+            _number(out, b"~" if out.resp3 and type(reply) is _set else b"*", len(reply))
             for item in reply:
                 _encode(out, item)
     finally:

@@ -17,6 +17,7 @@ from eraft._pure.client.shared_state import Budget, MemoryBase, ReadsBase, Sessi
 from eraft._pure.client.write_batch import WriteBatch
 from eraft._pure.kv.key_index import KeyIndex
 from eraft._pure.kv.row_cache import RowCache
+from eraft.fast_syntax import ReplyShape
 
 __all__ = ["Callbacks", "ConnectionInput", "PendingRead", "serve"]
 
@@ -320,7 +321,8 @@ def _answer(
     client, queue, keys = pending.client, pending.queue, pending.keys
     work_bytes = len(keys) * limits.COMMAND_WORK_BYTES
     if (
-        work_bytes > limits.LARGE_READ_BYTES
+        pending.form == ReplyShape.CALL  # only compiled code has handlers for them
+        or work_bytes > limits.LARGE_READ_BYTES
         or client.reads_large
         or client.output_full
         or client.memory.scarce

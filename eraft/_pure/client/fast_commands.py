@@ -19,7 +19,7 @@ from eraft.fast_syntax import (
 __all__ = ["MISSING_KEY_REPLIES", "Call", "CommandTable", "checked", "rights_of"]
 
 
-_COMMANDS = 64
+_COMMANDS = 192
 _OPTIONS = 64
 _ARGS = 32
 _NAME = re.compile(rb"[A-Z][A-Z0-9_.]{0,31}")

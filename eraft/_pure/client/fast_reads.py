@@ -12,6 +12,15 @@ __all__ = ["count_replies", "encode"]
 
 
 _KIND = 0xFF
+_OF_STRINGS = (
+    ReplyShape.VALUE,
+    ReplyShape.VALUES,
+    ReplyShape.RANGE,
+    ReplyShape.LENGTH,
+    ReplyShape.TYPE,
+)
+"""The other shapes are the same for keys of all types."""
+_LAST_TYPE = b"\x0f"
 _STRING = Simple(b"string")
 _NONE = Simple(b"none")
 
@@ -39,8 +48,8 @@ def encode(
 
     Returns:
         The replies; None if an expiry time is after `clock_ms` and at or before `now_ms`: the state
-        machine's clock has to pass that expiry time first. Nothing if a value is no string: then
-        the functions of the commands have to answer.
+        machine's clock has to pass that expiry time first. Nothing if a row has further fields, or
+        the shape needs a string and finds none: then the functions of the commands have to answer.
 
     Raises:
         InvariantViolation: as `decode_row`.
@@ -54,7 +63,7 @@ def encode(
     for row in rows[start:stop]:
         value, expiry_ms = None, 0
         if row is not None:
-            if row[:1] > b"\0":
+            if row[:1] > (b"\0" if shape & _KIND in _OF_STRINGS else _LAST_TYPE):
                 return b""
             _, expiry_ms, value = decode_row(row)
             if expiry_ms and expiry_ms <= now_ms:

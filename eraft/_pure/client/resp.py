@@ -31,8 +31,19 @@ from eraft._pure.client.fast_commands import MISSING_KEY_REPLIES, Call, CommandT
 from eraft._pure.client.pending_replies import Calls, Queue
 from eraft._pure.client.write_batch import WriteBatch
 from eraft._pure.wire.hashing import bucket_of
-from eraft._pure.wire.reply import NO_ARRAY, OK, Reply, ReplyError, Simple, Verbatim, encode
-from eraft.fast_syntax import ReplyShape
+from eraft._pure.wire.reply import (
+    NO_ARRAY,
+    OK,
+    NamedPairs,
+    Pairs,
+    Reply,
+    ReplyError,
+    Set,
+    Simple,
+    Verbatim,
+    encode,
+)
+from eraft.fast_syntax import CALL_OFFSET, ReplyShape
 from eraft.types import BUCKETS
 
 __all__ = [
@@ -50,9 +61,12 @@ __all__ = [
     "READS_FIRST",
     "WRITES",
     "CommandTable",
+    "NamedPairs",
+    "Pairs",
     "Parser",
     "Reply",
     "ReplyError",
+    "Set",
     "Simple",
     "Verbatim",
     "WriteBatch",
@@ -325,6 +339,8 @@ class Parser:
         if self._may_ride(k, batch, bucket, call) and self._joins_write(k, following):
             if not self._ride(k, batch, encoded, call):
                 return False
+        elif call.shape == ReplyShape.CALL:
+            self._read(k | call.shape << 8, [row_keys[0][:CALL_OFFSET] + encoded])
         elif call.shape:
             self._read(k | call.shape << 8, row_keys)
         elif not self._write(k, batch, bucket, encoded, [call], call.command.name):

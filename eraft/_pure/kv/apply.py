@@ -10,6 +10,7 @@ knows no such commands. Their arguments are described where they are executed:
     _EXPIRE, _TICK                        `eraft.shardkv.shard_state_machine`
     _EXEC                                 `eraft.shardkv.transactions`
     _ONCE, _TOKEN, _FORGET                `eraft.shardkv.idempotency`
+    _SWEEP, _ROW                          `eraft.shardkv.types.pages`
     _OWN                                  `eraft.shardkv.ownership`
     _EXPORT, _FREEZE, _RELEASE, _RESUME   `eraft.shardkv.bucket_transfer`: the source of a move
     _IMPORT, _CHUNK, _PUT, _DROP,         there: the target of a move
@@ -57,6 +58,7 @@ class Rows(Protocol):
 
     data_prefix: bytes
     key_index: KeyIndex
+    has_pages: bool
 
     @property
     def work_bytes(self) -> int:
@@ -114,6 +116,8 @@ def apply_fast_path(
         end = start + int(match[1])
         bucket = int.from_bytes(row_key[len(rows.data_prefix) :][:2], "big")
         if payload[end : end + 2] != b"\r\n" or served[bucket] != _OWNED:
+            break
+        if rows.has_pages and rows.key_index.may_be_paged(row_key):
             break
         rows.put(row_key, header + payload[start:end])
         rows.key_index.put(row_key, 0)

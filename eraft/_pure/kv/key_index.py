@@ -32,17 +32,30 @@ class KeyIndex:
         `eraft.shardkv.watching`. A row key counts up to the end of its hash."""
         self._buckets: defaultdict[int, dict[bytes, int]] = defaultdict(dict)
         """By bucket: the expiry time of each key, 0 for none."""
+        self._paged: set[bytes] = set()
 
-    def put(self, key: bytes, expiry_ms: int) -> None:
-        """Record that there is a row at the full key, with this expiry time, 0 for none."""
+    def put(self, key: bytes, expiry_ms: int, paged: bool = False) -> None:
+        """Record that there is a row at the full key, with this expiry time, 0 for none.
+
+        A `paged` row is the root of a tree that has other rows.
+        """
         if self._knows(key):
             self._bucket(key)[key] = expiry_ms
+            if paged:
+                self._paged.add(key)
+            else:
+                self._paged.discard(key)
 
     def remove(self, key: bytes) -> None:
         """Record that there is no row at the full key."""
         self.absent.pop(key[: len(self.prefix) + _HEADER_BYTES], None)
         if self._knows(key):
             self._bucket(key).pop(key, None)
+            self._paged.discard(key)
+
+    def may_be_paged(self, key: bytes) -> bool:
+        """Return False if it is known that there is no paged row at the full key."""
+        return key in self._paged or not self._knows(key)
 
     def lacks(self, key: bytes) -> bool:
         """Return whether it is known that there is no row at the full key."""
@@ -61,7 +74,7 @@ class KeyIndex:
             for key in [key for key in self.absent if start <= key < end]:
                 del self.absent[key]
             for bucket in range(self._first(start), self._first(end)):
-                self._buckets.pop(bucket, None)
+                self._paged.difference_update(self._buckets.pop(bucket, ()))
 
     @property
     def expiring(self) -> int:

@@ -3,9 +3,10 @@
 The row of a key (integers big-endian): prefix (generation and kind), u16
 bucket, u32 crc32(key), key -> u8 flags, u64 version (index of the last
 write), u64 expiry time in ms (0 for none), u64 for each further field, value.
-The lower 4 bits of the flags are the type of the value, 0 for a string. Each of
-the upper ones says that there is a further field, in the order of the bits. So
-rows with new types and fields are read by code that does not know these:
+The lower 3 bits of the flags are the type of the value, 0 for a string, and the
+next one says that the value refers to other rows. Each of the upper 4 says that
+there is a further field, in the order of the bits. So rows with new types and
+fields are read by code that does not know these:
 `eraft.shardkv.types.value_types` does.
 
 The digest of a replica's changes is the CRC-32 of all changes in their order.

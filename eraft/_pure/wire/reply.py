@@ -10,19 +10,25 @@
 | NO_ARRAY | `*-1` | `_` |
 | list, tuple | `*` | `*` |
 | dict | `*`, names and values in turn | `%` |
+| Set | `*` | `~` |
+| Pairs | `*`, the items of all pairs in turn | `*` of pairs |
+| NamedPairs | `*` of pairs | `%` |
 | bool | `:1`, `:0` | `#t`, `#f` |
 | float | `$` | `,` |
 """
 
 import math
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Any, Final, TypeAlias
 
 __all__ = [
     "NO_ARRAY",
     "OK",
+    "NamedPairs",
+    "Pairs",
     "Reply",
     "ReplyError",
+    "Set",
     "Simple",
     "Verbatim",
     "encode",
@@ -44,6 +50,24 @@ class ReplyError(bytes):
 
 class Verbatim(bytes):
     """Text for people, of any number of lines."""
+
+    __slots__ = ()
+
+
+class Set(list[Any]):
+    """The members of a set."""
+
+    __slots__ = ()
+
+
+class Pairs(list[Any]):
+    """Pairs that RESP2 has flat, such as members with their scores."""
+
+    __slots__ = ()
+
+
+class NamedPairs(list[Any]):
+    """Pairs that RESP3 has as a map, such as keys with their entries. A name may come twice."""
 
     __slots__ = ()
 
@@ -99,10 +123,9 @@ def _encode(reply: Reply, protocol: int) -> bytes:
     if isinstance(reply, ReplyError):
         return b"-%b\r\n" % reply.translate(_ONE_LINE)
     if isinstance(reply, (list, tuple)):
-        parts = [b"*%d\r\n" % len(reply), *[_encode(item, protocol) for item in reply]]
-        return b"".join(parts)
+        return _encode_list(reply, protocol)
     if isinstance(reply, dict):
-        return _encode_map(reply, protocol)
+        return _encode_flat(reply.items(), is_map=protocol == 3, protocol=protocol)
     if isinstance(reply, bool):
         return _BOOLS[protocol][reply]
     if isinstance(reply, int):
@@ -119,10 +142,17 @@ def _encode(reply: Reply, protocol: int) -> bytes:
     raise TypeError(f"not a reply: {type(reply).__name__}")
 
 
-def _encode_map(reply: dict[Reply, Reply], protocol: int) -> bytes:
-    head = b"%%%d\r\n" % len(reply) if protocol == 3 else b"*%d\r\n" % (2 * len(reply))
-    parts = [head]
-    for name, value in reply.items():
+def _encode_list(reply: Sequence[Reply], protocol: int) -> bytes:
+    if type(reply) is (NamedPairs if protocol == 3 else Pairs):
+        return _encode_flat(reply, is_map=protocol == 3, protocol=protocol)
+    mark = b"~" if type(reply) is Set and protocol == 3 else b"*"
+    parts = [b"%b%d\r\n" % (mark, len(reply)), *[_encode(item, protocol) for item in reply]]
+    return b"".join(parts)
+
+
+def _encode_flat(pairs: Collection[tuple[Reply, Reply]], *, is_map: bool, protocol: int) -> bytes:
+    parts = [b"%%%d\r\n" % len(pairs) if is_map else b"*%d\r\n" % (2 * len(pairs))]
+    for name, value in pairs:
         parts += (_encode(name, protocol), _encode(value, protocol))
     return b"".join(parts)
 

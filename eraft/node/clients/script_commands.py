@@ -65,6 +65,7 @@ class Invocation:
         lua, rest = self._scripts.lua, self._args[_KEYS_AT + len(keys) :]
         calls.reads_only = self._reads_only
         calls.fast_path_commands = connection.parser.table
+        calls.protocol = connection.service.router.protocol
         try:
             if type(script) is CachedFunction:
                 reply = lua.run_function(

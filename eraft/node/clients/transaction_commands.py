@@ -46,6 +46,14 @@ def queue(
     connection: Connection, transaction: Transaction, spec: CommandSpec, args: list[bytes]
 ) -> None:
     """Add a command to the transaction, or redirect the client."""
+    try:
+        validation.keys_of(spec, args)
+    except validation.CommandError as refusal:
+        if spec.kind is Kind.SCRIPT:
+            raise
+        transaction.add_error(refusal.reply)  # as in Redis, EXEC answers that for this command
+        connection.reply(_QUEUED)
+        return
     validation.check_keys(spec, args)
     if spec.kind is Kind.ONCE and connection.session.watching:
         raise validation.CommandError(_TOKEN_AND_WATCH)

@@ -21,7 +21,7 @@ from eraft.node.snapshots.rate import Rate
 from eraft.shardkv import idempotency
 from eraft.shardkv.bucket_transfer import ChunkHead, Import, after_chunk
 from eraft.shardkv.ownership import Run, State
-from eraft.shardkv.types import row_commands
+from eraft.shardkv.types import pages, row_commands
 
 logger = logging.getLogger("eraft.moves")
 
@@ -32,7 +32,7 @@ _ROW_COMMANDS = {
     row_commands.RESTORE: row_commands.RESTORE_ARGS,
     idempotency.COPY: 3,
 }
-"""The commands that a page may have, with the number of their arguments."""
+"""The commands that a page may have beside `_ROW`, with the number of their arguments."""
 
 
 class Step(Enum):
@@ -81,16 +81,21 @@ def check_rows(commands: bytes, start: int, end: int) -> None:
             args, offset = apply.read_command(commands, offset)
         except InvariantViolation as error:
             raise ProtocolError(f"page: {error}") from None
-        if len(args) != _ROW_COMMANDS.get(args[0]):
-            raise ProtocolError(f"page: a row as {args[0][:20]!r} with {len(args)} arguments")
-        copies_token = args[0] == idempotency.COPY
-        bucket = idempotency.bucket_of(args[1]) if copies_token else hashing.bucket_of(args[1])
+        bucket = pages.check_copy(args) if args[0] == pages.COPY else _check_row(args)
         if not start <= bucket <= end:
             raise ProtocolError(f"page: {args[1][:40]!r} is not in buckets {start}-{end}")
-        if args[0] == row_commands.RESTORE:
-            row_commands.check_restore(args)
-        elif copies_token:
-            idempotency.check(args[1], args[2])
+
+
+def _check_row(args: list[bytes]) -> int:
+    """Return the bucket of a key or a token that a command copies; ProtocolError if it is none."""
+    if len(args) != _ROW_COMMANDS.get(args[0]):
+        raise ProtocolError(f"page: a row as {args[0][:20]!r} with {len(args)} arguments")
+    if args[0] == idempotency.COPY:
+        idempotency.check(args[1], args[2])
+        return idempotency.bucket_of(args[1])
+    if args[0] == row_commands.RESTORE:
+        row_commands.check_restore(args)
+    return hashing.bucket_of(args[1])
 
 
 @dataclass(slots=True)

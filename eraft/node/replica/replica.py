@@ -115,6 +115,7 @@ class Replica:
         """The term of that leader, or that of the start: in a later one, an election has begun."""
         self.election_waits = False
         """Whether the next tick does not count for the election timeout."""
+        self._extended_until_s = 0.0
         self.proposing: Proposer | None = None
         """None if each write is an entry of its own."""
         self.reads = ReadQueue(self)
@@ -193,8 +194,10 @@ class Replica:
             self.raft.tick()
         if self.raft.leader_id:
             self.leader_known_s, self.led_term = self.turn.now_s, self.raft.term
-        self.proposals.expire(self.turn.now_s)
-        self.reads.expire(self.turn.now_s)
+        if self.rows.torn:
+            self.extend_deadlines()
+        if self.turn.now_s >= self._extended_until_s:
+            self.expire()
         self.checks.tick()
         if self.serving and self.leading:  # the core may have stepped down since the last turn
             self._check_digests()
@@ -204,6 +207,15 @@ class Replica:
         host = self.host
         if self.members.removed and host.leader_of(self.gid) not in (0, host.node_id):
             self.leave()
+
+    def expire(self) -> None:
+        """Answer the requests whose deadline has passed."""
+        self.proposals.expire(self.turn.now_s)
+        self.reads.expire(self.turn.now_s)
+
+    def extend_deadlines(self) -> None:
+        """Let all requests wait for as long as a new one: the group is busy, and not at fault."""
+        self._extended_until_s = self.turn.now_s + self.turn.answer_s
 
     def step(self, message: Message) -> None:
         """Take a message from another replica; ProtocolError when it is not from this group."""
@@ -370,7 +382,7 @@ class Replica:
             # It may have been saturated, and applied entries may unblock the core.
             if not self.retired and (self.raft.has_ready() or self._has_next_entry()):
                 self.turn.touch(self)
-        if self.reads.is_ready():
+        if self.reads.is_ready() and not self.rows.torn:
             self.reads.serve_applied(self.applying.applied)
 
     def _has_next_entry(self) -> bool:

@@ -71,11 +71,7 @@ class Transaction:
             raise CommandError(_NOT_FIRST)
         if spec.kind is Kind.ONCE:
             idempotency.check_length(args[2])
-        if self.batch.count == limits.TRANSACTION_COMMANDS:
-            raise CommandError(_TOO_MANY)
-        if self.batch.size_bytes + sum(map(len, args)) > limits.TRANSACTION_BYTES:
-            raise CommandError(_TOO_LARGE)
-        self.cheap = False
+        self._make_room(args)
         self._writes = self._writes or spec.kind is Kind.WRITE
         if spec.kind is Kind.SCRIPT:
             self.scripts.append(spec.name)
@@ -94,6 +90,19 @@ class Transaction:
         else:
             args = [spec.name, *args[1:]]
         self.batch.add(args)
+
+    def add_error(self, reply: resp.ReplyError) -> None:
+        """Add a command that is answered with an error; raises as `add`."""
+        args = [transactions.ERROR, bytes(reply)]
+        self._make_room(args)
+        self.batch.add(args)
+
+    def _make_room(self, args: list[bytes]) -> None:
+        if self.batch.count == limits.TRANSACTION_COMMANDS:
+            raise CommandError(_TOO_MANY)
+        if self.batch.size_bytes + sum(map(len, args)) > limits.TRANSACTION_BYTES:
+            raise CommandError(_TOO_LARGE)
+        self.cheap = False
 
     def check(self, watched: Watched | None, protocol: int) -> int:
         """Return the bucket of all keys, -1 if there are none.

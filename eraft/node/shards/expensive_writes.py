@@ -14,6 +14,7 @@ from eraft.node.shards.shard_reads import ShardClient
 from eraft.shardkv import cost
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import spec_of
+from eraft.shardkv.types.value_types import Extent, extent_of
 
 
 class ExpensiveWrites:
@@ -41,7 +42,7 @@ class ExpensiveWrites:
 
     def estimate_cost(self, args: list[bytes]) -> int:
         """Estimate the cost of an admitted write for each replica, in bytes."""
-        return cost.estimate(args, self._size_of)
+        return cost.estimate(args, self._size_of, self._count_of)
 
     def add(self, args: list[bytes], slot: PendingReply, client: ShardClient) -> None:
         """Queue a write; its client resumes once the write is in an entry, or refused."""
@@ -58,7 +59,7 @@ class ExpensiveWrites:
             if client.closed:
                 self.waiting.popleft()
                 continue
-            size_bytes = cost.estimate(args, self._size_of)
+            size_bytes = self.estimate_cost(args)
             if size_bytes > left_bytes < limits.EXPENSIVE_WRITE_BYTES:
                 break
             left_bytes -= size_bytes
@@ -115,13 +116,17 @@ class ExpensiveWrites:
     def size_of_row(self, row_key: bytes) -> int:
         """Return how large a value may be for a write that is admitted now."""
         size_bytes = self.sizes.get(row_key)
-        if size_bytes is None:
-            rows = self._shard.rows
-            before_bytes = rows.work_bytes
-            head = rows.head(row_key)
-            self._shard.turn.answer_budget.left_bytes -= rows.work_bytes - before_bytes
-            size_bytes = 0 if head is None else head[1]
-        return size_bytes
+        return self._extent_of(row_key).size_bytes if size_bytes is None else size_bytes
+
+    def _count_of(self, key: bytes) -> int:
+        return self._extent_of(codec.data_key(self._shard.batch.prefix, key)).length
+
+    def _extent_of(self, row_key: bytes) -> Extent:
+        rows = self._shard.rows
+        before_bytes = rows.work_bytes
+        head = rows.head(row_key)
+        self._shard.turn.answer_budget.left_bytes -= rows.work_bytes - before_bytes
+        return extent_of(head)
 
     def _note_sizes(self, args: list[bytes]) -> None:
         prefix, index = self._shard.batch.prefix, self._shard.entries.last_index + 1

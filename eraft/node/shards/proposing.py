@@ -41,6 +41,8 @@ class Proposing:
         self._linger_until_s = 0.0
         self._removals = 0
         """How many expired keys may still be removed before the next tick."""
+        self._sweeps = 0
+        """How many rows of garbage may still be swept before the next tick."""
         self._expensive_first = False
         """Whether scripts have left no room for expensive writes in their last entry."""
 
@@ -184,7 +186,7 @@ class Proposing:
     # Maintenance
 
     def maintain(self) -> None:
-        """At a tick, claim buckets, and remove expired keys.
+        """At a tick, claim buckets, and remove expired keys and garbage.
 
         If more keys are written than EXPIRE_BATCH allows, as many may be removed. Otherwise
         expired ones would pile up.
@@ -192,6 +194,7 @@ class Proposing:
         shard = self.replica
         self._removals = max(self.proposed, limits.EXPIRE_BATCH)
         self.proposed = 0
+        self._sweeps = shard.state_machine.garbage.allowance(self._sweeps)
         if not self.maintenance.waiting:
             claim = shard.host.claim(shard.gid, shard.state_machine.ownership)
             if claim is not None:
@@ -199,7 +202,7 @@ class Proposing:
             elif shard.state_machine.tokens.outlived(shard.now_ms):
                 self._add([[idempotency.FORGET]])
             else:
-                self._remove_expired()
+                self._clean_up()
 
     def on_applied(self) -> None:
         """Called when entries are applied: the next keys can be removed."""
@@ -208,19 +211,22 @@ class Proposing:
             batch.applied_growth_bytes = growth_bytes
         if self.expensive.sizes:
             self.expensive.on_applied()
-        if self._removals and self.replica.serving and not self.maintenance.waiting:
-            self._remove_expired()
+        has_more = self._removals or self._sweeps
+        if has_more and self.replica.serving and not self.maintenance.waiting:
+            self._clean_up()
 
-    def _remove_expired(self) -> None:
-        """Propose to remove a few expired keys; the next ones follow when these are removed.
+    def _clean_up(self) -> None:
+        """Propose to remove a few expired keys and some garbage; more follows when that is applied.
 
         All at once would delay the commands of clients, while nobody waits for these.
         """
         shard = self.replica
         limit = min(self._removals, max(limits.EXPIRE_AT_ONCE, self._removals // 8))
-        commands = shard.state_machine.due(shard.now_ms, limit)
+        commands = shard.state_machine.due(shard.now_ms, limit) if limit else []
         self._removals = self._removals - len(commands) if commands else 0
-        self._add(commands)
+        sweeps = shard.state_machine.garbage.due(-(-self._sweeps // 4)) if self._sweeps else []
+        self._sweeps = self._sweeps - len(sweeps) if sweeps else 0
+        self._add(commands + sweeps)
 
     def _add(self, commands: list[list[bytes]]) -> None:
         batch, turn = self.replica.batch, self.replica.turn

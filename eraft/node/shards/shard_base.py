@@ -17,6 +17,7 @@ from eraft.node.replica.replica import Replica
 from eraft.node.replica.replica_host import ReplicaHost
 from eraft.node.shards.bucket_loads import Loads
 from eraft.node.shards.group_clock import GroupClock
+from eraft.node.shards.long_reads import LongReads
 from eraft.node.shards.lookahead import Lookahead
 from eraft.node.turn import Job
 from eraft.shardkv.ownership import Ownership
@@ -69,6 +70,7 @@ class ShardBase(Replica):
         self.batch = self._new_batch()
         self._clock = GroupClock(self.turn.now_s)
         self.read_times = rows.store.read_times
+        self.long_reads = LongReads(self.turn)
         self._equip_applying()
         self._load_keys()
 

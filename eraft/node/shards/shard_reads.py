@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import closing
 from functools import partial
 from typing import Protocol, TypeAlias
 
 from eraft import limits
-from eraft._impl import connection_input, fast_reads, pending_replies, resp
+from eraft._impl import apply, connection_input, fast_reads, pending_replies, resp
 from eraft._impl import row_codec as codec
-from eraft.fast_syntax import ReplyShape, range_of
+from eraft.fast_syntax import CALL_OFFSET, ReplyShape, range_of
 from eraft.node.prefetches import Prefetch, cold_keys
 from eraft.node.replica.proposals import CLUSTER_DOWN, NOT_APPLIED
 from eraft.node.replica.read_request import ReadClient
@@ -17,7 +18,7 @@ from eraft.node.session.reply_queue import ClientMemory, PendingReply, ReplyQueu
 from eraft.node.session.session import Session
 from eraft.node.shards.shard_base import ShardBase
 from eraft.shardkv.keys_read import keys_read
-from eraft.shardkv.shard_state_machine import ClockBehind, TurnOver
+from eraft.shardkv.shard_state_machine import ClockBehind, EntryUnfinished, Steps, TurnOver
 from eraft.shardkv.watching import Watched
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.storage.rows import NAME_OFFSET
@@ -98,7 +99,8 @@ class ReadBase:
 class FastPathReads(connection_input.PendingRead):
     """Fast-path reads of one connection and group, which all have the same reply shape.
 
-    `fast_reads.encode` answers them. In rare cases they are routed again, on the slow path.
+    `fast_reads.encode` answers them, or for `ReplyShape.CALL` their functions do. In rare cases
+    they are routed again, on the slow path.
     """
 
     __slots__ = ()
@@ -127,12 +129,16 @@ class FastPathReads(connection_input.PendingRead):
         size_bytes = served = 0
         data: bytes | None = b""
         while served < len(keys) and size_bytes <= piece_bytes and times.slow == was_slow:
-            found = _find(rows, keys[served : served + ROWS_PER_FETCH], self.form)
-            data = b"" if len(found) < min_rows else self._encode(shard, found)
+            if self.form == ReplyShape.CALL:
+                count, data = 1, self._call(shard, keys[served])
+            else:
+                found = _find(rows, keys[served : served + ROWS_PER_FETCH], self.form)
+                count = len(found)
+                data = b"" if count < min_rows else self._encode(shard, found)
             if not data:
                 break
             parts.append(data)
-            served += len(found)
+            served += count
             size_bytes = max(size_bytes + len(data), rows.work_bytes - before_bytes)
         if not served:
             if data is not None:
@@ -150,6 +156,21 @@ class FastPathReads(connection_input.PendingRead):
         return fast_reads.encode(
             rows, 0, len(rows), self.form, clock_ms, self.now_ms, self.protocol, counts
         )
+
+    def _call(self, shard: ShardBase, call: bytes) -> bytes | None:
+        """Return the reply of a command's function; without one, as `fast_reads.encode`."""
+        state_machine, args = shard.state_machine, apply.read_command(call, CALL_OFFSET)[0]
+        try:
+            reply = state_machine.read(args, state_machine.clock_ms, self.now_ms, shard.turn.counts)
+        except ClockBehind:
+            return None
+        except TurnOver:
+            shard.turn.read_budget.left_bytes -= limits.READ_WORK_BYTES
+            return b""
+        data = resp.encode([reply], 0, 1, self.protocol)
+        if type(reply) is resp.ReplyError:
+            self.queue.on_error(args[0], data)
+        return data
 
     def _split(self, shard: ShardBase, served: int, prefetched: bool) -> None:
         """Answer only the first `served` keys; the others become the next pending reply."""
@@ -183,6 +204,8 @@ class FastPathReads(connection_input.PendingRead):
 
     def commands(self) -> list[list[bytes]]:
         """Return commands that have these replies."""
+        if self.form == ReplyShape.CALL:
+            return [apply.read_command(call, CALL_OFFSET)[0] for call in self.keys]
         name = _COMMANDS[ReplyShape(self.form & 0xFF)]
         keys = [row_key[NAME_OFFSET:] for row_key in self.keys]
         if self.count < len(keys):
@@ -228,7 +251,7 @@ def _find(rows: ReplicaRows, keys: list[bytes], form: int) -> list[bytes | None]
 class CommandRead(ReadBase):
     """Any other read of the keys of one bucket."""
 
-    __slots__ = ("args", "bucket", "now_ms")
+    __slots__ = ("args", "bucket", "is_long", "now_ms")
 
     def __init__(
         self,
@@ -242,6 +265,8 @@ class CommandRead(ReadBase):
         self.args = args
         self.bucket = bucket
         self.now_ms = 0
+        self.is_long = False
+        """Whether it has proved too much work for a turn."""
 
     def serve(self, shard: ShardBase) -> bool:
         state_machine = shard.state_machine
@@ -251,6 +276,9 @@ class CommandRead(ReadBase):
         whole = self.slot.whole
         if self.client.postpones(whole):
             self.client.read_later(shard, self, whole)
+            return True
+        if self.is_long:
+            self._serve_long(shard)
             return True
         rows, budget = shard.rows, shard.turn.read_budget
         if not self.now_ms:
@@ -264,8 +292,11 @@ class CommandRead(ReadBase):
             )
         except ClockBehind:
             return False
-        except TurnOver:
+        except EntryUnfinished:
             shard.reads.backlog.add(self, again=True)
+            return True
+        except TurnOver:
+            self._serve_long(shard)
             return True
         finally:
             budget.left_bytes -= rows.work_bytes - before_bytes + limits.REQUEST_WORK_BYTES
@@ -274,6 +305,31 @@ class CommandRead(ReadBase):
             reply = resp.OK
         self.answer(resp.encode([reply], 0, 1, self.slot.protocol))
         return True
+
+    def _serve_long(self, shard: ShardBase) -> None:
+        """Read over several turns, from any later state: the connection's next reads wait."""
+        self.is_long = True
+        self.client.wait_for_reads()
+        shard.long_reads.add(self._slices(shard))
+
+    def _slices(self, shard: ShardBase) -> Steps:
+        try:
+            while shard.rows.torn and not shard.retired:
+                yield
+            if shard.retired or not shard.state_machine.ownership.served[self.bucket]:
+                self.reroute()
+                return
+            steps = shard.state_machine.read_in_slices(self.args, self.now_ms, shard.turn.counts)
+            with closing(steps):
+                while not self.client.gone:
+                    yield next(steps)
+        except StopIteration as end:
+            self.answer(resp.encode([end.value], 0, 1, self.slot.protocol))
+        except ClockBehind:
+            self.deadline_s = shard.turn.now_s + shard.turn.answer_s
+            shard.read_behind_clock(self)
+        except Exception as error:
+            self.close_on_error(error)
 
     def reroute(self) -> None:
         """Route the command again."""
@@ -340,9 +396,10 @@ def _park_for_rows(shard: ShardBase, read: KeyRead) -> bool:
 
 
 def _cold_keys_of(read: KeyRead, rows: ReplicaRows) -> list[bytes]:
-    if isinstance(read, FastPathReads):
+    if isinstance(read, FastPathReads) and read.form != ReplyShape.CALL:
         return cold_keys(rows, read.keys)
-    keys = keys_read(read.args, answers=True)
+    commands = read.commands() if isinstance(read, FastPathReads) else [read.args]
+    keys = [key for args in commands for key in keys_read(args, answers=True)]
     return cold_keys(rows, [codec.data_key(rows.data_prefix, key) for key in keys])
 
 

@@ -49,13 +49,16 @@ class ShardReplica(ShardBase):
 
     def tick(self) -> None:
         self.state_machine.sweeper.advance()
-        self.proposing.expire(CLUSTER_DOWN)
         self.batch.large_rows = self.rows.large_rows
         self.rows.late_expiries = self.host.table.protocol >= _LATE_EXPIRY_INDEX_PROTOCOL
         if self.serving:
             self._steer_clock()
             self.proposing.maintain()
         super().tick()
+
+    def expire(self) -> None:
+        self.proposing.expire(CLUSTER_DOWN)
+        super().expire()
 
     # Reads
 

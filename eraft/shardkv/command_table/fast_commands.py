@@ -22,7 +22,7 @@ def fast_path_commands(protocol: int = PROTOCOL) -> tuple[FastSyntax, ...]:
 def has_short_reply(spec: CommandSpec, args: list[bytes]) -> bool:
     """Return whether a command is a fast-path write whose reply is never a value."""
     writes = spec.kind is Kind.WRITE and _is_fast(spec)
-    return writes and not (_returns(spec) and spec.copies_value(args))
+    return writes and spec.elements is None and not (_returns(spec) and spec.copies_value(args))
 
 
 def _returns(spec: CommandSpec) -> bool:
@@ -32,6 +32,8 @@ def _returns(spec: CommandSpec) -> bool:
 @cache
 def _is_fast(spec: CommandSpec) -> bool:
     syntax = spec.syntax
+    if "blocking" in spec.flags:
+        return False
     if spec.first_key != 1 or not syntax.regular or not all(it.code for it in syntax.arguments):
         return False
     if spec.check is not None and not spec.skippable_check:
@@ -39,6 +41,10 @@ def _is_fast(spec: CommandSpec) -> bool:
     if spec.kind is Kind.READ:
         return spec.shape is not None
     if spec.copies and spec.last_key != 1:  # the parser looks at the size of the first key only
+        return False
+    if spec.elements is not None and (  # it reserves room for one element
+        syntax.repeated or syntax.options or spec.elements([b""] * abs(spec.arity)) != 1
+    ):
         return False
     return spec.kind is Kind.WRITE and spec.reaches is None and spec.work is None
 

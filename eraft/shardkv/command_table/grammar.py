@@ -17,6 +17,9 @@ function that executes it. A line that breaks one of these rules is refused:
 - A keyword such as STREAMS ends the options. Keys can follow options only behind a keyword, and so
   can several lists, which then have the same length.
 - Any other brackets end the line and have no keys. The function gets that rest as one list.
+
+Many commands of Redis have a syntax beyond that, or look at their key between two arguments. Their
+line is a `RawSyntax`, and their function reads the arguments by itself.
 """
 
 import re
@@ -38,6 +41,8 @@ from eraft.shardkv.types import longdouble
 
 Reader: TypeAlias = Callable[[bytes], Any]
 """Parses an argument; raises CommandError with Redis's words."""
+FindKeys: TypeAlias = Callable[[list[bytes]], list[bytes]]
+"""Returns the keys of a command, at least one."""
 Values: TypeAlias = tuple[list[Any], dict[str, Any]]
 """The arguments of a command's function, those of options by name."""
 
@@ -352,6 +357,33 @@ class Syntax:
         if "time" in found and read_time is not None:
             found["time"] = read_time(found["time"])
         return index
+
+
+class RawSyntax(Syntax):
+    """The syntax of a command whose function gets its key, and then all arguments as sent.
+
+    The key is the first argument behind the name. A command with other keys has `find_keys`, which
+    raises CommandError if it cannot tell them, and its function gets the list of them.
+    """
+
+    def __init__(self, line: str, find_keys: FindKeys | None) -> None:
+        super().__init__(line, {}, parsed=False)
+        self._find_keys = find_keys
+        others = [Argument("argument", None, b"v")] * (abs(self.arity) - self.skipped - 1)
+        self.arguments = [Argument("key", None, b"k"), *others]
+        self.has_keys = True
+        if find_keys is None:
+            self.key_range = self.skipped, self.skipped, 1
+            self.repeated = int(self.arity < 0 and bool(others))
+
+    def keys(self, args: list[bytes]) -> list[bytes]:
+        return [args[self.skipped]] if self._find_keys is None else self._find_keys(args)
+
+    def read(self, args: list[bytes], prefix: bytes | None = None) -> Values:
+        keys = self.keys(args)
+        if prefix is not None:
+            keys = [row_codec.data_key(prefix, key) for key in keys]
+        return [keys[0] if self._find_keys is None else keys, args], {}
 
 
 def _is_key(part: Argument | _List | _Options) -> bool:

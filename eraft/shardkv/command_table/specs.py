@@ -13,13 +13,14 @@ from typing import Any, Final, TypeAlias, TypeVar
 
 from eraft._impl import resp
 from eraft.fast_syntax import ReplyShape
-from eraft.shardkv.command_table.grammar import Reader, Syntax
+from eraft.shardkv.command_table.grammar import FindKeys, RawSyntax, Reader, Syntax
 
 __all__ = [
     "ALL_COMMANDS",
     "CATEGORIES",
     "COMMANDS",
     "INTERNAL",
+    "CollectionCommands",
     "CommandGroup",
     "CommandSpec",
     "Kind",
@@ -82,6 +83,9 @@ class CommandSpec:
     work: Callable[..., int] | None = None
     """Returns what the command costs beside copying, in bytes, from the size of the old value and
     the function's arguments."""
+    elements: Callable[[list[bytes]], int] | None = None
+    """Returns how many elements of collections the command can return or gather, from its
+    arguments. Only needed if that is any: see `arguments.py`."""
     check: Check | None = None
     """Looks at a command before it is read, for errors with words of their own. It may replace an
     argument by the form that is logged."""
@@ -106,6 +110,11 @@ class CommandSpec:
     def contains(self) -> bool:
         """Whether it has subcommands."""
         return self.name in _CONTAINERS
+
+    @property
+    def on_collections(self) -> bool:
+        """Whether it takes elements from its keys, or adds some, and never whole values."""
+        return self.elements is not None or self.group in _COLLECTION_GROUPS
 
     @property
     def subcommands(self) -> list["CommandSpec"]:
@@ -161,6 +170,7 @@ ALL_COMMANDS: Final[dict[bytes, CommandSpec]] = {}
 INTERNAL: Final[dict[bytes, CommandSpec]] = {}
 """Those that eraft makes of what clients send. No client can call them, and nobody has to know."""
 
+_COLLECTION_GROUPS: Final = frozenset(("hash", "list", "set", "sorted-set", "stream"))
 _CONTAINERS: Final[set[bytes]] = set()
 """The names of the commands that have subcommands."""
 
@@ -265,10 +275,17 @@ class CommandGroup:
         use: str = "",
         lesser_use: str = "",
         copies: bool | str = False,
+        raw: bool = False,
+        keys: FindKeys | None = None,
         **facts: Any,
     ) -> Callable[[F], F]:
-        syntax = Syntax(line, self._kinds, parsed=kind not in (Kind.LOCAL, Kind.SCRIPT))
+        if raw or keys is not None:
+            syntax: Syntax = RawSyntax(line, keys)
+        else:
+            syntax = Syntax(line, self._kinds, parsed=kind not in (Kind.LOCAL, Kind.SCRIPT))
         all_flags = (*flag.split(), *flags.split(), *self._flags)
+        if syntax.has_keys and not syntax.key_range[0]:
+            all_flags += ("movablekeys",)
         use = use or ("RW update" if "write" in all_flags else "RO access")
         key_uses = [tuple(it.split()) for it in use.split(", ")]
 
@@ -294,6 +311,18 @@ class CommandGroup:
         return declare
 
 
+class CollectionCommands(CommandGroup):
+    """The commands on one type of collections, which came with version 3 of the protocols."""
+
+    def read(self, line: str, since: str, summary: str, **facts: Any) -> Callable[[F], F]:
+        return super().read(line, since, summary, protocol=3, shape=ReplyShape.CALL, **facts)
+
+    def write(self, line: str, since: str, summary: str, **facts: Any) -> Callable[[F], F]:
+        # The parser has to look at the size of the elements that a write returns.
+        copies = "elements" in facts
+        return super().write(line, since, summary, protocol=3, copies=copies, **facts)
+
+
 def _help(_context: object, _session: object, args: list[bytes]) -> list[resp.Simple]:
     container = COMMANDS[args[0].upper()]
     lines = [b"%b <subcommand> [<arg> [value] [opt] ...]. Subcommands are:" % container.name]
@@ -309,6 +338,8 @@ def _categories(flags: tuple[str, ...], more: str) -> tuple[str, ...]:
         chosen.add("read")
     if "write" in flags:
         chosen.add("write")
+    if "blocking" in flags:
+        chosen.add("blocking")
     if "admin" in flags:
         chosen |= {"admin", "dangerous"}
     return tuple(category for category in CATEGORIES if category in chosen)

@@ -6,6 +6,7 @@ from eraft.shardkv.command_table.specs import CommandGroup
 from eraft.shardkv.errors import CommandError, error
 from eraft.shardkv.types.keyspace import Data, Reply
 from eraft.shardkv.types.row_commands import check_restore
+from eraft.shardkv.types.value_types import TreeType, type_of
 
 generic = CommandGroup("generic", "keyspace")
 
@@ -15,6 +16,8 @@ def _check_row(args: list[bytes]) -> None:
         check_restore(args)
     except ProtocolError as problem:
         raise CommandError(error(str(problem).encode())) from None
+    if isinstance(type_of(args[2][0]), TreeType):  # it could refer to the pages of any other key
+        raise CommandError(error(b"ERAFT.RESTORE takes no collections"))
 
 
 @generic.write(

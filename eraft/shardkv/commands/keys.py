@@ -75,7 +75,7 @@ _server.container("MEMORY", "4.0.0", "memory", help_since="4.0.0")
     "4.0.0",
     "Returns how many bytes a key takes",
     use="RO",
-    differs="is the size of the key's row, in memory and on disk",
+    differs="is the size of the key's rows, in memory and on disk; estimated if they are many",
 )
 def memory_usage(view: View, key: bytes, *, count: int = 0) -> Reply:
     return None if view.head(key) is None else view.memory_bytes(key)

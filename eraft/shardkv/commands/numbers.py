@@ -15,8 +15,8 @@ from eraft.shardkv.errors import (
 from eraft.shardkv.types import longdouble
 from eraft.shardkv.types.keyspace import Data, Reply
 
-_OVERFLOW = error(b"increment or decrement would overflow")
-_NOT_FINITE = error(b"increment would produce NaN or Infinity")
+OVERFLOW = error(b"increment or decrement would overflow")
+NOT_FINITE = error(b"increment would produce NaN or Infinity")
 
 
 def _check_decrement(args: list[bytes]) -> None:
@@ -24,12 +24,13 @@ def _check_decrement(args: list[bytes]) -> None:
         raise CommandError(error(b"decrement would overflow"))
 
 
-def _text_of_number(text: bytes) -> bytes:
+def text_of_number(text: bytes) -> bytes:
+    """Read a number, and keep its text."""
     to_float(text)
     return text
 
 
-number = CommandGroup("string", "string", {"number": _text_of_number})
+number = CommandGroup("string", "string", {"number": text_of_number})
 _COUNTER = {"flags": "denyoom fast", "use": "RW access update"}
 
 
@@ -66,7 +67,7 @@ def incrby(data: Data, key: bytes, increment: int) -> Reply:
     if old is None:
         return NOT_AN_INTEGER
     if not INT64_MIN <= old + increment <= INT64_MAX:
-        return _OVERFLOW
+        return OVERFLOW
     data.change(key, b"%d" % (old + increment), expiry_ms, expiry_ms)
     return old + increment
 
@@ -99,7 +100,7 @@ def incrbyfloat(data: Data, key: bytes, increment: bytes) -> Reply:
         return NOT_A_FLOAT
     total = longdouble.add(old, amount)
     if total is None:
-        return _NOT_FINITE
+        return NOT_FINITE
     text = longdouble.to_text(total)
     if found is None:
         data.put(key, text)

@@ -1,8 +1,11 @@
 """Commands that give the value of a key, whatever its type, to another key."""
 
+from functools import partial
+
 from eraft._impl import resp
 from eraft.shardkv.command_table.specs import CommandGroup
 from eraft.shardkv.errors import CommandError, error, to_int
+from eraft.shardkv.types.collection import gather
 from eraft.shardkv.types.keyspace import Data, Reply
 
 _NO_KEY = error(b"no such key")
@@ -40,8 +43,7 @@ def rename(data: Data, key: bytes, newkey: bytes) -> Reply:
     if head is None:
         return _NO_KEY
     if key != newkey:
-        data.copy(key, newkey)
-        data.remove(key, head[0])
+        data.rename(key, newkey, head[0])
     return resp.OK
 
 
@@ -79,5 +81,5 @@ def copy(data: Data, key: bytes, newkey: bytes, **options: int) -> Reply:
         return _SAME_KEY
     if data.head(key) is None or (data.head(newkey) is not None and "replace" not in options):
         return 0
-    data.copy(key, newkey)
+    data.copy(key, newkey, partial(gather, data))
     return 1

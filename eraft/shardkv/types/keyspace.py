@@ -1,18 +1,21 @@
 """The keys of one replica as commands see them: without expired keys."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
 from itertools import islice
 from typing import TypeAlias
 
 from eraft import limits
 from eraft._impl import row_codec as codec
+from eraft._impl import tree
 from eraft.errors import EraftError
 from eraft.shardkv.errors import CommandError
-from eraft.shardkv.types.value_types import WRONG_TYPE, ValueType, is_string, type_of
+from eraft.shardkv.types import pages
+from eraft.shardkv.types.roots import Root, Roots
+from eraft.shardkv.types.value_types import WRONG_TYPE, TreeType, ValueType, is_string, type_of
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows
 
-Reply: TypeAlias = bytes | int | list["Reply"] | dict[bytes, "Reply"] | None
+Reply: TypeAlias = bytes | float | Sequence["Reply"] | Mapping[bytes, "Reply"] | None
 """The answer to a command: a `resp` reply value."""
 Found: TypeAlias = tuple[int, int, bytes] | None
 """Version, expiry time (0 for none) and value of a key, None if there is no such key."""
@@ -21,6 +24,8 @@ Head: TypeAlias = tuple[int, int] | None
 
 
 _ANY = float("inf")
+_ITEM_BYTES = 4
+"""Of an item in a page, without its name and value."""
 
 
 class ClockBehind(EraftError):
@@ -32,11 +37,11 @@ class ClockBehind(EraftError):
 
 
 class TurnOver(EraftError):
-    """A command had to read too much for one turn.
+    """A command is too much work for one turn. It has changed nothing: execute it in a fiber."""
 
-    Execute it again in the next turn. The rows that it has read are cached, so each attempt gets
-    further.
-    """
+
+class EntryUnfinished(EraftError):
+    """A command has to wait until the present entry is applied."""
 
 
 class View:
@@ -46,13 +51,23 @@ class View:
     type is a CommandError.
     """
 
-    __slots__ = ("_rows", "_stop_bytes", "clock_ms", "now_ms", "prefix")
+    __slots__ = (
+        "_give_way",
+        "_roots",
+        "_rows",
+        "_slice_bytes",
+        "_stop_bytes",
+        "clock_ms",
+        "now_ms",
+        "prefix",
+    )
 
     def __init__(
         self, rows: ReplicaRows, clock_ms: int, now_ms: int, work_bytes: float = _ANY
     ) -> None:
         self._rows = rows
-        self._stop_bytes = rows.work_bytes + work_bytes
+        self._roots: Roots | None = None
+        self.limit_work(work_bytes)
         self.prefix = rows.data_prefix
         self.clock_ms = clock_ms
         """The time by the log's clock."""
@@ -82,23 +97,90 @@ class View:
         """Count work that is not the reading or writing of a row."""
         self._rows.add_work(work_bytes)
 
+    def name_of(self, row_key: bytes) -> bytes:
+        """Return the key as clients know it, for a reply."""
+        return row_key[layout.NAME_OFFSET :]
+
+    def limit_work(self, work_bytes: float, give_way: Callable[[], None] | None = None) -> None:
+        """Allow so much work from now on; in a fiber, so much in each slice."""
+        self._slice_bytes, self._give_way = work_bytes, give_way
+        self._stop_bytes = self._rows.work_bytes + work_bytes
+
+    def give_way(self) -> bool:
+        """End the slice of a fiber if its work is done; return whether that was so."""
+        if self._give_way is None or self._rows.work_bytes <= self._stop_bytes:
+            return False
+        self._give_way()
+        self._stop_bytes = self._rows.work_bytes + self._slice_bytes
+        return True
+
     def pause(self) -> None:
-        """Call this between the keys of a command that may have to read many.
+        """Call this between the steps of a command that may have many, and has written nothing.
 
         Raises:
-            TurnOver: the command has read too much for one turn.
+            TurnOver: the command has done too much for one turn, and is not in a fiber.
         """
-        if self._rows.work_bytes > self._stop_bytes:
-            raise TurnOver("too much was read for one turn")
+        if self._rows.work_bytes > self._stop_bytes and not self.give_way():
+            raise TurnOver("too much work for one turn")
+
+    def work(self, work_bytes: int) -> None:
+        """Count work, and `pause`."""
+        self._rows.add_work(work_bytes)
+        self.pause()
 
     def await_entry(self) -> None:
         """Call this before `version_of`: the changes of an entry all have the same one.
 
         Raises:
-            TurnOver: an entry is only applied in part.
+            EntryUnfinished: an entry is only applied in part.
         """
         if self._rows.partial:
-            raise TurnOver("an entry is only applied in part")
+            raise EntryUnfinished("an entry is only applied in part")
+
+    def open_root(self, row_key: bytes, value_type: TreeType) -> Root:
+        """Return the root of a key for the present command, an empty one if there is no such key.
+
+        Raises:
+            ClockBehind, CommandError: as `find`.
+        """
+        roots = self._roots_of(row_key)
+        root = roots.opened.get(row_key)
+        if root is None:
+            head = self.head(row_key)
+            row = bytes(codec.ROW_HEADER_BYTES) if head is None else self._known(row_key)[0]
+            if head is not None and type_of(row[0]) is not value_type:
+                raise CommandError(WRONG_TYPE)
+            value_at = codec.value_at(row[0])
+            found = tree.Tree(roots.pages, row[value_at:], value_type.unordered)
+            root = roots.opened[row_key] = Root(value_type, found, b"", None)
+            if head is not None:
+                root.header, root.old_expiry_ms, root.expiry_ms = row[:value_at], head[0], head[0]
+            roots.pages.add_work(limits.ELEMENT_WORK_BYTES)
+        elif root.type is not value_type:
+            raise CommandError(WRONG_TYPE)
+        return root
+
+    @property
+    def roots(self) -> Roots:
+        """Those of the present command, which has opened one."""
+        assert self._roots is not None, "the caller has a collection"
+        return self._roots
+
+    def _roots_of(self, row_key: bytes) -> Roots:
+        if self._roots is None:
+            self._roots = Roots(self._rows, row_key, self.work)
+        return self._roots
+
+    def end_command(self, succeeded: bool) -> None:
+        """Close the collections that the present command has opened."""
+        roots, self._roots = self._roots, None
+        if roots is not None:
+            self._rows.add_work(roots.pages.work_bytes)
+            if succeeded:
+                self._save(roots)
+
+    def _save(self, roots: Roots) -> None:
+        """A view has changed nothing."""
 
     def find_short(self, row_key: bytes) -> Found:
         """Return the same as `find`, but an empty value where it is too large for a number.
@@ -169,7 +251,13 @@ class View:
     def memory_bytes(self, row_key: bytes) -> int:
         """Return how much memory a key that exists takes."""
         row, size_bytes = self._known(row_key)
-        return type_of(row[0]).memory_bytes(row_key, size_bytes)
+        value_type = type_of(row[0])
+        if row[0] & layout.PAGED and isinstance(value_type, TreeType):
+            found = self.open_root(row_key, value_type).tree
+            sample = found.items(len(found) // 2, len(found) - len(found) // 2)
+            sample_bytes = sum(_ITEM_BYTES + len(name) + len(value) for name, value in sample)
+            size_bytes += sample_bytes * len(found) // len(sample)
+        return value_type.memory_bytes(row_key, size_bytes)
 
     def _known(self, row_key: bytes) -> tuple[bytes, int]:
         head = self._rows.head(row_key)
@@ -272,6 +360,7 @@ class Data(View):
     def put(self, row_key: bytes, value: bytes, expiry_ms: int = 0, old_expiry_ms: int = 0) -> None:
         """Set a key to a string; `old_expiry_ms` is its expiry time so far, if it is known."""
         row = codec.encode_row(self.version, expiry_ms, value)
+        pages.release(self._rows, row_key)
         self._put(row_key, row, expiry_ms, old_expiry_ms)
 
     def change(self, row_key: bytes, value: bytes, expiry_ms: int, old_expiry_ms: int) -> None:
@@ -304,10 +393,56 @@ class Data(View):
         """Set a key to a row from elsewhere, which may have any type."""
         expiry_ms = codec.decode_header(row)[2]
         row = codec.patch_row(row, self.version, expiry_ms, 0, b"")
+        pages.release(self._rows, row_key)
         self._put(row_key, row, expiry_ms, old_expiry_ms)
 
-    def copy(self, row_key: bytes, new_key: bytes) -> None:
-        """Set a key to the row of one that exists, with its type, expiry time and fields."""
+    def replace_root(self, row_key: bytes, value_type: TreeType) -> Root:
+        """Return a new root that replaces a key of any type when the present command ends."""
+        roots, head = self._roots_of(row_key), self.head(row_key)
+        made = tree.Tree(roots.pages, b"", value_type.unordered)
+        made.changed = True
+        root = roots.opened[row_key] = Root(
+            value_type, made, b"", None if head is None else head[0]
+        )
+        return root
+
+    def _save(self, roots: Roots) -> None:
+        pages.write(self._rows, roots.pages, self.give_way)
+        for row_key, root in roots.opened.items():
+            if root.tree.changed:
+                row = root.row(self.version)
+                if row is None and root.old_expiry_ms is None:
+                    continue
+                if not root.header:
+                    pages.release(self._rows, row_key)
+                if row is None:
+                    self._remove(row_key, root.old_expiry_ms or 0)
+                else:
+                    self._put(row_key, row, root.expiry_ms, root.old_expiry_ms or 0)
+
+    def rename(self, row_key: bytes, new_key: bytes, expiry_ms: int) -> None:
+        """Give the row of a key with this expiry time, and its pages, to another key."""
+        self._copy_row(row_key, new_key)
+        self._remove(row_key, expiry_ms)
+
+    def copy(self, row_key: bytes, new_key: bytes, on_row: Callable[[int], None]) -> None:
+        """Set a key to the value of one that exists, with its type, expiry time and fields.
+
+        `on_row` gets the size of each page that is copied.
+        """
+        row = self._known(row_key)[0]
+        if not row[0] & layout.PAGED:
+            self._copy_row(row_key, new_key)
+            return
+        roots, value_at = self._roots_of(row_key), codec.value_at(row[0])
+        largest_bytes, state, page = tree.decode_root(row[value_at:])
+        value = tree.encode_root(largest_bytes, state, pages.copy(roots.pages, page, on_row))
+        pages.write(self._rows, roots.pages, self.give_way)
+        old = self.head(new_key)
+        self.restore(new_key, row[:value_at] + value, 0 if old is None else old[0])
+        self.end_command(succeeded=False)  # nothing is left to write
+
+    def _copy_row(self, row_key: bytes, new_key: bytes) -> None:
         rows = self._rows
         row, old = rows.get(row_key), self.head(new_key)
         assert row is not None, "the caller has seen its head"
@@ -316,8 +451,12 @@ class Data(View):
 
     def _put(self, row_key: bytes, row: bytes, expiry_ms: int, old_expiry_ms: int) -> None:
         rows = self._rows
+        if row[0] & layout.PAGED:
+            pages.use(rows)
         rows.put(row_key, row)
-        rows.key_index.put(row_key, expiry_ms)
+        rows.index_key(row_key, row, expiry_ms)
+        if row_key in rows.awaited:
+            rows.signalled[row_key] = None
         self._reindex_expiry(row_key, old_expiry_ms, expiry_ms)
 
     def _reindex_expiry(self, row_key: bytes, old_ms: int, expiry_ms: int) -> None:
@@ -362,6 +501,10 @@ class Data(View):
 
     def remove(self, row_key: bytes, expiry_ms: int) -> None:
         """Delete a key that has this expiry time (0 for none)."""
+        pages.release(self._rows, row_key)
+        self._remove(row_key, expiry_ms)
+
+    def _remove(self, row_key: bytes, expiry_ms: int) -> None:
         rows = self._rows
         rows.delete(row_key)
         rows.key_index.remove(row_key)

@@ -5,13 +5,19 @@ any type are stored, moved, copied and backed up as they are. A new type is one 
 `TYPES`, a new field one more `Field` in `FIELDS`; whatever eraft does with values asks these.
 """
 
+import struct
 from collections.abc import Iterator
-from typing import Final, TypeAlias
+from dataclasses import dataclass
+from typing import Final, NamedTuple, TypeAlias
 
-from eraft._impl import resp
+from eraft import limits
+from eraft._impl import resp, tree
 from eraft._impl import row_codec as codec
 from eraft.errors import InvariantViolation, ProtocolError
 from eraft.shardkv.errors import INT64_MAX, parse_int
+from eraft.shardkv.types import pages
+from eraft.storage import rows as layout
+from eraft.storage.cache import Head
 
 Command: TypeAlias = list[bytes]
 
@@ -19,7 +25,9 @@ WRONG_TYPE: Final = resp.ReplyError(
     b"WRONGTYPE Operation against a key holding the wrong kind of value"
 )
 """The answer to a command for one type on a key of another one."""
-_TYPE_BITS = 15
+HASHED_BYTES: Final = 5
+"""Section and checksum, before a field or a member in the name of its item."""
+_TYPE_BITS = 7
 _EMBEDDED_BYTES = 44
 """Redis keeps the bytes of a longer string apart from its header."""
 
@@ -28,13 +36,14 @@ class ValueType:
     """A type of values. By default its rows have the whole value."""
 
     number: int
-    """From 0 to 15, in the lower bits of the flags."""
+    """From 0 to 7, in the lower bits of the flags. 7 is kept for types whose number is the first
+    byte of their value."""
     name: bytes
     """The answer to TYPE."""
 
-    def is_readable(self, value: bytes) -> bool:
-        """Whether this can be the value in a row."""
-        return True
+    def is_readable(self, value: bytes, paged: bool) -> bool:
+        """Whether this can be the value in a row, which may say that it refers to other rows."""
+        return not paged
 
     def commands(self, key: bytes, value: bytes) -> list[Command]:
         """Return the commands that make the value of a new key in any Redis."""
@@ -64,6 +73,36 @@ class String(ValueType):
         return b"embstr" if parse_int(value) is None else b"int"
 
 
+@dataclass(frozen=True)
+class TreeType(ValueType):
+    """A collection, whose row has the root of a tree: see `collection.py`."""
+
+    number: int
+    name: bytes
+    encodings: tuple[bytes, bytes]
+    """How Redis keeps a small one, and a large one."""
+    unordered: bool = False
+    """As in `tree.Tree`."""
+    state_bytes: int = 0
+
+    def is_readable(self, value: bytes, paged: bool) -> bool:
+        try:
+            largest_bytes, state, page = tree.decode_root(value)
+        except struct.error:
+            return False
+        pages.check_page(page, ordered=not self.unordered)
+        refers = bool(page[0]) or any(item.is_long for item in tree.decode_page(page)[1])
+        has_size = largest_bytes or page[0] or not refers
+        return bool(has_size) and refers == paged and len(state) == self.state_bytes
+
+    def encoding(self, value: bytes, size_bytes: int) -> bytes:
+        height, items = tree.decode_page(tree.decode_root(value)[2])
+        is_large = bool(height) or any(item.is_long for item in items)
+        if self is SET:  # Redis 7.0 has no other small sets than those of integers
+            is_large |= any(parse_int(item.name[HASHED_BYTES:]) is None for item in items)
+        return self.encodings[is_large]
+
+
 class Field:
     """A further field of a key, a number of 64 bits that keys of any type can have."""
 
@@ -76,7 +115,14 @@ class Field:
 
 
 STRING: Final = String()
-TYPES: Final[dict[int, ValueType]] = {STRING.number: STRING}
+HASH: Final = TreeType(1, b"hash", (b"listpack", b"hashtable"), unordered=True)
+LIST: Final = TreeType(2, b"list", (b"quicklist", b"quicklist"))
+SET: Final = TreeType(3, b"set", (b"intset", b"hashtable"), unordered=True)
+SORTED_SET: Final = TreeType(4, b"zset", (b"listpack", b"skiplist"))
+STREAM: Final = TreeType(5, b"stream", (b"stream", b"stream"), state_bytes=40)
+TYPES: Final[dict[int, ValueType]] = {
+    it.number: it for it in (STRING, HASH, LIST, SET, SORTED_SET, STREAM)
+}
 """By number."""
 FIELDS: Final[dict[int, Field]] = {}
 """By flag."""
@@ -93,6 +139,26 @@ def type_of(flags: int) -> ValueType:
     if found is None:
         raise ProtocolError(f"this program does not know values of type {flags & _TYPE_BITS}")
     return found
+
+
+class Extent(NamedTuple):
+    """The most that a command can take from a key."""
+
+    size_bytes: int
+    """That of a string's row. No element of a collection is larger."""
+    length: int = 1
+    """That of the items of a collection."""
+
+
+def extent_of(head: Head | None) -> Extent:
+    """Return the extent of a row, from its head alone."""
+    if head is None:
+        return Extent(0, 0)
+    row, size_bytes = head
+    if not isinstance(type_of(row[0]), TreeType):
+        return Extent(size_bytes)
+    largest_bytes, _, page = tree.decode_root(row[codec.value_at(row[0]) :])
+    return Extent(max(largest_bytes, limits.ITEM_BYTES), tree.count_elements(page))
 
 
 def fields_of(row: bytes) -> Iterator[tuple[Field, int]]:
@@ -118,5 +184,5 @@ def check(row: bytes) -> None:
         found = type_of(row[0])
         for _ in fields_of(row):
             pass
-        if not found.is_readable(value):
+        if not found.is_readable(value, bool(row[0] & layout.PAGED)):
             raise ProtocolError(f"this is no {found.name.decode()}: {value[:40]!r}")

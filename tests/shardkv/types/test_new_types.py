@@ -38,10 +38,10 @@ WRONG_TYPE = b"WRONGTYPE Operation against a key holding the wrong kind of value
 class Numbers(ValueType):
     """A list of numbers of 64 bits."""
 
-    number = 9
+    number = 6
     name = b"numbers"
 
-    def is_readable(self, value: bytes) -> bool:
+    def is_readable(self, value: bytes, paged: bool) -> bool:
         return len(value) % 8 == 0
 
     def commands(self, key: bytes, value: bytes) -> list[Command]:

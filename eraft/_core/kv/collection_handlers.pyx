@@ -1,0 +1,479 @@
+"""Compiled handlers of the hot commands on collections; `fast_writes` has the rules.
+
+Names and values in trees are as the classes in `eraft.shardkv.types` describe them. A tree keeps its
+changes until `Key.store`, so a handler may leave a command to Python at any time before that.
+"""
+
+from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
+from libc.stdint cimport UINT64_MAX, int64_t, uint64_t
+from libc.string cimport memcmp, memcpy
+
+from eraft._core.kv.fast_writes cimport MAX_ARGS, read_integer, register
+from eraft._core.kv.key_cursor cimport HASH, LIST, SET, SORTED_SET, STREAM, Key
+from eraft._core.kv.row_codec cimport Bulk, bulk_of, read_big_endian, write_big_endian
+from eraft._core.kv.tree cimport Tree
+from eraft._core.wire.checksum_h cimport eraft_checksum_init, eraft_crc32
+from eraft._core.wire.resp_h cimport (
+    ERAFT_LINE_BYTES, eraft_bulk_bytes, eraft_write_bulk, eraft_write_length, eraft_write_number,
+)
+
+from eraft import limits
+from eraft._core.kv.key_cursor import SlowPath
+from eraft._core.wire.reply import OK
+
+cdef extern from "Python.h":
+    double PyOS_string_to_double(const char *text, char **end, void *overflow) except? -1
+
+cdef enum:
+    NAME_BYTES = 512
+    # The section and the checksum, before a field or a member.
+    HASHED = 5
+    SCORE_BYTES = 8
+    # So few characters cannot overflow a double, or underflow.
+    SCORE_CHARS = 32
+    ID_BYTES = 16
+    STREAM_STATE = 40
+    ADDED_AT = 32
+
+cdef struct Name:
+    Bulk bulk
+    unsigned char[NAME_BYTES] data
+
+eraft_checksum_init()
+
+cdef object _ok = OK
+cdef Bulk _nothing = Bulk(b"", 0)
+cdef Bulk _entries = Bulk(b"x", 1)
+cdef uint64_t SIGN = 1ULL << 63
+
+
+cdef const Bulk *_named(
+    Key key, Name *name, unsigned char section, uint64_t number, size_t size, const Bulk *text
+) except NULL:
+    """Return the name of a section, a number of `size` bytes and a text, unless it is long."""
+    name.bulk = Bulk(&name.data[0], 1 + <Py_ssize_t>size + text.size)
+    if name.bulk.size > min(key._pages.name_bytes, NAME_BYTES):
+        raise SlowPath
+    name.data[0] = section
+    write_big_endian(name.data + 1, number, size)
+    memcpy(name.data + 1 + size, text.data, <size_t>text.size)
+    return &name.bulk
+
+
+cdef inline const Bulk *_hashed(
+    Key key, Name *name, unsigned char section, const Bulk *text
+) except NULL:
+    return _named(key, name, section, eraft_crc32(0, text.data, <size_t>text.size), 4, text)
+
+
+cdef bytes _returned(Key key, bytes value):
+    """Return a value for a reply, if there is room for it."""
+    if value is not None and key.answers:
+        if PyBytes_GET_SIZE(value) > key.reply_bytes:
+            raise SlowPath
+        key.reply_bytes -= PyBytes_GET_SIZE(value)
+    return value
+
+
+cdef object _read(Key key, object reply):
+    """End a read."""
+    key.write_pages()
+    return reply
+
+
+cdef bytes _lookup(Key key, int kind, unsigned char section, const Bulk *text):
+    """Read the value of a field or a member."""
+    cdef Name name
+    cdef Tree tree = key.open(kind)
+    return _read(key, tree.lookup(_hashed(key, &name, section, text)))
+
+
+cdef object _change_all(Key key, int kind, const Bulk *args, int count, const Bulk *value):
+    """Put the fields behind the key, or remove them without a value; return how many that did."""
+    cdef Tree tree = key.open(kind)
+    cdef const Bulk *field
+    cdef Name name
+    cdef int i, changed = 0
+    for i in range(2, count):
+        field = _hashed(key, &name, b"f", &args[i])
+        if value == NULL or tree.lookup(field) is None:
+            changed += tree.change(field, value) != 0
+    key.store(tree, kind)
+    return changed
+
+
+# Hashes
+
+cdef object _hset(Key key, const Bulk *args, int count):
+    cdef Tree tree = key.open(HASH)
+    cdef Name name
+    cdef int i, added = 0
+    if count % 2:
+        raise SlowPath
+    for i in range(2, count, 2):
+        added += tree.change(_hashed(key, &name, b"f", &args[i]), &args[i + 1])
+    key.store(tree, HASH)
+    return added
+
+register(b"HSET", 4, MAX_ARGS, _hset)
+
+
+cdef object _hmset(Key key, const Bulk *args, int count):
+    _hset(key, args, count)
+    return _ok
+
+register(b"HMSET", 4, MAX_ARGS, _hmset)
+
+
+cdef object _hdel(Key key, const Bulk *args, int count):
+    return _change_all(key, HASH, args, count, NULL)
+
+register(b"HDEL", 3, MAX_ARGS, _hdel)
+
+
+cdef object _hincrby(Key key, const Bulk *args, int count):
+    cdef unsigned char[ERAFT_LINE_BYTES] line
+    cdef int64_t number = read_integer(&args[3])
+    cdef Tree tree = key.open(HASH)
+    cdef Name name
+    cdef const Bulk *field = _hashed(key, &name, b"f", &args[2])
+    cdef bytes old = tree.lookup(field)
+    cdef Bulk text
+    if old is not None:
+        text = bulk_of(old)
+        number += read_integer(&text)
+    text.data = line + 1  # behind the mark, and without the line's end
+    text.size = eraft_write_number(line, b":", <uint64_t>abs(number), number < 0) - line - 3
+    tree.change(field, &text)
+    key.store(tree, HASH)
+    return number
+
+register(b"HINCRBY", 4, 4, _hincrby)
+
+
+cdef object _hget(Key key, const Bulk *args, int count):
+    return _returned(key, _lookup(key, HASH, b"f", &args[2])) if key.answers else None
+
+register(b"HGET", 3, 3, _hget)
+
+
+cdef object _hexists(Key key, const Bulk *args, int count):
+    return 1 if key.answers and _lookup(key, HASH, b"f", &args[2]) is not None else 0
+
+register(b"HEXISTS", 3, 3, _hexists)
+
+
+cdef object _hmget(Key key, const Bulk *args, int count):
+    cdef Tree tree = key.open(HASH)
+    cdef list values = []
+    cdef Name name
+    cdef int i
+    for i in range(2, count):
+        values.append(_returned(key, tree.lookup(_hashed(key, &name, b"f", &args[i]))))
+    return _read(key, values)
+
+register(b"HMGET", 3, MAX_ARGS, _hmget)
+
+
+cdef object _hgetall(Key key, const Bulk *args, int count):
+    """Only of a hash that is all in its root."""
+    cdef Tree tree = key.open(HASH)
+    cdef dict fields = {}
+    cdef bytes name, value
+    if tree.is_paged():
+        raise SlowPath
+    if tree.count():
+        for name, value in tree.items(0, <int64_t>tree.count()):
+            if PyBytes_GET_SIZE(name) > key._pages.name_bytes:
+                raise SlowPath
+            fields[name[HASHED:]] = _returned(key, value)
+    if len(fields) != <Py_ssize_t>tree.count():
+        raise SlowPath
+    return _read(key, fields)
+
+register(b"HGETALL", 2, 2, _hgetall)
+
+
+cdef object _hlen(Key key, const Bulk *args, int count):
+    return key.open(HASH).count()
+
+register(b"HLEN", 2, 2, _hlen)
+
+
+# Sets
+
+cdef object _sadd(Key key, const Bulk *args, int count):
+    return _change_all(key, SET, args, count, &_nothing)
+
+register(b"SADD", 3, MAX_ARGS, _sadd)
+
+
+cdef object _srem(Key key, const Bulk *args, int count):
+    return _change_all(key, SET, args, count, NULL)
+
+register(b"SREM", 3, MAX_ARGS, _srem)
+
+
+cdef object _sismember(Key key, const Bulk *args, int count):
+    return 1 if key.answers and _lookup(key, SET, b"f", &args[2]) is not None else 0
+
+register(b"SISMEMBER", 3, 3, _sismember)
+
+
+cdef object _scard(Key key, const Bulk *args, int count):
+    return key.open(SET).count()
+
+register(b"SCARD", 2, 2, _scard)
+
+
+# Lists
+
+cdef object _push(Key key, const Bulk *args, int count, bint left):
+    cdef Tree tree = key.open(LIST)
+    cdef int64_t length = <int64_t>tree.count()
+    cdef int i
+    for i in range(2, count):
+        tree.change_at(0 if left else length, &args[i], False)
+        length += 1
+    key.store(tree, LIST)
+    return length
+
+
+cdef object _lpush(Key key, const Bulk *args, int count):
+    return _push(key, args, count, True)
+
+register(b"LPUSH", 3, MAX_ARGS, _lpush)
+
+
+cdef object _rpush(Key key, const Bulk *args, int count):
+    return _push(key, args, count, False)
+
+register(b"RPUSH", 3, MAX_ARGS, _rpush)
+
+
+cdef bytes _take(Key key, Tree tree, bint left):
+    """Remove and return the first or the last element, None if there is none."""
+    cdef uint64_t length = tree.count(), rank = 0 if left else length - 1
+    cdef bytes element
+    if length == 0:
+        return None
+    element = _returned(key, tree.value_at(rank))
+    tree.remove_ranks(<int64_t>rank, 1)
+    return element
+
+
+cdef object _pop(Key key, bint left):
+    cdef Tree tree = key.open(LIST)
+    cdef bytes element = _take(key, tree, left)
+    key.store(tree, LIST)
+    return element
+
+
+cdef object _lpop(Key key, const Bulk *args, int count):
+    return _pop(key, True)
+
+register(b"LPOP", 2, 2, _lpop)
+
+
+cdef object _rpop(Key key, const Bulk *args, int count):
+    return _pop(key, False)
+
+register(b"RPOP", 2, 2, _rpop)
+
+
+cdef object _rpoplpush(Key key, const Bulk *args, int count):
+    """Only between two lists."""
+    cdef Tree source = key.open(LIST), destination
+    cdef bytes element = _take(key, source, False)
+    cdef Bulk value
+    if element is None:
+        return None
+    if args[1].size == args[2].size and not memcmp(args[1].data, args[2].data, <size_t>args[1].size):
+        raise SlowPath
+    key.move(&args[2])
+    destination = key.open(LIST, is_first=False)
+    value = bulk_of(element)
+    destination.change_at(0, &value, False)
+    key.move(&args[1])
+    key.find()
+    key.store(source, LIST)
+    key.move(&args[2])
+    key.find()
+    key.store(destination, LIST)
+    return element
+
+register(b"RPOPLPUSH", 3, 3, _rpoplpush)
+
+
+cdef object _llen(Key key, const Bulk *args, int count):
+    return key.open(LIST).count()
+
+register(b"LLEN", 2, 2, _llen)
+
+
+# Sorted sets
+
+cdef uint64_t _score(const Bulk *text) except? 0:
+    """Return the stored form of a score that has only digits, a sign, and a point between digits."""
+    cdef char[SCORE_CHARS + 1] copy
+    cdef Py_ssize_t i, first = text.size > 0 and text.data[0] == b"-"
+    cdef bint has_point = False
+    cdef double score
+    cdef uint64_t bits = 0
+    if not first < text.size <= SCORE_CHARS:
+        raise SlowPath
+    for i in range(first, text.size):
+        if text.data[i] == b"." and not has_point and first < i < text.size - 1:
+            has_point = True
+        elif not 48 <= text.data[i] <= 57:
+            raise SlowPath
+    memcpy(copy, text.data, <size_t>text.size)
+    copy[text.size] = 0
+    score = PyOS_string_to_double(copy, NULL, NULL)
+    if score != 0:
+        memcpy(&bits, &score, SCORE_BYTES)
+    return ~bits if bits & SIGN else bits | SIGN
+
+
+cdef uint64_t _stored_score(bytes value) except? 0:
+    if PyBytes_GET_SIZE(value) != SCORE_BYTES:
+        raise SlowPath
+    return read_big_endian(<const unsigned char *>PyBytes_AS_STRING(value), SCORE_BYTES)
+
+
+cdef object _zadd(Key key, const Bulk *args, int count):
+    """Only without options."""
+    cdef Tree tree = key.open(SORTED_SET)
+    cdef unsigned char[SCORE_BYTES] stored
+    cdef Bulk value = Bulk(&stored[0], SCORE_BYTES)
+    cdef const Bulk *member
+    cdef Name by_member, by_score
+    cdef uint64_t score
+    cdef int i, added = 0
+    cdef bytes old
+    if count % 2:
+        raise SlowPath
+    for i in range(2, count, 2):
+        score, member = _score(&args[i]), _hashed(key, &by_member, b"m", &args[i + 1])
+        old = tree.lookup(member)
+        if old is not None:
+            if _stored_score(old) == score:
+                continue
+            tree.change(
+                _named(key, &by_score, b"s", _stored_score(old), SCORE_BYTES, &args[i + 1]), NULL
+            )
+        write_big_endian(stored, score, SCORE_BYTES)
+        added += tree.change(member, &value)
+        tree.change(_named(key, &by_score, b"s", score, SCORE_BYTES, &args[i + 1]), &_nothing)
+    key.store(tree, SORTED_SET)
+    return added
+
+register(b"ZADD", 4, MAX_ARGS, _zadd)
+
+
+cdef object _zrem(Key key, const Bulk *args, int count):
+    cdef Tree tree = key.open(SORTED_SET)
+    cdef const Bulk *member
+    cdef Name name
+    cdef int i, removed = 0
+    cdef bytes old
+    for i in range(2, count):
+        member = _hashed(key, &name, b"m", &args[i])
+        old = tree.lookup(member)
+        if old is not None:
+            tree.change(member, NULL)
+            tree.change(_named(key, &name, b"s", _stored_score(old), SCORE_BYTES, &args[i]), NULL)
+            removed += 1
+    key.store(tree, SORTED_SET)
+    return removed
+
+register(b"ZREM", 3, MAX_ARGS, _zrem)
+
+
+cdef object _zscore(Key key, const Bulk *args, int count):
+    cdef bytes value = _lookup(key, SORTED_SET, b"m", &args[2]) if key.answers else None
+    cdef uint64_t bits
+    cdef double score = 0
+    if value is None:
+        return None
+    bits = _stored_score(value)
+    bits = bits ^ SIGN if bits & SIGN else ~bits
+    memcpy(&score, &bits, SCORE_BYTES)
+    return score
+
+register(b"ZSCORE", 3, 3, _zscore)
+
+
+cdef object _zcard(Key key, const Bulk *args, int count):
+    return key.open(SORTED_SET).count() // 2
+
+register(b"ZCARD", 2, 2, _zcard)
+
+
+# Streams
+
+cdef inline bint _is(const Bulk *arg, bytes word) noexcept:
+    return arg.size == len(word) and not memcmp(arg.data, PyBytes_AS_STRING(word), <size_t>arg.size)
+
+
+cdef bytes _array(const Bulk *args, int count):
+    """Return arguments as an array of RESP."""
+    cdef size_t size = eraft_bulk_bytes(<size_t>count) - <size_t>count - 2
+    cdef unsigned char *pos
+    cdef bytes array
+    cdef int i
+    for i in range(count):
+        size += eraft_bulk_bytes(<size_t>args[i].size)
+    array = PyBytes_FromStringAndSize(NULL, <Py_ssize_t>size)
+    pos = eraft_write_length(<unsigned char *>PyBytes_AS_STRING(array), b"*", <size_t>count)
+    for i in range(count):
+        pos = eraft_write_bulk(pos, args[i].data, <size_t>args[i].size)
+    return array
+
+
+cdef bytes _id_text(uint64_t time_ms, uint64_t sequence):
+    cdef unsigned char[2 * ERAFT_LINE_BYTES] line
+    cdef unsigned char *end = eraft_write_number(line, b":", time_ms, False) - 2  # no line's end
+    end = eraft_write_number(end, b"-", sequence, False) - 2
+    return PyBytes_FromStringAndSize(<const char *>line + 1, end - line - 1)
+
+
+cdef object _xadd(Key key, const Bulk *args, int count):
+    """Only with the id `*`, perhaps behind a `MAXLEN ~` that has nothing to trim yet."""
+    cdef Tree tree = key.open(STREAM)
+    cdef unsigned char[STREAM_STATE] state
+    cdef unsigned char[1 + ID_BYTES] stored
+    cdef Bulk name = Bulk(&stored[0], 1 + ID_BYTES), value
+    cdef bytes old = tree.state or bytes(STREAM_STATE), fields
+    cdef uint64_t time_ms, sequence
+    cdef int64_t length
+    cdef int id_at = 2
+    if count > 5 and (_is(&args[2], b"MAXLEN") or _is(&args[2], b"maxlen")) and _is(&args[3], b"~"):
+        id_at, length = 5, read_integer(&args[4])
+        if length < 0 or (
+            <int64_t>(tree.count() - tree.rank_below(&_entries)) + 1 - length >= limits.TRIM_SLACK
+        ):
+            raise SlowPath
+    if (
+        not _is(&args[id_at], b"*") or count - id_at < 3 or (count - id_at) % 2 == 0
+        or PyBytes_GET_SIZE(old) != STREAM_STATE
+    ):
+        raise SlowPath
+    memcpy(state, PyBytes_AS_STRING(old), STREAM_STATE)
+    time_ms, sequence = read_big_endian(state, 8), read_big_endian(state + 8, 8)
+    if sequence == UINT64_MAX:
+        raise SlowPath
+    time_ms, sequence = max(key.clock_ms, time_ms), 0 if key.clock_ms > time_ms else sequence + 1
+    write_big_endian(state, time_ms, 8)
+    write_big_endian(state + 8, sequence, 8)
+    write_big_endian(state + ADDED_AT, read_big_endian(state + ADDED_AT, 8) + 1, 8)
+    stored[0] = b"x"
+    memcpy(stored + 1, state, ID_BYTES)
+    fields = _array(args + id_at + 1, count - id_at - 1)
+    value = bulk_of(fields)
+    tree.change(&name, &value)
+    tree.state = PyBytes_FromStringAndSize(<const char *>state, STREAM_STATE)
+    key.store(tree, STREAM)
+    return _id_text(time_ms, sequence) if key.answers else None
+
+register(b"XADD", 5, MAX_ARGS, _xadd)

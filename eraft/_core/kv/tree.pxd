@@ -1,0 +1,99 @@
+"""Ordered maps with ranks, for compiled handlers; see tree.pyx."""
+
+cimport cython
+from libc.stdint cimport int64_t, uint32_t, uint64_t
+
+from eraft._core.kv.row_codec cimport Bulk
+
+
+cdef struct Cursor:
+    # An item of a page: where it begins and ends, and where the page ends.
+    const unsigned char *start
+    const unsigned char *next
+    const unsigned char *end
+    Py_ssize_t index
+    Bulk name
+    Bulk value
+    bint is_long
+    bint is_child
+
+
+cdef struct Change:
+    # NULL for a value without a name, which has a rank.
+    const Bulk *name
+    uint64_t rank
+    bint replaces
+    # NULL to remove the name.
+    const Bulk *value
+    # The outcome: by how much the number of elements has changed, and at which edge of the tree.
+    int growth
+    int edge
+
+
+@cython.final
+cdef class Pages:
+    cdef readonly Py_ssize_t work_bytes
+    cdef readonly uint64_t first_number, next_number
+    cdef readonly bint has_garbage
+    # Whether a row was read from the store.
+    cdef bint fetched
+    # The exception for a damaged tree.
+    cdef object damaged
+    # None until there is a change.
+    cdef dict changed
+    # limits.ITEM_NAME_BYTES, for the handlers.
+    cdef Py_ssize_t name_bytes
+
+    cdef object _rows, _cached, _on_work
+    cdef dict _unwritten
+    cdef unsigned char[7] _prefix
+    cdef Py_ssize_t _page_bytes, _item_bytes, _element_bytes, _told_bytes
+    cdef uint64_t _removed_at_once
+
+    cdef int begin(self, bytes row_key) except -1
+    cpdef bytes read(self, uint64_t number)
+    cpdef uint64_t add(self, bytes row) except 0
+    cpdef int write(self, uint64_t number, bytes row) except -1
+    cpdef int discard(self, bytes page) except -1
+    cpdef int add_work(self, Py_ssize_t work_bytes) except -1
+    cpdef dict take_changes(self)
+
+    cdef bytes _key(self, unsigned char kind, uint64_t number)
+    cdef object _get(self, bytes key)
+    cdef int _set(self, bytes key, bytes row) except -1
+    cdef uint64_t _allocate(self) except 0
+
+
+@cython.final
+@cython.no_gc  # nothing that it refers to can refer to it, but through `Pages`
+cdef class Tree:
+    cdef readonly uint32_t largest_bytes
+    cdef public bytes state
+    cdef public bint changed
+    cdef bytes page
+
+    cdef Pages _pages
+    cdef bint _unordered
+
+    cdef int load(self, Pages pages, const Bulk *root, bint unordered) except -1
+    cdef uint64_t count(self) noexcept
+    cdef bint is_paged(self) noexcept
+    cdef bytes encoded(self, Py_ssize_t gap_bytes)
+    cdef bytes lookup(self, const Bulk *name)
+    cdef uint64_t rank_below(self, const Bulk *name) except? 0
+    cdef bytes value_at(self, uint64_t rank)
+    cpdef list items(self, int64_t rank, int64_t count, bint backwards=*, bint long_values=*)
+    cdef int change(self, const Bulk *name, const Bulk *value) except -2
+    cdef int change_at(self, int64_t rank, const Bulk *value, bint replaces) except -1
+    cpdef remove_ranks(self, int64_t rank, int64_t count)
+
+    cdef bytes _child(self, const Cursor *at, int height)
+    cdef bytes _value(self, const Cursor *at)
+    cdef bytes _leaf_of(self, int64_t rank, Py_ssize_t *index)
+    cdef int _apply(self, Change *change) except -1
+    cdef bytes _changed(self, bytes page, Change *change, bint is_first, bint is_last)
+    cdef bytes _changed_leaf(self, bytes page, Change *change, bint is_first, bint is_last)
+    cdef bint _is_too_large(self, bytes page) noexcept
+    cdef bytes _split(self, bytes page, int edge, uint64_t number, const Bulk *name)
+    cdef bytes _without(self, bytes page, int64_t start, int64_t end, bint lazily)
+    cdef int _set_root(self, bytes page) except -1

@@ -1,0 +1,740 @@
+"""Compiled twin of `eraft._pure.kv.tree`, which has the documentation.
+
+Pages stay bytes: they are searched from their start, and a change makes a new one. A malformed item
+ends its page, so no row can lead to an access outside of it.
+"""
+
+cimport cython
+from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
+from cpython.dict cimport PyDict_GetItemWithError
+from cpython.ref cimport PyObject
+from libc.stdint cimport int64_t, uint32_t, uint64_t
+from libc.string cimport memcmp, memcpy
+
+from eraft._core.kv.row_cache cimport cached_row
+from eraft._core.kv.row_codec cimport Bulk, bulk_of, read_big_endian, write_big_endian
+from eraft._core.wire.checksum_h cimport eraft_checksum_init, eraft_crc32
+
+from eraft import limits
+from eraft._pure.kv.tree import (
+    CHILD, LONG, LONG_MARK, DamagedTree, Item, decode_page, decode_root, encode_page, encode_root,
+)
+
+__all__ = [
+    "CHILD", "LONG", "LONG_MARK", "DamagedTree", "Item", "decode_page", "decode_root",
+    "encode_page", "encode_root",
+]
+"""Names of the twin that this module offers beside its own."""
+
+cdef enum:
+    ROOT_HEAD = 5
+    PAGE_HEAD = 3
+    ITEM_HEAD = 4
+    # Of the value that refers to a child or to a long value.
+    REFERENCE = 16
+    IS_LONG = 0x8000
+    # The prefix of a row's key, and its bucket.
+    KIND_AT = 4
+    PREFIX = 7
+    PAGE_KIND = 4
+    GARBAGE_KIND = 12
+    FIRST = -1
+    NEITHER = 0
+    LAST = 1
+
+eraft_checksum_init()
+
+cdef object _unknown = object()
+cdef bytes _empty_page = bytes(PAGE_HEAD)
+cdef Bulk _no_name = Bulk(b"", 0)
+
+
+# Pages as bytes
+
+cdef inline unsigned char *_data(bytes page) noexcept:
+    return <unsigned char *>PyBytes_AS_STRING(page)
+
+
+cdef inline Py_ssize_t _length(bytes page) noexcept:
+    return <Py_ssize_t>read_big_endian(_data(page) + 1, 2)
+
+
+cdef inline void _begin(Cursor *at, bytes page) noexcept:
+    """Stand before the first item."""
+    at.next = _data(page) + PAGE_HEAD
+    at.end = _data(page) + PyBytes_GET_SIZE(page)
+    at.index = -1
+    at.is_child = _data(page)[0] != 0
+
+
+cdef inline bint _advance(Cursor *at) noexcept:
+    """Go to the next item. Behind the last one return False, and stand at the empty rest."""
+    cdef const unsigned char *start = at.next
+    cdef Py_ssize_t size
+    at.start = start
+    at.index += 1
+    if at.end - start < ITEM_HEAD:
+        return False
+    size = <Py_ssize_t>read_big_endian(start + 2, 2)
+    at.is_long = size >= IS_LONG
+    at.name.size, at.value.size = <Py_ssize_t>read_big_endian(start, 2), size & (IS_LONG - 1)
+    if at.end - start - ITEM_HEAD < at.name.size + at.value.size or (
+        (at.is_child or at.is_long) and at.value.size != REFERENCE
+    ):
+        return False
+    at.name.data = start + ITEM_HEAD
+    at.value.data = at.name.data + at.name.size
+    at.next = at.value.data + at.value.size
+    return True
+
+
+cdef inline bint _seek(Cursor *at, bytes page, Py_ssize_t index) noexcept:
+    """Go to the item with an index; return whether there is one."""
+    _begin(at, page)
+    while _advance(at):
+        if at.index == index:
+            return True
+    return False
+
+
+cdef inline uint64_t _number(const Cursor *at) noexcept:
+    return read_big_endian(at.value.data, 8)
+
+
+cdef inline uint64_t _below(const Cursor *at) noexcept:
+    return read_big_endian(at.value.data + 8, 8)
+
+
+cdef uint64_t _count(bytes page) noexcept:
+    """Return the number of elements below a page."""
+    cdef Cursor at
+    cdef uint64_t count = 0
+    if _data(page)[0] == 0:
+        return <uint64_t>_length(page)
+    _begin(&at, page)
+    while _advance(&at):
+        count += _below(&at)
+    return count
+
+
+def count_elements(bytes page not None):
+    if len(page) < PAGE_HEAD:
+        raise DamagedTree(f"a page of {len(page)} bytes")
+    return _count(page)
+
+
+cdef inline Py_ssize_t _shared(const Bulk *one, const Bulk *other) noexcept:
+    """Return the size of the common prefix. Most names differ early, so memcmp would be slower."""
+    cdef Py_ssize_t size = min(one.size, other.size), i = 0
+    while i < size and one.data[i] == other.data[i]:
+        i += 1
+    return i
+
+
+cdef inline bint _precedes(const Bulk *one, const Bulk *other) noexcept:
+    cdef Py_ssize_t i = _shared(one, other)
+    return i < other.size and (i == one.size or one.data[i] < other.data[i])
+
+
+cdef inline bint _equals(const Bulk *one, const Bulk *other) noexcept:
+    return one.size == other.size and _shared(one, other) == one.size
+
+
+cdef bint _seek_name(Cursor *at, bytes leaf, const Bulk *name, bint unordered) noexcept:
+    """Go to where a name is or would be in a leaf; return whether it is there."""
+    _begin(at, leaf)
+    while _advance(at):
+        if _equals(&at.name, name) if unordered else not _precedes(&at.name, name):
+            return unordered or _equals(&at.name, name)
+    return False
+
+
+cdef bint _seek_child(Cursor *at, bytes page, const Bulk *name, uint64_t *before) noexcept:
+    """Go to the child that may have a name, and add the elements before it; False without any."""
+    cdef const unsigned char *start = _data(page) + PAGE_HEAD
+    cdef uint64_t below = 0
+    _begin(at, page)
+    while _advance(at) and (at.index == 0 or not _precedes(name, &at.name)):
+        before[0] += below
+        start, below = at.start, _below(at)
+    at.next, at.index = start, at.index - 2
+    return _advance(at)
+
+
+cdef bint _seek_rank(Cursor *at, bytes page, uint64_t *rank) noexcept:
+    """Go to the child with a rank, or else to the last; the rank becomes that in the child."""
+    _begin(at, page)
+    while _advance(at):
+        if rank[0] < _below(at) or at.next == at.end:
+            return True
+        rank[0] -= _below(at)
+    return False
+
+
+cdef inline unsigned char *_write_item(
+    unsigned char *pos, const Bulk *name, const Bulk *value, int flag
+) noexcept:
+    write_big_endian(pos, <uint64_t>name.size, 2)
+    write_big_endian(pos + 2, <uint64_t>(value.size | flag), 2)
+    memcpy(pos + ITEM_HEAD, name.data, <size_t>name.size)
+    memcpy(pos + ITEM_HEAD + name.size, value.data, <size_t>value.size)
+    return pos + ITEM_HEAD + name.size + value.size
+
+
+cdef inline unsigned char *_write_child(
+    unsigned char *pos, const Bulk *name, uint64_t number, uint64_t below
+) noexcept:
+    cdef unsigned char[REFERENCE] reference
+    cdef Bulk value = Bulk(&reference[0], REFERENCE)
+    write_big_endian(reference, number, 8)
+    write_big_endian(reference + 8, below, 8)
+    return _write_item(pos, name, &value, 0)
+
+
+cdef bytes _spliced(
+    bytes page, const unsigned char *start, const unsigned char *end, Py_ssize_t size,
+    Py_ssize_t growth, const unsigned char *items=NULL,
+):
+    """Return a page with `size` bytes in place of some items, and `growth` items more.
+
+    Without `items` the caller has to write those bytes.
+    """
+    cdef Py_ssize_t head = start - _data(page), tail = _data(page) + PyBytes_GET_SIZE(page) - end
+    cdef bytes made = PyBytes_FromStringAndSize(NULL, head + size + tail)
+    memcpy(_data(made), _data(page), <size_t>head)
+    write_big_endian(_data(made) + 1, <uint64_t>(_length(page) + growth), 2)
+    if items != NULL:
+        memcpy(_data(made) + head, items, <size_t>size)
+    memcpy(_data(made) + head + size, end, <size_t>tail)
+    return made
+
+
+cdef bytes _first_unnamed(bytes page):
+    """Return an inner page whose first child has no name."""
+    cdef Cursor at
+    cdef bytes made
+    if not _seek(&at, page, 0) or at.name.size == 0:
+        return page
+    made = _spliced(page, at.name.data, at.value.data, 0, 0)
+    write_big_endian(_data(made) + PAGE_HEAD, 0, 2)
+    return made
+
+
+cdef inline bint _is_empty(bytes page) noexcept:
+    return PyBytes_GET_SIZE(page) == PAGE_HEAD
+
+
+@cython.final
+cdef class Pages:
+    def __init__(self, rows, bytes row_key not None, on_work):
+        """Compiled handlers have no `on_work`: no loop of the interpreter adds to their work."""
+        self.damaged = DamagedTree
+        self._rows = rows
+        self._unwritten, self._cached = rows.in_memory
+        self._on_work = on_work
+        self._page_bytes, self._item_bytes = limits.PAGE_BYTES, limits.ITEM_BYTES
+        self.name_bytes, self._removed_at_once = limits.ITEM_NAME_BYTES, limits.REMOVED_AT_ONCE
+        if on_work is not None:
+            self._element_bytes, self._told_bytes = limits.ELEMENT_WORK_BYTES, limits.TREE_WORK_BYTES
+        self.begin(row_key)
+
+    cdef int begin(self, bytes row_key) except -1:
+        """Forget all changes, and begin the next command in the bucket of a key."""
+        if PyBytes_GET_SIZE(row_key) < PREFIX:
+            raise ValueError(f"{row_key!r} is not the key of a DATA row")
+        memcpy(self._prefix, _data(row_key), PREFIX)
+        self.changed = None
+        self.first_number = self.next_number = 0
+        self.work_bytes = 0
+        self.has_garbage = self.fetched = False
+        return 0
+
+    def key_of(self, uint64_t number):
+        return self._key(PAGE_KIND, number)
+
+    cdef bytes _key(self, unsigned char kind, uint64_t number):
+        cdef bytes key = PyBytes_FromStringAndSize(NULL, PREFIX + 8)
+        memcpy(_data(key), self._prefix, PREFIX)
+        _data(key)[KIND_AT] = kind
+        write_big_endian(_data(key) + PREFIX, number, 8)
+        return key
+
+    cdef object _get(self, bytes key):
+        cdef PyObject *found = NULL
+        if self.changed is not None:
+            found = PyDict_GetItemWithError(self.changed, key)
+        if found == NULL:
+            found = PyDict_GetItemWithError(self._unwritten, key)
+        row = cached_row(self._cached, key, _unknown) if found == NULL else <object>found
+        if row is _unknown:
+            self.fetched = True
+            return self._rows.get(key)
+        return row
+
+    cdef int _set(self, bytes key, bytes row) except -1:
+        if self.changed is None:
+            self.changed = {}
+        self.changed[key] = row
+        return 0
+
+    cpdef bytes read(self, uint64_t number):
+        cdef bytes row = self._get(self._key(PAGE_KIND, number))
+        if not row:
+            raise self.damaged(f"page {number} is missing")
+        self.add_work(PyBytes_GET_SIZE(row))
+        return row
+
+    cpdef uint64_t add(self, bytes row) except 0:
+        cdef uint64_t number = self._allocate()
+        self.write(number, row)
+        return number
+
+    cpdef int write(self, uint64_t number, bytes row) except -1:
+        return self._set(self._key(PAGE_KIND, number), row)
+
+    cpdef int discard(self, bytes page) except -1:
+        cdef Cursor at
+        cdef int deleted = 0
+        if len(page) < PAGE_HEAD:
+            raise self.damaged(f"a page of {len(page)} bytes")
+        if _data(page)[0]:
+            self.has_garbage = True
+            return self._set(self._key(GARBAGE_KIND, self._allocate()), page)
+        _begin(&at, page)
+        while _advance(&at):
+            if at.is_long:
+                self.write(_number(&at), None)
+                deleted += 1
+        return deleted
+
+    cpdef int add_work(self, Py_ssize_t work_bytes) except -1:
+        self.work_bytes += work_bytes
+        if self._on_work is not None and self.work_bytes > self._told_bytes:
+            work_bytes, self.work_bytes = self.work_bytes, 0
+            self._on_work(work_bytes)
+        return 0
+
+    cpdef dict take_changes(self):
+        cdef bytes counter
+        cdef dict changed
+        if self.next_number:
+            counter = PyBytes_FromStringAndSize(NULL, 8)
+            write_big_endian(_data(counter), self.next_number, 8)
+            self.write(0, counter)
+        changed, self.changed = self.changed, None
+        return {} if changed is None else changed
+
+    cdef uint64_t _allocate(self) except 0:
+        cdef bytes counter
+        if self.next_number == 0:
+            counter = self._get(self._key(PAGE_KIND, 0))
+            self.first_number = read_big_endian(_data(counter), 8) if (
+                counter is not None and PyBytes_GET_SIZE(counter) == 8
+            ) else 1
+            self.next_number = self.first_number
+        self.next_number += 1
+        return self.next_number - 1
+
+
+@cython.final
+@cython.no_gc
+cdef class Tree:
+    def __init__(self, Pages pages not None, bytes root not None = b"", bint unordered=False):
+        cdef Bulk given = bulk_of(root)
+        self.load(pages, &given, unordered)
+
+    cdef int load(self, Pages pages, const Bulk *root, bint unordered) except -1:
+        cdef Py_ssize_t page_at
+        self._pages, self._unordered = pages, unordered
+        self.state, self.page = b"", _empty_page
+        if root.size == 0:
+            return 0
+        page_at = ROOT_HEAD + root.data[ROOT_HEAD - 1] if root.size >= ROOT_HEAD else root.size
+        if root.size < page_at + PAGE_HEAD:
+            raise pages.damaged(f"a root of {root.size} bytes")
+        self.largest_bytes = <uint32_t>read_big_endian(root.data, 4)
+        if page_at > ROOT_HEAD:
+            self.state = (<const char *>root.data)[ROOT_HEAD:page_at]
+        self.page = (<const char *>root.data)[page_at:root.size]
+        return 0
+
+    # The root
+
+    def __len__(self):
+        return <Py_ssize_t>self.count()
+
+    cdef uint64_t count(self) noexcept:
+        return _count(self.page)
+
+    @property
+    def height(self):
+        return _data(self.page)[0]
+
+    @property
+    def paged(self):
+        return self.is_paged()
+
+    cdef bint is_paged(self) noexcept:
+        cdef Cursor at
+        _begin(&at, self.page)
+        while not at.is_child and self.largest_bytes and _advance(&at):
+            if at.is_long:
+                return True
+        return at.is_child
+
+    def encode(self):
+        return self.encoded(0)
+
+    cdef bytes encoded(self, Py_ssize_t gap_bytes):
+        """Return the root behind a gap, in which the caller writes the header of its row."""
+        cdef Py_ssize_t state_size = len(self.state), page_size = PyBytes_GET_SIZE(self.page)
+        cdef bytes root
+        cdef unsigned char *pos
+        if state_size > 255:
+            raise ValueError(f"a state of {state_size} bytes")
+        root = PyBytes_FromStringAndSize(NULL, gap_bytes + ROOT_HEAD + state_size + page_size)
+        pos = _data(root) + gap_bytes
+        write_big_endian(pos, self.largest_bytes if self.is_paged() else 0, 4)
+        pos[ROOT_HEAD - 1] = <unsigned char>state_size
+        memcpy(pos + ROOT_HEAD, _data(self.state), <size_t>state_size)
+        memcpy(pos + ROOT_HEAD + state_size, _data(self.page), <size_t>page_size)
+        return root
+
+    cdef int _set_root(self, bytes page) except -1:
+        """Take a page as the root, or its only child."""
+        cdef Cursor at
+        cdef uint64_t number
+        while _data(page)[0] and _seek(&at, page, 0) and at.next == at.end:
+            number = _number(&at)
+            page = self._child(&at, _data(page)[0])
+            self._pages.write(number, None)
+        self.page = _empty_page if _is_empty(page) else page
+        self.changed = True
+        return 0
+
+    # Reading
+
+    cdef bytes _child(self, const Cursor *at, int height):
+        """Return the child of a page of this height."""
+        cdef bytes page = self._pages.read(_number(at))
+        if PyBytes_GET_SIZE(page) < PAGE_HEAD or _data(page)[0] != height - 1:
+            raise self._pages.damaged(f"page {_number(at)} has not the height {height - 1}")
+        return page
+
+    cdef bytes _value(self, const Cursor *at):
+        if at.is_long:
+            return self._pages.read(_number(at))[1:]
+        return PyBytes_FromStringAndSize(<const char *>at.value.data, at.value.size)
+
+    def get(self, bytes name not None):
+        cdef Bulk given = bulk_of(name)
+        return self.lookup(&given)
+
+    cdef bytes lookup(self, const Bulk *name):
+        cdef bytes page = self.page
+        cdef Cursor at
+        cdef uint64_t before = 0
+        self._pages.add_work(self._pages._element_bytes)
+        while _data(page)[0]:
+            if not _seek_child(&at, page, name, &before):
+                raise self._pages.damaged("an inner page has no children")
+            page = self._child(&at, _data(page)[0])
+        if _seek_name(&at, page, name, self._unordered and page is self.page):
+            return self._value(&at)
+        return None
+
+    def rank_of(self, bytes name not None):
+        cdef Bulk given = bulk_of(name)
+        return self.rank_below(&given)
+
+    cdef uint64_t rank_below(self, const Bulk *name) except? 0:
+        cdef bytes page = self.page
+        cdef Cursor at
+        cdef uint64_t before = 0
+        self._pages.add_work(self._pages._element_bytes)
+        while _data(page)[0]:
+            if not _seek_child(&at, page, name, &before):
+                raise self._pages.damaged("an inner page has no children")
+            page = self._child(&at, _data(page)[0])
+        _seek_name(&at, page, name, False)
+        return before + <uint64_t>at.index
+
+    cdef bytes _leaf_of(self, int64_t rank, Py_ssize_t *index):
+        """Return the leaf that has a rank, and the index of its item there."""
+        cdef bytes page = self.page
+        cdef uint64_t rest = <uint64_t>rank
+        cdef Cursor at
+        if rank < 0 or rest >= self.count():
+            raise IndexError(f"rank {rank} of {self.count()}")
+        self._pages.add_work(self._pages._element_bytes)
+        while _data(page)[0] and _seek_rank(&at, page, &rest):
+            page = self._child(&at, _data(page)[0])
+        if _data(page)[0] or rest >= <uint64_t>_length(page):
+            raise self._pages.damaged("a page has fewer items than its parent says")
+        index[0] = <Py_ssize_t>rest
+        return page
+
+    cdef bytes value_at(self, uint64_t rank):
+        cdef Py_ssize_t index = 0
+        cdef bytes leaf = self._leaf_of(<int64_t>rank, &index)
+        cdef Cursor at
+        if not _seek(&at, leaf, index):
+            raise self._pages.damaged("a page has fewer items than it says")
+        return self._value(&at)
+
+    cpdef list items(
+        self, int64_t rank, int64_t count, bint backwards=False, bint long_values=True
+    ):
+        cdef Py_ssize_t index = 0, size_bytes = 0, limit_bytes = limits.ROWS_FETCHED_BYTES
+        cdef bytes leaf = self._leaf_of(rank, &index), value
+        cdef list found = []
+        cdef Cursor at
+        cdef bint exists = _seek(&at, leaf, index)
+        if not exists:
+            raise self._pages.damaged("a page has fewer items than it says")
+        while exists and len(found) < count and size_bytes < limit_bytes:
+            value = self._value(&at) if long_values or not at.is_long else b""
+            found.append(((<const char *>at.name.data)[:at.name.size], value))
+            size_bytes += PyBytes_GET_SIZE(value)
+            exists = at.index and _seek(&at, leaf, at.index - 1) if backwards else _advance(&at)
+        self._pages.add_work(len(found) * self._pages._element_bytes)
+        return found
+
+    def find(self, bytes value not None, int64_t rank, int64_t count, bint backwards=False):
+        cdef Bulk wanted = bulk_of(value)
+        cdef uint64_t signature = (
+            <uint64_t>wanted.size << 32 | eraft_crc32(0, wanted.data, <size_t>wanted.size)
+        )
+        cdef Py_ssize_t index = 0, first, last, found
+        cdef bytes leaf
+        cdef Cursor at
+        while count > 0:
+            leaf = self._leaf_of(rank, &index)
+            first = max(index - count + 1, 0) if backwards else index
+            last = index if backwards else index + min(count, _length(leaf) - index) - 1
+            found = -1
+            _begin(&at, leaf)
+            while _advance(&at) and at.index <= last and (backwards or found < 0):
+                if at.index >= first and (
+                    _below(&at) == signature and self._value(&at) == value if at.is_long
+                    else at.value.size == wanted.size
+                    and memcmp(at.value.data, wanted.data, <size_t>wanted.size) == 0
+                ):
+                    found = at.index
+            if found >= 0:
+                return rank + found - index
+            count -= last - first + 1
+            rank += first - last - 1 if backwards else last - first + 1
+        return -1
+
+    # Writing one item
+
+    def put(self, bytes name not None, bytes value not None):
+        cdef Bulk given_name = bulk_of(name), given_value = bulk_of(value)
+        return self.change(&given_name, &given_value) != 0
+
+    def remove(self, bytes name not None):
+        cdef Bulk given = bulk_of(name)
+        return self.change(&given, NULL) != 0
+
+    def insert_at(self, int64_t rank, bytes value not None):
+        cdef Bulk given = bulk_of(value)
+        self.change_at(rank, &given, False)
+
+    def replace_at(self, int64_t rank, bytes value not None):
+        cdef Bulk given = bulk_of(value)
+        self.change_at(rank, &given, True)
+
+    cdef int change(self, const Bulk *name, const Bulk *value) except -2:
+        """Put a name, or remove it without a value; return by how much the tree has grown."""
+        cdef Change change = Change(name, 0, False, value, 0, NEITHER)
+        if name.size >= IS_LONG:
+            raise ValueError(f"a name of {name.size} bytes")
+        self._apply(&change)
+        return change.growth
+
+    cdef int change_at(self, int64_t rank, const Bulk *value, bint replaces) except -1:
+        cdef Change change = Change(NULL, <uint64_t>rank, replaces, value, 0, NEITHER)
+        if rank < 0 or <uint64_t>rank + replaces > self.count():
+            raise IndexError(f"rank {rank} of {self.count() + 1 - replaces}")
+        return self._apply(&change)
+
+    cdef int _apply(self, Change *change) except -1:
+        cdef bytes page, children
+        self._pages.add_work(self._pages._element_bytes)
+        page = self._changed(self.page, change, True, True)
+        if page is None:
+            return 0
+        if change.value != NULL and page is not self.page and self._is_too_large(page):
+            if self._unordered and _data(page)[0] == 0:
+                page, change.edge = encode_page(0, sorted(decode_page(page)[1])), NEITHER
+            children = self._split(page, change.edge, 0, &_no_name)
+            page = bytes((_data(page)[0] + 1, 0, 2)) + children
+        return self._set_root(page)
+
+    cdef bytes _changed(self, bytes page, Change *change, bint is_first, bint is_last):
+        """Return a page after a change, which may leave it empty or too large.
+
+        It is the same page if only those below have changed, and None if none has.
+        """
+        cdef int height = _data(page)[0]
+        cdef uint64_t before = 0
+        cdef bytes old, child, made
+        cdef Cursor at
+        if height == 0:
+            return self._changed_leaf(page, change, is_first, is_last)
+        if not (
+            _seek_rank(&at, page, &change.rank) if change.name == NULL
+            else _seek_child(&at, page, change.name, &before)
+        ):
+            raise self._pages.damaged("an inner page has no children")
+        old = self._child(&at, height)
+        child = self._changed(old, change, is_first and at.index == 0, is_last and at.next == at.end)
+        if child is None or child is old:
+            return None if child is None else page
+        if _is_empty(child):
+            self._pages.write(_number(&at), None)
+            return _first_unnamed(_spliced(page, at.start, at.next, 0, -1))
+        if change.value != NULL and self._is_too_large(child):
+            made = self._split(child, change.edge, _number(&at), &at.name)
+            return _spliced(page, at.start, at.next, PyBytes_GET_SIZE(made), 1, _data(made))
+        self._pages.write(_number(&at), child)
+        if change.growth == 0:
+            return page
+        made = _spliced(page, at.next - 8, at.next, 8, 0)
+        write_big_endian(
+            _data(made) + (at.next - 8 - _data(page)), _below(&at) + <uint64_t>change.growth, 8
+        )
+        return made
+
+    cdef bytes _changed_leaf(self, bytes page, Change *change, bint is_first, bint is_last):
+        cdef Pages pages = self._pages
+        cdef const Bulk *name = change.name
+        cdef const unsigned char *end
+        cdef unsigned char[REFERENCE] reference
+        cdef uint64_t number
+        cdef Bulk value
+        cdef bint found, is_long
+        cdef bytes made
+        cdef Cursor at
+        if name == NULL:
+            name = &_no_name
+            found = _seek(&at, page, <Py_ssize_t>change.rank) and change.replaces
+        else:
+            found = _seek_name(&at, page, name, self._unordered and page is self.page)
+        end, number = at.next if found else at.start, _number(&at) if found and at.is_long else 0
+        change.growth = (change.value != NULL) - found
+        if change.value == NULL:
+            if number:
+                pages.write(number, None)
+            return _spliced(page, at.start, end, 0, -1) if found else None
+        change.edge = (
+            LAST if is_last and end == at.end else FIRST if is_first and at.index == 0 else NEITHER
+        )
+        value = change.value[0]
+        is_long = ITEM_HEAD + name.size + value.size > pages._item_bytes
+        if is_long:
+            made = PyBytes_FromStringAndSize(NULL, 1 + value.size)
+            _data(made)[0] = 255
+            memcpy(_data(made) + 1, value.data, <size_t>value.size)
+            number = number or pages._allocate()
+            pages.write(number, made)
+            self.largest_bytes = max(self.largest_bytes, <uint32_t>value.size)
+            write_big_endian(reference, number, 8)
+            write_big_endian(reference + 8, <uint64_t>value.size, 4)
+            write_big_endian(reference + 12, eraft_crc32(0, value.data, <size_t>value.size), 4)
+            value = Bulk(&reference[0], REFERENCE)
+        elif number:
+            pages.write(number, None)
+        made = _spliced(page, at.start, end, ITEM_HEAD + name.size + value.size, change.growth)
+        _write_item(_data(made) + (at.start - _data(page)), name, &value, IS_LONG * is_long)
+        return made
+
+    cdef bint _is_too_large(self, bytes page) noexcept:
+        return PyBytes_GET_SIZE(page) > self._pages._page_bytes and (
+            _length(page) >= (3 if _data(page)[0] else 2)
+        )
+
+    cdef bytes _split(self, bytes page, int edge, uint64_t number, const Bulk *name):
+        """Write the two parts of a page with a number and a name; return the parent's items."""
+        cdef Py_ssize_t size = PyBytes_GET_SIZE(page)
+        cdef bytes first, second, children
+        cdef Bulk before = _no_name, separator
+        cdef unsigned char *pos
+        cdef Cursor at
+        _begin(&at, page)
+        while True:
+            if not _advance(&at):
+                raise self._pages.damaged("a page has fewer items than it says")
+            if at.index and (
+                edge == FIRST or at.next == at.end
+                or (edge == NEITHER and 2 * (at.start - _data(page)) >= size)
+            ):
+                break
+            before = at.name
+        separator = at.name
+        first = _spliced(page, at.start, at.end, 0, at.index - _length(page))
+        second = _spliced(page, _data(page) + PAGE_HEAD, at.start, 0, -at.index)
+        if at.is_child:
+            second = _first_unnamed(second)
+        else:
+            separator.size = min(_shared(&before, &separator) + 1, separator.size)
+        number = number or self._pages._allocate()
+        self._pages.write(number, first)
+        children = PyBytes_FromStringAndSize(
+            NULL, 2 * (ITEM_HEAD + REFERENCE) + name.size + separator.size
+        )
+        pos = _write_child(_data(children), name, number, _count(first))
+        _write_child(pos, &separator, self._pages.add(second), _count(second))
+        return children
+
+    # Removing ranks
+
+    cpdef remove_ranks(self, int64_t rank, int64_t count):
+        cdef bint lazily = <uint64_t>count > self._pages._removed_at_once
+        if rank < 0 or count < 0 or <uint64_t>rank + <uint64_t>count > self.count():
+            raise IndexError(f"{count} ranks from {rank} on, of {self.count()}")
+        if count:
+            self._pages.add_work(self._pages._element_bytes)
+            self._set_root(self._without(self.page, rank, rank + count, lazily))
+
+    cdef bytes _without(self, bytes page, int64_t start, int64_t end, bint lazily):
+        """Return a page without the ranks from `start` to `end`, as far as it has them."""
+        cdef int height = _data(page)[0]
+        cdef const unsigned char *begin = NULL
+        cdef int64_t first = 0, below
+        cdef Py_ssize_t removed = 0
+        cdef bytes kept = b"", child
+        cdef list dropped = None
+        cdef Cursor at
+        _begin(&at, page)
+        while _advance(&at) and first < end:
+            below = <int64_t>(_below(&at) & 0xFFFFFFFFFFFF) if height else 1
+            first += below
+            if first <= start:
+                continue
+            begin = at.start if begin == NULL else begin
+            removed += 1
+            if height == 0:
+                if at.is_long:
+                    self._pages.write(_number(&at), None)
+            elif lazily and start <= first - below and first <= end:
+                dropped = dropped or []
+                dropped.append(Item(b"", (<const char *>at.value.data)[:REFERENCE]))
+            else:
+                child = self._without(
+                    self._child(&at, height), start - first + below, end - first + below, lazily
+                )
+                self._pages.write(_number(&at), None if _is_empty(child) else child)
+                if not _is_empty(child):
+                    removed -= 1
+                    below -= min(end, first) - max(start, first - below)
+                    child = PyBytes_FromStringAndSize(NULL, at.next - at.start)
+                    _write_child(_data(child), &at.name, _number(&at), <uint64_t>below)
+                    kept += child
+        if begin == NULL:
+            raise self._pages.damaged("a page has fewer items than its parent says")
+        if dropped:
+            self._pages.discard(encode_page(height, dropped))
+        page = _spliced(page, begin, at.start, PyBytes_GET_SIZE(kept), -removed, _data(kept))
+        return _first_unnamed(page) if height else page

@@ -1,0 +1,502 @@
+"""Ordered maps with ranks: B-trees whose pages are rows. Every type but the string is one.
+
+The root of a tree is the value in the row of its key, so a small tree needs no other row. All
+integers are big-endian:
+
+    root    u32 size of the largest long value, u8 size of the state, state, page
+    page    u8 height, u16 count, items
+    item    u16 size of the name, u16 size of the value, name, value
+
+The items of a leaf are the elements, in the order of their names. Those of an inner page are its
+children: the name is the least that the child may have, empty for the first child, and the value is
+`u64 page number, u64 elements below`. These counts give ranks in logarithmic time.
+
+The value of an item with more than limits.ITEM_BYTES is *long*. It has a row of its own, `u8 255,
+value`, and the item has `u64 page number, u32 size, u32 crc32` and the top bit of the value's size.
+
+Digests cover every row that a command writes. So these rules are part of the stored format:
+
+- Rows get their numbers from the counter of the bucket, in the order in which they are needed: a
+  long value first, and then the parts of pages from the leaf upwards. A long value that replaces
+  one keeps its number, as does the first part of a page that is split. The root has none to keep.
+- A page with more than limits.PAGE_BYTES is split behind the item with which it has half of its
+  bytes. If the first or last item of the whole tree has changed, all splits are beside that item,
+  so that queues fill their pages.
+- A new leaf's name in its parent is the shortest prefix of its first name that is above all names
+  before.
+- Pages are never merged. An empty page is removed, and a root with one child becomes that child.
+- A page is written if one of its items was put or removed, or if a count in it has changed.
+"""
+
+import struct
+from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Iterable
+from itertools import accumulate
+from typing import Final, NamedTuple, Protocol
+from zlib import crc32
+
+from eraft import limits
+from eraft.errors import EraftError
+
+__all__ = [
+    "CHILD",
+    "LONG",
+    "LONG_MARK",
+    "DamagedTree",
+    "Item",
+    "Pages",
+    "Tree",
+    "count_elements",
+    "decode_page",
+    "decode_root",
+    "encode_page",
+    "encode_root",
+]
+
+CHILD: Final = struct.Struct(">QQ")
+"""The value of an inner page's item."""
+LONG: Final = struct.Struct(">QII")
+"""The value of a leaf's item that has a long one."""
+LONG_MARK: Final = b"\xff"
+"""The first byte of a long value's row. No page is so high."""
+
+_ROOT = struct.Struct(">IB")
+_PAGE = struct.Struct(">BH")
+_ITEM = struct.Struct(">HH")
+_NUMBER = struct.Struct(">Q")
+_IS_LONG = 0x8000
+_PAGE_KIND, _GARBAGE_KIND = b"\x04", b"\x0c"  # as in `eraft.storage.rows`
+_GENERATION, _BUCKET = slice(4), slice(5, 7)
+_FIRST, _NEITHER, _LAST = -1, 0, 1
+"""Which item of the whole tree has changed."""
+
+
+class DamagedTree(EraftError):
+    """A tree refers to a row that is missing, as after a recovery in the middle of a move."""
+
+
+class Item(NamedTuple):
+    """An item as its page has it."""
+
+    name: bytes
+    value: bytes
+    is_long: bool = False
+
+
+class Rows(Protocol):
+    """The rows of a replica: this layer cannot import `eraft.storage.replica_rows.ReplicaRows`."""
+
+    def get(self, key: bytes) -> bytes | None:
+        """Return the row at the full key, None if there is none."""
+
+
+def decode_root(root: bytes) -> tuple[int, bytes, bytes]:
+    """Return the size of the largest long value, the state and the page of a root."""
+    largest_bytes, state_bytes = _ROOT.unpack_from(root)
+    end = _ROOT.size + state_bytes
+    return largest_bytes, root[_ROOT.size : end], root[end:]
+
+
+def encode_root(largest_bytes: int, state: bytes, page: bytes) -> bytes:
+    """Return the root that `decode_root` takes apart."""
+    return _ROOT.pack(largest_bytes, len(state)) + state + page
+
+
+def decode_page(page: bytes) -> tuple[int, list[Item]]:
+    """Return the height and the items of a page; struct.error if it is cut off."""
+    height, count = _PAGE.unpack_from(page)
+    items, pos = [], _PAGE.size
+    for _ in range(count):
+        name_bytes, value_bytes = _ITEM.unpack_from(page, pos)
+        start = pos + _ITEM.size
+        middle = start + name_bytes
+        pos = middle + value_bytes % _IS_LONG
+        items.append(Item(page[start:middle], page[middle:pos], value_bytes >= _IS_LONG))
+    return height, items
+
+
+def encode_page(height: int, items: list[Item]) -> bytes:
+    """Return the page that `decode_page` takes apart."""
+    parts = [_PAGE.pack(height, len(items))]
+    for name, value, is_long in items:
+        parts += (_ITEM.pack(len(name), len(value) + is_long * _IS_LONG), name, value)
+    return b"".join(parts)
+
+
+def count_elements(page: bytes) -> int:
+    """Return the number of elements in or below a page."""
+    return _count(*decode_page(page))
+
+
+class Pages:
+    """The PAGE rows of a bucket with the changes of one command, which writes them at its end.
+
+    Args:
+        rows: They stay as they are.
+        row_key: That of any key in the bucket.
+        on_work: Called with `work_bytes` whenever that exceeds limits.TREE_WORK_BYTES.
+    """
+
+    def __init__(self, rows: Rows, row_key: bytes, on_work: Callable[[int], None]) -> None:
+        self.work_bytes = 0
+        """The work that `on_work` has not been told of."""
+        self.first_number = self.next_number = 0
+        """The range of the new numbers, both 0 without any."""
+        self.has_garbage = False
+        """Whether the changes have a new row of garbage."""
+        self._rows = rows
+        self._on_work = on_work
+        self._prefix = row_key[_GENERATION] + _PAGE_KIND + row_key[_BUCKET]
+        self._garbage_prefix = row_key[_GENERATION] + _GARBAGE_KIND + row_key[_BUCKET]
+        self._changed: dict[bytes, bytes | None] = {}
+
+    def key_of(self, number: int) -> bytes:
+        """Return the full key of a PAGE row. Row 0 has the next number of the bucket."""
+        return self._prefix + _NUMBER.pack(number)
+
+    def read(self, number: int) -> bytes:
+        """Return a row; DamagedTree if there is none."""
+        key = self.key_of(number)
+        row = self._changed[key] if key in self._changed else self._rows.get(key)
+        if not row:
+            raise DamagedTree(f"page {number} is missing")
+        self.add_work(len(row))
+        return row
+
+    def add(self, row: bytes) -> int:
+        """Add a row, and return its number."""
+        number = self._allocate()
+        self.write(number, row)
+        return number
+
+    def write(self, number: int, row: bytes | None) -> None:
+        """Replace a row, or delete it with None."""
+        self._changed[self.key_of(number)] = row
+
+    def discard(self, page: bytes) -> int:
+        """Give up all rows below a page, and return how many of them that deletes.
+
+        Those are the long values of a leaf. An inner page becomes a row of garbage.
+        """
+        height, items = decode_page(page)
+        if height:
+            self._changed[self._garbage_prefix + _NUMBER.pack(self._allocate())] = page
+            self.has_garbage = True
+        self.free_values(items)
+        return sum(item.is_long for item in items)
+
+    def free_values(self, items: Iterable[Item]) -> None:
+        """Delete the long values of items."""
+        for item in items:
+            if item.is_long:
+                self.write(LONG.unpack(item.value)[0], None)
+
+    def add_work(self, work_bytes: int) -> None:
+        """Count work, and tell `on_work` once it is enough."""
+        self.work_bytes += work_bytes
+        if self.work_bytes > limits.TREE_WORK_BYTES:
+            work_bytes, self.work_bytes = self.work_bytes, 0
+            self._on_work(work_bytes)
+
+    def take_changes(self) -> dict[bytes, bytes | None]:
+        """Return the changed rows by full key, to be written in the order of their keys."""
+        if self.next_number:
+            self.write(0, _NUMBER.pack(self.next_number))
+        changed, self._changed = self._changed, {}
+        return changed
+
+    def _allocate(self) -> int:
+        if not self.next_number:
+            counter = self._rows.get(self.key_of(0))
+            self.first_number = self.next_number = int.from_bytes(counter or b"\1", "big")
+        self.next_number += 1
+        return self.next_number - 1
+
+
+class _Node(NamedTuple):
+    """A page on the path from the root to an item."""
+
+    number: int
+    height: int
+    items: list[Item]
+    at: int
+    """The index of the next page of the path, or of the item."""
+
+
+class Tree:
+    """An ordered map from names to values, or a sequence of values without names.
+
+    Ranks count from 0. Any method may raise DamagedTree, or what `on_work` of the pages raises; the
+    tree and its pages are useless after that.
+
+    Args:
+        pages: Those of its bucket.
+        root: As `encode` has returned it, empty for a new tree.
+        unordered: Whether the items of a root that is a leaf are in the order of their insertion.
+            They are sorted when it is split.
+    """
+
+    def __init__(self, pages: Pages, root: bytes = b"", unordered: bool = False) -> None:
+        self.largest_bytes, self.state, page = decode_root(root) if root else (0, b"", bytes(3))
+        """No long value is larger; and at most 255 bytes of the type's own."""
+        self.height, self._items = decode_page(page)
+        self.changed = False
+        self._pages = pages
+        self._unordered = unordered
+
+    def __len__(self) -> int:
+        return _count(self.height, self._items)
+
+    @property
+    def paged(self) -> bool:
+        """Whether the root refers to other rows."""
+        return bool(self.height) or any(item.is_long for item in self._items)
+
+    def encode(self) -> bytes:
+        """Return the root."""
+        page = encode_page(self.height, self._items)
+        return encode_root(self.largest_bytes * self.paged, self.state, page)
+
+    def get(self, name: bytes) -> bytes | None:
+        """Return the value of a name, None if there is none."""
+        path, found = self._to_name(name)
+        return self._value(path[-1].items[path[-1].at]) if found else None
+
+    def rank_of(self, name: bytes) -> int:
+        """Return the number of smaller names; not for an unordered leaf."""
+        return sum(_count(it.height, it.items[: it.at]) for it in self._to_name(name)[0])
+
+    def items(
+        self, rank: int, count: int, backwards: bool = False, long_values: bool = True
+    ) -> list[tuple[bytes, bytes]]:
+        """Return the first of `count` names and values, from an existing rank on.
+
+        They end with their leaf, or once they have limits.ROWS_FETCHED_BYTES of values. Without
+        `long_values` those are not read, and are empty.
+        """
+        found, size_bytes = [], 0
+        for item in self._rest_of_leaf(rank, backwards)[:count]:
+            value = self._value(item) if long_values or not item.is_long else b""
+            found.append((item.name, value))
+            size_bytes += len(value)
+            if size_bytes >= limits.ROWS_FETCHED_BYTES:
+                break
+        self._pages.add_work(len(found) * limits.ELEMENT_WORK_BYTES)
+        return found
+
+    def find(self, value: bytes, rank: int, count: int, backwards: bool = False) -> int:
+        """Return the first of `count` existing ranks from `rank` on that has a value, or -1."""
+        signature = LONG.pack(0, len(value), crc32(value))[_NUMBER.size :]
+        while count:
+            for item in self._rest_of_leaf(rank, backwards)[:count]:
+                may_be = not item.is_long or item.value.endswith(signature)
+                if may_be and self._value(item) == value:
+                    return rank
+                rank += -1 if backwards else 1
+                count -= 1
+        return -1
+
+    def put(self, name: bytes, value: bytes) -> bool:
+        """Set the value of a name; return whether the name is new."""
+        path, found = self._to_name(name)
+        self._put(path, name, value, replaces=found)
+        return not found
+
+    def insert_at(self, rank: int, value: bytes) -> None:
+        """Add a value without a name, which gets this rank."""
+        self._put(self._to_rank(rank, len(self) + 1), b"", value, replaces=False)
+
+    def replace_at(self, rank: int, value: bytes) -> None:
+        """Replace the value without a name at an existing rank."""
+        self._put(self._to_rank(rank, len(self)), b"", value, replaces=True)
+
+    def remove(self, name: bytes) -> bool:
+        """Remove a name; return whether it was there."""
+        path, found = self._to_name(name)
+        if found:
+            self.remove_ranks(sum(_count(it.height, it.items[: it.at]) for it in path), 1)
+        return found
+
+    def remove_ranks(self, rank: int, count: int) -> None:
+        """Remove `count` existing ranks from `rank` on.
+
+        Of more than limits.REMOVED_AT_ONCE, whole children become garbage without being read: one
+        row for each page that loses any, after the rows for its other children.
+        """
+        if not 0 <= rank <= rank + count <= len(self):
+            raise IndexError(f"{count} ranks from {rank} on, of {len(self)}")
+        if not count:
+            return
+        lazily = count > limits.REMOVED_AT_ONCE
+        self._items = self._without(self.height, self._items, rank, rank + count, lazily)
+        while self.height and len(self._items) == 1:
+            number, items = self._child(self._items[0], self.height)
+            self._pages.write(number, None)
+            self.height, self._items = self.height - 1, items
+        if not self._items:
+            self.height = 0
+        self.changed = True
+
+    # Reading
+
+    def _child(self, item: Item, height: int) -> tuple[int, list[Item]]:
+        """Return the number and the items of the child of a page of this height."""
+        number = CHILD.unpack(item.value)[0]
+        page = self._pages.read(number)
+        if page[0] != height - 1:
+            raise DamagedTree(f"page {number} has the height {page[0]}, not {height - 1}")
+        return number, decode_page(page)[1]
+
+    def _value(self, item: Item) -> bytes:
+        if not item.is_long:
+            return item.value
+        return self._pages.read(LONG.unpack(item.value)[0])[len(LONG_MARK) :]
+
+    def _to_name(self, name: bytes) -> tuple[list[_Node], bool]:
+        """Return the path to where a name is or would be, and whether it is there."""
+        self._pages.add_work(limits.ELEMENT_WORK_BYTES)
+        path, number, items = [], 0, self._items
+        for height in range(self.height, 0, -1):
+            at = bisect_right(items, name, key=lambda item: item.name) - 1
+            path.append(_Node(number, height, items, at))
+            number, items = self._child(items[at], height)
+        names = [item.name for item in items]
+        if self._unordered and not path:
+            at = names.index(name) if name in names else len(names)
+        else:
+            at = bisect_left(names, name)
+        return [*path, _Node(number, 0, items, at)], names[at : at + 1] == [name]
+
+    def _to_rank(self, rank: int, ranks: int) -> list[_Node]:
+        """Return the path to one of so many ranks. That behind all others is in the last leaf."""
+        if not 0 <= rank < ranks:
+            raise IndexError(f"rank {rank} of {ranks}")
+        self._pages.add_work(limits.ELEMENT_WORK_BYTES)
+        path, number, items = [], 0, self._items
+        for height in range(self.height, 0, -1):
+            starts = [0, *accumulate(CHILD.unpack(item.value)[1] for item in items[:-1])]
+            at = bisect_right(starts, rank) - 1
+            rank -= starts[at]
+            path.append(_Node(number, height, items, at))
+            number, items = self._child(items[at], height)
+        return [*path, _Node(number, 0, items, rank)]
+
+    def _rest_of_leaf(self, rank: int, backwards: bool) -> list[Item]:
+        leaf = self._to_rank(rank, len(self))[-1]
+        if leaf.at >= len(leaf.items):
+            raise DamagedTree(f"page {leaf.number} has fewer items than its parent says")
+        return leaf.items[leaf.at :: -1 if backwards else 1]
+
+    # Writing
+
+    def _put(self, path: list[_Node], name: bytes, value: bytes, replaces: bool) -> None:
+        """Put an item at the end of a path, and write the pages that change."""
+        leaf = path[-1]
+        old = leaf.items[leaf.at : leaf.at + replaces]
+        new = [self._new_item(name, value, old)]
+        edge = _NEITHER
+        if all(it.at == len(it.items) - (replaces if it is leaf else 1) for it in path):
+            edge = _LAST
+        elif not any(it.at for it in path):
+            edge = _FIRST
+        for node, parent in zip(path[:0:-1], path[-2::-1], strict=True):
+            node.items[node.at : node.at + len(old)] = new
+            old = [parent.items[parent.at]]
+            parts = _split(node.height, node.items, edge) or [(b"", node.items)]
+            new = self._store(node.height, parts, node.number)
+            new[0] = new[0]._replace(name=old[0].name)
+            if new == old:
+                break
+        else:
+            self._items[path[0].at : path[0].at + len(old)] = new
+            self._split_root(edge)
+        self.changed = True
+
+    def _new_item(self, name: bytes, value: bytes, replaced: list[Item]) -> Item:
+        pages = self._pages
+        if _ITEM.size + len(name) + len(value) <= limits.ITEM_BYTES:
+            pages.free_values(replaced)
+            return Item(name, value)
+        if replaced and replaced[0].is_long:
+            number = LONG.unpack(replaced[0].value)[0]
+            pages.write(number, LONG_MARK + value)
+        else:
+            number = pages.add(LONG_MARK + value)
+        self.largest_bytes = max(self.largest_bytes, len(value))
+        return Item(name, LONG.pack(number, len(value), crc32(value)), is_long=True)
+
+    def _split_root(self, edge: int) -> None:
+        if self._unordered and not self.height:
+            parts = _split(0, sorted(self._items), _NEITHER)
+        else:
+            parts = _split(self.height, self._items, edge)
+        if parts:
+            self._items = self._store(self.height, parts, 0)
+            self.height += 1
+
+    def _store(self, height: int, parts: list[tuple[bytes, list[Item]]], number: int) -> list[Item]:
+        """Write the parts of a page, the first under its number if it has one; return items."""
+        children = []
+        for name, items in parts:
+            page = encode_page(height, items)
+            if number:
+                self._pages.write(number, page)
+            else:
+                number = self._pages.add(page)
+            children.append(Item(name, CHILD.pack(number, _count(height, items))))
+            number = 0
+        return children
+
+    def _without(
+        self, height: int, items: list[Item], start: int, end: int, lazily: bool
+    ) -> list[Item]:
+        """Return the items of a page without those of its ranks from `start` to `end`."""
+        if not height:
+            start = max(start, 0)
+            self._pages.free_values(items[start:end])
+            return items[:start] + items[end:]
+        kept, dropped, behind = [], [], 0
+        for item in items:
+            first, behind = behind, behind + CHILD.unpack(item.value)[1]
+            if behind <= start or end <= first:
+                kept.append(item)
+            elif lazily and start <= first and behind <= end:
+                dropped.append(item._replace(name=b""))
+            else:
+                number, below = self._child(item, height)
+                rest = self._without(height - 1, below, start - first, end - first, lazily)
+                if rest:
+                    kept += self._store(height - 1, [(item.name, rest)], number)
+                else:
+                    self._pages.write(number, None)
+        if dropped:
+            self._pages.discard(encode_page(height, dropped))
+        return _first_unnamed(kept)
+
+
+def _count(height: int, items: list[Item]) -> int:
+    """Return the number of elements below some items of a page."""
+    return sum(CHILD.unpack(item.value)[1] for item in items) if height else len(items)
+
+
+def _first_unnamed(children: list[Item]) -> list[Item]:
+    return [item._replace(name=b"") for item in children[:1]] + children[1:]
+
+
+def _split(height: int, items: list[Item], edge: int) -> list[tuple[bytes, list[Item]]]:
+    """Return the two parts of a page that is too large, each with its name in the parent.
+
+    The least number of items matters only for the tiny pages of tests.
+    """
+    sizes = (_ITEM.size + len(item.name) + len(item.value) for item in items)
+    ends = list(accumulate(sizes, initial=_PAGE.size))
+    if ends[-1] <= limits.PAGE_BYTES or len(items) < (3 if height else 2):
+        return []
+    middle = next(count for count, end in enumerate(ends) if count and 2 * end >= ends[-1])
+    at = min({_FIRST: 1, _NEITHER: middle, _LAST: len(items)}[edge], len(items) - 1)
+    name = items[at].name
+    if height:
+        return [(b"", items[:at]), (name, _first_unnamed(items[at:]))]
+    prefixes = (name[:size] for size in range(len(name)))
+    separator = next((it for it in prefixes if it > items[at - 1].name), name)
+    return [(b"", items[:at]), (separator, items[at:])]

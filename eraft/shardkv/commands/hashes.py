@@ -1,0 +1,217 @@
+"""Commands on hashes."""
+
+from collections.abc import Iterator
+from typing import Final
+
+from eraft import limits
+from eraft._impl import resp
+from eraft.shardkv.command_table.arguments import (
+    all_elements,
+    counted_at,
+    one_element,
+    random_count,
+    scan_cursor,
+    scan_options,
+    scanned_elements,
+)
+from eraft.shardkv.command_table.grammar import to_float
+from eraft.shardkv.command_table.specs import CollectionCommands
+from eraft.shardkv.commands.numbers import NOT_FINITE, OVERFLOW, text_of_number
+from eraft.shardkv.errors import INT64_MAX, INT64_MIN, error, parse_int
+from eraft.shardkv.types import longdouble
+from eraft.shardkv.types.chance import Chance
+from eraft.shardkv.types.collection import check_reply_count, for_reply, matching, within_reply
+from eraft.shardkv.types.hashes import Hash
+from eraft.shardkv.types.keyspace import Data, Reply, View
+
+_NO_INTEGER: Final = error(b"hash value is not an integer")
+_NO_FLOAT: Final = error(b"hash value is not a float")
+_INFINITE: Final = error(b"value is NaN or Infinity")
+_ANY_ORDER: Final = "nondeterministic_output_order"
+_ORDER: Final = (
+    f"keeps the order of insertion up to {limits.PAGE_BYTES // limits.KIB} KiB, not 128 fields"
+)
+
+hash_ = CollectionCommands("hash", "hash", {"number": text_of_number})
+
+
+# Reads
+
+
+@hash_.read(
+    "HGET key field", "2.0.0", "Returns a field's value", flags="fast", elements=one_element
+)
+def hget(view: View, key: bytes, field: bytes) -> Reply:
+    return Hash.open(view, key).get(field)
+
+
+@hash_.read(
+    "HMGET key field [field ...]",
+    "2.0.0",
+    "Returns the values of several fields",
+    flags="fast",
+    elements=len,
+)
+def hmget(view: View, key: bytes, fields: list[bytes]) -> Reply:
+    return for_reply(view, map(Hash.open(view, key).get, fields))
+
+
+@hash_.read("HEXISTS key field", "2.0.0", "Tells whether a field exists", flags="fast", use="RO")
+def hexists(view: View, key: bytes, field: bytes) -> Reply:
+    return int(Hash.open(view, key).get(field) is not None)
+
+
+@hash_.read(
+    "HSTRLEN key field", "3.2.0", "Returns the length of a field's value", flags="fast", use="RO"
+)
+def hstrlen(view: View, key: bytes, field: bytes) -> Reply:
+    return len(Hash.open(view, key).get(field) or b"")
+
+
+@hash_.read("HLEN key", "2.0.0", "Counts the fields", flags="fast", use="RO")
+def hlen(view: View, key: bytes) -> Reply:
+    return len(Hash.open(view, key))
+
+
+@hash_.read(
+    "HGETALL key",
+    "2.0.0",
+    "Returns all fields with their values",
+    tips=_ANY_ORDER,
+    elements=all_elements,
+    differs=_ORDER,
+)
+def hgetall(view: View, key: bytes) -> Reply:
+    return dict(within_reply(view, Hash.open(view, key).items()))
+
+
+@hash_.read("HKEYS key", "2.0.0", "Returns all fields", tips=_ANY_ORDER, elements=all_elements)
+def hkeys(view: View, key: bytes) -> Reply:
+    return for_reply(view, (field for field, _ in Hash.open(view, key).items(values=False)))
+
+
+@hash_.read("HVALS key", "2.0.0", "Returns all values", tips=_ANY_ORDER, elements=all_elements)
+def hvals(view: View, key: bytes) -> Reply:
+    return for_reply(view, (value for _, value in Hash.open(view, key).items()))
+
+
+@hash_.read(
+    "HRANDFIELD key [count:int [WITHVALUES]]",
+    "6.2.0",
+    "Returns random fields",
+    tips="nondeterministic_output",
+    raw=True,
+    elements=counted_at(2),
+)
+def hrandfield(view: View, key: bytes, args: list[bytes]) -> Reply:
+    count, with_values = random_count(args, b"WITHVALUES") if len(args) > 2 else (1, False)
+    found = Hash.open(view, key)
+    check_reply_count(-count if found else 0)
+    ranks = Chance.of_read(view).ranks(len(found), count)
+    items = (found.at(rank, values=with_values) for rank in ranks)
+    if with_values:
+        return resp.Pairs(for_reply(view, items))
+    fields = for_reply(view, (field for field, _ in items))
+    return fields if len(args) > 2 else next(iter(fields), None)
+
+
+@hash_.read(
+    "HSCAN key cursor:int [MATCH pattern:pattern] [COUNT count:int]",
+    "2.8.0",
+    "Walks over the fields, a few at each call",
+    tips="nondeterministic_output",
+    raw=True,
+    elements=scanned_elements,
+)
+def hscan(view: View, key: bytes, args: list[bytes]) -> Reply:
+    cursor = scan_cursor(args[2])
+    found = Hash.open(view, key)
+    if not found:
+        return [b"0", []]
+    pattern, count = scan_options(args)
+    if found.is_small():
+        cursor, fields = 0, [field for field, _ in found.items(values=False)]
+    else:
+        cursor, fields = found.scan(cursor, count)
+
+    def flat() -> Iterator[bytes | None]:
+        for field in matching(view, pattern, fields):
+            yield from (field, found.get(field))
+
+    return [b"%d" % cursor, for_reply(view, flat())]
+
+
+# Writes
+
+
+@hash_.write("HSET key field value [field value ...]", "2.0.0", "Sets fields", flags="denyoom fast")
+def hset(data: Data, key: bytes, pairs: list[tuple[bytes, bytes]]) -> Reply:
+    found = Hash.open(data, key)
+    return sum(found.set(field, value) for field, value in pairs)
+
+
+@hash_.write(
+    "HMSET key field value [field value ...]", "2.0.0", "Sets fields", flags="denyoom fast"
+)
+def hmset(data: Data, key: bytes, pairs: list[tuple[bytes, bytes]]) -> Reply:
+    hset(data, key, pairs)
+    return resp.OK
+
+
+@hash_.write(
+    "HSETNX key field value",
+    "2.0.0",
+    "Sets a field that does not exist",
+    flags="denyoom fast",
+    use="RW insert",
+)
+def hsetnx(data: Data, key: bytes, field: bytes, value: bytes) -> Reply:
+    found = Hash.open(data, key)
+    return int(found.get(field) is None and found.set(field, value))
+
+
+@hash_.write("HDEL key field [field ...]", "2.0.0", "Deletes fields", flags="fast", use="RW delete")
+def hdel(data: Data, key: bytes, fields: list[bytes]) -> Reply:
+    return sum(map(Hash.open(data, key).remove, fields))
+
+
+_COUNTER = {"flags": "denyoom fast", "use": "RW access update"}
+
+
+@hash_.write("HINCRBY key field increment:int", "2.0.0", "Adds to a field's integer", **_COUNTER)
+def hincrby(data: Data, key: bytes, field: bytes, increment: int) -> Reply:
+    found = Hash.open(data, key)
+    value = found.get(field)
+    old = 0 if value is None else parse_int(value)
+    if old is None:
+        return _NO_INTEGER
+    if not INT64_MIN <= old + increment <= INT64_MAX:
+        return OVERFLOW
+    found.set(field, b"%d" % (old + increment))
+    return old + increment
+
+
+@hash_.write(
+    "HINCRBYFLOAT key field increment:number",
+    "2.6.0",
+    "Adds to a field's number with a fraction",
+    **_COUNTER,
+)
+def hincrbyfloat(data: Data, key: bytes, field: bytes, increment: bytes) -> Reply:
+    amount = to_float(increment)
+    if longdouble.add(amount, (0, 0)) is None:
+        return _INFINITE
+    found = Hash.open(data, key)
+    value = found.get(field)
+    value = b"0" if value is None else value
+    old = longdouble.parse(value)
+    if old is None:
+        return _NO_FLOAT
+    digits = longdouble.digits(value, old) + longdouble.digits(increment, amount)
+    data.add_work(digits * limits.DIGIT_WORK_BYTES)
+    total = longdouble.add(old, amount)
+    if total is None:
+        return NOT_FINITE
+    text = longdouble.to_text(total)
+    found.set(field, text)
+    return text

@@ -1,0 +1,48 @@
+"""Random ranks that are the same on every replica, and in every version of Python."""
+
+from collections.abc import Iterator
+from hashlib import blake2b
+
+from eraft.shardkv.types.keyspace import View
+
+_MASK = (1 << 64) - 1
+
+
+class Chance:
+    """The generator SplitMix64."""
+
+    def __init__(self, seed: bytes) -> None:
+        self._state = int.from_bytes(blake2b(seed, digest_size=8).digest(), "big")
+
+    @classmethod
+    def of_write(cls, view: View, row_key: bytes, length: int) -> "Chance":
+        """Return that of a logged command on a collection: a write set gets the same one."""
+        return cls(b"%d %d %b" % (view.clock_ms, length, view.name_of(row_key)))
+
+    @classmethod
+    def of_read(cls, view: View) -> "Chance":
+        """Return that of a read. The work so far differs between any two of them."""
+        return cls(b"%d %d" % (view.now_ms, view.work_bytes))
+
+    def below(self, count: int) -> int:
+        """Return one of `count` ranks."""
+        bits = self._state = self._state + 0x9E3779B97F4A7C15 & _MASK
+        bits = (bits ^ bits >> 30) * 0xBF58476D1CE4E5B9 & _MASK
+        bits = (bits ^ bits >> 27) * 0x94D049BB133111EB & _MASK
+        return (bits ^ bits >> 31) * count >> 64
+
+    def ranks(self, length: int, count: int) -> Iterator[int]:
+        """Yield up to `count` different ranks of `length`; with a negative count, any so many.
+
+        All ranks come in their order, as Redis returns them.
+        """
+        if count >= length:
+            yield from range(length)
+        elif count < 0:
+            yield from (self.below(length) for _ in range(-count if length else 0))
+        else:
+            swapped: dict[int, int] = {}  # Fisher and Yates's shuffle, without the array
+            for left in range(length, length - count, -1):
+                drawn = self.below(left)
+                yield swapped.get(drawn, drawn)
+                swapped[drawn] = swapped.pop(left - 1, left - 1)

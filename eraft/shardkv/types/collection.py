@@ -1,0 +1,239 @@
+"""The base of hashes, lists, sets, sorted sets and streams, and the limits on their elements.
+
+A name of more than limits.ITEM_NAME_BYTES is *long*. Its item is named by those first bytes and the
+SHA-256 of all, and the whole name comes before the value, behind a u32 size.
+"""
+
+from collections.abc import Iterable, Iterator
+from hashlib import sha256
+from heapq import merge
+from itertools import islice
+from typing import Any, ClassVar, Self, TypeVar
+from zlib import crc32
+
+from eraft import limits
+from eraft.shardkv.errors import REPLY_TOO_LARGE, CommandError, limit_error
+from eraft.shardkv.glob_patterns import Pattern
+from eraft.shardkv.types.keyspace import Data, View
+from eraft.shardkv.types.roots import Root
+from eraft.shardkv.types.value_types import HASHED_BYTES, TreeType
+
+T = TypeVar("T")
+
+_SIZE_BYTES = 4
+_REPLY_OVERHEAD_BYTES = 8
+_MEMORY_OVERHEAD_BYTES = 128
+"""Of an element that is gathered: the objects and the entry of a dict. Logs depend on both."""
+_TOO_MANY = limit_error(
+    b"one command combines, sorts or copies at most %d bytes of elements" % limits.GATHERED_BYTES
+)
+
+
+class Collection:
+    """The value of one key. Changes are written when the command ends, unless that fails."""
+
+    __slots__ = ("_tree", "root", "view")
+
+    type: ClassVar[TreeType]
+
+    def __init__(self, view: View, root: Root) -> None:
+        self.view = view
+        self.root = root
+        self._tree = root.tree
+
+    @classmethod
+    def open(cls, view: View, row_key: bytes) -> Self:
+        """Return the value of a key, an empty one if there is none; raises as `View.open_root`."""
+        return cls(view, view.open_root(row_key, cls.type))
+
+    @classmethod
+    def replace(cls, data: Data, row_key: bytes) -> Self:
+        """Return an empty value that replaces a key of any type, with its expiry time.
+
+        A command opens the keys that it reads before this, as they may be the same.
+        """
+        return cls(data, data.replace_root(row_key, cls.type))
+
+    @property
+    def exists(self) -> bool:
+        """Whether the key had this value when the command began."""
+        return bool(self.root.header)
+
+    def __len__(self) -> int:
+        return len(self._tree)
+
+    def touch(self) -> None:
+        """Let a key that exists count as changed, for WATCH."""
+        self._tree.changed |= self.exists
+
+    def clear(self) -> None:
+        """Remove all elements, in logarithmic time."""
+        self._tree.remove_ranks(0, len(self._tree))
+
+    def _get(self, name: bytes) -> bytes | None:
+        if len(name) <= limits.ITEM_NAME_BYTES:
+            return self._tree.get(name)
+        value = self._tree.get(_stored(name))
+        return None if value is None else value[_SIZE_BYTES + len(name) :]
+
+    def _put(self, name: bytes, value: bytes) -> bool:
+        """Set the value of a name; return whether the name is new."""
+        if len(name) <= limits.ITEM_NAME_BYTES:
+            return self._tree.put(name, value)
+        size = len(name).to_bytes(_SIZE_BYTES, "big")
+        return self._tree.put(_stored(name), b"".join((size, name, value)))
+
+    def _remove(self, name: bytes) -> bool:
+        """Remove a name; return whether it was there."""
+        return self._tree.remove(_stored(name))
+
+    def _rank_of(self, name: bytes) -> int:
+        """Return the number of items before where a name is, or would be."""
+        return self._tree.rank_of(_stored(name))
+
+    def _items(
+        self, rank: int, count: int, *, backwards: bool = False, values: bool = True
+    ) -> Iterator[tuple[bytes, bytes]]:
+        """Yield `count` existing names and values from a rank on; the tree must stay as it is.
+
+        Without `values` these may be empty.
+        """
+        while count > 0:
+            items = self._tree.items(rank, count, backwards, values)
+            for name, value in items:
+                if len(name) <= limits.ITEM_NAME_BYTES:
+                    yield name, value
+                else:
+                    whole = value or self._tree.get(name) or b""
+                    end = _SIZE_BYTES + int.from_bytes(whole[:_SIZE_BYTES], "big")
+                    yield whole[_SIZE_BYTES:end], whole[end:]
+            count -= len(items)
+            rank += -len(items) if backwards else len(items)
+
+
+class Hashed(Collection):
+    """A collection whose first items are named by a section, `u32 crc32(field)` and a field.
+
+    So the cursor of a scan is a checksum: a number that needs no state, as clients expect.
+    """
+
+    __slots__ = ()
+
+    _section: ClassVar[bytes]
+
+    def _name(self, field: bytes) -> bytes:
+        return b"%b%b%b" % (self._section, crc32(field).to_bytes(4, "big"), field)
+
+    def _fields(self, rank: int, count: int, *, values: bool) -> Iterator[tuple[bytes, bytes]]:
+        for name, value in self._items(rank, count, values=values):
+            yield name[HASHED_BYTES:], value
+
+    def is_small(self, max_count: int = limits.SMALL_COLLECTION) -> bool:
+        """Return whether Redis would keep the elements in one block, and scan them in one call."""
+        return len(self) <= max_count and not self._tree.largest_bytes
+
+    def scan(self, cursor: int, count: int) -> tuple[int, list[bytes]]:
+        """Return the next cursor, 0 at the end, and about `count` fields.
+
+        Fields with the same checksum come together. Large ones end the call early.
+        """
+        if cursor >= 1 << 32:
+            return 0, []
+        start = self._section + cursor.to_bytes(4, "big")
+        if self._tree.height or not self.type.unordered:
+            rank = self._rank_of(start)
+            names = (name for name, _ in self._items(rank, len(self) - rank, values=False))
+        else:
+            items = sorted(self._items(0, len(self), values=False))
+            names = (name for name, _ in items if name >= start)
+        count = min(count, limits.REPLY_PIECE_BYTES // (self._tree.largest_bytes + 1) + 1)
+        fields: list[bytes] = []
+        for name in names:
+            checksum = int.from_bytes(name[1:HASHED_BYTES], "big")
+            if len(fields) >= count and checksum != cursor:
+                return checksum, fields
+            fields.append(name[HASHED_BYTES:])
+            cursor = checksum
+        return 0, fields
+
+
+def _stored(name: bytes) -> bytes:
+    if len(name) <= limits.ITEM_NAME_BYTES:
+        return name
+    return name[: limits.ITEM_NAME_BYTES] + sha256(name).digest()
+
+
+def within_reply(view: View, elements: Iterable[T]) -> Iterator[T]:
+    """Yield elements of an opened collection, which may be nested, for the command's reply.
+
+    Raises:
+        CommandError: all that the command has passed here exceed limits.ELEMENTS_REPLY_BYTES.
+    """
+    for element in elements:
+        roots = view.roots
+        roots.reply_bytes -= _reply_bytes(element)
+        if roots.reply_bytes < 0:
+            raise CommandError(REPLY_TOO_LARGE)
+        yield element
+
+
+def for_reply(view: View, elements: Iterable[T]) -> list[T]:
+    """Return what `within_reply` yields."""
+    return list(within_reply(view, elements))
+
+
+def check_reply_count(count: int) -> None:
+    """Raise CommandError at once if not even so many empty elements fit a reply."""
+    if count * _REPLY_OVERHEAD_BYTES > limits.ELEMENTS_REPLY_BYTES:
+        raise CommandError(REPLY_TOO_LARGE)
+
+
+def _reply_bytes(element: Any) -> int:
+    if type(element) is bytes:
+        return _REPLY_OVERHEAD_BYTES + len(element)
+    if isinstance(element, (list, tuple)):
+        return sum(map(_reply_bytes, element))
+    return _REPLY_OVERHEAD_BYTES
+
+
+def gather(view: View, size_bytes: int) -> None:
+    """Count an element that the command keeps in memory, or adds to a collection that it makes.
+
+    Raises:
+        CommandError: they exceed limits.GATHERED_BYTES, which could take the memory of all
+            replicas.
+    """
+    roots = view.roots
+    roots.gathered_bytes -= size_bytes + _MEMORY_OVERHEAD_BYTES
+    if roots.gathered_bytes < 0:
+        raise CommandError(_TOO_MANY)
+
+
+def paced(view: View, elements: Iterable[T]) -> Iterator[T]:
+    """Yield elements from memory; as with those from a tree, the command may pause among them."""
+    rest = iter(elements)
+    while part := list(islice(rest, limits.TREE_WORK_BYTES // limits.ELEMENT_WORK_BYTES + 1)):
+        view.work(len(part) * limits.ELEMENT_WORK_BYTES)
+        yield from part
+
+
+def matching(view: View, pattern: Pattern, names: Iterable[bytes]) -> Iterator[bytes]:
+    """Yield the names that match a pattern; the command may pause, also within a long one."""
+    for name in names:
+        search = pattern.search(name)
+        try:
+            while not pattern.matches_all:
+                next(search)
+                view.work(limits.ROWS_FETCHED_BYTES)
+        except StopIteration as end:
+            if not end.value:
+                continue
+        yield name
+
+
+def in_order(view: View, elements: Iterable[Any], *, reverse: bool = False) -> Iterator[Any]:
+    """Yield elements sorted; one call of `sorted` for millions would stop the event loop."""
+    rest, runs = paced(view, elements), []
+    while run := sorted(islice(rest, limits.SORTED_AT_ONCE), reverse=reverse):
+        runs.append(run)
+    return paced(view, merge(*runs, reverse=reverse))

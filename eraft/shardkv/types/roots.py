@@ -1,0 +1,53 @@
+"""The collections that one command has opened. Their changes are written when the command ends.
+
+So a command that fails has changed nothing, and one that is too much work for a turn can begin anew
+in a fiber. The digest covers the order, which `Key.store` in compiled code has too: first all pages
+and garbage by ascending key, then the roots in the order in which they were opened.
+"""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from eraft import limits
+from eraft._impl import row_codec as codec
+from eraft._impl import tree
+from eraft.shardkv.types.value_types import TreeType
+from eraft.storage import rows as layout
+from eraft.storage.replica_rows import ReplicaRows
+
+
+@dataclass(slots=True)
+class Root:
+    """A key whose value is a tree, or is to become one."""
+
+    type: TreeType
+    tree: tree.Tree
+    header: bytes
+    """That of the row which has the tree. Empty for a new tree, which replaces whatever is
+    there."""
+    old_expiry_ms: int | None
+    """The expiry time of the key so far, 0 for none; None if there is no such key."""
+    expiry_ms: int = 0
+
+    def row(self, version: int) -> bytes | None:
+        """Return the new row of the key, None if an empty collection has none."""
+        if not len(self.tree) and not self.tree.state:
+            return None
+        header = self.header or bytes(codec.ROW_HEADER_BYTES)
+        flags = header[0] & ~layout.PAGED | self.type.number | layout.PAGED * self.tree.paged
+        header = bytes((flags,)) + header[1:]
+        return codec.patch_row(header, version, self.expiry_ms, 0, self.tree.encode())
+
+
+class Roots:
+    """The roots of one command by row key, and the pages of their bucket."""
+
+    __slots__ = ("gathered_bytes", "opened", "pages", "reply_bytes")
+
+    def __init__(self, rows: ReplicaRows, row_key: bytes, on_work: Callable[[int], None]) -> None:
+        self.opened: dict[bytes, Root] = {}
+        self.pages = tree.Pages(rows, row_key, on_work)
+        self.reply_bytes = limits.ELEMENTS_REPLY_BYTES
+        """The room that is left for elements in the reply."""
+        self.gathered_bytes = limits.GATHERED_BYTES
+        """The same for those that the command holds in memory."""

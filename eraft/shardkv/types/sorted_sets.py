@@ -1,0 +1,98 @@
+"""Sorted sets, as trees with two sections that have an item for each member:
+
+    m, u32 crc32(member), member    -> score
+    s, score, member                -> nothing
+
+A score is a double whose big-endian bytes sort as the numbers do: a positive one has its sign bit
+set, and a negative one all bits inverted. -0 is stored as 0.
+"""
+
+import struct
+from collections.abc import Iterator
+
+from eraft.shardkv.types.collection import Hashed
+from eraft.shardkv.types.value_types import SORTED_SET
+
+_DOUBLE, _BITS = struct.Struct(">d"), struct.Struct(">Q")
+_SIGN, _ALL = 1 << 63, (1 << 64) - 1
+_BY_SCORE = b"s"
+_BATCH = 256
+"""Short members that are read at a time while they are removed."""
+_MEMBER_AT = len(_BY_SCORE) + _BITS.size
+
+
+class SortedSet(Hashed):
+    """Members in the order of their scores, and then of their bytes. No score is NaN."""
+
+    __slots__ = ()
+
+    type = SORTED_SET
+    _section = b"m"
+
+    def __len__(self) -> int:
+        return len(self._tree) // 2
+
+    def score(self, member: bytes) -> float | None:
+        """Return the score of a member, None if there is none."""
+        stored = self._get(self._name(member))
+        return None if stored is None else _decode(stored)
+
+    def set(self, member: bytes, score: float, old: float | None) -> None:
+        """Give a member a score; `old` is what `score` has returned."""
+        if score == old:
+            return
+        if old is not None:
+            self._remove(_BY_SCORE + _encode(old) + member)
+        stored = _encode(score)
+        self._put(self._name(member), stored)
+        self._put(_BY_SCORE + stored + member, b"")
+
+    def remove(self, member: bytes) -> bool:
+        """Remove a member; return whether it was there."""
+        name = self._name(member)
+        stored = self._get(name)
+        return (
+            stored is not None and self._remove(name) and self._remove(_BY_SCORE + stored + member)
+        )
+
+    def rank_of(self, score: float, member: bytes = b"") -> int:
+        """Return the number of members before where this one is, or would be."""
+        return self._rank_of(_BY_SCORE + _encode(score) + member) - len(self)
+
+    def rank_above(self, score: float) -> int:
+        """Return the number of members whose scores are at most this one."""
+        following = _BITS.pack(_BITS.unpack(_encode(score))[0] + 1)
+        return self._rank_of(_BY_SCORE + following) - len(self)
+
+    def members(
+        self, rank: int, count: int, *, backwards: bool = False
+    ) -> Iterator[tuple[bytes, float]]:
+        """Yield `count` existing members with their scores, from a rank on."""
+        for name, _ in self._items(len(self) + rank, count, backwards=backwards):
+            yield name[_MEMBER_AT:], _decode(name[1:_MEMBER_AT])
+
+    def remove_ranks(self, rank: int, count: int) -> None:
+        """Remove `count` existing members from a rank on. All of them take logarithmic time."""
+        tree, length = self._tree, len(self)
+        if count == length:
+            self.clear()
+            return
+        removed = 0
+        while removed < count:
+            # The second section has moved forward by as many ranks as were removed before it.
+            batch = min(count - removed, _BATCH if tree.largest_bytes == 0 else 1)
+            for name, _ in list(self._items(length + rank, batch)):
+                self._remove(self._name(name[_MEMBER_AT:]))
+            removed += batch
+        tree.remove_ranks(length - count + rank, count)
+
+
+def _encode(score: float) -> bytes:
+    (bits,) = _BITS.unpack(_DOUBLE.pack(score or 0.0))
+    return _BITS.pack(bits ^ (_ALL if bits & _SIGN else _SIGN))
+
+
+def _decode(stored: bytes) -> float:
+    (bits,) = _BITS.unpack(stored)
+    score: float = _DOUBLE.unpack(_BITS.pack(bits ^ (_SIGN if bits & _SIGN else _ALL)))[0]
+    return score
