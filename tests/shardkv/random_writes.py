@@ -4,6 +4,7 @@ import random
 
 from eraft import limits
 from eraft._core.kv import fast_writes
+from eraft.shardkv import handlers  # noqa: F401  declares the commands
 from eraft.shardkv.command_table.grammar import Argument, Syntax
 from eraft.shardkv.command_table.specs import ALL_COMMANDS
 from tests.hot.parsing import command
@@ -13,8 +14,12 @@ VALUES = [b"", b"0", b"7", b"-12", b"007", b"word", b"9" * 18, b"9" * 19, b"-" +
 LONG = [b"x" * limits.COUNTED_ROW_BYTES, b"x" * limits.CACHED_ROW_BYTES]
 TIMES = [b"1", b"2", b"40", b"1000", b"9999999999", b"10000000000", b"0", b"-1", b"01", b"x"]
 STRANGE_OPTIONS = [b"PERSIST", b"KEEPTTL", b"EX", b"NY", b""]
-COMPILED = [name for name in fast_writes.NAMES if name != b"_EXPIRE"]
-"""The commands with a compiled handler. `_EXPIRE` comes from the state machine."""
+COMPILED = [
+    name
+    for name in fast_writes.NAMES
+    if name != b"_EXPIRE" and not (name in ALL_COMMANDS and ALL_COMMANDS[name].on_collections)
+]
+"""The commands on strings with a compiled handler. `_EXPIRE` comes from the state machine."""
 PUT = Syntax("_PUT key unix-time-milliseconds value", {})
 
 

@@ -131,22 +131,14 @@ def test_an_entry_that_is_much_work_is_executed_in_parts() -> None:
     assert parts.dump() == whole.dump()
 
 
-def test_exists_of_keys_that_have_to_be_read_goes_on_in_the_next_turn(
+def test_exists_of_keys_that_have_to_be_read_is_too_much_for_a_turn(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """What was read is remembered: each turn comes nearer to the answer."""
     monkeypatch.setattr(limits, "READ_WORK_BYTES", 3 * len(LARGE))
-    rows = ReplicaRows(_ForgetfulStore(), 1)
-    state_machine = ShardStateMachine(rows)
+    state_machine = ShardStateMachine(ReplicaRows(_ForgetfulStore(), 1))
     args = [b"EXISTS", *(b"%d" % n for n in range(10))]
-    turns = 1
-    while True:
-        try:
-            assert state_machine.read(args, 0, 0, pending_replies.Counts()) == 10
-            break
-        except TurnOver:
-            turns += 1
-    assert 2 <= turns <= 5
+    with pytest.raises(TurnOver):
+        state_machine.read(args, 0, 0, pending_replies.Counts())
 
 
 class _ForgetfulStore(MemoryStore):

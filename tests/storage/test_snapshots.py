@@ -212,7 +212,7 @@ def test_bad_chunks_are_refused_and_change_nothing() -> None:
         (sealed(good[4:25], body[:-1]), ProtocolError, "a row of"),
         (sealed(good[4:25], body + b"xxx"), ProtocolError, "cut in the lengths"),
         (sealed(good[4:25], body + body), ProtocolError, "follows"),
-        (sealed(good[4:25], struct.pack("<II", 2, 0) + b"\x0ck"), ProtocolError, "follows"),
+        (sealed(good[4:25], struct.pack("<II", 2, 0) + b"\x0ek"), ProtocolError, "follows"),
         (sealed(good[4:25], struct.pack("<II", 0, 0)), ProtocolError, "a row of 0"),
         (changed(end, 16, "<Q", 1)[:-1], ChecksumMismatch, "damaged"),
         (bytes(limits.SNAPSHOT_CHUNK_LIMIT_BYTES + 1), FrameTooLarge, "bytes"),

@@ -42,8 +42,8 @@ def connection(twin: Any) -> Connection:
         ([FastSyntax(b"SET", b"kv", options=(FastOption(b"nx", 1),))], "no option"),
         ([FastSyntax(b"SET", b"kv", options=(FastOption(b"EX", 1, b"tt"),))], "no option"),
         ([FastSyntax(b"GET", b"k"), FastSyntax(b"GET", b"kv")], "the same name"),
-        ([FastSyntax(b"X%d" % i, b"k") for i in range(65)], "more than 64"),
-        ([FastSyntax(b"SET", b"kv", options=(NX,) * 65)], "more than 64"),
+        ([FastSyntax(b"X%d" % i, b"k") for i in range(193)], "more than 192"),
+        ([FastSyntax(b"SET", b"kv", options=(NX,) * 65)], "or 64 options"),
     ],
 )
 def test_refuses_a_senseless_table(twin: Any, commands: Any, what: str) -> None:

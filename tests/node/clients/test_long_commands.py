@@ -1,0 +1,121 @@
+"""Commands on many or large elements take several turns, and cost nobody a reply or the order."""
+
+import pytest
+
+from eraft import limits
+from eraft._impl import resp
+from eraft.shardkv.types.value_types import WRONG_TYPE
+from eraft.storage import rows as layout
+from tests.shardkv.types.trees import make_tiny
+from tests.sim.conversation import Conversation, encoded
+from tests.sim.world import World
+
+MEMBERS = [b"%d" % number for number in range(1000, 1300)]
+
+
+def replies(*values: resp.Reply) -> bytes:
+    return resp.encode(list(values), 0, len(values), 2)
+
+
+@pytest.fixture
+def filled(world: World, client: Conversation, monkeypatch: pytest.MonkeyPatch) -> Conversation:
+    """A client of a cluster with a set and a list, on which a turn has time for few elements."""
+    make_tiny(monkeypatch)
+    client.send(encoded(b"SADD", b"{k}set", *MEMBERS), encoded(b"RPUSH", b"{k}list", *MEMBERS))
+    world.settle()
+    for name in ("APPLY_WORK_BYTES", "READ_WORK_BYTES"):
+        monkeypatch.setattr(limits, name, 10 * limits.ELEMENT_WORK_BYTES)
+    return world.connect(world.leader(1))
+
+
+def test_reads_behind_a_long_read_keep_their_order_and_others_go_on(
+    world: World, filled: Conversation
+) -> None:
+    other, reads = world.connect(world.leader(1)), [filled]
+    reads += [world.connect(world.leader(1)) for _ in range(2 * limits.LONG_READS)]
+    for reader in reads:
+        reader.send("LLEN {k}list", "LRANGE {k}list 0 -1", "SCARD {k}set", "SADD {k}seen 1")
+    other.send("LINDEX {k}list 0")
+    world.settle()
+    assert other.received == replies(MEMBERS[0])
+    assert {it.received[:-3] for it in reads} == {replies(300, MEMBERS, 300) + b":"}
+
+
+def test_a_long_read_of_a_client_that_has_gone_ends(world: World, filled: Conversation) -> None:
+    node = world.nodes[world.leader(1)]
+    filled.send("SMEMBERS {k}set")
+    while not node.turn.jobs:
+        world.step()
+    before = node.turn.counts.hits
+    node.disconnect(filled.client)
+    world.settle()
+    assert not node.turn.jobs
+    assert node.turn.counts.hits == before, "it would have counted at its end"
+
+
+def test_reads_of_collections_share_a_pipeline_with_others(
+    world: World, filled: Conversation
+) -> None:
+    filled.ask("HSET {k}h f v", "SET {k}s text", "ZADD {k}z 1.5 m", "PEXPIRE {k}z 100000")
+    counts = world.nodes[world.leader(1)].turn.counts
+    before = counts.hits, counts.misses
+    reads = ("HGET {k}h f", "HGET {k}none f", "ZSCORE {k}z m", "HMGET {k}h f g", "EXISTS {k}h")
+    assert filled.ask(*reads) == replies(b"v", None, 1.5, [b"v", None], 1)
+    assert (counts.hits - before[0], counts.misses - before[1]) == (4, 1)
+    assert filled.ask("HLEN {k}h", "HLEN {k}s", "HKEYS {k}h") == replies(1, WRONG_TYPE, [b"f"])
+
+
+def test_a_collection_that_was_seen_expired_stays_so(world: World, filled: Conversation) -> None:
+    filled.ask("HSET h f v", "PEXPIRE h 20")
+    shard = world.nodes[world.leader(1)].replicas[1]
+    expiry_ms = int(filled.ask("PEXPIRETIME h")[1:])
+    world.run_for(30_000)
+    assert shard.clock_ms < expiry_ms
+    assert filled.ask("HGET h f") == replies(None)
+    assert shard.clock_ms >= expiry_ms
+
+
+def test_nobody_times_out_behind_a_command_that_takes_longer_than_the_deadline(
+    world: World, filled: Conversation
+) -> None:
+    leader = world.leader(1)
+    shard = world.nodes[leader].replicas[1]
+    filled.send("MULTI", "INCR {k}n", "COPY {k}set {k}copy", "INCR {k}n", "EXEC")
+    while not shard.rows.torn:
+        world.step()
+    reader, writer = world.connect(leader), world.connect(leader)
+    reader.send("GET {k}n")
+    writer.send("SET other 1", "SCARD {k}copy")
+    world.step()
+    for _ in range(3):  # simulated turns take no time
+        shard.turn.now_s += limits.ANSWER_DEADLINE_S
+        shard.tick()
+    world.settle()
+    assert filled.received.endswith(replies([1, 1, 2]))
+    assert (reader.received, writer.received) == (replies(b"2"), replies(resp.OK, 300))
+
+
+def test_the_leader_sweeps_the_pages_of_deleted_keys(world: World, filled: Conversation) -> None:
+    def pages() -> list[int]:
+        found = [node.replicas[1].rows for node in world.nodes.values()]
+        return [len([*it.scan(*layout.kind_range(it.generation, layout.PAGE))]) for it in found]
+
+    world.until(lambda: min(pages()) > 50)
+    filled.send("DEL {k}set", "SET {k}list v")
+    world.until(lambda: pages() == [1, 1, 1])
+
+
+def test_pops_of_large_elements_wait_for_room_instead_of_losing_them(
+    world: World, client: Conversation, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    large = [bytes((number,)) * 200_000 for number in range(20)]
+    client.send(*(encoded(b"RPUSH", b"jobs", element) for element in large), "EXPIRE jobs 1000")
+    world.settle()
+    shard = world.nodes[world.leader(1)].replicas[1]
+    monkeypatch.setattr(limits, "EXPENSIVE_WRITE_BYTES", 500_000)
+    before, poppers = shard.applied, [world.connect(world.leader(1)) for _ in large]
+    for popper in poppers:
+        popper.send("LPOP jobs")
+    world.settle()
+    assert sorted(it.received for it in poppers) == [replies(element) for element in large]
+    assert shard.applied - before >= 10
