@@ -1,6 +1,6 @@
 """Random commands on keys, most of them plausible. They follow from how the commands are declared.
 
-No time to live in them depends on the moment of execution.
+No time to live in them depends on the moment of execution. Collections have `random_types`.
 """
 
 import random
@@ -65,6 +65,7 @@ def _commands(own: bool) -> list[CommandSpec]:
         for spec in found
         if spec.kind in (Kind.READ, Kind.WRITE)
         and spec.group != "transactions"
+        and not spec.on_collections
         and (own or (redis_has(spec) and spec.group != "server"))
     ]
 

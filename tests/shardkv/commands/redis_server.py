@@ -10,6 +10,7 @@ from typing import Any
 
 from tests.cli.local import WAIT_S
 from tests.hot.parsing import command
+from tests.shardkv.commands.frames import Frame
 
 SERVER = shutil.which("redis-server")
 
@@ -23,7 +24,7 @@ class SimpleReply(bytes):
 
 
 class Connection:
-    """Sends commands, reads RESP2 replies; nothing more."""
+    """Sends commands, reads replies; nothing more."""
 
     def __init__(self, port: int) -> None:
         self.port = port
@@ -41,6 +42,11 @@ class Connection:
         """Send all commands at once and return their replies."""
         self._socket.sendall(b"".join(command(*args) for args in commands))
         return [self._reply() for _ in commands]
+
+    def frame(self, *args: bytes) -> Frame:
+        """Execute a command, and return its reply as it was written in either protocol."""
+        self._socket.sendall(command(*args))
+        return Frame.read(self._file)
 
     def _reply(self) -> Any:
         line = self._file.readline()

@@ -593,7 +593,9 @@ def test_every_command_on_keys_is_in_a_transcript() -> None:
     confirmed, unconfirmed = used(TRANSCRIPTS), used(UNCONFIRMED)
     # These do not fit a transcript: an estimate, a binary row, and a part of transactions.
     for name in {*READS, *WRITES} - {b"MEMORY|USAGE", b"ERAFT.RESTORE", b"WATCH"}:
-        assert name in (confirmed if redis_has(ALL_COMMANDS[name]) else unconfirmed)
+        spec = ALL_COMMANDS[name]
+        if not spec.on_collections:  # `random_types` has those
+            assert name in (confirmed if redis_has(spec) else unconfirmed)
     assert set(WRITES) == {name for name, spec in ALL_COMMANDS.items() if spec.kind is Kind.WRITE}
     assert set(READS) == {name for name, spec in ALL_COMMANDS.items() if spec.kind is Kind.READ}
 
