@@ -8,6 +8,7 @@ set, and a negative one all bits inverted. -0 is stored as 0.
 """
 
 import struct
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
 
 from eraft.shardkv.types.collection import Hashed
@@ -63,6 +64,23 @@ class SortedSet(Hashed):
         """Return the number of members whose scores are at most this one."""
         following = _BITS.pack(_BITS.unpack(_encode(score))[0] + 1)
         return self._rank_of(_BY_SCORE + following) - len(self)
+
+    def rank_by_bytes(self, member: bytes, *, above: bool) -> int:
+        """Return the number of members below this one, with `above` of those up to it.
+
+        That has a meaning only if the members are in the order of their bytes.
+        """
+        if not self:
+            return 0
+        score = self.at(0)[1]
+        if self.rank_above(score) == len(self):
+            return self.rank_of(score, member) + (above and self.score(member) is not None)
+        bisect = bisect_right if above else bisect_left
+        return bisect(range(len(self)), member, key=lambda rank: self.at(rank)[0])
+
+    def at(self, rank: int) -> tuple[bytes, float]:
+        """Return the member at an existing rank, with its score."""
+        return next(self.members(rank, 1))
 
     def members(
         self, rank: int, count: int, *, backwards: bool = False
