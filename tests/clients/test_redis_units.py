@@ -1,4 +1,9 @@
-"""Redis's own tests pass, but for those in redis_units/left_out.toml."""
+"""The tests of Redis 7.0.15 pass, but for those in redis_units/left_out/.
+
+Each file there names its `units`, and has a table for each reason: the tests that fail, by unit.
+Redis itself leaves out more against a cluster that it has not started: tests of several databases,
+of keys in several slots, and those that start or end servers.
+"""
 
 from __future__ import annotations
 
@@ -14,8 +19,25 @@ from tests.cluster.nodes import running
 
 SOURCE = os.environ.get("ERAFT_REDIS_SOURCE")
 
-REASONS = tomllib.loads(Path(redis_units.__file__).with_name("left_out.toml").read_text())
-UNITS, TAGS = REASONS.pop("units"), REASONS.pop("tags")
+TAGS = {
+    "needs:debug": "there is no DEBUG",
+    "needs:repl": "replicas follow by Raft, not by SYNC",
+    "needs:config-maxmemory": "keys are on disk, so there is no limit on memory to set",
+}
+"""Of tests that are not run, with the reasons."""
+
+
+def _left_out() -> dict[str, set[str]]:
+    """Return the names of the tests that fail, for each unit."""
+    found = {}
+    for path in sorted(Path(redis_units.__file__).with_name("left_out").glob("*.toml")):
+        reasons = tomllib.loads(path.read_text())
+        for unit in reasons.pop("units"):
+            found[unit] = {name for units in reasons.values() for name in units.get(unit, ())}
+    return found
+
+
+LEFT_OUT = _left_out()
 
 
 @pytest.fixture(scope="module")
@@ -29,9 +51,10 @@ def address(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
         yield cluster.node("n1")["client"]
 
 
-@pytest.mark.parametrize("unit", UNITS)
+@pytest.mark.parametrize("unit", LEFT_OUT)
 def test_a_unit_of_redis_passes(address: str, unit: str) -> None:
-    left_out = {name for units in REASONS.values() for name in units.get(unit, ())}
+    left_out = LEFT_OUT[unit]
     tests = redis_units.failures(Path(SOURCE or ""), address, f"unit/{unit}", TAGS)
-    assert {name: why for name, why in tests.items() if why and name not in left_out} == {}
+    failed = [f"{name}: {why}" for name, why in tests.items() if why and name not in left_out]
+    assert not failed, "\n".join([f"{len(failed)} of {len(tests)} tests failed:", *failed])
     assert {name for name in left_out if not tests.get(name)} == set(), "missing, or they pass now"

@@ -12,3 +12,9 @@ proc test {args} {
     uplevel 1 [list redis_test {*}$args]
     if {$::num_failed > $failed} reconnect
 }
+
+# Collections are trees, whatever the settings for the encodings of Redis say.
+rename assert_encoding redis_assert_encoding
+proc assert_encoding {encoding key} {
+    if {$encoding in {int embstr raw}} {redis_assert_encoding $encoding $key}
+}
