@@ -28,8 +28,14 @@ class ReplyShape(IntEnum):
     CALL = 12
     """The reply of the command's own handler or function. In place of the command's row key there
     is that key up to its bucket, and from `CALL_OFFSET` on the command as the log would have it."""
+    ELEMENT = 13
+    """A CALL whose reply is at most one element, and null without the key. So it may ride."""
+    NUMBER = 14
+    """The same for a reply that is an integer, and 0 without the key."""
 
 
+CALLS: Final = (ReplyShape.CALL, ReplyShape.ELEMENT, ReplyShape.NUMBER)
+"""Reads of these shapes that do not ride are all served as the first one."""
 CALL_OFFSET: Final = 7
 
 

@@ -18,6 +18,7 @@ eraft_checksum_init()
 cdef Py_ssize_t _key_limit_bytes = limits.KEY_SIZE_BYTES
 cdef int _logged_shapes = sum([1 << shape for shape in (0, *MISSING_KEY_REPLIES)])
 cdef int _value = ReplyShape.VALUE
+cdef int _element = ReplyShape.ELEMENT
 cdef int _exists = ReplyShape.EXISTS
 cdef int _count = ReplyShape.COUNT
 cdef int _range = ReplyShape.RANGE
@@ -167,7 +168,7 @@ cdef bint may_be_logged(const Call *call) noexcept:
 
 
 cdef bint returns_value(const Call *call) noexcept:
-    return call.shape == _value or (call.copies and call.command.returns)
+    return call.shape == _value or call.shape == _element or (call.copies and call.command.returns)
 
 
 cdef bint is_named(Measure measure, const unsigned char *data, bytes name) noexcept:

@@ -537,7 +537,8 @@ cdef class Parser:
         const unsigned char *data,
     ) except -1:
         """Add the row keys of a fast-path read to the items."""
-        cdef int64_t run = k + call.shape * 256  # the shape of a range can be negative
+        cdef int64_t shape = _call if call.shape & 0xFF >= _call else call.shape
+        cdef int64_t run = k + shape * 256  # the shape of a range can be negative
         cdef int i
         if run != self._run or call.shape == _values or call.shape == _count:
             self._end_run()
@@ -545,7 +546,7 @@ cdef class Parser:
             self._row_keys = []
             self._items.append((_READS, run, self._row_keys))
             self._reads_first = True
-        if call.shape == _call:
+        if shape == _call:
             self._row_keys.append(_as_call(call, batch, bucket, measure, data))
             return ADMITTED
         for i in range(call.keys):

@@ -81,6 +81,11 @@ cdef object _read(Key key, object reply):
     return reply
 
 
+cdef uint64_t _length(Key key, int kind) except? 0:
+    """Read the number of items."""
+    return key.open(kind).count() if key.answers else 0
+
+
 cdef bytes _lookup(Key key, int kind, unsigned char section, const Bulk *text):
     """Read the value of a field or a member."""
     cdef Name name
@@ -195,7 +200,7 @@ register(b"HGETALL", 2, 2, _hgetall)
 
 
 cdef object _hlen(Key key, const Bulk *args, int count):
-    return key.open(HASH).count()
+    return _length(key, HASH)
 
 register(b"HLEN", 2, 2, _hlen)
 
@@ -221,7 +226,7 @@ register(b"SISMEMBER", 3, 3, _sismember)
 
 
 cdef object _scard(Key key, const Bulk *args, int count):
-    return key.open(SET).count()
+    return _length(key, SET)
 
 register(b"SCARD", 2, 2, _scard)
 
@@ -306,7 +311,7 @@ register(b"RPOPLPUSH", 3, 3, _rpoplpush)
 
 
 cdef object _llen(Key key, const Bulk *args, int count):
-    return key.open(LIST).count()
+    return _length(key, LIST)
 
 register(b"LLEN", 2, 2, _llen)
 
@@ -405,7 +410,7 @@ register(b"ZSCORE", 3, 3, _zscore)
 
 
 cdef object _zcard(Key key, const Bulk *args, int count):
-    return key.open(SORTED_SET).count() // 2
+    return _length(key, SORTED_SET) // 2
 
 register(b"ZCARD", 2, 2, _zcard)
 

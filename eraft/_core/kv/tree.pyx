@@ -8,7 +8,7 @@ cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from cpython.dict cimport PyDict_GetItemWithError
 from cpython.ref cimport PyObject
-from libc.stdint cimport int64_t, uint32_t, uint64_t
+from libc.stdint cimport UINT64_MAX, int64_t, uint32_t, uint64_t
 from libc.string cimport memcmp, memcpy
 
 from eraft._core.kv.row_cache cimport cached_row
@@ -32,6 +32,8 @@ cdef enum:
     ITEM_HEAD = 4
     # Of the value that refers to a child or to a long value.
     REFERENCE = 16
+    # Of an inner page's item without a name.
+    UNNAMED = ITEM_HEAD + REFERENCE
     IS_LONG = 0x8000
     # The prefix of a row's key, and its bucket.
     KIND_AT = 4
@@ -105,13 +107,35 @@ cdef inline uint64_t _below(const Cursor *at) noexcept:
     return read_big_endian(at.value.data + 8, 8)
 
 
+cdef inline uint64_t _skip_unnamed(Cursor *at, bytes page, uint64_t rank) noexcept:
+    """Begin an inner page of a list behind its children before a rank; return their elements.
+
+    The items of such a page have one size, so no step has to wait for the one before. The last
+    child is never skipped, nor is any item of another page.
+    """
+    cdef Py_ssize_t last = _length(page) - 1, index = 0
+    cdef const unsigned char *counts = _data(page) + PAGE_HEAD + UNNAMED - 8
+    cdef uint64_t skipped = 0, below
+    _begin(at, page)
+    if at.is_child and PyBytes_GET_SIZE(page) == PAGE_HEAD + UNNAMED * (last + 1):
+        while index < last:
+            below = read_big_endian(counts + UNNAMED * index, 8)
+            if rank - skipped < below:
+                break
+            skipped += below
+            index += 1
+        at.next += UNNAMED * index
+        at.index += index
+    return skipped
+
+
 cdef uint64_t _count(bytes page) noexcept:
     """Return the number of elements below a page."""
     cdef Cursor at
-    cdef uint64_t count = 0
+    cdef uint64_t count
     if _data(page)[0] == 0:
         return <uint64_t>_length(page)
-    _begin(&at, page)
+    count = _skip_unnamed(&at, page, UINT64_MAX)
     while _advance(&at):
         count += _below(&at)
     return count
@@ -163,7 +187,7 @@ cdef bint _seek_child(Cursor *at, bytes page, const Bulk *name, uint64_t *before
 
 cdef bint _seek_rank(Cursor *at, bytes page, uint64_t *rank) noexcept:
     """Go to the child with a rank, or else to the last; the rank becomes that in the child."""
-    _begin(at, page)
+    rank[0] -= _skip_unnamed(at, page, rank[0])
     while _advance(at):
         if rank[0] < _below(at) or at.next == at.end:
             return True
@@ -682,7 +706,7 @@ cdef class Tree:
         number = number or self._pages._allocate()
         self._pages.write(number, first)
         children = PyBytes_FromStringAndSize(
-            NULL, 2 * (ITEM_HEAD + REFERENCE) + name.size + separator.size
+            NULL, 2 * UNNAMED + name.size + separator.size
         )
         pos = _write_child(_data(children), name, number, _count(first))
         _write_child(pos, &separator, self._pages.add(second), _count(second))
@@ -702,14 +726,14 @@ cdef class Tree:
         """Return a page without the ranks from `start` to `end`, as far as it has them."""
         cdef int height = _data(page)[0]
         cdef const unsigned char *begin = NULL
-        cdef int64_t first = 0, below
+        cdef int64_t first, below
         cdef Py_ssize_t removed = 0
         cdef bytes kept = b"", child
         cdef list dropped = None
         cdef Cursor at
-        _begin(&at, page)
+        first = <int64_t>_skip_unnamed(&at, page, <uint64_t>max(start, 0))
         while _advance(&at) and first < end:
-            below = <int64_t>(_below(&at) & 0xFFFFFFFFFFFF) if height else 1
+            below = <int64_t>(_below(&at) & 0xFFFFFFFFFFFFULL) if height else 1
             first += below
             if first <= start:
                 continue

@@ -38,6 +38,8 @@ MISSING_KEY_REPLIES: Final[dict[int, int | None]] = {
     ReplyShape.EXISTS: 0,
     ReplyShape.TTL: -2,
     ReplyShape.PTTL: -2,
+    ReplyShape.ELEMENT: None,
+    ReplyShape.NUMBER: 0,
 }
 """The shapes of the reads that the parser may put into the log, each with its reply to a missing
 key. These reads have compiled handlers, and their replies tell hits from misses."""
@@ -57,8 +59,10 @@ class Call(NamedTuple):
 
     @property
     def returns_value(self) -> bool:
-        """Whether its reply may be the whole value of its one key."""
-        return self.shape == ReplyShape.VALUE or (self.copies and self.command.returns)
+        """Whether its reply may be the whole value of its one key, or an element of it."""
+        return self.shape in (ReplyShape.VALUE, ReplyShape.ELEMENT) or (
+            self.copies and self.command.returns
+        )
 
 
 class CommandTable:

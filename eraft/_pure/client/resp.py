@@ -43,7 +43,7 @@ from eraft._pure.wire.reply import (
     Verbatim,
     encode,
 )
-from eraft.fast_syntax import CALL_OFFSET, ReplyShape
+from eraft.fast_syntax import CALL_OFFSET, CALLS, ReplyShape
 from eraft.types import BUCKETS
 
 __all__ = [
@@ -339,8 +339,8 @@ class Parser:
         if self._may_ride(k, batch, bucket, call) and self._joins_write(k, following):
             if not self._ride(k, batch, encoded, call):
                 return False
-        elif call.shape == ReplyShape.CALL:
-            self._read(k | call.shape << 8, [row_keys[0][:CALL_OFFSET] + encoded])
+        elif call.shape in CALLS:
+            self._read(k | ReplyShape.CALL << 8, [row_keys[0][:CALL_OFFSET] + encoded])
         elif call.shape:
             self._read(k | call.shape << 8, row_keys)
         elif not self._write(k, batch, bucket, encoded, [call], call.command.name):
