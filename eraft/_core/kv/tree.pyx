@@ -656,7 +656,7 @@ cdef class Tree:
             LAST if is_last and end == at.end else FIRST if is_first and at.index == 0 else NEITHER
         )
         value = change.value[0]
-        is_long = ITEM_HEAD + name.size + value.size > pages._item_bytes
+        is_long = value.size > 0 and ITEM_HEAD + name.size + value.size > pages._item_bytes
         if is_long:
             made = PyBytes_FromStringAndSize(NULL, 1 + value.size)
             _data(made)[0] = 255

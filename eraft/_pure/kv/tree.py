@@ -414,7 +414,7 @@ class Tree:
 
     def _new_item(self, name: bytes, value: bytes, replaced: list[Item]) -> Item:
         pages = self._pages
-        if _ITEM.size + len(name) + len(value) <= limits.ITEM_BYTES:
+        if not value or _ITEM.size + len(name) + len(value) <= limits.ITEM_BYTES:
             pages.free_values(replaced)
             return Item(name, value)
         if replaced and replaced[0].is_long:
