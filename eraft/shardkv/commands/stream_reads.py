@@ -1,0 +1,236 @@
+"""XREAD and XREADGROUP, and what a connection has to know to wait for them.
+
+The commands themselves never block. They return as many entries as fit the reply, so a reader that
+is far behind gets on even without COUNT.
+"""
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from itertools import takewhile
+from typing import Final, Self
+
+from eraft import limits
+from eraft._impl import resp, row_codec
+from eraft.shardkv.commands.stream_groups import open_group
+from eraft.shardkv.commands.stream_ids import entry_reply, id_text, to_id
+from eraft.shardkv.commands.streams import stream
+from eraft.shardkv.errors import INT64_MAX, SYNTAX_ERROR, CommandError, error, parse_int, to_int
+from eraft.shardkv.types.collection import for_reply, paced
+from eraft.shardkv.types.keyspace import Data, View
+from eraft.shardkv.types.stream_groups import ConsumerGroup, Pending
+from eraft.shardkv.types.streams import MAX_ID, Entry, Stream
+
+_NEW: Final = MAX_ID
+"""The id that `>` stands for."""
+_ENTRY_FRAMING_BYTES, _STRING_FRAMING_BYTES = 64, 16
+"""The most that RESP adds to an entry with its id, and to a string. Logs depend on both."""
+_UNBALANCED: Final = error(
+    b"Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified."
+)
+_LAST_IN_GROUP: Final = error(
+    b"The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this"
+    b" consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just"
+    b" return an empty result set."
+)
+_NEW_WITHOUT_GROUP: Final = error(
+    b"The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer>"
+    b" option."
+)
+_ONLY_IN_GROUP: Final = b"The %b option is only supported by XREADGROUP. You called XREAD instead."
+_OPTIONS: Final = "[COUNT count:int] [BLOCK milliseconds:int]"
+_STREAMS: Final = "STREAMS key [key ...] id [id ...]"
+_FITTING: Final = "returns fewer entries if more would exceed the limit of a reply"
+
+
+class Room:
+    """The room for entries in a reply that may end early."""
+
+    __slots__ = ("_left_bytes",)
+
+    def __init__(self) -> None:
+        self._left_bytes = limits.ELEMENTS_REPLY_BYTES
+
+    def take(self, strings: list[bytes]) -> bool:
+        """Count the fields of an entry, or a key; return whether all so far have fitted."""
+        framing_bytes = _ENTRY_FRAMING_BYTES + len(strings) * _STRING_FRAMING_BYTES
+        self._left_bytes -= framing_bytes + sum(map(len, strings))
+        return not self.exceeded
+
+    def fitting(self, entries: Iterable[Entry]) -> list[Entry]:
+        """Return the first entries, as long as they fit."""
+        return list(takewhile(lambda entry: self.take(entry.fields), entries))
+
+    @property
+    def exceeded(self) -> bool:
+        """Whether something did not fit."""
+        return self._left_bytes < 0
+
+
+@dataclass(slots=True)
+class StreamRead:
+    """The arguments of XREAD or XREADGROUP. Their ids are read later, as errors of keys come first.
+
+    Methods that take a view open streams: outside a command, call `View.end_command` after them.
+    """
+
+    keys: list[bytes]
+    ids: list[bytes]
+    max_count: int = INT64_MAX
+    """For each key."""
+    block_ms: int | None = None
+    """None without BLOCK, 0 for no time-out."""
+    group: bytes | None = None
+    """None for XREAD."""
+    consumer: bytes = b""
+    acknowledges: bool = False
+    """NOACK: entries do not become pending."""
+
+    @classmethod
+    def parse(cls, args: list[bytes]) -> Self:
+        """Read a command as it was sent; CommandError if it is malformed."""
+        read, index, in_group = cls([], []), 1, args[0].upper() == b"XREADGROUP"
+        while index + 1 >= len(args) or args[index].upper() != b"STREAMS":
+            index += read._read_option(args[index : index + 3], in_group=in_group)
+        count, odd = divmod(len(args) - index - 1, 2)
+        if odd:
+            raise CommandError(_UNBALANCED)
+        if in_group and read.group is None:
+            raise CommandError(error(b"Missing GROUP option for XREADGROUP"))
+        read.keys, read.ids = args[index + 1 : -count], args[-count:]
+        return read
+
+    def _read_option(self, args: list[bytes], *, in_group: bool) -> int:
+        """Read the option with which arguments begin, and return how many of them it has."""
+        word = args[0].upper() if args else b""
+        if word == b"COUNT" and len(args) > 1:
+            self.max_count = max(to_int(args[1]), 0) or INT64_MAX
+            return 2
+        if word == b"BLOCK" and len(args) > 1:
+            self.block_ms = _to_timeout_ms(args[1])
+            return 2
+        if word != b"NOACK" and (word != b"GROUP" or len(args) < 3):
+            raise CommandError(SYNTAX_ERROR)
+        if not in_group:
+            raise CommandError(error(_ONLY_IN_GROUP % word))
+        if word == b"NOACK":
+            self.acknowledges = True
+            return 1
+        self.group, self.consumer = args[1:]
+        return 3
+
+    def position(self, view: View, index: int) -> int:
+        """Return the id behind which a key is read; CommandError if the key or its id is wrong."""
+        key, text = row_codec.data_key(view.prefix, self.keys[index]), self.ids[index]
+        if self.group is None:
+            found = Stream.open(view, key)
+            if text == b">":
+                raise CommandError(_NEW_WITHOUT_GROUP)
+            return found.state.last_id if text == b"$" else to_id(text)
+        open_group(view, key, self.group, b" in XREADGROUP with GROUP option")
+        if text == b"$":
+            raise CommandError(_LAST_IN_GROUP)
+        return _NEW if text == b">" else to_id(text)
+
+    def positions(self, view: View) -> list[int]:
+        """Return the `position` of each key."""
+        return [self.position(view, index) for index in paced(view, range(len(self.keys)))]
+
+    def count_ready(self, view: View, index: int) -> int:
+        """Return how many entries a key has for this reader; raises as `position`.
+
+        A read of pending entries counts as one, since it is answered even without any.
+        """
+        key, behind = row_codec.data_key(view.prefix, self.keys[index]), self.position(view, index)
+        if self.group is not None:
+            if behind != _NEW:
+                return 1
+            behind = open_group(view, key, self.group).last_id
+        return Stream.open(view, key).count_between(behind + 1)
+
+
+def with_last_ids(view: View, args: list[bytes]) -> list[bytes]:
+    """Return a command whose every `$` is the present last id; raises as `StreamRead.position`."""
+    read = StreamRead.parse(args)
+    pairs = zip(read.ids, read.positions(view), strict=True)
+    return args[: -len(read.ids)] + [id_text(at) if text == b"$" else text for text, at in pairs]
+
+
+def _to_timeout_ms(text: bytes) -> int:
+    timeout_ms = parse_int(text)
+    if timeout_ms is None:
+        raise CommandError(error(b"timeout is not an integer or out of range"))
+    if timeout_ms < 0:
+        raise CommandError(error(b"timeout is negative"))
+    return timeout_ms
+
+
+_FACTS = {
+    "flags": "blocking",
+    "use": "RO access",
+    "keys": lambda args: StreamRead.parse(args).keys,
+    "elements": lambda args: StreamRead.parse(args).max_count,
+    "differs": _FITTING,
+}
+
+
+@stream.read(f"XREAD {_OPTIONS} {_STREAMS}", "5.0.0", "Returns the entries behind ids", **_FACTS)
+def xread(view: View, keys: list[bytes], args: list[bytes]) -> resp.Reply:
+    read, room, reply = StreamRead.parse(args), Room(), resp.NamedPairs()
+    for key, name, behind in zip(keys, read.keys, read.positions(view), strict=True):
+        entries = room.fitting(Stream.open(view, key).entries(behind + 1, count=read.max_count))
+        if entries:
+            reply.append((name, for_reply(view, map(entry_reply, paced(view, entries)))))
+            room.take([name])
+    return reply or resp.NO_ARRAY
+
+
+@stream.write(
+    f"XREADGROUP <GROUP> group consumer {_OPTIONS} [NOACK] {_STREAMS}",
+    "5.0.0",
+    "Delivers new entries to a consumer, or those again that are pending with it",
+    **_FACTS,
+)
+def xreadgroup(data: Data, keys: list[bytes], args: list[bytes]) -> resp.Reply:
+    read, room, reply = StreamRead.parse(args), Room(), resp.NamedPairs()
+    assert read.group is not None, "`parse` demands one"
+    for key, name, behind in zip(keys, read.keys, read.positions(data), strict=True):
+        group = open_group(data, key, read.group)
+        if behind == _NEW:
+            entries = _deliver(group, read, room)
+        else:
+            entries = _deliver_again(group, read, room, behind)
+        # An empty list says that nothing is pending, so it must not stand for a lack of room.
+        if entries or (behind != _NEW and not room.exceeded):
+            if entries or not group.has_consumer(read.consumer):
+                group.put_consumer(read.consumer, data.clock_ms)
+            reply.append((name, for_reply(data, map(entry_reply, paced(data, entries)))))
+            room.take([name])
+    return reply or resp.NO_ARRAY
+
+
+def _deliver(group: ConsumerGroup, read: StreamRead, room: Room) -> list[Entry]:
+    """Return entries that are new to a group, and make them pending."""
+    view = group.stream.view
+    entries = room.fitting(group.stream.entries(group.last_id + 1, count=read.max_count))
+    if entries:
+        group.advance(entry.id for entry in paced(view, entries))
+    if not read.acknowledges:
+        for entry in entries:
+            group.put_pending(Pending(entry.id, read.consumer, view.clock_ms, 1))
+    return entries
+
+
+def _deliver_again(group: ConsumerGroup, read: StreamRead, room: Room, behind: int) -> list[Entry]:
+    """Return the pending entries of a consumer; those that were deleted have no fields."""
+    found, entries, renewed = group.stream, [], []
+    for pending in group.pending(behind + 1, count=read.max_count, consumer=read.consumer):
+        entry = found.get(pending.id) or Entry(pending.id, [])
+        if not room.take(entry.fields):
+            break
+        entries.append(entry)
+        if entry.fields:
+            renewed.append(pending)
+    for pending in renewed:
+        deliveries = pending.deliveries + 1
+        group.put_pending(Pending(pending.id, read.consumer, found.view.clock_ms, deliveries))
+    return entries

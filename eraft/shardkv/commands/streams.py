@@ -1,0 +1,252 @@
+"""Commands that add, list and remove the entries of streams."""
+
+from dataclasses import dataclass
+from typing import Final
+
+from eraft import limits
+from eraft._impl import resp
+from eraft.shardkv.command_table.arguments import all_elements, counted_by_option
+from eraft.shardkv.command_table.specs import CollectionCommands
+from eraft.shardkv.commands.stream_ids import entry_reply, id_text, to_end, to_id, to_start
+from eraft.shardkv.errors import INT64_MAX, SYNTAX_ERROR, CommandError, error, to_int, wrong_arity
+from eraft.shardkv.types.collection import for_reply, paced
+from eraft.shardkv.types.keyspace import Data, Reply, View
+from eraft.shardkv.types.streams import MAX_ID, SEQUENCES, Stream
+
+NO_KEY: Final = error(b"no such key")
+_STRATEGIES: Final = (b"MAXLEN", b"MINID")
+_TRIM: Final = "<MAXLEN|MINID> [=|~] threshold [LIMIT count:int]"
+_APPROXIMATE: Final = (
+    f"`~` removes multiples of {limits.TRIM_SLACK} entries, and has no LIMIT by default"
+)
+
+stream = CollectionCommands("stream", "stream")
+
+
+# Reads
+
+
+@stream.read("XLEN key", "5.0.0", "Counts the entries", flags="fast", use="RO")
+def xlen(view: View, key: bytes) -> Reply:
+    return len(Stream.open(view, key))
+
+
+def _range(view: View, key: bytes, args: list[bytes], *, backwards: bool) -> resp.Reply:
+    first_id, last_id, count = to_start(args[2 + backwards]), to_end(args[3 - backwards]), INT64_MAX
+    for index in range(4, len(args), 2):
+        if args[index].upper() != b"COUNT" or index + 1 == len(args):
+            return SYNTAX_ERROR
+        count = to_int(args[index + 1])
+    found = Stream.open(view, key)
+    if count <= 0:
+        return resp.NO_ARRAY if found.exists else []
+    entries = found.entries(first_id, last_id, count, backwards=backwards)
+    return for_reply(view, map(entry_reply, entries))
+
+
+def _in_range(args: list[bytes]) -> int:
+    return counted_by_option(args) if len(args) > 4 else all_elements(args)
+
+
+@stream.read(
+    "XRANGE key start end [COUNT count:int]",
+    "5.0.0",
+    "Returns the entries in a range of ids",
+    raw=True,
+    elements=_in_range,
+)
+def xrange(view: View, key: bytes, args: list[bytes]) -> resp.Reply:
+    return _range(view, key, args, backwards=False)
+
+
+@stream.read(
+    "XREVRANGE key end start [COUNT count:int]",
+    "5.0.0",
+    "Returns the entries in a range of ids, the last one first",
+    raw=True,
+    elements=_in_range,
+)
+def xrevrange(view: View, key: bytes, args: list[bytes]) -> resp.Reply:
+    return _range(view, key, args, backwards=True)
+
+
+# Additions and removals
+
+
+@dataclass(slots=True)
+class _Trim:
+    """The options with which XADD and XTRIM remove the oldest entries."""
+
+    strategy: bytes = b""
+    threshold: int = 0
+    approximate: bool = False
+    max_count: int | None = None
+    """LIMIT, where 0 is none as well."""
+
+    def read_option(self, args: list[bytes], index: int) -> int:
+        """Read the option at an index; return how many arguments it has, 0 if there is none."""
+        word, values = args[index].upper(), args[index + 1 : index + 3]
+        if word == b"LIMIT" and values:
+            self.max_count = _not_negative(word, values[0])
+            return 2
+        if word not in _STRATEGIES or not values:
+            return 0
+        if self.strategy:
+            raise _syntax_error(b"MAXLEN and MINID options at the same time are not compatible")
+        has_sign = len(values) == 2 and values[0] in (b"~", b"=")
+        self.strategy, self.approximate = word, has_sign and values[0] == b"~"
+        text = values[has_sign]
+        self.threshold = to_id(text) if word == b"MINID" else _not_negative(word, text)
+        return 2 + has_sign
+
+    def check(self, *, required: bool) -> None:
+        """Raise CommandError if the options that were read do not go together."""
+        if self.max_count and not self.strategy:
+            raise _syntax_error(b"LIMIT cannot be used without specifying a trimming strategy")
+        if required and not self.strategy:
+            raise _syntax_error(b"XTRIM must be called with a trimming strategy")
+        if self.max_count is not None and not self.approximate:
+            raise _syntax_error(b"LIMIT cannot be used without the special ~ option")
+
+    def count_excess(self, found: Stream) -> int:
+        """Return how many entries are beyond the threshold."""
+        if self.strategy == b"MINID":
+            return found.count_between(0, self.threshold - 1)
+        return max(len(found) - self.threshold, 0)
+
+    def apply(self, found: Stream, *, rounded: bool) -> int:
+        """Remove entries, if `rounded` a multiple of limits.TRIM_SLACK; return their number."""
+        count = self.count_excess(found)
+        if rounded:
+            count -= count % limits.TRIM_SLACK
+        count = min(count, self.max_count or count)
+        found.trim(count)
+        return count
+
+
+def _syntax_error(problem: bytes) -> CommandError:
+    return CommandError(error(b"syntax error, " + problem))
+
+
+def _not_negative(word: bytes, text: bytes) -> int:
+    number = to_int(text)
+    if number < 0:
+        raise CommandError(error(b"The %b argument must be >= 0." % word))
+    return number
+
+
+def _allowed_ids(text: bytes, clock_ms: int) -> tuple[int, int]:
+    """Return the lowest and the highest id that the argument of XADD allows."""
+    if text == b"*":
+        return clock_ms * SEQUENCES, MAX_ID
+    if text.endswith(b"-*"):
+        lowest = to_id(text[:-1] + b"0")
+        return lowest, lowest + SEQUENCES - 1
+    return to_id(text), to_id(text)
+
+
+@stream.write(
+    f"XADD key [NOMKSTREAM] [{_TRIM}] <*|id> field value [field value ...]",
+    "5.0.0",
+    "Adds an entry, and returns its id",
+    flags="denyoom fast",
+    tips="nondeterministic_output",
+    raw=True,
+    differs=_APPROXIMATE,
+)
+def xadd(data: Data, key: bytes, args: list[bytes]) -> Reply:
+    trim, creates, index = _Trim(), True, 2
+    while index < len(args):
+        if args[index].upper() == b"NOMKSTREAM":
+            creates, index = False, index + 1
+        elif width := trim.read_option(args, index):
+            index += width
+        else:
+            lowest, highest = _allowed_ids(args[index], data.clock_ms)
+            break
+    trim.check(required=False)
+    fields = args[index + 1 :]
+    if not fields or len(fields) % 2:
+        return wrong_arity(args[0])
+    if not highest:
+        return error(b"The ID specified in XADD must be greater than 0-0")
+    found = Stream.open(data, key)
+    if not found.exists and not creates:
+        return None
+    entry_id = max(lowest, found.state.last_id + 1)
+    if entry_id > MAX_ID:
+        return error(b"The stream has exhausted the last possible ID, unable to add more items")
+    if entry_id > highest:
+        return error(
+            b"The ID specified in XADD is equal or smaller than the target stream top item"
+        )
+    found.add(entry_id, fields)
+    if trim.strategy:
+        trim.apply(found, rounded=trim.approximate)
+    return id_text(entry_id)
+
+
+@stream.write(
+    f"XTRIM key {_TRIM}",
+    "5.0.0",
+    "Removes the oldest entries",
+    use="RW delete",
+    tips="nondeterministic_output",
+    raw=True,
+    differs=_APPROXIMATE,
+)
+def xtrim(data: Data, key: bytes, args: list[bytes]) -> Reply:
+    trim, index = _Trim(), 2
+    while index < len(args):
+        width = trim.read_option(args, index)
+        if not width:
+            return SYNTAX_ERROR
+        index += width
+    trim.check(required=True)
+    found = Stream.open(data, key)
+    # Libraries send `~` by default, also to empty a stream.
+    return trim.apply(found, rounded=trim.approximate and trim.count_excess(found) < len(found))
+
+
+@stream.write("XDEL key id [id ...]", "5.0.0", "Removes entries", flags="fast", use="RW delete")
+def xdel(data: Data, key: bytes, ids: list[bytes]) -> Reply:
+    found = Stream.open(data, key)
+    return sum(found.delete(to_id(text)) for text in paced(data, ids)) if found.exists else 0
+
+
+@stream.write(
+    "XSETID key last-id [ENTRIESADDED entries-added:int] [MAXDELETEDID max-deleted-id]",
+    "5.0.0",
+    "Sets the last id, and the numbers from which the lag of groups follows",
+    flags="denyoom fast",
+    raw=True,
+)
+def xsetid(data: Data, key: bytes, args: list[bytes]) -> Reply:
+    last_id, max_deleted_id, entries_added = to_id(args[2]), 0, None
+    for index in range(3, len(args), 2):
+        word = args[index].upper() if index + 1 < len(args) else b""
+        if word == b"ENTRIESADDED":
+            entries_added = to_int(args[index + 1])
+            if entries_added < 0:
+                return error(b"entries_added must be positive")
+        elif word == b"MAXDELETEDID":
+            max_deleted_id = to_id(args[index + 1])
+            if last_id < max_deleted_id:
+                return _too_small(b"ID", b"provided max_deleted_entry_id")
+        else:
+            return SYNTAX_ERROR
+    found = Stream.open(data, key)
+    if not found.exists:
+        return NO_KEY
+    if last_id < found.edge_id(last=True):
+        return _too_small(b"ID", b"target stream top item")
+    if entries_added is None:
+        entries_added = found.state.entries_added
+    elif entries_added < len(found):
+        return _too_small(b"entries_added", b"target stream length")
+    found.set_state(last_id, max_deleted_id or found.state.max_deleted_id, entries_added)
+    return resp.OK
+
+
+def _too_small(argument: bytes, bound: bytes) -> resp.ReplyError:
+    return error(b"The %b specified in XSETID is smaller than the %b" % (argument, bound))

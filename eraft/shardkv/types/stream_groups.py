@@ -1,0 +1,229 @@
+"""The consumer groups of a stream. `streams.py` describes how they are stored."""
+
+import struct
+from collections.abc import Iterable, Iterator
+from typing import Final, NamedTuple, Self
+
+from eraft import limits
+from eraft.shardkv.errors import INT64_MAX, CommandError, limit_error
+from eraft.shardkv.types.streams import MAX_ID, Section, Stream, decode_id, encode_id, wrapped
+
+UNKNOWN: Final = -1
+"""As the number of entries that a group has read."""
+
+_GROUPS = b"g"
+_GROUP, _CONSUMER, _PENDING = struct.Struct(">16sq"), struct.Struct(">Q"), struct.Struct(">Qq")
+_NAME_TOO_LONG = limit_error(
+    b"name of a group or consumer exceeds maximum allowed size (%d)" % limits.CONSUMER_NAME_BYTES
+)
+
+
+class Consumer(NamedTuple):
+    """A member of a group."""
+
+    name: bytes
+    seen_ms: int
+
+
+class Pending(NamedTuple):
+    """An entry that was delivered, and not yet acknowledged. The stream may have lost it since."""
+
+    id: int
+    consumer: bytes
+    delivered_ms: int
+    deliveries: int
+
+
+class ConsumerGroup:
+    """A position in a stream, consumers, and pending entries that each belong to one of these.
+
+    The stream must stay as it is while an iterator of this class is in use. Methods that store a
+    name raise CommandError if it is longer than limits.CONSUMER_NAME_BYTES.
+    """
+
+    __slots__ = ("_consumers", "_pending", "entries_read", "last_id", "name", "stream")
+
+    def __init__(self, stream: Stream, name: bytes, last_id: int, entries_read: int) -> None:
+        self.stream = stream
+        self.name = name
+        self.last_id = last_id
+        """The entries up to this id are not new to the group."""
+        self.entries_read = entries_read
+        """How many of all entries ever added those are, or UNKNOWN."""
+        self._consumers = stream.section(b"c" + _sized(name))
+        self._pending = stream.section(b"p" + _sized(name))
+
+    @classmethod
+    def find(cls, stream: Stream, name: bytes) -> Self | None:
+        """Return a group, None if there is none."""
+        value = stream.section(_GROUPS).get(name)
+        return None if value is None else cls._decode(stream, name, value)
+
+    @classmethod
+    def all_of(cls, stream: Stream) -> Iterator[Self]:
+        """Yield the groups in the order of their names."""
+        groups = stream.section(_GROUPS)
+        return (cls._decode(stream, name, value) for name, value in groups.items(groups.ranks()))
+
+    @staticmethod
+    def count_in(stream: Stream) -> int:
+        """Return the number of groups."""
+        return len(stream.section(_GROUPS))
+
+    @classmethod
+    def create(cls, stream: Stream, name: bytes, last_id: int, entries_read: int) -> Self:
+        """Add a group whose name is new."""
+        group = cls(stream, name, last_id, entries_read)
+        group.move_to(last_id, entries_read)
+        return group
+
+    @classmethod
+    def _decode(cls, stream: Stream, name: bytes, value: bytes) -> Self:
+        last_id, entries_read = _GROUP.unpack(value)
+        return cls(stream, name, decode_id(last_id), entries_read)
+
+    def destroy(self) -> None:
+        """Remove the group with all that it has, in logarithmic time."""
+        self._consumers.clear()
+        self.stream.section(_GROUPS).remove(self.name)
+        self.stream.section(b"o" + _sized(self.name)).clear()
+        self._pending.clear()
+
+    # The position
+
+    def move_to(self, last_id: int, entries_read: int) -> None:
+        """Set the position."""
+        self.last_id, self.entries_read = last_id, entries_read
+        self.stream.section(_GROUPS).put(self.name, _GROUP.pack(encode_id(last_id), entries_read))
+
+    def advance(self, ids: Iterable[int]) -> None:
+        """Move behind the next entries of the stream, which have these ids."""
+        last_id, entries_read = self.last_id, self.entries_read
+        for last_id in ids:
+            if self._can_count(entries_read, last_id):
+                entries_read = wrapped(entries_read + 1)
+            elif self.stream.state.entries_added:
+                entries_read = _added_up_to(self.stream, last_id)
+        self.move_to(last_id, entries_read)
+
+    def lag(self) -> int | None:
+        """Return how many entries the group has yet to read, None if deletions hide that."""
+        entries_read, entries_added = self.entries_read, self.stream.state.entries_added
+        if not entries_added or not self._can_count(entries_read, self.last_id):
+            entries_read = _added_up_to(self.stream, self.last_id)
+        return None if entries_read == UNKNOWN else wrapped(entries_added - entries_read)
+
+    def _can_count(self, entries_read: int, entry_id: int) -> bool:
+        """Return whether a count is known, and no deletion has left a gap from an id on."""
+        deleted_id = self.stream.state.max_deleted_id
+        has_gap = entry_id <= deleted_id and 0 < self.stream.edge_id() <= deleted_id
+        return entries_read != UNKNOWN and not has_gap
+
+    # Consumers
+
+    def count_consumers(self) -> int:
+        """Return the number of consumers."""
+        return len(self._consumers)
+
+    def has_consumer(self, name: bytes) -> bool:
+        """Return whether a consumer exists."""
+        return self._consumers.get(name) is not None
+
+    def consumers(self) -> Iterator[Consumer]:
+        """Yield the consumers in the order of their names."""
+        for name, value in self._consumers.items(self._consumers.ranks()):
+            yield Consumer(name, *_CONSUMER.unpack(value))
+
+    def put_consumer(self, name: bytes, seen_ms: int) -> None:
+        """Add a consumer, or record when it was seen."""
+        self._consumers.put(_checked(name), _CONSUMER.pack(seen_ms))
+
+    def remove_consumer(self, name: bytes) -> int:
+        """Remove a consumer; return how many pending entries have gone with it."""
+        if not self._consumers.remove(name):
+            return 0
+        owned = self._owned_by(name)
+        ranks = owned.ranks()
+        for entry_id in owned.ids(ranks):  # these ranks stay, as the other section is behind them
+            self._pending.remove(encode_id(entry_id))
+        owned.remove_ranks(ranks)
+        return len(ranks)
+
+    def _owned_by(self, consumer: bytes) -> Section:
+        return self.stream.section(b"o" + _sized(self.name) + _sized(consumer))
+
+    # Pending entries
+
+    def count_pending(self, consumer: bytes | None = None) -> int:
+        """Return the number of pending entries, or of those of a consumer that exists."""
+        return len(self._pending if consumer is None else self._owned_by(consumer))
+
+    def edge_pending_id(self, *, last: bool = False) -> int:
+        """Return the lowest pending id, or the highest one; 0 if there are none."""
+        ranks = self._pending.ranks()
+        return next(self._pending.ids(ranks[-1:] if last else ranks[:1]), 0)
+
+    def find_pending(self, entry_id: int) -> Pending | None:
+        """Return a pending entry, None if there is none."""
+        value = self._pending.get(encode_id(entry_id))
+        return None if value is None else _decode_pending(entry_id, value)
+
+    def pending(
+        self,
+        first_id: int = 0,
+        last_id: int = MAX_ID,
+        count: int = INT64_MAX,
+        consumer: bytes | None = None,
+    ) -> Iterator[Pending]:
+        """Yield up to `count` pending entries with these ids, perhaps only those of a consumer."""
+        if consumer is None:
+            ranks = self._pending.between(first_id, last_id)[:count]
+            for name, value in self._pending.items(ranks):
+                yield _decode_pending(decode_id(name), value)
+        elif self.has_consumer(consumer):
+            owned = self._owned_by(consumer)
+            ids = owned.ids(owned.between(first_id, last_id)[:count])
+            yield from filter(None, map(self.find_pending, ids))
+
+    def put_pending(self, pending: Pending) -> None:
+        """Add or replace a pending entry. The caller also puts its consumer."""
+        name, old = encode_id(pending.id), self.find_pending(pending.id)
+        if old is None or old.consumer != pending.consumer:
+            if old is not None:
+                self._owned_by(old.consumer).remove(name)
+            self._owned_by(pending.consumer).put(name, b"")
+        numbers = _PENDING.pack(pending.delivered_ms, wrapped(pending.deliveries))
+        self._pending.put(name, numbers + pending.consumer)
+
+    def acknowledge(self, entry_id: int) -> bool:
+        """Remove a pending entry; return whether it was there."""
+        name, old = encode_id(entry_id), self.find_pending(entry_id)
+        if old is None:
+            return False
+        self._owned_by(old.consumer).remove(name)
+        return self._pending.remove(name)
+
+
+def _checked(name: bytes) -> bytes:
+    if len(name) > limits.CONSUMER_NAME_BYTES:
+        raise CommandError(_NAME_TOO_LONG)
+    return name
+
+
+def _sized(name: bytes) -> bytes:
+    return bytes((len(_checked(name)),)) + name
+
+
+def _decode_pending(entry_id: int, value: bytes) -> Pending:
+    return Pending(entry_id, value[_PENDING.size :], *_PENDING.unpack_from(value))
+
+
+def _added_up_to(stream: Stream, entry_id: int) -> int:
+    """Return how many entries were ever added up to an id, if an end of the stream tells that."""
+    last_id, max_deleted_id, entries_added = stream.state
+    first_id = stream.edge_id()
+    if not entries_added or entry_id == last_id or (not first_id and entry_id < last_id):
+        return entries_added
+    if entry_id <= first_id and max_deleted_id < first_id:
+        return wrapped(entries_added - len(stream) + (entry_id == first_id))
+    return UNKNOWN
