@@ -70,10 +70,17 @@ class Collection:
         """Remove all elements, in logarithmic time."""
         self._tree.remove_ranks(0, len(self._tree))
 
+    def _stored(self, name: bytes) -> bytes:
+        """Return the name of a name's item."""
+        if len(name) <= limits.ITEM_NAME_BYTES:
+            return name
+        self.view.work(len(name))
+        return name[: limits.ITEM_NAME_BYTES] + sha256(name).digest()
+
     def _get(self, name: bytes) -> bytes | None:
         if len(name) <= limits.ITEM_NAME_BYTES:
             return self._tree.get(name)
-        value = self._tree.get(_stored(name))
+        value = self._tree.get(self._stored(name))
         return None if value is None else value[_SIZE_BYTES + len(name) :]
 
     def _put(self, name: bytes, value: bytes) -> bool:
@@ -81,15 +88,15 @@ class Collection:
         if len(name) <= limits.ITEM_NAME_BYTES:
             return self._tree.put(name, value)
         size = len(name).to_bytes(_SIZE_BYTES, "big")
-        return self._tree.put(_stored(name), b"".join((size, name, value)))
+        return self._tree.put(self._stored(name), b"".join((size, name, value)))
 
     def _remove(self, name: bytes) -> bool:
         """Remove a name; return whether it was there."""
-        return self._tree.remove(_stored(name))
+        return self._tree.remove(self._stored(name))
 
     def _rank_of(self, name: bytes) -> int:
         """Return the number of items before where a name is, or would be."""
-        return self._tree.rank_of(_stored(name))
+        return self._tree.rank_of(self._stored(name))
 
     def _items(
         self, rank: int, count: int, *, backwards: bool = False, values: bool = True
@@ -157,10 +164,10 @@ class Hashed(Collection):
         return 0, fields
 
 
-def _stored(name: bytes) -> bytes:
-    if len(name) <= limits.ITEM_NAME_BYTES:
-        return name
-    return name[: limits.ITEM_NAME_BYTES] + sha256(name).digest()
+def open_any(view: View, row_key: bytes, *kinds: type[Collection]) -> Any:
+    """Open a key that may be of several kinds; a missing one is of any of them."""
+    stored = view.stored_type(row_key)
+    return next((kind for kind in kinds if kind.type is stored), kinds[0]).open(view, row_key)
 
 
 def within_reply(view: View, elements: Iterable[T]) -> Iterator[T]:

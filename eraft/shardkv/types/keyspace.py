@@ -242,6 +242,11 @@ class View:
         """Return the type of a key that exists."""
         return type_of(self._known(row_key)[0][0])
 
+    def stored_type(self, row_key: bytes) -> ValueType | None:
+        """Return the type of the row of a key, even if that has expired; None without a row."""
+        head = self._rows.head(row_key)
+        return None if head is None else type_of(head[0][0])
+
     def encoding_of(self, row_key: bytes) -> bytes:
         """Return how Redis encodes the value of a key that exists."""
         row, size_bytes = self._known(row_key)
