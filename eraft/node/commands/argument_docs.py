@@ -9,7 +9,8 @@ from collections.abc import Iterable, Sequence
 from typing import Any, Final, NamedTuple
 
 from eraft._impl import resp
-from eraft.shardkv.command_table.grammar import names_key, split
+from eraft.shardkv.command_table.grammar import split
+from eraft.shardkv.command_table.key_positions import names_key
 from eraft.shardkv.command_table.times import UNITS
 
 _TYPES: Final = {
@@ -25,6 +26,8 @@ _CHOICES: Final = {
     "flush": "policy",
 }
 """The names of choices by that of the first alternative, which the others have."""
+_SYMBOLS: Final = {"=": "exact", "~": "approximate", "*": "automatic", "$": "last"}
+"""The names of the keywords that are no words."""
 
 
 class Argument(NamedTuple):
@@ -65,8 +68,11 @@ def arguments(line: str, skipped: int, key_specs: int) -> list[dict[bytes, Any]]
 
 def _sequence(words: Iterable[str]) -> tuple[Argument, ...]:
     found: list[Argument] = []
-    for word in words:
-        if word.endswith("...]") and word[1].isupper():
+    rest = iter(words)
+    for word in rest:
+        if _is_keyword(word):
+            found.append(_behind(word, _sequence(rest)))
+        elif word.endswith("...]") and word[1].isupper():
             found.append(_flagged(_flagged(_choice(word[:-5] + "]"), "multiple"), "optional"))
         elif word.endswith("...]"):  # so many of the last arguments may repeat
             count = len(split(word[1:-1])) - 1
@@ -99,12 +105,21 @@ def _choice(text: str) -> Argument:
 
 
 def _alternative(text: str) -> Argument:
-    words = split(text)
-    if words[0][0] == "[" or not words[0].isupper():
-        return _together(_sequence(words))
-    if len(words) == 1:
-        return Argument(text.lower(), "pure-token", text)
-    return _together(_sequence(words[1:]))._replace(token=words[0])
+    return _together(_sequence(split(text)))
+
+
+def _is_keyword(word: str) -> bool:
+    return word in _SYMBOLS or (word[0].isupper() and word.isupper())
+
+
+def _behind(keyword: str, parts: tuple[Argument, ...]) -> Argument:
+    """Return a keyword with the arguments that follow it."""
+    if not parts:
+        return Argument(_SYMBOLS.get(keyword, keyword.lower()), "pure-token", keyword)
+    value = _together(parts)
+    if value.token:
+        value = Argument(keyword.lower(), "block", parts=parts)
+    return value._replace(token=keyword)
 
 
 def _value(word: str) -> Argument:

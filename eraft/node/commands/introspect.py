@@ -11,6 +11,7 @@ from eraft._impl import resp
 from eraft.node.commands import argument_docs
 from eraft.node.commands.context import Args, ServerContext
 from eraft.node.session.session import Session
+from eraft.shardkv.command_table.key_positions import MovableKeys
 from eraft.shardkv.command_table.specs import (
     ALL_COMMANDS,
     COMMANDS,
@@ -27,6 +28,7 @@ from eraft.shardkv.glob_patterns import Pattern
 _command = CommandGroup("server", "connection", flags="loading stale")
 _command.help("COMMAND", "5.0.0")
 _ANY_ORDER = {"tips": "nondeterministic_output_order"}
+_NO_KEYS_FOUND = resp.ReplyError(b"ERR Invalid arguments specified for command")
 _TOKEN_ARGS = 3
 """The number of arguments of ERAFT.ONCE before its command."""
 
@@ -53,42 +55,45 @@ def entry(spec: CommandSpec) -> list[Any]:
 
 
 def _key_specs(spec: CommandSpec) -> list[dict[bytes, Any]]:
-    """Describe all keys together, or the first one separately if its flags differ."""
+    """Describe the fixed keys, the first one apart if its flags differ; then the movable ones."""
     first, last = spec.first_key, spec.last_key
     use, others = spec.key_uses
-    if spec.kind is Kind.SCRIPT:
-        return [
-            {
-                b"flags": _simple(use),
-                b"begin_search": {b"type": b"index", b"spec": {b"index": 2}},
-                b"find_keys": {
-                    b"type": b"keynum",
-                    b"spec": {b"keynumidx": 0, b"firstkey": 1, b"keystep": 1},
-                },
-            }
-        ]
-    if not first:
-        return []
     if spec.lesser_use:
-        return [_key_spec(spec, (*use, "variable_flags"), first, last)]
-    if use == others:
-        return [_key_spec(spec, use, first, last)]
-    return [_key_spec(spec, use, first, first), _key_spec(spec, others, first + 1, last)]
+        use = others = (*use, "variable_flags")
+    ranges = [(first, last)] if first else []
+    if use != others and first != last:
+        ranges = [(first, first), (first + 1, last)]
+    searches = [
+        (_step(b"index", index=start), _range(end if end < 0 else end - start, spec.key_step))
+        for start, end in ranges
+    ]
+    searches += map(_search, spec.syntax.movable_keys)
+    uses = [*[use] * (len(searches) - 1), others]
+    return [
+        {b"flags": _simple(flags), b"begin_search": begin, b"find_keys": find}
+        for flags, (begin, find) in zip(uses, searches, strict=False)
+    ]
 
 
-def _key_spec(spec: CommandSpec, use: KeyUse, first: int, last: int) -> dict[bytes, Any]:
-    return {
-        b"flags": _simple(use),
-        b"begin_search": {b"type": b"index", b"spec": {b"index": first}},
-        b"find_keys": {
-            b"type": b"range",
-            b"spec": {
-                b"lastkey": last if last < 0 else last - first,
-                b"keystep": spec.key_step,
-                b"limit": 0,
-            },
-        },
-    }
+def _search(keys: MovableKeys) -> tuple[dict[bytes, Any], dict[bytes, Any]]:
+    """Return where a client begins to search for movable keys, and how it finds them there."""
+    match keys.kind:
+        case "keynum":
+            find = _step(b"keynum", keynumidx=0, firstkey=1, keystep=1)
+            return _step(b"index", index=keys.position), find
+        case "keyword":
+            begin = _step(b"keyword", keyword=keys.keyword.encode(), startfrom=keys.position)
+            return begin, _range(-1, 1, keys.lists)
+        case "unknown":
+            return _step(b"unknown"), _step(b"unknown")
+
+
+def _range(last: int, step: int, lists: int = 0) -> dict[bytes, Any]:
+    return _step(b"range", lastkey=last, keystep=step, limit=lists)
+
+
+def _step(kind: bytes, **fields: int | bytes) -> dict[bytes, Any]:
+    return {b"type": kind, b"spec": {name.encode(): value for name, value in fields.items()}}
 
 
 @cache
@@ -190,8 +195,8 @@ def _keys(args: Args) -> list[tuple[bytes, KeyUse]] | resp.ReplyError:
         return resp.ReplyError(b"ERR Invalid number of arguments specified for command")
     try:
         keys = list(keys_with_use(spec, args))
-    except CommandError:  # the number of a script's keys is wrong
-        return []
+    except CommandError:
+        return [] if "no_mandatory_keys" in spec.flags else _NO_KEYS_FOUND
     if spec.kind is not Kind.ONCE or len(args) == _TOKEN_ARGS:
         return keys
     others = _keys(args[_TOKEN_ARGS:])  # those of the command that it executes

@@ -10,6 +10,7 @@ The line gives the arity, the keys, the checks before a command is logged, and t
 function that executes it. A line that breaks one of these rules is refused:
 
 - A word in lower case is an argument, with its kind after a colon. `names_key` tells the keys.
+- `<LEFT|RIGHT>` is an argument too. The function checks it.
 - `[a b ...]` repeats the arguments before it. The function gets one list, of tuples if there are
   several. A list takes all that the arguments behind it leave, unless `numkeys` counts it.
 - Options stand together in brackets, and come in any order. Those between bars exclude each other.
@@ -27,6 +28,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from eraft._impl import row_codec
+from eraft.shardkv.command_table.key_positions import leading_keys, movable_keys, names_key
 from eraft.shardkv.command_table.times import UNITS, Time
 from eraft.shardkv.errors import (
     NOT_A_FLOAT,
@@ -78,11 +80,6 @@ def to_float(text: bytes) -> longdouble.Number:
 
 KINDS: Final[Mapping[str, Reader]] = {"int": to_int, "float": to_float, "text": bytes}
 """The kinds of arguments that any command may have; a command group can add its own."""
-
-
-def names_key(name: str) -> bool:
-    """Whether an argument of this name is a key."""
-    return name.startswith("key") or name.endswith("key") or name in ("source", "destination")
 
 
 class Argument(NamedTuple):
@@ -167,7 +164,9 @@ class Syntax:
         """Whether each required argument has a fixed index: a list or options come only last."""
         self.has_keys = any(argument.is_key for argument in self.arguments)
         self.key_range = self._key_range()
-        """First key, last key and step, as COMMAND gives them. All 0 if the keys are movable."""
+        """First key, last key and step, as COMMAND gives them. All 0 if the first key is
+        movable."""
+        self.movable_keys = tuple(movable_keys(tokens, self.skipped))
 
     # Reading the line
 
@@ -178,7 +177,7 @@ class Syntax:
     def _add(self, tokens: list[str], index: int) -> None:
         token, parts = tokens[index], self._parts
         self._require(not self.open, f"{token} follows arguments that may be missing")
-        if re.fullmatch(_ARGUMENT, token):
+        if re.fullmatch(rf"{_ARGUMENT}|<{_WORD}(\|{_WORD})+>", token):
             self.arguments.append(self._argument(token))
             parts.append(self.arguments[-1])
         elif re.fullmatch(_WORD, token) and parts[-1:] == [_Options()]:
@@ -375,6 +374,9 @@ class RawSyntax(Syntax):
         if find_keys is None:
             self.key_range = self.skipped, self.skipped, 1
             self.repeated = int(self.arity < 0 and bool(others))
+        else:
+            self.key_range = leading_keys(split(self.line), self.skipped)
+            self.regular = False
 
     def keys(self, args: list[bytes]) -> list[bytes]:
         return [args[self.skipped]] if self._find_keys is None else self._find_keys(args)

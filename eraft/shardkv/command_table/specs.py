@@ -233,7 +233,7 @@ class CommandGroup:
     ) -> Callable[[F], F]:
         """Declare a command that runs a script: the number of its keys is its second argument."""
         use = "RO access" if flag else "RW access update"
-        flags = "noscript stale skip_monitor no_mandatory_keys movablekeys"
+        flags = "noscript stale skip_monitor no_mandatory_keys"
         return self._declare(
             Kind.SCRIPT, flag, line, since, summary, flags=flags, use=use, protocol=2, **facts
         )
@@ -284,7 +284,7 @@ class CommandGroup:
         else:
             syntax = Syntax(line, self._kinds, parsed=kind not in (Kind.LOCAL, Kind.SCRIPT))
         all_flags = (*flag.split(), *flags.split(), *self._flags)
-        if syntax.has_keys and not syntax.key_range[0]:
+        if syntax.movable_keys:
             all_flags += ("movablekeys",)
         use = use or ("RW update" if "write" in all_flags else "RO access")
         key_uses = [tuple(it.split()) for it in use.split(", ")]

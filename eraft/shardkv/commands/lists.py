@@ -260,7 +260,7 @@ _MOVE = {"flags": "denyoom", "use": "RW access delete, RW insert", "elements": o
 
 
 @list_.write(
-    "LMOVE source destination wherefrom whereto",
+    "LMOVE source destination <LEFT|RIGHT> <LEFT|RIGHT>",
     "6.2.0",
     "Moves an element from an end of a list to an end of another one",
     **_MOVE,

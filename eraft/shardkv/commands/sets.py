@@ -229,7 +229,10 @@ def sdiff(view: View, keys: list[bytes]) -> Reply:
 
 
 @set_.write(
-    "SINTERSTORE destination key [key ...]", "1.0.0", "Stores what SINTER returns", **_STORE
+    "SINTERSTORE destination key [key ...]",
+    "1.0.0",
+    "Stores what SINTER returns",
+    **_STORE | {"use": "RW update, RO access"},  # as Redis declares it
 )
 def sinterstore(data: Data, destination: bytes, keys: list[bytes]) -> Reply:
     return _store(data, destination, _combine(data, _intersection, keys))

@@ -37,7 +37,7 @@ def test_what_serves_clients_or_checks_users_knows_all_commands(module: str) -> 
 
 # COMMAND DOCS
 
-SINCE = {b"since", b"deprecated_since"}
+SINCE = frozenset((b"since", b"deprecated_since"))
 """What Redis also says of arguments."""
 DIFFERENT = {
     **dict.fromkeys(
@@ -59,25 +59,32 @@ DIFFERENT = {
     **dict.fromkeys((b"BITCOUNT", b"BITPOS", b"BITFIELD"), "a block has another name"),
     b"BITFIELD_RO": "Redis has a flag for words that are repeated",
     b"CONFIG|GET": "Redis has a block of one argument",
+    **dict.fromkeys(
+        (b"ZINCRBY", b"ZINTER", b"ZINTERSTORE", b"ZUNION", b"ZUNIONSTORE"),
+        "Redis calls an increment or a weight an integer",
+    ),
+    **dict.fromkeys((b"ZCOUNT", b"ZREMRANGEBYSCORE"), "a bound such as (1 is no double"),
+    **dict.fromkeys((b"SORT", b"SORT_RO"), "a cluster has no GET"),
+    **dict.fromkeys((b"XREADGROUP", b"XTRIM", b"ZRANGESTORE"), "other blocks, with the same hint"),
 }
 
 
-def described(arguments: list[list[Any]]) -> list[dict[bytes, Any]]:
-    """Return what COMMAND DOCS says of arguments, without their versions."""
+def described(arguments: list[list[Any]], ignored: frozenset[bytes]) -> list[dict[bytes, Any]]:
+    """Return what COMMAND DOCS says of arguments, without the ignored fields."""
     found = []
     for flat in arguments:
         fields = dict(zip(flat[::2], flat[1::2], strict=True))
         if b"arguments" in fields:
-            fields[b"arguments"] = described(fields[b"arguments"])
-        found.append({name: it for name, it in fields.items() if name not in SINCE})
+            fields[b"arguments"] = described(fields[b"arguments"], ignored)
+        found.append({name: it for name, it in fields.items() if name not in ignored})
     return found
 
 
-def arguments(reply: bytes) -> list[dict[bytes, Any]]:
+def arguments(reply: bytes, ignored: frozenset[bytes]) -> list[dict[bytes, Any]]:
     """Return the arguments in a reply to COMMAND DOCS about one command."""
     marked = reply.replace(b"\r\n+", b"\r\n++")  # redis-cli insists that flags are status replies
     _, flat = decoded(marked)
-    return described(dict(zip(flat[::2], flat[1::2], strict=True)).get(b"arguments", []))
+    return described(dict(zip(flat[::2], flat[1::2], strict=True)).get(b"arguments", []), ignored)
 
 
 def test_arguments_are_described_as_by_redis(redis: RealRedis) -> None:
@@ -89,6 +96,8 @@ def test_arguments_are_described_as_by_redis(redis: RealRedis) -> None:
         if redis.ask(ask) == b"*0\r\n":
             continue  # it is not in Redis 7.0
         ours = resp.encode([node.execute(session, ask)], 0, 1, 2)
-        if arguments(ours) != arguments(redis.ask(ask)):
+        # Commands on collections have many choices and blocks, whose names no hint shows.
+        ignored = SINCE | {b"name"} if spec.on_collections else SINCE
+        if arguments(ours, ignored) != arguments(redis.ask(ask), ignored):
             differing.add(spec.name)
     assert differing == set(DIFFERENT)

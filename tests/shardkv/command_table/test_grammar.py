@@ -121,7 +121,7 @@ def test_numkeys_counts_keys_together_with_their_values() -> None:
         ("X key [count] member", "may be missing"),
         ("X key [key [key ...]]", "cannot read"),
         ("X key FIELDS field", "cannot read"),
-        ("X key <LEFT | RIGHT>", "cannot read"),
+        ("X key <LEFT count | RIGHT>", "cannot read"),
         ("X numkeys key [key ...] [WEIGHTS weight [weight ...]]", "cannot read"),
     ],
 )

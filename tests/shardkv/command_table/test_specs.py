@@ -58,7 +58,9 @@ def test_docs(redis: Connection, spec: CommandSpec) -> None:
 
 def test_kinds() -> None:
     for spec in EVERY:
-        assert (spec.first_key > 0) == (spec.kind in (Kind.READ, Kind.WRITE, Kind.ONCE)), spec.name
+        assert spec.syntax.has_keys == (spec.kind in (Kind.READ, Kind.WRITE, Kind.ONCE)), spec.name
+        if spec.syntax.has_keys:
+            assert spec.first_key or spec.syntax.movable_keys, "clients cannot find its keys"
         if spec.kind is Kind.READ and spec.name != b"WATCH":
             assert "readonly" in spec.flags
         if spec.kind is Kind.LOCAL and spec.group != "scripting":  # nothing to write there
