@@ -6,7 +6,8 @@ are in the caches, and a command always finds its usual case:
 
 - a key with a value of 64 bytes, or with a number for INCR and DECR;
 - no key, for SETNX and for SET with NX;
-- a key with a TTL, for commands that set, remove or return one.
+- a key with a TTL, for commands that set, remove or return one;
+- a collection of four elements, to which a write adds a fifth.
 
 A transaction counts as one command, and every idempotency token is a new one.
 """
@@ -23,9 +24,10 @@ from secrets import token_hex
 from statistics import median
 from typing import NamedTuple
 
-from bench.clients import VALUE_BYTES, LoadFailed, Point
+from bench.clients import HOST, VALUE_BYTES, LoadFailed, Point
+from bench.goals import Goal
 from bench.loads import attempt
-from bench.pipelines import connected, exchange, send, windows
+from bench.pipelines import Window, connected, exchange, send, windows
 from bench.programs import say
 from bench.systems import OLDER, System
 from eraft.cli import admin
@@ -33,7 +35,7 @@ from eraft.cli.status.status_report import columns
 
 CLIENTS, PIPELINE = 64, 16
 KEYS = 20_000
-SYSTEMS = ("redis", "eraft", OLDER)
+SYSTEMS = ("redis", "replicas", "eraft", OLDER)
 
 NUMBER = "%010d"
 KEY, VALUE = f"key:{NUMBER}", "v" * VALUE_BYTES
@@ -57,13 +59,29 @@ class Request(NamedTuple):
         return data.replace(padding.encode(), NUMBER.encode())
 
 
-PLAIN = Request("SET KEY VALUE", b"+OK")
-DIGITS = Request("SET KEY 1000", b"+OK")
-EXPIRING = Request("SET KEY VALUE EX 86400", b"+OK")
-TOGETHER = Request("SET {t}KEY VALUE", b"+OK")
+def string(write: str, reply: bytes = b"+OK") -> tuple[Request, ...]:
+    """Return the requests that write a key, and read it into the caches."""
+    return Request(write, reply), Request(f"GET {write.split()[1]}", b"$")
+
+
+def collection(length: str, *writes: str, reply: bytes = b":4") -> tuple[Request, ...]:
+    """Return the requests that make a collection anew, and read it into the caches."""
+    delete = Request(f"DEL {length.split()[1]}", b":")
+    return delete, *(Request(write, reply) for write in writes), Request(length, b":4")
+
+
+PLAIN = string("SET KEY VALUE")
+DIGITS = string("SET KEY 1000")
+EXPIRING = string("SET KEY VALUE EX 86400")
+TOGETHER = string("SET {t}KEY VALUE")
 """Commands with several keys need all of them in one bucket."""
-COUNTERS = Request("SET {t}KEY 1000", b"+OK")
-MISSING = Request("DEL KEY", b":")
+COUNTERS = string("SET {t}KEY 1000")
+MISSING = string("DEL KEY", b":")
+HASH = collection("HLEN h:KEY", "HSET h:KEY one VALUE two VALUE three VALUE four VALUE")
+SET = collection("SCARD s:KEY", "SADD s:KEY one two three four")
+LIST = collection("LLEN l:KEY", "LPUSH l:KEY VALUE VALUE VALUE VALUE")
+SORTED_SET = collection("ZCARD z:KEY", "ZADD z:KEY 1 one 2 two 3 three 4 four")
+STREAM = collection("XLEN x:KEY", *4 * ["XADD x:KEY * field VALUE"], reply=b"$")
 UNLOCK = "return(redis.call('get',KEYS[1])==ARGV[1])and(redis.call('del',KEYS[1]))or(0)"
 """The script that lock libraries send, without blanks."""
 
@@ -73,12 +91,28 @@ class Command(NamedTuple):
 
     words: str
     reply: bytes
-    before: Request = PLAIN
-    """The command that prepares each key before a run."""
+    before: tuple[Request, ...] = PLAIN
+    """The commands that prepare each key before a run."""
     own: bool = False
     """Whether no other system has it."""
+    goal: float | None = None
+    """The highest multiple that eraft aims at."""
 
 
+COLLECTION_WRITES = {
+    "HSET": Command("HSET h:KEY five VALUE", b":1", HASH, goal=1.5),
+    "SADD": Command("SADD s:KEY five", b":1", SET, goal=1.5),
+    "LPUSH": Command("LPUSH l:KEY VALUE", b":5", LIST, goal=1.5),
+    "RPOP": Command("RPOP l:KEY", b"$64", LIST, goal=1.5),
+    "XADD": Command("XADD x:KEY * field VALUE", b"$", STREAM, goal=1.5),
+    "ZADD": Command("ZADD z:KEY 2.5 five", b":1", SORTED_SET, goal=2),
+}
+COLLECTION_READS = {
+    "HGET": Command("HGET h:KEY three", b"$64", HASH, goal=1.5),
+    "SISMEMBER": Command("SISMEMBER s:KEY three", b":1", SET, goal=1.5),
+    "ZSCORE": Command("ZSCORE z:KEY three", b"$1", SORTED_SET, goal=1.5),
+}
+ON_COLLECTIONS = COLLECTION_WRITES | COLLECTION_READS
 WRITES = {
     "SET": Command("SET KEY VALUE", b"+OK"),
     "SET-NX": Command("SET KEY VALUE NX", b"+OK", MISSING),
@@ -102,6 +136,7 @@ WRITES = {
     "ONCE-INCR": Command("ERAFT.ONCE {t}KEY TOKEN INCR {t}KEY", b":", COUNTERS, own=True),
     "UNLOCK": Command(f"EVAL {UNLOCK} 1 KEY VALUE", b":1"),
     "MSET-10": Command("MSET" + 10 * " {t}KEY VALUE", b"+OK", TOGETHER),
+    **COLLECTION_WRITES,
 }
 READS = {
     "GET": Command("GET KEY", b"$64"),
@@ -111,6 +146,7 @@ READS = {
     "TYPE": Command("TYPE KEY", b"+string"),
     "GETRANGE": Command("GETRANGE KEY 0 10", b"$11"),
     "MGET-10": Command("MGET" + 10 * " {t}KEY", b"*10", TOGETHER),
+    **COLLECTION_READS,
 }
 COMMANDS = WRITES | READS
 
@@ -152,10 +188,9 @@ def measure(system: System, name: str) -> Cost:
 def run(system: System, name: str) -> Cost:
     """Prepare the keys and run a command once for each; LoadFailed if that does not count."""
     command = COMMANDS[name]
-    target, order = system.target(), Random(1).sample(range(KEYS), KEYS)
-    read = Request(f"GET {command.before.words.split()[1]}", b"$")
-    for request in (command.before, read):
-        send(target.port, windows(request.encoded(), order), request.reply)
+    port, order = system.target().port, Random(1).sample(range(KEYS), KEYS)
+    for request in command.before:
+        send(port, windows(request.encoded(), order), request.reply)
         system.settle()
     placeholders = len(PLACEHOLDERS.findall(command.words))
     groups = list(zip(*placeholders * [iter(order)], strict=False))  # a rest has no effect
@@ -163,15 +198,33 @@ def run(system: System, name: str) -> Cost:
         groups *= 5
     form = Request(command.words, command.reply).encoded()
     commands = list(windows(form, groups, PIPELINE))
+    return cost_of(system, commands, command.reply, writes=name in WRITES)
+
+
+def cost_of(system: System, commands: list[Window], reply: bytes, *, writes: bool) -> Cost:
+    """Send the commands, and return the cost of one; LoadFailed if the run does not count."""
+    target, count = system.target(), sum(size for _, size in commands)
     with connected(target.port, CLIENTS) as connections:
         before_s, leader_before_s = ran_s(system.pids()), ran_s([target.pid])
-        exchange(connections, commands, command.reply)
-        if name in WRITES:
+        exchange(connections, commands, reply)
+        if writes:
             system.settle()
         used_s, leader_s = ran_s(system.pids()) - before_s, ran_s([target.pid]) - leader_before_s
     if system.target() != target:
         raise LoadFailed("the leader changed")
-    return Cost(used_s / len(groups) * 1e6, leader_s / len(groups) * 1e6)
+    return Cost(used_s / count * 1e6, leader_s / count * 1e6)
+
+
+def offers(system: System, name: str) -> bool:
+    """Return whether a system has a command. An older eraft may have only strings."""
+    if name not in ON_COLLECTIONS or system.name != OLDER:
+        return system.name == "eraft" or not COMMANDS[name].own
+    with admin.Connection(f"{HOST}:{system.target().port}") as connection:
+        try:
+            connection.call("HLEN", "missing")
+        except admin.Refused:
+            return False
+    return True
 
 
 class Costs:
@@ -190,7 +243,7 @@ class Costs:
         systems = self.systems if number % 2 else self.systems[::-1]
         for at in self.points:
             for system in systems:
-                if COMMANDS[at.op].own and system.name != "eraft":
+                if not offers(system, at.op):
                     continue
                 what = f"{system.title} {at}"
                 cost = attempt(what, partial(measure, system, at.op), self.repeated)
@@ -218,7 +271,7 @@ def number(value: float | None, form: str = ".2f") -> str:
     return "-" if value is None else format(value, form)
 
 
-TITLES = ("", "CPU us", "multiple", "Redis", "x older")
+TITLES = ("", "CPU us", "multiple", "Redis", "Redis+2", "x older", "goal")
 
 
 def report(costs: Costs) -> list[str]:
@@ -227,10 +280,13 @@ def report(costs: Costs) -> list[str]:
 
 
 def row(costs: Costs, at: Point) -> tuple[str, ...]:
+    goal = COMMANDS[at.op].goal
     return (
         at.op,
         f"{costs.cpu_us(at):.1f}",
         number(costs.multiple("eraft", at)),
         number(costs.multiple("redis", at)),
+        number(costs.multiple("replicas", at)),
         number(costs.growth(at)),
+        "" if goal is None else Goal(goal).verdict(costs.multiple("eraft", at)),
     )

@@ -33,22 +33,27 @@ WARM_UP_S = 0.5
 POLL_S = 1.0
 
 
-class OneNode(Eraft):
+class Compacting(Eraft):
+    """A cluster whose disk space is watched."""
+
+    def compact(self) -> None:
+        """Do now what the disk has left to do after a bulk load."""
+        for node in self._nodes():
+            output([self._python, "-P", "-m", "eraft", "compact", "--node", node["admin"]])
+        os.sync()
+
+    def stored_mib(self) -> float:
+        """Return the size of the state store's files, on the node that has most."""
+        return float(max(node["stats"]["files_bytes"] for node in self._nodes()) / limits.MIB)
+
+
+class OneNode(Compacting):
     """A cluster of one node. Three would share the one disk, and all compact at once."""
 
     def start(self, directory: Path) -> None:
         self._directory = directory / self.name
         self._run("start", "--nodes", "1", "--groups", "1", "--replicas", "1")
         self._check_build()
-
-    def compact(self) -> None:
-        """Do now what the disk has left to do after a bulk load."""
-        output([self._python, "-P", "-m", "eraft", "compact", "--node", self._nodes()[0]["admin"]])
-        os.sync()
-
-    def stored_mib(self) -> float:
-        """Return the size of the state store's files."""
-        return float(self._nodes()[0]["stats"]["files_bytes"] / limits.MIB)
 
 
 def watch(node: OneNode, seconds: float) -> tuple[Run, list[tuple[float, float]]]:

@@ -69,6 +69,11 @@ class Writes:
         per_s = outcome.finished / max(outcome.elapsed_s, 1e-9)
         return cls(per_s, p99_s * 1e3, longest_s * 1e3, dict(outcome.errors))
 
+    def row(self, name: str) -> tuple[str, ...]:
+        """Return a row of a table with `TITLES`."""
+        figures = f"{self.per_s:,.0f}", f"{self.p99_ms:.1f}", f"{self.longest_ms:.0f}"
+        return name, *figures, str(self.errors or 0)
+
 
 @dataclass(slots=True, frozen=True)
 class Space:
@@ -241,10 +246,7 @@ def report(kind: str, result: Result) -> list[str]:
         "half of it, before": result.before,
         "half of it, during": result.during,
     }
-    rows: list[tuple[str, ...]] = [
-        (name, f"{it.per_s:,.0f}", f"{it.p99_ms:.1f}", f"{it.longest_ms:.0f}", str(it.errors or 0))
-        for name, it in parts.items()
-    ]
+    rows = [writes.row(name) for name, writes in parts.items()]
     before, after = result.space_before, result.space_after
     return [
         f"data {kind}",

@@ -19,8 +19,16 @@ These systems run at the same time, and are loaded in turn:
 Every measurement is the median of the rounds. Every ratio is the median of the ratios within a
 round, because the machine may change between rounds.
 
-Then eraft and the single Redis run many other commands, with pipelines. These
+Then eraft, Redis and Redis+2 run many other commands, with pipelines. These
 runs are short: `--only eraft,redis,commands --rounds 9` tells more about them.
+
+`--only types` has the goals for hashes, lists, sets, sorted sets and streams. Its parts are:
+
+- `small`: those of the other commands that work on small collections;
+- `list` and `zset`: commands on a million elements, and the disk space after a DEL;
+- `memory`: a node's memory with a list of one million elements, and of four;
+- `blocked`: the time from a push to the reply of a blocked pop;
+- `bullmq`: jobs per second of BullMQ, which is installed from npm.
 
 With `--against DIR` the eraft that was built in an older checkout is loaded too,
 to see whether eraft has become slower.
@@ -36,7 +44,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from bench import commands, mix_report, mix_rounds, mixes
+from bench import commands, mix_report, mix_rounds, mixes, type_rounds
 from bench.clients import KEYS, VALUE_BYTES, Point
 from bench.commands import Cost, Costs, number
 from bench.comparison import (
@@ -169,6 +177,7 @@ NAMES = ("redis", "replicas", "eraft", "pure", "floor", "wait")
 OPS = ("set", "get")
 LOADS = tuple(dict.fromkeys(point.load for point in POINTS))
 COMMANDS = [at for at in map(commands.point, commands.COMMANDS) if at not in POINTS]
+TYPES, SMALL = "types", "small"
 
 
 class Choice(NamedTuple):
@@ -178,18 +187,20 @@ class Choice(NamedTuple):
     points: list[Point]
     commands: list[Point]
     mixes: list[Mix]
+    parts: list[str]
+    """The names of `type_rounds.PARTS`."""
 
 
 def chosen(text: str) -> Choice:
     """Return the systems, the points and the other loads that the words name, or else all.
 
-    Of the points these are the union of each kind, then their intersection. Mixed loads take
-    long, so words that name only systems do not choose them.
+    Of the points these are the union of each kind, then their intersection. Mixed loads and
+    the parts on types take long, so words that name only systems do not choose them.
     """
     words = [word.lower() for word in text.split(",") if word]
     ops_of_commands = [at.op.lower() for at in COMMANDS]
     known = [*NAMES, *OPS, *LOADS, *map(str, POINTS), "commands", *ops_of_commands]
-    known += [*map(str, COMMANDS), *mixes.WORDS]
+    known += [*map(str, COMMANDS), *mixes.WORDS, TYPES, SMALL, *type_rounds.PARTS]
     for word in words:
         if word not in map(str.lower, known):
             raise argparse.ArgumentTypeError(f"there is no {word!r}; there are {', '.join(known)}")
@@ -198,10 +209,15 @@ def chosen(text: str) -> Choice:
     ops = [op for op in OPS if op in words]
     loads = [load for load in LOADS if load.lower() in words]
     exact = [point for point in POINTS if str(point).lower() in words]
+    if TYPES in words:
+        words += [SMALL, *type_rounds.PARTS]
+    if SMALL in words:
+        words += map(str.lower, commands.ON_COLLECTIONS)
     named = [at for at in COMMANDS if {"commands", at.op.lower(), str(at).lower()} & {*words}]
     mixed = mixes.named(words or [mixes.ALL])
-    if not words or not (ops or loads or exact or named or mixed):
-        return Choice(names, POINTS, COMMANDS, mixed)
+    parts = [name for name in type_rounds.PARTS if name in words or not words]
+    if not words or not (ops or loads or exact or named or mixed or parts):
+        return Choice(names, POINTS, COMMANDS, mixed, parts)
     points = [
         point
         for point in POINTS
@@ -209,7 +225,7 @@ def chosen(text: str) -> Choice:
         and point.load in (loads or LOADS)
         and point in (exact or POINTS)
     ]
-    return Choice(names, points if ops or loads or exact else [], named, mixed)
+    return Choice(names, points if ops or loads or exact else [], named, mixed, parts)
 
 
 def parse(argv: Sequence[str] | None) -> argparse.Namespace:
@@ -227,6 +243,7 @@ def parse(argv: Sequence[str] | None) -> argparse.Namespace:
         metavar="WORD,...",
         help=f"some of {', '.join((*NAMES, *OPS, *LOADS))}, points such as SET@64, "
         "for the other commands `commands`, or INCR, SET-EX ..., "
+        f"for collections {', '.join((TYPES, SMALL, *type_rounds.PARTS))}, "
         f"and for the mixed loads {', '.join(mixes.WORDS)}",
     )
     mix_rounds.add_arguments(parser)
@@ -261,11 +278,13 @@ def stores(names: list[str], older: str | None, setup: Setup) -> list[Store]:
 
 
 def compare(args: argparse.Namespace) -> None:
-    names, points, others, mixed = args.only
+    names, points, others, mixed, parts = args.only
     if "eraft" not in names and (args.against or (others and not points)):
         raise ConfigError("--against and other commands need eraft: name it in --only too")
     if mixed and not stores(names, None, Setup()):
         raise ConfigError("mixed loads run on redis, replicas, eraft and pure: name one in --only")
+    if parts and "eraft" not in names:
+        raise ConfigError("the parts on types need eraft: name it in --only too")
     older = built(args.against) if args.against else None
     rounds = args.rounds or (1 if args.quick else 3)
     mixing = MixRounds(args, rounds, partial(stores, names, older))
@@ -274,7 +293,11 @@ def compare(args: argparse.Namespace) -> None:
         mixing.measure(mixed, lambda: save(args.json, found))
     if points or others:
         comparison, costs = compare_points(args, older, rounds)
-        save(args.json, results(comparison, costs) | found)
+        found |= results(comparison, costs)
+        save(args.json, found)
+    for part in parts:
+        found[part] = type_rounds.compare(part, names, rounds, args.dir, quick=args.quick)
+        save(args.json, found)
     if args.chart and (points or mixing.results.rows):
         Path(args.chart).write_text(draw(comparison) if points else mix_report.draw(mixing.results))
     mixing.check()
@@ -284,7 +307,7 @@ def compare_points(
     args: argparse.Namespace, older: str | None, rounds: int
 ) -> tuple[Comparison, Costs]:
     """Measure SET, GET and the other commands, and print the report."""
-    names, points, others, _ = args.only
+    names, points, others, *_ = args.only
     if "eraft" not in names:
         others = []
     if not points:

@@ -12,10 +12,11 @@ from pathlib import Path
 import pytest
 
 from bench import __main__ as hot
-from bench import commands, memory, move, peers, pipelines, profile, redis, scale
+from bench import commands, memory, move, peers, pipelines, profile, redis, scale, type_rounds
 from bench.clients import LoadFailed, Point, RedisBenchmark, SetAndWait
 from bench.commands import Cost, Costs
 from bench.comparison import Comparison, running
+from bench.goals import Figure, Goal
 from bench.loads import Measurement
 from bench.programs import compiled, python_build
 from bench.redis import COMMANDS, NAMES, chosen, report
@@ -119,7 +120,29 @@ def test_the_table_of_commands_has_medians() -> None:
         {"eraft": eraft, "redis": [(1.0, 0.5)], "older": [(10.0, 0), (5.0, 0), (10.0, 0)]}
     )
     row = commands.row(found, commands.point("INCR"))
-    assert row == ("INCR", "20.0", "1.40", "0.50", "3.00")
+    assert row == ("INCR", "20.0", "1.40", "0.50", "-", "3.00", "")
+
+
+@pytest.mark.parametrize(("multiple", "verdict"), [(1.5, "<= 1.5"), (1.6, "<= 1.5 MISSED")])
+def test_the_table_of_commands_has_the_goals(multiple: float, verdict: str) -> None:
+    found = costs({"eraft": [(10.0, multiple)]}, "HSET")
+    assert commands.row(found, commands.point("HSET"))[-1] == verdict
+
+
+def test_the_parts_on_types_are_chosen_together_or_one_by_one() -> None:
+    assert chosen("types")[1:] == ([], chosen("small").commands, [], list(type_rounds.PARTS))
+    assert [at.op for at in chosen("small").commands] == list(commands.ON_COLLECTIONS)
+    assert chosen("eraft,blocked") == (["eraft"], [], [], [], ["blocked"])
+    assert not chosen("eraft").parts
+
+
+def test_a_share_of_redis_is_the_median_of_the_shares_within_rounds() -> None:
+    jobs = Figure("jobs/s", Goal(0.4, at_least=True), relative=True)
+    rounds = {"eraft": [10.0, 90.0, 300.0], "replicas": [100.0, 100.0, 1000.0]}
+    assert type_rounds.rows(jobs, rounds) == [
+        ("jobs/s", "90", "100", ""),
+        ("  x Redis+2", "0.30", "", ">= 0.4 MISSED"),
+    ]
 
 
 def test_a_command_has_a_place_for_each_key() -> None:

@@ -1,0 +1,115 @@
+// Uses BullMQ, and ends with an error if a job is lost or not done.
+//
+// Usage: node main.js TASK COUNT HOST:PORT ...
+//
+//   faults  adds COUNT jobs a second, also delayed and failing ones, until the input ends
+//   clean   completes COUNT jobs, and removes them in one script
+//   speed   adds and completes COUNT jobs on a single server, and prints how many in a second
+"use strict";
+
+const assert = require("node:assert/strict");
+const { setTimeout: sleep } = require("node:timers/promises");
+const { Queue, QueueEvents, Worker } = require("bullmq");
+const { Cluster, Redis } = require("ioredis");
+
+const NAME = "queue";
+const PREFIX = "{jobs}";
+const CONCURRENCY = 50;
+const BULK = 100;
+const POLL_MS = 20;
+const KINDS = {
+  usual: {},
+  delayed: { delay: 200 },
+  urgent: { priority: 1 },
+  failing: { attempts: 3, backoff: { type: "fixed", delay: 50 } },
+};
+// A job whose reply was lost with the leader is active, and waits for its lock to expire. With the
+// defaults that takes up to a minute. Locks this short can also expire during an election.
+const IMPATIENT = { lockDuration: 2000, stalledInterval: 1000, maxStalledCount: 10, runRetryDelay: 100 };
+
+const [task, count, ...addresses] = process.argv.slice(2);
+const nodes = addresses.map((address) => {
+  const [host, port] = address.split(":");
+  return { host, port: Number(port) };
+});
+
+function clusterOptions() {
+  // Each attempt counts as a redirection, and the default of 16 lasts only 1.6 s without a leader.
+  return { prefix: PREFIX, connection: new Cluster(nodes, { maxRedirections: 100 }) };
+}
+
+async function until(condition) {
+  while (!(await condition())) await sleep(POLL_MS);
+}
+
+function range(length) {
+  return Array.from({ length }, (_, n) => n);
+}
+
+const TASKS = {
+  async faults(perSecond) {
+    const options = clusterOptions();
+    const queue = new Queue(NAME, options);
+    const [done, announced] = [new Set(), new Set()];
+    const events = new QueueEvents(NAME, { ...options, lastEventId: "0-0" });
+    events.on("completed", ({ jobId }) => announced.add(jobId));
+    async function work(job) {
+      if (job.name === "failing" && job.attemptsMade < 2) throw new Error("not yet");
+      done.add(job.id);
+      return job.data.n;
+    }
+    const workers = range(2).map(() => new Worker(NAME, work, { ...options, ...IMPATIENT, concurrency: 4 }));
+    for (const it of [queue, events, ...workers]) it.on("error", (error) => console.error(error.message));
+
+    const ids = [];
+    process.stdin.resume();
+    for (let n = 0; !process.stdin.readableEnded; n++) {
+      const [name, settings] = Object.entries(KINDS)[n % Object.keys(KINDS).length];
+      // With an id of its own, a job that ioredis sends twice is added once.
+      ids.push((await queue.add(name, { n }, { ...settings, jobId: `job-${n}` })).id);
+      await sleep(1000 / perSecond);
+    }
+    await until(async () => announced.size + (await queue.getFailedCount()) >= ids.length);
+    assert.deepEqual(done, new Set(ids));
+    assert.deepEqual(announced, done);
+    const left = Object.entries(await queue.getJobCounts()).filter(([, jobs]) => jobs);
+    assert.deepEqual(left, [["completed", ids.length]]);
+    for (const job of await queue.getCompleted()) assert.equal(`job-${job.returnvalue}`, job.id);
+    await until(async () => (await queue.getWorkersCount()) === workers.length);
+  },
+
+  async clean(jobs) {
+    const options = clusterOptions();
+    const queue = new Queue(NAME, options);
+    for (let added = 0; added < jobs; added += BULK) {
+      await queue.addBulk(range(Math.min(BULK, jobs - added)).map((n) => ({ name: "usual", data: { n } })));
+    }
+    const worker = new Worker(NAME, async () => {}, { ...options, concurrency: CONCURRENCY });
+    await until(async () => (await queue.getCompletedCount()) === jobs);
+    await worker.close();
+    const beganMs = performance.now();
+    const removed = await queue.clean(0, jobs, "completed");
+    console.log(`${jobs} jobs cleaned in ${Math.round(performance.now() - beganMs)} ms`);
+    assert.equal(new Set(removed).size, jobs);
+    assert.equal(await queue.getCompletedCount(), 0);
+    assert.equal(await queue.getJob(removed.at(-1)), undefined);
+    await queue.obliterate();
+  },
+
+  async speed(jobs) {
+    const options = { prefix: PREFIX, connection: new Redis({ ...nodes[0], maxRetriesPerRequest: null }) };
+    const queue = new Queue(NAME, { ...options, defaultJobOptions: { removeOnComplete: true } });
+    const worker = new Worker(NAME, async () => {}, { ...options, concurrency: CONCURRENCY });
+    await Promise.all([queue.waitUntilReady(), worker.waitUntilReady()]);
+    let [added, completed] = [0, 0];
+    const finished = new Promise((resolve) => worker.on("completed", () => ++completed === jobs && resolve()));
+    async function produce() {
+      while (added < jobs) await queue.add("usual", { n: added++ });
+    }
+    const beganMs = performance.now();
+    await Promise.all([finished, ...range(CONCURRENCY).map(produce)]);
+    console.log((1000 * jobs) / (performance.now() - beganMs));
+  },
+};
+
+TASKS[task](Number(count)).then(() => process.exit());
