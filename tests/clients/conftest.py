@@ -1,4 +1,4 @@
-"""A cluster that the tests of this directory share."""
+"""A cluster and packages that the tests of this directory share."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from tests.clients.library import Missing, install_packages
 from tests.cluster.nodes import Cluster
 
 
@@ -25,3 +26,12 @@ def cluster(shared: Cluster) -> Iterator[Cluster]:
     """The shared cluster of 3 nodes and 2 groups; all nodes run before and after the test."""
     yield shared
     shared.repair()
+
+
+@pytest.fixture
+def packages(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Make Python's libraries importable. Skips the test if they cannot be had here."""
+    try:
+        monkeypatch.syspath_prepend(install_packages())
+    except Missing as why:
+        pytest.skip(str(why))

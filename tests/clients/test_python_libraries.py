@@ -11,7 +11,6 @@ import pytest
 from redis.asyncio.cluster import RedisCluster as AsyncRedisCluster
 from redis.cluster import ClusterNode, RedisCluster
 
-from tests.clients.library import Missing, install_packages
 from tests.cluster.nodes import Cluster
 
 THREADS = 4
@@ -20,17 +19,9 @@ LONG_S = 60
 
 pytestmark = [
     pytest.mark.downloads,
+    pytest.mark.usefixtures("packages"),
     pytest.mark.filterwarnings("ignore::DeprecationWarning"),  # they call SETEX
 ]
-
-
-@pytest.fixture(autouse=True)
-def packages(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Make the libraries importable. Skips the test if they cannot be had here."""
-    try:
-        monkeypatch.syspath_prepend(install_packages())
-    except Missing as why:
-        pytest.skip(str(why))
 
 
 @pytest.fixture
@@ -47,12 +38,12 @@ def call(function: Callable[[], Any]) -> list[Any]:
         return sorted(pool.map(lambda _: function(), range(CALLS)))
 
 
-@pytest.mark.parametrize("name", ["FixedWindowRateLimiter", "SlidingWindowCounterRateLimiter"])
+@pytest.mark.parametrize("name", ["FixedWindow", "SlidingWindowCounter", "MovingWindow"])
 def test_limits_lets_no_more_through(addresses: list[str], name: str) -> None:
     from limits import parse, storage, strategies
 
     store = storage.storage_from_string(f"redis+cluster://{','.join(addresses)}")
-    limiter, rate = getattr(strategies, name)(store), parse("10/hour")
+    limiter, rate = getattr(strategies, f"{name}RateLimiter")(store), parse("10/hour")
     assert sum(call(lambda: limiter.hit(rate, "user"))) == 10
     assert not limiter.test(rate, "user")
     limiter.clear(rate, "user")
