@@ -19,6 +19,7 @@ from eraft._impl import hashing
 from eraft.types import BUCKETS
 from tests.cluster.nodes import Wire, command
 from tests.linear.checker import Operation
+from tests.sim.commands import Refusal, Reply, parse
 
 if TYPE_CHECKING:
     from tests.chaos.load import Load
@@ -37,6 +38,9 @@ REFUSED_S = 60.0
 
 NOT_EXECUTED = (b"-MOVED", b"-CLUSTERDOWN", b"-TRYAGAIN", b"-MISCONF", b"-LOADING")
 UNKNOWN = b"-TIMEOUT"
+REFUSALS = (b"EXECABORT", *(it[1:] for it in (*NOT_EXECUTED, UNKNOWN)))
+
+Words = list[bytes]
 
 COMMANDS = {
     "list": ["APPEND", "GET"],
@@ -214,6 +218,32 @@ class Client(threading.Thread):
         self.answered[gid] += 1
         return True
 
+    def ask(self, tag: str, commands: list[Words]) -> Reply:
+        """Send commands on keys with this hash tag once. Return the last reply, or any refusal."""
+        gid = group_of(tag)
+        where = self._leaders.pop(gid, "") or self._chance.choice(self._load.addresses)
+        try:
+            wire, _ = self._connect(where)
+        except OSError:
+            return Refusal(b"CLUSTERDOWN there is no connection")
+        try:
+            wire.send(b"".join(command(*it) for it in commands))
+            replies = receive(wire, len(commands))
+        except OSError:
+            self._connections.pop(where)[0].close()
+            return Refusal(UNKNOWN[1:])
+        refusals = [it for it in replies if isinstance(it, Refusal)]
+        if not refusals:
+            self._leaders[gid] = where
+            return replies[-1]
+        if refusals[0].startswith(b"MOVED"):
+            self._leaders[gid] = refusals[0].split()[2].decode()
+        if commands[0][0] == b"WATCH":  # some of the keys may be watched
+            self._connections.pop(where)[0].close()
+        found = refusals[-1]
+        assert found.startswith(REFUSALS), f"{commands} is answered {found!r}"
+        return found
+
     def _connect(self, where: str) -> tuple[Wire, int]:
         """Return the connection to a node, and its number, which is unique among all clients."""
         if where not in self._connections:
@@ -245,3 +275,19 @@ def result(wire: Wire, line: bytes) -> bytes | int | str | None:
     if len(body) < length + 2:
         raise ConnectionResetError("closed before the end of the reply")
     return body[:-2]
+
+
+def receive(wire: Wire, count: int) -> list[Reply]:
+    """Wait for so many replies."""
+    data, place = b"", 0
+    replies: list[Reply] = []
+    while len(replies) < count:
+        found = parse(data, place)
+        if found is not None:
+            replies.append(found[0])
+            place = found[1]
+        elif more := wire.socket.recv(65536):
+            data += more
+        else:
+            raise ConnectionResetError("closed before the end of the replies")
+    return replies

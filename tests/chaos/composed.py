@@ -12,15 +12,14 @@ from dataclasses import dataclass
 from tests.chaos.clients import (
     BACK_OFF_S,
     INTERVAL_S,
-    NOT_EXECUTED,
     REFUSED_S,
     UNKNOWN,
     Client,
+    Words,
     group_of,
 )
-from tests.cluster.nodes import Wire, command
 from tests.linear.checker import Operation
-from tests.sim.commands import Refusal, Reply, parse
+from tests.sim.commands import Refusal
 
 BUNDLE = "bundle"
 BUNDLE_OPERATIONS = 100
@@ -45,10 +44,6 @@ local value = redis.call('get', KEYS[1])
 return value and redis.call('set', KEYS[2], value) and 1 or 0
 """
 """Does by a read and a write what the command COPY does."""
-
-REFUSALS = (b"EXECABORT", *(it[1:] for it in (*NOT_EXECUTED, UNKNOWN)))
-
-Words = list[bytes]
 
 
 @dataclass(slots=True)
@@ -127,7 +122,7 @@ class ComposedClient(Client):
     def _watch(self, bundle: str, keys: list[bytes]) -> Request | None:
         """Watch and read all keys. Return a transaction, None if this was refused."""
         read = [b"MGET", *keys]
-        values = self._ask(bundle, [[b"WATCH", *keys], read])
+        values = self.ask(bundle, [[b"WATCH", *keys], read])
         if isinstance(values, Refusal):
             return None
         operation, commands = self._some(keys)
@@ -142,7 +137,7 @@ class ComposedClient(Client):
         operation.called = time.monotonic()
         give_up_s = operation.called + REFUSED_S
         unknown = False
-        while isinstance(reply := self._ask(bundle, request.commands), Refusal):
+        while isinstance(reply := self.ask(bundle, request.commands), Refusal):
             lost = reply.startswith(UNKNOWN[1:])
             unknown = unknown or lost
             self.refused += not lost
@@ -163,32 +158,6 @@ class ComposedClient(Client):
         if operation.known or unknown:
             history.append(operation)
 
-    def _ask(self, bundle: str, commands: list[Words]) -> Reply:
-        """Send commands once. Return the last reply, or a refusal if any of them was refused."""
-        gid = group_of(bundle)
-        where = self._leaders.pop(gid, "") or self._chance.choice(self._load.addresses)
-        try:
-            wire, _ = self._connect(where)
-        except OSError:
-            return Refusal(b"CLUSTERDOWN there is no connection")
-        try:
-            wire.send(b"".join(command(*it) for it in commands))
-            replies = receive(wire, len(commands))
-        except OSError:
-            self._connections.pop(where)[0].close()
-            return Refusal(UNKNOWN[1:])
-        refusals = [it for it in replies if isinstance(it, Refusal)]
-        if not refusals:
-            self._leaders[gid] = where
-            return replies[-1]
-        if refusals[0].startswith(b"MOVED"):
-            self._leaders[gid] = refusals[0].split()[2].decode()
-        if commands[0][0] == b"WATCH":  # some of the keys may be watched
-            self._connections.pop(where)[0].close()
-        found = refusals[-1]
-        assert found.startswith(REFUSALS), f"{commands} is answered {found!r}"
-        return found
-
 
 def keys_of(bundle: str) -> list[bytes]:
     return [f"{{{bundle}}}{name}".encode() for name in NAMES]
@@ -199,19 +168,3 @@ def by_script(words: Words) -> Words:
     if words[0] == b"COPY":
         return [b"EVAL", COPY, b"2", *words[1:3]]
     return [b"EVAL", CALL, b"1", words[1], *words]
-
-
-def receive(wire: Wire, count: int) -> list[Reply]:
-    """Wait for so many replies."""
-    data, place = b"", 0
-    replies: list[Reply] = []
-    while len(replies) < count:
-        found = parse(data, place)
-        if found is not None:
-            replies.append(found[0])
-            place = found[1]
-        elif more := wire.socket.recv(65536):
-            data += more
-        else:
-            raise ConnectionResetError("closed before the end of the replies")
-    return replies

@@ -7,6 +7,7 @@ import threading
 import time
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable
+from functools import partial
 from typing import Self
 
 from tests.chaos.clients import KEYS, Client, Keys, kind_of
@@ -14,6 +15,7 @@ from tests.chaos.cluster import GROUPS
 from tests.chaos.composed import BUNDLE, BUNDLE_OPERATIONS, ComposedClient
 from tests.chaos.counting import COUNTER, CountingClient
 from tests.chaos.pipelining import ALL_KEYS, PIPELINED, PIPELINED_OPERATIONS, PipeliningClient
+from tests.chaos.queues import KINDS, QUEUE_CLIENTS, QueueClient
 from tests.cli.local import wait_until
 from tests.linear.checker import Operation
 
@@ -25,6 +27,7 @@ OTHERS = (
     CountingClient,
     PipeliningClient,
     PipeliningClient,
+    *QUEUE_CLIENTS,
 )
 """The clients of a run that send more than single commands."""
 
@@ -54,6 +57,7 @@ class Load:
         self.bundles = Keys(fewer, kinds=(BUNDLE,), operations=BUNDLE_OPERATIONS)
         self.counters = Keys(fewer, "once.", (COUNTER,))
         self.pipelined = Keys(fewer, name, (PIPELINED,), PIPELINED_OPERATIONS)
+        self.queues = [kind() for kind in KINDS]
         self.stopping = threading.Event()
         # Every fourth client only reads. These are pinned to the nodes in turn.
         pinned = itertools.cycle(addresses)
@@ -136,6 +140,21 @@ class Load:
             reader.close()
         assert all(operations[-1].known for operations in found.values())
         return found
+
+    def check_queues(self) -> tuple[Counter[str], list[str]]:
+        """Return the number of delivered jobs by queue, and what is wrong with the queues.
+
+        Call this after the clients have ended and everything is repaired.
+        """
+        reader = QueueClient(self, 0)
+        reader.stopping = threading.Event()
+        violations = [
+            f"the queue with {queue.name} has {found}"
+            for queue in self.queues
+            for found in queue.ledger.violations(queue.kept(partial(reader.insist, queue)))
+        ]
+        reader.close()
+        return Counter({it.name: len(it.ledger.delivered) for it in self.queues}), violations
 
 
 def lost(histories: dict[str, list[Operation]]) -> int:

@@ -140,6 +140,7 @@ def run(directory: Path, seed: int, length_s: float, wanted: list[Fault]) -> Rep
             elapsed_s = time.monotonic() - started_s
             cluster.wait_healthy()
             histories = raw.histories()
+            jobs, violations = raw.check_queues()
             flushed = flush_in_pipelines(raw, partial(move_and_wait, cluster, Random(seed)))
         except AssertionError:
             print(cluster.logs())
@@ -151,6 +152,8 @@ def run(directory: Path, seed: int, length_s: float, wanted: list[Fault]) -> Rep
         refused=raw.refused,
         lost=lost(histories),
         counts=raw.counts,
+        jobs=jobs,
+        violations=violations,
     )
     check_histories(report, histories, directory)
     check_histories(report, flushed, directory)

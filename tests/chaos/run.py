@@ -51,6 +51,8 @@ class Report:
     lost: int = 0
     counts: Counter[str] = field(default_factory=Counter)
     """How many transactions, scripts and so on are among the operations."""
+    jobs: Counter[str] = field(default_factory=Counter)
+    """How many jobs each queue has delivered."""
     violations: list[str] = field(default_factory=list)
 
     @property
@@ -63,8 +65,9 @@ class Report:
             f"seed {self.seed}: {self.faults.total()} faults in {self.elapsed_s:.0f} s ({named})\n"
             f"{self.operations} operations on {self.keys} keys checked, of which {self.unknown} of "
             f"unknown outcome; {self.refused} refused and sent again; lost {self.lost}; "
-            f"{len(self.violations)} keys not linearizable\n"
-            f"with several commands or a token: {listed(self.counts)}"
+            f"{len(self.violations)} keys not linearizable or queues wrong\n"
+            f"with several commands or a token: {listed(self.counts)}\n"
+            f"jobs delivered by blocking pops: {listed(self.jobs)}"
         )
 
 
@@ -99,6 +102,7 @@ def run(directory: Path, seed: int, length_s: float, wanted: list[Fault]) -> Rep
             elapsed_s = time.monotonic() - started_s
             cluster.wait_healthy()
             histories = load.histories()
+            jobs, violations = load.check_queues()
             flushed = flush_in_pipelines(load, lambda: None)
         except AssertionError:
             print(cluster.logs())
@@ -110,11 +114,14 @@ def run(directory: Path, seed: int, length_s: float, wanted: list[Fault]) -> Rep
         refused=load.refused,
         lost=lost(histories),
         counts=load.counts,
+        jobs=jobs,
+        violations=violations,
     )
     check_histories(report, histories, directory)
     known = report.operations - report.unknown
     assert known >= OPERATIONS_PER_S * elapsed_s, f"invalid: only {known} operations"
     assert load.least >= CLIENT_OPERATIONS_PER_S * elapsed_s, f"invalid: {load.least} of a client"
+    assert min(jobs.values()) >= elapsed_s, f"invalid: jobs of {listed(jobs)}"
     check_histories(report, flushed, directory)
     return report
 

@@ -25,6 +25,7 @@ from tests.chaos.disks import Disk
 from tests.chaos.load import Load, lost
 from tests.chaos.namespaces import NAMESPACES, Network
 from tests.chaos.privileges import real
+from tests.chaos.queues import Consumer, Ledger, ListQueue, MovingQueue
 from tests.linear.checker import Operation
 
 
@@ -251,6 +252,41 @@ def test_lost_writes_are_counted() -> None:
     counted = [Operation("INCR", b"", now, now, n) for n in range(3)]
     assert lost({"counter:1": [*counted, Operation("GET", b"", now, now, b"1")]}) == 2
     assert lost({"counter:1": [*counted, Operation("GET", b"", now, now, b"3")]}) == 0
+
+
+@pytest.mark.parametrize(
+    ("delivered", "kept", "unknown_pops", "wrong"),
+    [
+        ("a", "b", 0, ""),
+        ("ab", "bc", 0, ""),
+        ("a", "", 1, ""),
+        ("a", "", 0, "1 jobs lost"),
+        ("", "", 1, "2 jobs lost"),
+        ("aba", "", 1, "1 jobs delivered twice"),
+        ("a", "bb", 0, "1 jobs kept twice, or after their removal"),
+        ("a", "ab", 0, "1 jobs kept twice, or after their removal"),
+        ("ab", "x", 0, "1 jobs never sent"),
+    ],
+)
+def test_a_job_that_is_lost_or_repeated_is_found(
+    delivered: str, kept: str, unknown_pops: int, wrong: str
+) -> None:
+    def jobs(letters: str) -> list[bytes]:
+        return [letter.encode() for letter in letters]
+
+    removed = jobs(delivered[:1])
+    ledger = Ledger(jobs("abc"), jobs("ab"), jobs(delivered), removed, unknown_pops * [0.0])
+    assert "".join(it.partition(":")[0] for it in ledger.violations(jobs(kept))) == wrong
+
+
+@pytest.mark.parametrize(("kind", "excused"), [(ListQueue, 1), (MovingQueue, 0)])
+def test_only_a_plain_pop_of_unknown_outcome_may_lose_a_job(
+    kind: type[ListQueue], excused: int
+) -> None:
+    queue = kind()
+    with serving(b"-TRYAGAIN x\r\n", b"", kind=Consumer) as (client, _):
+        client.take(queue)
+    assert len(queue.ledger.unknown_pops) == excused
 
 
 def test_a_caller_reads_replies_of_all_kinds_and_follows_redirections() -> None:
