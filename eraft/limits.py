@@ -82,6 +82,13 @@ SMALL_INTEGER_SET = 512  # the same for a set of integers, which are returned in
 LONG_READS = 4  # at a time in a group; each has a thread and a snapshot of the store
 SORTED_AT_ONCE = 4 * 1024  # elements: takes 3 ms
 
+# Blocking commands
+WAIT_KEYS = 4096  # that one command waits for: a look at them takes up to 20 ms
+WAITED_KEYS = 1_000_000  # of all blocked clients of a node
+WAIT_CHECKS = 16  # keys with waits at which a leader looks in a tick, though nothing was added
+WAKE_TICKS = 2  # for which an element is left to a woken client; then the next one is woken, too
+POP_OUTCOME_S = 7.5  # that a blocking pop waits longer for its outcome once its leader is deposed
+
 # Scripts
 SCRIPT_INSTRUCTIONS = 50_000_000  # on most machines, the time ends first
 SCRIPT_TIME_S = 0.08  # of CPU time; the last step may take some milliseconds more

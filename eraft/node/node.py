@@ -271,6 +271,7 @@ class Node:
         if self.gossip.due:
             self._announce()
         self.service.context.pause.tick()
+        self.service.blocked.tick(self.turn.now_s)
         self.service.waiting.route_again()
         self.generations.tick()
         self.sending.tick()

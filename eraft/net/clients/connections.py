@@ -275,10 +275,21 @@ class ClientConnection(RespConnection):
     def progress(self) -> tuple[int, ...]:
         """Values that change when the client sends or reads; () if it may wait for the node."""
         client, unsent_bytes = self.conversation, self.transport.get_write_buffer_size()
-        waits = not unsent_bytes and not client.answered
+        waits = not unsent_bytes and not client.answered and client.session.blocked is None
         if waits or self.has_input():
             return ()
         return unsent_bytes, client.replies.taken, client.input_bytes
+
+    @property
+    def _takes_more(self) -> bool:
+        """Whether to continue reading; the end of a blocked client has to be seen at once."""
+        return self.conversation.session.blocked is not None or super()._takes_more
+
+    @closes_on_error
+    def eof_received(self) -> bool:
+        self.shell.set_time()
+        self.conversation.on_input_ended()
+        return super().eof_received()
 
     def end_stalled(self) -> None:
         """End the connection: its client makes no progress, and others wait for its memory."""

@@ -8,6 +8,7 @@ The rules that the table follows from:
   Riding reads have their own rules, in the parser.
 - A read that has to wait once more can get a later read index than the reads behind it. These wait
   for it, too, and nothing is parsed until all reads are answered.
+- A blocking command waits until all commands before it are answered.
 
 Two flags of the connection stop it in any state. `output_full`: nothing is done for a client that
 does not read its replies. `closed`: nothing more is parsed, but the reads before the end are still
@@ -28,6 +29,7 @@ class Awaited(StrEnum):
     READS = "all reads are answered"
     WRITE = "an expensive write is in an entry"
     METASERVER = "the metaserver has answered a command"
+    UNBLOCKED = "a blocking command has ended"
 
 
 State: TypeAlias = Awaited | None
@@ -45,16 +47,20 @@ class Event(dict[State, State]):
         raise AssertionError(f"{self._name} while a connection waits until {state}")
 
 
-TURN, READS, WRITE, METASERVER = Awaited
+TURN, READS, WRITE, METASERVER, UNBLOCKED = Awaited
 
 PAUSED: Final = Event("paused", {None: TURN, TURN: TURN, READS: READS})
 """The turn has no work left, or a command is held: for a leader, a batch or earlier reads."""
-READ_POSTPONED: Final = Event("read postponed", {None: READS, TURN: READS, READS: READS})
+READ_POSTPONED: Final = Event(
+    "read postponed", {None: READS, TURN: READS, READS: READS, UNBLOCKED: UNBLOCKED}
+)
 WRITE_QUEUED: Final = Event("expensive write queued", {None: WRITE})
 METASERVER_ASKED: Final = Event("metaserver asked", {None: METASERVER})
-DONE: Final = Event("done", {WRITE: TURN, METASERVER: TURN})
+BLOCKED: Final = Event("blocked", {None: UNBLOCKED})
+DONE: Final = Event("done", {WRITE: TURN, METASERVER: TURN, UNBLOCKED: TURN})
 """The awaited event has happened; the connection is resumed next."""
 RESUMED: Final = Event(
-    "resumed", {None: None, TURN: None, READS: None, WRITE: WRITE, METASERVER: METASERVER}
+    "resumed",
+    {None: None, TURN: None, READS: None, **{it: it for it in (WRITE, METASERVER, UNBLOCKED)}},
 )
 """Happens in READS only when no reads are left."""

@@ -18,6 +18,7 @@ from eraft import limits
 from eraft._impl import connection_input, resp
 from eraft.node.auth.authenticator import BEHIND
 from eraft.node.clients import (
+    blocking_commands,
     idempotent_requests,
     key_commands,
     keyspace_scans,
@@ -38,6 +39,7 @@ from eraft.node.session.session import Session
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind
 from eraft.shardkv.errors import is_limit_error
+from eraft.shardkv.waits import WANTED_BY
 
 Handler: TypeAlias = Callable[[Connection, CommandSpec, list[bytes], float], None]
 
@@ -221,7 +223,10 @@ _HANDLERS: Final[dict[Kind, Handler]] = {
     Kind.SCRIPT: script_commands.execute,
     Kind.ONCE: idempotent_requests.execute,
 }
-_HANDLERS_BY_NAME: Final[dict[bytes, Handler]] = {b"WATCH": transaction_commands.watch}
+_HANDLERS_BY_NAME: Final[dict[bytes, Handler]] = {
+    b"WATCH": transaction_commands.watch,
+    **dict.fromkeys(WANTED_BY, blocking_commands.execute),
+}
 """The commands that need more than the handler of their kind."""
 
 _CALLBACKS: Final = connection_input.Callbacks(

@@ -14,6 +14,7 @@ from eraft import limits
 from eraft._impl import connection_input, resp
 from eraft.node.auth.authenticator import Account
 from eraft.node.clients.client_states import (
+    BLOCKED,
     DONE,
     METASERVER,
     PAUSED,
@@ -29,7 +30,7 @@ from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, NOT_APPLIED, OUTCO
 from eraft.node.routing import router
 from eraft.node.session.query_buffer import QueryBuffer
 from eraft.node.session.reply_queue import ClientMemory, PendingReply, ReplyQueue, do_nothing
-from eraft.node.session.session import ReplyMode, Session
+from eraft.node.session.session import BlockedCommand, ReplyMode, Session
 from eraft.node.shards.shard_base import ShardBase
 from eraft.node.shards.shard_reads import FastPathReads, KeyRead
 from eraft.shardkv.command_table.specs import CommandSpec
@@ -298,7 +299,7 @@ class Connection(connection_input.ConnectionInput):
                 self.service.waiting.wait_for_batch(self, self.has_little_input)
 
     def buffer_input(self, data: bytes) -> None:
-        """Buffer input that arrives while the client does not read, or behind such input."""
+        """Buffer input that arrives while the client is blocked or does not read, or behind such input."""
         limit_bytes = self.memory.input_limit_bytes
         if self.input_bytes + len(data) > limit_bytes:
             self.evict(f"more than {limit_bytes} bytes were sent before earlier replies were read")
@@ -447,6 +448,21 @@ class Connection(connection_input.ConnectionInput):
         except Exception as error:
             self.close_on_error(error)
 
+    def block(self, command: BlockedCommand, spec: CommandSpec, args: list[bytes]) -> None:
+        """Hold a blocking command. Input is buffered meanwhile, so that its end is seen."""
+        self.held = (spec, args, NEVER, self.session.account)
+        self.awaits = BLOCKED[self.awaits]
+        self.session.blocked = command
+        if self.backlog is None:
+            self.backlog = QueryBuffer()
+        self.replies.resume_reading()
+
+    def unblock(self) -> None:
+        """Called when the blocking command has ended."""
+        self.session.blocked = None
+        self.backlog = self.backlog or None
+        self.on_write_taken()
+
     # Replies
 
     def open_reply(self, since_s: float, kind: type[PendingReply] = PendingReply) -> PendingReply:
@@ -504,6 +520,12 @@ class Connection(connection_input.ConnectionInput):
 
     # The end
 
+    def on_input_ended(self) -> None:
+        """Called when the client sends no more."""
+        self.session.input_ended = True
+        if self.session.blocked is not None:
+            self.session.blocked.resume()
+
     def close(self, why: str, at_once: bool = False) -> None:
         """Close the connection, by default once all replies are sent."""
         if at_once or not self.closed:
@@ -514,6 +536,8 @@ class Connection(connection_input.ConnectionInput):
         """Take no more commands, and drop those that wait; with `replies`, answer none either."""
         self.closed = True
         self.held = self.backlog = None
+        if self.session.blocked is not None:
+            self.session.blocked.abandon()
         if replies:
             self.postponed.clear()
             self.replies.close()

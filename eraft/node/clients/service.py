@@ -6,6 +6,7 @@ from collections import Counter
 from random import Random
 
 from eraft.node.auth.authenticator import Authenticator
+from eraft.node.clients.blocked_clients import BlockedClients
 from eraft.node.clients.paused_router import PausedRouter
 from eraft.node.clients.redirects import Redirects
 from eraft.node.clients.waiting_clients import WaitingClients
@@ -46,6 +47,7 @@ class Service:
         self.batches = WriteBatches()
         self.redirects = Redirects(router)
         self.waiting = WaitingClients(turn, router, self.batches, self.redirects)
+        self.blocked = BlockedClients()
         self.statistics = Statistics(turn.counts, counters)
         self.memory = ClientMemory(
             options.client_memory_bytes, lambda: counters.update(evicted_clients=1)
@@ -64,7 +66,7 @@ class Service:
             clients=self.clients,
             memory=self.memory,
             statistics=self.statistics,
-            count_held=lambda: self.waiting.held,
+            count_blocked=lambda: self.waiting.held + self.count_waits(),
             count_keys=self._count_keys,
         )
         self.context.pause.on_change = self._on_pause
@@ -73,6 +75,10 @@ class Service:
         self.router = PausedRouter(self._router, self.context.pause) if paused else self._router
         self.batches.pause(paused)
         self.waiting.route_soon()
+
+    def count_waits(self) -> int:
+        """Return how many blocking commands wait in the queues of the groups led here."""
+        return sum(len(shard.waits) for shard in self.batches.led)
 
     def _count_keys(self) -> tuple[int, int]:
         """Return how many keys the groups led here have, and how many of these expire."""

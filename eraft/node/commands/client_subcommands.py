@@ -25,6 +25,7 @@ _BAD_MODE: Final = resp.ReplyError(b"ERR CLIENT PAUSE mode must be WRITE or ALL"
 _TOO_LONG: Final = resp.ReplyError(
     b"ERR clients can be paused for at most %d ms" % (limits.PAUSE_S * 1000)
 )
+_UNBLOCKED: Final = resp.ReplyError(b"UNBLOCKED client unblocked via CLIENT UNBLOCK")
 _ON_OFF: Final = (b"ON", b"OFF")
 _ALLOWED_CHARS: Final = bytes(range(ord("!"), ord("~") + 1))
 
@@ -137,7 +138,8 @@ def describe(context: ServerContext, session: Session) -> bytes:
     input_bytes, output_bytes = client.input_bytes, client.replies.size_bytes
     transaction = session.transaction
     queued = -1 if transaction is None else transaction.batch.count
-    flags = b"x" * (queued >= 0) + b"r" * session.readonly + b"e" * client.replies.spared
+    flags = b"x" * (queued >= 0) + b"b" * (session.blocked is not None)
+    flags += b"r" * session.readonly + b"e" * client.replies.spared
     command = client.parser.last_fast_command or session.last_command
     fields = (
         (b"id", b"%d" % session.id),
@@ -171,7 +173,7 @@ def describe(context: ServerContext, session: Session) -> bytes:
     return b" ".join(b"%b=%b" % field for field in fields) + b"\n"
 
 
-# CLIENT PAUSE
+# CLIENT PAUSE and CLIENT UNBLOCK
 
 
 @_client.local(
@@ -204,22 +206,29 @@ def _unpause(context: ServerContext, _session: Session, _args: Args) -> Any:
     return resp.OK
 
 
-# Features of Redis that have no effect in eraft
-
-
 @_client.local(
     "CLIENT UNBLOCK client-id:int [TIMEOUT|ERROR]",
     "5.0.0",
     "Ends the wait of a blocked connection",
     flags="admin",
-    differs="there are no blocking commands, so it always returns 0",
+    differs="it returns 0 while a pop of that connection is being committed",
 )
-def _unblock(_context: ServerContext, _session: Session, args: Args) -> Any:
+def _unblock(context: ServerContext, _session: Session, args: Args) -> Any:
     if len(args) > 4:
         return misused(args)
-    if len(args) == 4 and args[3].upper() not in (b"TIMEOUT", b"ERROR"):
+    reason = args[3].upper() if len(args) == 4 else b"TIMEOUT"
+    if reason not in (b"TIMEOUT", b"ERROR"):
         return resp.ReplyError(b"ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")
-    return NOT_AN_INTEGER if parse_int(args[2]) is None else 0
+    number = parse_int(args[2])
+    if number is None:
+        return NOT_AN_INTEGER
+    blocked = context.clients[number].session.blocked if number in context.clients else None
+    if blocked is None:
+        return 0
+    return int(blocked.time_out() if reason == b"TIMEOUT" else blocked.unblock(_UNBLOCKED))
+
+
+# Features of Redis that have no effect in eraft
 
 
 @_client.local(

@@ -72,8 +72,8 @@ class ServerContext:
     """By id, oldest first."""
     memory: ClientMemory
     statistics: Statistics
-    count_held: Callable[[], int]
-    """Returns how many connections wait for a leader."""
+    count_blocked: Callable[[], int]
+    """Returns how many connections wait for elements, a leader or the end of a pause."""
     count_keys: Callable[[], tuple[int, int]]
     """Returns how many keys the groups led here have, and about how many of these expire."""
 

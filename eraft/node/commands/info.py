@@ -73,7 +73,7 @@ def _clients(context: ServerContext, _role: str) -> Fields:
         "connected_clients": len(context.clients),
         "cluster_connections": len(context.describe_links()),
         "maxclients": _setting(context, b"maxclients"),
-        "blocked_clients": context.count_held(),
+        "blocked_clients": context.count_blocked(),
         "tracking_clients": 0,
         "clients_in_timeout_table": 0,
     }

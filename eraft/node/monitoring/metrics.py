@@ -140,6 +140,7 @@ def _clients(node: Node) -> Iterator[Metric]:
     statistics, timings = node.service.statistics, node.turn.timings
     yield _gauge("clients", "Connected clients.", len(node.service.clients))
     yield _gauge("clients_held", "Clients that wait for a leader.", node.service.waiting.held)
+    yield _gauge("clients_blocked", "Clients that wait for elements.", node.service.count_waits())
     yield _gauge(
         "client_memory_bytes",
         "Memory for unfinished commands and unread replies.",

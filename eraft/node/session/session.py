@@ -2,8 +2,9 @@
 
 from dataclasses import dataclass
 from enum import Enum
+from typing import Protocol
 
-from eraft._impl import shared_state
+from eraft._impl import resp, shared_state
 from eraft.metaserver.users import DEFAULT
 from eraft.node.auth.authenticator import Account
 from eraft.node.session.transaction import Transaction
@@ -17,6 +18,27 @@ class ReplyMode(Enum):
     OFF = "off"
     SKIP = "skip"
     """The next command gets no reply, those after it do."""
+
+
+class BlockedCommand(Protocol):
+    """The command that a connection is blocked on, whose class lies above."""
+
+    keys: int
+    """How many keys it waits for."""
+    deadline_s: float
+    """When it times out."""
+
+    def resume(self) -> None:
+        """Take the next step, if one is possible."""
+
+    def time_out(self) -> bool:
+        """Let it time out now; return False if it is being executed, and so does not wait."""
+
+    def unblock(self, error: resp.ReplyError) -> bool:
+        """Answer it with an error; return False as `time_out` does."""
+
+    def abandon(self) -> None:
+        """Let it wait no longer, as its connection is closed."""
 
 
 @dataclass(slots=True)
@@ -49,6 +71,9 @@ class Session(shared_state.SessionBase):
     watch_failed: bool = False
     """Whether a WATCH has failed while the client was sending on. The client may count on it all
     the same, so the next EXEC answers null."""
+    blocked: BlockedCommand | None = None
+    input_ended: bool = False
+    """Whether the client has closed its side. It may be gone, so it gets no blocking pop."""
 
     def __post_init__(self) -> None:
         self.active_s = self.created_s

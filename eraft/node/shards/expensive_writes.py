@@ -3,18 +3,27 @@
 from __future__ import annotations
 
 from collections import deque
+from typing import Protocol
 
 from eraft import limits
 from eraft._impl import resp
 from eraft._impl import row_codec as codec
-from eraft.node.replica.proposals import CLUSTER_DOWN, PROPOSED_S
-from eraft.node.session.reply_queue import PendingReply
+from eraft.node.replica.proposals import CLUSTER_DOWN, PROPOSED_S, Waiter
 from eraft.node.shards.shard_base import ShardBase
-from eraft.node.shards.shard_reads import ShardClient
 from eraft.shardkv import cost
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import spec_of
 from eraft.shardkv.types.value_types import Extent, extent_of
+
+
+class Writer(Protocol):
+    """The origin of an expensive write."""
+
+    closed: bool
+    """Whether the write is to be dropped."""
+
+    def on_write_taken(self) -> None:
+        """Called when the write is in an entry, or refused."""
 
 
 class ExpensiveWrites:
@@ -27,7 +36,7 @@ class ExpensiveWrites:
 
     def __init__(self, shard: ShardBase) -> None:
         self._shard = shard
-        self.waiting: deque[tuple[list[bytes], PendingReply, ShardClient]] = deque()
+        self.waiting: deque[tuple[list[bytes], Waiter, Writer]] = deque()
         self.sizes: dict[bytes, int] = {}
         """By row key: how large unapplied expensive writes and scripts may make values."""
         self._sizes_index = 0
@@ -44,7 +53,7 @@ class ExpensiveWrites:
         """Estimate the cost of an admitted write for each replica, in bytes."""
         return cost.estimate(args, self._size_of, self._count_of)
 
-    def add(self, args: list[bytes], slot: PendingReply, client: ShardClient) -> None:
+    def add(self, args: list[bytes], slot: Waiter, client: Writer) -> None:
         """Queue a write; its client resumes once the write is in an entry, or refused."""
         self.waiting.append((args, slot, client))
         self._shard.turn.touch(self._shard)

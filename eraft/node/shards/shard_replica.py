@@ -14,6 +14,7 @@ from eraft.node.shards.bucket_loads import Loads
 from eraft.node.shards.proposing import Proposing
 from eraft.node.shards.shard_base import ShardBase, ShardHost
 from eraft.node.shards.shard_reads import CommandRead, FastPathReads
+from eraft.node.shards.wait_queue import WaitQueue
 from eraft.raft.kinds import READ_INDEX
 from eraft.shardkv.command_table.specs import INTERNAL
 from eraft.shardkv.shard_state_machine import NotOwned
@@ -22,6 +23,10 @@ from eraft.storage.replica_rows import ReplicaRows
 from eraft.types import GroupState, HardState, Message
 
 _LATE_EXPIRY_INDEX_PROTOCOL = 2
+
+
+class Unforwarded:
+    """A waiter that gets `NotOwned` itself: no other group is to execute its commands unasked."""
 
 
 class ShardReplica(ShardBase):
@@ -40,6 +45,7 @@ class ShardReplica(ShardBase):
         super().__init__(host, state, hard_state, entries, rows)
         self.proposing = Proposing(self, self._clock)
         self.expensive, self.scripts = self.proposing.expensive, self.proposing.scripts
+        self.waits = WaitQueue(self)
         self.refusal: resp.ReplyError | None = None
         """The error for writes while the disks are too full for them, None otherwise."""
         self._ownership = -1
@@ -54,6 +60,7 @@ class ShardReplica(ShardBase):
         if self.serving:
             self._steer_clock()
             self.proposing.maintain()
+            self.waits.tick()
         super().tick()
 
     def expire(self) -> None:
@@ -111,6 +118,7 @@ class ShardReplica(ShardBase):
             self.proposing.refuse_batch(NOT_APPLIED)
             self.expensive.refuse(NOT_APPLIED)
             self.scripts.route_again()
+            self.waits.drop_unserved()
         self.host.on_ownership_changed(self.gid)
 
     @property
@@ -122,8 +130,11 @@ class ShardReplica(ShardBase):
         if self.state_machine.ownership.version != self._ownership:
             self._ownership = self.state_machine.ownership.version
             self.proposing.on_ownership_changed()
+            self.waits.drop_unserved()
             self.host.on_ownership_changed(self.gid)
         self.proposing.on_applied()
+        if self.rows.signalled:
+            self.waits.wake()
         if self.applied >= self.wake_at:
             self.wake_at = NEVER
             self.host.on_move_due()
@@ -145,7 +156,8 @@ class ShardReplica(ShardBase):
         start = 0
         for waiter in proposal.waiters:
             end = start + waiter.count
-            if any(type(reply) is NotOwned for reply in replies[start:end]):
+            rejected = any(type(reply) is NotOwned for reply in replies[start:end])
+            if rejected and not isinstance(waiter, Unforwarded):
                 self.host.on_rejected(waiter, replies[start:end])
             else:
                 waiter.resolve(replies, start)

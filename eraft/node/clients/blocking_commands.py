@@ -1,0 +1,277 @@
+"""The handler of blocking commands, and the connection's side of their waits.
+
+A command waits in the queue of its group's leader. Once woken it is executed as any other; if it
+gets nothing, it waits again. The rules:
+
+- It begins when all earlier commands of its connection are answered. Later ones wait for it.
+- It has one step under way at most: a look or an attempt. Nothing ends it during an attempt, which
+  may take an element.
+- No attempt begins for a client that has hung up.
+- Null is answered only after a linearizable look or an attempt has found nothing.
+- A wait that its leader drops is routed again, as is an attempt that was not executed.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from eraft import limits
+from eraft._impl import resp
+from eraft.node.clients import key_commands
+from eraft.node.clients.attempts import PopAttempt, ReadAttempt
+from eraft.node.clients.authorization import authorize
+from eraft.node.clients.connection import Connection
+from eraft.node.clients.paused_router import Paused
+from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER
+from eraft.node.routing import router
+from eraft.node.shards.shard_replica import ShardReplica
+from eraft.node.shards.wait_queue import Wait, WaitQueue
+from eraft.shardkv.command_table import validation
+from eraft.shardkv.command_table.specs import CommandSpec, Kind
+from eraft.shardkv.errors import CommandError, limit_error
+from eraft.shardkv.waits import WANTED_BY, Wanted
+
+_TOO_MANY_KEYS: Final = limit_error(b"a command can wait for at most %d keys" % limits.WAIT_KEYS)
+_TOO_MANY_WAITS: Final = limit_error(
+    b"the blocked clients of a node can wait for at most %d keys together" % limits.WAITED_KEYS
+)
+
+
+def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
+    """Block the connection until its command gets something, or times out."""
+    wanted = WANTED_BY[spec.name](args)
+    if wanted is None:
+        key_commands.execute(connection, spec, args, since_s)
+    elif len(wanted.conditions) > limits.WAIT_KEYS:
+        raise CommandError(_TOO_MANY_KEYS)
+    elif len(connection.replies):
+        connection.hold_for_replies(spec, args)
+    elif connection.service.blocked.keys + len(wanted.conditions) > limits.WAITED_KEYS:
+        raise CommandError(_TOO_MANY_WAITS)
+    else:
+        Blocked(connection, spec, wanted).resume()
+
+
+class Blocked:
+    """The command of a blocked connection. Events note what has happened, and `resume` acts."""
+
+    def __init__(self, connection: Connection, spec: CommandSpec, wanted: Wanted) -> None:
+        self._connection = connection
+        self._service, self._turn = connection.service, connection.turn
+        self._spec = spec
+        self._wanted = wanted
+        self._bucket = validation.bucket_of_command(spec, wanted.args)
+        self._account = connection.session.account
+        """The user that was authorized to call it."""
+        self._pending = connection.open_reply(NEVER)
+        self.keys = len(wanted.conditions)
+        timeout_ms = wanted.timeout_ms
+        self.deadline_s = self._turn.now_s + timeout_ms / 1000 if timeout_ms else NEVER
+        self._wait: Wait | None = None
+        """None until it is routed and pinned, and after its leader has dropped it."""
+        self._woken = False
+        self._looking = False
+        self._attempt: PopAttempt | ReadAttempt | None = None
+        self._stuck_s = NEVER
+        """Since when no step has been possible: for lack of a leader, or of room in its batch."""
+        self._ended = False
+        connection.block(self, spec, wanted.args)
+        self._service.blocked.add(connection.session.id, self)
+
+    # The next step
+
+    def resume(self) -> None:
+        """Take the next step, unless one is under way."""
+        connection = self._connection
+        if self._ended or self._attempt is not None:
+            return
+        if connection.session.input_ended or connection.gone:
+            connection.close("the client has hung up while it was blocked")
+        elif self._looking:
+            pass
+        elif self._wait is not None and not self._woken:
+            if self._is_due:
+                self._look(self._wait.queue)
+        elif (shard := self._route()) is None:
+            pass
+        elif self._wanted.pin is not None:
+            self._look(shard.waits)
+        elif self._wait is None:
+            self._enter(shard)
+        elif self._is_authorized() and self._has_room(shard):
+            self._try(shard)
+
+    def _resume_later(self) -> None:
+        if not self._ended:
+            self._service.waiting.resume_later(self)
+
+    @property
+    def _is_due(self) -> bool:
+        return self._turn.now_s >= self.deadline_s
+
+    def _is_late(self) -> bool:
+        """Note that no step is possible; return whether that has been so for too long."""
+        self._stuck_s = min(self._stuck_s, self._turn.now_s)
+        return self._connection.is_late(self._stuck_s)
+
+    def _route(self) -> ShardReplica | None:
+        """Return the leader of the bucket if it is here. Otherwise hold or answer the command."""
+        decision = self._service.router.route(
+            self._bucket,
+            self._turn.now_s,
+            write=self._spec.kind is Kind.WRITE,
+            readonly=False,  # followers have no queue
+            encrypted=self._connection.session.encrypted,
+        )
+        if isinstance(decision, router.Serve):
+            return self._service.batches.shard(decision.gid)
+        if isinstance(decision, Paused):
+            self._stuck_s = NEVER
+        elif not isinstance(decision, router.Hold) or self._is_late():
+            self._answer(decision.reply)
+            return None
+        self._service.waiting.hold(self)
+        return None
+
+    def _enter(self, shard: ShardReplica) -> None:
+        self._stuck_s = NEVER
+        self._wait = shard.waits.enter(self, self._bucket, self._wanted)
+        if self._is_due:
+            self._resume_later()
+
+    def _look(self, queue: WaitQueue) -> None:
+        self._looking = True
+        self._stuck_s = min(self._stuck_s, self._turn.now_s)
+        queue.look(self, self._bucket, self._wanted)
+
+    def _is_authorized(self) -> bool:
+        """Return whether the user may still call the command; otherwise answer it."""
+        account = self._connection.session.account
+        if account is not self._account or not self._service.authenticator.admits(account):
+            try:
+                authorize(self._connection, self._spec, self._wanted.args)
+            except CommandError as refusal:
+                self._answer(refusal.reply)
+                return False
+        return True
+
+    def _has_room(self, shard: ShardReplica) -> bool:
+        """Return whether there is room for the command and its reply; if not, hold or answer it."""
+        connection, memory, waiting = self._connection, self._service.memory, self._service.waiting
+        if connection.output_full or (
+            memory.scarce and not memory.admits(connection.replies, reply=True)
+        ):
+            waiting.hold(self)
+        elif self._spec.kind is Kind.READ or (shard.refusal is None and not shard.batch.full):
+            return True
+        elif shard.refusal is not None or self._is_late():
+            self._answer(shard.refusal or CLUSTER_DOWN)
+        else:
+            waiting.wait_for_batch(self, True)
+        return False
+
+    def _try(self, shard: ShardReplica) -> None:
+        self._stuck_s, args, pending = NEVER, self._wanted.args, self._pending
+        if self._spec.kind is Kind.WRITE:
+            self._attempt = PopAttempt(pending, self._on_reply, self._on_moved)
+            self._attempt.submit(shard, args)
+        else:
+            self._attempt = ReadAttempt(
+                self._connection, pending, args, self._bucket, self._on_reply, self._on_moved
+            )
+            shard.read(self._attempt)
+
+    # Events of the queue: see `WaitingClient`
+
+    def on_woken(self) -> None:
+        self._woken = True
+        self._resume_later()
+
+    def on_unblocked(self, error: resp.ReplyError) -> None:
+        self.unblock(error)
+
+    def on_dropped(self) -> None:
+        self._wait, self._woken = None, False
+        if isinstance(self._attempt, PopAttempt):
+            self._attempt.prolong(self.deadline_s)
+        self._resume_later()
+
+    def on_looked(self, wanted: Wanted, found: bool) -> None:
+        self._looking, self._stuck_s = False, NEVER
+        if self._wanted.pin is not None:
+            self._wanted = wanted
+        elif not found:
+            self._answer(resp.NO_ARRAY)
+        elif self._wait is not None:
+            self._woken = True
+        self._resume_later()
+
+    def on_look_failed(self) -> None:
+        self._looking = False
+        if self._is_late():
+            self._answer(CLUSTER_DOWN)
+        self._resume_later()
+
+    # Events of attempts
+
+    def _on_reply(self, data: bytes | None) -> None:
+        self._attempt, self._woken = None, False
+        if data is not None or self._ended:
+            self._end(data or b"")
+        elif self._is_due:
+            self._answer(resp.NO_ARRAY)
+        else:
+            if self._wait is not None:
+                self._wait.queue.sleep(self._wait)
+            self._resume_later()
+
+    def _on_moved(self) -> None:
+        self._attempt = None
+        if self._ended:
+            self._end(b"")
+        self._resume_later()
+
+    # Events of the connection: see `BlockedCommand`
+
+    def time_out(self) -> bool:
+        if self._attempt is not None:
+            return False
+        self.deadline_s = min(self.deadline_s, self._turn.now_s)
+        self._resume_later()
+        return True
+
+    def unblock(self, error: resp.ReplyError) -> bool:
+        if self._attempt is not None:
+            return False
+        self._answer(error)
+        return True
+
+    def abandon(self) -> None:
+        if isinstance(self._attempt, PopAttempt) and not self._attempt.withdraw():
+            self._leave()  # the client may still read the reply
+        else:
+            self._end(b"")
+
+    def close_on_error(self, error: Exception) -> None:
+        """Close the connection because of an error in a step."""
+        self._connection.close_on_error(error)
+
+    # The end
+
+    def _answer(self, reply: resp.Reply) -> None:
+        self._end(resp.encode([reply], 0, 1, self._pending.protocol))
+
+    def _end(self, data: bytes) -> None:
+        self._leave()
+        self._pending.fill(data)
+
+    def _leave(self) -> None:
+        if self._ended:
+            return
+        self._ended = True
+        if self._wait is not None:
+            self._wait.queue.leave(self._wait)
+            self._wait = None
+        self._service.blocked.remove(self._connection.session.id)
+        self._service.waiting.forget(self)
+        self._connection.unblock()
