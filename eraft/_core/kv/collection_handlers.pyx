@@ -475,6 +475,8 @@ cdef object _xadd(Key key, const Bulk *args, int count):
     stored[0] = b"x"
     memcpy(stored + 1, state, ID_BYTES)
     fields = _array(args + id_at + 1, count - id_at - 1)
+    if PyBytes_GET_SIZE(fields) > limits.STREAM_ENTRY_BYTES:
+        raise SlowPath
     value = bulk_of(fields)
     tree.change(&name, &value)
     tree.state = PyBytes_FromStringAndSize(<const char *>state, STREAM_STATE)

@@ -140,8 +140,9 @@ class ConsumerGroup:
 
     def remove_consumer(self, name: bytes) -> int:
         """Remove a consumer; return how many pending entries have gone with it."""
-        if not self._consumers.remove(name):
+        if not self.has_consumer(name):
             return 0
+        self._consumers.remove(name)
         owned = self._owned_by(name)
         ranks = owned.ranks()
         for entry_id in owned.ids(ranks):  # these ranks stay, as the other section is behind them
