@@ -5,7 +5,7 @@ from __future__ import annotations
 import socket
 import threading
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
@@ -113,6 +113,20 @@ def test_the_proxies_end_before_their_clients() -> None:
             end.close()
 
 
+ON_COLLECTIONS: list[Callable[[Any], Any]] = [
+    lambda client: client.rpush("{c}list", 1, 2),
+    lambda client: client.lmpop(2, "{c}none", "{c}list", direction="LEFT"),
+    lambda client: client.sort("{c}list", store="{c}sorted"),
+    lambda client: client.zadd("{c}scores", {"a": 1.5}),
+    lambda client: client.zunionstore("{c}union", ["{c}scores"]),
+    lambda client: client.zpopmin("{c}union", 2),
+    lambda client: client.xadd("{c}stream", {"f": "v"}, id="1-1"),
+    lambda client: client.xgroup_create("{c}stream", "streams", "0"),
+    lambda client: client.xreadgroup("streams", "reader", {"{c}stream": ">"}, count=1),
+]
+"""Writes with all kinds of key specifications."""
+
+
 def several_replies(client: Any) -> list[Any]:
     """Return what commands of different kinds answer, beginning with an empty cluster."""
     client.flushall()
@@ -135,6 +149,7 @@ def several_replies(client: Any) -> list[Any]:
         script(keys=["f"], args=[5]),
         client.mget("{b}1", "{b}2"),
         client.exists("a", "e", "f"),
+        *(write(client) for write in ON_COLLECTIONS),
     ]
 
 
@@ -172,6 +187,20 @@ def raise_first(monkeypatch: pytest.MonkeyPatch, name: str, errors: list[Excepti
         return send(client, *args, **options)
 
     monkeypatch.setattr(RedisCluster, "execute_command", execute)
+
+
+def test_writes_get_a_token_wherever_their_keys_are(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    errors: list[Exception] = []
+    raise_first(monkeypatch, "ERAFT.ONCE", errors)
+    host, port = cluster.node("n1")["client"].split(":")
+    with ExactlyOnce(host, int(port)) as client:
+        client.flushall()
+        for write in ON_COLLECTIONS:
+            errors.append(exceptions.ResponseError("TIMEOUT outcome unknown"))
+            assert write(client)
+            assert not errors
 
 
 def test_another_thread_may_close_the_connection(

@@ -123,7 +123,7 @@ def test_replies_are_those_of_redis(redis: RealRedis, protocol: int) -> None:
 
 
 def as_arrays(reply: bytes) -> bytes:
-    """Return the reply with arrays for RESP3's sets, which eraft does not send."""
+    """Return the reply with arrays for RESP3's sets, which eraft's server commands do not send."""
     return re.sub(rb"^~(?=\d+\r)", b"*", reply, flags=re.MULTILINE)
 
 
