@@ -23,6 +23,8 @@ _SOCKET_S: Final = 5.0
 _TOKEN_BYTES: Final = 16
 _SCRIPTS: Final = ("eval", "evalsha", "fcall")
 """They may write, but do not have that flag."""
+_MAY_BLOCK: Final = "xreadgroup"
+"""It blocks only with the option BLOCK."""
 _FINAL: Final = (exceptions.AuthenticationError, exceptions.DataError, UnicodeError)
 """Permanent errors, which are not retried."""
 _UNANSWERED: Final = (exceptions.ClusterError, exceptions.TryAgainError)
@@ -67,6 +69,7 @@ class ExactlyOnce(RedisCluster):
     Reads are sent as they are. So are:
 
     - pipelines and transactions, also those of `transaction()`
+    - blocking commands, such as BLPOP or XREADGROUP with BLOCK: with a token they would not wait
     - scripts without keys
     - commands without keys, such as FLUSHALL
 
@@ -92,6 +95,7 @@ class ExactlyOnce(RedisCluster):
             name: _FirstKey.of(key_specs[0])
             for name, flags, key_specs in _described(self.commands_parser.commands)
             if key_specs and (name in _SCRIPTS or "write" in flags)
+            if "blocking" not in flags or name == _MAY_BLOCK
         }
 
     def execute_command(self, *args: Any, **options: Any) -> Any:
@@ -116,11 +120,13 @@ class ExactlyOnce(RedisCluster):
         return reply
 
     def _key_index(self, words: Sequence[Any]) -> int:
-        """Return the index of the first key of a write, otherwise one behind the words."""
+        """Return the index of the key for a token; one behind the words if they get none."""
         for count in (1, 2):
             name = "|".join(map(_word, words[:count])).lower()
-            if name in self._first_keys:
-                return self._first_keys[name].index_in(words)
+            if (first_key := self._first_keys.get(name)) is not None:
+                index = first_key.index_in(words)
+                options = map(_word, words[first_key.start : index])
+                return len(words) if name == _MAY_BLOCK and "BLOCK" in options else index
         return len(words)
 
     def _repeat(self, send: Callable[[], Any], repeats: Callable[[Exception], bool]) -> Any:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import socket
 import threading
+import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -201,6 +202,16 @@ def test_writes_get_a_token_wherever_their_keys_are(
             errors.append(exceptions.ResponseError("TIMEOUT outcome unknown"))
             assert write(client)
             assert not errors
+
+
+def test_blocking_commands_wait(cluster: Cluster) -> None:
+    host, port = cluster.node("n1")["client"].split(":")
+    with ExactlyOnce(host, int(port)) as client:
+        client.xgroup_create("waited", "group", mkstream=True)
+        started_s = time.monotonic()
+        assert client.blpop(["empty"], 0.1) is None
+        assert not client.xreadgroup("group", "reader", {"waited": ">"}, block=100)
+        assert time.monotonic() - started_s > 0.18
 
 
 def test_another_thread_may_close_the_connection(

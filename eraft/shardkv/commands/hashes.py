@@ -29,7 +29,7 @@ _NO_FLOAT: Final = error(b"hash value is not a float")
 _INFINITE: Final = error(b"value is NaN or Infinity")
 _ANY_ORDER: Final = "nondeterministic_output_order"
 _ORDER: Final = (
-    f"keeps the order of insertion up to {limits.PAGE_BYTES // limits.KIB} KiB, not 128 fields"
+    f"keeps the order of insertion up to {limits.PAGE_BYTES // limits.KIB} KiB, not 512 fields"
 )
 
 hash_ = CollectionCommands("hash", "hash", {"number": text_of_number})
@@ -129,7 +129,7 @@ def hscan(view: View, key: bytes, args: list[bytes]) -> Reply:
     if not found:
         return [b"0", []]
     pattern, count = scan_options(args)
-    if found.is_small():
+    if found.is_small(limits.SMALL_HASH):
         cursor, fields = 0, [field for field, _ in found.items(values=False)]
     else:
         cursor, fields = found.scan(cursor, count)

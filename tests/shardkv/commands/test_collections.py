@@ -7,6 +7,7 @@ from io import BytesIO
 import pytest
 
 from eraft._impl import resp
+from tests.shardkv.commands.comparison import compare
 from tests.shardkv.commands.frames import Frame
 from tests.shardkv.commands.redis_server import Connection
 from tests.shardkv.group import Group
@@ -45,3 +46,26 @@ def test_replies_are_equal_to_those_of_redis(
     group.sweep()
     check_trees(group.dump())
     assert group.execute(b"EXISTS", *KEYS) == redis.execute(b"EXISTS", *KEYS)
+
+
+def test_small_collections_come_in_the_order_of_redis(redis: Connection) -> None:
+    """Redis does not promise it, but programs rely on it."""
+    lines = (
+        "HSET h z 1 a 2 m 3 7 4 | HDEL h a | HSET h a 5 z 6 | HGETALL h | HKEYS h | HVALS h"
+        " | HSCAN h 0 COUNT 1 | HRANDFIELD h 9 | SADD {s}1 10 -3 7 2 | SADD {s}2 7 10 5"
+        " | SMEMBERS {s}1 | SSCAN {s}1 0 COUNT 1 | SINTER {s}1 {s}2 | SUNION {s}1 {s}2"
+        " | SDIFF {s}1 {s}2 | SRANDMEMBER {s}1 9 | SPOP {s}1 9"
+    )
+    compare(redis, [line.encode().split() for line in lines.split(" | ")])
+
+
+@pytest.mark.parametrize(("add", "scan", "width"), [(b"HSET", b"HSCAN", 2), (b"SADD", b"SSCAN", 1)])
+def test_one_call_scans_as_many_elements_as_in_redis(
+    redis: Connection, group: Group, add: bytes, scan: bytes, width: int
+) -> None:
+    redis.execute(b"FLUSHALL")
+    for server in (redis, group):
+        server.execute(add, b"k", *(b"%d" % number for number in range(512 * width)))
+        assert server.execute(scan, b"k", b"0")[0] == b"0"
+        server.execute(add, b"k", *[b"-1"] * width)
+        assert server.execute(scan, b"k", b"0")[0] != b"0"
