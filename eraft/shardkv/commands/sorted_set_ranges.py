@@ -8,14 +8,13 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Final, TypeAlias
 
-from eraft import limits
 from eraft.shardkv.command_table.arguments import all_elements, ranks_between
 from eraft.shardkv.commands.sorted_sets import Scored, as_reply, sorted_set, store
 from eraft.shardkv.errors import SYNTAX_ERROR, CommandError, error, to_int
 from eraft.shardkv.types import doubles
 from eraft.shardkv.types.collection import paced
 from eraft.shardkv.types.keyspace import Data, Reply, View
-from eraft.shardkv.types.sorted_sets import SortedSet
+from eraft.shardkv.types.sorted_sets import ORDERED_BYTES, SortedSet
 
 Bound: TypeAlias = Callable[[SortedSet], int]
 """Returns the number of members below one end of a range."""
@@ -31,8 +30,8 @@ _LIMIT_BY_RANK: Final = error(
 )
 _SCORES_BY_BYTES: Final = error(b"syntax error, WITHSCORES not supported in combination with BYLEX")
 _LONG_MEMBERS: Final = (
-    f"members with the same score and the same first {limits.ITEM_NAME_BYTES - 9} bytes are in the"
-    " order of a hash"
+    f"members with the same score and the same first {ORDERED_BYTES} bytes are in the order of"
+    " a hash"
 )
 
 
@@ -116,7 +115,7 @@ class _Query:
             raise CommandError(_SCORES_BY_BYTES)
         ranks = by(stop, start) if self.reverse and by is not _by_rank else by(start, stop)
         found = SortedSet.open(view, key)
-        skipped, count = ranks(found)
+        skipped, count = ranks(found)  # with REV, a range by rank counts from the end already
         if by is not _by_rank:
             skipped = (len(found) - skipped - count if self.reverse else skipped) + self.offset
             count = count - self.offset if self.offset >= 0 else 0

@@ -229,7 +229,7 @@ def zrem(data: Data, key: bytes, members: list[bytes]) -> Reply:
     return sum(map(SortedSet.open(data, key).remove, members))
 
 
-def take(found: SortedSet, count: int, *, lowest: bool) -> list[Scored]:
+def _take(found: SortedSet, count: int, *, lowest: bool) -> list[Scored]:
     """Remove and return up to `count` members from one end, the outermost first."""
     length = len(found)
     count = min(count, length)
@@ -243,7 +243,7 @@ def _pop(data: Data, key: bytes, args: list[bytes], *, lowest: bool) -> Reply:
     if len(args) > 3:
         return SYNTAX_ERROR
     count = not_negative(args[2]) if len(args) > 2 else 1
-    taken = take(SortedSet.open(data, key), count, lowest=lowest)
+    taken = _take(SortedSet.open(data, key), count, lowest=lowest)
     return resp.Pairs(taken) if len(args) > 2 else list(chain.from_iterable(taken))
 
 
@@ -280,5 +280,5 @@ def pop_first(data: Data, keys: list[bytes], pop: Pop) -> resp.Reply:
     """Return the name and the popped members of the first of these sorted sets that has any."""
     for key in keys:
         if found := SortedSet.open(data, key):
-            return [data.name_of(key), take(found, pop.max_count, lowest=pop.at_start)]
+            return [data.name_of(key), _take(found, pop.max_count, lowest=pop.at_start)]
     return resp.NO_ARRAY

@@ -125,7 +125,10 @@ def _entry(view: View, number: float, element: bytes) -> tuple[Any, ...]:
 
 
 _OPTIONS = "[BY pattern:pattern] [LIMIT offset:int count:int] [ASC|DESC] [ALPHA]"
-_DIFFERS = "ALPHA compares bytes, whatever the locale; `BY nosort` sorts a set as ALPHA does"
+_DIFFERS = (
+    "no GET and no `*` in BY, as in a cluster of Redis; ALPHA compares bytes, whatever the locale;"
+    " `BY nosort` sorts a set as ALPHA does"
+)
 
 
 @sorting.read(

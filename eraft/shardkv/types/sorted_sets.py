@@ -10,7 +10,9 @@ set, and a negative one all bits inverted. -0 is stored as 0.
 import struct
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
+from typing import Final
 
+from eraft import limits
 from eraft.shardkv.types.collection import Hashed
 from eraft.shardkv.types.value_types import SORTED_SET
 
@@ -20,6 +22,8 @@ _BY_SCORE = b"s"
 _BATCH = 256
 """Short members that are read at a time while they are removed."""
 _MEMBER_AT = len(_BY_SCORE) + _BITS.size
+ORDERED_BYTES: Final = limits.ITEM_NAME_BYTES - _MEMBER_AT
+"""So many bytes of a member decide its order among those with the same score."""
 
 
 class SortedSet(Hashed):

@@ -27,13 +27,10 @@ NAMES = (
     b" ZDIFFSTORE ZINTERCARD"
 ).split()
 LEXICAL = b"-lexical"
-EDGES = (
-    *FLOATS,
-    *b"1_000|1 |\t1| |1\0x|\0|1e308|1e309|-1e309|5e-324|1e-400|0x1p1024|-0x1p-1080|0x0p9".split(
-        b"|"
-    ),
-    *b"0xe|0x1e+1|0x1.8P1|-0|infin|+inf|-inf|--inf|(1|4611686018427387904|1e19".split(b"|"),
-)
+EDGES = FLOATS + (
+    b"1_000|1 |\t1| |1\0x|\0|1e308|1e309|-1e309|5e-324|1e-400|0x1p1024|-0x1p-1080|0x0p9|0xe|0x1e+1|"
+    b"0x1.8P1|-0|infin|+inf|-inf|--inf|(1|4611686018427387904|1e19"
+).split(b"|")
 OPTIONS = (b"NX", b"XX", b"GT", b"LT", b"CH", b"CH", b"INCR")
 
 
