@@ -11,13 +11,21 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final, Protocol
 
+from eraft._impl import resp
 from eraft.shardkv.command_table.arguments import counted_keys
 from eraft.shardkv.commands import blocking_pops, lists, sorted_sets
+from eraft.shardkv.commands.stream_reads import StreamRead, with_last_ids
 from eraft.shardkv.errors import CommandError
 from eraft.shardkv.types.collection import Collection
 from eraft.shardkv.types.keyspace import View
 from eraft.shardkv.types.lists import List
 from eraft.shardkv.types.sorted_sets import SortedSet
+from eraft.shardkv.types.value_types import STREAM
+
+_NO_STREAM: Final = resp.ReplyError(b"UNBLOCKED the stream key no longer exists")
+_NO_GROUP: Final = resp.ReplyError(
+    b"NOGROUP the consumer group this client was blocked on no longer exists"
+)
 
 
 class Unblocked(CommandError):
@@ -42,6 +50,24 @@ class Elements:
 
 
 @dataclass(frozen=True, slots=True)
+class Entries:
+    """The condition of XREAD, and with a group that of XREADGROUP."""
+
+    id_text: bytes
+    group: bytes | None
+
+    def supply(self, view: View, row_key: bytes) -> int:
+        read = StreamRead([view.name_of(row_key)], [self.id_text], group=self.group)
+        try:
+            return read.count_ready(view, 0)
+        except CommandError:
+            if self.group is None:
+                raise
+            is_stream = view.head(row_key) is not None and view.type_of(row_key) is STREAM
+            raise Unblocked(_NO_GROUP if is_stream else _NO_STREAM) from None
+
+
+@dataclass(frozen=True, slots=True)
 class Wanted:
     """A blocking command, and what it waits for."""
 
@@ -54,7 +80,7 @@ class Wanted:
     """The most that the command takes from the supply of a key."""
     pin: Callable[[View], Wanted] | None = None
     """Set if the command depends on the keys as they are when it begins: returns the command that
-    means the same from then on."""
+    means the same from then on, or raises CommandError."""
 
 
 def _pop(kind: type[Collection], args: list[bytes]) -> Wanted:
@@ -75,6 +101,25 @@ def _elements(kind: type[Collection], keys: list[bytes]) -> list[tuple[bytes, Co
     return [(key, condition) for key in keys]
 
 
+def _read(args: list[bytes]) -> Wanted | None:
+    read = StreamRead.parse(args)
+    if read.block_ms is None or (read.group is not None and set(read.ids) != {b">"}):
+        return None  # pending entries are returned at once, even if there are none
+    conditions: list[tuple[bytes, Condition]] = [
+        (key, Entries(text, read.group)) for key, text in zip(read.keys, read.ids, strict=True)
+    ]
+    if read.group is not None:
+        return Wanted(args, read.block_ms, conditions, read.max_count)
+    pin = partial(_pin, args) if b"$" in read.ids else None
+    return Wanted(args, read.block_ms, conditions, 0, pin)
+
+
+def _pin(args: list[bytes], view: View) -> Wanted:
+    wanted = _read(with_last_ids(view, args))
+    assert wanted is not None, "only ids have changed"
+    return wanted
+
+
 WANTED_BY: Final[dict[bytes, Callable[[list[bytes]], Wanted | None]]] = {
     b"BLPOP": partial(_pop, List),
     b"BRPOP": partial(_pop, List),
@@ -84,5 +129,7 @@ WANTED_BY: Final[dict[bytes, Callable[[list[bytes]], Wanted | None]]] = {
     b"BZPOPMIN": partial(_pop, SortedSet),
     b"BZPOPMAX": partial(_pop, SortedSet),
     b"BZMPOP": partial(_pop_many, SortedSet, sorted_sets.ENDS),
+    b"XREAD": _read,
+    b"XREADGROUP": _read,
 }
 """By name: reads an admitted command, or raises CommandError. None means that it does not block."""

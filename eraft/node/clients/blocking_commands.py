@@ -196,11 +196,13 @@ class Blocked:
             self._attempt.prolong(self.deadline_s)
         self._resume_later()
 
-    def on_looked(self, wanted: Wanted, found: bool) -> None:
+    def on_pinned(self, wanted: Wanted) -> None:
+        self._looking, self._stuck_s, self._wanted = False, NEVER, wanted
+        self._resume_later()
+
+    def on_looked(self, found: bool) -> None:
         self._looking, self._stuck_s = False, NEVER
-        if self._wanted.pin is not None:
-            self._wanted = wanted
-        elif not found:
+        if not found:
             self._answer(resp.NO_ARRAY)
         elif self._wait is not None:
             self._woken = True
@@ -262,6 +264,7 @@ class Blocked:
         self._end(resp.encode([reply], 0, 1, self._pending.protocol))
 
     def _end(self, data: bytes) -> None:
+        self._attempt = None
         self._leave()
         self._pending.fill(data)
 

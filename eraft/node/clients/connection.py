@@ -299,7 +299,7 @@ class Connection(connection_input.ConnectionInput):
                 self.service.waiting.wait_for_batch(self, self.has_little_input)
 
     def buffer_input(self, data: bytes) -> None:
-        """Buffer input that arrives while the client is blocked or does not read, or behind such input."""
+        """Buffer the input of a client that is blocked or does not read, and input behind that."""
         limit_bytes = self.memory.input_limit_bytes
         if self.input_bytes + len(data) > limit_bytes:
             self.evict(f"more than {limit_bytes} bytes were sent before earlier replies were read")

@@ -34,8 +34,11 @@ class WaitingClient(Protocol):
     def on_dropped(self) -> None:
         """Called when the wait has left the queue, as its bucket is no longer served here."""
 
-    def on_looked(self, wanted: Wanted, found: bool) -> None:
-        """Called after `look`: the pinned command, and whether it would have got something."""
+    def on_pinned(self, wanted: Wanted) -> None:
+        """Called after `look` with the command that replaces one that had a `pin`."""
+
+    def on_looked(self, found: bool) -> None:
+        """Called after `look` at any other command, with whether it would have got something."""
 
     def on_look_failed(self) -> None:
         """Called after `look` if this replica could not confirm that it serves the bucket."""
@@ -130,7 +133,7 @@ class WaitQueue:
             self._signal(wait)
 
     def look(self, client: WaitingClient, bucket: int, wanted: Wanted) -> None:
-        """Find out by a linearizable read whether a command would get something, and pin it."""
+        """By a linearizable read, pin a command or find out whether it would get something."""
         self._shard.read(_Look(self._shard, client, bucket, wanted))
 
     def _signal(self, wait: Wait) -> None:
@@ -234,10 +237,15 @@ class _Look(LoneRead):
         if not shard.state_machine.ownership.served[self._bucket]:
             self.reroute()
             return True
-        wanted = self._wanted if self._wanted.pin is None else self._wanted.pin(_view(shard))
-        found = any(_has_supply(shard, *it) for it in _by_row_key(shard, wanted))
+        wanted, waiter = self._wanted, self._waiter
         shard.turn.read_budget.left_bytes -= limits.REQUEST_WORK_BYTES * len(wanted.conditions)
-        self._waiter.on_looked(wanted, found)
+        if wanted.pin is None:
+            waiter.on_looked(any(_has_supply(shard, *it) for it in _by_row_key(shard, wanted)))
+            return True
+        try:
+            waiter.on_pinned(wanted.pin(_view(shard)))
+        except CommandError as refusal:
+            waiter.on_unblocked(refusal.reply)
         return True
 
     def reroute(self) -> None:

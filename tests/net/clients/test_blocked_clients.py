@@ -1,0 +1,37 @@
+"""The end of a blocked client is seen at once, even behind further commands."""
+
+import weakref
+from pathlib import Path
+
+import pytest
+
+from eraft import limits
+from tests.cluster.nodes import command
+from tests.net.serving import Stream, serving_tls, until
+
+
+@pytest.mark.slow
+async def test_clients_that_hang_up_get_no_element_and_are_freed(
+    tmp_path: Path, no_collector: None
+) -> None:
+    async with serving_tls(tmp_path) as server:
+        service, traffic = server.node.service, server.shell.traffic
+        streams = [await Stream.to(server.options.client) for _ in range(2)]
+        streams += [await Stream.with_tls(server) for _ in range(2)]
+        behind = command("ECHO", "x" * 2 * limits.RECEIVE_BUFFER_BYTES)
+        for stream in streams:
+            stream.writer.write(command("BLPOP", "k", 0) + behind)
+        await until(
+            lambda: sum(it.input_bytes for it in service.clients.values()) == 4 * len(behind)
+        )
+        assert service.count_waits() == 4
+        kept = [weakref.ref(it) for it in (*traffic.clients, *service.clients.values())]
+        for polite, gone in (streams[:2], streams[2:]):
+            polite.writer.close()
+            gone.reset()
+        await until(lambda: all(it() is None for it in kept))
+        assert (service.count_waits(), service.memory.held_bytes) == (0, 0)
+        other = await Stream.to(server.options.client)
+        assert await other.ask("RPUSH", "k", "a") == b":1\r\n"
+        assert await other.ask("RPUSH", "k", "b") == b":2\r\n"
+        other.writer.close()
