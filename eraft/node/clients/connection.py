@@ -536,11 +536,11 @@ class Connection(connection_input.ConnectionInput):
         """Take no more commands, and drop those that wait; with `replies`, answer none either."""
         self.closed = True
         self.held = self.backlog = None
-        if self.session.blocked is not None:
-            self.session.blocked.abandon()
         if replies:
             self.postponed.clear()
             self.replies.close()
+        if self.session.blocked is not None:
+            self.session.blocked.abandon()
 
     def _abort(self, why: str) -> None:
         self.close(why, at_once=True)

@@ -137,6 +137,8 @@ async def test_metrics_tell_what_clients_did(node: Node) -> None:
         assert await client.ask("SET", "k", "x", "XX") == b"+OK\r\n"
         assert (await client.ask("INCRBY", "k", 2)).startswith(b"-ERR value is not an integer")
         assert (await client.ask("INCR", "k", "x")).startswith(b"-ERR wrong number")
+        client.writer.write(b"BLPOP list 0\r\n")
+        await until(browser.server.node.service.count_waits)
         status, text = await browser.get(b"/metrics")
         assert status == 200
         families = {it.name: it for it in text_string_to_metric_families(text.decode())}
@@ -152,6 +154,7 @@ async def test_metrics_tell_what_clients_did(node: Node) -> None:
         assert values["eraft_commands_failed_total", "incrby"] == 1
         assert values["eraft_commands_rejected_total", "incr"] == 1
         assert values["eraft_events_total", "connections_refused"] == 0
+        assert values["eraft_clients_blocked",] == 1
         assert values["eraft_command_seconds_count", "write"] >= 3
         assert 0 < values["eraft_command_seconds_sum", "write"] < WAIT_S
         assert values["eraft_command_seconds_bucket", "write", "+Inf"] >= 3

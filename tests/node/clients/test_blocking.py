@@ -336,7 +336,7 @@ def test_a_pop_behind_a_freeze_is_not_repeated_for_a_client_that_has_hung_up(
     propose(world, "_EXPORT 99 2 0 16383", "_FREEZE 99")
     (waiter,) = blocked(world, "BLPOP k 0")
     waiter.hang_up()
-    propose(world, "_CANCEL 99")
+    propose(world, "_RESUME 99 2 0 16383 0")
     world.tick(2)
     assert client.ask("LLEN k") == b":1\r\n"
 
@@ -362,7 +362,7 @@ def test_the_last_id_stays_that_of_the_first_look(world: World, client: Conversa
     propose(world, "XADD k 2 f v", "_EXPORT 99 2 0 16383", "_FREEZE 99")
     world.tick()
     assert not waiter.received
-    propose(world, "_CANCEL 99")
+    propose(world, "_RESUME 99 2 0 16383 0")
     world.tick()
     assert waiter.received == entry("k", "2-0")
 
