@@ -385,7 +385,10 @@ cdef class Tree:
     # The root
 
     def __len__(self):
-        return <Py_ssize_t>self.count()
+        cdef Py_ssize_t count = <Py_ssize_t>self.count()
+        if count < 0:
+            raise DamagedTree("the counts of a root overflow")
+        return count
 
     cdef uint64_t count(self) noexcept:
         return _count(self.page)
