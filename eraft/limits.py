@@ -76,6 +76,7 @@ GATHERED_BYTES = 1024 * MIB  # of the elements that one command combines, sorts 
 TRIM_SLACK = 100  # entries too many, from which a stream is trimmed with `~`
 STREAM_ENTRY_BYTES = 16 * MIB  # of the fields and values of one entry, in RESP
 CONSUMER_NAME_BYTES = 240  # of a group's or a consumer's name: both fit ITEM_NAME_BYTES with an id
+RESTORED_FIELDS = 60_000  # of a stream's entry in a dump. Logs depend on it too
 SWEEPS = 4  # in a tick, or as many as keep up with the pages that are written
 SMALL_COLLECTION = 128  # elements, which one call of ZSCAN returns, as in Redis
 SMALL_HASH = 512  # the same for HSCAN
@@ -290,7 +291,7 @@ SLOW_ARG_BYTES = 128
 
 # Backups
 COPY_CHUNK_BYTES = 256 * KIB  # of commands in an answer; a larger one comes alone
-COPY_SLICE_ROWS = 128  # that a turn reads
+COPY_SLICE_ROWS = 128  # or elements, that a turn reads
 ADMIN_REPLY_BYTES = 64 * MIB
 
 # Users

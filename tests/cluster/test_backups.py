@@ -147,8 +147,8 @@ def test_keys_go_to_redis_and_come_back(cluster: Cluster, tmp_path: Path) -> Non
         client.flushall()
         redis.execute(b"RPUSH", b"list", b"a")
         result = eraft("import", f"redis://127.0.0.1:{redis.port}", "--node", node)
-        assert "300 strings are copied" in result.stdout
-        assert "not copied, as eraft has only strings: 1 of type list" in result.stderr
+        assert "301 keys are copied" in result.stdout
+        assert client.lrange("list", 0, -1) == ["a"]
         assert client.get("key299") == "299"
         assert 400 < client.ttl("key299") <= 500
         assert client.ttl("key298") == -1

@@ -21,6 +21,7 @@ SMALL_BYTES = 64 * limits.KIB
 SPECIAL = {
     b"BITFIELD": ["k", "SET", "u8", 0, 1],
     b"BITOP": ["NOT", "k", "k"],
+    b"ERAFT.FILL": ["k", "list", 0, "LAST", "x"],
     b"ERAFT.RESTORE": ["k", bytes(17)],
     b"RESTORE": ["k", 0, dump_format.dump(b"x"), "REPLACE"],
 }

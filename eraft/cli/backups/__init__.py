@@ -4,5 +4,6 @@ Start with `backup_command.py` and `transfer.py`. A backup is a directory (`arch
 keys of each group as commands, or a stream (`stream.py`). `group_copies.py` gets them from the
 groups' leaders, and `command_reader.py` reads them. `command_sender.py` sends commands to a
 cluster: those of a backup (`restoring.py`), of an exported file, or of another database
-(`redis_import.py`).
+(`redis_import.py`, `redis_collections.py`). Collections travel in pieces (`collection_pieces.py`),
+which exported files have as Redis's own commands (`redis_commands.py`).
 """

@@ -17,19 +17,27 @@ from typing import Annotated, Final
 import orjson
 
 from eraft import __version__, schema
-from eraft.cli.backups import command_reader
+from eraft.cli.backups import collection_pieces, command_reader
 from eraft.cli.backups.command_reader import Command, Damaged
 from eraft.cli.files import text_files
 from eraft.cli.files.replacing import replace_file
+from eraft.cli.nodes import Nodes
 from eraft.errors import ConfigError, ProtocolError
 from eraft.metaserver.parts import read_range
 from eraft.metaserver.users import Accounts
 from eraft.storage.log_files import names_in
 from eraft.types import BUCKETS
 
-FORMAT: Final = 1
+FORMAT: Final = 2
+"""The newest one. It has added collections, as pieces: see `eraft.shardkv.types.pieces`."""
+_COLLECTIONS_PROTOCOL: Final = 3
 MANIFEST: Final = "manifest.json"
 USERS: Final = "users.json"
+
+
+def format_of(nodes: Nodes) -> int:
+    """Return the format that a cluster writes, which is also the newest one that it can take."""
+    return 2 if nodes.ask("STATUS", "TABLE").get("protocol", 1) >= _COLLECTIONS_PROTOCOL else 1
 
 
 def _read_range(value: object, where: str) -> tuple[int, int]:
@@ -74,6 +82,7 @@ class Manifest:
     """"" if the backup has no users."""
     eraft: str = ""
     """The version of the program that has made the backup; `write` sets it."""
+    format: int = FORMAT
 
     @property
     def keys(self) -> int:
@@ -127,7 +136,7 @@ def complete(
         add(USERS, body)
         manifest = replace(manifest, users_sha256=hashlib.sha256(body).hexdigest())
     manifest = replace(manifest, eraft=__version__)
-    form = {"format": FORMAT, **asdict(manifest)}
+    form = {"format": manifest.format, **asdict(manifest)}
     add(MANIFEST, orjson.dumps(form, option=orjson.OPT_INDENT_2 | orjson.OPT_APPEND_NEWLINE))
     return manifest
 
@@ -153,7 +162,7 @@ def parse(text: bytes, path: str) -> Manifest:
     """Return the manifest in the contents of a file."""
     try:
         form = schema.mapping(schema.document(text, "manifest"), "manifest")
-        version = schema.integer(form.pop("format", None), "format", 1, schema.U63)
+        version = schema.integer(form.get("format"), "format", 1, schema.U63)
         if version > FORMAT:
             raise Damaged(
                 f"{path} has format {version}, this program knows {FORMAT}: take the newer eraft"
@@ -222,8 +231,9 @@ def commands(
 
     try:
         with path.open("rb") as file:
-            for found in command_reader.commands(file, str(path), count):
-                keys += len(found)
+            batches = command_reader.commands(file, str(path), count)
+            for found in filter(None, collection_pieces.assembled(batches, str(path))):
+                keys += collection_pieces.count_keys(found)
                 yield last
                 last = found
     except OSError as error:
@@ -239,6 +249,7 @@ class Reader:
     def __init__(self, directory: Path) -> None:
         self._directory = directory
         self.manifest = read(directory)
+        self.format = self.manifest.format
         self.accounts = users(directory, self.manifest)
 
     def commands(self, on_read: Callable[[int], None]) -> Iterator[list[Command]]:

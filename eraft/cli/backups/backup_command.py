@@ -23,6 +23,7 @@ from eraft.cli.arguments import (
 from eraft.cli.backups import archive, group_copies, restoring, retention, stream
 from eraft.cli.backups.archive import Manifest, Part
 from eraft.cli.backups.command_reader import Damaged
+from eraft.cli.backups.command_sender import NO_COLLECTIONS
 from eraft.cli.backups.meter import Meter
 from eraft.cli.files import text_files
 from eraft.cli.nodes import Nodes, add_nodes, all_nodes
@@ -119,13 +120,14 @@ def _copy(nodes: Nodes, began_ms: int, copy_parts: CopyParts, *, with_users: boo
         parts = copy_parts()
     archive.check_buckets({part.gid: part.buckets for part in parts})
     accounts = Accounts.from_dict(nodes.ask("META", "USERS")) if with_users else None
-    return Manifest(nodes.ask("STATUS")["cluster_id"], began_ms, parts), accounts
+    cluster_id = nodes.ask("STATUS")["cluster_id"]
+    return Manifest(cluster_id, began_ms, parts, format=archive.format_of(nodes)), accounts
 
 
 def _to_stream(copy: Callable[[CopyParts], Copied], nodes: Nodes, meter: Meter) -> Manifest:
     try:
         with open(1, "wb", closefd=False) as file:
-            writer = stream.Writer(file)
+            writer = stream.Writer(file, archive.format_of(nodes))
             manifest = archive.complete(writer.add, *copy(lambda: writer.copy_all(nodes, meter)))
             writer.end()
     except OSError as error:
@@ -181,6 +183,8 @@ def _verify(backup: archive.Reader | stream.Reader) -> Meter:
 
 def run_restore(args: argparse.Namespace) -> int:
     nodes, backup = all_nodes(args), _open(args.directory)
+    if backup.format > archive.format_of(nodes):
+        raise CommandFailed(f"the cluster cannot take format {backup.format}: {NO_COLLECTIONS}")
     if isinstance(backup, archive.Reader):
         _verify(backup)
     meter = _meter("restore", backup)

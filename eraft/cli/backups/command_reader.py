@@ -1,7 +1,7 @@
 """Streaming parser for the RESP commands in backups and exports.
 
-The commands are SETs. For keys that SET cannot make, backups have ERAFT.RESTORE. An export begins
-and ends with a mark: an ECHO, which any Redis takes.
+Strings are SETs. For other keys, backups have ERAFT.FILL and ERAFT.RESTORE, and exports have those
+of `redis_commands.py`. An export begins and ends with a mark: an ECHO, which any Redis takes.
 """
 
 from __future__ import annotations
@@ -10,21 +10,25 @@ import re
 from collections.abc import Callable, Iterator
 from typing import BinaryIO, Final, NamedTuple
 
-from eraft._impl import apply
-from eraft.errors import ConfigError, InvariantViolation, ProtocolError
-from eraft.shardkv.types import row_commands
+from eraft.cli.backups import redis_commands
+from eraft.errors import ConfigError
+from eraft.shardkv.types import pieces, row_commands
 
 _READ_BYTES: Final = 4 * 1024 * 1024
+_OTHERS: Final = (pieces.FILL, row_commands.RESTORE, *redis_commands.NAMES)
+_NAMES: Final = [b"$%d\r\n%b\r\n$" % (len(it), it) for it in (b"SET", *_OTHERS)]
 _HEAD: Final = re.compile(
-    rb"\*([1-9])\r\n\$(?:3\r\nSET|13\r\n(ERAFT\.RESTORE))\r\n\$(\d{1,8})\r\n", re.IGNORECASE
+    rb"\*([2-9]|[1-9]\d{1,6})\r\n(?:%b|(%b))(\d{1,8})\r\n"
+    % (re.escape(_NAMES[0]), b"|".join(map(re.escape, _NAMES[1:]))),
+    re.IGNORECASE,
 )
 """A command up to its key."""
-_NEXT: Final = re.compile(rb"\r\n\$(\d{1,8})\r\n")
+_NEXT: Final = re.compile(rb"\r\n\$(\d{1,9})\r\n")
 """The bytes between two arguments."""
-_HEADER_BYTES: Final = 40
+_HEADER_BYTES: Final = 48
 """An upper bound on the length of `_HEAD` and `_NEXT` matches."""
-_NAMES: Final = (b"$3\r\nSET\r\n$", b"$13\r\nERAFT.RESTORE\r\n$")
 _SHOWN_BYTES: Final = 20
+_KEY_BYTES: Final = 60
 
 _BEGIN: Final = b"eraft export begins"
 _END: Final = b"eraft export ends"
@@ -58,6 +62,16 @@ class Command(NamedTuple):
 
     key: bytes
     data: bytes
+    name: bytes = b""
+    """As `commands` yields it, in upper case; empty for a SET."""
+    begins_key: bool = True
+    ends_key: bool = True
+    """Neither is true of a piece in the middle of a collection."""
+
+
+def shown(key: bytes) -> str:
+    """Return a key as error messages have it."""
+    return f"{key[:_KEY_BYTES]!r}{'...' if len(key) > _KEY_BYTES else ''}"
 
 
 class Marks:
@@ -108,13 +122,16 @@ def commands(
 
 def _why(rest: bytes, is_wrong: bool) -> str:
     """Return why the remaining data is invalid or truncated."""
-    starts = (b"*%b\r\n%b" % (rest[1:2], name) for name in _NAMES)
+    count = rest[1:_HEADER_BYTES].partition(b"\r")[0]
+    starts = (b"*%b\r\n%b" % (count, name) for name in _NAMES if count.isdigit() or not count)
     is_command = any(start.startswith(rest[: len(start)].upper()) for start in starts)
     if is_command and is_wrong:
         return "this command is damaged, as by git or an editor that changes line ends"
     if is_command or BEGIN_MARK.startswith(rest) or END_MARK.startswith(rest):
         return "this command is not complete: the end is missing"
-    return f"this is no SET, as `eraft export` writes them: {rest[:_SHOWN_BYTES]!r}"
+    return (
+        f"this is no SET, nor another command that `eraft export` writes: {rest[:_SHOWN_BYTES]!r}"
+    )
 
 
 def _split(data: bytes, marks: Marks) -> tuple[list[Command], int, bool]:
@@ -132,20 +149,7 @@ def _split(data: bytes, marks: Marks) -> tuple[list[Command], int, bool]:
         end += 2
         if data[end - 2 : end] != b"\r\n":
             return found, start, size_bytes >= end
-        found.append(Command(data[first:last], data[start:end]))
-        if head[2]:
-            _check(found[-1].data)
+        name = head[2].split()[1].upper() if head[2] else b""
+        found.append(Command(data[first:last], data[start:end], name))
         start = end
     return found, start, size_bytes >= start + _HEADER_BYTES
-
-
-def _check(command: bytes) -> None:
-    """Raise Damaged unless this program can read the row in an ERAFT.RESTORE."""
-    try:
-        payload = bytes(apply.COMMANDS_OFFSET) + command
-        args, _ = apply.read_command(payload, apply.COMMANDS_OFFSET)
-        if len(args) != row_commands.RESTORE_ARGS:
-            raise ProtocolError(f"{command[:_SHOWN_BYTES]!r} has not the arguments that it needs")
-        row_commands.check_restore(args)
-    except (InvariantViolation, ProtocolError) as error:
-        raise Damaged(str(error)) from None

@@ -2,29 +2,31 @@
 
 from __future__ import annotations
 
+import secrets
 import time
 from collections import defaultdict, deque
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from itertools import groupby
 from typing import Any, Final
 
 from eraft._impl import hashing
 from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed
-from eraft.cli.backups.command_reader import Command
+from eraft.cli.backups.command_reader import Command, shown
 from eraft.cli.credentials import Credentials, mine
 from eraft.errors import EraftError
-from eraft.shardkv.types import row_commands
+from eraft.shardkv.types import pieces, row_commands
 from eraft.types import BUCKETS
 
 _PIPELINE: Final = 4096
 """Commands that are sent before their replies are read."""
-_KEY_BYTES: Final = 60
-"""The maximum length of a key in an error message."""
 _RETRY_TIMEOUT_S: Final = 60.0
-"""How long failed commands are retried."""
+"""How long failed commands are retried: less than limits.TOKEN_MS."""
 _RETRYABLE: Final = ("MOVED", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "MISCONF", "TIMEOUT")
-"""Error codes after which a SET or RESTORE is retried. Both commands are idempotent."""
+"""Error codes after which a command is retried. One that makes a whole key is idempotent."""
+NO_COLLECTIONS: Final = "it has only strings until all nodes are upgraded: `eraft upgrade finish`"
 
 
 class CommandSender:
@@ -77,14 +79,35 @@ class CommandSender:
 
     def send(self, commands: Sequence[Command]) -> None:
         """Execute all commands; CommandFailed if the cluster refuses one."""
+        for are_whole, run in groupby(commands, lambda it: it.begins_key and it.ends_key):
+            if are_whole:
+                self._execute(self._shifted(list(run)))
+            else:
+                for piece in run:
+                    self.send_piece(piece)
+
+    def send_piece(self, piece: Command) -> int:
+        """Execute a part of a collection exactly once; return how many elements the key has.
+
+        Without a token, an attempt that seemed lost could arrive late, and begin the key anew.
+        """
+        ((key, data, *_),) = self._shifted([piece])
+        (args,) = row_commands.split(data)
+        once = row_commands.encode([b"ERAFT.ONCE", key, secrets.token_bytes(16), *args])
+        count: int = self._execute([Command(key, once)])[0]
+        return count
+
+    def _execute(self, left: Sequence[Command]) -> list[Any]:
+        """Execute commands in any order, and return the replies in that order."""
         deadline_s = time.monotonic() + _RETRY_TIMEOUT_S
-        left = self._shifted(commands) if self.offsets_ms else commands
+        replies: list[Any] = []
         while left:
             why = ""
             try:
                 if not self._owners:
                     self._learn()
-                results = list(self._pool.map(self._deliver, *self._sorted(left)))
+                deliver = partial(self._deliver, on_reply=replies.append)
+                results = list(self._pool.map(deliver, *self._sorted(left)))
                 left = [command for failed, _ in results for command in failed]
                 why = next((it for _, it in results if it), "")
             except admin.Refused as error:
@@ -100,11 +123,14 @@ class CommandSender:
                     raise CommandFailed(f"{len(left)} commands were not executed: {why}")
                 self._owners = []
                 time.sleep(0.2)
+        return replies
 
     def _shifted(self, commands: Sequence[Command]) -> Sequence[Command]:
+        if not self.offsets_ms:
+            return commands
         return [
             Command(key, row_commands.shifted(data, self.offsets_ms[hashing.bucket_of(key)]))
-            for key, data in commands
+            for key, data, *_ in commands
         ]
 
     def _sorted(self, commands: Sequence[Command]) -> tuple[list[str], list[list[Command]]]:
@@ -134,7 +160,9 @@ class CommandSender:
         if broken is not None:
             broken.close()
 
-    def _deliver(self, where: str, commands: list[Command]) -> tuple[list[Command], str]:
+    def _deliver(
+        self, where: str, commands: list[Command], on_reply: Callable[[Any], None]
+    ) -> tuple[list[Command], str]:
         """Send commands to a node; return the commands to retry, and the reason."""
         failed: list[Command] = []
         why = ""
@@ -151,10 +179,13 @@ class CommandSender:
                     if not why.startswith(_RETRYABLE):
                         raise CommandFailed(_refusal(command.key, why))
                     failed.append(command)
+                else:
+                    on_reply(reply)
         return failed, why
 
 
 def _refusal(key: bytes, why: str) -> str:
-    name = f"{key[:_KEY_BYTES]!r}{'...' if len(key) > _KEY_BYTES else ''}"
     hint = "; see `value_size_bytes`" if why.startswith(admin.UNREADABLE) else ""
-    return f"the cluster refuses the key {name}: {why}{hint}"
+    if why.startswith(f"unknown command '{pieces.FILL.decode()}'"):
+        why = NO_COLLECTIONS
+    return f"the cluster refuses the key {shown(key)}: {why}{hint}"

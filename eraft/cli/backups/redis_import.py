@@ -1,4 +1,4 @@
-"""Import of the strings of a running Redis, Valkey or Redis Cluster."""
+"""Import of the keys of a running Redis, Valkey or Redis Cluster."""
 
 from __future__ import annotations
 
@@ -12,17 +12,23 @@ from urllib.parse import parse_qsl, unquote, urlsplit
 
 from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed
-from eraft.cli.backups.command_reader import Command
+from eraft.cli.backups.collection_pieces import command_of
+from eraft.cli.backups.command_reader import Command, shown
 from eraft.cli.backups.command_sender import CommandSender
 from eraft.cli.backups.meter import Meter
+from eraft.cli.backups.redis_collections import SOURCES
 from eraft.cli.credentials import Credentials
 from eraft.errors import ConfigError
+from eraft.shardkv.types import pieces
+from eraft.shardkv.types.pieces import Cutter, Piece
 
 SCHEMES: Final = ("redis", "rediss")
 _ANSWER_S: Final = 60.0
 _KEYS: Final = 500
 """The COUNT of each SCAN."""
 _WRONG_TYPE: Final = "WRONGTYPE"
+_GONE: Final = -2
+"""The answer to PTTL for a key that does not exist."""
 
 
 @dataclass(slots=True)
@@ -43,7 +49,7 @@ class Left:
         types = [f"{count} of type {name}" for name, count in sorted(self.types.items())]
         databases = [f"{count} keys in database {n}" for n, count in sorted(self.databases.items())]
         kinds = (
-            ("not copied, as eraft has only strings: {}", types),
+            ("not copied, as eraft lacks their types: {}", types),
             ("not copied: {}; copy a database with redis://HOST:PORT/NUMBER", databases),
             ("not copied: the functions of {}; use FUNCTION DUMP and RESTORE", self.libraries),
             ("more may be left, as the source refuses {}", self.unknown),
@@ -52,7 +58,7 @@ class Left:
 
 
 def copy(source: str, sender: CommandSender, meter: Meter) -> tuple[int, Left]:
-    """Copy all strings of a database; return their number, and what stays behind."""
+    """Copy all keys of a database; return their number, and what stays behind."""
     keys, left = 0, Left()
     host, login, database = _parse(source)
     with admin.Connection(host, answer_s=_ANSWER_S, login=login) as first:
@@ -62,10 +68,7 @@ def copy(source: str, sender: CommandSender, meter: Meter) -> tuple[int, Left]:
             if database:
                 _select(connection, host, database)
             for names in _scan(connection):
-                commands = _read(connection, names, left.types)
-                sender.send(commands)
-                keys += len(commands)
-                meter.add(sum(len(command.data) for command in commands))
+                keys += _Batch(connection, sender, meter).copy(names, left.types)
             if database is None:
                 info = _ask(connection, left, "INFO", "keyspace") or b""
                 found = re.findall(rb"^db([1-9]\d*):keys=(\d+)", info, re.MULTILINE)
@@ -175,19 +178,91 @@ def _scan(connection: admin.Connection) -> Iterator[list[bytes]]:
             return
 
 
-def _read(connection: admin.Connection, names: list[bytes], others: Counter[str]) -> list[Command]:
-    """Return the SETs that recreate these keys; count keys of other types in `others`."""
-    asked = b"".join(admin.encode("PTTL", it) + admin.encode("GET", it) for it in names)
-    replies: list[Any] = connection.pipeline(asked, 2 * len(names))
-    found = []
-    for name, left_ms, value in zip(names, replies[::2], replies[1::2], strict=True):
-        if isinstance(value, admin.Refused):
-            if not str(value).startswith(_WRONG_TYPE):
-                raise value
-            kind = connection.call("TYPE", name)
-            others[kind.decode() if isinstance(kind, bytes) else "unknown"] += 1
-        elif isinstance(value, bytes):
-            # Relative, as the clocks of the source, this machine and the group may all differ.
-            expiry = (b"PX", b"%d" % max(left_ms, 1)) if left_ms >= 0 else ()
-            found.append(Command(name, admin.encode(b"SET", name, value, *expiry)))
-    return found
+class _Batch:
+    """The copying of the keys that one SCAN has returned.
+
+    Their times to live are relative, as the clocks of the source, this machine and the group may
+    all differ.
+    """
+
+    def __init__(self, connection: admin.Connection, sender: CommandSender, meter: Meter) -> None:
+        self._connection = connection
+        self._sender = sender
+        self._meter = meter
+        self._whole: list[Command] = []
+        """The commands that make a key each, which are sent together."""
+        self._large_keys = 0
+
+    def copy(self, names: list[bytes], unknown: Counter[str]) -> int:
+        """Copy keys, and return how many; count those of types that eraft lacks in `unknown`."""
+        others, cutters = self._read_strings(names), []
+        types = self._ask_all([("TYPE", it) for it in others])
+        for name, kind in zip(others, map(_unless_refused, types), strict=True):
+            if kind in pieces.TYPES:
+                cutters.append(Cutter(name, pieces.TYPES[kind]))
+            elif kind not in (b"none", b"string"):  # these have been written meanwhile
+                unknown[kind.decode(errors="replace")] += 1
+        firsts = [SOURCES[it.type].first(it.key) for it in cutters]
+        replies = self._ask_all([*firsts, *(("PTTL", it.key) for it in cutters)])
+        for cutter, first, left_ms in zip(cutters, replies, replies[len(cutters) :], strict=False):
+            if _unless_refused(left_ms) != _GONE:
+                self._read_collection(cutter, first, left_ms)
+        self._sender.send(self._whole)
+        self._meter.add(sum(len(command.data) for command in self._whole))
+        return len(self._whole) + self._large_keys
+
+    def _ask_all(self, commands: list[tuple[Any, ...]]) -> list[Any]:
+        data = b"".join(admin.encode(*it) for it in commands)
+        return self._connection.pipeline(data, len(commands))
+
+    def _read_strings(self, names: list[bytes]) -> list[bytes]:
+        """Return the keys that have other types."""
+        replies = self._ask_all([(command, it) for it in names for command in ("PTTL", "GET")])
+        others = []
+        for name, left_ms, value in zip(names, replies[::2], replies[1::2], strict=True):
+            if isinstance(value, admin.Refused) and str(value).startswith(_WRONG_TYPE):
+                others.append(name)
+            elif _unless_refused(value) is not None:
+                expiry = (b"PX", b"%d" % max(left_ms, 1)) if left_ms >= 0 else ()
+                self._whole.append(Command(name, admin.encode(b"SET", name, value, *expiry)))
+        return others
+
+    def _read_collection(self, cutter: Cutter, first: Any, left_ms: int) -> None:
+        key, call = cutter.key, self._connection.call
+        asked_again = has_elements = False
+
+        def ask(*command: Any) -> Any:
+            nonlocal asked_again
+            asked_again = True
+            return call(*command)
+
+        try:
+            for element in SOURCES[cutter.type].elements(ask, key, _unless_refused(first)):
+                has_elements = True
+                if piece := cutter.add(element):
+                    cutter.offset = self._send(piece)  # a scan may return an element twice
+        except admin.Refused as error:
+            if call("PTTL", key) != _GONE:
+                raise CommandFailed(f"the key {shown(key)} cannot be copied: {error}") from error
+        if asked_again:
+            left_ms = _unless_refused(call("PTTL", key))
+        if left_ms == _GONE and cutter.offset:
+            self._send(cutter.finish(1))  # a time long past deletes the part that was copied
+        elif left_ms != _GONE and has_elements:
+            last = cutter.finish(0 if left_ms < 0 else max(left_ms, 1), pieces.AFTER)
+            if last.offset:
+                self._send(last)
+                self._large_keys += 1
+            else:
+                self._whole.append(command_of(last))
+
+    def _send(self, piece: Piece) -> int:
+        command = command_of(piece)
+        self._meter.add(len(command.data))
+        return self._sender.send_piece(command)
+
+
+def _unless_refused(reply: Any) -> Any:
+    if isinstance(reply, admin.Refused):
+        raise reply
+    return reply

@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterator
 from typing import BinaryIO, Final
 
 from eraft import limits
-from eraft.cli.backups import archive, command_reader, group_copies
+from eraft.cli.backups import archive, collection_pieces, command_reader, group_copies
 from eraft.cli.backups.archive import Manifest, Part
 from eraft.cli.backups.command_reader import Command, Damaged
 from eraft.cli.backups.meter import Meter
@@ -26,16 +26,17 @@ from eraft.metaserver.users import Accounts
 
 _NAME: Final = "standard input"
 _FIRST: Final = "eraft-backup"
-_FORMAT: Final = b"1\n"
+_FORMATS: Final = {b"%d\n" % it: it for it in range(1, archive.FORMAT + 1)}
+"""By the contents of the first member."""
 _PIECE: Final = re.compile(r"group-(\d{1,10})\.\d+\.resp")
 
 
 class Writer:
     """Writes a backup to a file that cannot seek."""
 
-    def __init__(self, file: BinaryIO) -> None:
+    def __init__(self, file: BinaryIO, version: int) -> None:
         self._file = file
-        self.add(_FIRST, _FORMAT)
+        self.add(_FIRST, b"%d\n" % version)
 
     def add(self, name: str, data: bytes) -> None:
         """Write a member."""
@@ -68,11 +69,20 @@ class Reader:
         name, body = next(self._members, ("", b""))
         if name != _FIRST:
             raise Damaged(f"{_NAME}: this is not what `eraft backup create -` writes")
-        if body != _FORMAT:
+        if body not in _FORMATS:
             raise Damaged(f"{_NAME} has another format: take the newer eraft that has made it")
+        self.format = _FORMATS[body]
 
     def commands(self, on_read: Callable[[int], None]) -> Iterator[list[Command]]:
         """Yield all commands in batches; Damaged at the end if the manifest has others."""
+        keys = 0
+        for commands in collection_pieces.assembled(self._read(on_read), _NAME):
+            keys += collection_pieces.count_keys(commands)
+            yield commands
+        if keys != self.manifest.keys:
+            raise Damaged(f"{_NAME} has {keys} keys, not {self.manifest.keys}")
+
+    def _read(self, on_read: Callable[[int], None]) -> Iterator[list[Command]]:
         digests = defaultdict(hashlib.sha256)  # type: ignore[var-annotated]
         files: dict[str, bytes] = {}
         for name, body in self._members:

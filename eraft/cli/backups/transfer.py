@@ -19,6 +19,7 @@ from eraft.cli.arguments import CommandFailed, Commands, add_command, interrupti
 from eraft.cli.backups import (
     archive,
     clock_offsets,
+    collection_pieces,
     command_reader,
     group_copies,
     redis_import,
@@ -26,18 +27,19 @@ from eraft.cli.backups import (
 )
 from eraft.cli.backups.command_sender import CommandSender
 from eraft.cli.backups.meter import Meter
+from eraft.cli.backups.redis_commands import Exporter
 from eraft.cli.credentials import mine
 from eraft.cli.files import text_files
 from eraft.cli.files.replacing import replaced
 from eraft.cli.nodes import Nodes, add_nodes, all_nodes
 from eraft.errors import ConfigError, EraftError, ProtocolError
 from eraft.metaserver.users import Accounts
-from eraft.shardkv.types import row_commands
 
 EXPORT_TEXT = """
 Writes all keys as commands, for `eraft import FILE` into any cluster, or for any Redis from
-6.2 on: redis-cli --pipe < FILE. Each group's keys are as of one moment. With - the commands
-go to standard output. Until all keys are there, a file of that name stays as it was.
+6.2 on (7.0 for streams): redis-cli --pipe < FILE. Each group's keys are as of one moment.
+With - the commands go to standard output. Until all keys are there, a file of that name
+stays as it was.
 """
 EXPORT_EXAMPLES = """
   eraft export keys.resp --node 10.0.0.1:26379
@@ -47,10 +49,11 @@ IMPORT_TEXT = """
 Loads a file that `eraft export` has written, or standard input with -. Keys of the same name
 get the value in the file, and others stay. After an error the command can be repeated.
 
-Or copies all strings, with their times to live, from a running Redis, Valkey or Redis
+Or copies all keys, with their times to live, from a running Redis, Valkey or Redis
 Cluster (redis://[user:password@]host:port[/database], or rediss:// for TLS). It goes over
-the keys once: what is written there meanwhile may be missed. What stays behind is named, with
-exit status 1: other types, functions, and other databases unless the address names one.
+the keys once, and over large ones in parts: what is written there meanwhile may be missed,
+as may elements of a list that shrinks. What stays behind is named, with exit status 1: types
+of modules, functions, and other databases unless the address names one.
 """
 IMPORT_EXAMPLES = """
   eraft import keys.resp --node 10.0.0.1:26379
@@ -108,10 +111,11 @@ def run_export(args: argparse.Namespace) -> int:
 
 def _export(nodes: Nodes, file: BinaryIO, meter: Meter) -> int:
     """Write the commands of all groups; return the number of keys."""
+    exporter = Exporter()
 
     def write(data: bytes) -> None:
         try:
-            file.write(row_commands.for_redis(data))
+            file.write(exporter.translate(data))
         except ProtocolError as error:
             raise CommandFailed(f"{error}: take the newer eraft that the cluster has") from error
 
@@ -151,7 +155,10 @@ def _sender(nodes: Nodes) -> Iterator[CommandSender]:
             return
     user, password = f"eraft-import-{secrets.token_hex(4)}", secrets.token_hex(32).encode()
     digest = hashlib.sha256(password).hexdigest()
-    nodes.ask("META", "SETUSER", user, "reset", "on", f"#{digest}", "~*", "+set", "+cluster|slots")
+    rules = ["~*", "+set", "+cluster|slots"]
+    if archive.format_of(nodes) > 1:  # an earlier release refuses rules for unknown commands
+        rules += ("+eraft.fill", "+eraft.once")
+    nodes.ask("META", "SETUSER", user, "reset", "on", f"#{digest}", *rules)
     sender = CommandSender(addresses, user, password)
     try:
         for where in addresses.values():
@@ -167,7 +174,7 @@ def _import_from_server(source: str, sender: CommandSender, nodes: Nodes) -> int
     meter = Meter("import")
     keys, left = redis_import.copy(source, sender, meter)
     progress_line.clear()
-    print(f"{keys} strings are copied, {meter.rate()}; what was written meanwhile may be missing")
+    print(f"{keys} keys are copied, {meter.rate()}; what was written meanwhile may be missing")
     if left.libraries:
         loaded = Accounts.from_dict(nodes.ask("META", "USERS")).libraries
         codes = {library.code.encode("latin-1") for library in loaded}
@@ -184,9 +191,9 @@ def _import_file(source: str, sender: CommandSender) -> int:
             status = os.fstat(file.fileno())
             meter = Meter("import", status.st_size if stat.S_ISREG(status.st_mode) else 0)
             batches = command_reader.commands(file, name, lambda it: meter.add(len(it)), marks)
-            for commands in batches:
+            for commands in collection_pieces.assembled(batches, name):
                 sender.send(commands)
-                keys += len(commands)
+                keys += collection_pieces.count_keys(commands)
     except FileNotFoundError:
         hint = "; a running Redis is redis://HOST:PORT" if ":" in name else ""
         raise ConfigError(f"{name}: there is no such file{hint}") from None

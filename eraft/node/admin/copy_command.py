@@ -2,21 +2,30 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Iterator
+from contextlib import ExitStack, closing
 from typing import Any
 
 from eraft import limits
 from eraft._impl import row_codec as codec
+from eraft._impl import tree
 from eraft.errors import ProtocolError, StoreStalled, stops_node
 from eraft.node.node import Node
 from eraft.node.replica.read_request import LoneRead
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.node.table.meta_client import OnAnswer
 from eraft.node.turn import Job, Turn
+from eraft.shardkv.errors import error
 from eraft.shardkv.types import row_commands
+from eraft.shardkv.types.elements import FORMS
+from eraft.shardkv.types.keyspace import View
+from eraft.shardkv.types.pieces import Cutter
+from eraft.shardkv.types.value_types import TreeType, type_of
 from eraft.storage import rows as layout
 
 _BUCKET = slice(layout.PREFIX_BYTES, layout.PREFIX_BYTES + 2)
+_SHOWN_BYTES = 60
+_DAMAGED = b"the key %b has lost elements, as its group was recovered while it moved: delete it"
 
 
 class Copy:
@@ -26,13 +35,20 @@ class Copy:
         shard.rows.write()  # what is not in the store is not in its snapshot either
         ownership = shard.state_machine.ownership
         index, term = shard.rows.applied()[:2]
-        self._keys = 0
+        self._keys = self._elements = 0
         self._clock_ms = shard.state_machine.clock_ms
         self._offset_ms = shard.clock_offset_ms
         """The copy has expiry times by the wall clocks, as any other database takes them."""
         self._served = bytes(ownership.served)
         generation = shard.rows.generation
-        self._rows = shard.rows.store.sliced_scan(*layout.kind_range(generation, layout.DATA))
+        with ExitStack() as stack:
+            scan = shard.rows.store.sliced_scan(*layout.kind_range(generation, layout.DATA))
+            self._scan = stack.enter_context(closing(scan))
+            self._rows = stack.enter_context(shard.rows.frozen())
+            """The same moment as the scan, for the pages of collections."""
+            self._snapshots = stack.pop_all()
+        self._commands = self._read_keys()
+        self._damage: bytes | None = None
         self.head = {
             "gid": shard.gid,
             "index": index,
@@ -43,30 +59,57 @@ class Copy:
         """The copied group."""
 
     def read(self) -> Generator[None, None, bytes | int]:
-        """Return the next commands, at the end the number of all keys; pause now and then."""
+        """Return the next commands, at the end the number of all keys, or an error reply."""
         parts: list[bytes] = []
-        size_bytes = slice_rows = 0
-        for row_key, row in self._rows:
-            if row is None:
+        size_bytes = 0
+        for command in self._commands:
+            if command is None:
                 yield
                 continue
-            expiry_ms = codec.decode_header(row)[2]
-            expired = expiry_ms and expiry_ms <= self._clock_ms
-            if self._served[int.from_bytes(row_key[_BUCKET], "big")] and not expired:
-                parts.append(row_commands.for_backup(row_key[layout.NAME_OFFSET :], row))
-                size_bytes += len(parts[-1])
-                self._keys += 1
+            parts.append(command)
+            size_bytes += len(command)
             if size_bytes >= limits.COPY_CHUNK_BYTES:
                 break
-            slice_rows += 1
-            if slice_rows >= limits.COPY_SLICE_ROWS:
-                slice_rows = 0
-                yield
+        if self._damage is not None:
+            return self._damage
         return row_commands.shifted(b"".join(parts), -self._offset_ms) if parts else self._keys
 
     def close(self) -> None:
-        """Release the snapshot."""
-        self._rows.close()
+        """Release the snapshots."""
+        self._snapshots.close()
+
+    def _read_keys(self) -> Iterator[bytes | None]:
+        """Yield all commands, and None where a turn ends."""
+        for number, (row_key, row) in enumerate(self._scan, 1):
+            if row is None or not number % limits.COPY_SLICE_ROWS:
+                yield None
+            if row is None or not self._is_copied(row_key, row):
+                continue
+            self._keys += 1
+            key, value_type = row_key[layout.NAME_OFFSET :], type_of(row[0])
+            if not isinstance(value_type, TreeType):
+                yield row_commands.for_backup(key, row)
+                continue
+            try:
+                yield from self._read_collection(row_key, Cutter(key, value_type))
+            except tree.DamagedTree:
+                self._damage = error(_DAMAGED % repr(key[:_SHOWN_BYTES]).encode())
+                return
+
+    def _is_copied(self, row_key: bytes, row: bytes) -> bool:
+        is_expired = 0 < codec.decode_header(row)[2] <= self._clock_ms
+        return bool(self._served[int.from_bytes(row_key[_BUCKET], "big")]) and not is_expired
+
+    def _read_collection(self, row_key: bytes, cutter: Cutter) -> Iterator[bytes | None]:
+        form = FORMS[cutter.type]
+        collection = form.kind.open(View(self._rows, self._clock_ms, self._clock_ms), row_key)
+        for element in form.read(collection):
+            if piece := cutter.add(element):
+                yield row_commands.encode(piece.command())
+            self._elements += 1
+            if not self._elements % limits.COPY_SLICE_ROWS:
+                yield None
+        yield row_commands.encode(cutter.finish(collection.root.expiry_ms).command())
 
 
 class Copying:

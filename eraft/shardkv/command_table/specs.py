@@ -89,6 +89,8 @@ class CommandSpec:
     check: Check | None = None
     """Looks at a command before it is read, for errors with words of their own. It may replace an
     argument by the form that is logged."""
+    check_protocol: Callable[[list[bytes], int], None] | None = None
+    """Raises CommandError if these arguments need a newer version than the cluster uses."""
     skippable_check: bool = False
     """Whether `check` passes all that the fast path admits: integers of at most 18 digits, and at
     most one option. Any other check keeps the command on the slow path."""

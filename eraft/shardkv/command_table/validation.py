@@ -76,6 +76,8 @@ def lookup(args: list[bytes], protocol: int = PROTOCOL) -> CommandSpec:
         raise CommandError(wrong_arity(spec.name), spec.name)
     if spec.kind is Kind.LOCAL and len(args) > limits.SERVER_COMMAND_ARGS:
         raise CommandError(_TOO_MANY_ARGS, spec.name)
+    if spec.check_protocol is not None:
+        spec.check_protocol(args, protocol)
     return spec
 
 

@@ -3,27 +3,27 @@
 from eraft._impl import resp
 from eraft.errors import ProtocolError
 from eraft.shardkv.command_table.specs import CommandGroup
+from eraft.shardkv.command_table.times import Time
 from eraft.shardkv.errors import CommandError, error
+from eraft.shardkv.types import pieces, row_commands
+from eraft.shardkv.types.collection import Collection
+from eraft.shardkv.types.elements import FORMS
 from eraft.shardkv.types.keyspace import Data, Reply
-from eraft.shardkv.types.row_commands import check_restore
-from eraft.shardkv.types.value_types import TreeType, type_of
 
 generic = CommandGroup("generic", "keyspace")
 
 
 def _check_row(args: list[bytes]) -> None:
     try:
-        check_restore(args)
+        row_commands.check_row(args)
     except ProtocolError as problem:
         raise CommandError(error(str(problem).encode())) from None
-    if isinstance(type_of(args[2][0]), TreeType):  # it could refer to the pages of any other key
-        raise CommandError(error(b"ERAFT.RESTORE takes no collections"))
 
 
 @generic.write(
     "ERAFT.RESTORE key row",
     "7.0.0",
-    "Sets a key of any type to a row of a backup",
+    "Sets a key to a row of a backup",
     flags="denyoom",
     categories="dangerous",
     use="OW update",
@@ -35,3 +35,45 @@ def restore(data: Data, key: bytes, row: bytes) -> Reply:
     head = data.head(key)
     data.restore(key, row, 0 if head is None else head[0])
     return resp.OK
+
+
+@generic.write(
+    "ERAFT.FILL key type offset <MORE|LAST|PXAT unix-time-milliseconds|PX milliseconds>"
+    " element [element ...]",
+    "7.0.0",
+    "Adds a piece of a backup to a collection that has `offset` elements; 0 replaces the key",
+    flags="denyoom",
+    categories="dangerous",
+    raw=True,
+    protocol=3,
+    differs="is how `eraft backup restore` and `eraft import` bring collections of any size",
+)
+def fill(data: Data, key: bytes, args: list[bytes]) -> Reply:
+    """Return the number of elements, which is the offset of the next piece."""
+    try:
+        piece = pieces.Piece.read(args)
+        form = FORMS[piece.type]
+        found = form.kind.open(data, key) if piece.offset else form.kind.replace(data, key)
+        if (count := form.count(found)) != piece.offset:
+            return error(b"this piece follows %d elements, the key has %d" % (piece.offset, count))
+        for element in piece.elements():
+            form.add(found, element)
+    except ProtocolError as problem:
+        return error(str(problem).encode())
+    count = form.count(found)
+    if piece.end != pieces.MORE:
+        time = Time(piece.time_ms, piece.end == pieces.AFTER, b"eraft.fill")
+        expire(data, key, found, time.expiry_ms(data.clock_ms))
+    return count
+
+
+def expire(data: Data, key: bytes, collection: Collection, expiry_ms: int) -> None:
+    """Give the command's only collection an expiry time, 0 for none; a past one deletes the key."""
+    root = collection.root
+    if not expiry_ms or expiry_ms > data.clock_ms:
+        root.expiry_ms = expiry_ms
+        collection.touch()
+        return
+    data.end_command(succeeded=False)
+    if root.old_expiry_ms is not None:
+        data.remove(key, root.old_expiry_ms)

@@ -3,12 +3,18 @@
 from eraft import limits
 from eraft._impl import resp
 from eraft.errors import ProtocolError
+from eraft.shardkv.command_table.arguments import all_elements
 from eraft.shardkv.command_table.specs import CommandGroup
 from eraft.shardkv.command_table.times import Time
+from eraft.shardkv.commands.copies import expire
 from eraft.shardkv.commands.strings import store
 from eraft.shardkv.errors import VALUE_TOO_LARGE, CommandError, error, limit_error, to_int
-from eraft.shardkv.types import dump_format
+from eraft.shardkv.types import dump_collections, dump_format
+from eraft.shardkv.types.collection import Collection, gather, within_reply
+from eraft.shardkv.types.dump_collections import ENCODINGS
+from eraft.shardkv.types.elements import FORMS
 from eraft.shardkv.types.keyspace import Data, Reply, View
+from eraft.shardkv.types.value_types import STRING, WRONG_TYPE, TreeType
 
 _BUSY_KEY = resp.ReplyError(b"BUSYKEY Target key name already exists.")
 _NO_TTL = error(b"Invalid TTL value, must be >= 0")
@@ -16,10 +22,14 @@ _NO_IDLE_TIME = error(b"Invalid IDLETIME value, must be >= 0")
 _NO_FREQUENCY = error(b"Invalid FREQ value, must be >= 0 and <= 255")
 _NOT_INTACT = error(b"DUMP payload version or checksum are wrong")
 _BAD_FORMAT = error(b"Bad data format")
-_NO_STRING = limit_error(b"eraft restores only strings")
+_UNKNOWN_TYPE = limit_error(
+    b"eraft does not restore values of modules, zipmaps, or the types that came after Redis 7.2"
+)
+_ONLY_STRINGS = limit_error(b"eraft restores only strings until `eraft upgrade finish`")
 _OTHER_TYPES = range(1, 22)
 """The first byte of payloads from Redis 7.0 that are no strings."""
 _NEWER_OTHER_TYPES = range(1, 256)
+_COLLECTIONS_PROTOCOL = 3
 
 
 def _idle_time(text: bytes) -> int:
@@ -41,18 +51,33 @@ generic = CommandGroup(
 )
 
 
+def _is_collection(payload: bytes) -> bool:
+    return len(payload) > dump_format.FOOTER_BYTES and payload[0] in ENCODINGS
+
+
+def _check_protocol(args: list[bytes], protocol: int) -> None:
+    """Refuse a collection while a replica may be of a release that takes it for damaged.
+
+    No such release has logged one either, so its entries keep their effect.
+    """
+    is_early = protocol < _COLLECTIONS_PROTOCOL
+    if is_early and _is_collection(args[3]) and dump_format.is_intact(args[3]):
+        raise CommandError(_ONLY_STRINGS)
+
+
 def _admit_payload(args: list[bytes]) -> None:
-    """Refuse other types than strings, and replace a newer payload in `args` by its 7.0 form.
+    """Refuse unknown types, and replace a newer payload in `args` by its 7.0 form.
 
     All releases have to give a logged RESTORE the same effect. So the log gets no payload of which
     a later release could make another type of value, and `restore` keeps refusing newer versions.
     """
     payload = args[3]
     is_newer = dump_format.is_newer(payload)
+    is_known = _is_collection(payload) or dump_format.is_one_string(payload)
     other_types = _NEWER_OTHER_TYPES if is_newer else _OTHER_TYPES
-    if payload and payload[0] in other_types and dump_format.is_intact(payload):
-        raise CommandError(_NO_STRING)
-    if is_newer:
+    if not is_known and payload and payload[0] in other_types and dump_format.is_intact(payload):
+        raise CommandError(_UNKNOWN_TYPE)
+    if is_known and is_newer:
         args[3] = dump_format.downgraded(payload)
 
 
@@ -61,14 +86,24 @@ def _admit_payload(args: list[bytes]) -> None:
     "2.6.0",
     "Returns a value in the form that RESTORE takes",
     tips="nondeterministic_output",
-    differs="does not compress, as Redis with `rdbcompression no`",
+    elements=all_elements,
+    differs="does not compress, and writes the oldest encodings of collections",
 )
 def dump(view: View, key: bytes) -> Reply:
-    found = view.find(key)
-    if found is None:
+    head = view.head(key)
+    if head is None:
         return None
-    view.add_work(len(found[2]) * limits.DUMP_WORK_PER_BYTE)
-    return dump_format.dump(found[2])
+    value_type = view.type_of(key)
+    if isinstance(value_type, TreeType):
+        form = FORMS[value_type]
+        elements = within_reply(view, form.read(form.kind.open(view, key)))
+        payload = dump_collections.dump(value_type, elements)
+    elif value_type is STRING:
+        payload = dump_format.dump(view.part(key, 0, head[1]))
+    else:
+        return WRONG_TYPE
+    view.add_work(len(payload) * limits.DUMP_WORK_PER_BYTE)
+    return payload
 
 
 @generic.write(
@@ -84,8 +119,10 @@ def dump(view: View, key: bytes) -> Reply:
         len(payload) * limits.DUMP_WORK_PER_BYTE + dump_format.size_of(payload)
     ),
     check=_admit_payload,
+    check_protocol=_check_protocol,
     protocol=2,
-    differs="takes strings of any version; IDLETIME and FREQ change nothing",
+    differs="takes any version, but no types from after Redis 7.2;"
+    " IDLETIME and FREQ change nothing",
 )
 def restore(
     data: Data,
@@ -109,9 +146,29 @@ def restore(
     if dump_format.size_of(payload) > limits.VALUE_SIZE_BYTES:
         return VALUE_TOO_LARGE
     try:
-        value = dump_format.load(payload)
+        value = _load(data, key, payload) if _is_collection(payload) else dump_format.load(payload)
     except ProtocolError:
         return _BAD_FORMAT
     expiry_ms = Time(ttl_ms, not absttl, b"restore").expiry_ms(data.clock_ms) if ttl_ms else 0
-    store(data, key, value, expiry_ms, head)
+    if isinstance(value, Collection):
+        expire(data, key, value, expiry_ms)
+    else:
+        store(data, key, value, expiry_ms, head)
     return resp.OK
+
+
+def _load(data: Data, key: bytes, payload: bytes) -> Collection:
+    """Return the collection in a payload, which replaces a key; ProtocolError if it is damaged."""
+
+    def on_read(size_bytes: int) -> None:
+        gather(data, size_bytes)
+        data.work(limits.ELEMENT_WORK_BYTES + size_bytes * limits.DUMP_WORK_PER_BYTE)
+
+    form = FORMS[ENCODINGS[payload[0]].type]
+    made: Collection = form.kind.replace(data, key)
+    for element in dump_collections.load(payload, on_read):
+        if not form.add(made, element):
+            raise ProtocolError("an element is there twice")
+    if made.root.row(data.version) is None:
+        raise ProtocolError("the collection is empty")
+    return made

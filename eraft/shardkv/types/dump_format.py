@@ -7,14 +7,17 @@ whether that has 6 bits, 14 bits, or 32 or 64 in the next bytes. If both are 1, 
 how the string is encoded: as an integer of 1, 2 or 4 bytes (little-endian), or compressed by
 LibLZF, behind the length of the compressed string and its own.
 
-Later versions of Redis and Valkey write strings in the same way, with a higher version.
+Later versions of Redis and Valkey write strings in the same way, with a higher version. The other
+types are made of such lengths and strings: see `dump_collections.py`.
 """
 
+from collections.abc import Callable, Iterator
 from typing import Final, NamedTuple
 
+from eraft import limits
 from eraft._impl import bulk_ops
 from eraft.errors import ProtocolError
-from eraft.shardkv.errors import parse_int
+from eraft.shardkv.errors import VALUE_TOO_LARGE, CommandError, parse_int
 
 _VERSION: Final = 10
 _STRING = b"\0"
@@ -45,12 +48,18 @@ def encode(value: bytes) -> bytes:
         for encoding, size in _INTEGERS.items():
             if -(1 << 8 * size - 1) <= number < 1 << 8 * size - 1:
                 return bytes((encoding,)) + number.to_bytes(size, "little", signed=True)
-    size = len(value)
-    if size < 1 << 6:
-        return bytes((size,)) + value
-    if size < 1 << 14:
-        return (1 << 14 | size).to_bytes(2, "big") + value
-    return bytes((_LONG,)) + size.to_bytes(4, "big") + value
+    return encode_length(len(value)) + value
+
+
+def encode_length(length: int) -> bytes:
+    """Return a length, or another number of up to 64 bits."""
+    if length < 1 << 6:
+        return bytes((length,))
+    if length < 1 << 14:
+        return (1 << 14 | length).to_bytes(2, "big")
+    if length < 1 << 32:
+        return bytes((_LONG,)) + length.to_bytes(4, "big")
+    return bytes((_LONG + 1,)) + length.to_bytes(8, "big")
 
 
 def is_intact(payload: bytes) -> bool:
@@ -63,22 +72,24 @@ def is_newer(payload: bytes) -> bool:
     return _version(payload) > _VERSION
 
 
-def downgraded(payload: bytes) -> bytes:
-    """Return a newer payload with the version of Redis 7.0 if it is exactly one string.
-
-    Any other payload is returned unchanged. The CRC is linear, so the new checksum follows from the
-    old one without a pass over the value, and a damaged payload stays damaged.
-    """
+def is_one_string(payload: bytes) -> bool:
+    """Return whether a payload has a string, and nothing else."""
     try:
-        end = _value(payload).end
+        return _value(payload).end == len(payload) - FOOTER_BYTES
     except ProtocolError:
-        return payload
-    if end != len(payload) - FOOTER_BYTES:
-        return payload
+        return False
+
+
+def downgraded(payload: bytes) -> bytes:
+    """Return a payload that has a footer with the version of Redis 7.0.
+
+    The CRC is linear, so the new checksum follows from the old one without a pass over the value,
+    and a damaged payload stays damaged.
+    """
     difference = (_version(payload) ^ _VERSION).to_bytes(_VERSION_BYTES, "little")
     crc = _crc(payload) ^ bulk_ops.crc64(difference)
     footer = _VERSION.to_bytes(_VERSION_BYTES, "little") + crc.to_bytes(_CRC_BYTES, "little")
-    return payload[:end] + footer
+    return payload[:-FOOTER_BYTES] + footer
 
 
 def _version(payload: bytes) -> int:
@@ -162,3 +173,53 @@ def _length(payload: bytes, pos: int) -> tuple[int, int]:
         size = (4, 8)[number]
         return int.from_bytes(payload[end : end + size], "big"), end + size
     return number, end
+
+
+class Reader:
+    """A position in dumped data. Its methods raise ProtocolError if that is damaged.
+
+    Args:
+        data: Without a footer.
+        on_read: Gets the size of each string and item, if possible before that is made. It may
+            pause, or raise an error to bound the work: a few bytes can stand for millions.
+    """
+
+    def __init__(self, data: bytes, on_read: Callable[[int], None]) -> None:
+        self.pos = 0
+        self.on_read = on_read
+        self._data = data
+
+    def take(self, size_bytes: int) -> bytes:
+        """Return so many bytes as they are."""
+        start, self.pos = self.pos, self.pos + size_bytes
+        if self.pos > len(self._data):
+            raise ProtocolError("the data is cut off")
+        return self._data[start : self.pos]
+
+    def length(self) -> int:
+        """Return a length, or another number."""
+        try:
+            length, end = _length(self._data, self.pos)
+        except LookupError:
+            raise ProtocolError("there is no length") from None
+        if self.take(end - self.pos)[0] >= min(_INTEGERS):
+            raise ProtocolError("there is a string in place of a length")
+        return length
+
+    def string(self, max_bytes: int = limits.VALUE_SIZE_BYTES) -> bytes:
+        """Return a string; CommandError if it is too large."""
+        form = string_at(self._data, self.pos)
+        self._count(form.size_bytes, max_bytes)
+        self.pos = form.end
+        return form.read(self._data)
+
+    def block(self, read: Callable[[bytes], Iterator[bytes]]) -> Iterator[bytes]:
+        """Yield the items in a string, by a reader of `dump_blocks.py`; raises as `string`."""
+        for item in read(self.string(limits.LARGEST_VALUE_BYTES)):
+            self._count(len(item), limits.VALUE_SIZE_BYTES)
+            yield item
+
+    def _count(self, size_bytes: int, max_bytes: int) -> None:
+        if size_bytes > max_bytes:
+            raise CommandError(VALUE_TOO_LARGE)
+        self.on_read(size_bytes)

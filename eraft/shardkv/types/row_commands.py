@@ -1,17 +1,20 @@
 """Rows as commands: for the log of another group, for a backup, and for any Redis.
 
 Strings without further fields are SETs everywhere. For eraft, all other rows travel as they are, so
-what they have of types and fields needs no code here. Only for Redis they are translated.
+what they have of types and fields needs no code here. Only for Redis they are translated. The root
+of a collection means nothing without its pages: a backup has `pieces.py` in its place.
 """
 
 import re
+from collections.abc import Iterator
 from typing import Final
 
 from eraft._impl import apply, resp
 from eraft._impl import row_codec as codec
 from eraft.errors import ProtocolError
 from eraft.schema import U63
-from eraft.shardkv.types.value_types import Command, check, fields_of, type_of
+from eraft.shardkv.types import pieces
+from eraft.shardkv.types.value_types import Command, TreeType, check, fields_of, type_of
 
 RESTORE: Final = b"ERAFT.RESTORE"
 """The command that sets a key to a row: see `eraft.shardkv.commands.copies`."""
@@ -33,7 +36,7 @@ def for_group(key: bytes, row: bytes | None) -> Command:
 def for_backup(key: bytes, row: bytes) -> bytes:
     """Return the command that makes a key anew in eraft."""
     if row[0]:
-        return _encode([RESTORE, key, row])
+        return encode([RESTORE, key, row])
     _, expiry_ms, value = codec.decode_row(row)
     if not expiry_ms:
         return b"*3\r\n$3\r\nSET\r\n$%d\r\n%b\r\n$%d\r\n%b\r\n" % (len(key), key, len(value), value)
@@ -44,42 +47,31 @@ def for_backup(key: bytes, row: bytes) -> bytes:
     )
 
 
-def for_redis(commands: bytes) -> bytes:
-    """Return commands of `for_backup` as any Redis takes them.
-
-    Raises:
-        ProtocolError: as `check_restore`.
-    """
-    if RESTORE not in commands:
-        return commands
-    parts: list[bytes] = []
-    payload, pos = bytes(apply.COMMANDS_OFFSET) + commands, apply.COMMANDS_OFFSET
-    while pos < len(payload):
-        start = pos
-        args, pos = apply.read_command(payload, start)
-        if args[0] == RESTORE:
-            check_restore(args)
-            parts += map(_encode, _made_anew(args[1], args[2]))
-        else:
-            parts.append(payload[start:pos])
-    return b"".join(parts)
-
-
-def shifted(commands: bytes, offset_ms: int) -> bytes:
-    """Return commands of `for_backup` with their absolute expiry times later by `offset_ms`."""
-    if not offset_ms:
-        return commands
-    parts: list[bytes] = []
+def split(commands: bytes) -> Iterator[Command]:
+    """Yield the arguments of well-formed commands."""
     payload, pos = bytes(apply.COMMANDS_OFFSET) + commands, apply.COMMANDS_OFFSET
     while pos < len(payload):
         args, pos = apply.read_command(payload, pos)
-        if args[0].upper() == RESTORE:
+        yield args
+
+
+def shifted(commands: bytes, offset_ms: int) -> bytes:
+    """Return commands of a backup with their absolute expiry times later by `offset_ms`."""
+    if not offset_ms:
+        return commands
+    parts: list[bytes] = []
+    for args in split(commands):
+        if args[0] == pieces.FILL:
+            piece = pieces.Piece.read(args)
+            if piece.end == pieces.AT:
+                args = piece._replace(time_ms=_later(piece.time_ms, offset_ms)).command()
+        elif args[0].upper() == RESTORE:
             _, version, expiry_ms = codec.decode_header(args[2])
             later_ms = expiry_ms and _later(expiry_ms, offset_ms)
             args[2] = codec.patch_row(args[2], version, later_ms, 0, b"")
         elif len(args) == 5 and args[3].upper() == b"PXAT" and _TIME.fullmatch(args[4]):
             args[4] = b"%d" % _later(int(args[4]), offset_ms)
-        parts.append(_encode(args))
+        parts.append(encode(args))
     return b"".join(parts)
 
 
@@ -87,7 +79,10 @@ def _later(expiry_ms: int, offset_ms: int) -> int:
     return min(max(expiry_ms + offset_ms, 1), U63)
 
 
-def _made_anew(key: bytes, row: bytes) -> list[Command]:
+def made_anew(args: Command) -> list[Command]:
+    """Return the commands that tell any Redis what a RESTORE does; raises as `check_row`."""
+    check_row(args)
+    _, key, row = args
     _, expiry_ms, value = codec.decode_row(row)
     commands = type_of(row[0]).commands(key, value)
     for field, number in fields_of(row):
@@ -103,5 +98,15 @@ def check_restore(args: Command) -> None:
         raise ProtocolError(f"the key {args[1][:_SHOWN_BYTES]!r}: {error}") from None
 
 
-def _encode(command: Command) -> bytes:
+def check_row(args: Command) -> None:
+    """Raise ProtocolError unless a client may send this RESTORE."""
+    if len(args) != RESTORE_ARGS:
+        raise ProtocolError("ERAFT.RESTORE has not the arguments that it needs")
+    check_restore(args)
+    if isinstance(type_of(args[2][0]), TreeType):  # it could refer to the pages of any other key
+        raise ProtocolError("ERAFT.RESTORE takes no collections")
+
+
+def encode(command: Command) -> bytes:
+    """Return a command as it is sent."""
     return resp.encode([command], 0, 1, 2)

@@ -6,7 +6,7 @@ import io
 import pytest
 
 from eraft.cli import admin
-from eraft.cli.backups import command_reader
+from eraft.cli.backups import collection_pieces, command_reader
 from eraft.cli.backups.command_reader import BEGIN_MARK, END_MARK, Damaged
 
 COMMANDS = [
@@ -22,7 +22,9 @@ EXPORT = BEGIN_MARK + FILE + END_MARK
 
 def read(data: bytes) -> list[bytes]:
     found = command_reader.commands(io.BytesIO(data), "f", lambda _: None)
-    return [command.data for commands in found for command in commands]
+    return [
+        command.data for commands in collection_pieces.assembled(found, "f") for command in commands
+    ]
 
 
 @pytest.mark.parametrize("read_bytes", [1, 7, 40, 10_000])
@@ -60,7 +62,7 @@ def test_a_file_that_ends_too_early_is_refused_with_the_offset(monkeypatch, read
             "the key b'r': this program does not",
         ),
         (admin.encode("ERAFT.RESTORE", "r"), "has not the arguments that it needs"),
-        (b"SET a b\n", "byte 0: this is no SET, as `eraft export` writes them"),
+        (b"SET a b\n", "byte 0: this is no SET, nor another command that `eraft export` writes"),
         (admin.encode("PING"), "byte 0: this is no SET"),
         (b"REDIS0011\xfa\x09redis-ver", "byte 0: this is an RDB file of Redis: let a redis-server"),
         (admin.encode("SELECT", 0) + FILE, "byte 0: this is an append-only file of Redis"),

@@ -7,7 +7,7 @@ from itertools import product
 import pytest
 
 from eraft import limits
-from eraft._impl import bulk_ops, resp
+from eraft._impl import resp
 from eraft.shardkv import cost
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.errors import VALUE_TOO_LARGE
@@ -15,6 +15,7 @@ from eraft.shardkv.types import dump_format
 from tests.shardkv.commands.comparison import typed
 from tests.shardkv.commands.redis_server import Connection
 from tests.shardkv.group import START_MS, Group
+from tests.shardkv.types.payloads import signed
 from tests.sim.conversation import encoded
 from tests.sim.opening import opened
 
@@ -40,12 +41,6 @@ def plain(redis: Connection) -> Iterator[Connection]:
     redis.execute(b"CONFIG", b"SET", b"rdbcompression", b"no")
     yield redis
     redis.execute(b"CONFIG", b"SET", b"rdbcompression", b"yes")
-
-
-def signed(data: bytes, version: int = 10) -> bytes:
-    """A payload with a right checksum, whatever is in it."""
-    data += version.to_bytes(2, "little")
-    return data + bulk_ops.crc64(data).to_bytes(8, "little")
 
 
 @pytest.mark.slow
@@ -95,9 +90,9 @@ def test_both_make_the_same_of_damaged_payloads(redis: Connection, seed: int) ->
 def test_other_versions_and_types(group: Group) -> None:
     assert group.execute("RESTORE", "k", 0, signed(b"\0\x01x", version=9)) == resp.OK
     assert group.execute("GET", "k") == b"x"
-    for payload in (signed(b"\x01\x01\x01x"), VALKEY_HASH):
+    for payload in (signed(b"\x07\x01\x01x"), VALKEY_HASH):
         reply = group.execute("RESTORE", "k", 0, payload, "REPLACE")
-        assert reply == b"ERR eraft restores only strings"
+        assert reply.startswith(b"ERR eraft does not restore values of modules")
 
 
 @pytest.mark.parametrize(("payload", "value"), NEWER_STRINGS)

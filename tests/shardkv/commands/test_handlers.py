@@ -591,8 +591,8 @@ def test_every_command_on_keys_is_in_a_transcript() -> None:
         return {b"|".join(args[:count]).upper() for args in sent for count in (1, 2)}
 
     confirmed, unconfirmed = used(TRANSCRIPTS), used(UNCONFIRMED)
-    # These do not fit a transcript: an estimate, a binary row, and a part of transactions.
-    for name in {*READS, *WRITES} - {b"MEMORY|USAGE", b"ERAFT.RESTORE", b"WATCH"}:
+    # These do not fit a transcript: an estimate, parts of backups, and a part of transactions.
+    for name in {*READS, *WRITES} - {b"MEMORY|USAGE", b"ERAFT.FILL", b"ERAFT.RESTORE", b"WATCH"}:
         spec = ALL_COMMANDS[name]
         if not spec.on_collections:  # `random_types` has those
             assert name in (confirmed if redis_has(spec) else unconfirmed)

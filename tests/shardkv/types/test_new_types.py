@@ -5,7 +5,6 @@ from collections.abc import Callable, Iterable
 from contextlib import nullcontext
 from io import BytesIO
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
@@ -19,13 +18,12 @@ from eraft.cli.backups.archive import Manifest
 from eraft.cli.backups.command_reader import Damaged
 from eraft.cli.backups.meter import Meter
 from eraft.errors import ProtocolError
-from eraft.node.admin.copy_command import Copy
 from eraft.node.moves.move_target import check_rows
 from eraft.shardkv.types.row_commands import RESTORE
 from eraft.shardkv.types.value_types import FIELDS, TYPES, Command, Field, ValueType
 from eraft.storage import rows as layout
 from eraft.types import BUCKETS
-from tests.cli.backups.parts import part
+from tests.cli.backups.parts import copy_of, part
 from tests.hot.parsing import command
 from tests.shardkv.group import START_MS, Group
 from tests.shardkv.mover import FIRST, KEYS, LAST, Mover
@@ -189,22 +187,6 @@ def test_a_snapshot_takes_them_along(known: pytest.MonkeyPatch) -> None:
     known.undo()
     with pytest.raises(ProtocolError, match=r"row .*: this program does not know"):
         other.install(group.led)
-
-
-def copy_of(group: Group) -> bytes:
-    """The answers to COPY."""
-    shard = SimpleNamespace(
-        gid=1, rows=group.rows, state_machine=group.state_machine, clock_offset_ms=0
-    )
-    copy, found = Copy(cast(Any, shard)), b""
-    while True:
-        try:
-            next(reading := copy.read())
-            reading.close()
-        except StopIteration as end:
-            if isinstance(end.value, int):
-                return found
-            found += end.value
 
 
 def test_a_backup_takes_them_along(

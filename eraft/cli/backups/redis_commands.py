@@ -1,0 +1,137 @@
+"""Collections in exported files: pieces as commands for any Redis, and such commands as pieces.
+
+    DEL key, <HSET | RPUSH | SADD | ZADD> key element... again and again, [PEXPIREAT key time]
+    DEL key, RESTORE key 0 groups, XADD key id field value... for each entry, XSETID, [PEXPIREAT]
+
+The payload of RESTORE is the stream without entries. No other command makes a pending entry whose
+entry is deleted, or sets the time when a consumer was seen.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from eraft.errors import ProtocolError
+from eraft.shardkv.errors import CommandError, parse_int
+from eraft.shardkv.types import dump_collections, dump_format, pieces, row_commands
+from eraft.shardkv.types.elements import ENTRY, FORMS, IDS, Element
+from eraft.shardkv.types.pieces import Cutter, Piece
+from eraft.shardkv.types.value_types import HASH, LIST, SET, SORTED_SET, STREAM, Command
+
+_ADDS: Final = {HASH: b"HSET", LIST: b"RPUSH", SET: b"SADD", SORTED_SET: b"ZADD"}
+_TYPES: Final = {name: it for it, name in _ADDS.items()} | {b"RESTORE": STREAM}
+"""By the first command behind DEL."""
+NAMES: Final = (b"DEL", *_TYPES, b"XADD", b"XSETID", b"PEXPIREAT")
+_NO_IDS: Final = (IDS, b"0-0", b"0-0", b"0")
+
+
+class Exporter:
+    """Translates the commands of a backup, in their order, for any Redis."""
+
+    def __init__(self) -> None:
+        self._groups: list[Element] | None = None
+        """The first elements of a stream, until its RESTORE is made."""
+
+    def translate(self, commands: bytes) -> bytes:
+        """Return whole commands translated; ProtocolError if this program cannot read one."""
+        if row_commands.RESTORE not in commands and pieces.FILL not in commands:
+            return commands
+        found = (it for args in row_commands.split(commands) for it in self._translate(args))
+        return b"".join(map(row_commands.encode, found))
+
+    def _translate(self, args: Command) -> Iterator[Command]:
+        if args[0] == pieces.FILL:
+            yield from self._of_piece(Piece.read(args))
+        else:
+            yield from row_commands.made_anew(args) if args[0] == row_commands.RESTORE else [args]
+
+    def _of_piece(self, piece: Piece) -> Iterator[Command]:
+        if not piece.offset:
+            self._groups = []
+            yield [b"DEL", piece.key]
+        if piece.type is STREAM:
+            yield from self._of_stream(piece)
+        else:
+            yield [_ADDS[piece.type], piece.key, *piece.words]
+        if piece.time_ms:
+            yield [b"PEXPIREAT", piece.key, b"%d" % piece.time_ms]
+
+    def _of_stream(self, piece: Piece) -> Iterator[Command]:
+        for element in piece.elements():
+            if self._groups is not None and element[0] not in (ENTRY, IDS):
+                self._groups.append(element)
+                continue
+            if self._groups is not None:
+                payload = dump_collections.dump(STREAM, [*self._groups, _NO_IDS])
+                self._groups = None
+                yield [b"RESTORE", piece.key, b"0", payload]
+            if element[0] == ENTRY:
+                yield [b"XADD", piece.key, element[1], *element[3:]]
+            else:
+                _, last_id, deleted_id, added = element
+                options = b"ENTRIESADDED", added, b"MAXDELETEDID", deleted_id
+                yield [b"XSETID", piece.key, last_id, *options]
+
+
+class Importer:
+    """Makes pieces of the commands of an `Exporter`: those can be sent again, RPUSH cannot.
+
+    Its methods raise ProtocolError for any other commands.
+    """
+
+    def __init__(self) -> None:
+        self._key: bytes | None = None
+        """The collection whose DEL has come, until its last piece is made."""
+        self._cutter: Cutter | None = None
+        self._is_whole = False
+        """Whether the collection may end here."""
+
+    def add(self, args: Command) -> Iterator[Piece]:
+        """Take one of the `NAMES`; yield the pieces that are complete with it."""
+        name = args[0].upper()
+        if name == b"DEL" and len(args) == 2:
+            yield from self.finish()
+            self._key = args[1]
+        elif args[1] != self._key:
+            raise ProtocolError(f"`eraft export` writes no {name.decode()} without a DEL before it")
+        elif name == b"PEXPIREAT" and len(args) == 3 and (time_ms := parse_int(args[2])):
+            yield from self.finish(time_ms)
+        else:
+            if self._cutter is None and name in _TYPES:
+                self._cutter = Cutter(args[1], _TYPES[name])
+            elements = self._elements(name, args[2:])
+            assert self._cutter is not None, "there are elements"
+            yield from filter(None, map(self._cutter.add, elements))
+            self._is_whole = name not in (b"RESTORE", b"XADD")
+
+    def finish(self, time_ms: int = 0) -> Iterator[Piece]:
+        """Yield the last piece of the present collection, if there is one."""
+        if self._key is not None:
+            if self._cutter is None or not self._is_whole:
+                raise ProtocolError("the collection before it is not complete")
+            yield self._cutter.finish(time_ms)
+        self._key, self._cutter, self._is_whole = None, None, False
+
+    def _elements(self, name: bytes, words: list[bytes]) -> Iterator[Element]:
+        value_type = self._cutter.type if self._cutter else None
+        match name, words:
+            case _, [_, *_] if value_type is not None and name == _ADDS.get(value_type):
+                return FORMS[value_type].split(words)
+            case b"RESTORE", [b"0", payload] if value_type is STREAM:
+                return _groups_in(payload)
+            case b"XADD", [entry_id, *pairs] if value_type is STREAM:
+                return FORMS[STREAM].split([ENTRY, entry_id, b"%d" % (len(pairs) // 2), *pairs])
+            case b"XSETID", [last_id, _, added, _, deleted_id] if value_type is STREAM:
+                return iter([(IDS, last_id, deleted_id, added)])
+        raise ProtocolError(f"`eraft export` writes no such {name.decode()}")
+
+
+def _groups_in(payload: bytes) -> Iterator[Element]:
+    encoding = dump_collections.ENCODINGS.get(payload[0]) if payload else None
+    if encoding is None or encoding.type is not STREAM or not dump_format.is_intact(payload):
+        raise ProtocolError("`eraft export` writes no such RESTORE")
+    try:
+        yield from (it for it in dump_collections.load(payload, lambda _: None) if it[0] != IDS)
+    except CommandError as error:
+        raise ProtocolError(str(error)) from None

@@ -1,0 +1,132 @@
+"""Collections in Redis's dumps, by the type in their first byte.
+
+The oldest types are a count and then strings, and only those are written. Newer ones have blocks of
+`dump_blocks.py`. Redis 7.2 and Valkey have added types 20 and 21, and differ from there on.
+"""
+
+import struct
+from collections.abc import Callable, Iterable, Iterator
+from functools import partial
+from typing import Final, NamedTuple
+
+from eraft.errors import ProtocolError
+from eraft.shardkv.types import dump_streams
+from eraft.shardkv.types.dump_blocks import read_intset, read_listpack, read_ziplist
+from eraft.shardkv.types.dump_format import FOOTER_BYTES, Reader, encode, encode_length, sealed
+from eraft.shardkv.types.elements import Element, read_score, score_text
+from eraft.shardkv.types.value_types import HASH, LIST, SET, SORTED_SET, STREAM, TreeType
+
+_DOUBLE: Final = struct.Struct("<d")
+_SPECIAL_SCORES: Final = {253: b"nan", 254: b"inf", 255: b"-inf"}
+"""By the byte that otherwise is the length of a score's text."""
+_ONE_ELEMENT, _LISTPACK = 1, 2
+"""The kinds of nodes in a quicklist of version 2."""
+_WRITTEN: Final = {LIST: 1, SET: 2, HASH: 4, SORTED_SET: 5, STREAM: 19}
+
+
+def _strings(width: int, reader: Reader) -> Iterator[Element]:
+    for _ in range(reader.length()):
+        yield tuple(reader.string() for _ in range(width))
+
+
+def _scored(read: Callable[[Reader], bytes], reader: Reader) -> Iterator[Element]:
+    for _ in range(reader.length()):
+        member = reader.string()
+        yield read(reader), member
+
+
+def _score_as_text(reader: Reader) -> bytes:
+    (size,) = reader.take(1)
+    return _SPECIAL_SCORES.get(size) or reader.take(size)
+
+
+def _score_as_double(reader: Reader) -> bytes:
+    return score_text(_DOUBLE.unpack(reader.take(_DOUBLE.size))[0])
+
+
+def _packed(read: Callable[[bytes], Iterator[bytes]], reader: Reader) -> Iterator[Element]:
+    return zip(reader.block(read))
+
+
+def _pairs(read: Callable[[bytes], Iterator[bytes]], reader: Reader) -> Iterator[Element]:
+    items = reader.block(read)
+    for first in items:
+        second = next(items, None)
+        if second is None:
+            raise ProtocolError("a block has half of a pair")
+        yield first, second
+
+
+def _scored_pairs(read: Callable[[bytes], Iterator[bytes]], reader: Reader) -> Iterator[Element]:
+    return ((score, member) for member, score in _pairs(read, reader))
+
+
+def _quicklist_1(reader: Reader) -> Iterator[Element]:
+    for _ in range(reader.length()):
+        yield from _packed(read_ziplist, reader)
+
+
+def _quicklist_2(reader: Reader) -> Iterator[Element]:
+    for _ in range(reader.length()):
+        kind = reader.length()
+        if kind not in (_ONE_ELEMENT, _LISTPACK):
+            raise ProtocolError("a list has an unknown kind of node")
+        yield from _packed(read_listpack, reader) if kind == _LISTPACK else [(reader.string(),)]
+
+
+class Encoding(NamedTuple):
+    """A type of dumps."""
+
+    type: TreeType
+    read: Callable[[Reader], Iterator[Element]]
+    """Yields the elements behind the first byte, and raises as the reader. Whether they make a
+    collection shows when they are added."""
+
+
+ENCODINGS: Final = {
+    1: Encoding(LIST, partial(_strings, 1)),
+    2: Encoding(SET, partial(_strings, 1)),
+    3: Encoding(SORTED_SET, partial(_scored, _score_as_text)),
+    4: Encoding(HASH, partial(_strings, 2)),
+    5: Encoding(SORTED_SET, partial(_scored, _score_as_double)),
+    10: Encoding(LIST, partial(_packed, read_ziplist)),
+    11: Encoding(SET, partial(_packed, read_intset)),
+    12: Encoding(SORTED_SET, partial(_scored_pairs, read_ziplist)),
+    13: Encoding(HASH, partial(_pairs, read_ziplist)),
+    14: Encoding(LIST, _quicklist_1),
+    15: Encoding(STREAM, partial(dump_streams.read, 1)),
+    16: Encoding(HASH, partial(_pairs, read_listpack)),
+    17: Encoding(SORTED_SET, partial(_scored_pairs, read_listpack)),
+    18: Encoding(LIST, _quicklist_2),
+    19: Encoding(STREAM, partial(dump_streams.read, 2)),
+    20: Encoding(SET, partial(_packed, read_listpack)),
+    21: Encoding(STREAM, partial(dump_streams.read, 3)),
+}
+"""By their first byte. Logs depend on it: a further one needs a new version of the protocols."""
+
+
+def load(payload: bytes, on_read: Callable[[int], None]) -> Iterator[Element]:
+    """Yield the elements in a payload of one of the `ENCODINGS`; takes and raises as `Reader`."""
+    data = payload[:-FOOTER_BYTES]
+    reader = Reader(data, on_read)
+    yield from ENCODINGS[reader.take(1)[0]].read(reader)
+    if reader.pos != len(data):
+        raise ProtocolError("something follows the value")
+
+
+def dump(value_type: TreeType, elements: Iterable[Element]) -> bytes:
+    """Return the payload of a collection."""
+    if value_type is STREAM:
+        parts = dump_streams.write(elements)
+    else:
+        parts = list(map(_encode_scored if value_type is SORTED_SET else _encode_all, elements))
+        parts.insert(0, encode_length(len(parts)))
+    return sealed(b"".join((bytes((_WRITTEN[value_type],)), *parts)))
+
+
+def _encode_all(element: Element) -> bytes:
+    return b"".join(map(encode, element))
+
+
+def _encode_scored(element: Element) -> bytes:
+    return encode(element[1]) + _DOUBLE.pack(read_score(element[0]))

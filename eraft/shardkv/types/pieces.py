@@ -1,0 +1,96 @@
+"""Pieces: the commands in which a collection of any size is backed up, restored and imported.
+
+    ERAFT.FILL key type offset <MORE | LAST | PXAT unix-time-ms | PX ms> element...
+
+`type` is the answer to TYPE, and `elements.py` has the arguments of each type's elements. `offset`
+is the number of elements in the pieces before. Only the last piece has the expiry time, so no part
+of a collection can expire before the rest has come. Backups have these commands: their meaning
+never changes.
+"""
+
+from collections.abc import Iterator
+from itertools import chain
+from typing import Final, NamedTuple, Self
+
+from eraft import limits
+from eraft.errors import ProtocolError
+from eraft.shardkv.errors import parse_int
+from eraft.shardkv.types.elements import FORMS, Element
+from eraft.shardkv.types.value_types import Command, TreeType
+
+FILL: Final = b"ERAFT.FILL"
+MORE, LAST, AT, AFTER = b"MORE", b"LAST", b"PXAT", b"PX"
+TYPES: Final = {it.name: it for it in FORMS}
+_END_AT: Final = 4
+_ARGUMENT_BYTES: Final = 16
+"""The size of an argument without its data."""
+
+
+class Piece(NamedTuple):
+    """Some elements of a collection."""
+
+    key: bytes
+    type: TreeType
+    offset: int
+    end: bytes
+    """MORE, or when the key expires: LAST for never."""
+    time_ms: int
+    """0 unless the end is AT or AFTER."""
+    words: list[bytes]
+    """The arguments of all elements."""
+
+    @classmethod
+    def read(cls, args: Command) -> Self:
+        """Return the piece in a command; ProtocolError if it is none."""
+        end = args[_END_AT].upper() if len(args) > _END_AT else b""
+        start = _END_AT + 1 + (end in (AT, AFTER))
+        if end not in (MORE, LAST, AT, AFTER) or len(args) <= start:
+            raise ProtocolError("a piece has MORE, LAST, PXAT or PX, and then elements")
+        value_type, offset = TYPES.get(args[2].lower()), parse_int(args[3])
+        time_ms = parse_int(args[start - 1]) or 0
+        if value_type is None:
+            raise ProtocolError(f"this program does not know the type {args[2][:20]!r}")
+        if offset is None or offset < 0 or (end in (AT, AFTER) and time_ms <= 0):
+            raise ProtocolError("the offset or the time of a piece is out of range")
+        return cls(args[1], value_type, offset, end, time_ms, args[start:])
+
+    def command(self) -> Command:
+        """Return what `read` takes."""
+        time = [b"%d" % self.time_ms] if self.time_ms else []
+        return [FILL, self.key, self.type.name, b"%d" % self.offset, self.end, *time, *self.words]
+
+    def elements(self) -> Iterator[Element]:
+        """Yield the elements; ProtocolError if the last one is not complete."""
+        return FORMS[self.type].split(self.words)
+
+
+class Cutter:
+    """Cuts the elements of one collection into pieces."""
+
+    def __init__(self, key: bytes, value_type: TreeType) -> None:
+        self.key = key
+        self.type = value_type
+        self.offset = 0
+        """That of the next piece."""
+        self._elements: list[Element] = []
+        self._size_bytes = 0
+
+    def add(self, element: Element) -> Piece | None:
+        """Add an element; return the piece before it if that has no room left."""
+        size_bytes = sum(map(len, element)) + _ARGUMENT_BYTES * len(element)
+        is_full = self._elements and self._size_bytes + size_bytes > limits.COPY_CHUNK_BYTES
+        piece = self._cut(MORE, 0) if is_full else None
+        self._elements.append(element)
+        self._size_bytes += size_bytes
+        return piece
+
+    def finish(self, time_ms: int, end: bytes = AT) -> Piece:
+        """Return the last piece, after at least one element; without a time the key stays."""
+        return self._cut(end if time_ms else LAST, time_ms)
+
+    def _cut(self, end: bytes, time_ms: int) -> Piece:
+        words = list(chain.from_iterable(self._elements))
+        piece = Piece(self.key, self.type, self.offset, end, time_ms, words)
+        self.offset += len(self._elements)
+        self._elements, self._size_bytes = [], 0
+        return piece
