@@ -93,6 +93,7 @@ ALLOWED = {
     ("_pure.client.sockets", "select"),
     ("shardkv.fiber", "threading"),  # never at the same time as the event loop
     ("_pure.lua.lua_guard", "time"),
+    ("scripting.pace", "time"),
 }
 
 CYTHON_IMPORT = re.compile(

@@ -48,6 +48,7 @@ HELP: Final = {
     "log_format": "text, or json with one object a line",
     "insecure": "let other machines in without a password as long as there is none",
     "cache_bytes": "most memory for cached rows and blocks; 0 for a share of the machine's",
+    "script_time_s": "seconds of CPU time after which a script ends without any effect",
 }
 _HINTS: Final = get_type_hints(NodeOptions)
 KINDS: Final[dict[str, type]] = {name: _HINTS[name] for name in HELP}
@@ -70,6 +71,7 @@ BOUNDS: Final[dict[str, tuple[float, float]]] = {
     "client_memory_bytes": (limits.COMMAND_SIZE_BYTES, 1024 * 1024 * limits.MIB),
     "value_size_bytes": (limits.KIB, limits.LARGEST_VALUE_BYTES),
     "cache_bytes": (0, limits.MAX_CACHE_BYTES),
+    "script_time_s": (0.1, limits.LONG_RUN_S),
 }
 """The minimum and the maximum of each numeric setting."""
 

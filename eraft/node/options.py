@@ -60,6 +60,7 @@ class NodeOptions:
     cache_bytes: int = 0
     peers_at: str = ""
     loopback: bool = False
+    script_time_s: float = limits.LONG_SCRIPT_S
 
     @property
     def election_s(self) -> float:

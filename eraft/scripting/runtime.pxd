@@ -6,7 +6,8 @@ cdef Py_ssize_t _PART, _SMALL_BYTES
 
 @cython.final
 cdef class Runtime:
-    cdef object guard, _error, _lua, _compiled, _libraries, _call, _authorize, _failure
+    cdef object guard, _error, _lua, _compiled, _libraries, _call, _authorize, _failure, _pace
+    cdef object memory_bytes, _reply_items
     cdef dict _box
     cdef list _words, _parts
     cdef int _protocol
@@ -21,7 +22,7 @@ cdef class Runtime:
 
 cdef class Lua:
     cdef readonly Runtime _runtime
-    cdef object _count_time
+    cdef object _count_time, _pace
 
     cpdef run(self, script, list keys, list args, call, double limit_s=*, authorize=*)
     cpdef run_function(

@@ -1,8 +1,8 @@
 """Execution of Lua scripts, one after the other, in a runtime that lives until one is stopped.
 
 Lua handles a failed allocation, but Python's calls into Lua do not: the process would end. So the
-size of each value is estimated before it is passed (`_make_room`), Lua itself may not use the last
-_RESERVE_BYTES (`need_memory` in sandbox.lua), and no script begins in a runtime that `is_full`.
+size of each value is estimated before it is passed (`_make_room`), Lua itself may not use the
+reserve (`need_memory` in sandbox.lua), and no script begins in a runtime that `is_full`.
 """
 
 import logging
@@ -17,8 +17,9 @@ from eraft._impl import bind_lua, resp
 from eraft.errors import RequestError
 from eraft.scripting.bytecode import Bytecode, rewrite
 from eraft.scripting.library import Function, Library
+from eraft.scripting.pace import Pace
 from eraft.scripting.sandbox import load_sandbox
-from eraft.scripting.script import Script, ScriptError, Stopped
+from eraft.scripting.script import Exceeded, Script, ScriptError, Stopped
 from eraft.scripting.values import flatten, integer, unflatten
 
 __all__ = ["Lua"]
@@ -37,8 +38,11 @@ _PART: Final = 500
 _SMALL_BYTES: Final = 64 * limits.KIB
 """Up to this size, a part fits into the reserve."""
 
-_RESERVE_BYTES: Final = 5 * limits.MIB
-"""Any new string can make Lua double its table of strings, to 4 MiB at the most."""
+_RESERVE_BYTES: Final = limits.MIB
+"""Beside a quarter of the memory: any new string can make Lua double its table of strings."""
+
+_ENDLESS: Final = limits.COUNT_LIMIT
+"""The instructions of a long script."""
 
 _NO_COMMAND: Final = resp.ReplyError(
     b"ERR Please specify at least one argument for this redis lib call"
@@ -59,18 +63,18 @@ class Interrupted(Exception):
     """Lua was ended at an arbitrary point, and the runtime is unusable. The text is the cause."""
 
 
-class _TimedOut(Stopped):
+class _TimedOut(Exceeded):
     """A script has used up its CPU time or its instructions."""
 
 
-def _stopped(cause: str, limit_s: float) -> Stopped:
+def _stopped(cause: str, limit_s: float, memory_bytes: int) -> Stopped:
     """Return the error for the cause of an interruption. Other causes are reasons already."""
     if cause == "it takes too long":
         return _TimedOut(f"it takes more than {limit_s * 1000:.4g} ms of CPU time")
     if cause == "too many instructions":
         return _TimedOut(f"it executes more than {limits.SCRIPT_INSTRUCTIONS} Lua instructions")
     if cause == NO_MEMORY:
-        return Stopped(f"it needs more than {limits.SCRIPT_MEMORY_BYTES} bytes of memory")
+        return Exceeded(f"it needs more than {memory_bytes} bytes of memory")
     return Stopped(cause)
 
 
@@ -80,10 +84,22 @@ class Lua:
     An interruption can leave the sandbox in any state, so the next script gets a new runtime.
     """
 
-    def __init__(self, count_time: Callable[[float], object] = float) -> None:
-        """`count_time` is called after each script, with its CPU time in seconds."""
+    def __init__(
+        self, count_time: Callable[[float], object] = float, pace: Pace | None = None
+    ) -> None:
+        """`count_time` is called after each script, with its CPU time in seconds.
+
+        With a `pace` the scripts are long ones: that limits their time, and they have more memory.
+        """
+        self._pace = pace
         self._runtime: Runtime | None = None  # made when there is a first script
         self._count_time = count_time
+
+    def close(self) -> None:
+        """Free the memory of the runtime at once."""
+        if self._runtime is not None:
+            self._runtime.close()
+            self._runtime = None
 
     def check(self, script: Script) -> None:
         """Raise ScriptError if the script cannot be compiled."""
@@ -115,6 +131,7 @@ class Lua:
 
         Raises:
             Stopped: the script met a limit that Redis does not have. It cannot catch that.
+                `Exceeded` if a long script has a higher one.
         """
         return self._answer(limit_s, Runtime.run, (script, keys, args, call, authorize))
 
@@ -146,40 +163,51 @@ class Lua:
     def _attempt(
         self, limit_s: float, action: Callable[..., Result], args: tuple[Any, ...]
     ) -> Result:
+        pace = self._pace
         if self._runtime is None:
-            self._runtime = Runtime()
+            self._runtime = Runtime(pace)
         runtime = self._runtime
         guard, spoiled, limit_s = runtime.guard, False, min(limit_s, limits.SCRIPT_TIME_S)
-        guard.begin(limits.SCRIPT_INSTRUCTIONS, limit_s)
+        if pace is None:
+            guard.begin(limits.SCRIPT_INSTRUCTIONS, limit_s)
+        else:
+            pace.in_script = True
+            guard.begin(_ENDLESS, pace.renew(), runtime.renew)
         try:
             return action(runtime, *args)
         except Interrupted as error:
             spoiled = True
-            raise _stopped(str(error), limit_s) from None
+            raise _stopped(str(error), limit_s, runtime.memory_bytes) from None
         except BaseException as error:
             spoiled = not isinstance(error, (ScriptError, RequestError))
             raise
         finally:
             if spoiled or runtime.is_full():
-                runtime.close()
-                self._runtime = Runtime()  # takes milliseconds, which count too
+                self.close()
+                if pace is None:
+                    self._runtime = Runtime(None)  # takes milliseconds, which count too
+            if pace is not None:
+                pace.in_script = False
             self._count_time(guard.used_s())
 
 
 class Runtime:
     """A Lua runtime with its sandbox."""
 
-    def __init__(self) -> None:
+    def __init__(self, pace: Pace | None) -> None:
         from lupa.lua51 import LuaError, LuaRuntime  # type: ignore[import-untyped]
 
         self._error: Final = LuaError
+        self._pace = pace
+        self.memory_bytes = limits.LONG_SCRIPT_MEMORY_BYTES if pace else limits.SCRIPT_MEMORY_BYTES
+        self._reply_items = limits.LONG_SCRIPT_REPLY_ITEMS if pace else limits.SCRIPT_REPLY_ITEMS
         self._lua: Any = LuaRuntime(
             encoding=None,
             attribute_handlers=(_no_attribute, _no_attribute),
             register_eval=False,
             register_builtins=False,
             unpack_returned_tuples=True,
-            max_memory=limits.SCRIPT_MEMORY_BYTES + _RESERVE_BYTES,
+            max_memory=self.memory_bytes + self.memory_bytes // 4 + _RESERVE_BYTES,
         )
         guard, calls = bind_lua(self._lua)
         self.guard: Any = guard
@@ -203,7 +231,7 @@ class Runtime:
             b"set_protocol": self._set_protocol,
         }
         callbacks = {name: calls.leave(method) for name, method in python.items()}
-        box = load_sandbox(self._lua, callbacks, guard)
+        box = load_sandbox(self._lua, callbacks, guard, self.memory_bytes)
         self._box = {name: calls.enter(function) for name, function in box.items()}
 
     def close(self) -> None:
@@ -213,7 +241,7 @@ class Runtime:
 
     def is_full(self) -> bool:
         """Tell whether half of the memory is in use, also after a collection."""
-        half = limits.SCRIPT_MEMORY_BYTES // 2
+        half = self.memory_bytes // 2
         if self._lua.get_memory_used() < half:
             return False
         try:
@@ -330,6 +358,14 @@ class Runtime:
 
     # Called from Lua. An exception must not get there: scripts could catch it.
 
+    def renew(self) -> float:
+        """Return the seconds that a long script has next, 0 to stop it."""
+        try:
+            return self._pace.renew() if self._pace and self._failure is None else 0
+        except BaseException as error:
+            self._failure = error
+            return 0
+
     def _take_words(self, before: float, *args: Any) -> None:
         """Buffer a part of the arguments of a command that follows."""
         self._words[int(before) :] = args
@@ -371,7 +407,7 @@ class Runtime:
             return None, bytes(reply)
         self._parts = []
         try:
-            flatten(reply, self._protocol, self._parts)
+            flatten(reply, self._protocol, self._parts, self._reply_items)
         except Stopped as error:
             self._failure = error
         self._parts.reverse()
@@ -401,7 +437,7 @@ class Runtime:
 
     def _make_room(self, size_bytes: int) -> None:
         """Raise `Interrupted` if Lua has no memory for the values that it is about to get."""
-        free = limits.SCRIPT_MEMORY_BYTES - size_bytes
+        free = self.memory_bytes - size_bytes
         if self._lua.get_memory_used() > free:
             self._enter(b"collect_garbage", ())
             if self._lua.get_memory_used() > free:

@@ -8,7 +8,7 @@ from eraft.scripting.bytecode import SELECT
 from eraft.scripting.script import FLAGS
 
 
-def load_sandbox(lua: Any, callbacks: dict[bytes, Any], guard: Any) -> Any:
+def load_sandbox(lua: Any, callbacks: dict[bytes, Any], guard: Any, memory_bytes: int) -> Any:
     """Return the table of the sandbox's functions; `callbacks` are its ways to Python."""
 
     def load(name: str, *args: Any) -> Any:
@@ -36,7 +36,7 @@ def load_sandbox(lua: Any, callbacks: dict[bytes, Any], guard: Any) -> Any:
         lua.table_from(callbacks),
         guard.stop,
         *load("values", guard.stop, limits.SCRIPT_REPLY_DEPTH),
-        limits.SCRIPT_MEMORY_BYTES // limits.KIB,
+        memory_bytes // limits.KIB,
         limits.REPLY_SIZE_BYTES,
         SELECT,
         *load("functions", lua.table_from(dict.fromkeys(FLAGS, True)), scanning),

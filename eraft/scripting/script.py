@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from hashlib import sha1
 from typing import Final
 
-__all__ = ["FLAGS", "Script", "ScriptError", "Stopped", "unquoted"]
+__all__ = ["FLAGS", "Exceeded", "Script", "ScriptError", "Stopped", "unquoted"]
 
 FLAGS: Final = frozenset(
     {b"no-writes", b"allow-oom", b"allow-stale", b"no-cluster", b"allow-cross-slot-keys"}
@@ -28,6 +28,10 @@ class Stopped(ScriptError):
     def __init__(self, reason: str) -> None:
         super().__init__(b"ERR Error running script: " + reason.encode())
         self.reason: Final = reason
+
+
+class Exceeded(Stopped):
+    """A script met a limit that is higher for a long script."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,9 +8,8 @@ import math
 from collections.abc import Iterator
 from typing import Any, Final
 
-from eraft import limits
 from eraft._impl import resp
-from eraft.scripting.script import Stopped
+from eraft.scripting.script import Exceeded
 
 __all__ = ["flatten", "integer", "unflatten"]
 
@@ -19,11 +18,11 @@ SCALAR, NULL, LIST, MAP, STATUS, ERROR, DOUBLE, VERBATIM, BIG_NUMBER, SET = rang
 _INT64_MIN: Final = -(1 << 63)
 
 
-def flatten(reply: resp.Reply, protocol: int, flat: list[Any]) -> None:
+def flatten(reply: resp.Reply, protocol: int, flat: list[Any], max_items: int) -> None:
     """Append a reply as a script sees it with that RESP version.
 
     Raises:
-        Stopped: it would take too long.
+        Exceeded: it has too many items.
     """
     if type(reply) is bytes or type(reply) is int:
         flat += (SCALAR, reply)
@@ -33,24 +32,22 @@ def flatten(reply: resp.Reply, protocol: int, flat: list[Any]) -> None:
         flat += (STATUS, bytes(reply))
     elif isinstance(reply, resp.ReplyError):
         flat += (ERROR, bytes(reply))
-    elif isinstance(reply, (list, tuple, dict)) and (
-        len(flat) + 2 * len(reply) > 2 * limits.SCRIPT_REPLY_ITEMS
-    ):
-        raise Stopped(f"the reply of a command has more than {limits.SCRIPT_REPLY_ITEMS} items")
+    elif isinstance(reply, (list, tuple, dict)) and len(flat) + 2 * len(reply) > 2 * max_items:
+        raise Exceeded(f"the reply of a command has more than {max_items} items")
     elif isinstance(reply, dict) or type(reply) is (
         resp.NamedPairs if protocol == 3 else resp.Pairs
     ):
         flat += (MAP, len(reply)) if protocol == 3 else (LIST, 2 * len(reply))
         for name, value in reply.items() if isinstance(reply, dict) else reply:
-            flatten(name, protocol, flat)
-            flatten(value, protocol, flat)
+            flatten(name, protocol, flat, max_items)
+            flatten(value, protocol, flat, max_items)
     elif isinstance(reply, (list, tuple)):
         flat += (SET if protocol == 3 and type(reply) is resp.Set else LIST, len(reply))
         for item in reply:
             if type(item) is bytes:  # as most are
                 flat += (SCALAR, item)
             else:
-                flatten(item, protocol, flat)
+                flatten(item, protocol, flat, max_items)
     elif isinstance(reply, bool):
         flat += (SCALAR, reply if protocol == 3 else int(reply))
     elif isinstance(reply, float):

@@ -6,9 +6,13 @@ whichever group serves them. Inside a bucket keys are in the order of their hash
 
 A position in the key space is the number `bucket << 32 | crc32(key)`. It is also SCAN's cursor,
 which therefore means the same on every node. Keys that are due by the log's clock do not count.
+
+In a script or a transaction, the same functions read one bucket of a write set.
 """
 
-from collections.abc import Generator, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
+from contextlib import closing
+from functools import partial
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from eraft import limits
@@ -21,9 +25,12 @@ from eraft.shardkv.errors import (
 )
 from eraft.shardkv.glob_patterns import Pattern
 from eraft.shardkv.shard_state_machine import ShardStateMachine
+from eraft.shardkv.types.chance import Chance
 from eraft.shardkv.types.keyspace import Reply
 from eraft.shardkv.types.value_types import type_of
+from eraft.shardkv.write_set import WriteSet
 from eraft.storage import rows as layout
+from eraft.storage.replica_rows import ReplicaRows
 from eraft.types import BUCKETS
 
 Slices: TypeAlias = Generator[Any, None, Reply]
@@ -41,6 +48,10 @@ SCAN_PAUSES = 50
 _ALL_SHARDS = "request_policy:all_shards"
 _ROW_BYTES = 1 * limits.KIB
 """A row of n times this size counts as n rows."""
+_OVERLAY_ROW_WORK_BYTES = 128
+"""Of each unwritten row: a scan begins with a look at all of them."""
+OF_BUCKET: Final = frozenset((b"DBSIZE", b"KEYS", b"RANDOMKEY", b"SCAN"))
+"""The commands that scripts and transactions may have."""
 
 
 generic = CommandGroup(
@@ -59,9 +70,26 @@ def execute(args: list[bytes], shards: Sequence[ShardStateMachine], random_u64: 
         shards: The groups whose keys are the node's; no bucket is owned by two of them.
         random_u64: A random number below 2**64; only RANDOMKEY uses it.
     """
+    return _begin(Space(shards, random_u64), args)
+
+
+def execute_in_bucket(data: WriteSet, bucket: int, args: list[bytes]) -> Reply:
+    """Execute an admitted command of OF_BUCKET on a write set; it may pause as `View.pause`."""
+    data.work(len(data.rows.rows) * _OVERLAY_ROW_WORK_BYTES)
+    with closing(_begin(_Bucket(data, bucket), args)) as slices:
+        while True:
+            try:
+                next(slices)
+            except StopIteration as end:
+                reply: Reply = end.value
+                return reply
+            data.work(ROWS_PER_SLICE * limits.ELEMENT_WORK_BYTES)
+
+
+def _begin(space: "Space", args: list[bytes]) -> Slices:
     spec = ALL_COMMANDS[args[0]]
     values, options = spec.syntax.read(args)
-    slices: Slices = spec.function(Space(shards, random_u64), *values, **options)
+    slices: Slices = spec.function(space, *values, **options)
     return slices
 
 
@@ -112,7 +140,13 @@ class _Run(NamedTuple):
 
     start: int
     end: int
-    shard: ShardStateMachine
+    rows: ReplicaRows
+    lives: Callable[[int], bool]
+    """Returns whether a key with this expiry time exists."""
+
+
+def _lives_in(shard: ShardStateMachine, expiry_ms: int) -> bool:
+    return expiry_ms > shard.clock_ms
 
 
 class Space:
@@ -122,7 +156,9 @@ class Space:
         self.shards = shards
         self.random_u64 = random_u64
         runs = [
-            _Run(first << _HASH_BITS, (last + 1) << _HASH_BITS, shard)
+            _Run(
+                first << _HASH_BITS, (last + 1) << _HASH_BITS, shard.rows, partial(_lives_in, shard)
+            )
             for shard in shards
             for first, last in shard.ownership.served_runs
         ]
@@ -131,6 +167,10 @@ class Space:
         """How often the store has paused, as among tombstones."""
         self.reached = 0
         """The position of the last such pause."""
+
+    def count(self) -> Generator[None, None, int]:
+        """Count the keys."""
+        return count_all(self.shards)
 
     def keys(
         self, start: int = 0, end: int = _LAST_POS, *, verify: bool = True
@@ -141,12 +181,10 @@ class Space:
         """
         for run in self.runs:
             if run.start < end and run.end > start:
-                yield from self._scan(run.shard, max(run.start, start), min(run.end, end), verify)
+                yield from self._scan(run, max(run.start, start), min(run.end, end), verify)
 
-    def _scan(
-        self, shard: ShardStateMachine, start: int, end: int, verify: bool
-    ) -> Iterator[Item | None]:
-        rows = shard.rows
+    def _scan(self, run: _Run, start: int, end: int, verify: bool) -> Iterator[Item | None]:
+        rows = run.rows
         while rows.torn:
             yield None
         prefix = rows.data_prefix
@@ -165,7 +203,7 @@ class Space:
                     continue
                 flags, _, expiry_ms = codec.decode_header(row)
                 size_bytes = len(row_key) + len(row)
-                if not expiry_ms or expiry_ms > shard.clock_ms:
+                if not expiry_ms or run.lives(expiry_ms):
                     yield int.from_bytes(row_key[_POS], "big"), row_key[_KEY], size_bytes, flags
                 rows_left -= 1 + size_bytes // _ROW_BYTES
                 while rows_left <= 0:
@@ -174,6 +212,24 @@ class Space:
         finally:
             scan.close()
         yield None
+
+
+class _Bucket(Space):
+    """The keys of one bucket in a write set."""
+
+    def __init__(self, data: WriteSet, bucket: int) -> None:
+        super().__init__((), Chance.of_read(data).below(1 << 64))
+        self.runs = [_Run(bucket << _HASH_BITS, (bucket + 1) << _HASH_BITS, data.rows, data.lives)]
+
+    def count(self) -> Generator[None, None, int]:
+        """Count the keys one by one: the index of a write set has only those that it has used."""
+        found = 0
+        for item in self.keys(verify=False):
+            if item is None:
+                yield
+            else:
+                found += 1
+        return found
 
 
 # Each of these functions is a generator; the groups are read while it runs.
@@ -190,7 +246,7 @@ class Space:
     " keys, a million in about a second",
 )
 def dbsize(space: Space) -> Slices:
-    return (yield from count_all(space.shards))
+    return (yield from space.count())
 
 
 @cluster.keyspace(

@@ -1,10 +1,8 @@
-cimport cython
 from libc.stdint cimport int64_t
 
 cimport eraft._core.lua.fast_calls as fast_calls
 
 
-@cython.final
 cdef class ScriptCalls(fast_calls.CallsBase):
     cdef public object now_ms, protocol, work_limit_bytes
     cdef public double left_s
@@ -12,8 +10,10 @@ cdef class ScriptCalls(fast_calls.CallsBase):
     cdef public list refusals
     cdef object _authorize, _data, _epoch_of
     cdef int64_t _size_bytes
+    cdef Py_ssize_t _counted
 
     cdef _call(self, list args)
     cdef _find(self, list args)
     cpdef execute(self, spec, list args)
-    cdef _write(self, data, spec, list args)
+    cdef _execute(self, data, spec, list args)
+    cdef _check_writes(self)

@@ -6,13 +6,15 @@ from typing import Any, Final, TypeAlias
 from eraft import limits
 from eraft._impl import fast_calls, resp
 from eraft._impl import row_codec as codec
+from eraft.shardkv import scan
 from eraft.shardkv.command_table import redis_names, validation
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, COMMANDS, CommandSpec, Kind
 from eraft.shardkv.errors import Aborted, CommandError, error, is_limit_error, printable
 from eraft.shardkv.handlers import READS, WRITES
 from eraft.shardkv.permissions import Denied
 from eraft.shardkv.transactions import KEYLESS
-from eraft.shardkv.watching import changed
+from eraft.shardkv.types.keyspace import TurnOver
+from eraft.shardkv.watching import changed, watched_keys
 from eraft.shardkv.write_set import WriteSet
 from eraft.types import PROTOCOL
 
@@ -20,6 +22,7 @@ Judge: TypeAlias = "Callable[[CommandSpec, list[bytes]], Denied | None]"
 """Returns why the user who runs the script may not call a command, None if that is allowed."""
 
 _UNKNOWN: Final = b"Unknown Redis command called from script: '%b'"
+_NONE: Final[frozenset[bytes]] = frozenset()
 _ARITY: Final = error(b"Wrong number of args calling Redis command from script")
 _REFUSED: Final = b"This Redis command is not allowed from script"
 _READS_ONLY: Final = error(b"Write commands are not allowed from read-only scripts.")
@@ -31,6 +34,15 @@ _NO_KEY: Final = error(
 )
 _TOO_MUCH: Final = b"the script writes or copies too much (%d bytes)"
 _TOO_MANY: Final = b"the script writes too often (%d times)"
+_NO_BUCKET: Final = b"%b sees only the keys of one slot here: name a key of that slot first"
+_FOUND: Final = b"its bucket is known"
+
+LONG_PROTOCOL: Final = 3
+"""The version from which all replicas apply the writes of a script over several turns."""
+
+
+class TooLong(Aborted):
+    """The end of a script or transaction that may succeed as a long one."""
 
 
 class ScriptCalls(fast_calls.CallsBase):
@@ -52,8 +64,8 @@ class ScriptCalls(fast_calls.CallsBase):
     ) -> None:
         """Prepare a script that may use the keys of one bucket; the last move of each had an epoch.
 
-        Without `data` nothing is executed: that only finds the bucket of a script that names none.
-        `now_ms` is the time then.
+        Without `data` nothing is executed: that only finds the bucket of a script that names none,
+        and the first key aborts it. `now_ms` is the time then.
         """
         self.now_ms = now_ms if data is None else data.now_ms
         self.bucket = bucket
@@ -62,6 +74,7 @@ class ScriptCalls(fast_calls.CallsBase):
         self.left_s = limits.TRANSACTION_SCRIPTS_S
         """CPU time that all scripts with these calls may still take."""
         self.work_limit_bytes = limits.TRANSACTION_WORK_BYTES
+        """The limit of `work_bytes` before LONG_PROTOCOL."""
         self.work_bytes = 0
         """The work of the commands that were left to their declared functions."""
         self._data = data
@@ -70,13 +83,17 @@ class ScriptCalls(fast_calls.CallsBase):
         """The version that the cluster uses: newer commands are unknown."""
         self.reads_only = False
         self.fast_path_commands = None
+        self.allowed = _NONE
         self.refusals: list[bytes] = []
         """The texts of the errors that the present script would not have got from Redis."""
         self._epoch_of = epoch_of
         self._size_bytes = 0
-        self.fast = None if data is None else data.fast
-        if self.fast is not None:
-            self.fast.left_bytes = limits.CHEAP_WRITE_BYTES
+        self._counted = 0
+        """How many of the writes are in `_size_bytes`."""
+        self.fast = None
+        if data is not None:
+            self.fast = data.fast
+            data.begin_script()
 
     def call_declared(self, args: list[bytes]) -> Any:
         """Return the reply to a command that is left to its declared function."""
@@ -117,12 +134,17 @@ class ScriptCalls(fast_calls.CallsBase):
         if not watched:
             return False
         assert self._data is not None, "the keys are known, so there is no need to find the bucket"
+        self._data.note_absences(watched_keys(watched))
         return changed(self._data, watched, self._epoch_of(self.bucket))
 
     def _call(self, args: list[bytes]) -> Any:
         spec = self._find(args)
         if spec.name in KEYLESS:
             return KEYLESS[spec.name](args, self.now_ms)
+        if spec.kind is Kind.KEYSPACE:
+            if self.bucket < 0:
+                raise self._refuse(_NO_BUCKET % spec.name)
+            return self.execute(spec, validation.check_arguments(spec, args))
         validation.check_keys(spec, args)
         bucket = validation.bucket_of_command(spec, args)
         if self.bucket < 0:
@@ -145,7 +167,8 @@ class ScriptCalls(fast_calls.CallsBase):
             raise CommandError(error(_UNKNOWN % name)) from None
         if "noscript" in spec.flags:
             raise CommandError(error(_REFUSED))
-        if spec.kind not in (Kind.READ, Kind.WRITE) and spec.name not in KEYLESS:
+        is_keyed = spec.kind is Kind.READ or spec.kind is Kind.WRITE
+        if not (is_keyed or spec.name in KEYLESS or spec.name in scan.OF_BUCKET):
             raise self._refuse(b"%b: '%b'" % (_REFUSED, spec.name.lower()))
         if self.reads_only and spec.kind is Kind.WRITE:
             raise CommandError(_READS_ONLY)
@@ -155,31 +178,47 @@ class ScriptCalls(fast_calls.CallsBase):
         return spec
 
     def execute(self, spec: CommandSpec, args: list[bytes]) -> Any:
-        """Execute a command on keys that was admitted and is allowed."""
+        """Execute a command on keys that was admitted and is allowed; TooLong beyond a turn."""
         data = self._data
         if data is None:
-            return None
-        self.key = spec.key_of(args)
-        if self.work_bytes > self.work_limit_bytes:
-            raise Aborted(_TOO_MUCH % self.work_limit_bytes)
-        before_bytes = data.work_bytes
-        if spec.kind is Kind.READ:
-            reply = READS[spec.name](data, args)
-        else:
-            reply = self._write(data, spec, args)
+            raise Aborted(_FOUND if self.bucket >= 0 else _NO_BUCKET % spec.name)
+        try:
+            data.work(limits.CALL_WORK_BYTES + limits.FAST_CALLS_BYTES - data.fast.left_bytes)
+            data.fast.left_bytes = limits.FAST_CALLS_BYTES
+            if self.protocol < LONG_PROTOCOL and self.work_bytes > self.work_limit_bytes:
+                raise Aborted(_TOO_MUCH % self.work_limit_bytes)
+            if data.size_bytes > limits.WRITE_SET_BYTES:
+                raise Aborted(_TOO_MUCH % limits.WRITE_SET_BYTES)
+            before_bytes = data.work_bytes
+            reply = self._execute(data, spec, args)
+        except TurnOver:
+            raise TooLong(_TOO_MUCH % limits.TRANSACTION_WORK_BYTES) from None
         self.work_bytes += data.work_bytes - before_bytes
+        self._check_writes()
         return _unless_limit(reply)
 
-    def _write(self, data: WriteSet, spec: CommandSpec, args: list[bytes]) -> Any:
-        self._size_bytes += sum(map(len, args))
-        if self._size_bytes > limits.TRANSACTION_BYTES:
-            raise Aborted(_TOO_MUCH % limits.TRANSACTION_BYTES)
-        if len(self.writes) >= limits.TRANSACTION_COMMANDS:
-            raise Aborted(_TOO_MANY % limits.TRANSACTION_COMMANDS)
+    def _execute(self, data: WriteSet, spec: CommandSpec, args: list[bytes]) -> Any:
+        if spec.kind is Kind.KEYSPACE:
+            return scan.execute_in_bucket(data, self.bucket, args)
+        self.key = spec.key_of(args)
+        if spec.kind is Kind.READ:
+            return READS[spec.name](data, args)
         reply = WRITES[spec.name](data, args, codec.data_key(data.prefix, self.key))
         if not isinstance(reply, resp.ReplyError):
             self.writes.append(args)
         return reply
+
+    def _check_writes(self) -> None:
+        """Raise Aborted if the writes so far, also those of compiled handlers, are too many."""
+        for args in self.writes[self._counted :]:
+            self._size_bytes += sum(map(len, args))
+        self._counted = len(self.writes)
+        if self._size_bytes > limits.TRANSACTION_BYTES:
+            raise Aborted(_TOO_MUCH % limits.TRANSACTION_BYTES)
+        in_turns = self.protocol >= LONG_PROTOCOL
+        max_count = limits.TRANSACTION_COMMANDS if in_turns else limits.ONE_TURN_COMMANDS
+        if self._counted > max_count:
+            raise Aborted(_TOO_MANY % max_count)
 
 
 def _unless_limit(reply: Any) -> Any:

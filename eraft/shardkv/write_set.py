@@ -3,9 +3,12 @@
 from collections.abc import Sequence
 from typing import cast
 
+from eraft import limits
 from eraft._impl import fast_calls
+from eraft._impl import row_codec as codec
 from eraft.shardkv.types.keyspace import Data
 from eraft.shardkv.types.value_types import extent_of
+from eraft.storage import rows as layout
 from eraft.storage.cache import Head
 from eraft.storage.replica_rows import ReplicaRows, StateStore
 
@@ -13,20 +16,47 @@ from eraft.storage.replica_rows import ReplicaRows, StateStore
 class WriteSet(Data):
     """The keys as commands of the next entry see and change them."""
 
-    __slots__ = ("expired_ms", "fast", "large")
+    __slots__ = ("_absences", "expired_ms", "fast", "large", "rows")
 
     def __init__(self, rows: ReplicaRows, fast: fast_calls.FastCalls) -> None:
         super().__init__(rows)
+        self.rows = rows
         self.fast = fast
         """Executes fast-path commands on the same rows."""
         self.large = rows.large
         """The row keys of the large values that were written here."""
         self.expired_ms = 0
         """The latest expiry time of a key that a command has found expired."""
+        self._absences: dict[bytes, int] = {}
+
+    @property
+    def size_bytes(self) -> int:
+        """The approximate size of the changed rows."""
+        return self.rows.size_hint + self.fast.size_bytes
+
+    def begin_script(self) -> None:
+        """Give the next script or transaction the work of a turn."""
+        self.limit_work(limits.TRANSACTION_WORK_BYTES)
+        self.fast.left_bytes = limits.FAST_CALLS_BYTES
+        self._absences = {}
+
+    def note_absences(self, keys: list[bytes]) -> None:
+        """Remember since when the watched keys of the transaction that begins are absent."""
+        absent = self.rows.key_index.absent
+        hashed = (codec.data_key(self.prefix, key)[: layout.NAME_OFFSET] for key in keys)
+        self._absences = {it: absent[it] for it in hashed if it in absent}
+
+    def restore_absences(self) -> None:
+        """Forget that this transaction has deleted its watched keys, as it is to run again."""
+        self.rows.key_index.absent.update(self._absences)
 
     def size_of(self, row_key: bytes) -> int:
         """Return the size of a value that exists, as `cost.SizeOf` does."""
         return extent_of(self._known(row_key)).size_bytes
+
+    def lives(self, expiry_ms: int) -> bool:
+        """Return whether a row that a scan has found is a key."""
+        return self._lives(expiry_ms)
 
     def _lives(self, expiry_ms: int) -> bool:
         if expiry_ms == 0 or expiry_ms > self.clock_ms:
@@ -41,6 +71,7 @@ class _Beneath:
     def __init__(self, rows: ReplicaRows) -> None:
         self._rows = rows
         self.get = rows.get
+        self.sliced_scan = rows.sliced_scan
         self.cached = rows.rows
 
     @property

@@ -9,6 +9,7 @@ from eraft._core.kv.key_index cimport KeyIndex
 
 cdef class FastCalls:
     cdef public Py_ssize_t left_bytes
+    cdef readonly Py_ssize_t size_bytes
     cdef Key _key
     cdef KeyIndex _index
     cdef dict _changed
@@ -16,13 +17,16 @@ cdef class FastCalls:
     cdef WriteBatch _encoded
     cdef Measure _measure
 
-    cdef object _execute(self, CommandTable table, list args, int bucket, list writes)
+    cdef object _execute(
+        self, CommandTable table, frozenset allowed, list args, int bucket, list writes
+    )
     cdef bint _known(self, int bucket) except -1
 
 
 cdef class CallsBase:
     cdef public FastCalls fast
     cdef public CommandTable fast_path_commands
+    cdef public frozenset allowed
     cdef public int bucket
     cdef public bytes key
     cdef public bint reads_only

@@ -12,11 +12,16 @@ from eraft._core.client.request_scanner cimport ARRAY, FAST_ARGS, Measure
 from eraft._core.kv.fast_writes cimport Command, find_command, read_args
 from eraft._core.kv.key_cursor cimport Key
 from eraft._core.kv.row_codec cimport Bulk
+from eraft._core.wire.checksum_h cimport eraft_bucket, eraft_checksum_init
 
 from eraft import limits
 from eraft._core.kv.key_cursor import SlowPath
 from eraft.types import BUCKETS
 
+eraft_checksum_init()
+
+# Writes that the parser does not admit, and whose handlers check all arguments; with their keys.
+cdef dict _self_checking = {b"RPOPLPUSH": 2, b"XADD": 1}
 cdef object _left = object()  # in place of a reply: the declared function has to execute it
 cdef bytes _served = b"\1" * BUCKETS  # the caller looks at the bucket
 cdef Py_ssize_t _max_bytes = limits.CACHED_ROW_BYTES
@@ -33,7 +38,9 @@ cdef class FastCalls:
         self._encoded = WriteBatch(b"", _max_bytes)
         self._measure = Measure(_max_bytes, _max_bytes, FAST_ARGS, _max_bytes)
 
-    cdef object _execute(self, CommandTable table, list args, int bucket, list writes):
+    cdef object _execute(
+        self, CommandTable table, frozenset allowed, list args, int bucket, list writes
+    ):
         """Return the reply to a command, or `_left` without a change.
 
         `writes` takes the command as it is logged if it writes; it is None if it must not write.
@@ -44,28 +51,38 @@ cdef class FastCalls:
         cdef Bulk[FAST_ARGS] bulks
         cdef const Command *command
         cdef Call call
-        cdef int count = 0
-        cdef object reply
+        cdef int count = 0, keys = 1, at
+        cdef bint is_write = True
+        cdef object name, reply
         if self.left_bytes <= 0 or len(args) > FAST_ARGS:
             return _left
         encoded.clear()
         encoded.add(args)
         measure.clear()
-        if (
-            measure.measure(encoded.data(), encoded.size_bytes) != ARRAY
-            or not table.find(measure, encoded.data(), &call) or call.keys != 1
-            or (writes is None and not call.shape)
-            or table.bucket_of(&call, measure, encoded.data()) != bucket
-        ):
+        if measure.measure(encoded.data(), encoded.size_bytes) != ARRAY:
             measure.error = None
+            return _left
+        if table.find(measure, encoded.data(), &call):
+            if call.keys != 1 or table.bucket_of(&call, measure, encoded.data()) != bucket:
+                return _left
+            name, is_write = <object>call.command.text, not call.shape
+        else:
+            name = args[0].upper()
+            keys = _self_checking.get(name, 0)
+            if not keys or name not in allowed:
+                return _left
+        if is_write and writes is None:
             return _left
         read_args(encoded.data(), encoded.data() + encoded.size_bytes, bulks, &count)
         command = find_command(bulks, count)
         if command == NULL:
             return _left
-        key.move(&bulks[1])
-        if not self._known(bucket):
-            return _left
+        for at in range(keys, 0, -1):  # a handler begins at the first key
+            if eraft_bucket(bulks[at].data, <size_t>bulks[at].size) != bucket:
+                return _left
+            key.move(&bulks[at])
+            if not self._known(bucket):
+                return _left
         key.reply_bytes = _max_bytes
         try:
             reply = command.function(key, bulks, count)
@@ -73,8 +90,9 @@ cdef class FastCalls:
             return _left
         self.left_bytes -= encoded.size_bytes + key.work_bytes
         key.work_bytes = 0
-        if not call.shape:
-            writes.append([<object>call.command.text, *args[1:]])
+        self.size_bytes = key._size_bytes
+        if is_write:
+            writes.append([name, *args[1:]])
         return reply
 
     cdef bint _known(self, int bucket) except -1:
@@ -101,7 +119,9 @@ cdef class CallsBase:
     def __call__(self, list args not None):
         if self.fast is not None and self.fast_path_commands is not None:
             writes = None if self.reads_only else self.writes
-            reply = self.fast._execute(self.fast_path_commands, args, self.bucket, writes)
+            reply = self.fast._execute(
+                self.fast_path_commands, self.allowed, args, self.bucket, writes
+            )
             if reply is not _left:
                 self.key = self.key or args[1]
                 return reply

@@ -38,6 +38,9 @@ GUARD_FUNCTIONS(DECLARE)
 static __thread int64_t asked_ns; /* by the wall clock */
 static __thread int64_t ahead_ns; /* how far the CPU time was ahead of it */
 
+/* Calls a callable of Python when the time is over. Returns the seconds that follow, 0 for none. */
+typedef double (*Renew)(void *callable);
+
 /* The script that this thread runs. */
 static __thread struct {
     int64_t instructions; /* that are left */
@@ -45,6 +48,8 @@ static __thread struct {
     int64_t end_ns;    /* of the CPU time of this thread: others may hold it up */
     int64_t due_ns;    /* by the wall clock, which is faster to read: look at the CPU time then */
     int64_t looked_ns; /* by the wall clock */
+    Renew renew;       /* NULL if its time is final */
+    void *callable;
     int step;
     char reason[128];
 } guarded;
@@ -96,6 +101,11 @@ static void look(lua_State *lua, void *activation)
         stop_for(lua, "too many instructions");
     if (now > guarded.due_ns) {
         int64_t left_ns = guarded.end_ns - clock_ns(CLOCK_THREAD_CPUTIME_ID);
+        if (left_ns <= 0 && guarded.renew != NULL) {
+            left_ns = (int64_t)(guarded.renew(guarded.callable) * 1e9);
+            guarded.end_ns = clock_ns(CLOCK_THREAD_CPUTIME_ID) + left_ns;
+            guarded.looked_ns = now = clock_ns(CLOCK_MONOTONIC);
+        }
         if (left_ns <= 0)
             stop_for(lua, "it takes too long");
         guarded.due_ns = now + left_ns;
@@ -106,11 +116,14 @@ static void look(lua_State *lua, void *activation)
     }
 }
 
-static void eraft_lua_begin(lua_State *lua, int64_t instructions, double seconds)
+static void eraft_lua_begin(
+    lua_State *lua, int64_t instructions, double seconds, Renew renew, void *callable)
 {
     int64_t limit_ns = (int64_t)(seconds * 1e9);
     int64_t now = clock_ns(CLOCK_MONOTONIC);
     guarded.instructions = instructions;
+    guarded.renew = renew;
+    guarded.callable = callable;
     guarded.began_ns = processor_ns(now);
     guarded.end_ns = guarded.began_ns + limit_ns;
     guarded.looked_ns = now;

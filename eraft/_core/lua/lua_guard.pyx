@@ -10,13 +10,18 @@ import sys
 from libc.stdint cimport int64_t
 
 from eraft._core.lua.lua_guard_h cimport (
-    eraft_lua_begin, eraft_lua_find, eraft_lua_used_s, lua_State, watched,
+    Renew, eraft_lua_begin, eraft_lua_find, eraft_lua_used_s, lua_State, watched,
 )
+
+
+cdef double _call_renew(void *callable) noexcept with gil:
+    return (<object>callable)()
 
 
 cdef class Guard:
     cdef readonly object stop, shift
     cdef lua_State *_lua
+    cdef object _renew  # the hook borrows it
 
     def __init__(self, lua):
         path = sys.modules[type(lua).__module__].__file__
@@ -30,8 +35,12 @@ cdef class Guard:
         load(__file__.encode(), b"eraft_lua_watch")()
         self._lua = watched
 
-    def begin(self, double instructions, double seconds):
-        eraft_lua_begin(self._lua, <int64_t>instructions, seconds)
+    def begin(self, double instructions, double seconds, renew=None):
+        cdef Renew call = NULL
+        if renew is not None:
+            call = _call_renew
+        self._renew = renew
+        eraft_lua_begin(self._lua, <int64_t>instructions, seconds, call, <void *>renew)
 
     def used_s(self):
         return eraft_lua_used_s()

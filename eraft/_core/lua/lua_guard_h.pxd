@@ -8,7 +8,11 @@ cdef extern from "lua_guard.h":
     ctypedef struct lua_State:
         pass
 
+    ctypedef double (*Renew)(void *callable) noexcept
+
     lua_State *watched
     bint eraft_lua_find(const char *path) noexcept
-    void eraft_lua_begin(lua_State *lua, int64_t instructions, double seconds) noexcept
+    void eraft_lua_begin(
+        lua_State *lua, int64_t instructions, double seconds, Renew renew, void *callable
+    ) noexcept
     double eraft_lua_used_s() noexcept

@@ -43,7 +43,7 @@ typedef struct {
 #define NUMBER 3
 
 #define LARGE_TABLE 8192 /* items; smaller ones are moved within 20 ms in any case */
-#define LARGE_TABLES 128 /* more than fit into the memory of a script */
+#define LARGE_TABLES 288 /* more than fit into the memory of a long script */
 #define COMPARISONS 10000000 /* take about 20 ms */
 
 typedef struct {

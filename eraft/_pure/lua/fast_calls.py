@@ -15,7 +15,7 @@ __all__ = ["CallsBase", "FastCalls"]
 
 
 class FastCalls:
-    """Executes fast-path commands on one key.
+    """Executes fast-path commands on one key, and RPOPLPUSH and XADD.
 
     Args:
         write_set: The rows that the commands see and change. Its index of keys knows those of
@@ -28,17 +28,21 @@ class FastCalls:
     def __init__(self, write_set: Rows, rows: Rows, index: int, clock_ms: int) -> None:
         self.left_bytes = 0
         """The work that may still be done here, so that this needs no check for each command."""
+        self.size_bytes = 0
+        """The size of the rows that were changed here; the write set does not count them."""
 
 
 class CallsBase:
     """The part of `eraft.shardkv.script_calls.ScriptCalls` that compiled code uses."""
 
-    __slots__ = ("bucket", "fast", "fast_path_commands", "key", "reads_only", "writes")
+    __slots__ = ("allowed", "bucket", "fast", "fast_path_commands", "key", "reads_only", "writes")
 
     fast: FastCalls | None
     """None if there is no write set."""
     fast_path_commands: CommandTable | None
     """The fast-path commands that the script may call without further authorization."""
+    allowed: frozenset[bytes]
+    """The commands that it may call with any keys."""
     bucket: int
     """The only one that the script may use."""
     key: bytes

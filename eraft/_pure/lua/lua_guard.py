@@ -4,6 +4,7 @@ Lua calls a hook every few instructions. Once a limit is passed, the hook raises
 further instruction. So a script can catch the error, but not go on.
 """
 
+from collections.abc import Callable
 from time import thread_time
 from typing import Any, Final
 
@@ -16,7 +17,7 @@ local sethook, clock, error = debug.sethook, os.clock, error
 local rawget, rawset, unpack, insert, remove = rawget, rawset, unpack, table.insert, table.remove
 local STEP = 100 -- instructions between two looks at the limits
 
-local reason, left, end_s
+local reason, left, end_s, renew
 local due_s -- by the CPU time of the process, which is faster to read, and never slower to advance
 
 local function refuse()
@@ -35,6 +36,10 @@ local function look()
     stop("too many instructions")
   elseif clock() > due_s then
     local left_s = end_s - thread_time()
+    if left_s <= 0 and renew then
+      left_s = renew()
+      end_s = thread_time() + left_s
+    end
     if left_s <= 0 then
       stop("it takes too long")
     end
@@ -42,8 +47,8 @@ local function look()
   end
 end
 
-local function begin(instructions, seconds, began_s)
-  left, due_s, end_s = instructions, clock() + seconds, began_s + seconds
+local function begin(instructions, seconds, began_s, on_time_over)
+  left, due_s, end_s, renew = instructions, clock() + seconds, began_s + seconds, on_time_over
   sethook(look, "", STEP)
 end
 
@@ -102,11 +107,17 @@ class Guard:
         """
         self._began_s = 0.0
 
-    def begin(self, instructions: float, seconds: float) -> None:
-        """Give these limits to what runs next. The seconds are CPU time of this thread."""
+    def begin(
+        self, instructions: float, seconds: float, renew: Callable[[], float] | None = None
+    ) -> None:
+        """Give these limits to what runs next. The seconds are CPU time of this thread.
+
+        Whenever they are over, `renew` returns further ones, or 0. It never raises. While it waits,
+        other threads may use other runtimes.
+        """
         self._began_s = thread_time()
         self._sethook()  # otherwise the last limits would count for the first steps of `_begin`
-        self._begin(instructions, seconds, self._began_s)
+        self._begin(instructions, seconds, self._began_s, renew)
 
     def used_s(self) -> float:
         """Return the CPU time since `begin`. It may be off by a millisecond."""

@@ -16,7 +16,7 @@ from eraft.shardkv import idempotency
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind, spec_of
 from eraft.shardkv.errors import REPLY_TOO_LARGE, Aborted
-from eraft.shardkv.script_calls import ScriptCalls
+from eraft.shardkv.script_calls import LONG_PROTOCOL, ScriptCalls, TooLong
 from eraft.shardkv.transactions import EXEC, KEYLESS, parts, split
 from eraft.shardkv.watching import has_absent_key
 
@@ -66,11 +66,12 @@ def _run_request(
     connection: Connection, args: list[bytes], cost_bytes: int, calls: ScriptCalls
 ) -> Any:
     """Execute a command or an `_EXEC` on a write set; return its reply."""
+    calls.protocol = connection.service.router.protocol
     if args[0] != EXEC:
         return calls.execute(spec_of(args), args)
-    if cost_bytes > limits.TRANSACTION_WORK_BYTES:  # only now: its token may be known
+    # Only now: its token may be known.
+    if calls.protocol < LONG_PROTOCOL and cost_bytes > limits.TRANSACTION_WORK_BYTES:
         raise Aborted(TOO_MUCH_WORK)
-    calls.work_limit_bytes *= _WORK_PER_COST
     return run_transaction(connection, args[3], args[2], calls)
 
 
@@ -78,6 +79,8 @@ def run_transaction(
     connection: Connection, commands: bytes, watched: bytes, calls: ScriptCalls
 ) -> Any:
     """Execute a transaction on a write set; return its replies."""
+    calls.protocol = connection.service.router.protocol
+    calls.work_limit_bytes *= _WORK_PER_COST
     if calls.changed(watched):
         return resp.NO_ARRAY
     replies: list[Any] = []
@@ -99,7 +102,7 @@ def _run_part(connection: Connection, part: list[bytes], calls: ScriptCalls) -> 
         return calls.execute(spec, part)
     scripts = connection.service.context.scripts
     if calls.left_s <= 0:
-        raise Aborted(_TOO_LONG % (1000 * limits.TRANSACTION_SCRIPTS_S))
+        raise TooLong(_TOO_LONG % (1000 * limits.TRANSACTION_SCRIPTS_S))
     before_s = scripts.used_s
     try:
         run = script_commands.Invocation(connection, spec, part)

@@ -38,6 +38,6 @@ cpdef execute(Connection connection, spec, list args, double since_s)
 
 
 @cython.locals(turn=Turn, queue=ScriptQueue)
-cpdef bint submit(
+cpdef submit(
     Connection connection, bucket, run, spec, list args, double since_s, once=*
-) except -1
+)

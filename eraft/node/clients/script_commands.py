@@ -9,24 +9,25 @@ from typing import Any, Final, TypeAlias
 from eraft import limits
 from eraft._impl import hashing, pending_replies, resp
 from eraft.fast_syntax import READ, WRITE
+from eraft.node.clients import keyless_scripts
 from eraft.node.clients.authorization import check_permissions
 from eraft.node.clients.cold_scripts import hold_for_rows
 from eraft.node.clients.connection import Connection, PendingScript
+from eraft.node.clients.keyless_scripts import Run
 from eraft.node.clients.paused_router import Paused
 from eraft.node.commands.function_cache import CachedFunction
 from eraft.node.replica.proposals import CLUSTER_DOWN
 from eraft.node.routing import router
+from eraft.node.shards.long_scripts import LongCalls
 from eraft.node.shards.script_queue import Script
 from eraft.node.shards.shard_replica import ShardReplica
-from eraft.scripting import Stopped
+from eraft.scripting import Exceeded, Stopped
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import COMMANDS, CommandSpec, Kind
 from eraft.shardkv.errors import Aborted, CommandError
 from eraft.shardkv.idempotency import Request
-from eraft.shardkv.script_calls import ScriptCalls
+from eraft.shardkv.script_calls import ScriptCalls, TooLong
 
-Run: TypeAlias = Callable[[ScriptCalls], Any]
-"""Runs a script or a transaction on a write set, and returns its reply."""
 Dispatch: TypeAlias = Callable[[Connection, list[bytes]], None]
 
 BRING_SCRIPTS: Final = frozenset((b"EVAL", b"EVAL_RO"))
@@ -34,6 +35,7 @@ BRING_SCRIPTS: Final = frozenset((b"EVAL", b"EVAL_RO"))
 
 _SCRIPT: Final = Kind.SCRIPT
 _KEYS_AT: Final = 3
+_COLLECTIONS_PROTOCOL: Final = 3
 _WRITES: Final = resp.ReplyError(
     b"ERR Can not execute a script with write flag using *_ro command."
 )
@@ -62,10 +64,13 @@ class Invocation:
 
     def _run(self, calls: ScriptCalls) -> Any:
         connection, script, keys = self._connection, self._script, self.keys
-        lua, rest = self._scripts.lua, self._args[_KEYS_AT + len(keys) :]
+        runner = calls if type(calls) is LongCalls else self._scripts
+        lua, rest = runner.lua, self._args[_KEYS_AT + len(keys) :]
         calls.reads_only = self._reads_only
         calls.fast_path_commands = connection.parser.table
         calls.protocol = connection.service.router.protocol
+        if calls.protocol >= _COLLECTIONS_PROTOCOL:
+            calls.allowed = connection.allowed
         try:
             if type(script) is CachedFunction:
                 reply = lua.run_function(
@@ -73,15 +78,17 @@ class Invocation:
                 )
             else:
                 reply = lua.run(script, keys, rest, calls, calls.left_s, calls.allows)
+        except Exceeded as stop:
+            raise TooLong(stop.text) from None
         except Stopped as stop:
             raise Aborted(stop.text) from None
         finally:
-            used_s = self._scripts.last_s
+            used_s = runner.last_s
             calls.left_s -= used_s
         if calls.refusals:
             calls.check_reply(reply)
         turn = connection.turn
-        if used_s >= turn.slow_s:  # all clients of the node have waited for it
+        if used_s >= turn.slow_s:  # other clients have waited for it
             session = connection.session
             turn.timings.slow.add(turn.wall_ms, used_s, self._args, session.addr, session.name)
         return reply
@@ -163,9 +170,11 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
     keys = run.keys
     if len(keys) > 1 or (keys and len(keys[0]) > limits.KEY_SIZE_BYTES):  # one short key passes
         validation.check_key_list(keys)
-    bucket = hashing.bucket_of(keys[0]) if keys else find_bucket(connection, run)
-    if bucket < 0:
+    if not keys:
+        then = partial(_submit_keyless, connection, run, spec, args)
+        keyless_scripts.execute(connection, run, spec, args, since_s, then)
         return
+    bucket = hashing.bucket_of(keys[0])
     batches = connection.service.batches
     shard = batches.shards[batches.admit[bucket]]
     if (
@@ -176,20 +185,15 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
         submit(connection, bucket, run, spec, args, since_s)
 
 
-def find_bucket(connection: Connection, run: Run) -> int:
-    """Return the bucket that a script without declared keys uses, by a dry run.
-
-    A script that uses no key is answered, and the result is -1.
-    """
-    check = partial(check_permissions, connection, b"lua")
-    calls = ScriptCalls(None, -1, int, check, connection.turn.wall_ms)
-    try:
-        reply = run(calls)
-    except Aborted as refusal:  # once it has used a key, it may go another way with real values
-        reply = refusal.reply
-    if calls.bucket < 0:
-        connection.reply(reply)
-    return calls.bucket
+def _submit_keyless(
+    connection: Connection,
+    run: Run,
+    spec: CommandSpec,
+    args: list[bytes],
+    bucket: int,
+    since_s: float,
+) -> None:
+    submit(connection, bucket, run, spec, args, since_s)
 
 
 def submit(
@@ -200,31 +204,30 @@ def submit(
     args: list[bytes],
     since_s: float,
     once: Request | None = None,
-) -> bool:
-    """Queue a script at the group that owns the bucket, or hold it; False if it is refused."""
+) -> None:
+    """Queue a script at the group that owns the bucket, or hold or refuse it."""
     if connection.reads:
         connection.hold(spec, args)
-        return True
+        return
     # A script runs before all other commands of its entry, and a write may yet be routed to
     # another group. So only earlier scripts need no reply: they have run.
     unanswered = connection.replies.last_unanswered
     if unanswered is not None and type(unanswered) is not PendingScript:
         connection.hold_for_replies(spec, args)
-        return True
+        return
     if connection.hold_for_room(spec, args):
-        return True
+        return
     turn, batches = connection.turn, connection.service.batches
     since_s = min(since_s, turn.now_s)
     shard = batches.shards[batches.admit[bucket]]
     if shard is None or (since_s < turn.now_s and connection.is_late(since_s)):
         shard = _route(connection, bucket, spec, args, since_s)
         if shard is None:
-            return connection.held is not None
+            return
     connection.hold_for_group(spec, args, since_s)
     check = partial(check_permissions, connection, b"lua")
     queue = shard.scripts
     queue.add(Script(connection, run, check, bucket, since_s + turn.hold_s, once))
-    return True
 
 
 def _route(

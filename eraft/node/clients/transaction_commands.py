@@ -6,7 +6,7 @@ from functools import partial
 
 from eraft import limits
 from eraft._impl import resp
-from eraft.node.clients import key_commands, script_commands
+from eraft.node.clients import key_commands, keyless_scripts, script_commands
 from eraft.node.clients.authorization import authorize
 from eraft.node.clients.connection import Connection
 from eraft.node.clients.leader_execution import run_transaction
@@ -99,18 +99,39 @@ def execute(
         return
     if watch_failed:
         connection.reply(resp.NO_ARRAY)
-    elif transaction.scripts:
-        versions = watched.encode() if watched else b""
-        run = partial(run_transaction, connection, transaction.commands, versions)
-        if bucket < 0:
-            bucket = script_commands.find_bucket(connection, run)
-        if bucket >= 0 and script_commands.submit(
-            connection, bucket, run, spec, args, since_s, transaction.once
-        ):
-            session.transaction, session.watched = transaction, watched
+    elif transaction.needs_write_set:
+        _play(connection, transaction, watched, bucket, spec, args, since_s)
     elif bucket < 0:
         connection.reply([KEYLESS[it[0]](it, turn.wall_ms) for it in split(transaction.commands)])
     else:
         request = transaction.request(watched)
         cheap = transaction.cheap and sum(map(len, request)) <= limits.CHEAP_WRITE_BYTES
         key_commands.execute(connection, spec_of(request), request, turn.now_s, cheap)
+
+
+def _play(
+    connection: Connection,
+    transaction: Transaction,
+    watched: Watched | None,
+    bucket: int,
+    spec: CommandSpec,
+    args: list[bytes],
+    since_s: float,
+) -> None:
+    """Have the leader execute a transaction on a write set. Its bucket is -1 if it names no key."""
+    versions = watched.encode() if watched else b""
+    run = partial(run_transaction, connection, transaction.commands, versions)
+
+    def keep_while_held() -> None:
+        if connection.held is not None:
+            connection.session.transaction, connection.session.watched = transaction, watched
+
+    def submit(bucket: int, since_s: float) -> None:
+        script_commands.submit(connection, bucket, run, spec, args, since_s, transaction.once)
+        keep_while_held()
+
+    if bucket >= 0:
+        submit(bucket, since_s)
+    else:
+        keyless_scripts.execute(connection, run, spec, args, since_s, submit)
+        keep_while_held()

@@ -9,6 +9,7 @@ from eraft._impl import resp
 from eraft.metaserver.libraries import FunctionRecord, LibraryRecord
 from eraft.node.auth.authenticator import Authenticator
 from eraft.node.commands.function_cache import Functions
+from eraft.node.shards.long_reads import LongReads
 from eraft.node.turn import Turn
 from eraft.scripting import Library, Lua, Script, ScriptError, Stopped
 from eraft.shardkv.errors import Aborted, CommandError
@@ -23,7 +24,10 @@ class Scripts:
     Functions are on all nodes.
     """
 
-    def __init__(self, authenticator: Authenticator, turn: Turn) -> None:
+    def __init__(self, authenticator: Authenticator, turn: Turn, script_time_s: float) -> None:
+        self.script_time_s = script_time_s
+        self.dry_runs = LongReads(turn)
+        """The long scripts that have used no key so far."""
         self.functions = Functions(authenticator)
         self.cache: dict[bytes, Script] = {}
         """By SHA1 in lower-case hexadecimal digits, the most recently used one last."""

@@ -86,10 +86,10 @@ def _flush(context: ServerContext, _session: Session, args: Args) -> Any:
 @_scripting.local(
     "SCRIPT KILL",
     "2.6.0",
-    "Refused: no script runs for long",
+    "Refused: scripts end by themselves",
     flags="noscript allow_busy",
     tips="request_policy:all_shards response_policy:one_succeeded",
-    differs="each script ends by itself, with an error after 80 ms at most",
+    differs="a script ends without any effect after `script_time_s`, or when its client is killed",
 )
 def _kill(_context: ServerContext, _session: Session, _args: Args) -> Any:
     return NOT_BUSY

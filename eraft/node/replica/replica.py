@@ -115,6 +115,8 @@ class Replica:
         """The term of that leader, or that of the start: in a later one, an election has begun."""
         self.election_waits = False
         """Whether the next tick does not count for the election timeout."""
+        self.reserved = False
+        """Whether the next entry is being made over several turns, so that no other may be."""
         self._extended_until_s = 0.0
         self.proposing: Proposer | None = None
         """None if each write is an entry of its own."""
@@ -160,9 +162,10 @@ class Replica:
 
     @property
     def saturated(self) -> bool:
-        """Whether proposals have to wait because too many entries are unapplied."""
+        """Whether proposals have to wait because too many entries are unapplied, or `reserved`."""
         return (
-            len(self.proposals.pending) >= limits.PROPOSALS_PENDING
+            self.reserved
+            or len(self.proposals.pending) >= limits.PROPOSALS_PENDING
             or self.proposals.pending_bytes >= limits.UNAPPLIED_BYTES
             or self.entries.size_bytes >= 2 * self.raft.config.tail_bytes
             or self.raft.overloaded
@@ -194,9 +197,9 @@ class Replica:
             self.raft.tick()
         if self.raft.leader_id:
             self.leader_known_s, self.led_term = self.turn.now_s, self.raft.term
-        if self.rows.torn:
+        if self.rows.torn or self.reserved:
             self.extend_deadlines()
-        if self.turn.now_s >= self._extended_until_s:
+        if not self.has_extended_deadlines:
             self.expire()
         self.checks.tick()
         if self.serving and self.leading:  # the core may have stepped down since the last turn
@@ -212,6 +215,11 @@ class Replica:
         """Answer the requests whose deadline has passed."""
         self.proposals.expire(self.turn.now_s)
         self.reads.expire(self.turn.now_s)
+
+    @property
+    def has_extended_deadlines(self) -> bool:
+        """Whether no request is late now, however long it has waited."""
+        return self.turn.now_s < self._extended_until_s
 
     def extend_deadlines(self) -> None:
         """Let all requests wait for as long as a new one: the group is busy, and not at fault."""
@@ -491,6 +499,8 @@ class Replica:
         where = f"group {self.gid}: replica {self.replica_id}"
         if self.retired or not self.serving:
             raise NotLeader(f"{where} does not lead")
+        if self.reserved:
+            raise ConfChangeRefused(f"{where}: a long script runs")
         known = {it.replica_id for it in addresses} | self.members.nodes.keys()
         added = {it.replica_id for it in changes if it.kind is not ChangeKind.REMOVE}
         if added - known:

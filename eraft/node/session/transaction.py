@@ -7,7 +7,7 @@ from functools import cached_property
 from eraft import limits
 from eraft._impl import apply, hashing, resp
 from eraft.node.auth.authenticator import Account
-from eraft.shardkv import idempotency, transactions
+from eraft.shardkv import idempotency, scan, transactions
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, CommandSpec, Kind
 from eraft.shardkv.errors import CommandError, error, is_limit_error
@@ -44,11 +44,16 @@ class Transaction:
         """The names of the commands that run scripts."""
         self.cheap = True
         """Whether all of them only write their own arguments."""
-        self._writes = False
+        self._writes = self._scans = False
         self._key: bytes | None = None
         """The first key that `add` has seen."""
         self._buckets: set[int] = set()
         """The buckets of all keys."""
+
+    @property
+    def needs_write_set(self) -> bool:
+        """Whether only the leader can execute it, or it is too large to be estimated in a turn."""
+        return bool(self.scripts) or self._scans or len(self.commands) > limits.CHEAP_WRITE_BYTES
 
     def on_queued(self, names: list[bytes], bucket: int) -> None:
         """Called when the parser has appended fast-path commands with these names."""
@@ -65,7 +70,8 @@ class Transaction:
         Raises:
             CommandError: it cannot be in a transaction, or that becomes too large.
         """
-        if spec.kind in (Kind.LOCAL, Kind.KEYSPACE) and spec.name not in transactions.KEYLESS:
+        scans = spec.name in scan.OF_BUCKET
+        if spec.kind in (Kind.LOCAL, Kind.KEYSPACE) and not (scans or spec.name in KEYLESS):
             raise CommandError(error(b"%b is not allowed in transactions" % spec.name))
         if spec.kind is Kind.ONCE and (self.batch.count or len(args) > _TOKEN_ARGS):
             raise CommandError(_NOT_FIRST)
@@ -73,6 +79,7 @@ class Transaction:
             idempotency.check_length(args[2])
         self._make_room(args)
         self._writes = self._writes or spec.kind is Kind.WRITE
+        self._scans = self._scans or scans
         if spec.kind is Kind.SCRIPT:
             self.scripts.append(spec.name)
         if len(self.scripts) > limits.TRANSACTION_SCRIPTS:
@@ -80,7 +87,7 @@ class Transaction:
         for key in validation.keys_of(spec, args)[:1]:
             self._buckets.add(hashing.bucket_of(key))
             self._key = self._key or key
-        if spec.syntax.has_keys and spec.kind is not Kind.ONCE:
+        if scans or (spec.syntax.has_keys and spec.kind is not Kind.ONCE):
             try:
                 args = validation.check_arguments(spec, args)
             except CommandError as refusal:
@@ -134,7 +141,7 @@ class Transaction:
         return Request.of(first[1], first[2], self.commands) if first[0] == _ONCE else None
 
     def request(self, watched: Watched | None) -> list[bytes]:
-        """Return the one command that executes all of them, if there are no scripts."""
+        """Return the one command that executes all of them, unless it `needs_write_set`."""
         key = self._key
         if key is None and watched is not None:
             key = next(iter(watched.versions))

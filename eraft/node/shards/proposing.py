@@ -10,6 +10,7 @@ from eraft._impl import apply, resp
 from eraft.node.replica.proposals import PROPOSED_S
 from eraft.node.shards.expensive_writes import ExpensiveWrites
 from eraft.node.shards.group_clock import GroupClock
+from eraft.node.shards.long_scripts import LongScript
 from eraft.node.shards.pacing import Pacing
 from eraft.node.shards.script_queue import ScriptQueue
 from eraft.node.shards.shard_base import ShardBase, Unattended
@@ -105,10 +106,13 @@ class Proposing:
         written = None
         if self.scripts.waiting and self.scripts.ready:
             written = self.run_scripts(clock_ms)
+            if self.scripts.long is not None:
+                self._release_reads()
+                return
         has_room = written is None or not written.full
         expensive = has_room and self.expensive.waiting and self.expensive.take()
         if not batch.count and written is None:
-            replica.reads.on_proposed(replica.entries.last_index)  # if any came while scripts ran
+            self._release_reads()
             return
         full, count = batch.full, batch.count
         self.pacing.on_entry(batch, self.commit_s)
@@ -146,7 +150,24 @@ class Proposing:
         clock_ms = max(clock_ms, shard.state_machine.clock_ms)
         self.scripts.take(written, shard.entries.last_index + 1, clock_ms)
         self._expensive_first = written.full
+        if self.scripts.long is not None:
+            LongScript(shard, self.scripts, self.scripts.long, clock_ms, self._propose_long).start()
         return written if written.count else None
+
+    def _propose_long(self, written: resp.WriteBatch, clock_ms: int) -> None:
+        """Propose the writes of a long script, if it has any, with the time of its start."""
+        replica, count = self.replica, written.count
+        if count:
+            waiters, payload = written.take_waiters(), written.take(clock_ms)
+            replica.loads.on_entry(payload, count, replica.turn.now_s)
+            self.proposed += count
+            replica.propose(payload, waiters)
+        self._release_reads()
+
+    def _release_reads(self) -> None:
+        """Let the reads that came while scripts ran go on, unless they may follow other writes."""
+        if not self.replica.batch.count:
+            self.replica.reads.on_proposed(self.replica.entries.last_index)
 
     @property
     def has_outdated(self) -> bool:

@@ -15,6 +15,7 @@ cdef class Script:
     cdef readonly ConnectionInput client
     cdef readonly object run, judge, bucket, once
     cdef readonly double deadline_s
+    cdef public bint is_long
     cdef bint rehearsed
 
 
@@ -23,7 +24,8 @@ cdef class ScriptQueue:
     cdef Replica _shard
     cdef object _expensive
     cdef readonly object waiting
-    cdef readonly bint running
+    cdef public bint running
+    cdef public Script long
 
     cpdef add(self, Script script)
 
@@ -33,18 +35,22 @@ cdef class ScriptQueue:
     )
     cpdef take(self, WriteBatch batch, index, clock_ms)
 
-    @cython.locals(
-        shard=Replica, client=ConnectionInput, calls=ScriptCalls, reply=bytes, is_dropped=bint,
-        work_bytes=int64_t,
-    )
+    @cython.locals(calls=ScriptCalls, outcome=tuple)
     cdef bint _run(self, Script script, data, WriteBatch batch, index) except -1
+
+    @cython.locals(
+        shard=Replica, client=ConnectionInput, reply=bytes, is_dropped=bint, work_bytes=int64_t
+    )
+    cpdef bint conclude(
+        self, Script script, ScriptCalls calls, tuple outcome, data, WriteBatch batch, index
+    ) except -1
 
     cdef bint _overtakes_replies(self, Script script, data, index) except -1
     cdef bint _answer_again(self, Script script, once) except -1
     cdef _settle(self, Script script, slot, bytes reply, index)
 
 
-cdef tuple _outcome(Script script, ScriptCalls calls)
+cpdef tuple outcome_of(Script script, ScriptCalls calls)
 cdef _log_command(list writes, key, reply, once)
 
 

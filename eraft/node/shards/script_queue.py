@@ -5,14 +5,14 @@ earlier entries have to be applied: the next one waits for that as soon as there
 
 Until then its writes are only in a write set, and its reply is known before anything is logged. So
 a script can end without any effect. Transactions and requests with an idempotency token come here
-too if they need that.
+too if they need that. One that is too much for a turn runs again: see `long_scripts.py`.
 """
 
 from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
-from typing import Any, Protocol
+from typing import Any, Protocol, TypeAlias
 
 from eraft import limits
 from eraft._impl import resp
@@ -23,8 +23,11 @@ from eraft.node.shards.shard_reads import SettledRead, ShardClient
 from eraft.shardkv import idempotency, reply_codec, transactions
 from eraft.shardkv.errors import Aborted, CommandError
 from eraft.shardkv.idempotency import Request
-from eraft.shardkv.script_calls import Judge, ScriptCalls
+from eraft.shardkv.script_calls import Judge, ScriptCalls, TooLong
 from eraft.shardkv.write_set import WriteSet, new_write_set
+
+Outcome: TypeAlias = "tuple[bytes, list[bytes] | None, bool]"
+"""The encoded reply of a script, its command for the log, and whether its writes are dropped."""
 
 
 class ScriptClient(ShardClient, Protocol):
@@ -64,6 +67,8 @@ class Script:
         """When it has waited for too long."""
         self.once = once
         """Its idempotency token, if it has one."""
+        self.is_long = False
+        """Whether it has proved too much for a turn."""
         self.rehearsed = False
         """Whether it has run once only to show how large it makes values."""
 
@@ -77,6 +82,8 @@ class ScriptQueue:
         self.waiting: deque[Script] = deque()
         self.running = False
         """Whether scripts run for the next entry: their clients' next commands come behind it."""
+        self.long: Script | None = None
+        """The long script that has the next entry for itself."""
 
     def add(self, script: Script) -> None:
         """Queue a script; its connection resumes once it has run, or is routed again."""
@@ -87,12 +94,14 @@ class ScriptQueue:
     def ready(self) -> bool:
         """Whether the next entry may have scripts."""
         shard = self._shard
-        return bool(self.waiting) and shard.applied == shard.entries.last_index
+        is_applied = shard.applied == shard.entries.last_index
+        return bool(self.waiting) and is_applied and self.long is None
 
     def take(self, batch: resp.WriteBatch, index: int, clock_ms: int) -> None:
         """Run scripts for the entry at `index`, and put their writes into `batch`.
 
-        They see each other's writes, and run before all other commands of the entry.
+        They see each other's writes, and run before all other commands of the entry. If a long
+        script is next, `batch` stays empty, and the caller has to run `long`.
         """
         shard, turn = self._shard, self._shard.turn
         budget = turn.answer_budget
@@ -108,12 +117,14 @@ class ScriptQueue:
             once = script.once
             known = once is not None and once.name in names
             has_room = not (batch.full or shard.batch_overfull or budget.spent or turn.scripts_wait)
-            if known or not usable or not has_room:
+            if known or not usable or not has_room or (script.is_long and batch.count):
                 later.append(script)
             elif not shard.state_machine.ownership.served[script.bucket]:
                 script.client.route_held()
             elif once is not None and self._answer_again(script, once):
                 continue
+            elif script.is_long:
+                self.long, usable = script, False
             else:
                 if once is not None:
                     names.add(once.name)
@@ -124,20 +135,42 @@ class ScriptQueue:
 
     def _run(self, script: Script, data: WriteSet, batch: resp.WriteBatch, index: int) -> bool:
         """Run a script; return False if the write set has writes of it that are not logged."""
-        shard, client = self._shard, script.client
-        epoch_of = shard.state_machine.ownership.epoch_of
+        epoch_of = self._shard.state_machine.ownership.epoch_of
         calls = ScriptCalls(data, script.bucket, epoch_of, script.judge)
         try:
-            value, command, is_dropped = _outcome(script, calls)
-            reply = resp.encode([value], 0, 1, client.session.protocol)
+            outcome = outcome_of(script, calls)
+        except TooLong:
+            self.run_again(script, data)
+            script.is_long = True
+            return False
         except Exception as error:
-            client.close_on_error(error)
+            script.client.close_on_error(error)
             return not calls.writes
+        return self.conclude(script, calls, outcome, data, batch, index)
+
+    def run_again(self, script: Script, data: WriteSet) -> None:
+        """Drop a run of a script with its write set. The next one comes behind the write batch."""
+        data.restore_absences()
+        script.is_long = False
+        self.waiting.appendleft(script)
+
+    def conclude(
+        self,
+        script: Script,
+        calls: ScriptCalls,
+        outcome: Outcome,
+        data: WriteSet,
+        batch: resp.WriteBatch,
+        index: int,
+    ) -> bool:
+        """Put the writes of a script that has run into `batch`; return as `_run` does."""
+        shard, client = self._shard, script.client
+        reply, command, is_dropped = outcome
         work_bytes = calls.work_bytes + len(calls.writes) * limits.COMMAND_WORK_BYTES
         shard.turn.answer_budget.left_bytes -= limits.SCRIPT_WORK_BYTES + work_bytes + len(reply)
         if data.large and calls.writes and not is_dropped:
             if self._overtakes_replies(script, data, index):
-                self.waiting.appendleft(script)
+                self.run_again(script, data)
                 return False
             for row_key in data.large:
                 self._expensive.expect(row_key, data.size_of(row_key), index)
@@ -201,15 +234,19 @@ class ScriptQueue:
             self.waiting.popleft().client.route_held()
 
 
-def _outcome(script: Script, calls: ScriptCalls) -> tuple[Any, list[bytes] | None, bool]:
-    """Run a script; return its reply, its command for the log, and whether it has no effect."""
+def outcome_of(script: Script, calls: ScriptCalls) -> Outcome:
+    """Run a script; TooLong if it has to run again as a long one."""
+    command, is_dropped = None, True
     try:
         reply = script.run(calls)
-        return reply, _log_command(calls.writes, calls.key, reply, script.once), False
+        command, is_dropped = _log_command(calls.writes, calls.key, reply, script.once), False
     except Aborted as end:  # it uses its token: a late copy must have no effect either
-        return end.reply, _log_command([], calls.key, end.reply, script.once), True
+        if type(end) is TooLong and not script.is_long:
+            raise
+        reply, command = end.reply, _log_command([], calls.key, end.reply, script.once)
     except CommandError as refusal:  # the node lacks the script, so its token stays new
-        return refusal.reply, None, True
+        reply = refusal.reply
+    return resp.encode([reply], 0, 1, script.client.session.protocol), command, is_dropped
 
 
 def _log_command(

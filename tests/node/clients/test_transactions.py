@@ -105,8 +105,8 @@ def test_the_size_of_a_transaction_has_a_limit(
     assert replies.endswith(b"because of previous errors.\r\n:0\r\n")
 
 
-def test_what_a_transaction_reads_counts_as_work(client: Conversation) -> None:
+def test_the_reply_to_a_transaction_has_a_limit(client: Conversation) -> None:
     client.ask(encoded(b"SET", b"a", bytes(limits.VALUE_SIZE_BYTES)))
     replies = client.ask("MULTI", "SET {a}b 1", *["GET a"] * 10, "EXEC", "EXISTS {a}b")
-    assert b"\n-ERR the transaction copies too much at once (75497472 bytes); nothing" in replies
+    assert b"\n-ERR the reply exceeds 33554432 bytes; nothing" in replies
     assert replies.endswith(b":0\r\n")

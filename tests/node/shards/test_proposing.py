@@ -50,7 +50,7 @@ class Shard(Replica):
             take=lambda: bool(self.expensive.waiting),
             on_proposed=lambda it: told.append(("expensive", it)),
         )
-        self.scripts = SimpleNamespace(waiting=[], ready=True, running=False)
+        self.scripts = SimpleNamespace(waiting=[], ready=True, running=False, long=None)
         self.written: Any = None
 
         class Proposer(Proposing):

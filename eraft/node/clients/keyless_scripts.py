@@ -1,0 +1,79 @@
+"""Scripts and transactions that name no key: a dry run finds their bucket, or their reply."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator
+from functools import partial
+from typing import Any, TypeAlias
+
+from eraft.node.clients.authorization import check_permissions
+from eraft.node.clients.client_states import RESUMED
+from eraft.node.clients.connection import Connection
+from eraft.node.shards.long_scripts import LongCalls, while_wanted
+from eraft.shardkv.command_table.specs import CommandSpec
+from eraft.shardkv.errors import Aborted
+from eraft.shardkv.fiber import GiveWay
+from eraft.shardkv.script_calls import ScriptCalls, TooLong
+
+Run: TypeAlias = Callable[[ScriptCalls], Any]
+"""Runs a script or a transaction on a write set, and returns its reply."""
+Submit: TypeAlias = Callable[[int, float], object]
+"""Queues it at the group of a bucket; the second argument is the time when its turn came."""
+
+
+def execute(
+    connection: Connection,
+    run: Run,
+    spec: CommandSpec,
+    args: list[bytes],
+    since_s: float,
+    submit: Submit,
+) -> None:
+    """Answer a script that uses no key, or submit it with the bucket of its first one.
+
+    It is held if that takes several turns. No group waits for it meanwhile.
+    """
+    judge = partial(check_permissions, connection, b"lua")
+    calls = ScriptCalls(None, -1, int, judge, connection.turn.wall_ms)
+    try:
+        reply = run(calls)
+    except TooLong:
+        if connection.reads:
+            connection.hold(spec, args)
+        else:
+            connection.hold_for_group(spec, args, since_s)
+            calls = LongCalls(None, -1, int, judge, connection.turn.wall_ms)
+            connection.service.context.scripts.dry_runs.add(_slices(connection, run, calls, submit))
+        return
+    except Aborted as end:
+        reply = end.reply
+    if calls.bucket < 0:
+        connection.reply(reply)
+    else:
+        submit(calls.bucket, since_s)
+
+
+def _slices(
+    connection: Connection, run: Run, calls: LongCalls, submit: Submit
+) -> Generator[None, None, None]:
+    def run_long(give_way: GiveWay) -> Any:
+        with calls.paced(None, give_way, connection.service.context.scripts.script_time_s):
+            try:
+                return run(calls)
+            except Aborted as end:
+                return end.reply
+
+    try:
+        reply = yield from while_wanted(run_long, lambda: not connection.closed)
+        if connection.closed:
+            return
+        if connection.session.transaction is not None:  # the held command is its EXEC
+            connection.end_transaction()
+        connection.on_write_taken()
+        if calls.bucket < 0:
+            connection.reply(reply)
+        else:
+            connection.awaits = RESUMED[connection.awaits]
+            submit(calls.bucket, connection.turn.now_s)
+    except Exception as error:
+        connection.close_on_error(error)

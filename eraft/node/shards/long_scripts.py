@@ -1,0 +1,137 @@
+"""Long scripts: scripts and transactions that run over several turns, in a fiber.
+
+A long script has an entry for itself, whose index and time it knows from its start: SPOP, XADD and
+the versions of keys depend on them. The group makes no other entry meanwhile, so the rows stay as
+they are. Its heartbeats and reads go on, and its writes wait without a deadline.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator, Iterator
+from contextlib import closing, contextmanager
+from math import inf
+from typing import Any, TypeVar
+
+from eraft import limits
+from eraft._impl import resp
+from eraft.node.shards.script_queue import Outcome, Script, ScriptQueue, outcome_of
+from eraft.node.shards.shard_base import ShardBase
+from eraft.node.turn import Job
+from eraft.scripting import Lua, Pace, Stopped
+from eraft.shardkv.command_table.specs import CommandSpec
+from eraft.shardkv.errors import Aborted
+from eraft.shardkv.fiber import GiveWay, in_slices
+from eraft.shardkv.script_calls import ScriptCalls
+from eraft.shardkv.write_set import WriteSet, new_write_set
+
+T = TypeVar("T")
+
+
+class LongCalls(ScriptCalls):
+    """The calls of a long script, which give way, and the Lua that runs it."""
+
+    lua: Lua
+    last_s = 0.0
+    """The CPU time of the last script."""
+    _pace: Pace
+
+    @contextmanager
+    def paced(self, data: WriteSet | None, give_way: GiveWay, script_s: float) -> Iterator[None]:
+        """Let the scripts and commands of this block, on that write set, give way."""
+        pace = self._pace = Pace(give_way, script_s)
+        self.lua, self.left_s = Lua(self._count_time, pace), inf
+        if data is not None:
+            data.limit_work(limits.APPLY_WORK_BYTES, pace.pause_command)
+        with closing(self.lua):
+            yield
+
+    def _count_time(self, used_s: float) -> None:
+        self.last_s = used_s
+
+    def execute(self, spec: CommandSpec, args: list[bytes]) -> Any:
+        try:
+            self._pace.renew()
+            return super().execute(spec, args)
+        except Stopped as stop:
+            raise Aborted(stop.text) from None
+
+
+class LongScript:
+    """One run of the long script of a queue; `propose` makes an entry of its writes."""
+
+    def __init__(
+        self,
+        shard: ShardBase,
+        queue: ScriptQueue,
+        script: Script,
+        clock_ms: int,
+        propose: Callable[[resp.WriteBatch, int], None],
+    ) -> None:
+        self._shard = shard
+        self._queue = queue
+        self._script = script
+        self._propose = propose
+        self._term, self._index = shard.raft.term, shard.entries.last_index + 1
+        self._data = new_write_set(shard.rows, self._index, clock_ms)
+        epoch_of = shard.state_machine.ownership.epoch_of
+        self._calls = LongCalls(self._data, script.bucket, epoch_of, script.judge)
+
+    def start(self) -> None:
+        """Reserve the next entry, and run a slice in each turn."""
+        self._shard.reserved = True
+        self._shard.extend_deadlines()
+        self._shard.turn.start(Job(self._slices(), self._end))
+
+    @property
+    def _is_valid(self) -> bool:
+        """Whether the next entry can still be the script's, and its client is there."""
+        shard = self._shard
+        leads = shard.serving and shard.leading and shard.raft.term == self._term
+        is_next = shard.entries.last_index + 1 == self._index  # the core appends entries, too
+        return leads and is_next and not self._script.client.closed
+
+    def _slices(self) -> Generator[None, None, Outcome | None]:
+        """Return None if the run has become invalid."""
+        try:
+            outcome = yield from while_wanted(self._run, lambda: self._is_valid)
+        except Exception as error:
+            self._script.client.close_on_error(error)
+            return None
+        while self._is_valid and not self._shard.proposes:  # a transfer of leadership may fail
+            yield
+        return outcome if self._is_valid else None
+
+    def _run(self, give_way: GiveWay) -> Outcome:
+        with self._calls.paced(self._data, give_way, self._shard.host.options.script_time_s):
+            return outcome_of(self._script, self._calls)
+
+    def _end(self, outcome: Outcome | None) -> None:
+        shard, queue, script, data = self._shard, self._queue, self._script, self._data
+        shard.reserved, queue.long = False, None
+        shard.extend_deadlines()
+        shard.turn.touch(shard)
+        if outcome is not None:
+            written = resp.WriteBatch(shard.rows.data_prefix, limits.ENTRY_TARGET_BYTES)
+            queue.running = True
+            queue.conclude(script, self._calls, outcome, data, written, self._index)
+            queue.running = False
+            self._propose(written, data.clock_ms)
+        elif shard.serving:
+            queue.run_again(script, data)
+        elif not script.client.closed:
+            script.client.route_held()
+
+
+def while_wanted(
+    function: Callable[[GiveWay], T], is_wanted: Callable[[], bool]
+) -> Generator[None, None, T | None]:
+    """Do the same as `in_slices`, but cancel the fiber and return None once it is not wanted."""
+    with closing(in_slices(function)) as slices:
+        while is_wanted():
+            try:
+                next(slices)
+            except StopIteration as end:
+                result: T = end.value
+                return result
+            yield
+    return None
