@@ -289,7 +289,7 @@ class ClientConnection(RespConnection):
     def eof_received(self) -> bool:
         self.shell.set_time()
         self.conversation.on_input_ended()
-        return super().eof_received()
+        return bool(super().eof_received())
 
     def end_stalled(self) -> None:
         """End the connection: its client makes no progress, and others wait for its memory."""

@@ -85,6 +85,7 @@ class Blocked:
         connection = self._connection
         if self._ended or self._attempt is not None:
             return
+        self._turn.answer_budget.left_bytes -= limits.REQUEST_WORK_BYTES * self.keys
         if connection.session.input_ended or connection.gone:
             connection.close("the client has hung up while it was blocked")
         elif self._looking:
@@ -212,7 +213,8 @@ class Blocked:
         self._looking = False
         if self._is_late():
             self._answer(CLUSTER_DOWN)
-        self._resume_later()
+        elif not self._ended:
+            self._service.waiting.hold(self)
 
     # Events of attempts
 
@@ -231,7 +233,8 @@ class Blocked:
         self._attempt = None
         if self._ended:
             self._end(b"")
-        self._resume_later()
+        else:
+            self._service.waiting.hold(self)
 
     # Events of the connection: see `BlockedCommand`
 
@@ -277,4 +280,5 @@ class Blocked:
             self._wait = None
         self._service.blocked.remove(self._connection.session.id)
         self._service.waiting.forget(self)
+        self._connection.session.active_s = self._turn.now_s  # its idle time begins now
         self._connection.unblock()

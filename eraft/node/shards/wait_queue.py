@@ -128,6 +128,7 @@ class WaitQueue:
                 del lines[condition]
             if not lines:
                 del self._lines[row_key]
+                self._contended.pop(row_key, None)
                 rows.awaited.pop(row_key, None)  # a snapshot may have replaced the rows
         if wait.woken_tick and wait.demand:
             self._signal(wait)

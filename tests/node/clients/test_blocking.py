@@ -7,13 +7,21 @@ from eraft._impl import hashing, resp
 from eraft.node.shards import wait_queue
 from eraft.shardkv.command_table.specs import COMMANDS
 from eraft.shardkv.waits import WANTED_BY
+from tests.node.clients.pipelines import pipeline, redis_says
 from tests.node.clients.steering import keys_of, led_by_one, propose
+from tests.shardkv.commands.redis_server import Connection
+from tests.sim.conditions import Conditions
 from tests.sim.conversation import Conversation, encoded
-from tests.sim.opening import opened
+from tests.sim.opening import opened, reopened
 from tests.sim.world import TICK_US, World
 
 NULL, OK, PONG = b"*-1\r\n", b"+OK\r\n", b"+PONG\r\n"
 WRONG_TYPE = b"-WRONGTYPE Operation against a key holding the wrong kind of value\r\n"
+
+
+@pytest.fixture
+def world() -> World:
+    return reopened(1, 3, 1, Conditions())
 
 
 def reply(value: object) -> bytes:
@@ -81,6 +89,34 @@ def test_a_waiter_is_answered_without_a_tick(
     client.ask(push)
     assert waiter.received == reply(expected)
     assert_nothing_left(world, client.node_id)
+
+
+SAME = """
+BLPOP k -1 | BLPOP k x | BLPOP k inf | BLPOP k nan | BLPOP k 1e30 | BLPOP k 1_0 | BLPOP k
+BLPOP k 9223372036854775807 | BLPOP k -0.002 | BLPOP k 0.0001 | BRPOP k 1e-2 | BZPOPMAX k 0x0.01
+BLMOVE k k UP LEFT x | BLMOVE k k LEFT UP 0 | BLMOVE k k LEFT LEFT x | BRPOPLPUSH k k .01
+BLMPOP x 0 k LEFT | BLMPOP x 2 k LEFT | BLMPOP x 1 k UP | BLMPOP x 1 k LEFT COUNT 0
+BLMPOP x 1 k LEFT | BLMPOP 0 1 k LEFT COUNT | BZMPOP 0 1 k LEFT | BZMPOP -1 1 k MIN
+SET {k}s v | RPUSH k a b c d | BLPOP k {k}s -0.0001 | BLPOP {k}s k 0 | BLMOVE k {k}s LEFT LEFT 0
+BLMOVE {k}0 {k}s LEFT LEFT 0.01 | BZPOPMIN k 0 | BLMOVE k k LEFT RIGHT 0
+BLMPOP 0 1 k RIGHT COUNT 9
+ZADD k 1.5 a 2 b 3 c | BZPOPMIN {k}0 k 0 | BZMPOP 0 1 k MAX COUNT 9 | BZMPOP 0.01 1 k MAX
+MULTI | BLPOP k x | BRPOPLPUSH k k 0 | BZPOPMIN k 0 | BLMPOP 0 0 k LEFT | BLMPOP 0 1 k LEFT | EXEC
+XREAD BLOCK 1 STREAMS k $ | XREAD BLOCK -1 STREAMS k $ | XREAD BLOCK 0 STREAMS k {k}s $ $ | DEL {k}s
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol", [2, 3])
+def test_replies_are_those_of_redis(
+    world: World, client: Conversation, redis: Connection, protocol: int
+) -> None:
+    lines = SAME.strip().replace("\n", " | ").split(" | ")
+    sent = pipeline(f"HELLO {protocol}", "FLUSHALL", *lines, "ECHO end")
+    client.send(sent)
+    world.until(lambda: client.received.endswith(b"end\r\n"))
+    ours, theirs = (it.partition(OK)[2] for it in (client.received, redis_says(redis.port, sent)))
+    assert ours.splitlines() == theirs.splitlines()
 
 
 # Order
@@ -336,7 +372,7 @@ def test_a_pop_behind_a_freeze_is_not_repeated_for_a_client_that_has_hung_up(
     propose(world, "_EXPORT 99 2 0 16383", "_FREEZE 99")
     (waiter,) = blocked(world, "BLPOP k 0")
     waiter.hang_up()
-    propose(world, "_RESUME 99 2 0 16383 0")
+    propose(world, "_RESUME 99 2 0 16383 1")
     world.tick(2)
     assert client.ask("LLEN k") == b":1\r\n"
 
@@ -362,7 +398,7 @@ def test_the_last_id_stays_that_of_the_first_look(world: World, client: Conversa
     propose(world, "XADD k 2 f v", "_EXPORT 99 2 0 16383", "_FREEZE 99")
     world.tick()
     assert not waiter.received
-    propose(world, "_RESUME 99 2 0 16383 0")
+    propose(world, "_RESUME 99 2 0 16383 1")
     world.tick()
     assert waiter.received == entry("k", "2-0")
 
@@ -421,9 +457,14 @@ def test_a_blocked_client_is_shown_and_can_be_unblocked(
 
 def test_a_blocked_client_is_not_idle(world: World, client: Conversation) -> None:
     (waiter,) = blocked(world, "BLPOP k 0")
-    world.nodes[client.node_id].service._close_idle(float("inf"))
+    node = world.nodes[client.node_id]
+    since_s = node.turn.now_s
+    node.service._close_idle(since_s)
     assert client.closed
-    assert not waiter.closed
+    world.tick()
+    world.connect(client.node_id).ask("RPUSH k a")
+    node.service._close_idle(since_s)
+    assert (waiter.received, waiter.closed) == (popped("k", "a"), "")
 
 
 def test_a_pause_holds_pops_but_not_timeouts(world: World, client: Conversation) -> None:
