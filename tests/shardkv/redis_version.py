@@ -9,3 +9,8 @@ def redis_has(spec: CommandSpec) -> bool:
     """Return whether that Redis has the command, according to its declaration."""
     major, minor, _ = map(int, spec.since.split("."))
     return (major, minor) <= VERSION and not spec.name.startswith(b"ERAFT.")
+
+
+def flags_as_in_eraft(flags: list[bytes]) -> list[bytes]:
+    """Return that Redis's flags of a command, but scripts may call blocking ones, as from 7.2."""
+    return [flag for flag in flags if flag != b"noscript" or b"blocking" not in flags]

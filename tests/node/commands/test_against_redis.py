@@ -10,7 +10,7 @@ from eraft.shardkv.command_table.specs import COMMANDS
 from tests.node.commands.conftest import RealRedis
 from tests.node.commands.decoding import decoded
 from tests.node.commands.local_node import LocalNode
-from tests.shardkv.redis_version import redis_has
+from tests.shardkv.redis_version import flags_as_in_eraft, redis_has
 
 SAME = """
 PING | PING x | PING a b | ECHO a | ECHO | SELECT 0 | SELECT 00 | SELECT 1 | SELECT a | SELECT -1
@@ -134,7 +134,8 @@ def comparable(entry: list[Any]) -> list[Any]:
         fields = dict(zip(flat[::2], flat[1::2], strict=True))
         fields.pop(b"notes", None)
         key_specs.append({**fields, b"flags": sorted(fields[b"flags"])})
-    return [*entry[:2], sorted(entry[2]), *entry[3:6], *map(sorted, entry[6:8]), key_specs]
+    flags = sorted(flags_as_in_eraft(entry[2]))
+    return [*entry[:2], flags, *entry[3:6], *map(sorted, entry[6:8]), key_specs]
 
 
 def test_commands_are_described_as_by_redis(redis: RealRedis) -> None:

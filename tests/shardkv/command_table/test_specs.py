@@ -6,7 +6,7 @@ import pytest
 
 from eraft.shardkv.command_table.specs import COMMANDS, CommandSpec, Kind
 from tests.shardkv.commands.redis_server import Connection
-from tests.shardkv.redis_version import redis_has
+from tests.shardkv.redis_version import flags_as_in_eraft, redis_has
 
 EVERY = list(COMMANDS.values()) + [
     subcommand for spec in COMMANDS.values() for subcommand in spec.subcommands
@@ -16,14 +16,14 @@ EVERY = list(COMMANDS.values()) + [
 def described(info: list[Any]) -> tuple[Any, ...]:
     """The first fields of an element of the reply to COMMAND INFO."""
     name, arity, flags, first, last, step, categories, tips = info[:8]
-    return name, arity, flags, first, last, step, categories, tips
+    return name, arity, set(flags_as_in_eraft(flags)), first, last, step, categories, tips
 
 
 def ours(spec: CommandSpec) -> tuple[Any, ...]:
     return (
         spec.name.lower(),
         spec.arity,
-        [flag.encode() for flag in spec.flags],
+        {flag.encode() for flag in spec.flags},
         spec.first_key,
         spec.last_key,
         spec.key_step,
