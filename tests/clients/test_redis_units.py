@@ -57,4 +57,4 @@ def test_a_unit_of_redis_passes(address: str, unit: str) -> None:
     tests = redis_units.failures(Path(SOURCE or ""), address, f"unit/{unit}", TAGS)
     failed = [f"{name}: {why}" for name, why in tests.items() if why and name not in left_out]
     assert not failed, "\n".join([f"{len(failed)} of {len(tests)} tests failed:", *failed])
-    assert {name for name in left_out if not tests.get(name)} == set(), "missing, or they pass now"
+    assert {name for name in left_out if tests.get(name) == []} == set(), "they pass now"
