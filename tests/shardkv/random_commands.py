@@ -56,6 +56,11 @@ OFTEN = 6
 """So many of the first texts that are right come as often as all others, so that texts meet."""
 
 
+def only_on_collections(spec: CommandSpec) -> bool:
+    """Return whether a command came with the collections, unlike DUMP, which takes any type."""
+    return spec.on_collections and spec.protocol >= 3
+
+
 @cache
 def _commands(own: bool) -> list[CommandSpec]:
     """Return all commands on keys, with `own` also those that Redis answers in another way."""
@@ -65,7 +70,7 @@ def _commands(own: bool) -> list[CommandSpec]:
         for spec in found
         if spec.kind in (Kind.READ, Kind.WRITE)
         and spec.group != "transactions"
-        and not spec.on_collections
+        and not only_on_collections(spec)
         and (own or (redis_has(spec) and spec.group != "server"))
     ]
 

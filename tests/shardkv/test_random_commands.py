@@ -4,7 +4,7 @@ import random
 
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, Kind
-from tests.shardkv.random_commands import command
+from tests.shardkv.random_commands import command, only_on_collections
 from tests.shardkv.random_types import generated
 
 
@@ -25,7 +25,7 @@ def test_every_command_and_option_comes_in_a_form_that_is_admitted() -> None:
         (spec.name, option)
         for spec in ALL_COMMANDS.values()
         if spec.kind in (Kind.READ, Kind.WRITE) and spec.group != "transactions"
-        if not spec.on_collections
+        if not only_on_collections(spec)
         for option in (b"", *spec.syntax.options)
     }
     assert declared - seen == set()
@@ -35,7 +35,7 @@ def test_every_command_on_collections_comes_from_the_module_of_its_type() -> Non
     declared = {
         name
         for name, spec in ALL_COMMANDS.items()
-        if spec.on_collections and spec.kind in (Kind.READ, Kind.WRITE)
+        if only_on_collections(spec) and spec.kind in (Kind.READ, Kind.WRITE)
         if "blocking" not in spec.flags and not name.startswith(b"ERAFT.")
     }
     assert declared - generated() == set()

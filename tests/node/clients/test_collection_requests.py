@@ -9,6 +9,7 @@ from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import COMMANDS
 from tests.node.clients.pipelines import pipeline, redis_says
 from tests.shardkv.commands.redis_server import Connection
+from tests.shardkv.random_commands import only_on_collections
 from tests.shardkv.random_types import TYPES, module_of
 from tests.sim import world as simulated
 from tests.sim.conversation import Conversation, encoded
@@ -115,7 +116,7 @@ def test_a_cluster_of_version_2_knows_none_of_them(monkeypatch: pytest.MonkeyPat
     world = opened(nodes=1)
     client = world.connect(world.leader(1))
     specs = [it for spec in COMMANDS.values() for it in spec.subcommands or [spec]]
-    for spec in (it for it in specs if it.on_collections and it.syntax.has_keys):
+    for spec in (it for it in specs if only_on_collections(it) and it.syntax.has_keys):
         args = spec.name.split(b"|")
         args += [b"1"] * (abs(spec.arity) - len(args))
         assert client.ask(encoded(*args)).startswith(b"-ERR unknown command"), args

@@ -11,6 +11,7 @@ from eraft.shardkv.command_table.specs import ALL_COMMANDS
 from tests.node.commands.conftest import RealRedis
 from tests.node.commands.decoding import decoded
 from tests.node.commands.local_node import LocalNode
+from tests.shardkv.random_commands import only_on_collections
 
 IMPORT_THE_REST = """
 import sys
@@ -97,7 +98,7 @@ def test_arguments_are_described_as_by_redis(redis: RealRedis) -> None:
             continue  # it is not in Redis 7.0
         ours = resp.encode([node.execute(session, ask)], 0, 1, 2)
         # Commands on collections have many choices and blocks, whose names no hint shows.
-        ignored = SINCE | {b"name"} if spec.on_collections else SINCE
+        ignored = SINCE | {b"name"} if only_on_collections(spec) else SINCE
         if arguments(ours, ignored) != arguments(redis.ask(ask), ignored):
             differing.add(spec.name)
     assert differing == set(DIFFERENT)
