@@ -39,6 +39,9 @@ UPGRADE = """\
 A cluster that was upgraded from commit 040397c or b6acc8a uses protocol version 1 until
 [`eraft upgrade finish`](operations.md#upgrading). Until then EXEC refuses every transaction,
 and these commands are unknown:"""
+UPGRADE_TO_3 = """\
+One that was upgraded from commit fe358ae uses version 2. Until `finish` both lack all commands on
+hashes, lists, sets, sorted sets and streams, and these:"""
 
 
 def page() -> str:
@@ -57,10 +60,12 @@ def _tables() -> Iterator[str]:
     for executor, forwarded in FORWARDED.items():
         yield f"| {executor} | {', '.join(forwarded)} |"
     yield "| the node that is asked | all others |"
-    newer = ", ".join(_name(spec) for spec in commands if spec.protocol > 1)
+    newer = ", ".join(_name(spec) for spec in commands if spec.protocol == 2)
     yield from ("", "## Commands that wait for `upgrade finish`", "", UPGRADE, "", f"{newer}.")
+    newer = ", ".join(_name(it) for it in commands if it.protocol == 3 and it.group in OTHERS)
+    yield from ("", f"{UPGRADE_TO_3} {newer}.")
     for group, found in groupby(sorted(commands, key=_place), key=lambda spec: spec.group):
-        yield from ("", f"## {group.capitalize()}", "")
+        yield from ("", f"## {group.capitalize().replace('-', ' ')}", "")
         yield from ("| command | what it does | difference from Redis |", "|-|-|-|")
         for spec in found:
             yield f"| `{_syntax(spec)}` | {spec.summary} | {spec.differs} |"

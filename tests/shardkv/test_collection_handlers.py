@@ -1,0 +1,107 @@
+"""The compiled handlers of collections do the same as the declared functions of their commands."""
+
+import random
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from eraft import limits
+from eraft._core.kv import apply as compiled
+from eraft._core.kv import fast_writes
+from eraft._impl import apply, resp
+from eraft._pure.kv import apply as pure
+from eraft.shardkv import shard_state_machine
+from eraft.shardkv.command_table.specs import ALL_COMMANDS
+from eraft.storage.replica_rows import RocksStore
+from tests.hot.parsing import command
+from tests.shardkv.group import Group
+from tests.shardkv.types.trees import check_trees, make_tiny
+
+NAMES = [name for name in fast_writes.NAMES if name in ALL_COMMANDS]
+NAMES = [name for name in NAMES if ALL_COMMANDS[name].on_collections]
+SCORES = [b"0", b"-0", b"-0.0", b"1", b"-1.5", b"007", b"0.1", b"9" * 32, b"1700000000000.25"]
+ODD = [b"1.", b".5", b"1e3", b"-", b"", b"inf", b"nan", b"1.2.3", b"9" * 400, b"--1", b"NX", b"1_0"]
+GENERIC = [
+    "DEL $", "SET $ v", "SETEX $ 1 v", "SETNX $ v", "MSET {k}s v $ v", "GETSET $ v", "INCR $",
+    *["PEXPIRE $ 900", "PERSIST $", "EXISTS $", "PTTL $", "EXPIRE $ 100"] * 2,
+]  # fmt: skip
+
+
+def text(rng: random.Random, names: int = 40) -> bytes:
+    sizes = (limits.ITEM_BYTES - rng.randrange(20), limits.ITEM_NAME_BYTES - rng.randrange(14), 90)
+    size = limits.CACHED_ROW_BYTES + 1 if rng.random() < 0.0005 else rng.choice((*sizes, *[0] * 9))
+    return (b"%d" % rng.randrange(-2, names)).ljust(size, b".")
+
+
+def draw(rng: random.Random) -> list[bytes]:
+    """Return a command that has a handler, mostly on a key of its type."""
+    name = rng.choice([*NAMES, b"HSET", b"SADD", b"ZADD", b"LPUSH", b"RPUSH"])
+    spec = ALL_COMMANDS[name]
+    group = spec.group if rng.random() < 0.99 else "list"
+    key, other = (b"{k}%b%d" % (group.encode(), rng.randrange(2)) for _ in range(2))
+    if rng.random() < 0.02:
+        return [key if it == "$" else it.encode() for it in rng.choice(GENERIC).split()]
+    repeats = range(rng.choice((1, 1, 2, 7)))
+    if name == b"ZADD":
+        scores = [rng.choice(SCORES if rng.random() < 0.98 else ODD) for _ in repeats]
+        return [name, key, *(it for score in scores for it in (score, text(rng)))]
+    if name == b"XADD":
+        trim = rng.choice(
+            ([], [b"MAXLEN", b"~", rng.choice((b"3", b"0", b"-1"))], [b"MAXLEN", b"9"])
+        )
+        fields = [text(rng) for _ in range(2 * len(repeats) - (rng.random() < 0.02))]
+        return [name, key, *trim, b"*" if rng.random() < 0.99 else b"2000000000000-5", *fields]
+    if name == b"HINCRBY":
+        return [name, key, text(rng, 3), rng.choice((b"1", b"-7", b"9" * 18, b"9" * 19))]
+    arguments = spec.syntax.arguments[1:]
+    arguments += arguments[len(arguments) - spec.syntax.repeated :] * (len(repeats) - 1)
+    return [name, key, *(other if it.is_key else text(rng) for it in arguments)]
+
+
+@pytest.mark.parametrize("tiny", [False, True])
+def test_handlers_make_the_same_replies_and_rows(
+    tiny: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    if tiny:
+        make_tiny(monkeypatch)
+    monkeypatch.setattr(limits, "TRIM_SLACK", 5)
+    monkeypatch.setattr(pure, "OK", resp.OK)
+    rng, rocks = random.Random(tiny), RocksStore(str(tmp_path / "rocks"))
+    fast, reference = Group(rocks), Group()
+    for _ in range(600):
+        commands = [draw(rng) for _ in range(10)]
+        if rng.random() < 0.2:
+            commands = [[b"_EXEC", b"k", b"", b"".join(command(*args) for args in commands)]]
+        step_ms, found = rng.choice((0, 1, 300)), []
+        for group, implementation in ((fast, compiled), (reference, pure)):
+            monkeypatch.setattr(apply, "apply_fast_path", implementation.apply_fast_path)
+            group.wall_ms += step_ms
+            machine, rows = group.state_machine, group.rows
+            replies = group.entry(*commands)
+            group.entry(*machine.due(group.wall_ms, 5), *machine.garbage.due(2))
+            encoded = resp.encode(replies, 0, len(replies), 3)
+            found.append((encoded, rows.digest, rows.large, rows.new_pages))
+        assert found[0] == found[1], commands
+        if rng.random() < 0.1:
+            fast.rows.write()
+    assert fast.dump() == reference.dump()
+    check_trees(fast.dump())
+    rocks.close()
+
+
+def test_ordinary_commands_need_no_declared_function(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(apply, "apply_fast_path", compiled.apply_fast_path)
+    group = Group()
+    group.execute("RPUSH", "first pages of the group", bytes(1000))
+    monkeypatch.setattr(shard_state_machine, "_KEYED", {})
+    lines = """
+        HSET h f v | HMSET h g w | HINCRBY h n 2 | HGET h f | HMGET h f x | HEXISTS h f | HLEN h
+        HGETALL h | EXPIRE h 100 | HDEL h f | SADD s a | SISMEMBER s a | SCARD s | SREM s a
+        LPUSH {k}l a b | RPUSH {k}l c d | LLEN {k}l | LPOP {k}l | RPOP {k}l | RPOPLPUSH {k}l {k}m
+        ZADD z 1.5 a | ZSCORE z a | ZCARD z | ZREM z a | XADD x MAXLEN ~ 10 * f v | DEL h
+    """
+    commands = [it.encode().split() for it in lines.replace("\n", "|").split("|") if it.strip()]
+    replies: list[Any] = group.entry(*commands)
+    assert not any(isinstance(reply, resp.ReplyError) for reply in replies)
+    assert {args[0] for args in commands} >= set(NAMES)
