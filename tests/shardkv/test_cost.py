@@ -21,11 +21,11 @@ SMALL_BYTES = 64 * limits.KIB
 SPECIAL = {
     b"BITFIELD": ["k", "SET", "u8", 0, 1],
     b"BITOP": ["NOT", "k", "k"],
-    b"ERAFT.FILL": ["k", "list", 0, "LAST", "x"],
     b"ERAFT.RESTORE": ["k", bytes(17)],
     b"RESTORE": ["k", 0, dump_format.dump(b"x"), "REPLACE"],
 }
 """Arguments that do not follow from the syntax line."""
+ON_STRINGS = [name for name in WRITES if not ALL_COMMANDS[name].on_collections]
 
 
 def on_a_value(name: bytes) -> list[Any]:
@@ -52,7 +52,7 @@ def work(group: Group, *args: Any) -> int:
 @pytest.mark.parametrize(
     "args",
     [
-        *([name.decode(), *on_a_value(name)] for name in WRITES),
+        *([name.decode(), *on_a_value(name)] for name in ON_STRINGS),
         ["SET", "k", "x", "GET"],
         ["SET", "k", "x", "NX", "GET"],
         ["SET", "k", "x", "NX"],

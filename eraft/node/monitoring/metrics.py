@@ -244,6 +244,13 @@ def _groups(node: Node) -> Iterator[Metric]:
                 for _, it in replicas
             ],
         ),
+        "sweeping": (
+            "Whether this node leads the group, and has pages of deleted elements to delete.",
+            [
+                it.leading and isinstance(it, ShardReplica) and it.state_machine.garbage.pending
+                for _, it in replicas
+            ],
+        ),
     }
     for name, (text, values) in stats.items():
         family = GaugeMetricFamily(f"eraft_group_{name}", text, labels=["group"])

@@ -317,7 +317,8 @@ class CollectionCommands(CommandGroup):
     """The commands on one type of collections, which came with version 3 of the protocols."""
 
     def read(self, line: str, since: str, summary: str, **facts: Any) -> Callable[[F], F]:
-        return super().read(line, since, summary, protocol=3, shape=ReplyShape.CALL, **facts)
+        facts.setdefault("shape", ReplyShape.CALL)
+        return super().read(line, since, summary, protocol=3, **facts)
 
     def write(self, line: str, since: str, summary: str, **facts: Any) -> Callable[[F], F]:
         # The parser has to look at the size of the elements that a write returns.

@@ -5,6 +5,7 @@ from typing import Final
 
 from eraft import limits
 from eraft._impl import resp
+from eraft.fast_syntax import ReplyShape
 from eraft.shardkv.command_table.arguments import (
     all_elements,
     counted_at,
@@ -39,7 +40,12 @@ hash_ = CollectionCommands("hash", "hash", {"number": text_of_number})
 
 
 @hash_.read(
-    "HGET key field", "2.0.0", "Returns a field's value", flags="fast", elements=one_element
+    "HGET key field",
+    "2.0.0",
+    "Returns a field's value",
+    flags="fast",
+    elements=one_element,
+    shape=ReplyShape.ELEMENT,
 )
 def hget(view: View, key: bytes, field: bytes) -> Reply:
     return Hash.open(view, key).get(field)
@@ -56,7 +62,14 @@ def hmget(view: View, key: bytes, fields: list[bytes]) -> Reply:
     return for_reply(view, map(Hash.open(view, key).get, fields))
 
 
-@hash_.read("HEXISTS key field", "2.0.0", "Tells whether a field exists", flags="fast", use="RO")
+@hash_.read(
+    "HEXISTS key field",
+    "2.0.0",
+    "Tells whether a field exists",
+    flags="fast",
+    use="RO",
+    shape=ReplyShape.NUMBER,
+)
 def hexists(view: View, key: bytes, field: bytes) -> Reply:
     return int(Hash.open(view, key).get(field) is not None)
 
@@ -68,7 +81,9 @@ def hstrlen(view: View, key: bytes, field: bytes) -> Reply:
     return len(Hash.open(view, key).get(field) or b"")
 
 
-@hash_.read("HLEN key", "2.0.0", "Counts the fields", flags="fast", use="RO")
+@hash_.read(
+    "HLEN key", "2.0.0", "Counts the fields", flags="fast", use="RO", shape=ReplyShape.NUMBER
+)
 def hlen(view: View, key: bytes) -> Reply:
     return len(Hash.open(view, key))
 

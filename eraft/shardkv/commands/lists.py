@@ -5,6 +5,7 @@ from itertools import islice
 from typing import Final
 
 from eraft._impl import resp
+from eraft.fast_syntax import ReplyShape
 from eraft.shardkv.command_table.arguments import (
     Pop,
     all_elements,
@@ -65,7 +66,9 @@ def _matches(found: List, element: bytes, count: int, backwards: bool) -> Iterat
 # Reads
 
 
-@list_.read("LLEN key", "1.0.0", "Counts the elements", flags="fast", use="RO")
+@list_.read(
+    "LLEN key", "1.0.0", "Counts the elements", flags="fast", use="RO", shape=ReplyShape.NUMBER
+)
 def llen(view: View, key: bytes) -> Reply:
     return len(List.open(view, key))
 

@@ -6,6 +6,7 @@ from typing import Final, TypeAlias
 
 from eraft import limits
 from eraft._impl import resp
+from eraft.fast_syntax import ReplyShape
 from eraft.shardkv.command_table.arguments import (
     all_elements,
     counted_at,
@@ -47,13 +48,20 @@ def _as_reply(view: View, members: Iterable[bytes]) -> Reply:
 # One set
 
 
-@set_.read("SCARD key", "1.0.0", "Counts the members", flags="fast", use="RO")
+@set_.read(
+    "SCARD key", "1.0.0", "Counts the members", flags="fast", use="RO", shape=ReplyShape.NUMBER
+)
 def scard(view: View, key: bytes) -> Reply:
     return len(Set.open(view, key))
 
 
 @set_.read(
-    "SISMEMBER key member", "1.0.0", "Tells whether this is a member", flags="fast", use="RO"
+    "SISMEMBER key member",
+    "1.0.0",
+    "Tells whether this is a member",
+    flags="fast",
+    use="RO",
+    shape=ReplyShape.NUMBER,
 )
 def sismember(view: View, key: bytes, member: bytes) -> Reply:
     return int(member in Set.open(view, key))

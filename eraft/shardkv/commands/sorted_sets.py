@@ -6,6 +6,7 @@ from itertools import chain
 from typing import Final, TypeAlias
 
 from eraft._impl import resp
+from eraft.fast_syntax import ReplyShape
 from eraft.shardkv.command_table.arguments import (
     Pop,
     counted_at,
@@ -67,12 +68,20 @@ def store(data: Data, destination: bytes, members: Iterable[Scored]) -> int:
 # Reads
 
 
-@sorted_set.read("ZCARD key", "1.2.0", "Counts the members", flags="fast", use="RO")
+@sorted_set.read(
+    "ZCARD key", "1.2.0", "Counts the members", flags="fast", use="RO", shape=ReplyShape.NUMBER
+)
 def zcard(view: View, key: bytes) -> Reply:
     return len(SortedSet.open(view, key))
 
 
-@sorted_set.read("ZSCORE key member", "1.2.0", "Returns the score of a member", flags="fast")
+@sorted_set.read(
+    "ZSCORE key member",
+    "1.2.0",
+    "Returns the score of a member",
+    flags="fast",
+    shape=ReplyShape.ELEMENT,
+)
 def zscore(view: View, key: bytes, member: bytes) -> Reply:
     return SortedSet.open(view, key).score(member)
 

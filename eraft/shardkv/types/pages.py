@@ -190,11 +190,16 @@ class Garbage:
         """The row key at which the search goes on; empty between two passes."""
         rows.has_pages = rows.has_garbage = rows.meta(USED_NAME) is not None
 
+    @property
+    def pending(self) -> bool:
+        """Whether there may be some. Only `due` finds out that there is none."""
+        return bool(self._rows.has_garbage or self._next)
+
     def allowance(self, left: int) -> int:
         """Return how many sweeps the next tick may have, if the last one has left so many."""
         rows = self._rows
         new_pages, rows.new_pages = rows.new_pages, 0
-        if not (rows.has_garbage or self._next):
+        if not self.pending:
             return 0
         return max(left, limits.SWEEPS) + new_pages // _PAGES_PER_SWEEP
 

@@ -94,19 +94,31 @@ class SortedSet(Hashed):
             yield name[_MEMBER_AT:], _decode(name[1:_MEMBER_AT])
 
     def remove_ranks(self, rank: int, count: int) -> None:
-        """Remove `count` existing members from a rank on. All of them take logarithmic time."""
+        """Remove `count` existing members from a rank on.
+
+        They are scattered over the first section. If fewer stay than go, that is made anew.
+        """
         tree, length = self._tree, len(self)
-        if count == length:
+        left = length - count
+        if not left:
             self.clear()
-            return
-        removed = 0
-        while removed < count:
-            # The second section has moved forward by as many ranks as were removed before it.
-            batch = min(count - removed, _BATCH if tree.largest_bytes == 0 else 1)
-            for name, _ in list(self._items(length + rank, batch)):
+        elif count > max(left, limits.REMOVED_AT_ONCE):
+            tree.remove_ranks(length + rank, count)
+            tree.remove_ranks(0, length)
+            for name in self._by_score(0, left, shift=1):
+                self._put(self._name(name[_MEMBER_AT:]), name[1:_MEMBER_AT])
+        else:
+            for name in self._by_score(length + rank, count, shift=-1):
                 self._remove(self._name(name[_MEMBER_AT:]))
-            removed += batch
-        tree.remove_ranks(length - count + rank, count)
+            tree.remove_ranks(left + rank, count)
+
+    def _by_score(self, rank: int, count: int, shift: int) -> Iterator[bytes]:
+        """Yield names of the second section; after each one the first has `shift` more items."""
+        done = 0
+        while done < count:
+            batch = min(count - done, 1 if self._tree.largest_bytes else _BATCH)
+            yield from [name for name, _ in self._items(rank + done * (1 + shift), batch)]
+            done += batch
 
 
 def _encode(score: float) -> bytes:

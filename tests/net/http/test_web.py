@@ -161,6 +161,7 @@ async def test_metrics_tell_what_clients_did(node: Node) -> None:
         assert values["eraft_log_sync_seconds_count",] >= 3
         assert values["eraft_group_leads", "1"] == 1
         assert values["eraft_group_buckets", "1"] == 16384
+        assert values["eraft_group_sweeping", "1"] == 0
         assert values["process_resident_memory_bytes",] > limits.MIB
         served = {line.split()[2] for line in text.decode().splitlines() if line[:7] == "# TYPE "}
         assert {*re.findall(r"^\| `(\w+)`", METRICS.read_text(), re.MULTILINE)} == served

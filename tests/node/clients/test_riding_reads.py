@@ -48,6 +48,30 @@ def test_a_mixed_pipeline_is_one_entry(world: World, client: Conversation) -> No
     assert log.entries == ["GET TTL SET GET EXISTS PTTL DEL"]
 
 
+@pytest.mark.parametrize(
+    ("write", "reads", "absent", "present"),
+    [
+        ("HSET k a 2", "HGET k a, HEXISTS k a, HLEN k", NULL + b":0\r\n" * 2, TWO + b":1\r\n" * 2),
+        ("SADD k a", "SISMEMBER k a, SCARD k", b":0\r\n" * 2, b":1\r\n" * 2),
+        ("ZADD k 2 a", "ZSCORE k a, ZCARD k", NULL + b":0\r\n", TWO + b":1\r\n"),
+        ("LPUSH k a", "LLEN k", b":0\r\n", b":1\r\n"),
+    ],
+)
+def test_reads_of_one_element_or_a_count_ride(
+    world: World, client: Conversation, write: str, reads: str, absent: bytes, present: bytes
+) -> None:
+    log, commands = Log(world), f"{reads}, {write}, {reads}, DEL k"
+    assert client.ask(pipeline(commands)) == absent + b":1\r\n" + present + b":1\r\n"
+    assert log.entries == [" ".join(it.split()[0] for it in commands.split(","))]
+    assert client.ask(pipeline(f"SET k 1, {reads}")).count(b"-WRONGTYPE") == reads.count("k")
+
+
+def test_a_large_field_is_read_whole_between_writes(client: Conversation) -> None:
+    value = b"v" * limits.MIB
+    sent = encoded(b"HSET", b"k", b"a", value) + pipeline("HGET k a, HSET k a 1, HGET k a")
+    assert client.ask(sent) == b":1\r\n$%d\r\n%b\r\n:0\r\n" % (len(value), value) + ONE
+
+
 def test_reads_ride_only_until_the_write_is_answered(world: World, client: Conversation) -> None:
     log = Log(world)
     with one_entry(world):

@@ -118,8 +118,9 @@ def test_members_that_are_only_counted_or_skipped_are_not_read(args: str) -> Non
         "ZINTERSTORE {k}to 2 k k",
         "ZDIFFSTORE {k}to 2 k {k}none",
         "ZRANGESTORE k k 1 -1",
-        "ZREMRANGEBYSCORE k (1000 inf",
-        "ZPOPMAX k 99",
+        "ZREMRANGEBYSCORE k (1040 inf",
+        "ZREMRANGEBYSCORE k (1060 inf",
+        "ZPOPMAX k 70",
         "ZUNION 1 k WITHSCORES",
         "SORT k DESC STORE k",
     ],
@@ -134,6 +135,24 @@ def test_a_command_on_many_members_gives_way_and_has_the_same_effect(
     assert reply == at_once.execute(*args.split())
     assert sliced.dump() == at_once.dump()
     check_trees(sliced.dump())
+
+
+@pytest.mark.parametrize(("first", "last"), [(0, -4), (3, -1), (2, -3), (100, 110)])
+@pytest.mark.parametrize("long", [[], LONG], ids=["short", "long"])
+def test_removing_a_range_costs_what_goes_or_what_stays_whichever_is_less(
+    first: int, last: int, long: list[bytes], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    make_tiny(monkeypatch)
+    members = MEMBERS + long
+    group = filled(members, b"7")
+    members = group.execute("ZRANGE", "k", 0, -1)
+    kept = members[:first] + members[last % len(members) + 1 :]
+    half_bytes = work_of(filled(members, b"7"), "ZREMRANGEBYRANK", "k", 0, 149)
+    work_bytes = work_of(group, "ZREMRANGEBYRANK", "k", first, last)
+    assert work_bytes < half_bytes / 3
+    assert group.execute("ZRANGE", "k", 0, -1) == kept
+    assert group.execute("ZMSCORE", "k", *members) == [7 if it in kept else None for it in members]
+    check_trees(group.dump())
 
 
 def test_hashing_and_comparing_large_members_counts_as_work() -> None:

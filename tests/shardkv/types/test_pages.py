@@ -134,6 +134,9 @@ def test_sweeps_keep_up_with_new_pages(filled: Group) -> None:
     assert garbage.allowance(0) == limits.SWEEPS
     filled.execute("RPUSH", KEY, *ELEMENTS * 10)
     assert garbage.allowance(0) > 3 * limits.SWEEPS
+    assert garbage.pending
+    filled.sweep()
+    assert not garbage.pending
 
 
 def test_a_command_that_fails_has_changed_nothing(
