@@ -17,7 +17,7 @@ NO_KEY: Final = error(b"no such key")
 _STRATEGIES: Final = (b"MAXLEN", b"MINID")
 _TRIM: Final = "<MAXLEN|MINID> [=|~] threshold [LIMIT count:int]"
 _APPROXIMATE: Final = (
-    f"`~` removes multiples of {limits.TRIM_SLACK} entries, and has no LIMIT by default"
+    f"`~` trims once {limits.TRIM_SLACK} entries of any size are too many, and has no default LIMIT"
 )
 
 stream = CollectionCommands("stream", "stream")
@@ -115,10 +115,16 @@ class _Trim:
         return max(len(found) - self.threshold, 0)
 
     def apply(self, found: Stream, *, rounded: bool) -> int:
-        """Remove entries, if `rounded` a multiple of limits.TRIM_SLACK; return their number."""
+        """Remove entries, and return their number.
+
+        If `rounded`, a block of limits.TRIM_SLACK entries has to be too many, and the removal ends
+        with a block. As in Redis, blocks count from the first entry that was ever added.
+        """
         count = self.count_excess(found)
         if rounded:
-            count -= count % limits.TRIM_SLACK
+            if count < limits.TRIM_SLACK:
+                return 0
+            count -= (found.state.entries_added - len(found) + count) % limits.TRIM_SLACK
         count = min(count, self.max_count or count)
         found.trim(count)
         return count

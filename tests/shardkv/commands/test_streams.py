@@ -122,6 +122,12 @@ def test_an_approximate_trim_removes_hundreds_or_all(
     assert ids(run(group, "XRANGE s - +")) == list(range(removed + 1, 251))
 
 
+def test_an_approximate_trim_ends_with_a_block(group: Group) -> None:
+    fill(group, 250)
+    assert run(group, "XTRIM s MAXLEN 220", "XTRIM s MAXLEN ~ 140") == 0
+    assert run(group, "XTRIM s MAXLEN ~ 110") == 70
+
+
 def test_compiled_xadd_makes_the_rows_of_the_function(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "STREAM_ENTRY_BYTES", 1000)
 
