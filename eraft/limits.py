@@ -69,7 +69,7 @@ CONFIG_PATTERNS_BYTES = 4 * KIB  # of all patterns in one CONFIG GET
 PATTERN_SIZE_BYTES = 1 * KIB
 CLIENT_NAME_BYTES = 256  # of each of a connection's three names, which are not counted as memory
 
-# Collections. Logs depend on the first ten: never change them
+# Collections. Logs depend on the first eleven: never change them
 PAGE_BYTES = 2 * KIB  # of a tree: a larger page is split
 ITEM_BYTES = 600  # of an item in a page: the value of a larger one gets a row of its own
 ITEM_NAME_BYTES = 512  # a longer name is cut off, and ends with its SHA-256
@@ -79,8 +79,8 @@ ELEMENTS_REPLY_BYTES = 32 * MIB  # of the elements in the reply to one command
 GATHERED_BYTES = 1024 * MIB  # of the elements that one command combines, sorts or copies in memory
 TRIM_SLACK = 100  # entries too many, from which a stream is trimmed with `~`
 STREAM_ENTRY_BYTES = 16 * MIB  # of the fields and values of one entry, in RESP
+STREAM_ENTRY_FIELDS = 60_000  # so that an entry fits the command that restores it
 CONSUMER_NAME_BYTES = 240  # of a group's or a consumer's name: both fit ITEM_NAME_BYTES with an id
-RESTORED_FIELDS = 60_000  # of a stream's entry in a dump. Logs depend on it too
 SWEEPS = 4  # in a tick, or as many as keep up with the pages that are written
 SMALL_COLLECTION = 128  # elements, which one call of ZSCAN returns, as in Redis
 SMALL_HASH = 512  # the same for HSCAN

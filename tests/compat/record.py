@@ -5,12 +5,11 @@ Usage, in the tree of the release: python -m tests.compat.record OUT.jsonl
 
 import random
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import partial
 from itertools import chain, product
 from pathlib import Path
-from typing import Any
 
 from eraft import limits
 from eraft._impl import bulk_ops, resp
@@ -48,14 +47,13 @@ from eraft.metaserver.operations import (
 )
 from eraft.metaserver.table import ConfigTable
 from eraft.shardkv import idempotency, reply_codec, transactions
-from eraft.shardkv.command_table import validation
 from eraft.shardkv.types import dump_format
-from eraft.shardkv.watching import Watched
 from eraft.types import PROTOCOL, NodeAddress
-from tests.compat import entries
+from tests.compat import entries, record_collections
 from tests.compat.entries import Entry
+from tests.compat.recorded import Recorded, admitted, once, transaction
 from tests.metaserver.conftest import BOOTSTRAP_TABLE, new_rows
-from tests.shardkv.group import START_MS, Group
+from tests.shardkv.group import START_MS
 from tests.shardkv.mover import Mover
 from tests.shardkv.random_commands import ROWS
 from tests.shardkv.random_commands import entry as random_entry
@@ -161,50 +159,6 @@ def metaserver() -> list[Entry]:
             machine.apply(rows, len(entries) + 1, 1, payload, None)
             entries.append(Entry("metaserver", 0, [[payload]], rows.digest))
     return entries
-
-
-class Recorded(Group):
-    """A data group that keeps its entries with the digests."""
-
-    def __init__(self, name: str, **options: Any) -> None:
-        self.name = name
-        self.entries: list[Entry] = []
-        super().__init__(**options)
-
-    def entry(self, *commands: Sequence[bytes]) -> list[Any]:
-        replies = super().entry(*commands)
-        kept = [list(args) for args in commands]
-        self.entries.append(Entry(self.name, self.wall_ms, kept, self.rows.digest))
-        return replies
-
-    def expire(self) -> None:
-        self.wall_ms += 1500
-        self.expire_due()
-
-    def clients(self, line: str) -> None:
-        """Log commands as a node does."""
-        self.entry(*admitted(line))
-
-
-def admitted(line: str) -> list[list[bytes]]:
-    commands = []
-    for command in line.split(" | "):
-        args = [arg.encode() if arg != "''" else b"" for arg in command.split()]
-        commands.append(validation.admit(validation.lookup(args), args))
-    return commands
-
-
-def transaction(line: str, watched: Watched | None = None) -> list[bytes]:
-    """Return a transaction whose first command has a key."""
-    parts = admitted(line)
-    encoded = resp.encode(parts, 0, len(parts), 2)
-    return transactions.command(transactions.EXEC, parts[0][1], encoded, watched)
-
-
-def once(token: str, command: list[bytes], reply: bytes = b"") -> list[bytes]:
-    """Return a command with an idempotency token; `reply` is that of a script."""
-    request = idempotency.Request.of(command[1], token.encode(), resp.encode([command], 0, 1, 2))
-    return request.command(command, reply)
 
 
 def commands() -> list[Entry]:
@@ -353,4 +307,5 @@ def moves() -> list[Entry]:
 
 if __name__ == "__main__":
     parts = (commands, dumps, watches, idempotent_requests, moved_tokens, ownership, moves)
-    entries.write(Path(sys.argv[1]), [it for part in (*parts, metaserver) for it in part()])
+    every = (*parts, *record_collections.PARTS, metaserver)
+    entries.write(Path(sys.argv[1]), [it for part in every for it in part()])

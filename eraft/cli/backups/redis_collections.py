@@ -14,11 +14,10 @@ from eraft.shardkv.types.elements import (
     IDS,
     PENDING,
     Element,
-    id_text,
     read_id,
 )
 from eraft.shardkv.types.stream_groups import UNKNOWN
-from eraft.shardkv.types.streams import MAX_ID
+from eraft.shardkv.types.streams import MAX_ID, id_text
 from eraft.shardkv.types.value_types import HASH, LIST, SET, SORTED_SET, STREAM, TreeType
 
 Ask: TypeAlias = Callable[..., Any]

@@ -5,7 +5,7 @@ from typing import Final
 
 from eraft._impl import resp
 from eraft.shardkv.errors import CommandError, error, parse_int
-from eraft.shardkv.types.streams import MAX_ID, SEQUENCES, Entry
+from eraft.shardkv.types.streams import MAX_ID, SEQUENCES, Entry, id_text
 
 _ID_CHARS: Final = 127
 _NUMBER: Final = re.compile(rb"\s*[+-]?[0-9]+")
@@ -57,11 +57,6 @@ def to_end(text: bytes) -> int:
     if last_id < 0:
         raise CommandError(error(b"invalid end ID for the interval"))
     return last_id
-
-
-def id_text(entry_id: int) -> bytes:
-    """Return an id as clients know it."""
-    return b"%d-%d" % divmod(entry_id, SEQUENCES)
 
 
 def entry_reply(entry: Entry) -> resp.Reply:

@@ -7,14 +7,14 @@ from eraft import limits
 from eraft._impl import resp
 from eraft.shardkv.command_table.arguments import all_elements
 from eraft.shardkv.commands.stream_groups import group_of, wrong_subcommand
-from eraft.shardkv.commands.stream_ids import entry_reply, id_text
+from eraft.shardkv.commands.stream_ids import entry_reply
 from eraft.shardkv.commands.stream_pending import idle_ms
 from eraft.shardkv.commands.streams import NO_KEY, stream
 from eraft.shardkv.errors import INT64_MAX, CommandError, to_int
 from eraft.shardkv.types.collection import for_reply
 from eraft.shardkv.types.keyspace import Reply, View
 from eraft.shardkv.types.stream_groups import UNKNOWN, Consumer, ConsumerGroup
-from eraft.shardkv.types.streams import Stream
+from eraft.shardkv.types.streams import Stream, id_text
 
 Map: TypeAlias = dict[bytes, resp.Reply]
 

@@ -9,7 +9,6 @@ from eraft.shardkv.command_table.arguments import all_elements, in_range
 from eraft.shardkv.commands.stream_groups import open_group, shown
 from eraft.shardkv.commands.stream_ids import (
     entry_reply,
-    id_text,
     parse_id,
     to_end,
     to_id,
@@ -29,7 +28,7 @@ from eraft.shardkv.errors import (
 from eraft.shardkv.types.collection import for_reply, paced
 from eraft.shardkv.types.keyspace import Data, Reply, View
 from eraft.shardkv.types.stream_groups import ConsumerGroup, Pending
-from eraft.shardkv.types.streams import Entry, Stream
+from eraft.shardkv.types.streams import Entry, Stream, id_text
 
 _AUTOCLAIMED: Final = 100
 """Entries, without COUNT."""

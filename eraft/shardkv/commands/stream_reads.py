@@ -12,13 +12,13 @@ from typing import Final, Self
 from eraft import limits
 from eraft._impl import resp, row_codec
 from eraft.shardkv.commands.stream_groups import open_group
-from eraft.shardkv.commands.stream_ids import entry_reply, id_text, to_id
+from eraft.shardkv.commands.stream_ids import entry_reply, to_id
 from eraft.shardkv.commands.streams import stream
 from eraft.shardkv.errors import INT64_MAX, SYNTAX_ERROR, CommandError, error, parse_int, to_int
 from eraft.shardkv.types.collection import for_reply, paced
 from eraft.shardkv.types.keyspace import Data, View
 from eraft.shardkv.types.stream_groups import ConsumerGroup, Pending
-from eraft.shardkv.types.streams import MAX_ID, Entry, Stream
+from eraft.shardkv.types.streams import MAX_ID, Entry, Stream, id_text
 
 _NEW: Final = MAX_ID
 """The id that `>` stands for."""

@@ -7,11 +7,11 @@ from eraft import limits
 from eraft._impl import resp
 from eraft.shardkv.command_table.arguments import all_elements, counted_by_option
 from eraft.shardkv.command_table.specs import CollectionCommands
-from eraft.shardkv.commands.stream_ids import entry_reply, id_text, to_end, to_id, to_start
+from eraft.shardkv.commands.stream_ids import entry_reply, to_end, to_id, to_start
 from eraft.shardkv.errors import INT64_MAX, SYNTAX_ERROR, CommandError, error, to_int, wrong_arity
 from eraft.shardkv.types.collection import for_reply, paced
 from eraft.shardkv.types.keyspace import Data, Reply, View
-from eraft.shardkv.types.streams import MAX_ID, SEQUENCES, Stream
+from eraft.shardkv.types.streams import MAX_ID, SEQUENCES, Stream, id_text
 
 NO_KEY: Final = error(b"no such key")
 _STRATEGIES: Final = (b"MAXLEN", b"MINID")

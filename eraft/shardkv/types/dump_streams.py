@@ -15,11 +15,9 @@ Other ids are two lengths, and times have 8 bytes, little-endian.
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from itertools import islice
-from typing import Final
 
-from eraft import limits
 from eraft.errors import ProtocolError
-from eraft.shardkv.errors import CommandError, limit_error, parse_int
+from eraft.shardkv.errors import parse_int
 from eraft.shardkv.types.dump_blocks import listpack, read_listpack
 from eraft.shardkv.types.dump_format import Reader, encode, encode_length
 from eraft.shardkv.types.elements import (
@@ -29,20 +27,23 @@ from eraft.shardkv.types.elements import (
     IDS,
     PENDING,
     Element,
-    id_text,
     read_id,
 )
 from eraft.shardkv.types.stream_groups import UNKNOWN
-from eraft.shardkv.types.streams import SEQUENCES, decode_id, encode_id, wrapped
+from eraft.shardkv.types.streams import (
+    SEQUENCES,
+    check_field_count,
+    decode_id,
+    encode_id,
+    id_text,
+    wrapped,
+)
 
 _DELETED, _SAME_FIELDS = 1, 2
 """The flags of an entry."""
 _ID_BYTES, _TIME_BYTES = 16, 8
 _NODE_ENTRIES, _NODE_BYTES = 100, 4096
 """A node ends with so many, as in Redis."""
-_TOO_MANY_FIELDS: Final = limit_error(
-    b"an entry in the payload has more than %d fields" % limits.RESTORED_FIELDS
-)
 
 
 def read(version: int, reader: Reader) -> Iterator[Element]:
@@ -139,8 +140,7 @@ def _count_fields(items: Iterator[bytes]) -> int:
     count = _number(items)
     if count < 0:
         raise ProtocolError("an entry has a negative number of fields")
-    if count > limits.RESTORED_FIELDS:
-        raise CommandError(_TOO_MANY_FIELDS)
+    check_field_count(count)
     return count
 
 

@@ -28,7 +28,7 @@ from eraft.shardkv.types.hashes import Hash, Set
 from eraft.shardkv.types.lists import List
 from eraft.shardkv.types.sorted_sets import SortedSet
 from eraft.shardkv.types.stream_groups import ConsumerGroup, Pending
-from eraft.shardkv.types.streams import SEQUENCES, Stream
+from eraft.shardkv.types.streams import SEQUENCES, Stream, id_text
 from eraft.shardkv.types.value_types import TreeType
 
 C = TypeVar("C", bound=Collection)
@@ -225,11 +225,6 @@ def read_score(text: bytes) -> float:
     if score is None:
         raise ProtocolError(f"{text[:_SHOWN_BYTES]!r} is no score")
     return score.value
-
-
-def id_text(entry_id: int) -> bytes:
-    """Return the text of an id."""
-    return b"%d-%d" % divmod(entry_id, SEQUENCES)
 
 
 def read_id(text: bytes) -> int:

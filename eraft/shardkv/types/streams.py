@@ -36,6 +36,18 @@ _BEHIND_ALL = b"\xff" * (limits.CONSUMER_NAME_BYTES + 1)
 _ENTRY_TOO_LARGE = limit_error(
     b"stream entry exceeds maximum allowed size (%d)" % limits.STREAM_ENTRY_BYTES
 )
+_TOO_MANY_FIELDS = limit_error(b"a stream entry has at most %d fields" % limits.STREAM_ENTRY_FIELDS)
+
+
+def check_field_count(count: int) -> None:
+    """Raise CommandError if that is too many for one entry."""
+    if count > limits.STREAM_ENTRY_FIELDS:
+        raise CommandError(_TOO_MANY_FIELDS)
+
+
+def id_text(entry_id: int) -> bytes:
+    """Return an id as clients know it."""
+    return b"%d-%d" % divmod(entry_id, SEQUENCES)
 
 
 def encode_id(entry_id: int) -> bytes:
@@ -196,6 +208,7 @@ class Stream(Collection):
         Raises:
             CommandError: it is too large to be moved and returned in one piece.
         """
+        check_field_count(len(fields) // 2)
         value = resp.encode([fields], 0, 1, 2)
         if len(value) > limits.STREAM_ENTRY_BYTES:
             raise CommandError(_ENTRY_TOO_LARGE)

@@ -174,6 +174,12 @@ def test_the_largest_entry_can_be_delivered_and_a_larger_one_is_refused(group: G
     assert reply == [(b"s", [[b"1-0", fields]])]
 
 
+def test_an_entry_has_no_more_fields_than_a_restore_takes(group: Group) -> None:
+    fields = [b"f", b"v"] * limits.STREAM_ENTRY_FIELDS
+    assert is_limit_error(group.execute("XADD", "s", "*", b"one", b"more", *fields))
+    assert group.execute("XADD", "s", 1, *fields) == b"1-0"
+
+
 def test_readers_get_the_entries_that_fit_the_reply(
     group: Group, monkeypatch: pytest.MonkeyPatch
 ) -> None:
