@@ -86,7 +86,7 @@ def _check_ends(args: list[bytes]) -> None:
 
 
 @list_.write(
-    "BLMOVE source destination wherefrom whereto timeout:number",
+    "BLMOVE source destination <LEFT|RIGHT> <LEFT|RIGHT> timeout:number",
     "6.2.0",
     "LMOVE that waits for the source",
     check=_check_ends,
