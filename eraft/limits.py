@@ -89,7 +89,7 @@ LONG_READS = 4  # at a time in a group; each has a thread and a snapshot of the 
 SORTED_AT_ONCE = 4 * 1024  # elements: takes 3 ms
 
 # Blocking commands
-WAIT_KEYS = 4096  # that one command waits for: a look at them takes up to 20 ms
+WAIT_KEYS = 4096  # that one command waits for: the leader looks at all of them in one turn
 WAITED_KEYS = 1_000_000  # of all blocked clients of a node
 WAIT_CHECKS = 16  # keys with waits at which a leader looks in a tick, though nothing was added
 WAKE_TICKS = 2  # for which an element is left to a woken client; then the next one is woken, too
