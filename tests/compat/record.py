@@ -197,7 +197,7 @@ def dumps() -> list[Entry]:
 
 
 def watches() -> list[Entry]:
-    """Transactions, and each thing that can happen to their watched keys."""
+    """Transactions, and what can happen to watched keys. Watches of absent ones are not logged."""
     group = Recorded("transactions")
     group.rows.late_expiries = True
     group.entry(transaction("SET k 1 | INCR k | GET k | SETEX {k}2 1 a | INCR {k}2"))
@@ -206,9 +206,9 @@ def watches() -> list[Entry]:
     failing = [[transactions.ERROR, b"ERR syntax error"], [b"TIME"], [b"INCR", b"k"]]
     group.entry(transactions.of_script(failing, b"k"))
     meanwhile = ("SET other 1", "SET k 1", "SET k 2", "DEL k", "SET k 3 | DEL k", "EXPIRE k 50")
-    for before, change in product(("DEL k", "SET k 1", "SET k 1 PX 50"), meanwhile):
+    for before, change in product(("SET k 1", "SET k 1 PX 50"), meanwhile):
         group.clients(before)
-        watched = group.execute("WATCH", "k", "{k}absent")
+        watched = group.execute("WATCH", "k")
         group.clients(change)
         group.wall_ms += 100
         group.entry(transaction("INCR {k}runs | APPEND k 0", watched))

@@ -118,7 +118,7 @@ def test_a_short_payload_cannot_take_much_memory(
     assert refusal(b"\1\1" + repeated(limits.VALUE_SIZE_BYTES)) == VALUE_TOO_LARGE
     assert refusal(b"\x10" + repeated(limits.LARGEST_VALUE_BYTES)) == VALUE_TOO_LARGE
     wide = encode(ID) + packed(1, 0, limits.STREAM_ENTRY_FIELDS + 1)
-    assert b"an entry in the payload has more than" in refusal(b"\x13\1" + wide)
+    assert b"a stream entry has at most" in refusal(b"\x13\1" + wide)
     monkeypatch.setattr(limits, "GATHERED_BYTES", 100_000)
     assert b"one command combines" in refusal(b"\1\x20" + repeated(5000) * 32)
     entries = (it for number in range(32) for it in (2, 0, number, b"", 4))
