@@ -124,7 +124,7 @@ def test_an_approximate_trim_removes_hundreds_or_all(
 
 def test_an_approximate_trim_ends_with_a_block(group: Group) -> None:
     fill(group, 250)
-    assert run(group, "XTRIM s MAXLEN 220", "XTRIM s MAXLEN ~ 140") == 0
+    assert run(group, "XTRIM s MAXLEN 220", "XTRIM s MAXLEN ~ 121") == 0
     assert run(group, "XTRIM s MAXLEN ~ 110") == 70
 
 
