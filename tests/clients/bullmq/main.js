@@ -60,6 +60,8 @@ const TASKS = {
     }
     const workers = range(2).map(() => new Worker(NAME, work, { ...options, ...IMPATIENT, concurrency: 4 }));
     for (const it of [queue, events, ...workers]) it.on("error", (error) => console.error(error.message));
+    // This asks every node for CLIENT LIST, so it fails while one is dead.
+    await until(async () => (await queue.getWorkersCount()) === workers.length);
 
     const ids = [];
     process.stdin.resume();
@@ -75,7 +77,6 @@ const TASKS = {
     const left = Object.entries(await queue.getJobCounts()).filter(([, jobs]) => jobs);
     assert.deepEqual(left, [["completed", ids.length]]);
     for (const job of await queue.getCompleted()) assert.equal(`job-${job.returnvalue}`, job.id);
-    await until(async () => (await queue.getWorkersCount()) === workers.length);
   },
 
   async clean(jobs) {
