@@ -1,7 +1,7 @@
 """Compiled handlers of the hot commands on collections; `fast_writes` has the rules.
 
-Names and values in trees are as the classes in `eraft.shardkv.types` describe them. A tree keeps its
-changes until `Key.store`, so a handler may leave a command to Python at any time before that.
+Names and values in trees are as the classes in `eraft.shardkv.types` describe them. A tree keeps
+its changes until `Key.store`, so a handler may leave a command to Python at any time before that.
 """
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
@@ -293,7 +293,9 @@ cdef object _rpoplpush(Key key, const Bulk *args, int count):
     cdef Bulk value
     if element is None:
         return None
-    if args[1].size == args[2].size and not memcmp(args[1].data, args[2].data, <size_t>args[1].size):
+    if args[1].size == args[2].size and not memcmp(
+        args[1].data, args[2].data, <size_t>args[1].size
+    ):
         raise SlowPath
     key.move(&args[2])
     destination = key.open(LIST, is_first=False)
@@ -319,7 +321,7 @@ register(b"LLEN", 2, 2, _llen)
 # Sorted sets
 
 cdef uint64_t _score(const Bulk *text) except? 0:
-    """Return the stored form of a score that has only digits, a sign, and a point between digits."""
+    """Return the stored form of a score that has only digits, a sign, and an inner point."""
     cdef char[SCORE_CHARS + 1] copy
     cdef Py_ssize_t i, first = text.size > 0 and text.data[0] == b"-"
     cdef bint has_point = False

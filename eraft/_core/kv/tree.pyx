@@ -259,7 +259,8 @@ cdef class Pages:
         self._page_bytes, self._item_bytes = limits.PAGE_BYTES, limits.ITEM_BYTES
         self.name_bytes, self._removed_at_once = limits.ITEM_NAME_BYTES, limits.REMOVED_AT_ONCE
         if on_work is not None:
-            self._element_bytes, self._told_bytes = limits.ELEMENT_WORK_BYTES, limits.TREE_WORK_BYTES
+            self._element_bytes = limits.ELEMENT_WORK_BYTES
+            self._told_bytes = limits.TREE_WORK_BYTES
         self.begin(row_key)
 
     cdef int begin(self, bytes row_key) except -1:
@@ -616,7 +617,9 @@ cdef class Tree:
         ):
             raise self._pages.damaged("an inner page has no children")
         old = self._child(&at, height)
-        child = self._changed(old, change, is_first and at.index == 0, is_last and at.next == at.end)
+        child = self._changed(
+            old, change, is_first and at.index == 0, is_last and at.next == at.end
+        )
         if child is None or child is old:
             return None if child is None else page
         if _is_empty(child):
