@@ -71,7 +71,7 @@ BOUNDS: Final[dict[str, tuple[float, float]]] = {
     "client_memory_bytes": (limits.COMMAND_SIZE_BYTES, 1024 * 1024 * limits.MIB),
     "value_size_bytes": (limits.KIB, limits.LARGEST_VALUE_BYTES),
     "cache_bytes": (0, limits.MAX_CACHE_BYTES),
-    "script_time_s": (0.1, limits.LONG_RUN_S),
+    "script_time_s": (0.1, 600),
 }
 """The minimum and the maximum of each numeric setting."""
 

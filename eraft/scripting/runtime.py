@@ -171,7 +171,6 @@ class Lua:
         if pace is None:
             guard.begin(limits.SCRIPT_INSTRUCTIONS, limit_s)
         else:
-            pace.in_script = True
             guard.begin(_ENDLESS, pace.renew(), runtime.renew)
         try:
             return action(runtime, *args)
@@ -186,8 +185,6 @@ class Lua:
                 self.close()
                 if pace is None:
                     self._runtime = Runtime(None)  # takes milliseconds, which count too
-            if pace is not None:
-                pace.in_script = False
             self._count_time(guard.used_s())
 
 

@@ -5,10 +5,11 @@ from eraft.shardkv.permissions import Permissions
 from eraft.shardkv.script_calls import ScriptCalls
 from eraft.shardkv.write_set import new_write_set
 from eraft.storage.replica_rows import ReplicaRows
+from eraft.types import PROTOCOL
 
 BUCKET = 7629
 """That of all keys."""
-PLAIN = Permissions(User(commands=("+@all",), keys=("~*",))).fast_commands
+PLAIN = Permissions(User(commands=("+@all",), keys=("~*",)), PROTOCOL).fast_commands
 
 
 def calls_on(rows: ReplicaRows, index: int, clock_ms: int, *, plain: bool) -> ScriptCalls:

@@ -2,10 +2,12 @@
 
 import pytest
 
+import eraft
 from eraft import limits
 from eraft._impl import resp
+from eraft.shardkv.command_table.specs import COMMANDS
 from eraft.shardkv.errors import Aborted
-from eraft.shardkv.script_calls import ScriptCalls
+from eraft.shardkv.script_calls import ScriptCalls, TooLong
 from eraft.storage.memory_store import MemoryStore
 from tests.shardkv.calling import calls_on
 from tests.shardkv.group import START_MS, Group
@@ -22,7 +24,7 @@ def test_what_a_script_copies_has_a_limit(calls: ScriptCalls) -> None:
     """The leader makes no other entry meanwhile."""
     assert calls([b"SET", KEY, bytes(8 * limits.MIB - 100)]) == resp.OK
     assert calls([b"APPEND", KEY, b"x"]) == 8 * limits.MIB - 99
-    with pytest.raises(Aborted, match="copies too much"):
+    with pytest.raises(TooLong, match="copies too much"):
         for _ in range(20):
             calls([b"APPEND", KEY, b"x"])
 
@@ -56,3 +58,46 @@ def test_the_number_of_writes_has_a_limit(
         calls([b"INCR", KEY])
     with pytest.raises(Aborted, match="too often"):
         calls([b"SETRANGE", KEY, b"0", b"7"])
+
+
+def test_replicas_that_apply_a_script_in_one_turn_get_fewer_writes(
+    calls: ScriptCalls, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(limits, "ONE_TURN_COMMANDS", 1)
+    for _ in range(2):
+        calls([b"SETRANGE", KEY, b"0", b"7"])
+    calls.protocol = 2
+    with pytest.raises(Aborted, match="too often"):
+        calls([b"SETRANGE", KEY, b"0", b"7"])
+
+
+JOB = """
+hincrby {k}meta id 1 | hmset {k}job name a data b | rpush {k}wait 1 2 | zadd {k}marker 0 0
+xadd {k}events MAXLEN ~ 10000 * event added | rpoplpush {k}wait {k}active | set {k}lock t PX 30000
+hmget {k}meta paused max | hexists {k}meta paused | hget {k}job name | hgetall {k}job
+llen {k}wait | zcard {k}marker | zscore {k}marker 0 | zrem {k}marker 0 | scard {k}deps
+srem {k}stalled 1 | get {k}lock | del {k}lock | exists {k}job | rpop {k}wait"""
+"""Commands as BullMQ's scripts call them."""
+
+
+@pytest.mark.skipif(eraft.IMPL != "cython", reason="only compiled code has handlers")
+def test_compiled_handlers_serve_the_script_of_a_job_queue() -> None:
+    group = Group()
+    group.execute("RPUSH", "{k}active", *["element"] * 1000)
+    fast, declared = (calls_on(group.rows, 9, START_MS, plain=it) for it in (True, False))
+    fast.allowed = frozenset(COMMANDS)
+    for command in 3 * JOB.strip().replace("\n", "|").split("|"):
+        args = command.encode().split()
+        assert fast(args) == declared(args)
+        assert fast.fast.left_bytes < limits.FAST_CALLS_BYTES and not fast.work_bytes, command
+    assert fast.writes == declared.writes
+
+
+def test_compiled_handlers_keep_to_the_bucket_and_the_permissions(calls: ScriptCalls) -> None:
+    calls([b"RPUSH", KEY, b"a"])
+    calls([b"RPOPLPUSH", KEY, b"{k}2"])
+    assert calls.work_bytes, "its declared function has authorized it"
+    calls.allowed = frozenset(COMMANDS)
+    assert b"non local key" in calls([b"RPOPLPUSH", b"{k}2", b"other"])
+    calls.reads_only = True
+    assert b"read-only" in calls([b"RPOPLPUSH", b"{k}2", KEY])

@@ -41,7 +41,7 @@ class LongCalls(ScriptCalls):
         pace = self._pace = Pace(give_way, script_s)
         self.lua, self.left_s = Lua(self._count_time, pace), inf
         if data is not None:
-            data.limit_work(limits.APPLY_WORK_BYTES, pace.pause_command)
+            data.limit_work(limits.APPLY_WORK_BYTES, pace.end_slice)
         with closing(self.lua):
             yield
 
@@ -49,11 +49,14 @@ class LongCalls(ScriptCalls):
         self.last_s = used_s
 
     def execute(self, spec: CommandSpec, args: list[bytes]) -> Any:
+        self._pace.begin_command()
         try:
             self._pace.renew()
             return super().execute(spec, args)
         except Stopped as stop:
             raise Aborted(stop.text) from None
+        finally:
+            self._pace.end_command()
 
 
 class LongScript:

@@ -148,9 +148,9 @@ def test_a_command_on_many_elements_gives_way(monkeypatch: pytest.MonkeyPatch) -
         world.step()
         slices += shard_of(world).reserved
     assert client.received == b":9000\r\n" and slices > 100
-    monkeypatch.setattr(limits, "LONG_RUN_S", 0.001)
+    world.nodes[1].options = replace(world.nodes[1].options, script_time_s=1e-4)
     for sent in ([store], ["MULTI", "DBSIZE", "SUNIONSTORE {k}3 k", "EXEC"]):
-        assert client.ask(*sent).endswith(b"take more than 0.001 s of CPU time" + NOTHING)
+        assert client.ask(*sent).endswith(b"(script_time_s)" + NOTHING)
 
 
 def test_two_groups_of_a_node_have_one_each() -> None:

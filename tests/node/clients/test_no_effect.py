@@ -1,5 +1,7 @@
 """A script or transaction that ends for a reason that only eraft has leaves all keys unchanged."""
 
+from dataclasses import replace
+
 import pytest
 
 from eraft import limits
@@ -17,6 +19,7 @@ WRITE = "redis.call('set', '{k}a', 'new') "
 def world() -> World:
     """One cluster for all tests, with a largest value."""
     world = opened(nodes=1)
+    world.nodes[1].options = replace(world.nodes[1].options, script_time_s=0.5)
     world.connect(1).ask(encoded(b"SET", b"{k}large", bytes(limits.VALUE_SIZE_BYTES)))
     return world
 
@@ -26,6 +29,8 @@ def client(world: World, monkeypatch: pytest.MonkeyPatch) -> Conversation:
     for name in ("SCRIPT_TIME_S", "TRANSACTION_SCRIPTS_S"):  # other limits come first
         monkeypatch.setattr(limits, name, 60)
     monkeypatch.setattr(limits, "TRANSACTION_COMMANDS", 5000)
+    monkeypatch.setattr(limits, "SCRIPT_INSTRUCTIONS", 1_000_000)
+    monkeypatch.setattr(limits, "WRITE_SET_BYTES", 32 * limits.MIB)
     client = world.connect(1)
     client.ask("SET {k}a old")
     return client
@@ -36,10 +41,10 @@ def script(body: str) -> bytes:
 
 
 ENDS = {
-    "while true do end": b"Lua instructions",
+    "while true do end": b"script_time_s",
     "string.rep('x', 1e9)": b"bytes of memory",
     "for i = 1, 1e5 do redis.call('incr', '{k}n') end": b"writes too often (5000 times)",
-    "for i = 1, 99 do redis.call('setbit', '{k}large', i, 1) end": b"copies too much (75497472",
+    "for i = 1, 9 do redis.call('copy', '{k}large', '{k}' .. i) end": b"too much (33554432",
     "local v = ('x'):rep(1e6) for i = 1, 99 do redis.call('set', 'k', v) end": b"much (16842752",
     "redis.call('append', '{k}large', 'x')": b"string exceeds",
     "redis.call('setbit', 'k', 1e9, 1)": b"bit offset",
@@ -51,8 +56,8 @@ ENDS = {
 REFUSALS = {
     "redis.call('set', 'other', 1)": b"non local key",
     "redis.call('del', 'k', 'other')": b"non local key",
-    "redis.call('dbsize')": b"not allowed from script: 'dbsize'",
-    "redis.call('HSET', 'k', 'f', 1)": b"from script: 'hset', which eraft does not have",
+    "redis.call('flushall')": b"not allowed from script: 'flushall'",
+    "redis.call('PFADD', 'k', 'f')": b"from script: 'pfadd', which eraft does not have",
     "redis.call('memory', 'doctor')": b"'memory|doctor'",
     "return redis.pcall('publish', 'a', 'b')": b"'publish'",
     "error('oh: ' .. redis.pcall('select', 0).err)": b"'select'",
@@ -84,7 +89,7 @@ def test_a_script_may_go_on_without_a_command(client: Conversation) -> None:
     ("body", "text"),
     [
         ("error('mine')", b"mine"),
-        ("redis.pcall('hset', 'k', 'f', 1) error('mine')", b"mine"),
+        ("redis.pcall('pfadd', 'k', 'f') error('mine')", b"mine"),
         ("redis.call('incr', '{k}a')", b"not an integer"),
         ("redis.call('setbit', 'k', -1, 1)", b"bit offset"),
         ("redis.call('multi')", b"not allowed from script"),
@@ -104,7 +109,7 @@ def test_the_next_script_does_not_see_the_dropped_writes(
 ) -> None:
     other = world.connect(1)
     with world.acting(1):  # both for the same entry
-        client.client.receive(script("redis.call('dbsize')"))
+        client.client.receive(script("redis.call('flushall')"))
         other.client.receive(encoded(b"EVAL", b"return redis.call('get', '{k}a')", b"1", b"k"))
     assert other.ask() == UNCHANGED
 
@@ -186,7 +191,7 @@ def test_a_late_copy_of_a_request_that_had_no_effect_has_none_either(
 ) -> None:
     sent = encoded(b"ERAFT.ONCE", b"k", b"late", b"EVAL", (WRITE * 2).encode(), b"1", b"k")
     with monkeypatch.context() as patch:  # as if the machine were slow the first time
-        patch.setattr(limits, "CHEAP_WRITE_BYTES", 0)
+        patch.setattr(limits, "FAST_CALLS_BYTES", 0)
         patch.setattr(limits, "TRANSACTION_COMMANDS", 1)
         first = client.ask(sent)
     assert first.endswith(NOTHING)

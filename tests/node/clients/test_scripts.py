@@ -3,6 +3,7 @@
 import hashlib
 import time
 from collections.abc import Callable
+from dataclasses import replace
 from itertools import pairwise
 from types import SimpleNamespace
 from typing import Any
@@ -23,6 +24,13 @@ INCR = b"return redis.call('incr', KEYS[1])"
 GET = b"return redis.call('get', KEYS[1])"
 OK = b"+OK\r\n"
 ENDLESS = encoded(b"EVAL", b"while true do end", b"1", b"k")
+
+
+def limit_time(world: World, time_s: float) -> None:
+    """Let long scripts end soon."""
+    for node in world.nodes.values():
+        node.options = replace(node.options, script_time_s=time_s)
+        node.service.context.scripts.script_time_s = time_s
 
 
 @pytest.mark.parametrize(
@@ -225,7 +233,8 @@ def after_each(world: World, method: str, then: Callable[[], object]) -> None:
 
 
 @pytest.mark.slow
-def test_a_turn_has_one_long_script(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_turn_has_one_slow_script(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    limit_time(world, 0.01)
     runs = []
     after_each(world, "run", lambda: runs.append(1))
     monkeypatch.setattr(limits, "TURN_SCRIPTS_S", 1e-9)  # also on a fast machine
@@ -296,6 +305,7 @@ LARGE = b"do local t = {} " + b"local function f() " + b"t[1] = t " * 60_000 + b
 )
 def test_no_scripts_hold_up_a_node(sent: bytes) -> None:
     world = opened(nodes=1)
+    limit_time(world, 0.05)
     clients = [world.connect(1) for _ in range(4)]
     times = [time.thread_time()]
     for client in clients:
@@ -324,14 +334,15 @@ def test_a_turn_compiles_one_long_script(world: World, monkeypatch: pytest.Monke
 
 
 def test_the_scripts_of_a_transaction_have_a_limit_together(
-    client: Conversation, monkeypatch: pytest.MonkeyPatch
+    world: World, client: Conversation, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    limit_time(world, 0.01)
     monkeypatch.setattr(limits, "TRANSACTION_SCRIPTS_S", 0.001)
     replies = client.ask(pipeline("INCR k", "MULTI", "INCR k") + ENDLESS * 9 + pipeline("EXEC"))
-    assert replies.endswith(b" ms of CPU time; nothing was executed\r\n")
+    assert replies.endswith(b"(script_time_s); nothing was executed\r\n")
     monkeypatch.setattr(limits, "TRANSACTION_SCRIPTS_S", 0)
     replies = client.ask(pipeline("MULTI", "INCR k") + ENDLESS + pipeline("EXEC"))
-    assert replies.endswith(b"take too long together (0 ms); nothing was executed\r\n")
+    assert replies.endswith(b"(script_time_s); nothing was executed\r\n")
     many = encoded(b"EVAL", INCR, b"1", b"k") * (limits.TRANSACTION_SCRIPTS + 1)
     replies = client.ask(pipeline("MULTI") + many + pipeline("EXEC", "GET k"))
     assert replies.count(b"-ERR a transaction has at most 1000 scripts") == 1
