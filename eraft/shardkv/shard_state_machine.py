@@ -14,7 +14,6 @@ from eraft.errors import ProtocolError
 from eraft.shardkv import bucket_transfer, idempotency, ownership, reply_codec, transactions
 from eraft.shardkv.bucket_transfer import Import, Moves
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, spec_of
-from eraft.shardkv.command_table.validation import keys_of
 from eraft.shardkv.errors import REPLY_TOO_LARGE, parse_int
 from eraft.shardkv.fiber import GiveWay, in_slices
 from eraft.shardkv.handlers import READS, WRITES
@@ -66,8 +65,6 @@ _KEYED: dict[bytes, tuple[Callable[..., Any], int]] = {
 """Commands that are executed only where the bucket of their first key is served, with its index.
 
 That is 0 for movable keys. Reads are in the log if they ride, or belong to a transaction."""
-_LOOKS_AT_MANY = frozenset((b"BITOP", b"DEL", b"MSETNX", b"UNLINK"))
-"""Writes that look at many keys."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,8 +95,6 @@ class _Entry:
     cached_bytes: int = limits.TOKEN_REPLIES_BYTES
     """Space left for values in replies that are kept with their tokens. Only entries of release
     fe358ae keep such replies from here, and all replicas have to make the same rows of those."""
-    seen: int = 0
-    """Number of keys of the next command that have already been looked up."""
     begun_bytes: int = 0
     """How much of a transaction compiled code has executed; the rest follows at once."""
     begun_replies: list[Any] | None = None
@@ -270,7 +265,7 @@ class ShardStateMachine:
             # Compiled code may have read a large row in vain. The next turn could do the same.
             if rows.work_bytes >= stop_bytes and entry.offset > start and not entry.begun_bytes:
                 break
-            if not self._execute_next(replies, stop_bytes):
+            if not self._execute_next(replies):
                 return False
             work_bytes = stop_bytes - rows.work_bytes
             if work_bytes <= 0 or rows.store.read_times.waited:
@@ -280,14 +275,10 @@ class ShardStateMachine:
         entry.payload = b""
         return True
 
-    def _execute_next(self, replies: list[Any] | None, stop_bytes: float = inf) -> bool:
+    def _execute_next(self, replies: list[Any] | None) -> bool:
         """Execute the next command by its declared function; False if that takes another turn."""
         entry, self._answers = self._entry, replies is not None
-        args, next_offset = apply.read_command(entry.payload, entry.offset)
-        many = len(args) > 3 and args[0] in _LOOKS_AT_MANY
-        if many and not self._look_up(args, stop_bytes):
-            return False
-        entry.offset = next_offset
+        args, entry.offset = apply.read_command(entry.payload, entry.offset)
         reply = self._execute(args)
         if type(reply) is GeneratorType:
             return self._resume(reply, replies)
@@ -315,22 +306,6 @@ class ShardStateMachine:
                     reply = entry.too_large
             replies.append(reply)
         self.rows.add_work(limits.COMMAND_WORK_BYTES)
-
-    def _look_up(self, args: list[bytes], stop_bytes: float) -> bool:
-        """Look up a command's keys in the store before it runs; False if that takes another turn.
-
-        The store may have to read a large value to learn its size, and a command cannot be
-        interrupted.
-        """
-        entry, rows = self._entry, self.rows
-        keys = keys_of(ALL_COMMANDS[args[0]], args)
-        while entry.seen < len(keys):
-            if rows.work_bytes >= stop_bytes:
-                return False
-            rows.head(codec.data_key(rows.data_prefix, keys[entry.seen]))
-            entry.seen += 1
-        entry.seen = 0
-        return True
 
     def read(
         self, args: list[bytes], clock_ms: int, now_ms: int, counts: pending_replies.Counts

@@ -5,6 +5,7 @@ from typing import Final
 from eraft import limits
 from eraft._impl import bulk_ops
 from eraft.shardkv.command_table.specs import CommandGroup
+from eraft.shardkv.commands.many_keys import to_read
 from eraft.shardkv.commands.strings import setrange
 from eraft.shardkv.errors import (
     SYNTAX_ERROR,
@@ -200,13 +201,12 @@ def _check_sources(args: list[bytes]) -> None:
 )
 def bitop(data: Data, operation: bytes, destkey: bytes, keys: list[bytes]) -> Reply:
     """Zeros follow the values that are shorter than others."""
-    heads = [data.string_head(key) for key in keys]
+    heads = [data.string_head(key) for key in to_read(data, keys)]
     sizes = [0 if head is None else head[1] for head in heads]
     if sum(sizes) > limits.BITOP_BYTES:
         return _TOO_LONG
-    values = [
-        data.part(key, 0, size) if size else b"" for key, size in zip(keys, sizes, strict=True)
-    ]
+    sized = to_read(data, zip(keys, sizes, strict=True))
+    values = [data.part(key, 0, size) if size else b"" for key, size in sized]
     if operation == b"NOT":
         operation, values = b"XOR", [*values, b"\xff" * sizes[0]]
     value, old = bulk_ops.combine_bits(operation, values), data.head(destkey)

@@ -6,6 +6,7 @@ from eraft._impl import resp
 from eraft.fast_syntax import ReplyShape
 from eraft.shardkv.command_table.specs import CommandGroup
 from eraft.shardkv.command_table.times import Time
+from eraft.shardkv.commands.many_keys import to_read, to_write
 from eraft.shardkv.errors import SYNTAX_ERROR, CommandError, error, printable, to_int
 from eraft.shardkv.types.keyspace import Data, Reply, View
 
@@ -40,11 +41,7 @@ generic = CommandGroup("generic", "keyspace")
 )
 def exists(view: View, keys: list[bytes]) -> Reply:
     """A key counts each time it is named."""
-    count = 0
-    for key in keys:
-        count += view.head(key) is not None
-        view.pause()
-    return count
+    return sum(view.head(key) is not None for key in to_read(view, keys))
 
 
 @generic.read(
@@ -149,13 +146,10 @@ def _remaining(view: View, key: bytes, since_ms: int, scale: int) -> Reply:
 )
 @generic.write("DEL key [key ...]", "1.0.0", "Deletes keys", use="RM delete", tips=_SUM)
 def delete(data: Data, keys: list[bytes]) -> Reply:
-    count = 0
-    for key in keys:
-        head = data.head(key)
-        if head is not None:
-            data.remove(key, head[0])
-            count += 1
-    return count
+    found = {key: head[0] for key in to_read(data, keys) if (head := data.head(key)) is not None}
+    for key, expiry_ms in to_write(data, found.items()):
+        data.remove(key, expiry_ms)
+    return len(found)
 
 
 _CONDITIONS: Final = frozenset((b"NX", b"XX", b"GT", b"LT"))

@@ -7,6 +7,7 @@ from eraft._impl import resp
 from eraft.fast_syntax import ReplyShape
 from eraft.shardkv.command_table.specs import CommandGroup
 from eraft.shardkv.command_table.times import LateTime, Time
+from eraft.shardkv.commands.many_keys import to_read, to_write
 from eraft.shardkv.errors import (
     REPLY_TOO_LARGE,
     VALUE_TOO_LARGE,
@@ -54,13 +55,15 @@ def mget(view: View, keys: list[bytes]) -> Reply:
     size_bytes = 0
     fits = False
     while len(values) < len(keys):
+        view.pause()
         start = len(values)
         fetched = view.values(keys[start : start + _ROWS_PER_FETCH])
+        view.add_work(len(fetched) * limits.COMMAND_WORK_BYTES)
         size_bytes += sum(len(value) for value in fetched if value is not None)
         values += fetched
         if size_bytes > limits.ROWS_FETCHED_BYTES and not fits:  # before copying more in vain
             whole_bytes = size_bytes
-            for key in keys[len(values) :]:
+            for key in to_read(view, keys[len(values) :]):
                 head = view.head(key)
                 if head is not None and view.type_of(key) is STRING:
                     whole_bytes += head[1]
@@ -264,7 +267,7 @@ def getex(data: Data, key: bytes, *, time: LateTime | None = None, persist: bool
     tips=f"{_MANY} response_policy:all_succeeded",
 )
 def mset(data: Data, pairs: list[tuple[bytes, bytes]]) -> Reply:
-    for key, value in pairs:
+    for key, value in to_write(data, pairs):
         data.put(key, value)
     return resp.OK
 
@@ -278,7 +281,7 @@ def mset(data: Data, pairs: list[tuple[bytes, bytes]]) -> Reply:
     tips=f"{_MANY} response_policy:agg_min",
 )
 def msetnx(data: Data, pairs: list[tuple[bytes, bytes]]) -> Reply:
-    if any(data.head(key) is not None for key, _ in pairs):
+    if any(data.head(key) is not None for key, _ in to_read(data, pairs)):
         return 0
     mset(data, pairs)
     return 1

@@ -1,0 +1,58 @@
+"""Commands on many keys and large transactions take several turns, and nobody sees a part."""
+
+import pytest
+
+from eraft import limits
+from tests.sim.conversation import encoded
+from tests.sim.opening import opened
+
+KEYS = [b"{k}%d" % number for number in range(200)]
+PAIRS = [word for key in KEYS for word in (key, b"1")]
+SETS = [encoded(b"SETRANGE", key, b"0", b"1") for key in KEYS]
+NONE, ALL = b":0\r\n", b":2\r\n"
+
+
+@pytest.mark.parametrize(
+    ("sent", "before", "after"),
+    [
+        ([encoded(b"MSET", *PAIRS)], NONE, ALL),
+        ([encoded(b"MSETNX", *PAIRS)], NONE, ALL),
+        ([encoded(b"DEL", *KEYS, KEYS[0])], ALL, NONE),
+        ([b"MULTI\r\n", *SETS, b"EXEC\r\n"], NONE, ALL),
+    ],
+    ids=["MSET", "MSETNX", "DEL", "EXEC"],
+)
+def test_a_write_of_many_keys_is_atomic_over_several_turns(
+    monkeypatch: pytest.MonkeyPatch, sent: list[bytes], before: bytes, after: bytes
+) -> None:
+    world = opened(nodes=1)
+    writer, reader, rows = world.connect(1), world.connect(1), world.nodes[1].replicas[1].rows
+    if before == ALL:
+        writer.ask(encoded(b"MSET", *PAIRS))
+    monkeypatch.setattr(limits, "APPLY_WORK_BYTES", 16 * limits.COMMAND_WORK_BYTES)
+    writer.send(*sent)
+    torn = 0
+    for _ in range(100):
+        world.step()
+        torn += rows.torn
+        reader.send(encoded(b"EXISTS", KEYS[0], KEYS[-1]))
+    world.settle()
+    assert torn > 3 and reader.received.endswith(after)
+    assert set(reader.received.splitlines(keepends=True)) <= {before, after}
+
+
+@pytest.mark.parametrize(
+    ("name", "reply"), [(b"MGET", b"*200\r\n" + b"$1\r\n1\r\n" * 200), (b"EXISTS", b":200\r\n")]
+)
+def test_a_read_of_many_keys_takes_several_turns(
+    monkeypatch: pytest.MonkeyPatch, name: bytes, reply: bytes
+) -> None:
+    world = opened(nodes=1)
+    world.connect(1).ask(encoded(b"MSET", *PAIRS))
+    monkeypatch.setattr(limits, "READ_WORK_BYTES", 16 * limits.COMMAND_WORK_BYTES)
+    reader, had_job = world.connect(1), False
+    reader.send(encoded(name, *KEYS))
+    while not reader.received:
+        world.step()
+        had_job |= bool(world.nodes[1].turn.jobs)
+    assert had_job and reader.received == reply
