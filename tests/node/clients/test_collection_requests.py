@@ -1,7 +1,8 @@
 """Commands on collections in transactions and scripts, with tokens, and under a user's rules."""
 
 import random
-from collections.abc import Iterator
+from functools import cache
+from itertools import product
 
 import pytest
 
@@ -25,6 +26,7 @@ XADD {k}x 1-1 f v | XGROUP CREATE {k}x g 0 | XREADGROUP GROUP g c STREAMS {k}x >
 XREAD STREAMS {k}x 0 | XREAD STREAMS {k}x 1-1 | XPENDING {k}x g | XINFO GROUPS {k}x
 """
 LINES = EACH_KIND_OF_REPLY.strip().replace(" | ", "\n").splitlines()
+FIRST, SECOND = b"{k}1", b"{k}2"
 CALL = b"""
 redis.setresp(tonumber(table.remove(ARGV, 1)))
 return redis.pcall(unpack(ARGV))
@@ -72,16 +74,30 @@ def test_a_cached_reply_has_the_form_of_the_first_one(
     assert client.ask(sent + pipeline("ECHO end")) == theirs
 
 
-def admitted(rng: random.Random, keys: list[bytes], count: int) -> Iterator[list[bytes]]:
-    """Yield the well-formed ones among so many short random commands of each type."""
-    for type_name in TYPES * count:
-        args = module_of(type_name).command(rng, keys)
+@cache
+def examples() -> list[list[bytes]]:
+    """Return a short form of each command, with two different keys if it can have them."""
+    rng, found = random.Random(1), {}
+    for type_name in TYPES * 1500:
+        args = module_of(type_name).command(rng, [FIRST, SECOND])
         try:
-            validation.admit(validation.lookup(args), args)
+            spec = validation.lookup(args)
+            validation.admit(spec, args)
         except validation.CommandError:
             continue
-        if sum(map(len, args)) < 100:
-            yield args
+        found.setdefault(spec.name, []).append(args)
+    return [
+        min(forms, key=lambda args: (-len({FIRST, SECOND} & {*args}), sum(map(len, args))))
+        for forms in found.values()
+    ]
+
+
+def on_all_keys(keys: list[bytes]) -> list[tuple[bytes, ...]]:
+    """Return the examples with each choice of these keys."""
+    choices = [{FIRST: first, SECOND: second} for first, second in product(keys, keys)]
+    return sorted(
+        {tuple(it.get(arg, arg) for arg in args) for args in examples() for it in choices}
+    )
 
 
 @pytest.mark.slow
@@ -101,7 +117,7 @@ def test_a_user_may_do_what_redis_allows(
     assert client.ask(user, "AUTH typed p") == b"+OK\r\n+OK\r\n"
     redis.execute(*user.encode().split())
     fast = set()
-    for args in admitted(random.Random(rules), [b"{k}r", b"{k}w", b"{k}b", b"{k}n"], 150):
+    for args in on_all_keys([b"{k}r", b"{k}w", b"{k}b"] if "%" in rules else [b"k"]):
         ask = [b"ACL", b"DRYRUN", b"typed", *args]
         allowed = redis.execute(*ask) == b"OK"
         assert (client.ask(encoded(*ask)) == b"+OK\r\n") == allowed, args
