@@ -4,7 +4,6 @@ import random
 
 import pytest
 
-from eraft._impl import IMPL
 from tests.shardkv.calling import calls_on
 from tests.shardkv.group import START_MS, Group, encode
 from tests.shardkv.random_writes import KEYS, draw
@@ -51,6 +50,6 @@ def test_much_work_is_left_to_python() -> None:
     group = Group()
     calls = calls_on(group.rows, 2, START_MS, plain=True)
     calls([b"SET", KEYS[0], b"x" * 10_000])
-    found = [calls([b"APPEND", KEYS[0], b"x"]) for _ in range(20)]
-    assert found == list(range(10_001, 10_021))
-    assert calls.fast.left_bytes <= 0 or IMPL == "python"
+    found = [calls([b"APPEND", KEYS[0], b"x"]) for _ in range(60)]
+    assert found == list(range(10_001, 10_061))
+    assert calls.work_bytes, "declared functions have done some, and looked at the limits"

@@ -232,8 +232,11 @@ def test_of_values_that_do_not_fit_into_a_reply_mget_reads_few(
     store.close()
 
 
-def test_a_command_on_many_large_values_is_done_in_several_turns(tmp_path: Path) -> None:
+def test_a_command_on_many_large_values_is_done_in_several_turns(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Even if it only needs to know that the keys exist."""
+    monkeypatch.setattr(limits, "APPLY_WORK_BYTES", 2 * limits.MIB)
     path = str(tmp_path / "state")
     keys = [b"{k}%d" % number for number in range(20)]
     store = RocksStore(path)

@@ -67,3 +67,13 @@ def test_the_time_of_other_threads_does_not_count(twin: Twin) -> None:
     other.join()
     assert lua.execute(LOOP, 1000) == 1
     assert guard.used_s() < 0.01
+
+
+def test_a_script_goes_on_as_long_as_its_time_is_renewed(twin: Twin) -> None:
+    lua = LuaRuntime(encoding=None)
+    times_s = [0, 0.001, 0.001]
+    guard = twin.lua_guard.Guard(lua)
+    guard.begin(1e15, 0.001, times_s.pop)
+    with pytest.raises(LuaError, match="it takes too long"):
+        lua.execute(LOOP, 1e15)
+    assert not times_s

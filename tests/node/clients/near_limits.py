@@ -138,7 +138,7 @@ class Client:
         if not once and rng.random() < 0.4:
             size_bytes = rng.choice((1, limits.KEY_SIZE_BYTES))
             for part in range(rng.choice((1, 1, 4, 5))):
-                keys = (f"{self.tag}{part}.{n}" for n in range(limits.COMMAND_KEYS))
+                keys = (f"{self.tag}{part}.{n}" for n in range(limits.WATCHED_KEYS // 4))
                 sent.insert(0, ["WATCH", *(key.ljust(size_bytes) for key in keys)])
         self.expected.append((len(sent), commands, True))
         return sent
@@ -192,6 +192,7 @@ def run(seed, errors):
 if __name__ == "__main__":
     for name in SIZES + COUNTS:
         setattr(limits, name, getattr(limits, name) // DIVISOR)
+    limits.TRANSACTION_COMMANDS //= 8  # so that requests of large commands reach it, too
     limits.SCRIPT_TIME_S = limits.TRANSACTION_SCRIPTS_S = limits.SCRIPT_COMPILE_S = 60
     logging.disable(logging.WARNING)
     seen = Counter()
