@@ -46,6 +46,7 @@ def begin(world: World, body: str) -> Conversation:
     client = world.connect(world.leader(1))
     client.send(script(body, b"k"))
     world.until(lambda: shard_of(world).reserved)
+    world.tick()
     return client
 
 
@@ -109,10 +110,10 @@ def test_the_members_stay_meanwhile(world: World) -> None:
 
 
 def test_it_runs_again_if_another_entry_takes_its_index(world: World) -> None:
-    long = begin(world, f"{BUSY} return redis.call('incr', 'k')")
+    long = begin(world, f"local n = redis.call('incr', 'k') {BUSY} return n")
     with world.acting(world.leader(1)):
-        shard_of(world).propose(bytes(apply.COMMANDS_OFFSET), ())
-    assert answer(world, long) == b":1\r\n"
+        shard_of(world).propose(bytes(apply.COMMANDS_OFFSET) + encoded(b"INCR", b"k"), ())
+    assert answer(world, long) == b":2\r\n"
 
 
 def test_it_leaves_nothing_if_its_node_stops_leading(world: World) -> None:
