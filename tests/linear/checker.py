@@ -12,7 +12,8 @@ A transaction that was executed although its key was watched brings its WATCH al
 operation. The key does not change between the two, even if it is the same again afterwards.
 
 Declared commands, transactions and scripts may also have several keys of one bucket. These then
-have one history together.
+have one history together. A subclass of `Operation` may bring a model of its own, with several
+possible outcomes: see `collection_model.py`.
 
 The search is fast if all written values differ and none is the beginning of another (end them with
 a separator), and if numbers are only incremented.
@@ -21,7 +22,7 @@ a separator), and if numbers are only incremented.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from math import inf
 from typing import Any
@@ -92,6 +93,10 @@ class Operation:
         """Whether the operation is known to have taken effect."""
         return self.returned < inf
 
+    def outcomes(self, state: State) -> Iterator[tuple[Any, State]]:
+        """Yield each result that the operation can have in a state, with the state afterwards."""
+        yield _execute(self, state)
+
 
 READS = ("GET", "GETRANGE")
 FLUSHES = ("FLUSHALL", "FLUSHSOME")
@@ -141,6 +146,19 @@ def execute(name: str, value: bytes, state: State) -> tuple[Any, State]:
         case "LAPSE":
             return None, NOTHING if deadline == value else state
     raise ValueError(f"the checker does not know {name}")
+
+
+def _execute(op: Operation, state: State) -> tuple[Any, State]:
+    if not op.args and not op.parts:
+        return execute(op.name, op.value, state)
+    rows = state[0]
+    if op.watched is not None and model.execute(op.watched[0], rows)[0] != op.watched[1]:
+        return None, state
+    results = []
+    for command in op.parts or (op.args,):
+        result, rows = model.execute(command, rows)
+        results.append(_from_lua(result) if op.in_lua else result)
+    return results if op.parts else results[0], (rows, b"")
 
 
 def explain(
@@ -357,44 +375,31 @@ class _Search:
             before = self._known_before.get(id(op), -1)
             if before >= low and not mask >> (before - low) & 1:
                 continue
-            result, after = self._execute(op, state)
-            if op.name not in BLIND and result != op.result:
-                continue
             missing = self._unknown_before.get(id(op), 0) & ~gone
             taken = low, mask | 1 << (number - low), gone | missing
             if op.name == "FLUSHSOME":
                 found.append((-op.returned, self._step(*taken, state)))
-            step = self._step(*taken, after)
-            if after == state and not missing and (op.reads or op.name not in UNSURE):
-                return [step]  # an operation that changed nothing, as its reply shows, can come now
-            if after == state or (watchers <= {number} and self._hopeful(state, op.value, step)):
-                found.append((-op.returned, step))
+            for result, after in op.outcomes(state):
+                if op.name not in BLIND and result != op.result:
+                    continue
+                step, same = self._step(*taken, after), after == state
+                if same and not missing and (op.reads or op.name not in UNSURE):
+                    return [step]  # it has changed nothing, as its reply shows, so it can come now
+                if same or (watchers <= {number} and self._hopeful(state, op.value, step)):
+                    found.append((-op.returned, step))
         for number, op in enumerate(self.unknown):
             if op.called > first_return or watchers:
                 break
             before = self._known_before.get(id(op), -1)
             if gone >> number & 1 or (before >= low and not mask >> (before - low) & 1):
                 continue
-            after = self._execute(op, state)[1]
             missing = self._unknown_before.get(id(op), 0)
-            step = (low, mask, gone | missing | 1 << number, after)
-            if after != state and self._hopeful(state, op.value, step):
-                found.append((-inf, step))
+            for _, after in op.outcomes(state):
+                step = (low, mask, gone | missing | 1 << number, after)
+                if after != state and self._hopeful(state, op.value, step):
+                    found.append((-inf, step))
         # Operations that returned first are tried first, so they come last.
         return [step for _, step in sorted(found, key=lambda op: op[0])]
-
-    @staticmethod
-    def _execute(op: Operation, state: State) -> tuple[Any, State]:
-        if not op.args and not op.parts:
-            return execute(op.name, op.value, state)
-        rows = state[0]
-        if op.watched is not None and model.execute(op.watched[0], rows)[0] != op.watched[1]:
-            return None, state
-        results = []
-        for command in op.parts or (op.args,):
-            result, rows = model.execute(command, rows)
-            results.append(_from_lua(result) if op.in_lua else result)
-        return results if op.parts else results[0], (rows, b"")
 
     @staticmethod
     def _step(low: int, mask: int, gone: int, state: State) -> Step:

@@ -4,7 +4,8 @@ python -m tests.sim --seed 7 --trace      what happens in one seed
 python -m tests.sim --seeds 1000          seeds 1 to 1000, on all cores
 python -m tests.sim --minutes 60 --keep soak.txt
 
-With --moves these are other seeds, in which buckets move between groups.
+With --moves these are other seeds, in which buckets move between groups. With --types, alone or
+together with that, clients use hashes, lists, sets, sorted sets and streams.
 """
 
 from __future__ import annotations
@@ -21,9 +22,7 @@ from collections.abc import Iterator
 from concurrent.futures import FIRST_COMPLETED, Future, ProcessPoolExecutor, wait
 from itertools import islice
 
-from tests.sim.attempts import attempt, attempt_some, prepare
-from tests.sim.moving import MovingSimulation
-from tests.sim.run import Simulation
+from tests.sim.attempts import Mode, attempt, attempt_some, prepare
 from tests.sim.world import World
 
 SEEDS_AT_A_TIME = 4
@@ -41,7 +40,7 @@ class _TraceHandler(logging.Handler):
         self.world.trace(f"    node {self.world.actor}: {record.getMessage()}")
 
 
-def trace(seed: int, moves: bool) -> int:
+def trace(seed: int, mode: Mode) -> int:
     """Print the trace of one seed. Return the exit status."""
     trace_lines: list[str] = []
     logging.disable(logging.NOTSET)
@@ -50,8 +49,7 @@ def trace(seed: int, moves: bool) -> int:
     logger.propagate = False
     failed = 0
     try:
-        kind = MovingSimulation if moves else Simulation
-        simulation = kind(seed, trace_lines=trace_lines)
+        simulation = mode.simulation(seed, trace_lines)
         logger.addHandler(_TraceHandler(simulation.world))
         outcome = simulation.run()
         trace_lines.append(f"all is well: {outcome}")
@@ -62,33 +60,34 @@ def trace(seed: int, moves: bool) -> int:
     return failed
 
 
-def run(seeds: Iterator[int], moves: bool, jobs: int, until_s: float, keep: str) -> int:
+def run(seeds: Iterator[int], mode: Mode, jobs: int, until_s: float, keep: str) -> int:
     """Run seeds in `jobs` processes until `until_s`. Return how many failed."""
     started_s = time.monotonic()
     failed = count = 0
     spawn = multiprocessing.get_context("spawn")
     with ProcessPoolExecutor(jobs, spawn, prepare) as pool:
-        for seed, why in _outcomes(pool, _while(seeds, until_s), moves, 2 * jobs):
+        for seed, why in _outcomes(pool, _while(seeds, until_s), mode, 2 * jobs):
             count += 1
             if why:
                 failed += 1
-                print(f"seed {seed}{' with moves' * moves} failed: {why}", flush=True)
+                name = " ".join((str(seed), *mode.flags))
+                print(f"seed {name} failed: {why}", flush=True)
                 if keep:
                     with open(keep, "a") as file:
-                        file.write(f"{seed}{' --moves' * moves} {why.splitlines()[0]}\n")
+                        file.write(f"{name} {why.splitlines()[0]}\n")
     elapsed_s = time.monotonic() - started_s
     print(f"{count} seeds, {failed} failed, {count / elapsed_s:.1f} a second on {jobs} cores")
     return failed
 
 
 def _outcomes(
-    pool: ProcessPoolExecutor, seeds: Iterator[int], moves: bool, at_once: int
+    pool: ProcessPoolExecutor, seeds: Iterator[int], mode: Mode, at_once: int
 ) -> Iterator[tuple[int, str]]:
     """Yield each seed and why it failed, if it did. BrokenProcessPool if a worker process dies."""
     under_way: set[Future[list[tuple[int, str]]]] = set()
     while True:
         while len(under_way) < at_once and (some := list(islice(seeds, SEEDS_AT_A_TIME))):
-            under_way.add(pool.submit(attempt_some, some, moves))
+            under_way.add(pool.submit(attempt_some, some, mode))
         if not under_way:
             return
         done, under_way = wait(under_way, return_when=FIRST_COMPLETED)
@@ -96,10 +95,10 @@ def _outcomes(
             yield from future.result()
 
 
-def hunt(seeds: Iterator[int], moves: bool) -> int:
+def hunt(seeds: Iterator[int], mode: Mode) -> int:
     """Run seeds one after the other until one fails, and print that one as JSON."""
     for seed in seeds:
-        why = attempt(seed, moves)
+        why = attempt(seed, mode)
         if why:
             print(json.dumps({"seed": seed, "why": why}))
             return 1
@@ -121,19 +120,21 @@ def main() -> int:
     parser.add_argument("--seeds", type=int, default=1, help="the number of seeds")
     parser.add_argument("--trace", action="store_true", help="print the trace of one seed")
     parser.add_argument("--moves", action="store_true", help="seeds in which buckets move")
+    parser.add_argument("--types", action="store_true", help="seeds with collections")
     parser.add_argument("--hunt", action="store_true", help="end with the first seed that fails")
     parser.add_argument("--minutes", type=float, default=0, help="run new seeds for so long")
     parser.add_argument("--keep", default="", help="append failing seeds to this file")
     parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1)
     args = parser.parse_args()
+    mode = Mode(args.moves, args.types)
     if args.trace:
-        return trace(args.seed, args.moves)
+        return trace(args.seed, mode)
     seeds = iter(range(args.seed, 1 << 62 if args.minutes else args.seed + args.seeds))
     if args.hunt:
         prepare()
-        return hunt(seeds, args.moves)
+        return hunt(seeds, mode)
     until_s = time.monotonic() + args.minutes * 60 if args.minutes else 0.0
-    return min(run(seeds, args.moves, args.jobs, until_s, args.keep), 1)
+    return min(run(seeds, mode, args.jobs, until_s, args.keep), 1)
 
 
 if __name__ == "__main__":

@@ -4,9 +4,35 @@ from __future__ import annotations
 
 import gc
 import logging
+from typing import NamedTuple
 
-from tests.sim.moving import simulate_moves
-from tests.sim.run import simulate
+from tests.sim.moving import MovingSimulation
+from tests.sim.run import Simulation
+from tests.sim.with_types import MovingTypesSimulation, TypesSimulation
+
+
+class Mode(NamedTuple):
+    """A kind of seeds."""
+
+    moves: bool = False
+    types: bool = False
+
+    @property
+    def flags(self) -> list[str]:
+        """Those that choose it on the command line."""
+        return [f"--{name}" for name, chosen in self._asdict().items() if chosen]
+
+    def simulation(self, seed: int, trace_lines: list[str] | None = None) -> Simulation:
+        """Return the simulation of a seed."""
+        return _SIMULATIONS[self](seed, trace_lines=trace_lines)
+
+
+_SIMULATIONS = {
+    Mode(): Simulation,
+    Mode(moves=True): MovingSimulation,
+    Mode(types=True): TypesSimulation,
+    Mode(moves=True, types=True): MovingTypesSimulation,
+}
 
 
 def prepare() -> None:
@@ -16,10 +42,10 @@ def prepare() -> None:
     gc.disable()
 
 
-def attempt(seed: int, moves: bool) -> str:
-    """Run a seed, if wanted with moves. Return why it failed, or ""."""
+def attempt(seed: int, mode: Mode) -> str:
+    """Run a seed. Return why it failed, or ""."""
     try:
-        (simulate_moves if moves else simulate)(seed)
+        mode.simulation(seed).run()
         return ""
     except Exception as error:
         return f"{type(error).__name__}: {error}"
@@ -27,6 +53,6 @@ def attempt(seed: int, moves: bool) -> str:
         gc.collect()
 
 
-def attempt_some(seeds: list[int], moves: bool) -> list[tuple[int, str]]:
+def attempt_some(seeds: list[int], mode: Mode) -> list[tuple[int, str]]:
     """Run each seed. Return the seeds and why they failed."""
-    return [(seed, attempt(seed, moves)) for seed in seeds]
+    return [(seed, attempt(seed, mode)) for seed in seeds]

@@ -39,6 +39,7 @@ class Frozen:
     since_us: int
     contents: Contents
     tokens: dict[bytes, bytes]
+    pages: dict[bytes, bytes]
 
 
 class MoveChecks:
@@ -130,8 +131,9 @@ class MoveChecks:
         frozen = self._frozen.get(run.epoch)
         if run.state is State.FROZEN and frozen is None:
             contents = contents_of(replica.rows, run)
-            tokens = tokens_of(replica.rows, run)
-            self._frozen[run.epoch] = Frozen(replica.gid, self._world.now_us, contents, tokens)
+            tokens, pages = tokens_of(replica.rows, run), pages_of(replica.rows, run)
+            now_us = self._world.now_us
+            self._frozen[run.epoch] = Frozen(replica.gid, now_us, contents, tokens, pages)
         elif run.state is State.OWNED and frozen is not None:
             del self._frozen[run.epoch]
             found = contents_of(replica.rows, run)
@@ -141,6 +143,9 @@ class MoveChecks:
                     f"moved keys: {where}: {run} differs from what group {frozen.gid} had:"
                     f" {sorted(differing)[:4]}"
                 )
+            changed = {*pages_of(replica.rows, run).items()} ^ {*frozen.pages.items()}
+            if changed and run.epoch not in self._unsure:
+                raise Violation(f"moved pages: {where}: {run} differs in {sorted(changed)[:4]}")
             kept = tokens_of(replica.rows, run)
             for name, row in frozen.tokens.items():
                 lives = int.from_bytes(row[:8], "big") > replica.clock_ms
@@ -179,6 +184,15 @@ def tokens_of(rows: ReplicaRows, run: Run) -> dict[bytes, bytes]:
     return {
         key[layout.PREFIX_BYTES :]: row
         for kind in layout.TOKENS
+        for key, row in rows.scan(*layout.bucket_range(rows.generation, kind, run.start, run.end))
+    }
+
+
+def pages_of(rows: ReplicaRows, run: Run) -> dict[bytes, bytes]:
+    """Return the pages, their counters and the garbage of some buckets, by kind and name."""
+    return {
+        key[layout.GENERATION_BYTES :]: row
+        for kind in (layout.PAGE, layout.GARBAGE)
         for key, row in rows.scan(*layout.bucket_range(rows.generation, kind, run.start, run.end))
     }
 

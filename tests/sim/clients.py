@@ -153,10 +153,9 @@ class SimulatedClient:
             return
         if not self.waiting:
             self._since_us = self.world.now_us
-        data = b""
         said = []
         called = self.histories.now()
-        connection = self.number * 100_000 + self._orders
+        connection = self._connection
         for name, key in commands:
             self._count += 1
             value = self._value() if name in WRITES else b""
@@ -183,13 +182,22 @@ class SimulatedClient:
                     parts = in_transaction(name, args)
             sent = [[b"MULTI"], *parts, [b"EXEC"]] if parts else [args]
             said += sent
-            data += b"".join(encoded(*it) for it in sent)
             self.waiting += [(key, None)] * (len(sent) - 1)
             self.waiting.append((key, operation))
             for history in self.histories.touched(key):
                 history.append(operation)
             if name == "FLUSHSOME":
                 self._flushes_twice(operation)
+        self._transmit(conversation, said)
+
+    @property
+    def _connection(self) -> int:
+        """The number that operations share if they take effect in their order."""
+        return self.number * 100_000 + self._orders
+
+    def _transmit(self, conversation: Conversation, said: list[list[bytes]]) -> None:
+        """Send commands in up to two pieces."""
+        data = b"".join(encoded(*args) for args in said)
         if self.world.trace_lines is not None:
             asked = ", ".join(" ".join(map(shown, args)) for args in said)
             self.world.trace(f"client {self.number} asks node {self._node}: {asked}")

@@ -25,9 +25,11 @@ class Mover(Asking):
     """
 
     def __init__(
-        self, world: World, nemesis: Nemesis, rng: PortableRandom, keys: list[bytes]
+        self, world: World, nemesis: Nemesis, rng: PortableRandom, keys: list[bytes], speed: int
     ) -> None:
+        """`speed` is a factor for all limits on the rate of moves."""
         super().__init__(world, nemesis, rng)
+        self._speed = speed
         self._buckets = [hashing.bucket_of(key) for key in keys]
         self._over = False
         self._gid = max(world.table.groups)
@@ -53,7 +55,7 @@ class Mover(Asking):
         In half of the seeds they are slow, so that much happens to the buckets on their way.
         """
         if self.rng.random() < 0.5:
-            self.world.meta(1, "RATE", str(self.rng.choice((100, 500))))
+            self.world.meta(1, "RATE", str(self._speed * self.rng.choice((100, 500))))
         for _ in range(self.rng.randint(2, 5)):
             self.world.meta(self.rng.choice(self.world.ids), *self._order())
         self._wake_later()
@@ -145,4 +147,4 @@ class Mover(Asking):
 
     def _slow_down(self) -> Work:
         """Limit how many bytes move in a second."""
-        yield from self.ask("RATE", self.rng.choice((0, 100, 10_000)))
+        yield from self.ask("RATE", self._speed * self.rng.choice((0, 100, 10_000)))

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from unittest.mock import patch
-
 from eraft import limits
 from eraft._impl import apply, hashing
 from eraft.node.shards.shard_replica import ShardReplica
@@ -16,13 +14,9 @@ from tests.sim.portable_random import PortableRandom
 from tests.sim.run import CALM_TICKS, Client, Outcome, Profile, Simulation
 from tests.sim.world import TICK_US
 
-SMALL_MOVES = {
-    "MOVE_PAGE_ROWS": 2,
-    "MOVE_CHUNK_BYTES": 40,
-    "MOVE_FREEZE_BYTES": 100,
-    "MOVE_PASSES": 4,
-}
+SMALL_MOVES = {"MOVE_PAGE_ROWS": 2, "MOVE_CHUNK_BYTES": 40, "MOVE_FREEZE_BYTES": 100}
 """With these limits the few keys of a simulation make several pages, entries and passes."""
+FEW_PASSES = 4
 MANY_BUCKETS = 4096
 """In some seeds so many buckets move at a time."""
 WRITES_FACTOR = 3
@@ -46,20 +40,25 @@ def profile_of(seed: int) -> Profile:
 class MovingSimulation(Simulation):
     """Runs one seed with a `Mover`, and with clients that follow the buckets."""
 
-    def __init__(self, seed: int, trace_lines: list[str] | None = None) -> None:
-        super().__init__(seed, profile_of(seed), trace_lines)
+    move_factor = 1
+    """By this factor the sizes of `SMALL_MOVES` and the rates of moves are larger."""
+
+    def __init__(
+        self, seed: int, profile: Profile | None = None, trace_lines: list[str] | None = None
+    ) -> None:
+        super().__init__(seed, profile or profile_of(seed), trace_lines)
         self.world.checks.commits.rejects = True
         self.workload.hurry(WRITES_FACTOR)
         rng = PortableRandom(seed + (1 << 42))
-        self.mover = Mover(self.world, self.nemesis, rng, list(self.histories.of_key))
+        keys = list(self.histories.of_key)
+        self.mover = Mover(self.world, self.nemesis, rng, keys, self.move_factor)
 
-    def run(self) -> Outcome:
-        """Run the seed. AssertionError (mostly a `Violation`) if a check fails."""
+    def _limits(self) -> dict[str, object]:
         rng = PortableRandom(self.seed + (1 << 43))
-        small = rng.choice((SMALL_MOVES, SMALL_MOVES, {}))
+        sizes = {name: size * self.move_factor for name, size in SMALL_MOVES.items()}
+        small = rng.choice(({**sizes, "MOVE_PASSES": FEW_PASSES},) * 2 + ({},))
         buckets = rng.choice((limits.MOVE_BUCKETS, MANY_BUCKETS))
-        with patch.multiple(limits, **small, MOVE_BUCKETS=buckets):
-            return super().run()
+        return {**super()._limits(), **small, "MOVE_BUCKETS": buckets}
 
     def _run(self) -> Outcome:
         self.mover.begin()
@@ -119,4 +118,4 @@ class MovingSimulation(Simulation):
 
 def simulate_moves(seed: int, trace_lines: list[str] | None = None) -> Outcome:
     """Run one seed with moves. AssertionError if a check fails."""
-    return MovingSimulation(seed, trace_lines).run()
+    return MovingSimulation(seed, trace_lines=trace_lines).run()

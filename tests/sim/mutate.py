@@ -32,6 +32,7 @@ from pathlib import Path
 from typing import Any
 
 from eraft._sources import sources
+from tests.sim.attempts import Mode
 
 ROOT = Path(__file__).parents[2]
 DIRECTORY = Path(__file__).parent / "mutations"
@@ -53,8 +54,8 @@ class Mutation:
     source: str
     edits: tuple[tuple[str, str, str], ...]
     """Path, old and new text."""
-    moves: bool
-    """Whether only seeds with moves can find it."""
+    mode: Mode
+    """The kind of seeds that can find it."""
     test: str = ""
     """The test that finds it instead of a seed, as FILE::NAME."""
 
@@ -98,8 +99,9 @@ def mutations() -> dict[str, Mutation]:
             )
             for edit in form["edits"]
         )
-        moves, test = form.get("moves", False), form.get("test", "")
-        found[path.stem] = Mutation(path.stem, form["what"], form["source"], edits, moves, test)
+        mode = Mode(form.get("moves", False), form.get("types", False))
+        test = form.get("test", "")
+        found[path.stem] = Mutation(path.stem, form["what"], form["source"], edits, mode, test)
     return found
 
 
@@ -139,7 +141,7 @@ def fails_its_test(mutation: Mutation) -> bool:
 
 def hunt(mutation: Mutation, first: int, limit: int) -> Found | None:
     """Run up to `limit` seeds on a broken copy of the tree. Return the first failure, if any."""
-    arguments = ["--seed", str(first), "--seeds", str(limit), *["--moves"] * mutation.moves]
+    arguments = ["--seed", str(first), "--seeds", str(limit), *mutation.mode.flags]
     done = run_broken(mutation, "tests.sim", "--hunt", *arguments)
     if done.returncode not in (0, 1) or not done.stdout:
         raise RuntimeError(f"mutation {mutation.name}: {done.stderr}")

@@ -85,6 +85,8 @@ class Profile:
     """The number of texts, numbers, pairs and others that each group has in the beginning."""
     clients: int = 5
     ticks: int = 600
+    operations: int = OPERATIONS_LEAST
+    """Faults go on beyond `ticks` until there were so many."""
 
 
 STANDARD = Profile()
@@ -138,11 +140,12 @@ class Simulation:
         if self.workload.large:
             self.world.conditions.read_bytes = self.workload.read_bytes
         self.token_client: TokenClient | None = None
-        if self.seed % TOKENS_EVERY == 0 and self.workload.counts:
+        counts = self.workload.counts and self.histories.numbers
+        if self.seed % TOKENS_EVERY == 0 and counts:
             rng = PortableRandom(seed + (1 << 48))
             self.token_client = TokenClient(self.world, self.histories, 99, rng)
         self.watching_clients: list[WatchingClient] = []
-        if self.seed % WATCHES_EVERY == 0 and self.workload.counts:
+        if self.seed % WATCHES_EVERY == 0 and counts:
             self.watching_clients = [
                 WatchingClient(self.world, self.histories, PortableRandom(seed + (number << 52)))
                 for number in range(1, WATCHERS + 1)
@@ -186,20 +189,17 @@ class Simulation:
 
     def run(self) -> Outcome:
         """Run the seed. AssertionError (mostly a `Violation`) if a check fails."""
-        small = SMALL_LIMITS if self.workload.large else {}
-        with patch.multiple(limits, KEYS_LOADED=KEYS_LOADED, **small):
+        with patch.multiple(limits, **self._limits()):
             return self._run()
+
+    def _limits(self) -> dict[str, object]:
+        """Draw the limits that differ in this seed, by name."""
+        return {"KEYS_LOADED": KEYS_LOADED, **(SMALL_LIMITS if self.workload.large else {})}
 
     def _run(self) -> Outcome:
         world = self.world
         world.trace(f"kinds of faults: {sorted({kind.__name__ for kind in self.nemesis.kinds})}")
-        for client in self.clients:
-            self._think_later(client)
-        if self.token_client is not None:
-            self._count_on(self.token_client)
-        for watching_client in self.watching_clients:
-            self._watch_on(watching_client)
-        self.pipelining_clients.start()
+        self._start_clients()
         self._strike()
         world.on_leader = self._on_leader
         for gid in self._gids()[1:]:
@@ -213,26 +213,33 @@ class Simulation:
         self.pipelining_clients.stop()
         self._recover()
         self._check_outcome()
-        self._check_new_connections()
-        if not self.nemesis.victims and self.seed % DIVERGES_EVERY == 0:
-            self._check_divergence()
-            if self.operator is not None:
-                self._replace(self.operator)
-                self._check_outcome()
+        self._check_last_faults()
         return Outcome(
             self.seed,
             world.digest,
-            sum(len(history) for history in self.histories.of_key.values()),
+            self._operations(),
             self.nemesis.strikes,
             world.events,
             sorted({kind.__name__ for kind in self.nemesis.kinds}),
         )
 
+    def _operations(self) -> int:
+        return sum(len(history) for history in self.histories.of_key.values())
+
     def _enough(self) -> bool:
-        operations = sum(len(history) for history in self.histories.of_key.values())
-        return operations >= OPERATIONS_LEAST and self.nemesis.strikes >= STRIKES_LEAST
+        has_faults = self.nemesis.strikes >= STRIKES_LEAST
+        return has_faults and self._operations() >= self.profile.operations
 
     # Faults and load
+
+    def _start_clients(self) -> None:
+        for client in self.clients:
+            self._think_later(client)
+        if self.token_client is not None:
+            self._count_on(self.token_client)
+        for watching_client in self.watching_clients:
+            self._watch_on(watching_client)
+        self.pipelining_clients.start()
 
     def _strike(self) -> None:
         if not self._over:
@@ -456,6 +463,15 @@ class Simulation:
             if {*generations(self.world.disks[node_id].store)} - used:
                 return True
         return False
+
+    def _check_last_faults(self) -> None:
+        """Break all connections, and in some seeds change a row."""
+        self._check_new_connections()
+        if not self.nemesis.victims and self.seed % DIVERGES_EVERY == 0:
+            self._check_divergence()
+            if self.operator is not None:
+                self._replace(self.operator)
+                self._check_outcome()
 
     def _check_new_connections(self) -> None:
         """Break all connections while nothing is written. Soon every follower must be in sync."""

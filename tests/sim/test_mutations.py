@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from tests.sim.attempts import Mode
 from tests.sim.mutate import ROOT, Found, Mutation, check_of, described, mutations
 
 MUTATIONS = mutations()
@@ -19,7 +20,7 @@ def test_a_planted_bug_applies_to_the_code(mutation: Mutation) -> None:
 
 
 def test_the_list_says_what_a_bug_breaks_and_what_finds_it() -> None:
-    bug = Mutation("half_quorum", "Half of the votes win.", "Raft paper, figure 2", (), False)
+    bug = Mutation("half_quorum", "Half of the votes win.", "Raft paper, figure 2", (), Mode())
     lines = described(bug, Found(7, 7, "majority of votes")).splitlines()
     assert lines[0] == "half_quorum: Half of the votes win."
     assert lines[1] == ('    breaks Raft paper, figure 2; found by "majority of votes" in seed 7')

@@ -1,0 +1,146 @@
+"""Simulations in which clients use collections with tiny pages, all from one seed."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from eraft import limits
+from eraft.node.shards.shard_replica import ShardReplica
+from tests.shardkv.types.trees import TINY
+from tests.sim.check_pages import check_pages, has_garbage
+from tests.sim.collection_clients import CollectionClients
+from tests.sim.moving import MovingSimulation, profile_of
+from tests.sim.portable_random import PortableRandom
+from tests.sim.run import Profile, Simulation
+from tests.sim.world import TICK_US
+
+SHORT = Profile(keys=(2, 0, 0, 0), clients=3, ticks=160, operations=250)
+BUCKETS_USED = 2
+WORK_BYTES = (12 * limits.KIB, 40 * limits.KIB, limits.APPLY_WORK_BYTES)
+"""Budgets of a turn: for 3 elements, for 10, and for all."""
+CRASHES = 0.1
+"""The probability that a node crashes if a tick finds it within a command."""
+CHECK_TICKS = 5
+FAULT_US = 1_000_000
+"""The longest that a fault lasts, and the mean time between two: groups mostly work."""
+DELAY_US = (20_000, 200_000)
+FLUSHES_EVERY = 3
+"""In one seed in so many a client sends FLUSHALL."""
+FLUSH_PAUSE_US = (200_000, 4_000_000)
+MOVE_FACTOR = 10
+"""So many times as many rows move as in seeds with only strings."""
+
+
+class TypesSimulation(Simulation):
+    """Runs one seed with collections. It is short, and leaves elections to the other seeds."""
+
+    def __init__(
+        self, seed: int, profile: Profile = SHORT, trace_lines: list[str] | None = None
+    ) -> None:
+        super().__init__(seed, profile, trace_lines)
+        rng = self._types_rng = PortableRandom(seed + (1 << 46))
+        self.collection_clients = [
+            CollectionClients(self.histories, tag, 100 + 10 * number, rng)
+            for number, tag in enumerate(rng.sample(self.histories.texts, BUCKETS_USED))
+        ]
+        self.nemesis.longest_us = min(self.nemesis.longest_us, FAULT_US)
+        self.nemesis.gap_us = FAULT_US
+        conditions = self.world.conditions
+        conditions.dial_us = conditions.spike_us = DELAY_US
+        self._checked: dict[tuple[int, int], int] = {}
+        """By node and group: the applied index at the last check of the trees."""
+
+    def _limits(self) -> dict[str, object]:
+        rng = self._types_rng
+        return {
+            **super()._limits(),
+            **TINY,
+            "APPLY_WORK_BYTES": rng.choice(WORK_BYTES),
+            "READ_WORK_BYTES": rng.choice(WORK_BYTES),
+            "WRITE_BEHIND_TICKS": rng.choice((2, limits.WRITE_BEHIND_TICKS)),
+            "SWEEPS": rng.choice((1, limits.SWEEPS)),
+        }
+
+    def _start_clients(self) -> None:
+        for clients in self.collection_clients:
+            clients.start()
+        if self.seed % FLUSHES_EVERY == 0:
+            self._flush()
+        self._look(0)
+
+    def _flush(self) -> None:
+        client = self.clients[0]
+        client.look()
+        if not self._over:
+            if not client.waiting:
+                client.go_to(self.world.leader(self._owner(self.histories.texts[0])) or 1)
+                client.send([("FLUSHALL" if self.profile.groups == 1 else "FLUSHSOME", b"")])
+            self.world.later(self._types_rng.within(FLUSH_PAUSE_US), 0, self._flush)
+
+    def _operations(self) -> int:
+        return sum(it.executed for clients in self.collection_clients for it in clients.callers)
+
+    def _shards(self) -> Iterator[tuple[int, ShardReplica]]:
+        """Yield the replicas of data groups, each with its node."""
+        for node_id, node in list(self.world.nodes.items()):
+            for replica in node.replicas.values():
+                if isinstance(replica, ShardReplica) and not replica.retired:
+                    yield node_id, replica
+
+    def _look(self, ticks: int) -> None:
+        """At each tick, aim at commands that are partly applied, and check trees now and then."""
+        torn = [node_id for node_id, replica in self._shards() if replica.rows.torn]
+        all_run = len(self.world.nodes) >= len(self.world.ids)
+        if torn and all_run and not self._over and self._types_rng.random() < CRASHES:
+            self.nemesis.crash(self._types_rng.choice(torn), power=False)
+        if ticks % CHECK_TICKS == 0:
+            self._check_trees()
+        self.world.later(TICK_US, 0, self._look, ticks + 1)
+
+    def _check_trees(self) -> None:
+        checks = self.world.checks
+        for node_id, replica in self._shards():
+            where = node_id, replica.gid
+            is_new = self._checked.get(where) != replica.applied
+            if is_new and not replica.rows.partial and node_id not in checks.destroyed:
+                self._checked[where] = replica.applied
+                check_pages(node_id, replica, checks.group(replica.gid).commit)
+
+    def _recover(self) -> None:
+        for clients in self.collection_clients:
+            clients.stop()
+        super()._recover()
+        for clients in self.collection_clients:
+            self._until(clients.finish, "all collections are read and deleted")
+            clients.check()
+        self._until(self._swept, "all garbage is swept")
+
+    def _swept(self) -> bool:
+        good = self.nemesis.good()
+        return not any(has_garbage(it) for node_id, it in self._shards() if node_id in good)
+
+    def _check_outcome(self) -> None:
+        super()._check_outcome()
+        for node_id, replica in self._shards():
+            if node_id in self.nemesis.good() and not replica.rows.partial:
+                check_pages(node_id, replica, 0)
+
+    def _check_availability(self) -> None:
+        """Leave this to the other seeds."""
+
+    def _check_last_faults(self) -> None:
+        """Leave this to the other seeds."""
+
+
+class MovingTypesSimulation(TypesSimulation, MovingSimulation):
+    """Runs one seed with collections whose buckets move."""
+
+    move_factor = MOVE_FACTOR
+
+    def __init__(self, seed: int, trace_lines: list[str] | None = None) -> None:
+        size = profile_of(seed)
+        profile = replace(
+            SHORT, nodes=size.nodes, groups=2, replicas=size.replicas, keys=(1, 0, 0, 0)
+        )
+        super().__init__(seed, profile, trace_lines)
