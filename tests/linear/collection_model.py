@@ -132,7 +132,7 @@ def canonical(command: Command, reply: Any) -> Any:
             return _pairs(reply)
         case b"SMEMBERS" | b"SINTER":
             return sorted(reply)
-        case b"XPENDING":
+        case b"XPENDING" if len(command) == 3:
             return reply[0]
     return reply
 

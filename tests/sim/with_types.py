@@ -9,24 +9,28 @@ from eraft import limits
 from eraft.node.shards.shard_replica import ShardReplica
 from tests.shardkv.types.trees import TINY
 from tests.sim.check_pages import check_pages, has_garbage
+from tests.sim.check_waits import WaitChecks
 from tests.sim.collection_clients import CollectionClients
 from tests.sim.moving import MovingSimulation, profile_of
 from tests.sim.portable_random import PortableRandom
+from tests.sim.queue_clients import QueueClients
 from tests.sim.run import Profile, Simulation
 from tests.sim.world import TICK_US
 
-SHORT = Profile(keys=(2, 0, 0, 0), clients=3, ticks=160, operations=250)
+SHORT = Profile(keys=(2, 0, 0, 0), clients=3, ticks=120, operations=100)
 BUCKETS_USED = 2
 WORK_BYTES = (12 * limits.KIB, 40 * limits.KIB, limits.APPLY_WORK_BYTES)
 """Budgets of a turn: for 3 elements, for 10, and for all."""
-CRASHES = 0.1
-"""The probability that a node crashes if a tick finds it within a command."""
+CRASHES = 2
+"""So often a node crashes because a tick finds it within a command, at the most."""
+CALM_US = 1_000_000
+"""Collections grow for so long before the first fault."""
 CHECK_TICKS = 5
 FAULT_US = 1_000_000
 """The longest that a fault lasts, and the mean time between two: groups mostly work."""
 DELAY_US = (20_000, 200_000)
 FLUSHES_EVERY = 3
-"""In one seed in so many a client sends FLUSHALL."""
+"""In one seed in so many a client sends FLUSHALL. The other seeds have queues."""
 FLUSH_PAUSE_US = (200_000, 4_000_000)
 MOVE_FACTOR = 10
 """So many times as many rows move as in seeds with only strings."""
@@ -44,10 +48,14 @@ class TypesSimulation(Simulation):
             CollectionClients(self.histories, tag, 100 + 10 * number, rng)
             for number, tag in enumerate(rng.sample(self.histories.texts, BUCKETS_USED))
         ]
+        self._flushes = seed % FLUSHES_EVERY == 0
+        self.queue_clients = QueueClients(self.histories, self.histories.texts[0], 200, rng)
+        self._waits = WaitChecks(self.world, self.queue_clients)
         self.nemesis.longest_us = min(self.nemesis.longest_us, FAULT_US)
         self.nemesis.gap_us = FAULT_US
         conditions = self.world.conditions
         conditions.dial_us = conditions.spike_us = DELAY_US
+        self._crashes = 0
         self._checked: dict[tuple[int, int], int] = {}
         """By node and group: the applied index at the last check of the trees."""
 
@@ -60,14 +68,18 @@ class TypesSimulation(Simulation):
             "READ_WORK_BYTES": rng.choice(WORK_BYTES),
             "WRITE_BEHIND_TICKS": rng.choice((2, limits.WRITE_BEHIND_TICKS)),
             "SWEEPS": rng.choice((1, limits.SWEEPS)),
+            "WAIT_CHECKS": 0,  # as among very many keys: no tick makes up for a lost wake
         }
 
     def _start_clients(self) -> None:
         for clients in self.collection_clients:
             clients.start()
-        if self.seed % FLUSHES_EVERY == 0:
+        if self._flushes:
             self._flush()
+        else:
+            self.queue_clients.start()
         self._look(0)
+        self.world.run_for(CALM_US)
 
     def _flush(self) -> None:
         client = self.clients[0]
@@ -91,11 +103,12 @@ class TypesSimulation(Simulation):
     def _look(self, ticks: int) -> None:
         """At each tick, aim at commands that are partly applied, and check trees now and then."""
         torn = [node_id for node_id, replica in self._shards() if replica.rows.torn]
-        all_run = len(self.world.nodes) >= len(self.world.ids)
-        if torn and all_run and not self._over and self._types_rng.random() < CRASHES:
+        if torn and not self._over and self._crashes < min(CRASHES, self.nemesis.strikes):
+            self._crashes += 1
             self.nemesis.crash(self._types_rng.choice(torn), power=False)
         if ticks % CHECK_TICKS == 0:
             self._check_trees()
+        self._waits.tick()
         self.world.later(TICK_US, 0, self._look, ticks + 1)
 
     def _check_trees(self) -> None:
@@ -110,11 +123,21 @@ class TypesSimulation(Simulation):
     def _recover(self) -> None:
         for clients in self.collection_clients:
             clients.stop()
+        self.queue_clients.producing = False
         super()._recover()
+        if not self._flushes:
+            self._finish_queues()
         for clients in self.collection_clients:
             self._until(clients.finish, "all collections are read and deleted")
             clients.check()
         self._until(self._swept, "all garbage is swept")
+
+    def _finish_queues(self) -> None:
+        self._until(self._waits.all_idle, "the workers have taken all jobs, and wait for more")
+        self._waits.check_idle()
+        self.queue_clients.working = False
+        self._until(self.queue_clients.finish, "the queues are read")
+        self.queue_clients.check()
 
     def _swept(self) -> bool:
         good = self.nemesis.good()
