@@ -87,12 +87,15 @@ FIRST ?= 1
 sim: build
 	$(PY) -m tests.sim --seed $(FIRST) --seeds $(SEEDS) $(ARGS)
 	$(PY) -m tests.sim --seed $(FIRST) --seeds $$((($(SEEDS) + 2) / 3)) --moves $(ARGS)
+	$(PY) -m tests.sim --seed $(FIRST) --seeds $$((($(SEEDS) + 14) / 15)) --types $(ARGS)
+	$(PY) -m tests.sim --seed $(FIRST) --seeds $$((($(SEEDS) + 29) / 30)) --types --moves $(ARGS)
 
 MINUTES ?= 60
 SOAK = $(PY) -m tests.sim --seed $$(date +%s)000 --keep soak-failed.txt
 soak: build
-	$(SOAK) --minutes $$(($(MINUTES) / 2)) $(ARGS); status=$$?; \
-		$(SOAK) --minutes $$(($(MINUTES) / 2)) --moves $(ARGS) && exit $$status
+	status=0; for mode in "" --moves --types "--types --moves"; do \
+		$(SOAK) --minutes $$((($(MINUTES) + 3) / 4)) $$mode $(ARGS) || status=1; \
+	done; exit $$status
 
 mutations: build
 	$(PY) -m tests.sim.mutate $(ARGS)

@@ -64,7 +64,7 @@ def _library(name: str) -> str:
 def main() -> int:
     parser = argparse.ArgumentParser(prog="make sanitize ARGS=", description=__doc__)
     parser.add_argument("--seed", required=True, help="the first seed of the simulator")
-    parser.add_argument("--seeds", required=True, help="how many, with moves and without")
+    parser.add_argument("--seeds", required=True, help="how many of each kind")
     options, tests = parser.parse_known_args()
     shutil.rmtree(REPORTS, ignore_errors=True)
     REPORTS.mkdir()
@@ -75,9 +75,10 @@ def main() -> int:
     # Its log_path replaces that of ASan, so both need the same.
     variables["UBSAN_OPTIONS"] = f"{log_path}:abort_on_error=1"
     simulate = ["tests.sim", "--seed", options.seed, "--seeds", options.seeds, "--jobs", "1"]
+    modes = ([], ["--moves"], ["--types"], ["--types", "--moves"])
     failed = [
         " ".join(step)
-        for step in (["pytest", "-q", *(tests or TESTS)], simulate, [*simulate, "--moves"])
+        for step in (["pytest", "-q", *(tests or TESTS)], *(simulate + mode for mode in modes))
         if subprocess.call([sys.executable, "-m", *step], cwd=ROOT, env=variables)
     ]
     for report in sorted(REPORTS.iterdir()):

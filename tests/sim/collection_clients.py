@@ -15,7 +15,7 @@ KEYS = 3
 OPEN_WRITES = 4
 """The checker tries every order of the writes without a reply. So a history gets no more."""
 STATES_LIMIT = 20_000
-PAUSE_US = (10_000, 120_000)
+PAUSE_US = (10_000, 250_000)
 ECHO_US = (0, 20_000)
 """So soon after a write a read follows, which may find the write partly applied."""
 LONGEST = 8

@@ -68,7 +68,7 @@ ON_KEYS = (
     "PEXPIRE key ttl",
     "PERSIST key",
 )
-REPEATS = (1, 3, 10, 30)
+REPEATS = (1, 3, 8, 20)
 NAMES = 80
 STRAYS = 0.03
 """The share of commands for another type than that of the keys."""

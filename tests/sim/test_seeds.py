@@ -17,6 +17,7 @@ from eraft import limits
 from eraft.cli.lifecycle import processes
 from eraft.shardkv import bucket_export
 from eraft.storage.memory_store import MemoryStore
+from tests.sim.attempts import Mode
 from tests.sim.moving import simulate_moves
 from tests.sim.run import (
     OPENS_EVERY,
@@ -49,6 +50,12 @@ def test_random_faults_while_buckets_move(seed: int) -> None:
     outcome = simulate_moves(seed)
     assert outcome.strikes >= STRIKES_LEAST, "too few faults to show anything"
     assert outcome.operations >= OPERATIONS_LEAST, "too few operations to show anything"
+
+
+@pytest.mark.parametrize("moves", [False, True])
+def test_random_faults_while_clients_use_collections(moves: bool) -> None:
+    outcome = Mode(moves, types=True).simulation(FIRST_SEED).run()
+    assert outcome.strikes >= STRIKES_LEAST, "too few faults to show anything"
 
 
 @pytest.mark.parametrize("seed", [1, 2])

@@ -17,7 +17,7 @@ from tests.sim.queue_clients import QueueClients
 from tests.sim.run import Profile, Simulation
 from tests.sim.world import TICK_US
 
-SHORT = Profile(keys=(2, 0, 0, 0), clients=3, ticks=120, operations=100)
+SHORT = Profile(keys=(2, 0, 0, 0), clients=4, ticks=120, operations=100)
 BUCKETS_USED = 2
 WORK_BYTES = (12 * limits.KIB, 40 * limits.KIB, limits.APPLY_WORK_BYTES)
 """Budgets of a turn: for 3 elements, for 10, and for all."""
