@@ -19,10 +19,12 @@ from tests.sim.world import TICK_US
 
 SHORT = Profile(keys=(2, 0, 0, 0), clients=4, ticks=120, operations=100)
 BUCKETS_USED = 2
-WORK_BYTES = (12 * limits.KIB, 40 * limits.KIB, limits.APPLY_WORK_BYTES)
-"""Budgets of a turn: for 3 elements, for 10, and for all."""
-CRASHES = 2
-"""So often a node crashes because a tick finds it within a command, at the most."""
+WORK_BYTES = (12 * limits.KIB, 40 * limits.KIB)
+"""Budgets of a turn: for 3 elements, or for 10."""
+SCRIPT_WORK_BYTES = 100 * limits.KIB
+"""With more work a script is a long one."""
+AIMED_FAULTS = 3
+"""The most nodes that fail because a tick finds them within a command or a long script."""
 CALM_US = 1_000_000
 """Collections grow for so long before the first fault."""
 CHECK_TICKS = 5
@@ -55,7 +57,7 @@ class TypesSimulation(Simulation):
         self.nemesis.gap_us = FAULT_US
         conditions = self.world.conditions
         conditions.dial_us = conditions.spike_us = DELAY_US
-        self._crashes = 0
+        self._aimed = 0
         self._checked: dict[tuple[int, int], int] = {}
         """By node and group: the applied index at the last check of the trees."""
 
@@ -67,6 +69,8 @@ class TypesSimulation(Simulation):
             "APPLY_WORK_BYTES": rng.choice(WORK_BYTES),
             "READ_WORK_BYTES": rng.choice(WORK_BYTES),
             "WRITE_BEHIND_TICKS": rng.choice((2, limits.WRITE_BEHIND_TICKS)),
+            "TRANSACTION_WORK_BYTES": SCRIPT_WORK_BYTES,
+            "LONG_SLICE_S": limits.LONG_RUN_S,  # only work ends a slice: CPU time is not simulated
             "SWEEPS": rng.choice((1, limits.SWEEPS)),
             "WAIT_CHECKS": 0,  # as among very many keys: no tick makes up for a lost wake
         }
@@ -101,11 +105,15 @@ class TypesSimulation(Simulation):
                     yield node_id, replica
 
     def _look(self, ticks: int) -> None:
-        """At each tick, aim at commands that are partly applied, and check trees now and then."""
-        torn = [node_id for node_id, replica in self._shards() if replica.rows.torn]
-        if torn and not self._over and self._crashes < min(CRASHES, self.nemesis.strikes):
-            self._crashes += 1
-            self.nemesis.crash(self._types_rng.choice(torn), power=False)
+        """At each tick, aim at nodes in the middle of long work, and check trees now and then."""
+        busy = [(node_id, it) for node_id, it in self._shards() if it.rows.torn or it.reserved]
+        if busy and not self._over and self._aimed < min(AIMED_FAULTS, self.nemesis.strikes):
+            self._aimed += 1
+            node_id, replica = self._types_rng.choice(busy)
+            if replica.reserved:
+                self.nemesis.cut_off({node_id})
+            else:
+                self.nemesis.crash(node_id, power=False)
         if ticks % CHECK_TICKS == 0:
             self._check_trees()
         self._waits.tick()
