@@ -24,13 +24,15 @@ WORK_BYTES = (12 * limits.KIB, 40 * limits.KIB)
 SCRIPT_WORK_BYTES = 100 * limits.KIB
 """With more work a script is a long one."""
 AIMED_FAULTS = 3
-"""The most nodes that fail because a tick finds them within a command or a long script."""
+"""So often a node crashes within a command, or stops leading within a long script, at most."""
 CALM_US = 1_000_000
 """Collections grow for so long before the first fault."""
 CHECK_TICKS = 5
 FAULT_US = 1_000_000
 """The longest that a fault lasts, and the mean time between two: groups mostly work."""
 DELAY_US = (20_000, 200_000)
+TURN_US = (0, 4_000)
+"""Other events happen between the slices of long work."""
 FLUSHES_EVERY = 3
 """In one seed in so many a client sends FLUSHALL. The other seeds have queues."""
 FLUSH_PAUSE_US = (200_000, 4_000_000)
@@ -56,6 +58,7 @@ class TypesSimulation(Simulation):
         self.nemesis.longest_us = min(self.nemesis.longest_us, FAULT_US)
         self.nemesis.gap_us = FAULT_US
         conditions = self.world.conditions
+        conditions.turn_us = TURN_US
         conditions.dial_us = conditions.spike_us = DELAY_US
         self._aimed = 0
         self._checked: dict[tuple[int, int], int] = {}
@@ -106,12 +109,18 @@ class TypesSimulation(Simulation):
 
     def _look(self, ticks: int) -> None:
         """At each tick, aim at nodes in the middle of long work, and check trees now and then."""
-        busy = [(node_id, it) for node_id, it in self._shards() if it.rows.torn or it.reserved]
+        busy = [
+            (node_id, replica)
+            for node_id, replica in self._shards()
+            if (replica.rows.torn or replica.reserved) and node_id not in self.world.paused
+        ]
         if busy and not self._over and self._aimed < min(AIMED_FAULTS, self.nemesis.strikes):
             self._aimed += 1
             node_id, replica = self._types_rng.choice(busy)
             if replica.reserved:
-                self.nemesis.cut_off({node_id})
+                with self.world.acting(node_id) as node:
+                    replica.raft.step_down("a long script runs")
+                    node.turn.touch(replica)
             else:
                 self.nemesis.crash(node_id, power=False)
         if ticks % CHECK_TICKS == 0:
