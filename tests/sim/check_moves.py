@@ -10,6 +10,7 @@ from eraft._impl import hashing
 from eraft._impl import row_codec as codec
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv.ownership import Run, State
+from eraft.shardkv.types.pages import SWEEP
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows
 from tests.sim.check_state import Violation
@@ -104,9 +105,18 @@ class MoveChecks:
             done = execute(index, term, payload, replies)
             if done and replica.state_machine.ownership.changes != before:
                 self._changed(node_id, replica, index)
+            if done and SWEEP in payload:
+                self._swept(node_id, replica)
             return done
 
         replica.execute = watched_execute  # type: ignore[method-assign]
+
+    def _swept(self, node_id: int, replica: ShardReplica) -> None:
+        """Check that a sweep has spared the frozen buckets."""
+        for run in replica.state_machine.ownership.runs:
+            frozen = self._frozen.get(run.epoch) if run.state is State.FROZEN else None
+            if frozen is not None and pages_of(replica.rows, run) != frozen.pages:
+                raise Violation(f"frozen pages: node {node_id} changes those of {run}")
 
     def _changed(self, node_id: int, replica: ShardReplica, index: int) -> None:
         gid = replica.gid

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from eraft import limits
 from eraft.node.shards.shard_replica import ShardReplica
+from eraft.shardkv.ownership import State
 from tests.shardkv.types.trees import TINY
 from tests.sim.check_pages import check_pages, has_garbage
 from tests.sim.check_waits import WaitChecks
@@ -25,6 +26,8 @@ SCRIPT_WORK_BYTES = 100 * limits.KIB
 """With more work a script is a long one."""
 AIMED_FAULTS = 3
 """So often a node crashes within a command, or stops leading within a long script, at most."""
+AT_SCRIPTS_EVERY = 4
+"""In one seed in so many those faults aim only at long scripts, which are rarer."""
 CALM_US = 1_000_000
 """Collections grow for so long before the first fault."""
 CHECK_TICKS = 5
@@ -36,6 +39,8 @@ TURN_US = (0, 4_000)
 FLUSHES_EVERY = 3
 """In one seed in so many a client sends FLUSHALL. The other seeds have queues."""
 FLUSH_PAUSE_US = (200_000, 4_000_000)
+PILES_UP_EVERY = 4
+"""In one seed with moves in so many, garbage is mostly swept while buckets are frozen."""
 MOVE_FACTOR = 10
 """So many times as many rows move as in seeds with only strings."""
 
@@ -82,7 +87,7 @@ class TypesSimulation(Simulation):
         for clients in self.collection_clients:
             clients.start()
         if self._flushes:
-            self._flush()
+            self.world.later(CALM_US * 3 // 4, 0, self._flush)
         else:
             self.queue_clients.start()
         self._look(0)
@@ -109,10 +114,12 @@ class TypesSimulation(Simulation):
 
     def _look(self, ticks: int) -> None:
         """At each tick, aim at nodes in the middle of long work, and check trees now and then."""
+        at_commands = self.seed % AT_SCRIPTS_EVERY != 0
         busy = [
             (node_id, replica)
             for node_id, replica in self._shards()
-            if (replica.rows.torn or replica.reserved) and node_id not in self.world.paused
+            if replica.reserved or (at_commands and replica.rows.torn)
+            if node_id not in self.world.paused
         ]
         if busy and not self._over and self._aimed < min(AIMED_FAULTS, self.nemesis.strikes):
             self._aimed += 1
@@ -184,3 +191,10 @@ class MovingTypesSimulation(TypesSimulation, MovingSimulation):
             SHORT, nodes=size.nodes, groups=2, replicas=size.replicas, keys=(1, 0, 0, 0)
         )
         super().__init__(seed, profile, trace_lines)
+
+    def _on_proposal(self, replica: ShardReplica, payload: bytes) -> None:
+        super()._on_proposal(replica, payload)
+        if self.seed % PILES_UP_EVERY == 0:
+            runs = replica.state_machine.ownership.runs
+            freezes = b"_FREEZE" in payload or any(run.state is State.FROZEN for run in runs)
+            limits.SWEEPS = int(freezes or self._over)  # the end of the run restores it

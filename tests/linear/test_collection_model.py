@@ -1,0 +1,39 @@
+"""Histories of collections, judged by the model of dicts and lists."""
+
+from typing import Any
+
+from tests.linear.checker import explain
+from tests.linear.collection_model import Request
+
+UNKNOWN = object()
+
+
+def is_linearizable(*steps: tuple[str, Any]) -> bool:
+    """Judge commands with their replies, one after the other."""
+    history = []
+    for moment, (text, reply) in enumerate(steps):
+        request = Request("ANY", b"", moment, commands=(tuple(text.encode().split()),))
+        if reply is not UNKNOWN:
+            request.returned, request.result = moment + 0.5, [reply]
+        history.append(request)
+    return not explain(history)
+
+
+def test_an_element_is_popped_only_once() -> None:
+    popped = ("RPUSH k a", 1), ("RPOP k", b"a")
+    assert is_linearizable(*popped, ("RPOP k", None))
+    assert not is_linearizable(*popped, ("RPOP k", b"a"))
+
+
+def test_a_pop_without_a_reply_may_have_taken_any_one_member() -> None:
+    popped = ("SADD k a b", 2), ("SPOP k", UNKNOWN)
+    for left in ([b"a"], [b"b"], [b"a", b"b"]):
+        assert is_linearizable(*popped, ("SMEMBERS k", left))
+    assert not is_linearizable(*popped, ("SMEMBERS k", []))
+
+
+def test_only_a_key_with_a_ttl_vanishes_and_it_does_not_come_back() -> None:
+    added, expires, gone = ("HSET k f v", 1), ("PEXPIRE k 20", 1), ("HLEN k", 0)
+    assert is_linearizable(added, expires, ("HLEN k", 1), gone)
+    assert not is_linearizable(added, gone)
+    assert not is_linearizable(added, expires, gone, ("HLEN k", 1))
