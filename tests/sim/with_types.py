@@ -78,7 +78,7 @@ class TypesSimulation(Simulation):
             "READ_WORK_BYTES": rng.choice(WORK_BYTES),
             "WRITE_BEHIND_TICKS": rng.choice((2, limits.WRITE_BEHIND_TICKS)),
             "TRANSACTION_WORK_BYTES": SCRIPT_WORK_BYTES,
-            "LONG_SLICE_S": limits.LONG_RUN_S,  # only work ends a slice: CPU time is not simulated
+            "LONG_SLICE_S": limits.LONG_SCRIPT_S,  # so only work ends a slice, never CPU time
             "SWEEPS": rng.choice((1, limits.SWEEPS)),
             "WAIT_CHECKS": 0,  # as among very many keys: no tick makes up for a lost wake
         }
@@ -90,6 +90,7 @@ class TypesSimulation(Simulation):
             self.world.later(CALM_US * 3 // 4, 0, self._flush)
         else:
             self.queue_clients.start()
+        self._aim()
         self._look(0)
         self.world.run_for(CALM_US)
 
@@ -112,8 +113,8 @@ class TypesSimulation(Simulation):
                 if isinstance(replica, ShardReplica) and not replica.retired:
                     yield node_id, replica
 
-    def _look(self, ticks: int) -> None:
-        """At each tick, aim at nodes in the middle of long work, and check trees now and then."""
+    def _aim(self) -> None:
+        """Let a node fail that is in the middle of long work."""
         at_commands = self.seed % AT_SCRIPTS_EVERY != 0
         busy = [
             (node_id, replica)
@@ -130,6 +131,11 @@ class TypesSimulation(Simulation):
                     node.turn.touch(replica)
             else:
                 self.nemesis.crash(node_id, power=False)
+        if not self._over:
+            self.world.later(TICK_US if at_commands else TURN_US[1], 0, self._aim)
+
+    def _look(self, ticks: int) -> None:
+        """Check waits at each tick, and trees now and then."""
         if ticks % CHECK_TICKS == 0:
             self._check_trees()
         self._waits.tick()
