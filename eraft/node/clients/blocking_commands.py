@@ -6,7 +6,7 @@ gets nothing, it waits again. The rules:
 - It begins when all earlier commands of its connection are answered. Later ones wait for it.
 - It has one step under way at most: a look or an attempt. Nothing ends it during an attempt, which
   may take an element.
-- No attempt begins for a client that has hung up.
+- No attempt begins for a client that has hung up, and one that is still queued is withdrawn.
 - Null is answered only after a linearizable look or an attempt has found nothing.
 - A wait that its leader drops is routed again, as is an attempt that was not executed.
 """
@@ -83,12 +83,12 @@ class Blocked:
     def resume(self) -> None:
         """Take the next step, unless one is under way."""
         connection = self._connection
-        if self._ended or self._attempt is not None:
+        if self._ended:
             return
         self._turn.answer_budget.left_bytes -= limits.REQUEST_WORK_BYTES * self.keys
         if connection.session.input_ended or connection.gone:
             connection.close("the client has hung up while it was blocked")
-        elif self._looking:
+        elif self._looking or self._attempt is not None:
             pass
         elif self._wait is not None and not self._woken:
             if self._is_due:

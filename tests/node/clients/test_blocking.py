@@ -327,6 +327,21 @@ def test_a_client_that_has_closed_its_side_gets_only_the_pop_under_way(
     assert waiter.closed
 
 
+def test_a_queued_pop_is_withdrawn_when_its_client_closes_its_side(
+    world: World, client: Conversation
+) -> None:
+    push = encoded(b"RPUSH", b"k", bytes(2 * limits.CHEAP_WRITE_BYTES))
+    client.ask(push)
+    world.isolate(client.node_id)
+    client.ask(push)
+    (waiter,) = blocked(world, "BLPOP k 0", node_id=client.node_id)
+    waiter.client.on_input_ended()
+    world.heal()
+    world.until(lambda: client.received.endswith(b":2\r\n"))
+    world.tick(2)
+    assert client.ask("LLEN k") == b":2\r\n"
+
+
 def test_a_new_leader_ends_the_wait_with_a_redirection(world: World) -> None:
     (waiter,) = blocked(world, "BLPOP k 0")
     world.isolate(waiter.node_id)
