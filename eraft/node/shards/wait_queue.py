@@ -86,6 +86,8 @@ class WaitQueue:
         self._unseen: dict[Wait, None] = {}
         """The waits that have not had their first look, as the rows were torn."""
         self._ticks = 1
+        self._checks = 0
+        """How many lines this tick may still look at; negative after a key that has many."""
 
     def __len__(self) -> int:
         return len(self._waits)
@@ -158,7 +160,11 @@ class WaitQueue:
         signalled = self._shard.rows.signalled
         signalled.update(self._contended)
         self._contended.clear()
+        self._checks = min(self._checks, 0) + limits.WAIT_CHECKS
         for row_key in list(islice(self._lines, limits.WAIT_CHECKS)):
+            if self._checks <= 0:
+                break
+            self._checks -= len(self._lines[row_key])
             self._lines.move_to_end(row_key)
             signalled[row_key] = None
         self.wake()

@@ -212,6 +212,17 @@ def test_idle_waiters_write_nothing_and_few_are_looked_at(
     assert calls_in_log(world, first_index, b"BLPOP") == 0
 
 
+def test_ticks_look_at_few_of_the_groups_that_wait_for_one_stream(
+    world: World, client: Conversation, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    groups, looks = range(4 * limits.WAIT_CHECKS), []
+    client.ask(*(f"XGROUP CREATE k {it} 0 MKSTREAM" for it in groups))
+    blocked(world, *(f"XREADGROUP GROUP {it} a BLOCK 0 STREAMS k >" for it in groups))
+    monkeypatch.setattr(wait_queue, "_supply", lambda *it: looks.append(it) or 0)
+    world.tick(8)
+    assert len(looks) == 8 * limits.WAIT_CHECKS
+
+
 def test_a_large_element_is_popped_as_an_expensive_write(
     world: World, client: Conversation
 ) -> None:
