@@ -64,6 +64,7 @@ class Blocked:
         self._account = connection.session.account
         """The user that was authorized to call it."""
         self._pending = connection.open_reply(NEVER)
+        self.number = next(self._service.blocked.numbers)
         self.keys = len(wanted.conditions)
         timeout_ms = wanted.timeout_ms
         self.deadline_s = self._turn.now_s + timeout_ms / 1000 if timeout_ms else NEVER

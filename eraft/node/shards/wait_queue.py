@@ -8,6 +8,7 @@ hint: one too many costs a command that gets nothing, and a missing one is made 
 from __future__ import annotations
 
 from collections import OrderedDict
+from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import islice
 from typing import Protocol
@@ -24,6 +25,9 @@ from eraft.shardkv.waits import Condition, Unblocked, Wanted
 
 class WaitingClient(Protocol):
     """The origin of a wait, which lies above the data groups."""
+
+    number: int
+    """Lower for one that began to wait earlier, perhaps in another queue."""
 
     def on_woken(self) -> None:
         """Called when the command may get something. The wait keeps its place until it leaves."""
@@ -62,14 +66,30 @@ class Wait:
 
 
 class _Line(OrderedDict[Wait, None]):
-    """The waits for one condition at one key, oldest first."""
+    """The waits for one condition at one key."""
 
-    __slots__ = ("demand",)
+    __slots__ = ("_is_sorted", "demand")
 
     def __init__(self) -> None:
         super().__init__()
         self.demand = 0
         """That of all of them."""
+        self._is_sorted = True
+
+    def add(self, wait: Wait) -> None:
+        """Add a wait. Those that were dropped come back in any order."""
+        if self and next(reversed(self)).client.number > wait.client.number:
+            self._is_sorted = False
+        self[wait] = None
+        self.demand += wait.demand
+
+    def oldest_first(self) -> Iterator[Wait]:
+        """Return the waits in the order in which their commands began."""
+        if not self._is_sorted:
+            self._is_sorted = True
+            for wait in sorted(self, key=lambda it: it.client.number):
+                self.move_to_end(wait)
+        return iter(self)
 
 
 class WaitQueue:
@@ -78,7 +98,6 @@ class WaitQueue:
     def __init__(self, shard: ShardBase) -> None:
         self._shard = shard
         self._waits: dict[Wait, None] = {}
-        """Oldest first."""
         self._lines: OrderedDict[bytes, dict[Condition, _Line]] = OrderedDict()
         """By row key, in the order in which ticks look at them."""
         self._contended: dict[bytes, None] = {}
@@ -105,8 +124,7 @@ class WaitQueue:
             line = lines.get(condition)
             if line is None:
                 line = lines[condition] = _Line()
-            line[wait] = None
-            line.demand += wait.demand
+            line.add(wait)
         if not self._shard.rows.torn:
             self._look_at_unseen()
         return wait
@@ -194,7 +212,7 @@ class WaitQueue:
         """
         if not supply:
             return
-        for wait in line:
+        for wait in line.oldest_first():
             if supply <= 0:
                 self._contended[row_key] = None
                 return

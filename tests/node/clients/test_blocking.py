@@ -391,6 +391,19 @@ def test_waiters_follow_their_bucket_to_another_group_on_their_node() -> None:
     assert_nothing_left(world, node_id)
 
 
+def test_waiters_keep_their_order_over_a_freeze(
+    world: World, client: Conversation, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(limits, "HELD_RESUMED", 2)
+    waiters = blocked(world, *["BLPOP k 0"] * 5)
+    propose(world, "_EXPORT 99 2 0 16383", "_FREEZE 99")
+    world.tick()
+    propose(world, "_RESUME 99 2 0 16383 1")
+    world.tick(2)
+    client.ask("RPUSH k a b c d e")
+    assert [it.received for it in waiters] == [popped("k", it) for it in "abcde"]
+
+
 def test_a_pop_behind_a_freeze_is_not_repeated_for_a_client_that_has_hung_up(
     world: World, client: Conversation
 ) -> None:
