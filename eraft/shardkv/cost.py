@@ -46,7 +46,7 @@ def estimate(args: list[bytes], size_of: SizeOf, count_of: CountOf = _one) -> in
         return own_bytes + spec.work(_old_bytes(spec, args, size_of), *values)
     if not spec.copies_value(args):
         return own_bytes
-    return own_bytes + _new_bytes(spec, args, size_of)
+    return own_bytes + _new_bytes(spec, args, size_of) + _page_bytes(spec, args, size_of, count_of)
 
 
 def count_values(args: list[bytes]) -> int:
@@ -76,27 +76,38 @@ def _play(
     refused.
     """
     sizes: dict[bytes, int] = {}
+    counts: dict[bytes, int] = {}
 
     def size_now(key: bytes) -> int:
         return sizes[key] if key in sizes else size_of(key)
+
+    def count_now(key: bytes) -> int:
+        return counts[key] if key in counts else count_of(key)
 
     work_bytes = elements_bytes = 0
     for part in parts(args):
         if part[0] in KEYLESS:
             continue
-        if not ALL_COMMANDS[part[0]].on_collections:
-            work_bytes += estimate(part, size_now)
+        spec = ALL_COMMANDS[part[0]]
+        if spec.on_collections:
+            elements_bytes += estimate(part, size_now, count_now)
         else:
-            elements_bytes += estimate(part, size_now, count_of)
+            work_bytes += estimate(part, size_now, count_now)
         if work_bytes > limits.TRANSACTION_WORK_BYTES:
             break
-        if ALL_COMMANDS[part[0]].kind is Kind.WRITE:
+        if spec.kind is Kind.WRITE:
             sizes.update(sizes_after(part, size_now))
+            if spec.copies is True and not spec.on_collections:  # RENAME passes elements on
+                keys = keys_of(spec, part)
+                counts.update(dict.fromkeys(keys, max(map(count_now, keys))))
     return max(work_bytes, min(elements_bytes, limits.EXPENSIVE_WRITE_BYTES)), sizes
 
 
 def sizes_after(args: list[bytes], size_of: SizeOf) -> Iterator[tuple[bytes, int]]:
-    """Yield each key that a write sets, and the largest size that its value can have afterwards."""
+    """Yield each key that a write sets, and the largest size that its value can have afterwards.
+
+    A collection may keep elements that are larger than all of the command.
+    """
     spec = ALL_COMMANDS[args[0]]
     if spec.key_step > 1:
         yield from zip(args[1::2], map(len, args[2::2]), strict=True)
@@ -104,12 +115,19 @@ def sizes_after(args: list[bytes], size_of: SizeOf) -> Iterator[tuple[bytes, int
     size_bytes = _new_bytes(spec, args, size_of)
     for key, use in keys_with_use(spec, args):
         if "update" in use or "insert" in use:
-            yield key, size_bytes
+            yield key, max(size_bytes, size_of(key)) if spec.on_collections else size_bytes
 
 
 def _old_bytes(spec: CommandSpec, args: list[bytes], size_of: SizeOf) -> int:
     """Return the size of all values that a write can read."""
     return sum(size_of(key) for key, use in keys_with_use(spec, args) if "OW" not in use)
+
+
+def _page_bytes(spec: CommandSpec, args: list[bytes], size_of: SizeOf, count_of: CountOf) -> int:
+    """Return the size of the further elements of the keys that a write duplicates, as COPY does."""
+    sources = [key for key, use in keys_with_use(spec, args) if "RO" in use]
+    size_bytes = sum(max(count_of(key) - 1, 0) * size_of(key) for key in sources)
+    return min(size_bytes, limits.EXPENSIVE_WRITE_BYTES)
 
 
 def _new_bytes(spec: CommandSpec, args: list[bytes], size_of: SizeOf) -> int:

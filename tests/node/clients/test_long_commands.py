@@ -119,3 +119,25 @@ def test_pops_of_large_elements_wait_for_room_instead_of_losing_them(
     world.settle()
     assert sorted(it.received for it in poppers) == [replies(element) for element in large]
     assert shard.applied - before >= 10
+
+
+@pytest.mark.parametrize("first", ["RPUSH {k}jobs last", "RENAME {k}old {k}jobs"])
+def test_a_transaction_that_cannot_return_a_list_does_not_delete_it(
+    client: Conversation, monkeypatch: pytest.MonkeyPatch, first: str
+) -> None:
+    key = first.split()[1]
+    for _ in range(3):
+        client.ask(encoded(b"RPUSH", key.encode(), *[bytes(1000)] * 100))
+    monkeypatch.setattr(limits, "ELEMENTS_REPLY_BYTES", 2 * limits.CHEAP_WRITE_BYTES)
+    answer = client.ask("MULTI", first, "LRANGE {k}jobs 0 -1", "DEL {k}jobs", "EXEC")
+    assert b"the reply exceeds" in answer
+    assert client.ask(f"LLEN {key}") == replies(300)
+
+
+def test_few_copies_of_a_collection_share_an_entry(world: World, client: Conversation) -> None:
+    """Their rows stay in memory until its end."""
+    client.ask(encoded(b"RPUSH", b"{k}list", *[bytes(10_000)] * 30))
+    shard = world.nodes[world.leader(1)].replicas[1]
+    before = shard.applied
+    client.ask(*["COPY {k}list {k}copy REPLACE"] * 100)
+    assert shard.applied - before >= 100 * 300_000 // limits.EXPENSIVE_WRITE_BYTES
