@@ -298,10 +298,11 @@ class ShardStateMachine:
         return False
 
     def _add_reply(self, reply: Any, replies: list[Any] | None) -> None:
+        elements_bytes, self._data.replied_bytes = self._data.replied_bytes, 0
         if replies is not None:
             entry = self._entry
-            if type(reply) is bytes:
-                entry.left_bytes -= len(reply)
+            if type(reply) is bytes or elements_bytes:
+                entry.left_bytes -= len(reply) if type(reply) is bytes else elements_bytes
                 if entry.left_bytes < 0:
                     reply = entry.too_large
             replies.append(reply)

@@ -43,6 +43,7 @@ eraft_checksum_init()
 cdef int _buckets = BUCKETS
 cdef Py_ssize_t _counted = limits.COUNTED_ROW_BYTES
 cdef Py_ssize_t _large_row = limits.CACHED_ROW_BYTES
+cdef Py_ssize_t _turn_bytes = limits.APPLY_WORK_BYTES
 cdef uint64_t _index_step_ms = limits.EXPIRY_INDEX_MS
 
 
@@ -222,6 +223,8 @@ cdef class Key:
         """
         cdef Tree tree = Tree.__new__(Tree)
         if is_first:
+            if self.work_bytes > _turn_bytes:  # within a transaction, which only Python can pause
+                raise SlowPath
             self._begin_pages()
         if self.find():
             self.read_row()

@@ -60,6 +60,7 @@ class View:
         "clock_ms",
         "now_ms",
         "prefix",
+        "replied_bytes",
     )
 
     def __init__(
@@ -73,6 +74,8 @@ class View:
         """The time by the log's clock."""
         self.now_ms = max(clock_ms, now_ms)
         """The time from which TTLs count."""
+        self.replied_bytes = 0
+        """The size of the elements that commands have returned, since the owner has reset it."""
 
     def find(self, row_key: bytes) -> Found:
         """Return the string at `row_key`, None if it does not exist.
@@ -177,6 +180,7 @@ class View:
         if roots is not None:
             self._rows.add_work(roots.pages.work_bytes)
             if succeeded:
+                self.replied_bytes += limits.ELEMENTS_REPLY_BYTES - roots.reply_bytes
                 self._save(roots)
 
     def _save(self, roots: Roots) -> None:

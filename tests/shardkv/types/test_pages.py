@@ -300,3 +300,27 @@ def test_a_long_read_shows_one_moment(
         group.rows.write()
     assert finish(slices) == [[*ELEMENTS[:40], b"unwritten", *ELEMENTS[41:]], 0]
     group.rows.store.close()
+
+
+def test_a_transaction_of_many_small_changes_takes_several_turns(filled: Group) -> None:
+    pushes = command(b"RPUSH", KEY.encode(), bytes(10_000)) + command(b"LPOP", KEY.encode())
+    count = 2 * limits.APPLY_WORK_BYTES // 10_000
+    machine, replies = filled.state_machine, list[Any]()
+    machine.begin(9, encode(filled.wall_ms, [b"_EXEC", KEY.encode(), b"", pushes * count]))
+    assert not machine.execute(replies, limits.APPLY_WORK_BYTES)
+    while not machine.execute(replies, limits.APPLY_WORK_BYTES):
+        pass
+    assert replies[0][::2] == [len(ELEMENTS) + 1] * count
+
+
+@pytest.mark.slow
+def test_the_elements_in_the_replies_to_an_entry_have_a_limit() -> None:
+    group = Group()
+    group.execute("RPUSH", OTHER, bytes(limits.MIB))
+    count = limits.ENTRY_REPLY_BYTES // limits.MIB
+    key = OTHER.encode()
+    inner = command(b"LRANGE", key, b"0", b"-1") + command(b"LINDEX", key, b"1")
+    replies = group.entry(*[[b"_EXEC", key, b"", inner]] * count)
+    assert replies[0] == [[bytes(limits.MIB)], None]
+    assert replies[-1][0][:8] == b"EXECUTED"
+    assert replies[-1][1] is None
