@@ -2,6 +2,7 @@
 
 import pytest
 
+from eraft import limits
 from eraft.shardkv.command_table.fast_commands import fast_path_commands
 from eraft.shardkv.command_table.specs import COMMANDS
 from tests.sim import world as simulated
@@ -65,3 +66,15 @@ def test_a_newer_write_takes_the_fast_path_once_the_upgrade_is_finished(
     client = world.connect(world.leader(1))
     assert client.ask("SETNX k v") == b":0\r\n"
     assert client.client.parser.last_fast_command == b"SETNX", "also after a restart"
+
+
+def test_a_transaction_of_several_turns_waits_for_version_3(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """An older replica would execute it in one turn."""
+    monkeypatch.setattr(simulated, "PROTOCOL", 2)
+    monkeypatch.setattr(limits, "TRANSACTION_WORK_BYTES", limits.MIB)
+    client = opened(nodes=1).connect(1)
+    client.ask("SETRANGE k 299999 x")
+    assert b"copies too much" in client.ask("MULTI", *["APPEND k x"] * 4, "EXEC")
+    assert client.ask("STRLEN k") == b":300000\r\n"
