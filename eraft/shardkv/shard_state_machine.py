@@ -248,6 +248,11 @@ class ShardStateMachine:
             self.rows.importing = False
         return done
 
+    def close(self) -> None:
+        """End the fiber of a command that is not done, as its rows are given up."""
+        if self._entry.steps is not None:
+            self._entry.steps.close()
+
     def _advance(self, replies: list[Any] | None, work_bytes: int) -> bool:
         """Execute commands of the entry, or of the transaction in it that is under way."""
         rows, entry = self.rows, self._entry

@@ -332,13 +332,13 @@ class ReplicaRows(shared_state.RowsBase):
             yield rows
 
     def write_ahead(self, keys: list[bytes]) -> None:
-        """Write rows that a partly applied entry has added, unless that is not possible now.
+        """Write rows that a partly applied entry has added to one bucket, if that is possible now.
 
         Nothing in the store may refer to them. After a crash the entry is applied again, and writes
         the same rows. But a range deletion could make their keys those of older rows, and they
         would have no dirty marks.
         """
-        if keys and self.torn and not self._ranges and not self.marked:
+        if keys and self.torn and not self._deleted(keys[0]) and not self._is_marked(keys[0]):
             with suppress(StoreStalled):
                 self.store.write({key: self.rows[key] for key in keys})
                 self.size_hint -= sum(len(key) + len(self.rows.pop(key) or b"") for key in keys)
@@ -383,6 +383,9 @@ class ReplicaRows(shared_state.RowsBase):
             for start, end in self.marked
             for key in keys[bisect_left(keys, start) : bisect_left(keys, end)]
         }
+
+    def _is_marked(self, key: bytes) -> bool:
+        return any(start <= key < end for start, end in self.marked)
 
     def _deleted(self, key: bytes) -> bool:
         """Whether an unwritten range deletion covers the key."""

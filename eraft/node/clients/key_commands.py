@@ -89,7 +89,7 @@ def _write(
         shard.add(args, connection.open_reply(since_s), max(cost_bytes, reply_bytes))
         if copies:
             shard.batch.growth_bytes += sum(map(len, args))
-    elif connection.is_late(since_s):
+    elif connection.is_late(since_s) and not shard.has_extended_deadlines:
         connection.reply(CLUSTER_DOWN)
     else:
         connection.hold(spec, args, since_s)

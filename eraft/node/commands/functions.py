@@ -242,11 +242,11 @@ def _stats(context: ServerContext, _session: Session, _args: Args) -> Any:
 @_scripting.local(
     "FUNCTION KILL",
     "7.0.0",
-    "Refused: no function runs for long",
+    "Refused: functions end by themselves",
     flags="noscript allow_busy",
     tips="request_policy:all_shards response_policy:one_succeeded",
     protocol=_PROTOCOL,
-    differs="each function ends by itself, with an error after 80 ms at most",
+    differs="a function ends without any effect after `script_time_s`, or with its client",
 )
 def _kill(_context: ServerContext, _session: Session, _args: Args) -> Any:
     return NOT_BUSY

@@ -79,6 +79,7 @@ class ShardBase(Replica):
 
     def on_rows_replaced(self) -> None:
         version = self.state_machine.ownership.version
+        self.state_machine.close()
         self.state_machine = ShardStateMachine(self.rows)
         # Reads that were admitted before have row keys of the old generation.
         self.state_machine.ownership.version = version + 1
@@ -87,6 +88,10 @@ class ShardBase(Replica):
         self._load_keys()
         self.batch = self._new_batch()
         self.host.on_batch_replaced(self.gid)
+
+    def _retire(self) -> None:
+        super()._retire()
+        self.state_machine.close()
 
     def _equip_applying(self) -> None:
         self.applying.execute_fast_path = self.state_machine.execute_fast_path

@@ -109,7 +109,7 @@ class FastPathReads(connection_input.PendingRead):
     def serve(self, shard: ShardBase) -> bool:
         state_machine = shard.state_machine
         if state_machine.ownership.version != self.ownership:
-            self.reroute()
+            self._reroute_from(shard)
             return True
         if self.client.postpones(self):
             self.client.read_later(shard, self, self)
@@ -142,7 +142,7 @@ class FastPathReads(connection_input.PendingRead):
             size_bytes = max(size_bytes + len(data), rows.work_bytes - before_bytes)
         if not served:
             if data is not None:
-                self.reroute()
+                self._reroute_from(shard)
             return data is not None
         if served < len(keys):
             # The first keys are counted, so they are not read again.
@@ -171,6 +171,13 @@ class FastPathReads(connection_input.PendingRead):
         if type(reply) is resp.ReplyError:
             self.queue.on_error(args[0], data)
         return data
+
+    def _reroute_from(self, shard: ShardBase) -> None:
+        """Route the reads again. Of calls only the first: it may be long, and the others wait."""
+        if self.form == ReplyShape.CALL and len(self.keys) > 1:
+            self._split(shard, 1, prefetched=False)
+            del self.keys[1:]
+        self.reroute()
 
     def _split(self, shard: ShardBase, served: int, prefetched: bool) -> None:
         """Answer only the first `served` keys; the others become the next pending reply."""

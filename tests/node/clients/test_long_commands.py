@@ -1,5 +1,7 @@
 """Commands on many or large elements take several turns, and cost nobody a reply or the order."""
 
+import inspect
+
 import pytest
 
 from eraft import limits
@@ -141,3 +143,38 @@ def test_few_copies_of_a_collection_share_an_entry(world: World, client: Convers
     before = shard.applied
     client.ask(*["COPY {k}list {k}copy REPLACE"] * 100)
     assert shard.applied - before >= 100 * 300_000 // limits.EXPENSIVE_WRITE_BYTES
+
+
+def test_a_read_behind_a_long_one_sees_no_older_state(world: World, filled: Conversation) -> None:
+    leader = world.leader(1)
+    for _ in range(limits.LONG_READS):
+        world.connect(leader).send("SMEMBERS {k}set")
+    writer, node = world.connect(leader), world.nodes[leader]
+    filled.send(b"".join(encoded(b"LRANGE", b"{k}list", start, b"-1") for start in (b"0", b"-1")))
+    while len(node.turn.jobs) < limits.LONG_READS:
+        world.step()
+    writer.send("RPUSH {k}list new")
+    world.settle()
+    assert filled.received == replies([*MEMBERS, b"new"], [b"new"])
+
+
+def test_the_long_reads_of_a_pipeline_are_answered_one_by_one(
+    world: World, filled: Conversation
+) -> None:
+    world.conditions.turn_us = (5000, 5000)
+    filled.send(encoded(b"LRANGE", b"{k}list", b"0", b"-1") * 20)
+    world.until(lambda: bool(filled.received))
+    assert len(filled.received) < len(replies(MEMBERS)) * 5
+    world.until(lambda: filled.received == replies(MEMBERS) * 20)
+
+
+def test_a_replica_that_retires_ends_the_fiber_of_its_write(
+    world: World, filled: Conversation
+) -> None:
+    shard = world.nodes[world.leader(1)].replicas[1]
+    filled.send("SUNIONSTORE {k}copy {k}set")
+    while not shard.rows.torn:
+        world.step()
+    steps = shard.state_machine._entry.steps
+    shard.suspend("a test")
+    assert inspect.getgeneratorstate(steps) == inspect.GEN_CLOSED
