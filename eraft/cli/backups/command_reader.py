@@ -111,9 +111,9 @@ def commands(
         found, end, is_wrong = _split(rest, marks)
         yield found
         offset, rest = offset + end, rest[end:]
-        if is_wrong:
+        if is_wrong or marks.cut:
             break
-    if rest:
+    if rest and not marks.cut:
         foreign = [why for start, why in _FOREIGN if not offset and rest.startswith(start)]
         raise Damaged(f"{name}: byte {offset}: {foreign[0] if foreign else _why(rest, is_wrong)}")
     if marks.open or marks.cut:
@@ -139,6 +139,8 @@ def _split(data: bytes, marks: Marks) -> tuple[list[Command], int, bool]:
     found: list[Command] = []
     size_bytes, start = len(data), 0
     while head := _HEAD.match(data, start) or _HEAD.match(data, start := marks.skip(data, start)):
+        if marks.cut:  # the next command would end a collection that may be cut off
+            break
         first, last = head.end(), head.end() + int(head[3])
         end = last
         for _ in range(int(head[1]) - 2):

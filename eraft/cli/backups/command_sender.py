@@ -24,9 +24,16 @@ _PIPELINE: Final = 4096
 """Commands that are sent before their replies are read."""
 _RETRY_TIMEOUT_S: Final = 60.0
 """How long failed commands are retried: less than limits.TOKEN_MS."""
+_REMOVAL_TIMEOUT_S: Final = 5.0
+"""The same for the removal of an incomplete key, when the command has failed already."""
+_THREADS: Final = 16
 _RETRYABLE: Final = ("MOVED", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "MISCONF", "TIMEOUT")
 """Error codes after which a command is retried. One that makes a whole key is idempotent."""
 NO_COLLECTIONS: Final = "it has only strings until all nodes are upgraded: `eraft upgrade finish`"
+
+
+class _KeyRefused(CommandFailed):
+    """A command that the cluster has not applied."""
 
 
 class CommandSender:
@@ -45,7 +52,9 @@ class CommandSender:
         self._owners: list[str] = []
         self.offsets_ms: Sequence[int] = ()
         """By bucket: what is added to absolute expiry times, as its group's clock is off."""
-        self._pool = ThreadPoolExecutor(16)
+        self.incomplete: bytes | None = None
+        """The key of which the cluster may have some pieces, and not the last one."""
+        self._pool = ThreadPoolExecutor(_THREADS)
 
     def close(self) -> None:
         """End all connections."""
@@ -81,7 +90,7 @@ class CommandSender:
         """Execute all commands; CommandFailed if the cluster refuses one."""
         for are_whole, run in groupby(commands, lambda it: it.begins_key and it.ends_key):
             if are_whole:
-                self._execute(self._shifted(list(run)))
+                self._execute(self._shifted(list(run)), _RETRY_TIMEOUT_S)
             else:
                 for piece in run:
                     self.send_piece(piece)
@@ -94,12 +103,26 @@ class CommandSender:
         ((key, data, *_),) = self._shifted([piece])
         (args,) = row_commands.split(data)
         once = row_commands.encode([b"ERAFT.ONCE", key, secrets.token_bytes(16), *args])
-        count: int = self._execute([Command(key, once)])[0]
+        self.incomplete = key
+        try:
+            count: int = self._execute([Command(key, once)], _RETRY_TIMEOUT_S)[0]
+        except (_KeyRefused, admin.Refused):
+            if piece.begins_key:  # the key has its old value
+                self.incomplete = None
+            raise
+        if piece.ends_key:
+            self.incomplete = None
         return count
 
-    def _execute(self, left: Sequence[Command]) -> list[Any]:
+    def remove(self, key: bytes) -> None:
+        """Delete a key after a failure, which may have left commands under way."""
+        self.close()
+        self._connections, self._pool = {}, ThreadPoolExecutor(_THREADS)
+        self._execute([Command(key, admin.encode(b"DEL", key))], _REMOVAL_TIMEOUT_S)
+
+    def _execute(self, left: Sequence[Command], timeout_s: float) -> list[Any]:
         """Execute commands in any order, and return the replies in that order."""
-        deadline_s = time.monotonic() + _RETRY_TIMEOUT_S
+        deadline_s = time.monotonic() + timeout_s
         replies: list[Any] = []
         while left:
             why = ""
@@ -177,7 +200,7 @@ class CommandSender:
                 if isinstance(reply, admin.Refused):
                     why = str(reply)
                     if not why.startswith(_RETRYABLE):
-                        raise CommandFailed(_refusal(command.key, why))
+                        raise _KeyRefused(_refusal(command.key, why))
                     failed.append(command)
                 else:
                     on_reply(reply)

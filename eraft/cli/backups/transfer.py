@@ -134,7 +134,7 @@ def _export(nodes: Nodes, file: BinaryIO, meter: Meter) -> int:
 
 def run_import(args: argparse.Namespace) -> int:
     nodes = all_nodes(args)
-    with interruptible(), _sender(nodes) as sender:
+    with interruptible(), _sender(nodes) as sender, _only_whole_keys(sender):
         if urlsplit(args.source).scheme in redis_import.SCHEMES:
             return _import_from_server(args.source, sender, nodes)
         sender.offsets_ms = clock_offsets.by_bucket(nodes)
@@ -157,7 +157,7 @@ def _sender(nodes: Nodes) -> Iterator[CommandSender]:
     digest = hashlib.sha256(password).hexdigest()
     rules = ["~*", "+set", "+cluster|slots"]
     if archive.format_of(nodes) > 1:  # an earlier release refuses rules for unknown commands
-        rules += ("+eraft.fill", "+eraft.once")
+        rules += ("+eraft.fill", "+eraft.once", "+del")
     nodes.ask("META", "SETUSER", user, "reset", "on", f"#{digest}", *rules)
     sender = CommandSender(addresses, user, password)
     try:
@@ -168,6 +168,32 @@ def _sender(nodes: Nodes) -> Iterator[CommandSender]:
     finally:
         sender.close()
         nodes.ask("META", "DELUSER", user)
+
+
+@contextlib.contextmanager
+def _only_whole_keys(sender: CommandSender) -> Iterator[None]:
+    """Remove the collection within which an import fails, and name it in the error."""
+    try:
+        yield
+    except (EraftError, OSError, KeyboardInterrupt) as error:
+        if sender.incomplete is None:
+            raise
+        note = _remove_incomplete(sender, sender.incomplete)
+        if isinstance(error, KeyboardInterrupt):
+            raise KeyboardInterrupt(*error.args, note) from None
+        kind = ConfigError if isinstance(error, ConfigError) else CommandFailed
+        raise kind(f"{error}; {note}") from error
+
+
+def _remove_incomplete(sender: CommandSender, key: bytes) -> str:
+    """Try to delete a key; return the outcome in words."""
+    name = command_reader.shown(key)
+    try:
+        sender.remove(key)
+    except (EraftError, KeyboardInterrupt) as error:
+        why = str(error) or "interrupted"
+        return f"the key {name} may be left incomplete, without its time to live: delete it ({why})"
+    return f"the key {name} was incomplete, and is removed"
 
 
 def _import_from_server(source: str, sender: CommandSender, nodes: Nodes) -> int:

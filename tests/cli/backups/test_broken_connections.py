@@ -16,9 +16,10 @@ from typing import Any
 
 import pytest
 
+from eraft import limits
 from eraft.cli import admin
 from eraft.cli.backups import command_sender
-from eraft.cli.backups.command_reader import END_MARK, Command
+from eraft.cli.backups.command_reader import BEGIN_MARK, END_MARK, Command
 from eraft.cli.main import main
 from tests.cli.local import wait_until
 from tests.cluster.nodes import Cluster, Node, command, running
@@ -196,3 +197,45 @@ def test_refused_commands_are_not_forgotten_if_the_connection_breaks_after_them(
         left, _ = sender._deliver(where, commands, lambda _: None)
     sender.close()
     assert keys_of(empty).keys() | {it.key for it in left} == KEYS.keys()
+
+
+@pytest.fixture
+def cut(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
+    """An export that ends within a list, behind some of its pieces."""
+    monkeypatch.setattr(limits, "COPY_CHUNK_BYTES", 100)
+    path = tmp_path / "cut"
+    path.write_bytes(BEGIN_MARK + command("DEL", "q") + command("RPUSH", "q", "a") * 20)
+    return str(path)
+
+
+def test_a_cut_export_leaves_no_part_of_a_collection(
+    empty: Cluster, cut: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert main(["import", cut, "--node", empty.node("n1")["admin"]]) == 2
+    assert "the key b'q' was incomplete, and is removed" in capsys.readouterr().err
+    assert not keys_of(empty)
+
+
+def test_a_part_that_cannot_be_removed_is_named(
+    empty: Cluster, cut: str, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    pipeline = admin.Connection.pipeline
+
+    def break_at_del(connection: admin.Connection, data: bytes, count: int) -> Any:
+        if data == command("DEL", "q"):
+            connection._socket.shutdown(socket.SHUT_RDWR)
+        return pipeline(connection, data, count)
+
+    monkeypatch.setattr(admin.Connection, "pipeline", break_at_del)
+    monkeypatch.setattr(command_sender, "_REMOVAL_TIMEOUT_S", 0.0)
+    assert main(["import", cut, "--node", empty.node("n1")["admin"]]) == 2
+    assert "the key b'q' may be left incomplete" in capsys.readouterr().err
+
+
+def test_a_key_whose_first_piece_is_refused_keeps_its_value(empty: Cluster, tmp_path: Path) -> None:
+    path, where = tmp_path / "wrong", empty.node("n1")["admin"]
+    path.write_bytes(
+        command("SET", "q", "old") + command("ERAFT.FILL", "q", "zset", 0, "MORE", "nan", "a")
+    )
+    assert main(["import", str(path), "--node", where]) == 1
+    assert keys_of(empty) == {b"q": b"old"}
