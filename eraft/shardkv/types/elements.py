@@ -40,6 +40,8 @@ _WIDTHS: Final = {GROUP: 4, CONSUMER: 4, PENDING: 6, ENTRY: 3, IDS: 4}
 _SCORE_CHARS: Final = 1024
 _ID: Final = re.compile(rb"(\d{1,20})-(\d{1,20})")
 _SHOWN_BYTES: Final = 40
+_OVERFLOWN: Final = INT64_MIN // 2
+"""A count that a client has set to the maximum goes on at INT64_MIN, and stays below this."""
 
 
 class Form(Generic[C]):
@@ -191,6 +193,8 @@ def _add_entry(stream: Stream, entry_id: bytes, _count: bytes, *words: bytes) ->
 def _set_ids(stream: Stream, last_id: bytes, deleted_id: bytes, added: bytes) -> bool:
     if read_id(last_id) < stream.state.last_id:
         raise ProtocolError("the last id of a stream is below that of an entry")
+    if _OVERFLOWN <= _number(added) < len(stream):
+        raise ProtocolError("a stream has more entries than were ever added")
     stream.set_state(read_id(last_id), read_id(deleted_id), _number(added))
     return True
 

@@ -25,7 +25,8 @@ from eraft.cli.backups import (
 from eraft.cli.backups.command_reader import Command, Damaged
 from eraft.cli.backups.meter import Meter
 from eraft.cli.backups.redis_commands import Exporter
-from eraft.shardkv.types import row_commands
+from eraft.shardkv.types import dump_collections, row_commands
+from eraft.shardkv.types.value_types import STREAM
 from eraft.storage import rows as layout
 from tests.cli.backups.parts import answers, begin_copy, copy_of
 from tests.shardkv.commands.redis_server import SERVER, Connection, ErrorReply, redis_server
@@ -191,6 +192,8 @@ def test_a_missing_piece_is_noticed_in_the_file_and_by_the_group(queue: Group) -
         ("stream 0 LAST ENTRY 1-1 0", "not a number in its range"),
         ("stream 0 LAST ENTRY 1-1", "not complete"),
         (f"stream 0 LAST IDS {2**64}-0 0-0 0", "is no id"),
+        ("stream 0 LAST ENTRY 1-1 1 f v IDS 1-1 0-0 0", "more entries than were ever added"),
+        ("stream 0 LAST IDS 1-1 0-0 -1", "more entries than were ever added"),
         ("stream 0 LAST CONSUMER g c 1", "before its group"),
         ("stream 0 LAST GROUP g 0-0 0 PENDING g 1-1 c 1 1", "before its consumer"),
         ("stream 0 LAST OTHER", "no element of a stream begins with"),
@@ -201,6 +204,30 @@ def test_a_wrong_piece_has_no_effect(words: str, complaint: str) -> None:
     group.execute("SET", "k", "old")
     assert complaint.encode() in group.execute("ERAFT.FILL", "k", *words.split())
     assert group.execute("GET", "k") == b"old"
+
+
+def test_a_dump_of_a_stream_with_more_entries_than_were_added_is_refused() -> None:
+    elements = [(b"ENTRY", b"1-1", b"1", b"f", b"v"), (b"IDS", b"1-1", b"0-0", b"0")]
+    payload = dump_collections.dump(STREAM, elements)
+    assert b"Bad data format" in Group().execute("RESTORE", "k", 0, payload)
+
+
+def test_a_stream_whose_count_has_overflown_is_brought_back() -> None:
+    group, target = Group(), Target()
+    group.execute("XADD", "k", "1-1", "f", "v")
+    group.execute("XSETID", "k", "1-1", "ENTRIESADDED", 2**63 - 1)
+    group.execute("XADD", "k", "1-2", "f", "v")
+    target.load(copy_of(group))
+    assert everything(target) == everything(group)
+
+
+def test_an_export_behind_a_cut_one_does_not_complete_its_collection() -> None:
+    begun = command_reader.BEGIN_MARK + admin.encode("DEL", "k") + admin.encode("RPUSH", "k", "a")
+    batches = command_reader.commands(io.BytesIO(begun * 2), "f", lambda _: None)
+    assembled = collection_pieces.assembled(batches, "f")
+    assert next(assembled) == []
+    with pytest.raises(Damaged, match="cut off"):
+        next(assembled)
 
 
 def test_an_export_can_be_imported_again_and_again(source: Group) -> None:
