@@ -20,8 +20,8 @@ from eraft.shardkv.command_table.specs import CollectionCommands
 from eraft.shardkv.commands.numbers import NOT_FINITE, OVERFLOW, text_of_number
 from eraft.shardkv.errors import INT64_MAX, INT64_MIN, error, parse_int
 from eraft.shardkv.types import longdouble
-from eraft.shardkv.types.chance import Chance
-from eraft.shardkv.types.collection import check_reply_count, for_reply, matching, within_reply
+from eraft.shardkv.types.chance import draw
+from eraft.shardkv.types.collection import for_reply, matching, within_reply
 from eraft.shardkv.types.hashes import Hash
 from eraft.shardkv.types.keyspace import Data, Reply, View
 
@@ -121,12 +121,9 @@ def hvals(view: View, key: bytes) -> Reply:
 def hrandfield(view: View, key: bytes, args: list[bytes]) -> Reply:
     count, with_values = random_count(args, b"WITHVALUES") if len(args) > 2 else (1, False)
     found = Hash.open(view, key)
-    check_reply_count(-count if found else 0)
-    ranks = Chance.of_read(view).ranks(len(found), count)
-    items = (found.at(rank, values=with_values) for rank in ranks)
     if with_values:
-        return resp.Pairs(for_reply(view, items))
-    fields = for_reply(view, (field for field, _ in items))
+        return resp.Pairs(draw(view, len(found), count, found.at))
+    fields = draw(view, len(found), count, lambda rank: found.at(rank, values=False)[0])
     return fields if len(args) > 2 else next(iter(fields), None)
 
 

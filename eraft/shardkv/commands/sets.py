@@ -20,8 +20,8 @@ from eraft.shardkv.command_table.arguments import (
 )
 from eraft.shardkv.command_table.specs import CollectionCommands
 from eraft.shardkv.errors import SYNTAX_ERROR, parse_int
-from eraft.shardkv.types.chance import Chance
-from eraft.shardkv.types.collection import check_reply_count, for_reply, gather, matching
+from eraft.shardkv.types.chance import Chance, draw
+from eraft.shardkv.types.collection import for_reply, gather, matching
 from eraft.shardkv.types.hashes import Set
 from eraft.shardkv.types.keyspace import Data, Reply, View
 
@@ -93,8 +93,7 @@ def srandmember(view: View, key: bytes, args: list[bytes]) -> Reply:
         return SYNTAX_ERROR
     count = random_count(args)[0] if len(args) > 2 else 1
     found = Set.open(view, key)
-    check_reply_count(-count if found else 0)
-    members = for_reply(view, map(found.at, Chance.of_read(view).ranks(len(found), count)))
+    members = draw(view, len(found), count, found.at)
     if len(args) == 2:
         return next(iter(members), None)
     return _ordered(members) if count >= len(found) else members

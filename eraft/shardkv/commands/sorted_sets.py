@@ -21,8 +21,8 @@ from eraft.shardkv.command_table.arguments import (
 from eraft.shardkv.command_table.specs import CollectionCommands
 from eraft.shardkv.errors import NOT_A_FLOAT, SYNTAX_ERROR, CommandError, error
 from eraft.shardkv.types import doubles
-from eraft.shardkv.types.chance import Chance
-from eraft.shardkv.types.collection import check_reply_count, for_reply, gather, matching, paced
+from eraft.shardkv.types.chance import draw
+from eraft.shardkv.types.collection import for_reply, gather, matching, paced
 from eraft.shardkv.types.keyspace import Data, Reply, View
 from eraft.shardkv.types.sorted_sets import SortedSet
 
@@ -121,11 +121,11 @@ def zrevrank(view: View, key: bytes, member: bytes) -> Reply:
 def zrandmember(view: View, key: bytes, args: list[bytes]) -> Reply:
     count, with_scores = random_count(args, b"WITHSCORES") if len(args) > 2 else (1, False)
     found = SortedSet.open(view, key)
-    check_reply_count(-count if found else 0)
     last = len(found) - 1  # Redis returns a whole set from its end
-    members = (found.at(last - rank) for rank in Chance.of_read(view).ranks(len(found), count))
-    reply = as_reply(view, members, with_scores=with_scores)
-    return reply if len(args) > 2 else next(iter(reply), None)
+    if with_scores:
+        return resp.Pairs(draw(view, len(found), count, lambda rank: found.at(last - rank)))
+    members = draw(view, len(found), count, lambda rank: found.at(last - rank)[0])
+    return members if len(args) > 2 else next(iter(members), None)
 
 
 @sorted_set.read(

@@ -1,11 +1,18 @@
 """Random ranks that are the same on every replica, and in every version of Python."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from hashlib import blake2b
+from typing import TypeVar
 
+from eraft.shardkv.errors import REPLY_TOO_LARGE, CommandError
+from eraft.shardkv.types.collection import check_reply_count, for_reply, paced, within_reply
 from eraft.shardkv.types.keyspace import View
 
+T = TypeVar("T")
+
 _MASK = (1 << 64) - 1
+_REPEATS = 8
+"""With so many draws for each element, nearly all are drawn, and are read once beforehand."""
 
 
 class Chance:
@@ -46,3 +53,27 @@ class Chance:
                 drawn = self.below(left)
                 yield swapped.get(drawn, drawn)
                 swapped[drawn] = swapped.pop(left - 1, left - 1)
+
+
+def draw(view: View, length: int, count: int, at: Callable[[int], T]) -> list[T]:
+    """Return the elements at the `Chance.ranks` of a read, as `for_reply` does."""
+    check_reply_count(-count if length else 0)
+    ranks = Chance.of_read(view).ranks(length, count)
+    if not 0 < length * _REPEATS <= -count:
+        return for_reply(view, map(at, ranks))
+    sized: list[tuple[T, int]] = []
+    room_bytes = left_bytes = view.roots.reply_bytes
+    for element in within_reply(view, map(at, range(length))):
+        sized.append((element, left_bytes - view.roots.reply_bytes))
+        left_bytes = view.roots.reply_bytes
+    least_bytes = min(size_bytes for _, size_bytes in paced(view, sized))
+    room_bytes -= least_bytes * -count  # what is certain counts before the first draw
+    drawn: list[T] = []
+    for rank in paced(view, ranks if room_bytes >= 0 else ()):
+        element, size_bytes = sized[rank]
+        drawn.append(element)
+        room_bytes -= size_bytes - least_bytes
+    if room_bytes < 0:
+        raise CommandError(REPLY_TOO_LARGE)
+    view.roots.reply_bytes = room_bytes
+    return drawn

@@ -9,7 +9,9 @@ import pytest
 from eraft import limits
 from eraft.shardkv.errors import REPLY_TOO_LARGE
 from eraft.shardkv.types import doubles
+from eraft.shardkv.types.chance import Chance
 from eraft.shardkv.types.keyspace import View
+from eraft.shardkv.types.sorted_sets import SortedSet
 from tests.shardkv.group import Group
 from tests.shardkv.types.trees import check_trees, make_tiny
 
@@ -216,6 +218,30 @@ def test_each_member_has_the_same_chance() -> None:
     distinct = Counter(it for _ in range(1000) for it in group.execute("ZRANDMEMBER", "k", 2))
     for counts in (repeated, distinct):
         assert all(430 < counts[member] < 570 for member in MEMBERS[:4])
+
+
+def test_repeated_draws_read_each_member_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    group, at, ranks = filled(MEMBERS[:2]), SortedSet.at, list[int]()
+
+    def counted(found: SortedSet, rank: int) -> tuple[bytes, float]:
+        ranks.append(rank)
+        return at(found, rank)
+
+    monkeypatch.setattr(SortedSet, "at", counted)
+    monkeypatch.setattr(limits, "ELEMENTS_REPLY_BYTES", 100 * (8 + len(MEMBERS[0])))
+    assert len(group.execute("ZRANDMEMBER", "k", -100)) == 100
+    assert sorted(ranks) == [0, 1]
+
+
+def test_draws_that_cannot_fit_a_reply_are_not_made(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr(Chance, "below")
+    assert filled([b"1"]).execute("ZRANDMEMBER", "k", -2_000_000, "WITHSCORES") == REPLY_TOO_LARGE
+
+
+def test_repeated_draws_count_with_their_own_sizes(monkeypatch: pytest.MonkeyPatch) -> None:
+    group = filled([b"a", LONG[0]], b"1")
+    monkeypatch.setattr(limits, "ELEMENTS_REPLY_BYTES", 10_000)
+    assert group.execute("ZRANDMEMBER", "k", -100) == REPLY_TOO_LARGE
 
 
 def test_a_scan_of_a_large_set_returns_each_member_with_its_score() -> None:
