@@ -52,12 +52,13 @@ def split(commands: bytes) -> Iterator[list[bytes]]:
         yield args
 
 
-def parts(args: list[bytes]) -> list[list[bytes]]:
-    """Return the commands of a transaction, or of a request that takes effect once."""
-    found = []
+def parts(args: list[bytes]) -> Iterator[list[bytes]]:
+    """Yield the commands of a transaction, or of a request that takes effect once."""
     for part in split(args[-1]):
-        found += parts(part) if part[0] == EXEC else [part]
-    return found
+        if part[0] == EXEC:
+            yield from parts(part)
+        else:
+            yield part
 
 
 _declare(EXEC, Kind.WRITE)

@@ -39,7 +39,7 @@ def is_needed(request: list[bytes], cost_bytes: int, values: int) -> bool:
         return True
     if not cost_bytes:
         return False
-    commands = parts(request)
+    commands = list(parts(request))
     if request[0] == idempotency.ONCE:  # cached replies have a limit that a whole entry shares
         if values or any(it[0] in (b"ECHO", b"PING") for it in commands):
             return True

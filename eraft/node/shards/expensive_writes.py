@@ -138,9 +138,11 @@ class ExpensiveWrites:
         return extent_of(head)
 
     def _note_sizes(self, args: list[bytes]) -> None:
+        """Note the large values of a write. Admission leaves room for small ones anyway."""
         prefix, index = self._shard.batch.prefix, self._shard.entries.last_index + 1
         for key, size_bytes in cost.sizes_of_all(args, self._size_of):
-            self.expect(codec.data_key(prefix, key), size_bytes, index)
+            if size_bytes > limits.CACHED_ROW_BYTES:
+                self.expect(codec.data_key(prefix, key), size_bytes, index)
 
     def expect(self, row_key: bytes, size_bytes: int, index: int) -> None:
         """Note how large a value becomes in the entry at `index`, which is not proposed yet."""

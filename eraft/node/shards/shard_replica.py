@@ -180,5 +180,5 @@ class ShardReplica(ShardBase):
     def _note_slow(self, duration_s: float, args: list[bytes], session: Session) -> None:
         slow, wall_ms = self.turn.timings.slow, self.turn.wall_ms
         if args[0] in INTERNAL:  # shown as what the client has sent first
-            args = [b"EXEC", *next(iter(parts(args)), ())]
+            args = [b"EXEC", *next(parts(args), ())]
         slow.add(wall_ms, duration_s, args, session.addr, session.name)

@@ -3,6 +3,7 @@
 import pytest
 
 from eraft import limits
+from eraft.shardkv import transactions
 from tests.sim.conversation import encoded
 from tests.sim.opening import opened
 
@@ -56,3 +57,21 @@ def test_a_read_of_many_keys_takes_several_turns(
         world.step()
         had_job |= bool(world.nodes[1].turn.jobs)
     assert had_job and reader.received == reply
+
+
+def test_the_leader_notes_only_the_large_values_of_many() -> None:
+    world = opened()
+    leader = world.leader(1)
+    expensive = world.nodes[leader].replicas[1].expensive
+    large = bytes(limits.CHEAP_WRITE_BYTES)
+    world.connect(leader).send(encoded(b"MSET", *PAIRS, b"{k}large", large))
+    for _ in range(100):
+        if not expensive.sizes:
+            world.run_one()
+    assert list(expensive.sizes.values()) == [len(large)]
+
+
+def test_the_first_command_of_a_transaction_is_found_without_reading_the_others() -> None:
+    """The slow log shows it. Here the others cannot be read."""
+    request = transactions.command(transactions.EXEC, KEYS[0], SETS[0] + b"?", None)
+    assert next(transactions.parts(request)) == [b"SETRANGE", KEYS[0], b"0", b"1"]
