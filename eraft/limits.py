@@ -90,7 +90,7 @@ SORTED_AT_ONCE = 4 * 1024  # elements: takes 3 ms
 
 # Blocking commands
 WAIT_KEYS = 4096  # that one command waits for: the leader looks at all of them in one turn
-WAITED_KEYS = 1_000_000  # of all blocked clients of a node
+WAITED_KEYS = 200_000  # of all blocked clients of a node; each takes up to 2 KiB
 WAIT_CHECKS = 16  # keys with waits at which a leader looks in a tick, though nothing was added
 WAKE_TICKS = 2  # for which an element is left to a woken client; then the next one is woken, too
 POP_OUTCOME_S = 7.5  # that a blocking pop waits longer for its outcome once its leader is deposed

@@ -113,9 +113,11 @@ def sizes_after(args: list[bytes], size_of: SizeOf) -> Iterator[tuple[bytes, int
         yield from zip(args[1::2], map(len, args[2::2]), strict=True)
         return
     size_bytes = _new_bytes(spec, args, size_of)
+    if spec.on_collections:  # their elements stay, or come from its other keys
+        size_bytes = max(size_bytes, *map(size_of, keys_of(spec, args)))
     for key, use in keys_with_use(spec, args):
         if "update" in use or "insert" in use:
-            yield key, max(size_bytes, size_of(key)) if spec.on_collections else size_bytes
+            yield key, size_bytes
 
 
 def _old_bytes(spec: CommandSpec, args: list[bytes], size_of: SizeOf) -> int:

@@ -123,7 +123,7 @@ def _execute(connection: Connection, spec: CommandSpec, args: list[bytes], since
             raise validation.CommandError(BEHIND)
         connection.hold_for_route(spec, args, since_s, router.Hold(BEHIND))
     elif connection.turn.scripts_wait and _runs_scripts_at_once(connection, spec, args):
-        connection.hold(spec, args)
+        connection.hold(spec, args, since_s if since_s < connection.turn.now_s else NEVER)
         connection.resume_next_turn()
     else:
         handler = _HANDLERS_BY_NAME.get(spec.name) or _HANDLERS[spec.kind]

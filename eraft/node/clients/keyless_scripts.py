@@ -7,8 +7,9 @@ from functools import partial
 from typing import Any, TypeAlias
 
 from eraft.node.clients.authorization import check_permissions
-from eraft.node.clients.client_states import RESUMED
+from eraft.node.clients.client_states import DONE, RESUMED
 from eraft.node.clients.connection import Connection
+from eraft.node.replica.proposals import NEVER
 from eraft.node.shards.long_scripts import LongCalls, while_wanted
 from eraft.shardkv.command_table.specs import CommandSpec
 from eraft.shardkv.errors import Aborted
@@ -43,7 +44,9 @@ def execute(
         else:
             connection.hold_for_group(spec, args, since_s)
             calls = LongCalls(None, -1, int, judge, connection.turn.wall_ms)
-            connection.service.context.scripts.dry_runs.add(_slices(connection, run, calls, submit))
+            held_s = since_s if since_s < connection.turn.now_s else NEVER
+            slices = _slices(connection, run, calls, submit, held_s)
+            connection.service.context.scripts.dry_runs.add(slices)
         return
     except Aborted as end:
         reply = end.reply
@@ -54,8 +57,10 @@ def execute(
 
 
 def _slices(
-    connection: Connection, run: Run, calls: LongCalls, submit: Submit
+    connection: Connection, run: Run, calls: LongCalls, submit: Submit, held_s: float
 ) -> Generator[None, None, None]:
+    """`held_s` is since when it waits for a leader, NEVER before its first dry run has ended."""
+
     def run_long(give_way: GiveWay) -> Any:
         with calls.paced(None, give_way, connection.service.context.scripts.script_time_s):
             try:
@@ -69,11 +74,12 @@ def _slices(
             return
         if connection.session.transaction is not None:  # the held command is its EXEC
             connection.end_transaction()
-        connection.on_write_taken()
+        connection.held, connection.awaits = None, RESUMED[DONE[connection.awaits]]
         if calls.bucket < 0:
             connection.reply(reply)
         else:
-            connection.awaits = RESUMED[connection.awaits]
-            submit(calls.bucket, connection.turn.now_s)
+            submit(calls.bucket, held_s)
+        if connection.held is None:  # a held script would only repeat its dry run
+            connection.resume_later()
     except Exception as error:
         connection.close_on_error(error)

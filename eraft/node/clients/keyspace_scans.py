@@ -7,6 +7,7 @@ keys, a slice in each turn.
 from __future__ import annotations
 
 from collections.abc import Generator
+from contextlib import closing
 from typing import Any
 
 from eraft._impl import resp
@@ -97,14 +98,21 @@ class _KeyspaceRead:
         service, client = self._client.service, self._client
         state_machines = [shard.state_machine for shard in self._led]
         steps = scan.execute(self._args, state_machines, service.random.getrandbits(64))
-        service.turn.start(Job(self._closing_on_error(steps), self._answer, lambda: client.gone))
+        service.turn.start(Job(self._guarded(steps), self._answer, lambda: client.gone))
 
-    def _closing_on_error(
-        self, steps: Generator[object, None, Any]
-    ) -> Generator[object, None, Any]:
-        """Yield the same steps; an error in them closes the client's connection."""
+    def _guarded(self, steps: Generator[object, None, Any]) -> Generator[object, None, Any]:
+        """Yield the same steps, unless a replica gives up its rows, which may stay torn for good.
+
+        An error in them closes the client's connection.
+        """
+        scanned = [(shard, shard.rows) for shard in self._led]
         try:
-            return (yield from steps)
+            with closing(steps):
+                while not any(shard.retired or shard.rows is not rows for shard, rows in scanned):
+                    yield next(steps)
+            return CLUSTER_DOWN
+        except StopIteration as end:
+            return end.value
         except Exception as error:
             self._client.replies.close_on_error(error)
 

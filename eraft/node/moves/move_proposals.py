@@ -66,7 +66,8 @@ class MoveProposals:
             # rejected, while later writes of their connections on other buckets take effect.
             shard.proposing.propose()
             shard.turn.touch(shard)
-            if shard.raft.overloaded:  # not `saturated`, or a steady load would put off the freeze
+            # Not `saturated`, or a steady load would put off the freeze.
+            if shard.raft.overloaded or shard.reserved:
                 return
         batch = self.entry()
         batch.add([name, *(b"%d" % number for number in (epoch, *numbers))])

@@ -178,3 +178,22 @@ def test_a_replica_that_retires_ends_the_fiber_of_its_write(
     steps = shard.state_machine._entry.steps
     shard.suspend("a test")
     assert inspect.getgeneratorstate(steps) == inspect.GEN_CLOSED
+
+
+def test_a_scan_ends_if_its_rows_stay_torn(world: World, filled: Conversation) -> None:
+    leader = world.leader(1)
+    node, scanning = world.nodes[leader], world.connect(leader)
+    node.replicas[1].rows.key_index.cursor = b""  # so that the scan takes more than a turn
+    scanning.send("KEYS *")
+    while not node.turn.jobs:
+        world.step()
+    node.replicas[1].rows.torn = True
+    node.replicas[1]._retire()
+    world.until(lambda: bool(scanning.received), ticks=5)
+    assert scanning.received.startswith(b"-CLUSTERDOWN")
+
+
+def test_a_push_in_a_transaction_hides_no_large_element(client: Conversation) -> None:
+    client.ask(encoded(b"RPUSH", b"k", bytes(limits.MIB)))
+    replies = client.ask("MULTI", "RPUSH k x", *["LRANGE k 0 -1"] * 40, "EXEC")
+    assert replies.endswith(b"nothing was executed\r\n")

@@ -11,7 +11,7 @@ from eraft.errors import ConfChangeRefused
 from eraft.node.shards.shard_replica import ShardReplica
 from tests.sim.conditions import Conditions
 from tests.sim.conversation import Conversation, encoded
-from tests.sim.opening import opened
+from tests.sim.opening import opened, reopened
 from tests.sim.world import World
 
 NOTHING = b"; nothing was executed\r\n"
@@ -174,6 +174,15 @@ def test_a_script_that_names_no_key_may_be_long(end: str) -> None:
     assert replies.endswith(b"+QUEUED\r\n*1\r\n:1\r\n+PONG\r\n")
 
 
+def test_one_that_names_no_key_is_refused_without_a_leader(world: World) -> None:
+    client = world.connect(world.leader(1))
+    world.isolate(client.node_id)
+    world.until(lambda: not world.nodes[client.node_id].replicas[1].serving)
+    client.send(script(BUSY + "return redis.call('incr', 'k')"))
+    world.until(lambda: bool(client.received), ticks=100)
+    assert client.received.startswith(b"-CLUSTERDOWN")
+
+
 def test_a_function_and_a_request_with_a_token_may_be_long() -> None:
     world = opened(nodes=1)
     client = world.connect(1)
@@ -202,3 +211,13 @@ def test_it_has_more_room(monkeypatch: pytest.MonkeyPatch, limit: str, body: str
     monkeypatch.setattr(limits, "LONG_SLICE_S", 1)
     client = opened(nodes=1).connect(1)
     assert client.ask("RPUSH k a b c", script(body, b"k")) == b":3\r\n:3\r\n"
+
+
+def test_a_short_script_that_names_no_key_is_refused_without_a_leader() -> None:
+    world = reopened(1, 3, 1, Conditions())
+    client = world.connect(world.leader(1))
+    world.isolate(client.node_id)
+    world.tick(40)
+    client.send(encoded(b"EVAL", b"for i = 1, 1200 do end return redis.call('incr', 'k')", b"0"))
+    world.until(lambda: bool(client.received), ticks=60)
+    assert client.received.startswith(b"-CLUSTERDOWN")
