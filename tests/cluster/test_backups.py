@@ -314,7 +314,7 @@ def test_an_import_names_the_databases_and_functions_that_it_leaves(
                 assert "the functions of lefting" in result.stderr
                 source.function_flush()
             for end in ("/3", "?db=3"):
-                assert "1 strings" in ok("import", f"redis://127.0.0.1:{port}{end}", "--node", node)
+                assert "1 keys" in ok("import", f"redis://127.0.0.1:{port}{end}", "--node", node)
         finally:
             server.kill()
     with cluster.client() as client:

@@ -46,7 +46,7 @@ def write_and_read(node: Node, name: str, times: int, size_bytes: int) -> None:
     ("words", "error"),
     [
         (("SET", "a", bytes(64 * limits.MIB)), "invalid bulk length"),
-        (("MSET", *range(200_000)), "invalid multibulk length"),
+        (("MSET", *range(limits.COMMAND_ARGS)), "invalid multibulk length"),
         (("MSET", *["a", bytes(6 * limits.MIB)] * 8), "command too large"),
     ],
     ids=["value", "arguments", "command"],

@@ -63,7 +63,7 @@ class _Replica:
 
 def _admit(replicas: list[_Replica], text: bytes) -> None:
     """Apply the writes that the parser admits to the fast path."""
-    batch = resp.WriteBatch(b"", _LIMIT)
+    batch = resp.WriteBatch(layout.prefix(1, layout.DATA), _LIMIT)
     batch.large_rows = set()
     parser = resp.Parser(command_table(resp), _ADMIT, [None, batch], *[_LIMIT] * 4)
     parser.admits_multi = True

@@ -4,6 +4,7 @@ import pytest
 
 from eraft import limits
 from eraft.node.session.reply_queue import PENDING_REPLY_BYTES
+from eraft.shardkv.command_table import validation
 from tests.node.clients.steering import keys_of, led_by_one
 from tests.sim.conversation import Conversation, encoded
 from tests.sim.opening import opened
@@ -135,7 +136,7 @@ def test_large_replies_of_one_group_do_not_keep_back_a_read_of_another_before_th
     assert client.received[:30].startswith(OK + b"$1\r\nx\r\n$8388608\r\n")
 
 
-@pytest.mark.parametrize("command", ["COMMAND", "INFO", "GETRANGE n 0 99999999"])
+@pytest.mark.parametrize("command", ["COMMAND LIST", "INFO", "GETRANGE n 0 99999999"])
 def test_a_long_pipeline_lets_others_have_their_turn(world: World, command: str) -> None:
     """What it asks for is done in parts, and what is answered leaves between them."""
     node = world.nodes[world.leader(1)]
@@ -143,7 +144,7 @@ def test_a_long_pipeline_lets_others_have_their_turn(world: World, command: str)
     at_once = limits.ANSWER_WORK_BYTES // limits.REQUEST_WORK_BYTES
     count = 4 * at_once
     client.send(f"{command}\r\n".encode() * count + b"ECHO end\r\n")
-    name = command.split()[0].encode()
+    name = validation.lookup(command.encode().split()).name
     assert node.service.statistics.command_calls[name] <= at_once
     assert client.client.replies.size_bytes < 2 * limits.REPLY_PIECE_BYTES
     world.settle()
