@@ -7,6 +7,7 @@ from typing import Any, Final
 from eraft._core.client import resp
 from eraft._core.kv import apply as compiled
 from eraft._pure.kv import apply as pure
+from eraft.storage import rows as layout
 from eraft.types import BUCKETS
 from tests.fuzz.client_commands import EXAMPLES, canonical, command_table
 from tests.fuzz.inputs import Target, number, steps
