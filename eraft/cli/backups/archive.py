@@ -25,19 +25,19 @@ from eraft.cli.nodes import Nodes
 from eraft.errors import ConfigError, ProtocolError
 from eraft.metaserver.parts import read_range
 from eraft.metaserver.users import Accounts
+from eraft.shardkv.types.value_types import COLLECTIONS_PROTOCOL
 from eraft.storage.log_files import names_in
 from eraft.types import BUCKETS
 
 FORMAT: Final = 2
 """The newest one. It has added collections, as pieces: see `eraft.shardkv.types.pieces`."""
-_COLLECTIONS_PROTOCOL: Final = 3
 MANIFEST: Final = "manifest.json"
 USERS: Final = "users.json"
 
 
 def format_of(nodes: Nodes) -> int:
     """Return the format that a cluster writes, which is also the newest one that it can take."""
-    return 2 if nodes.ask("STATUS", "TABLE").get("protocol", 1) >= _COLLECTIONS_PROTOCOL else 1
+    return 2 if nodes.ask("STATUS", "TABLE").get("protocol", 1) >= COLLECTIONS_PROTOCOL else 1
 
 
 def _read_range(value: object, where: str) -> tuple[int, int]:

@@ -27,6 +27,7 @@ from eraft.shardkv.command_table.specs import COMMANDS, CommandSpec, Kind
 from eraft.shardkv.errors import Aborted, CommandError
 from eraft.shardkv.idempotency import Request
 from eraft.shardkv.script_calls import ScriptCalls, TooLong
+from eraft.shardkv.types.value_types import COLLECTIONS_PROTOCOL
 
 Dispatch: TypeAlias = Callable[[Connection, list[bytes]], None]
 
@@ -35,7 +36,6 @@ BRING_SCRIPTS: Final = frozenset((b"EVAL", b"EVAL_RO"))
 
 _SCRIPT: Final = Kind.SCRIPT
 _KEYS_AT: Final = 3
-_COLLECTIONS_PROTOCOL: Final = 3
 _WRITES: Final = resp.ReplyError(
     b"ERR Can not execute a script with write flag using *_ro command."
 )
@@ -69,7 +69,7 @@ class Invocation:
         calls.reads_only = self._reads_only
         calls.fast_path_commands = connection.parser.table
         calls.protocol = connection.service.router.protocol
-        if calls.protocol >= _COLLECTIONS_PROTOCOL:
+        if calls.protocol >= COLLECTIONS_PROTOCOL:
             calls.allowed = connection.allowed
         try:
             if type(script) is CachedFunction:

@@ -14,7 +14,7 @@ from eraft.shardkv.types.collection import Collection, gather, within_reply
 from eraft.shardkv.types.dump_collections import ENCODINGS
 from eraft.shardkv.types.elements import FORMS
 from eraft.shardkv.types.keyspace import Data, Reply, View
-from eraft.shardkv.types.value_types import STRING, WRONG_TYPE, TreeType
+from eraft.shardkv.types.value_types import COLLECTIONS_PROTOCOL, STRING, WRONG_TYPE, TreeType
 
 _BUSY_KEY = resp.ReplyError(b"BUSYKEY Target key name already exists.")
 _NO_TTL = error(b"Invalid TTL value, must be >= 0")
@@ -29,7 +29,6 @@ _ONLY_STRINGS = limit_error(b"eraft restores only strings until `eraft upgrade f
 _OTHER_TYPES = range(1, 22)
 """The first byte of payloads from Redis 7.0 that are no strings."""
 _NEWER_OTHER_TYPES = range(1, 256)
-_COLLECTIONS_PROTOCOL = 3
 
 
 def _idle_time(text: bytes) -> int:
@@ -60,7 +59,7 @@ def _check_protocol(args: list[bytes], protocol: int) -> None:
 
     No such release has logged one either, so its entries keep their effect.
     """
-    is_early = protocol < _COLLECTIONS_PROTOCOL
+    is_early = protocol < COLLECTIONS_PROTOCOL
     if is_early and _is_collection(args[3]) and dump_format.is_intact(args[3]):
         raise CommandError(_ONLY_STRINGS)
 
