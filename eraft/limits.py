@@ -23,6 +23,7 @@ SCRIPTS = 1000  # in a node's script cache, with at most SCRIPTS_BYTES of text t
 SCRIPTS_BYTES = 16 * MIB
 SCRIPT_WORK_BYTES = 64 * KIB  # cost of a script, without that of its commands
 CALL_WORK_BYTES = 64 * KIB  # of a command on a write set, if its declared function executes it
+PART_WORK_BYTES = 8 * KIB  # of reading and answering a command of a transaction on a write set
 FAST_CALLS_BYTES = 1 * MIB  # of work by compiled handlers between two looks at a script's limits
 WRITE_SET_BYTES = 256 * MIB  # of changed rows, beyond which no further command is executed
 TRANSACTION_WORK_BYTES = 72 * MIB  # cost of a transaction or script in one turn: copies, or an LCS

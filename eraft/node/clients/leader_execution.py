@@ -9,7 +9,7 @@ from functools import partial
 from typing import Any
 
 from eraft import limits
-from eraft._impl import hashing, resp
+from eraft._impl import fast_calls, hashing, resp
 from eraft.node.clients import script_commands
 from eraft.node.clients.connection import Connection
 from eraft.shardkv import idempotency
@@ -84,17 +84,37 @@ def run_transaction(
     if calls.changed(watched):
         return resp.NO_ARRAY
     replies: list[Any] = []
-    size_bytes = 0
+    size_bytes, call = 0, _AdmittedCalls(connection, calls)
     for part in split(commands):
-        replies.append(_run_part(connection, part, calls))
+        if calls.fast is not None:  # or cheap commands would never end the turn
+            calls.fast.left_bytes -= limits.PART_WORK_BYTES
+        replies.append(call(part))
         size_bytes += len(resp.encode(replies, len(replies) - 1, len(replies), 2))
         if size_bytes > limits.REPLY_SIZE_BYTES:
             raise Aborted(REPLY_TOO_LARGE)
+    calls.key = calls.key or call.key
     return replies
 
 
+class _AdmittedCalls(fast_calls.CallsBase):
+    """The commands of a transaction, which go to compiled handlers as the calls of a script do.
+
+    The others need none of a script's checks: they were validated and authorized in the queue.
+    """
+
+    def __init__(self, connection: Connection, calls: ScriptCalls) -> None:
+        self.fast, self.bucket, self.writes = calls.fast, calls.bucket, calls.writes
+        self.fast_path_commands, self.allowed = connection.parser.table, connection.allowed
+        self.key, self.reads_only = b"", False
+        self._connection = connection
+        self._calls = calls
+
+    def call_declared(self, args: list[bytes]) -> Any:
+        return _run_part(self._connection, args, self._calls)
+
+
 def _run_part(connection: Connection, part: list[bytes], calls: ScriptCalls) -> Any:
-    """Execute one command of a transaction on a write set; return its reply."""
+    """Execute a command of a transaction that no compiled handler takes; return its reply."""
     if part[0] in KEYLESS:
         return KEYLESS[part[0]](part, calls.now_ms)
     spec = spec_of(part)
