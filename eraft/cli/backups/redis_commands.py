@@ -1,10 +1,12 @@
 """Collections in exported files: pieces as commands for any Redis, and such commands as pieces.
 
     DEL key, <HSET | RPUSH | SADD | ZADD> key element... again and again, [PEXPIREAT key time]
-    DEL key, RESTORE key 0 groups, XADD key id field value... for each entry, XSETID, [PEXPIREAT]
+    DEL key, RESTORE key 0 groups, XADD key id field value... for each entry,
+        XSETID key id MAXDELETEDID id, XSETID key last-id ENTRIESADDED count, [PEXPIREAT key time]
 
 The payload of RESTORE is the stream without entries. No other command makes a pending entry whose
-entry is deleted, or sets the time when a consumer was seen.
+entry is deleted, or sets the time when a consumer was seen. The highest deleted id may lie above
+the last id, which a single XSETID refuses.
 """
 
 from __future__ import annotations
@@ -15,7 +17,7 @@ from typing import Final
 from eraft.errors import ProtocolError
 from eraft.shardkv.errors import CommandError, parse_int
 from eraft.shardkv.types import dump_collections, dump_format, pieces, row_commands
-from eraft.shardkv.types.elements import ENTRY, FORMS, IDS, Element
+from eraft.shardkv.types.elements import ENTRY, FORMS, IDS, Element, read_id
 from eraft.shardkv.types.pieces import Cutter, Piece
 from eraft.shardkv.types.value_types import HASH, LIST, SET, SORTED_SET, STREAM, Command
 
@@ -70,8 +72,9 @@ class Exporter:
                 yield [b"XADD", piece.key, element[1], *element[3:]]
             else:
                 _, last_id, deleted_id, added = element
-                options = b"ENTRIESADDED", added, b"MAXDELETEDID", deleted_id
-                yield [b"XSETID", piece.key, last_id, *options]
+                highest_id = max(last_id, deleted_id, key=read_id)
+                yield [b"XSETID", piece.key, highest_id, b"MAXDELETEDID", deleted_id]
+                yield [b"XSETID", piece.key, last_id, b"ENTRIESADDED", added]
 
 
 class Importer:
@@ -86,6 +89,8 @@ class Importer:
         self._cutter: Cutter | None = None
         self._is_whole = False
         """Whether the collection may end here."""
+        self._deleted_id: bytes | None = None
+        """The highest deleted id of a stream, between its two XSETID."""
 
     def add(self, args: Command) -> Iterator[Piece]:
         """Take one of the `NAMES`; yield the pieces that are complete with it."""
@@ -103,7 +108,7 @@ class Importer:
             elements = self._elements(name, args[2:])
             assert self._cutter is not None, "there are elements"
             yield from filter(None, map(self._cutter.add, elements))
-            self._is_whole = name not in (b"RESTORE", b"XADD")
+            self._is_whole = name not in (b"RESTORE", b"XADD") and self._deleted_id is None
 
     def finish(self, time_ms: int = 0) -> Iterator[Piece]:
         """Yield the last piece of the present collection, if there is one."""
@@ -122,7 +127,11 @@ class Importer:
                 return _groups_in(payload)
             case b"XADD", [entry_id, *pairs] if value_type is STREAM:
                 return FORMS[STREAM].split([ENTRY, entry_id, b"%d" % (len(pairs) // 2), *pairs])
-            case b"XSETID", [last_id, _, added, _, deleted_id] if value_type is STREAM:
+            case b"XSETID", [_, b"MAXDELETEDID", deleted_id] if value_type is STREAM:
+                self._deleted_id = deleted_id
+                return iter(())
+            case b"XSETID", [last_id, b"ENTRIESADDED", added] if self._deleted_id is not None:
+                deleted_id, self._deleted_id = self._deleted_id, None
                 return iter([(IDS, last_id, deleted_id, added)])
         raise ProtocolError(f"`eraft export` writes no such {name.decode()}")
 

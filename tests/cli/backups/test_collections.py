@@ -221,6 +221,14 @@ def test_a_stream_whose_count_has_overflown_is_brought_back() -> None:
     assert everything(target) == everything(group)
 
 
+def test_an_export_that_ends_between_its_two_xsetid_is_refused() -> None:
+    group = Group()
+    group.execute("XADD", "k", "1-1", "f", "v")
+    *begun, _ = row_commands.split(exported(group))
+    with pytest.raises(Damaged, match="not complete"):
+        read(b"".join(map(row_commands.encode, begun)))
+
+
 def test_an_export_behind_a_cut_one_does_not_complete_its_collection() -> None:
     begun = command_reader.BEGIN_MARK + admin.encode("DEL", "k") + admin.encode("RPUSH", "k", "a")
     batches = command_reader.commands(io.BytesIO(begun * 2), "f", lambda _: None)
@@ -260,6 +268,17 @@ def test_redis_loads_an_export_again_and_again(source: Group, redis: Connection)
     for args in [*row_commands.split(exported(source))] * 2:
         assert not isinstance(reply := redis.execute(*args), ErrorReply), (args[:2], reply)
     assert everything(redis) == everything(source)
+
+
+@pytest.mark.slow
+def test_an_export_keeps_a_deleted_id_that_is_above_the_last_id(redis: Connection) -> None:
+    group, target = Group(), Target()
+    for line in ("XADD k 1-1 f v", "XADD k 5-5 f v", "XDEL k 5-5", "XSETID k 2-2"):
+        group.execute(*line.split())
+    for args in row_commands.split(exported(group)):
+        assert not isinstance(reply := redis.execute(*args), ErrorReply), (args, reply)
+    target.load(exported(group))
+    assert everything(redis) == everything(target) == everything(group)
 
 
 def import_from(redis: Connection, target: Any) -> int:
