@@ -143,6 +143,7 @@ class Applying:
             times.waited = False
             if self.look_ahead is not None:
                 last = self.look_ahead(self.applied, last)
+        resumes = rows.partial
         while self.applied < last and slice_bytes > 0 and budget.left_bytes > 0:
             if times.waited:
                 break  # the next turn prefetches
@@ -164,7 +165,8 @@ class Applying:
                 break
             self.applied, self.applied_term = index, term
             rows.set_applied(index, term, replica.clock_ms)
-            if self._members.removed:
+            # If long entries followed each other within turns, the rows could never be written.
+            if resumes or self._members.removed:
                 break
         if self.applied < last:
             turn.touch(replica)
