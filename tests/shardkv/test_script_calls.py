@@ -76,7 +76,9 @@ hincrby {k}meta id 1 | hmset {k}job name a data b | rpush {k}wait 1 2 | zadd {k}
 xadd {k}events MAXLEN ~ 10000 * event added | rpoplpush {k}wait {k}active | set {k}lock t PX 30000
 hmget {k}meta paused max | hexists {k}meta paused | hget {k}job name | hgetall {k}job
 llen {k}wait | zcard {k}marker | zscore {k}marker 0 | zrem {k}marker 0 | scard {k}deps
-srem {k}stalled 1 | get {k}lock | del {k}lock | exists {k}job | rpop {k}wait"""
+srem {k}stalled 1 | get {k}lock | del {k}lock | exists {k}job | rpop {k}wait
+lrem {k}active -1 2 | xtrim {k}events MAXLEN ~ 10000 | zrangebyscore {k}delayed 0 17 LIMIT 0 1000
+del {k}logs {k}job {k}job {k}deps"""
 """Commands as BullMQ's scripts call them."""
 
 
@@ -99,5 +101,8 @@ def test_compiled_handlers_keep_to_the_bucket_and_the_permissions(calls: ScriptC
     assert calls.work_bytes, "its declared function has authorized it"
     calls.allowed = frozenset(COMMANDS)
     assert b"non local key" in calls([b"RPOPLPUSH", b"{k}2", b"other"])
+    assert b"non local key" in calls([b"DEL", b"{k}2", b"other"])
     calls.reads_only = True
+    assert calls([b"ZRANGEBYSCORE", b"{k}z", b"0", b"1"]) == []
+    assert b"read-only" in calls([b"XTRIM", b"{k}x", b"MAXLEN", b"~", b"1"])
     assert b"read-only" in calls([b"RPOPLPUSH", b"{k}2", KEY])

@@ -34,6 +34,8 @@ cdef enum:
     ID_BYTES = 16
     STREAM_STATE = 40
     ADDED_AT = 32
+    # A search among more elements may have to pause.
+    SEARCHED = 1024
 
 cdef struct Name:
     Bulk bulk
@@ -64,6 +66,10 @@ cdef inline const Bulk *_hashed(
     Key key, Name *name, unsigned char section, const Bulk *text
 ) except NULL:
     return _named(key, name, section, eraft_crc32(0, text.data, <size_t>text.size), 4, text)
+
+
+cdef inline bint _is(const Bulk *arg, bytes word) noexcept:
+    return arg.size == len(word) and not memcmp(arg.data, PyBytes_AS_STRING(word), <size_t>arg.size)
 
 
 cdef bytes _returned(Key key, bytes value):
@@ -312,6 +318,23 @@ cdef object _rpoplpush(Key key, const Bulk *args, int count):
 register(b"RPOPLPUSH", 3, 3, _rpoplpush)
 
 
+cdef object _lrem(Key key, const Bulk *args, int count):
+    """Only of one element, in a short list."""
+    cdef Tree tree = key.open(LIST)
+    cdef int64_t step = read_integer(&args[2]), length = <int64_t>tree.count(), rank
+    if (step != 1 and step != -1) or length > SEARCHED:
+        raise SlowPath
+    rank = tree.find(
+        (<const char *>args[3].data)[:args[3].size], 0 if step > 0 else length - 1, length, step < 0
+    )
+    if rank >= 0:
+        tree.remove_ranks(rank, 1)
+    key.store(tree, LIST)
+    return 1 if rank >= 0 else 0
+
+register(b"LREM", 4, 4, _lrem)
+
+
 cdef object _llen(Key key, const Bulk *args, int count):
     return _length(key, LIST)
 
@@ -411,6 +434,25 @@ cdef object _zscore(Key key, const Bulk *args, int count):
 register(b"ZSCORE", 3, 3, _zscore)
 
 
+cdef object _zrangebyscore(Key key, const Bulk *args, int count):
+    """Only of an empty range, perhaps with LIMIT: so queues keep asking for jobs that are due."""
+    cdef Tree tree = key.open(SORTED_SET)
+    cdef uint64_t lowest = _score(&args[2]), above = _score(&args[3]) + 1
+    cdef Name name
+    if count > 4:
+        if count != 7 or not _is(&args[4], b"LIMIT"):
+            raise SlowPath
+        read_integer(&args[5])
+        read_integer(&args[6])
+    if tree.rank_below(_named(key, &name, b"s", lowest, SCORE_BYTES, &_nothing)) < (
+        tree.rank_below(_named(key, &name, b"s", above, SCORE_BYTES, &_nothing))
+    ):
+        raise SlowPath
+    return _read(key, [])
+
+register(b"ZRANGEBYSCORE", 4, 7, _zrangebyscore)
+
+
 cdef object _zcard(Key key, const Bulk *args, int count):
     return _length(key, SORTED_SET) // 2
 
@@ -418,10 +460,6 @@ register(b"ZCARD", 2, 2, _zcard)
 
 
 # Streams
-
-cdef inline bint _is(const Bulk *arg, bytes word) noexcept:
-    return arg.size == len(word) and not memcmp(arg.data, PyBytes_AS_STRING(word), <size_t>arg.size)
-
 
 cdef bytes _array(const Bulk *args, int count):
     """Return arguments as an array of RESP."""
@@ -445,6 +483,19 @@ cdef bytes _id_text(uint64_t time_ms, uint64_t sequence):
     return PyBytes_FromStringAndSize(<const char *>line + 1, end - line - 1)
 
 
+cdef bint _has_slack(Tree tree, const Bulk *args, int64_t added) except -1:
+    """Return whether the arguments are `MAXLEN ~ n`; SlowPath if that has something to trim."""
+    cdef int64_t length
+    if not (_is(&args[0], b"MAXLEN") or _is(&args[0], b"maxlen")) or not _is(&args[1], b"~"):
+        return False
+    length = read_integer(&args[2])
+    if length <= 0 or (
+        <int64_t>(tree.count() - tree.rank_below(&_entries)) + added - length >= limits.TRIM_SLACK
+    ):
+        raise SlowPath
+    return True
+
+
 cdef object _xadd(Key key, const Bulk *args, int count):
     """Only with the id `*`, perhaps behind a `MAXLEN ~` that has nothing to trim yet."""
     cdef Tree tree = key.open(STREAM)
@@ -453,14 +504,7 @@ cdef object _xadd(Key key, const Bulk *args, int count):
     cdef Bulk name = Bulk(&stored[0], 1 + ID_BYTES), value
     cdef bytes old = tree.state or bytes(STREAM_STATE), fields
     cdef uint64_t time_ms, sequence
-    cdef int64_t length
-    cdef int id_at = 2
-    if count > 5 and (_is(&args[2], b"MAXLEN") or _is(&args[2], b"maxlen")) and _is(&args[3], b"~"):
-        id_at, length = 5, read_integer(&args[4])
-        if length < 0 or (
-            <int64_t>(tree.count() - tree.rank_below(&_entries)) + 1 - length >= limits.TRIM_SLACK
-        ):
-            raise SlowPath
+    cdef int id_at = 5 if count > 5 and _has_slack(tree, args + 2, 1) else 2
     if (
         not _is(&args[id_at], b"*") or count - id_at < 3 or (count - id_at) % 2 == 0
         or PyBytes_GET_SIZE(old) != STREAM_STATE
@@ -486,3 +530,12 @@ cdef object _xadd(Key key, const Bulk *args, int count):
     return _id_text(time_ms, sequence) if key.answers else None
 
 register(b"XADD", 5, MAX_ARGS, _xadd)
+
+
+cdef object _xtrim(Key key, const Bulk *args, int count):
+    """Only with a `MAXLEN ~` that has nothing to trim yet."""
+    if not _has_slack(key.open(STREAM), args + 2, 0):
+        raise SlowPath
+    return _read(key, 0)
+
+register(b"XTRIM", 5, 5, _xtrim)

@@ -459,15 +459,10 @@ cdef class Tree:
         return self.lookup(&given)
 
     cdef bytes lookup(self, const Bulk *name):
-        cdef bytes page = self.page
-        cdef Cursor at
         cdef uint64_t before = 0
-        self._pages.add_work(self._pages._element_bytes)
-        while _data(page)[0]:
-            if not _seek_child(&at, page, name, &before):
-                raise self._pages.damaged("an inner page has no children")
-            page = self._child(&at, _data(page)[0])
-        if _seek_name(&at, page, name, self._unordered and page is self.page):
+        cdef bytes leaf = _leaf_named(self, name, &before)
+        cdef Cursor at
+        if _seek_name(&at, leaf, name, self._unordered and leaf is self.page):
             return self._value(&at)
         return None
 
@@ -476,15 +471,10 @@ cdef class Tree:
         return self.rank_below(&given)
 
     cdef uint64_t rank_below(self, const Bulk *name) except? 0:
-        cdef bytes page = self.page
-        cdef Cursor at
         cdef uint64_t before = 0
-        self._pages.add_work(self._pages._element_bytes)
-        while _data(page)[0]:
-            if not _seek_child(&at, page, name, &before):
-                raise self._pages.damaged("an inner page has no children")
-            page = self._child(&at, _data(page)[0])
-        _seek_name(&at, page, name, False)
+        cdef bytes leaf = _leaf_named(self, name, &before)
+        cdef Cursor at
+        _seek_name(&at, leaf, name, False)
         return before + <uint64_t>at.index
 
     cdef bytes _leaf_of(self, int64_t rank, Py_ssize_t *index):
@@ -768,3 +758,15 @@ cdef class Tree:
             self._pages.discard(encode_page(height, dropped))
         page = _spliced(page, begin, at.start, PyBytes_GET_SIZE(kept), -removed, _data(kept))
         return _first_unnamed(page) if height else page
+
+
+cdef bytes _leaf_named(Tree tree, const Bulk *name, uint64_t *before):
+    """Return the leaf that may have a name, and add the number of elements before it."""
+    cdef bytes page = tree.page
+    cdef Cursor at
+    tree._pages.add_work(tree._pages._element_bytes)
+    while _data(page)[0]:
+        if not _seek_child(&at, page, name, before):
+            raise tree._pages.damaged("an inner page has no children")
+        page = tree._child(&at, _data(page)[0])
+    return page

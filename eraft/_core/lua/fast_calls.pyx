@@ -20,8 +20,11 @@ from eraft.types import BUCKETS
 
 eraft_checksum_init()
 
-# Writes that the parser does not admit, and whose handlers check all arguments; with their keys.
-cdef dict _self_checking = {b"RPOPLPUSH": 2, b"XADD": 1}
+# Commands that the parser does not admit, and whose handlers check all arguments: the number of
+# their keys, and whether they write.
+cdef dict _self_checking = {
+    b"RPOPLPUSH": (2, True), b"XADD": (1, True), b"XTRIM": (1, True), b"ZRANGEBYSCORE": (1, False),
+}
 cdef object _left = object()  # in place of a reply: the declared function has to execute it
 cdef bytes _served = b"\1" * BUCKETS  # the caller looks at the bucket
 cdef Py_ssize_t _max_bytes = limits.CACHED_ROW_BYTES
@@ -51,8 +54,8 @@ cdef class FastCalls:
         cdef Bulk[FAST_ARGS] bulks
         cdef const Command *command
         cdef Call call
-        cdef int count = 0, keys = 1, at
-        cdef bint is_write = True
+        cdef int count = 0, keys, at
+        cdef bint is_write
         cdef object name, reply
         if self.left_bytes <= 0 or len(args) > FAST_ARGS:
             return _left
@@ -63,14 +66,16 @@ cdef class FastCalls:
             measure.error = None
             return _left
         if table.find(measure, encoded.data(), &call):
-            if call.keys != 1 or table.bucket_of(&call, measure, encoded.data()) != bucket:
+            name, keys, is_write = <object>call.command.text, call.keys, not call.shape
+            if 1 < keys < len(args) - 1:  # values are between them
                 return _left
-            name, is_write = <object>call.command.text, not call.shape
+            if table.bucket_of(&call, measure, encoded.data()) != bucket:
+                return _left
         else:
             name = args[0].upper()
-            keys = _self_checking.get(name, 0)
-            if not keys or name not in allowed:
+            if name not in _self_checking or name not in allowed:
                 return _left
+            keys, is_write = _self_checking[name]
         if is_write and writes is None:
             return _left
         read_args(encoded.data(), encoded.data() + encoded.size_bytes, bulks, &count)

@@ -15,7 +15,7 @@ __all__ = ["CallsBase", "FastCalls"]
 
 
 class FastCalls:
-    """Executes fast-path commands on one key, and RPOPLPUSH and XADD.
+    """Executes the commands that have a compiled handler, but for MSET and MSETNX of several keys.
 
     Args:
         write_set: The rows that the commands see and change. Its index of keys knows those of
