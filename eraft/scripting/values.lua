@@ -60,7 +60,7 @@ local function encode_special(value, flat, at, protocol, depth)
       end
       count = count + 1
     end
-    flat[head], flat[head + 1] = is_map and MAP or LIST, count
+    flat[head], flat[head + 1] = is_map and MAP or SET, count
     return at
   end
 end

@@ -67,6 +67,8 @@ def unflatten(items: Iterator[Any]) -> resp.Reply:
         return None
     if tag == LIST:
         return [unflatten(items) for _ in range(value)]
+    if tag == SET:
+        return resp.Set([unflatten(items) for _ in range(value)])
     if tag == MAP:
         return {_hashable(unflatten(items)): unflatten(items) for _ in range(value)}
     if tag == STATUS:

@@ -43,6 +43,15 @@ def encode(reply: resp.Reply) -> bytes:
     return resp.encode([reply], 0, 1, 3)
 
 
+def without_sets(reply: resp.Reply) -> resp.Reply:
+    """Return a script's reply with lists in place of sets, which protocol 2 cannot decode."""
+    if isinstance(reply, list):
+        return [without_sets(item) for item in reply]
+    if isinstance(reply, dict):
+        return {name: without_sets(value) for name, value in reply.items()}
+    return reply
+
+
 def decode(kept: bytes) -> resp.Reply:
     """Return the reply that `encode` was given; ProtocolError if there is none."""
     try:

@@ -1,11 +1,15 @@
 """Scripts give the same replies as in a real redis-server, word for word."""
 
+from contextlib import closing
+from io import BytesIO
+
 import pytest
 
 from eraft import limits
 from eraft._impl import resp
 from eraft.scripting import Lua, Script
 from tests.scripting.real_redis import reply_of, sent
+from tests.shardkv.commands.frames import Frame
 from tests.shardkv.commands.redis_server import Connection
 
 VALUES = r"""
@@ -427,3 +431,15 @@ def test_a_script_gives_the_reply_of_redis(
     expected = redis.execute(b"EVAL", code, b"2", *KEYS, *ARGS)
     redis.execute(b"SET", KEYS[0], b"text")
     assert sent(lua.run(Script.of(code), KEYS, ARGS, call)) == sent(reply_of(expected))
+
+
+@pytest.mark.parametrize(
+    "value", ["{set = {a = true}}", "{set = {}}", "{map = {a = {set = {5}}}}", "{double = 3.5}"]
+)
+def test_a_client_of_resp3_gets_the_types_of_redis(redis: Connection, lua: Lua, value: str) -> None:
+    code = f"return {value}".encode()
+    with closing(Connection(redis.port)) as client:
+        client.frame(b"HELLO", b"3")
+        expected = client.frame(b"EVAL", code, b"0")
+    reply = lua.run(Script.of(code), [], [], lambda _: None)
+    assert Frame.read(BytesIO(resp.encode([reply], 0, 1, 3))) == expected

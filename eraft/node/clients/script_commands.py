@@ -26,6 +26,7 @@ from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import COMMANDS, CommandSpec, Kind
 from eraft.shardkv.errors import Aborted, CommandError
 from eraft.shardkv.idempotency import Request
+from eraft.shardkv.reply_codec import without_sets
 from eraft.shardkv.script_calls import ScriptCalls, TooLong
 from eraft.shardkv.types.value_types import COLLECTIONS_PROTOCOL
 
@@ -87,6 +88,8 @@ class Invocation:
             calls.left_s -= used_s
         if calls.refusals:
             calls.check_reply(reply)
+        if calls.protocol < COLLECTIONS_PROTOCOL:  # it may be cached with a token
+            reply = without_sets(reply)
         turn = connection.turn
         if used_s >= turn.slow_s:  # other clients have waited for it
             session = connection.session

@@ -6,7 +6,9 @@ import pytest
 
 from eraft import limits
 from tests.node.clients.pipelines import pipeline
+from tests.sim import world as simulated
 from tests.sim.conversation import Conversation, encoded
+from tests.sim.opening import opened
 from tests.sim.world import World
 
 PUSH = b"redis.call('append', KEYS[1], ARGV[1]) return {redis.call('get', KEYS[1]), false, {1}}"
@@ -58,6 +60,17 @@ def test_a_repeated_script_need_not_be_known_any_longer(client: Conversation) ->
     client.ask(encoded(b"SCRIPT", b"LOAD", PUSH))
     first = client.ask(sent)
     assert client.ask("SCRIPT FLUSH", sent, "GET k") == b"+OK\r\n" + first + b"$1\r\na\r\n"
+
+
+@pytest.mark.parametrize(("protocol", "mark"), [(2, b"*"), (3, b"~")])
+def test_a_script_returns_sets_once_all_replicas_can_read_them_in_a_cached_reply(
+    monkeypatch: pytest.MonkeyPatch, protocol: int, mark: bytes
+) -> None:
+    monkeypatch.setattr(simulated, "PROTOCOL", protocol)
+    client = opened(nodes=1).connect(1)
+    client.ask("HELLO 3")
+    sent = once(b"EVAL", b"return {{map = {{set = {7}}}}}", b"1", b"k")
+    assert client.ask(sent, sent) == 2 * (b"*1\r\n%%1\r\n:1\r\n%b1\r\n:1\r\n" % mark)
 
 
 def test_a_token_is_for_one_request(client: Conversation) -> None:
