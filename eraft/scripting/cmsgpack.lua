@@ -112,11 +112,11 @@ local function part(s, at, size)
 end
 
 local function container(s, at, kind, count)
-  local result = {}
   if kind == "text" then
     local after = part(s, at, count)
     return sub(s, at, after - 1), after
   end
+  local result = {}
   for n = 1, count do
     local name, value = n, nil
     if kind == "map" then
@@ -132,10 +132,11 @@ local function container(s, at, kind, count)
 end
 
 function read(s, at)
-  part(s, at, 1)
-  local first = byte(s, at)
+  local first = byte(s, at) or part(s, at, 1)
   at = at + 1
-  if first < 0x80 then
+  if first >= 0xa0 and first < 0xc0 and at + first - 0xa1 <= #s then -- as most are
+    return sub(s, at, at + first - 0xa1), at + first - 0xa0
+  elseif first < 0x80 then
     return first, at
   elseif first >= 0xe0 then
     return first - 256, at

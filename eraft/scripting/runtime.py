@@ -386,7 +386,7 @@ class Runtime:
     def _command(self, before: float, *args: Any) -> Any:
         """Return the reply to a command if it is a single value, otherwise None: see `_part`.
 
-        The text of a status comes behind the None.
+        Behind the None may come the text of a status, or False and the items of a short list.
         """
         try:
             words = self._all_words(before, args)
@@ -402,6 +402,9 @@ class Runtime:
             return False
         if type(reply) is resp.Simple and len(reply) < _SMALL_BYTES:
             return None, bytes(reply)
+        items = _short_list(reply) if self._protocol == 2 else None
+        if items is not None:
+            return None, False, *items
         self._parts = []
         try:
             flatten(reply, self._protocol, self._parts, self._reply_items)
@@ -449,6 +452,20 @@ def _word(arg: Any) -> bytes:
     if isinstance(arg, bool) or not isinstance(arg, (int, float)):
         raise _NotAWord
     return b"-nan" if arg != arg and copysign(1, arg) < 0 else b"%.17g" % arg
+
+
+def _short_list(reply: Any) -> list[Any] | None:
+    """Return the items of a few strings and nulls in RESP2, None for any other reply."""
+    if (type(reply) is not list and type(reply) is not dict) or 2 * len(reply) > _PART:
+        return None
+    if type(reply) is dict:
+        reply = [item for pair in reply.items() for item in pair]
+    for item in reply:
+        if type(item) is not bytes and item is not None:
+            return None
+    if _estimate_bytes(reply) > _SMALL_BYTES:
+        return None
+    return [False if item is None else item for item in reply]
 
 
 def _estimate_bytes(part: list[Any]) -> int:

@@ -104,14 +104,19 @@ local function with_words(func, ...)
   return func(before, unpack(list, before + 1, count))
 end
 
-local function command(...)
-  local reply, status = with_words(python.command, ...)
+local function as_reply(reply, status, ...)
   if status then
     return { ok = status }
+  elseif status == false then
+    return { ... }
   elseif reply == nil then
     return received()
   end
   return reply
+end
+
+local function command(...)
+  return as_reply(with_words(python.command, ...))
 end
 
 local sent

@@ -139,6 +139,7 @@ local t = {} for k in pairs(redis.pcall('incr', KEYS[1])) do t[#t + 1] = k end r
 return type(redis.call('get', KEYS[2]))
 return {redis.call('get', KEYS[2]), 1}
 return redis.call('mget', KEYS[1], KEYS[2])
+local t = redis.call('mget', KEYS[2], KEYS[1]) return {#t, type(t[1]), t[2], #redis.call('keys', '')}
 return redis.call('time')[1] + 0 > 0
 return redis.call()
 return redis.call({})
@@ -329,6 +330,8 @@ return cmsgpack.pack({}, {1, 2, 3}, {a = 1}, {[1] = 1, [3] = 3}, true, false, ni
 local t = {} for n = 1, 20 do t[n] = n end return cmsgpack.pack(t)
 local t = {} for n = 1, 30 do t = {t} end return cmsgpack.pack(t)
 return cmsgpack.pack()
+return {cmsgpack.unpack('\160\162ab\161c')}
+return {pcall(cmsgpack.unpack, '\162a')}
 return {cmsgpack.unpack(cmsgpack.pack(1, -1, 'a', {1, 2}, 300, -300, 70000, -70000))}
 return {cmsgpack.unpack(cmsgpack.pack(true, false, 2^40, -2^40, ('x'):rep(300)))}
 return tostring(cmsgpack.unpack(cmsgpack.pack(0.1))) .. cmsgpack.unpack(cmsgpack.pack({a = 'b'})).a
@@ -443,3 +446,10 @@ def test_a_client_of_resp3_gets_the_types_of_redis(redis: Connection, lua: Lua, 
         expected = client.frame(b"EVAL", code, b"0")
     reply = lua.run(Script.of(code), [], [], lambda _: None)
     assert Frame.read(BytesIO(resp.encode([reply], 0, 1, 3))) == expected
+
+
+@pytest.mark.parametrize("count", [2, 1000])
+def test_a_map_reaches_a_script_as_names_and_values(lua: Lua, count: int) -> None:
+    fields = {b"f%d" % number: b"v%d" % number for number in range(count)}
+    reply = lua.run(Script.of(b"return redis.call('hgetall', 'k')"), [], [], lambda _: fields)
+    assert reply == [item for pair in fields.items() for item in pair]

@@ -154,7 +154,14 @@ cdef int _bool(Output *out, bint value) except -1:
 
 
 cdef int _float(Output *out, double value) except -1:
-    cdef bytes text = b"nan" if value != value else b"%.17g" % value
+    cdef unsigned char[ERAFT_LINE_BYTES] line
+    cdef unsigned char *end
+    cdef bytes text
+    if 0 < abs(value) < 1e17 and value == <double><long long>value:  # as most scores are
+        end = eraft_write_number(line, b":", <uint64_t>abs(value), value < 0)
+        text = (<char *>line)[1:end - line - 2]  # without the mark and the line's end
+    else:
+        text = b"nan" if value != value else b"%.17g" % value
     return _line(out, b",", text) if out.resp3 else _bulk(out, text)
 
 

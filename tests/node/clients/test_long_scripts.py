@@ -24,7 +24,7 @@ ENDLESS = "redis.call('set', 'k', 'new') while true do end"
 def short_slices(monkeypatch: pytest.MonkeyPatch) -> None:
     """A thousand instructions are long, and each look of the guard ends a slice."""
     monkeypatch.setattr(limits, "SCRIPT_INSTRUCTIONS", 1000)
-    monkeypatch.setattr(limits, "LONG_SLICE_S", 2e-6)
+    monkeypatch.setattr(limits, "LONG_SLICE_S", 2e-9)
 
 
 @pytest.fixture
