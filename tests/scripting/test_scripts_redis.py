@@ -139,7 +139,8 @@ local t = {} for k in pairs(redis.pcall('incr', KEYS[1])) do t[#t + 1] = k end r
 return type(redis.call('get', KEYS[2]))
 return {redis.call('get', KEYS[2]), 1}
 return redis.call('mget', KEYS[1], KEYS[2])
-local t = redis.call('mget', KEYS[2], KEYS[1]) return {#t, type(t[1]), t[2], #redis.call('keys', '')}
+local t = redis.call('mget', KEYS[2], KEYS[1]) return {#t, type(t[1]), t[2]}
+return #redis.call('keys', '')
 return redis.call('time')[1] + 0 > 0
 return redis.call()
 return redis.call({})
@@ -331,7 +332,7 @@ local t = {} for n = 1, 20 do t[n] = n end return cmsgpack.pack(t)
 local t = {} for n = 1, 30 do t = {t} end return cmsgpack.pack(t)
 return cmsgpack.pack()
 return {cmsgpack.unpack('\160\162ab\161c')}
-return {pcall(cmsgpack.unpack, '\162a')}
+return cmsgpack.unpack('\162a')
 return {cmsgpack.unpack(cmsgpack.pack(1, -1, 'a', {1, 2}, 300, -300, 70000, -70000))}
 return {cmsgpack.unpack(cmsgpack.pack(true, false, 2^40, -2^40, ('x'):rep(300)))}
 return tostring(cmsgpack.unpack(cmsgpack.pack(0.1))) .. cmsgpack.unpack(cmsgpack.pack({a = 'b'})).a
