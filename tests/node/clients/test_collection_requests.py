@@ -61,7 +61,7 @@ def test_a_script_gets_the_replies_of_redis(
     call = (b"EVAL", CALL, b"1", b"k", in_script)
     sent = b"".join(encoded(*call, *line.encode().split()) for line in LINES)
     ours, theirs = ours_and_theirs(client, redis, protocol, sent, sent)
-    assert ours == theirs.replace(b"\n~", b"\n*"), "a script's set is sent as an array"
+    assert ours == theirs
 
 
 @pytest.mark.parametrize("protocol", [2, 3])
