@@ -66,6 +66,15 @@ def sizes_of_all(args: list[bytes], size_of: SizeOf) -> Iterable[tuple[bytes, in
     return sizes_after(args, size_of)
 
 
+def filled_keys(args: list[bytes]) -> Iterator[tuple[bytes, list[bytes]]]:
+    """Yield each key that a write or a transaction fills from others, as RENAME does, and those."""
+    for part in parts(args) if args[0] in INTERNAL else [args]:
+        if part[0] not in KEYLESS:
+            uses = list(keys_with_use(ALL_COMMANDS[part[0]], part))
+            if sources := [key for key, use in uses if "OW" not in use]:
+                yield from ((key, sources) for key, use in uses if "OW" in use)
+
+
 def _play(
     args: list[bytes], size_of: SizeOf, count_of: CountOf = _one
 ) -> tuple[int, dict[bytes, int]]:
@@ -97,9 +106,9 @@ def _play(
             break
         if spec.kind is Kind.WRITE:
             sizes.update(sizes_after(part, size_now))
-            if spec.copies is True and not spec.on_collections:  # RENAME passes elements on
-                keys = keys_of(spec, part)
-                counts.update(dict.fromkeys(keys, max(map(count_now, keys))))
+            for key, sources in filled_keys(part):
+                count = min(sum(map(count_now, sources)), limits.COUNT_LIMIT)
+                counts[key] = max(count_now(key), count)
     return max(work_bytes, min(elements_bytes, limits.EXPENSIVE_WRITE_BYTES)), sizes
 
 

@@ -87,6 +87,8 @@ def _write(
     elif not shard.batch.full:
         connection.reserve(reply_bytes)
         shard.add(args, connection.open_reply(since_s), max(cost_bytes, reply_bytes))
+        if not cheap:
+            shard.expensive.note_filled_keys(args)
         if copies:
             shard.batch.growth_bytes += sum(map(len, args))
     elif connection.is_late(since_s) and not shard.has_extended_deadlines:

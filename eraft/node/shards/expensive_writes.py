@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import deque
+from collections import OrderedDict, deque
 from typing import Protocol
 
 from eraft import limits
@@ -41,6 +41,8 @@ class ExpensiveWrites:
         """By row key: how large unapplied expensive writes and scripts may make values."""
         self._sizes_index = 0
         """The index of the last entry that has such writes."""
+        self._filled: OrderedDict[bytes, tuple[Extent, int]] = OrderedDict()
+        """By row key: what a write gives it from other keys, and the index of that write."""
         self._index = 0
         """The index of the last entry with expensive writes."""
 
@@ -74,6 +76,7 @@ class ExpensiveWrites:
             left_bytes -= size_bytes
             self.waiting.popleft()
             self._note_sizes(args)
+            self.note_filled_keys(args)
             self._shard.add(args, slot)
             client.on_write_taken()
         return True
@@ -107,6 +110,7 @@ class ExpensiveWrites:
         """Refuse all writes that wait: they are certainly not executed."""
         self._index = self._sizes_index = 0
         self.sizes.clear()
+        self._filled.clear()
         waiting, self.waiting = self.waiting, deque()
         for _, slot, client in waiting:
             slot.fail(error)
@@ -135,7 +139,27 @@ class ExpensiveWrites:
         before_bytes = rows.work_bytes
         head = rows.head(row_key)
         self._shard.turn.answer_budget.left_bytes -= rows.work_bytes - before_bytes
-        return extent_of(head)
+        filled, index = self._filled.get(row_key, (None, 0))
+        if filled is None or index <= self._shard.applied:
+            return extent_of(head)
+        return Extent(*map(max, extent_of(head), filled))
+
+    def note_filled_keys(self, args: list[bytes]) -> None:
+        """Note the large values that a write of the next entry passes on, as RENAME does.
+
+        Otherwise commands on their new keys would pass for cheap until that entry is applied.
+        """
+        shard, filled = self._shard, self._filled
+        while filled and next(iter(filled.values()))[1] <= shard.applied:
+            filled.popitem(last=False)
+        for key, sources in cost.filled_keys(args):
+            extents = [self._extent_of(codec.data_key(shard.batch.prefix, it)) for it in sources]
+            length = min(sum(it.length for it in extents), limits.COUNT_LIMIT)
+            extent = Extent(max(it.size_bytes for it in extents), length)
+            if extent.size_bytes * length > limits.CACHED_ROW_BYTES:
+                row_key = codec.data_key(shard.batch.prefix, key)
+                filled[row_key] = extent, shard.entries.last_index + 1
+                filled.move_to_end(row_key)
 
     def _note_sizes(self, args: list[bytes]) -> None:
         """Note the large values of a write. Admission leaves room for small ones anyway."""

@@ -48,6 +48,19 @@ def test_short_commands_that_copy_a_large_value_go_into_entries_of_their_own(
     assert replica.applied - before == 21
 
 
+@pytest.mark.parametrize("renaming", ["RENAME {k}old k", "MULTI|RENAME {k}old k|EXEC"])
+def test_copies_of_a_collection_that_is_being_renamed_go_into_entries_of_their_own(
+    world: World, client: Conversation, renaming: str
+) -> None:
+    replica = world.nodes[world.leader(1)].replicas[1]
+    client.ask("RPUSH {k}old" + " a" * 2000)
+    before = replica.applied
+    assert client.ask(*renaming.split("|"), *["COPY k {k}new REPLACE"] * 5).endswith(b":1\r\n" * 5)
+    assert replica.applied - before >= 5
+    client.ask("DEL k")
+    assert replica.expensive.estimate_cost([b"COPY", b"k", b"{k}new"]) < limits.CHEAP_WRITE_BYTES
+
+
 def test_a_value_that_has_grown_since_the_last_expensive_write_is_weighed_as_it_is(
     world: World, client: Conversation
 ) -> None:
