@@ -10,7 +10,6 @@ from typing import Any, TypeAlias
 from eraft import limits
 from eraft._impl import apply, hashing, pending_replies, resp
 from eraft._impl import row_codec as codec
-from eraft.errors import ProtocolError
 from eraft.shardkv import bucket_transfer, idempotency, ownership, reply_codec, transactions
 from eraft.shardkv.bucket_transfer import Import, Moves
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, spec_of
@@ -18,16 +17,11 @@ from eraft.shardkv.errors import REPLY_TOO_LARGE, parse_int
 from eraft.shardkv.fiber import GiveWay, in_slices
 from eraft.shardkv.handlers import READS, WRITES
 from eraft.shardkv.ownership import Ownership, Run, State
+from eraft.shardkv.read_view import ReadView
+from eraft.shardkv.row_checks import DATA_KEY_BYTES
 from eraft.shardkv.sweeping import Sweeper
-from eraft.shardkv.types import pages, value_types
-from eraft.shardkv.types.keyspace import (
-    ClockBehind,
-    Data,
-    EntryUnfinished,
-    ReadView,
-    Reply,
-    TurnOver,
-)
+from eraft.shardkv.types import pages
+from eraft.shardkv.types.keyspace import ClockBehind, Data, EntryUnfinished, Reply, TurnOver
 from eraft.shardkv.watching import Watched, changed
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows
@@ -40,7 +34,6 @@ __all__ = [
     "ShardStateMachine",
     "State",
     "TurnOver",
-    "check_row",
 ]
 
 Steps: TypeAlias = Generator[None, None, Any]
@@ -48,10 +41,6 @@ Steps: TypeAlias = Generator[None, None, Any]
 
 _BUCKET_HIGH = layout.PREFIX_BYTES
 _BUCKET_LOW = layout.PREFIX_BYTES + 1
-_DATA_KEY_BYTES = 1 + 2 + 4  # kind, bucket, hash
-_MARK_BYTES = 8
-_EXPIRY_BYTES = 8
-_LAST_EXPIRY_KEY = b"\xff" * _EXPIRY_BYTES
 _UNKNOWN = resp.ReplyError(b"ERR unknown command in the log")
 _MALFORMED = resp.ReplyError(b"ERR malformed _EXPIRE")
 _REPLY_LOST = resp.ReplyError(
@@ -101,33 +90,6 @@ class _Entry:
     """The replies to that part."""
     steps: Steps | None = None
     """The command before `offset`, while it is not done."""
-
-
-def check_row(key: bytes, row: bytes) -> None:
-    """Raise ProtocolError if the state machine could not read it; `key` begins with the kind."""
-    kind, bucket = key[0], int.from_bytes(key[1:3], "big")
-    good = True
-    if kind == layout.META:
-        good = bucket_transfer.readable(key[1:], row) and idempotency.readable(key[1:], row)
-    elif kind == layout.BUCKET:
-        good = len(key) == 3 and bucket < BUCKETS and ownership.readable(row)
-    elif kind == layout.DATA:
-        good = len(key) >= _DATA_KEY_BYTES and bucket < BUCKETS
-        try:
-            value_types.check(row)
-        except ProtocolError as error:
-            raise ProtocolError(f"row {key[:40]!r}: {error}") from None
-    elif kind in layout.TOKENS:
-        good = bucket < BUCKETS
-        idempotency.check(key[1:], row)
-    elif kind in pages.KINDS:
-        pages.check_row(kind, key[1:], row)
-    elif kind in layout.DIRTY_MARKS.values():
-        good = len(key) > 3 and bucket < BUCKETS and len(row) == _MARK_BYTES
-    elif kind == layout.EXPIRY:
-        good = len(key) >= 8 + _DATA_KEY_BYTES
-    if not good:
-        raise ProtocolError(f"no data group has a row {key[:40]!r} of {len(row)} bytes")
 
 
 class ShardStateMachine:
@@ -187,7 +149,7 @@ class ShardStateMachine:
     @property
     def next_expiry_ms(self) -> int:
         """No expiry index entry is due before this time; `due` moves it forward."""
-        return int.from_bytes(self._data.next_expiry_key[:_EXPIRY_BYTES], "big")
+        return self._data.expiries.next_ms
 
     def apply(
         self,
@@ -219,7 +181,7 @@ class ShardStateMachine:
             self.rows, entry, index, entries, self.clock_ms, replies, work_bytes
         )
         if expiry_ms:
-            self._data.expect(expiry_ms)
+            self._data.expiries.expect(expiry_ms)
         if entry.index == index:
             self._data.begin(index, self.clock_ms)
             self.rows.partial = True
@@ -264,7 +226,7 @@ class ShardStateMachine:
             start = entry.offset
             expiry_ms = apply.apply_fast_path(rows, entry, self.clock_ms, replies, work_bytes)
             if expiry_ms:
-                self._data.expect(expiry_ms)
+                self._data.expiries.expect(expiry_ms)
             if entry.offset == end:
                 break
             # Compiled code may have read a large row in vain. The next turn could do the same.
@@ -332,7 +294,7 @@ class ShardStateMachine:
             TurnOver: use `read_in_slices`.
         """
         view = ReadView(self.rows, clock_ms, now_ms, limits.READ_WORK_BYTES)
-        reply = _read(view, args, self._epoch_for(args), counts)
+        reply = view.answer(args, self._epoch_for(args), counts)
         if isinstance(reply, Watched):
             reply.epoch = self.ownership.epoch_of(hashing.bucket_of(args[1]))
         return reply
@@ -347,7 +309,7 @@ class ShardStateMachine:
 
             def read(give_way: GiveWay) -> Any:
                 view.limit_work(limits.READ_WORK_BYTES, give_way)
-                return _read(view, args, epoch, counts)
+                return view.answer(args, epoch, counts)
 
             return (yield from in_slices(read))
 
@@ -361,28 +323,7 @@ class ShardStateMachine:
 
         Keys of buckets that are not served stay as they are.
         """
-        if now_ms < self.next_expiry_ms:
-            return []
-        data, rows, served = self._data, self.rows, self.ownership.served
-        commands: list[list[bytes]] = []
-        start, end = layout.kind_range(rows.generation, layout.EXPIRY)
-        first, next_expiry_key = b"", _LAST_EXPIRY_KEY
-        scan = rows.sliced_scan(start + data.next_expiry_key, end)
-        for looked, (key, row) in enumerate(scan):
-            expiry_key = key[layout.PREFIX_BYTES :]
-            expiry_ms = int.from_bytes(expiry_key[:_EXPIRY_BYTES], "big")
-            is_enough = row is None or len(commands) == limit or looked == limits.EXPIRE_CHECKS
-            if expiry_ms > now_ms or is_enough:
-                next_expiry_key = expiry_key
-                break
-            row_tail = expiry_key[_EXPIRY_BYTES:]
-            bucket = row_tail[0] << 8 | row_tail[1]
-            if served[bucket]:
-                first = first or expiry_key
-                commands.append([b"_EXPIRE", b"%d" % bucket, row_tail, b"%d" % expiry_ms])
-        scan.close()
-        data.next_expiry_key = first or next_expiry_key  # the commands may get lost
-        return commands
+        return self._data.expiries.due(now_ms, limit, self.ownership.served)
 
     def _execute(self, args: list[bytes]) -> Any:
         keyed = _KEYED.get(args[0])
@@ -500,7 +441,7 @@ class ShardStateMachine:
         `row_key` is the key of the DATA row from the bucket on.
         """
         expiry_ms = parse_int(args[3]) if len(args) == 4 else None
-        if expiry_ms is None or expiry_ms < 0 or len(args[2]) < _DATA_KEY_BYTES - 1:
+        if expiry_ms is None or expiry_ms < 0 or len(args[2]) < DATA_KEY_BYTES - 1:
             return _MALFORMED
         if expiry_ms > self.clock_ms or not self._entry.served[args[2][0] << 8 | args[2][1]]:
             return 0
@@ -509,7 +450,7 @@ class ShardStateMachine:
         row = rows.get(row_key)
         row_expiry_ms = 0 if row is None else codec.decode_row(row)[1]
         if row_expiry_ms > self.clock_ms:
-            self._data.index_expiry(row_key, row_expiry_ms)
+            self._data.expiries.add(row_key, row_expiry_ms)
         if not row_expiry_ms or row_expiry_ms > self.clock_ms:
             return 0
         self._data.remove(row_key, row_expiry_ms)
@@ -523,7 +464,7 @@ class ShardStateMachine:
         version = self.ownership.version
         reply = self._moves.execute(args, self.clock_ms)
         if self.ownership.version != version:
-            self._data.next_expiry_key = b""  # keys of buckets that are served now may be due
+            self._data.expiries.next_key = b""  # keys of buckets that are served now may be due
             self.rows.has_garbage = self.rows.has_pages
         return reply
 
@@ -540,16 +481,6 @@ class ShardStateMachine:
     def _tick(self, args: list[bytes]) -> Reply:
         """`_TICK`: do nothing; the entry's time is what matters."""
         return resp.OK
-
-
-def _read(view: ReadView, args: list[bytes], epoch: int, counts: pending_replies.Counts) -> Any:
-    if args[0] == transactions.READ:
-        reply = transactions.read(view, args, epoch)
-    else:
-        reply = READS[args[0]](view, args)
-    counts.hits += view.hits
-    counts.misses += view.misses
-    return reply
 
 
 def _execute_long(

@@ -8,7 +8,8 @@ from typing import Any
 from eraft import limits
 from eraft._impl import resp
 from eraft.errors import StoreStalled
-from eraft.shardkv.shard_state_machine import ShardStateMachine, check_row
+from eraft.shardkv.row_checks import check_row
+from eraft.shardkv.shard_state_machine import ShardStateMachine
 from eraft.storage.replica_rows import MemoryStore, ReplicaRows
 from eraft.storage.snapshots import SnapshotSink, SnapshotSource, delete_generation
 from eraft.types import ConfState, GroupState

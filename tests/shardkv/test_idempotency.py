@@ -10,7 +10,8 @@ from eraft import limits
 from eraft._impl import hashing, resp
 from eraft.errors import ProtocolError
 from eraft.shardkv import idempotency, reply_codec
-from eraft.shardkv.shard_state_machine import NotOwned, ShardStateMachine, check_row
+from eraft.shardkv.row_checks import check_row
+from eraft.shardkv.shard_state_machine import NotOwned, ShardStateMachine
 from eraft.storage import rows as layout
 from tests.hot.parsing import command
 from tests.shardkv.group import START_MS, WHOLE_SPACE, Group

@@ -10,7 +10,8 @@ from eraft._impl import row_codec as codec
 from eraft.errors import ProtocolError
 from eraft.shardkv.bucket_transfer import FROZEN
 from eraft.shardkv.ownership import SERVED, Run
-from eraft.shardkv.shard_state_machine import NotOwned, ShardStateMachine, State, check_row
+from eraft.shardkv.row_checks import check_row
+from eraft.shardkv.shard_state_machine import NotOwned, ShardStateMachine, State
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import RocksStore
 from eraft.types import BUCKETS

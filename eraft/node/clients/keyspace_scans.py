@@ -108,7 +108,7 @@ class _KeyspaceRead:
         scanned = [(shard, shard.rows) for shard in self._led]
         try:
             with closing(steps):
-                while not any(shard.retired or shard.rows is not rows for shard, rows in scanned):
+                while not any(shard.has_given_up(rows) for shard, rows in scanned):
                     yield next(steps)
             return CLUSTER_DOWN
         except StopIteration as end:

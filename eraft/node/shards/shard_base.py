@@ -21,7 +21,8 @@ from eraft.node.shards.long_reads import LongReads
 from eraft.node.shards.lookahead import Lookahead
 from eraft.node.turn import Job
 from eraft.shardkv.ownership import Ownership
-from eraft.shardkv.shard_state_machine import ShardStateMachine, check_row
+from eraft.shardkv.row_checks import check_row
+from eraft.shardkv.shard_state_machine import ShardStateMachine
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.types import GroupState, HardState
 
@@ -93,6 +94,10 @@ class ShardBase(Replica):
         super()._retire()
         self.state_machine.close()
 
+    def has_given_up(self, rows: ReplicaRows) -> bool:
+        """Return whether rows that this replica had are replaced, or it is retired."""
+        return self.retired or self.rows is not rows
+
     def _equip_applying(self) -> None:
         self.applying.execute_fast_path = self.state_machine.execute_fast_path
         self.applying.look_ahead = Lookahead(self, self.host.prefetching).advance
@@ -111,11 +116,8 @@ class ShardBase(Replica):
                     budget.left_bytes -= limits.KEYS_LOADED_WORK_BYTES
                 yield
 
-        def gone() -> bool:
-            return self.retired or self.rows is not rows
-
         if rows.key_index.cursor is not None:
-            self.turn.start(Job(slices(), lambda _: None, gone))
+            self.turn.start(Job(slices(), lambda _: None, partial(self.has_given_up, rows)))
 
     def _new_batch(self) -> resp.WriteBatch:
         on_waiter = partial(self.host.journal.touch_idle, self)

@@ -10,6 +10,7 @@ from eraft._impl import tree
 from eraft.errors import EraftError
 from eraft.shardkv.errors import CommandError
 from eraft.shardkv.types import pages
+from eraft.shardkv.types.expiry_index import ExpiryIndex
 from eraft.shardkv.types.roots import Root, Roots
 from eraft.shardkv.types.value_types import WRONG_TYPE, TreeType, ValueType, is_string, type_of
 from eraft.storage import rows as layout
@@ -315,51 +316,16 @@ class View:
         return False
 
 
-class ReadView(View):
-    """The keys as commands see them that only read, with a count of hits and misses."""
-
-    __slots__ = ("hits", "misses")
-
-    def __init__(self, rows: ReplicaRows, clock_ms: int, now_ms: int, work_bytes: float) -> None:
-        super().__init__(rows, clock_ms, now_ms, work_bytes)
-        self.hits = self.misses = 0
-
-    def _count(self, missing: int, of: int = 1) -> None:
-        self.misses += missing
-        self.hits += of - missing
-
-    def find(self, row_key: bytes) -> Found:
-        found = super().find(row_key)
-        self._count(found is None)
-        return found
-
-    def head(self, row_key: bytes) -> Head:
-        head = super().head(row_key)
-        self._count(head is None)
-        return head
-
-    def values(self, row_keys: Sequence[bytes]) -> list[bytes | None]:
-        values = super().values(row_keys)
-        self._count(values.count(None), len(values))
-        return values
-
-
 class Data(View):
-    """The keys at apply: a view that can also write, by the log's clock alone.
+    """The keys at apply: a view that can also write, by the log's clock alone."""
 
-    For each row with an expiry time there is an expiry index entry at that time or before, a row in
-    the order of the expiry times. An entry may outlive its row or the row's expiry time; it proves
-    nothing. One that finds its row alive makes way for an entry at the row's present expiry time.
-    """
-
-    __slots__ = ("next_expiry_key", "version")
+    __slots__ = ("expiries", "version")
 
     def __init__(self, rows: ReplicaRows) -> None:
         super().__init__(rows, 0, 0)
         self.version = 0
         """Log index of the entry that is applied."""
-        self.next_expiry_key = b""
-        """The expiry index has no due entry before this row key, which has no prefix."""
+        self.expiries = ExpiryIndex(rows)
 
     def begin(self, index: int, clock_ms: int) -> None:
         """Begin to apply the entry at `index`."""
@@ -466,47 +432,7 @@ class Data(View):
         rows.index_key(row_key, row, expiry_ms)
         if row_key in rows.awaited:
             rows.signalled[row_key] = None
-        self._reindex_expiry(row_key, old_expiry_ms, expiry_ms)
-
-    def _reindex_expiry(self, row_key: bytes, old_ms: int, expiry_ms: int) -> None:
-        """Move the expiry index entry of a row to its new expiry time, 0 for none.
-
-        The digest has to be that of earlier releases, which had an expiry index entry for each
-        expiry time.
-        """
-        rows = self._rows
-        if expiry_ms == old_ms:
-            return
-        if old_ms:
-            old_key = layout.expiry_key(rows.generation, old_ms, row_key)
-            rows.digest = codec.digest_change(rows.digest, old_key, None)
-        if expiry_ms:
-            key = layout.expiry_key(rows.generation, expiry_ms, row_key)
-            rows.digest = codec.digest_change(rows.digest, key, b"")
-        old_indexed_ms, expiry_index_ms = (
-            layout.expiry_index_ms(old_ms),
-            layout.expiry_index_ms(expiry_ms),
-        )
-        stays = expiry_index_ms == old_indexed_ms or (
-            rows.late_expiries and 0 < old_indexed_ms < expiry_index_ms
-        )
-        if not stays:
-            if old_ms:
-                rows.discard(layout.expiry_key(rows.generation, old_indexed_ms, row_key))
-            if expiry_ms:
-                self.index_expiry(row_key, expiry_ms)
-
-    def index_expiry(self, row_key: bytes, expiry_ms: int) -> None:
-        """Store the expiry index entry of a row with this expiry time."""
-        rows, expiry_index_ms = self._rows, layout.expiry_index_ms(expiry_ms)
-        key = layout.expiry_key(rows.generation, expiry_index_ms, row_key)
-        rows.rows[key] = b""
-        rows.size_hint += len(key)
-        self.expect(expiry_index_ms)
-
-    def expect(self, expiry_ms: int) -> None:
-        """Record that the expiry index has a new entry at this time."""
-        self.next_expiry_key = min(self.next_expiry_key, expiry_ms.to_bytes(8, "big"))
+        self.expiries.move(row_key, old_expiry_ms, expiry_ms)
 
     def remove(self, row_key: bytes, expiry_ms: int) -> None:
         """Delete a key that has this expiry time (0 for none)."""
@@ -517,4 +443,4 @@ class Data(View):
         rows = self._rows
         rows.delete(row_key)
         rows.key_index.remove(row_key)
-        self._reindex_expiry(row_key, expiry_ms, 0)
+        self.expiries.move(row_key, expiry_ms, 0)

@@ -11,7 +11,8 @@ from eraft._impl import apply, hashing, pending_replies, resp, tree
 from eraft._pure.kv import apply as pure
 from eraft.errors import ProtocolError
 from eraft.node.moves.move_target import check_rows
-from eraft.shardkv.shard_state_machine import ShardStateMachine, check_row
+from eraft.shardkv.row_checks import check_row
+from eraft.shardkv.shard_state_machine import ShardStateMachine
 from eraft.shardkv.types import pages
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows, RocksStore

@@ -1,0 +1,49 @@
+"""Execution of reads that are not in the log, with a count of their hits and misses."""
+
+from collections.abc import Sequence
+from typing import Any
+
+from eraft._impl import pending_replies
+from eraft.shardkv import transactions
+from eraft.shardkv.handlers import READS
+from eraft.shardkv.types.keyspace import Found, Head, View
+from eraft.storage.replica_rows import ReplicaRows
+
+
+class ReadView(View):
+    """The keys as commands see them that only read, with a count of hits and misses."""
+
+    __slots__ = ("hits", "misses")
+
+    def __init__(self, rows: ReplicaRows, clock_ms: int, now_ms: int, work_bytes: float) -> None:
+        super().__init__(rows, clock_ms, now_ms, work_bytes)
+        self.hits = self.misses = 0
+
+    def answer(self, args: list[bytes], epoch: int, counts: pending_replies.Counts) -> Any:
+        """Return the reply to a read or a read-only transaction, and add to `counts`."""
+        if args[0] == transactions.READ:
+            reply = transactions.read(self, args, epoch)
+        else:
+            reply = READS[args[0]](self, args)
+        counts.hits += self.hits
+        counts.misses += self.misses
+        return reply
+
+    def _count(self, missing: int, of: int = 1) -> None:
+        self.misses += missing
+        self.hits += of - missing
+
+    def find(self, row_key: bytes) -> Found:
+        found = super().find(row_key)
+        self._count(found is None)
+        return found
+
+    def head(self, row_key: bytes) -> Head:
+        head = super().head(row_key)
+        self._count(head is None)
+        return head
+
+    def values(self, row_keys: Sequence[bytes]) -> list[bytes | None]:
+        values = super().values(row_keys)
+        self._count(values.count(None), len(values))
+        return values

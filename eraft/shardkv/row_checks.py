@@ -1,0 +1,37 @@
+"""Validation of the rows of a data group that come from another node, as in a snapshot."""
+
+from eraft.errors import ProtocolError
+from eraft.shardkv import bucket_transfer, idempotency, ownership
+from eraft.shardkv.types import pages, value_types
+from eraft.storage import rows as layout
+from eraft.types import BUCKETS
+
+DATA_KEY_BYTES = 1 + 2 + 4  # kind, bucket, hash
+_MARK_BYTES = 8
+
+
+def check_row(key: bytes, row: bytes) -> None:
+    """Raise ProtocolError if the state machine could not read it; `key` begins with the kind."""
+    kind, bucket = key[0], int.from_bytes(key[1:3], "big")
+    good = True
+    if kind == layout.META:
+        good = bucket_transfer.readable(key[1:], row) and idempotency.readable(key[1:], row)
+    elif kind == layout.BUCKET:
+        good = len(key) == 3 and bucket < BUCKETS and ownership.readable(row)
+    elif kind == layout.DATA:
+        good = len(key) >= DATA_KEY_BYTES and bucket < BUCKETS
+        try:
+            value_types.check(row)
+        except ProtocolError as error:
+            raise ProtocolError(f"row {key[:40]!r}: {error}") from None
+    elif kind in layout.TOKENS:
+        good = bucket < BUCKETS
+        idempotency.check(key[1:], row)
+    elif kind in pages.KINDS:
+        pages.check_row(kind, key[1:], row)
+    elif kind in layout.DIRTY_MARKS.values():
+        good = len(key) > 3 and bucket < BUCKETS and len(row) == _MARK_BYTES
+    elif kind == layout.EXPIRY:
+        good = len(key) >= 8 + DATA_KEY_BYTES
+    if not good:
+        raise ProtocolError(f"no data group has a row {key[:40]!r} of {len(row)} bytes")
