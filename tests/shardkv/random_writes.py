@@ -17,7 +17,8 @@ STRANGE_OPTIONS = [b"PERSIST", b"KEEPTTL", b"EX", b"NY", b""]
 COMPILED = [
     name
     for name in fast_writes.NAMES
-    if name != b"_EXPIRE" and not (name in ALL_COMMANDS and ALL_COMMANDS[name].on_collections)
+    if name not in (b"_EXPIRE", b"_ROW")
+    and not (name in ALL_COMMANDS and ALL_COMMANDS[name].on_collections)
 ]
 """The commands on strings with a compiled handler. `_EXPIRE` comes from the state machine."""
 PUT = Syntax("_PUT key unix-time-milliseconds value", {})

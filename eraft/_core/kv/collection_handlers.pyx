@@ -34,6 +34,9 @@ cdef enum:
     ID_BYTES = 16
     STREAM_STATE = 40
     ADDED_AT = 32
+    # Of a page or a row of garbage: bucket and number.
+    PAGE_NAME = 10
+    KIND_AT = 4
     # A search among more elements may have to pause.
     SEARCHED = 1024
 
@@ -539,3 +542,23 @@ cdef object _xtrim(Key key, const Bulk *args, int count):
     return _read(key, 0)
 
 register(b"XTRIM", 5, 5, _xtrim)
+
+
+# Moves
+
+cdef object _copy_page(Key key, const Bulk *args, int count):
+    """`_ROW 4 name row` copies a page of another group: see `eraft.shardkv.types.pages`."""
+    if not (
+        _is(&args[1], b"4") and args[2].size == PAGE_NAME
+        and key._rows.importing and key._rows.has_pages
+    ):
+        raise SlowPath
+    key.move_to_row(&args[2])
+    if key.owned:
+        key._change(
+            key._row_key[:KIND_AT] + b"\4" + key._row_key[KIND_AT + 1:],
+            (<const char *>args[3].data)[:args[3].size],
+        )
+    return _ok
+
+register(b"_ROW", 4, 4, _copy_page, keyed=False)

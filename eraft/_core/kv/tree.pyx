@@ -16,6 +16,7 @@ from eraft._core.kv.row_codec cimport Bulk, bulk_of, read_big_endian, write_big_
 from eraft._core.wire.checksum_h cimport eraft_checksum_init, eraft_crc32
 
 from eraft import limits
+from eraft._pure.kv import tree as twin
 from eraft._pure.kv.tree import (
     CHILD, LONG, LONG_MARK, DamagedTree, Item, decode_page, decode_root, encode_page, encode_root,
 )
@@ -162,6 +163,24 @@ cdef inline bint _precedes(const Bulk *one, const Bulk *other) noexcept:
 
 cdef inline bint _equals(const Bulk *one, const Bulk *other) noexcept:
     return one.size == other.size and _shared(one, other) == one.size
+
+
+cdef bint _is_sound(bytes page, bint ordered) noexcept:
+    cdef Bulk before = _no_name
+    cdef Cursor at
+    _begin(&at, page)
+    while _advance(&at):
+        if at.is_child and (at.is_long or (at.index == 0 and at.name.size)):
+            return False
+        if (ordered or at.is_child) and _precedes(&at.name, &before):
+            return False
+        before = at.name
+    return at.start == at.end and at.index == _length(page) and (at.index or not at.is_child)
+
+
+def check_page(bytes page not None, *, bint ordered=True):
+    if not (PAGE_HEAD <= len(page) <= limits.CACHED_ROW_BYTES and _is_sound(page, ordered)):
+        twin.check_page(page, ordered=ordered)  # for the text of the error
 
 
 cdef bint _seek_name(Cursor *at, bytes leaf, const Bulk *name, bint unordered) noexcept:

@@ -36,7 +36,7 @@ from typing import Final, NamedTuple, Protocol
 from zlib import crc32
 
 from eraft import limits
-from eraft.errors import EraftError
+from eraft.errors import EraftError, ProtocolError
 
 __all__ = [
     "CHILD",
@@ -46,6 +46,7 @@ __all__ = [
     "Item",
     "Pages",
     "Tree",
+    "check_page",
     "count_elements",
     "decode_page",
     "decode_root",
@@ -121,6 +122,23 @@ def encode_page(height: int, items: list[Item]) -> bytes:
     for name, value, is_long in items:
         parts += (_ITEM.pack(len(name), len(value) + is_long * _IS_LONG), name, value)
     return b"".join(parts)
+
+
+def check_page(page: bytes, *, ordered: bool = True) -> None:
+    """Raise ProtocolError unless the sizes, the count and the order in a page are right."""
+    try:
+        height, items = decode_page(page)
+    except struct.error:
+        raise ProtocolError(f"a page of {len(page)} bytes is cut off") from None
+    if encode_page(height, items) != page or len(page) > limits.CACHED_ROW_BYTES:
+        raise ProtocolError(f"a page of {len(page)} bytes does not have {len(items)} items")
+    if any(len(it.value) != CHILD.size for it in items if height or it.is_long):
+        raise ProtocolError("a page has a reference of the wrong size")
+    if height and (not items or items[0].name or any(it.is_long for it in items)):
+        raise ProtocolError("an inner page has no first child, or a long value")
+    names = [item.name for item in items]
+    if (ordered or height) and names != sorted(names):
+        raise ProtocolError("the names in a page are out of order")
 
 
 def count_elements(page: bytes) -> int:

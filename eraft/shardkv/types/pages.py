@@ -160,24 +160,7 @@ def check_row(kind: int, name: bytes, row: bytes) -> None:
         if len(row) != len(name) - 2 or not 0 < int.from_bytes(row, "big") < 2**63:
             raise ProtocolError(f"no counter of pages is {row[:40]!r}")
     elif kind == layout.GARBAGE or not row.startswith(tree.LONG_MARK):
-        check_page(row)
-
-
-def check_page(page: bytes, *, ordered: bool = True) -> None:
-    """Raise ProtocolError unless the sizes, the count and the order in a page are right."""
-    try:
-        height, items = tree.decode_page(page)
-    except struct.error:
-        raise ProtocolError(f"a page of {len(page)} bytes is cut off") from None
-    if tree.encode_page(height, items) != page or len(page) > limits.CACHED_ROW_BYTES:
-        raise ProtocolError(f"a page of {len(page)} bytes does not have {len(items)} items")
-    if any(len(it.value) != tree.CHILD.size for it in items if height or it.is_long):
-        raise ProtocolError("a page has a reference of the wrong size")
-    if height and (not items or items[0].name or any(it.is_long for it in items)):
-        raise ProtocolError("an inner page has no first child, or a long value")
-    names = [item.name for item in items]
-    if (ordered or height) and names != sorted(names):
-        raise ProtocolError("the names in a page are out of order")
+        tree.check_page(row)
 
 
 class Garbage:

@@ -15,7 +15,6 @@ from eraft._impl import resp, tree
 from eraft._impl import row_codec as codec
 from eraft.errors import InvariantViolation, ProtocolError
 from eraft.shardkv.errors import INT64_MAX, parse_int
-from eraft.shardkv.types import pages
 from eraft.storage import rows as layout
 from eraft.storage.cache import Head
 
@@ -92,7 +91,7 @@ class TreeType(ValueType):
             largest_bytes, state, page = tree.decode_root(value)
         except struct.error:
             return False
-        pages.check_page(page, ordered=not self.unordered)
+        tree.check_page(page, ordered=not self.unordered)
         refers = bool(page[0]) or any(item.is_long for item in tree.decode_page(page)[1])
         has_size = largest_bytes or page[0] or not refers
         return bool(has_size) and refers == paged and len(state) == self.state_bytes

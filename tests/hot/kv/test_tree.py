@@ -8,7 +8,8 @@ import pytest
 from eraft import limits
 from eraft._impl import load_twin
 from eraft._impl import row_codec as codec
-from eraft._pure.kv.tree import DamagedTree, decode_page
+from eraft._pure.kv.tree import DamagedTree, Item, decode_page, encode_page
+from eraft.errors import ProtocolError
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import MemoryStore, ReplicaRows
 from tests.shardkv.types.trees import check_trees, make_tiny
@@ -169,3 +170,23 @@ def test_missing_pages_and_ranks_are_errors(twin: Any) -> None:
     side.rows.rows.clear()
     with pytest.raises(DamagedTree):
         side.run(("items", 0, 1))
+
+
+def test_both_refuse_the_same_pages() -> None:
+    rng, verdicts = random.Random(1), set()
+    for _ in range(5000):
+        names = [rng.choice((b"", b"a", b"ab", b"b")) for _ in range(rng.randrange(4))]
+        items = [Item(it, bytes(rng.choice((16, 16, 16, 3))), rng.random() < 0.1) for it in names]
+        page = bytearray(encode_page(rng.randrange(2), items))
+        if rng.random() < 0.3:
+            at = rng.randrange(len(page))
+            page[at : at + rng.choice((0, 1, 99))] = rng.choice((b"", b"\0", b"\1", b"\2"))
+        ordered, found = rng.random() < 0.5, set()
+        for twin in TWINS:
+            try:
+                found.add(twin.check_page(bytes(page), ordered=ordered))
+            except ProtocolError as error:
+                found.add(str(error))
+        assert len(found) == 1, page
+        verdicts |= found
+    assert None in verdicts and len(verdicts) > 5

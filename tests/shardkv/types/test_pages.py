@@ -193,6 +193,23 @@ def test_a_move_takes_pages_and_garbage_along_while_they_change(filled: Group) -
     assert not rows_of(source, *kinds, *(layout.DIRTY_MARKS[kind] for kind in kinds))
 
 
+def test_compiled_code_copies_pages_as_python_does(
+    filled: Group, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    found, targets = [], [Group(own=None), Group(own=None)]
+    movers = [Mover(5, FIRST, LAST, filled, target) for target in targets]
+    for mover in movers:
+        mover.begin()
+    implementations = (apply.apply_fast_path, pure.apply_fast_path)
+    for target, mover, implementation in zip(targets, movers, implementations, strict=True):
+        monkeypatch.setattr(apply, "apply_fast_path", implementation)
+        mover.copy()
+        foreign = pages.copy_command(layout.PAGE, FIRST.to_bytes(2, "big") + b"\1" * 8, b"x")
+        target.entry([b"_CHUNK", b"refused"], foreign)
+        found.append((target.rows.digest, target.dump()))
+    assert found[0] == found[1]
+
+
 def test_a_group_that_is_recovered_with_half_a_bucket_loses_only_those_keys(filled: Group) -> None:
     filled.execute("RPUSH", OTHER, "small")
     target = Group(own=None)
