@@ -12,6 +12,8 @@ from tests.sim.conditions import Conditions
 from tests.sim.conversation import Conversation
 from tests.sim.opening import opened
 
+pytestmark = pytest.mark.skipif(eraft.IMPL != "cython", reason="only compiled code has handlers")
+
 
 @pytest.fixture
 def declared(monkeypatch: pytest.MonkeyPatch) -> list[bytes]:
@@ -26,7 +28,6 @@ def declared(monkeypatch: pytest.MonkeyPatch) -> list[bytes]:
     return names
 
 
-@pytest.mark.skipif(eraft.IMPL != "cython", reason="only compiled code has handlers")
 def test_only_commands_without_a_compiled_handler_are_left_to_their_functions(
     client: Conversation, declared: list[bytes]
 ) -> None:
