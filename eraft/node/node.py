@@ -121,7 +121,7 @@ class Node:
 
         self.journal = Journal(log, corrupt, turn, self.outbox)
         self.disk_speed = DiskSpeed(identity.node_id, turn, self.journal, self.peers, self.gossip)
-        self.writing = Writing(self.replicas)
+        self.writing = Writing(turn, self.replicas)
         self.flushing = Flushing(
             turn,
             self.journal,

@@ -2,7 +2,7 @@
 
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, contextmanager
 from typing import Generic, TypeAlias, TypeVar, cast
 
 from eraft import limits
@@ -10,6 +10,7 @@ from eraft._impl import key_index, shared_state, tree
 from eraft._impl import row_codec as codec
 from eraft.errors import StoreStalled
 from eraft.storage import rows as layout
+from eraft.storage import staging
 from eraft.storage.cache import Head, head_of
 from eraft.storage.items import decode_conf, encode_conf
 from eraft.storage.key_ranges import Range, add_range, covers
@@ -41,8 +42,9 @@ class ReplicaRows(shared_state.RowsBase):
 
     The overlay collects the writes of a state machine while a range of entries is applied, and the
     rows that say how far it has applied. `write` hands all of them to the store in one atomic
-    batch. The host calls it only between applied ranges, so no crash separates the state from the
-    applied index. Reads see the overlay, so a state machine reads its own writes.
+    batch; `write_step` does the same for a huge overlay, in many calls. The host calls them only
+    between applied ranges, so no crash separates the state from the applied index. Reads see the
+    overlay, so a state machine reads its own writes.
 
     `digest` covers everything that was ever written here, in order; the replicas of a group compare
     it. It is kept in the row that says how far the replica has applied, which it does not cover.
@@ -71,6 +73,11 @@ class ReplicaRows(shared_state.RowsBase):
         """Whether an entry is partly applied: the rows then belong to no applied index."""
         self.torn = False
         """Whether even a command is partly applied: nobody may read then."""
+        self.may_stage = False
+        """Whether a huge overlay is written in steps. Releases of protocol 2 know no STAGED rows,
+        so this is only for clusters that cannot go back to them."""
+        self.staging: staging.Staging | None = None
+        """The staged write that is under way: no entry may be applied until it is done."""
         self.importing = False
         """Whether the entry that is applied has rows of another group."""
         self.has_pages = False
@@ -110,8 +117,15 @@ class ReplicaRows(shared_state.RowsBase):
 
     @property
     def pending(self) -> int:
-        """The number of rows and range deletions that wait for `write`."""
-        return len(self.rows) + len(self._ranges)
+        """The number of rows and range deletions that wait; never 0 during a staged write."""
+        return len(self.rows) + len(self._ranges) or int(self.staging is not None)
+
+    @property
+    def needs_steps(self) -> bool:
+        """Whether the overlay has to be written by `write_step`."""
+        return self.staging is not None or (
+            self.may_stage and staging.is_needed(self.rows, self.size_hint)
+        )
 
     def get(self, key: bytes) -> bytes | None:
         """Return the row at the full key, None if there is none."""
@@ -331,17 +345,40 @@ class ReplicaRows(shared_state.RowsBase):
             rows.key_index.absent = self.key_index.absent
             yield rows
 
-    def write_ahead(self, keys: list[bytes]) -> None:
-        """Write rows that a partly applied entry has added to one bucket, if that is possible now.
+    def recover(self) -> None:
+        """Take up a staged write that was interrupted. Call this before anything is read."""
+        rows, self.staging = staging.recover(self.store, self.generation)
+        self.rows.update(rows)
+        self.digest = layout.decode_applied(self.get(self._applied_key))[3]
 
-        Nothing in the store may refer to them. After a crash the entry is applied again, and writes
-        the same rows. But a range deletion could make their keys those of older rows, and they
-        would have no dirty marks.
+    def write_step(self) -> None:
+        """Write the next batch of a staged write, or the first; not while the rows are `partial`.
+
+        Rows that change meanwhile, as by `discard`, stay in the overlay for the next write.
+
+        Raises:
+            StoreStalled: nothing was written and the overlay is as it was.
         """
-        if keys and self.torn and not self._deleted(keys[0]) and not self._is_marked(keys[0]):
-            with suppress(StoreStalled):
-                self.store.write({key: self.rows[key] for key in keys})
-                self.size_hint -= sum(len(key) + len(self.rows.pop(key) or b"") for key in keys)
+        steps = self.staging or staging.begin(self.generation, self._slices(), self._ranges.copy())
+        rows, ranges = steps.batch
+        self.store.write(rows, ranges)
+        if ranges:
+            self._ranges.clear()
+        for key in self.rows.keys() & rows.keys():
+            if self.rows[key] is rows[key]:
+                del self.rows[key]
+        self.staging = steps if steps.advance() else None
+        if self.staging is None:
+            self._on_written()
+
+    def _slices(self) -> Iterator[staging.Rows]:
+        """Yield the overlay in slices. Dirty marks come last, as they replace discarded ones."""
+        slices = []
+        for rows in staging.cut(self.rows.copy()):
+            slices.append(rows)
+            yield rows
+        if self.marked:
+            yield from map(self._marks, slices)
 
     def write(self) -> None:
         """Write all unwritten rows to the store in one atomic batch.
@@ -354,12 +391,17 @@ class ReplicaRows(shared_state.RowsBase):
         """
         if self.partial:
             raise StoreStalled("an entry is partly applied")
+        if self.needs_steps:
+            raise StoreStalled("many rows are being written")
         if not self.rows and not self._ranges:
             return
-        rows = self.rows | self._marks() if self.marked else self.rows
+        rows = self.rows | self._marks(self.rows) if self.marked else self.rows
         self.store.write(rows, self._ranges)
         self.rows.clear()
         self._ranges.clear()
+        self._on_written()
+
+    def _on_written(self) -> None:
         self.size_hint = self.replaced = 0
         self._check_large()
 
@@ -371,21 +413,18 @@ class ReplicaRows(shared_state.RowsBase):
         known = self.key_index.cursor is None and not self._too_many_large
         self.large_rows = self.large if known else None
 
-    def _marks(self) -> dict[bytes, bytes | None]:
-        """Return a dirty mark for each unwritten row in a range of `marked`."""
+    def _marks(self, rows: dict[bytes, bytes | None]) -> dict[bytes, bytes | None]:
+        """Return a dirty mark for each of these unwritten rows in a range of `marked`."""
         index = self.applied()[0].to_bytes(8, "big")
         prefixes = {
             kind: layout.prefix(self.generation, mark) for kind, mark in layout.DIRTY_MARKS.items()
         }
-        keys = codec.sorted_rows(self.rows)[0]
+        keys = codec.sorted_rows(rows)[0]
         return {
             prefixes[start[layout.GENERATION_BYTES]] + key[layout.PREFIX_BYTES :]: index
             for start, end in self.marked
             for key in keys[bisect_left(keys, start) : bisect_left(keys, end)]
         }
-
-    def _is_marked(self, key: bytes) -> bool:
-        return any(start <= key < end for start, end in self.marked)
 
     def _deleted(self, key: bytes) -> bool:
         """Whether an unwritten range deletion covers the key."""

@@ -55,6 +55,9 @@ kinds has the tokens of every other period, so those of a period are deleted as 
 GARBAGE = 12
 """u16 bucket, u64 number -> a page whose children are to be deleted: see
 `eraft.shardkv.types.pages`."""
+STAGED = 14
+"""Redo records, which exist only while a large overlay is written: see `eraft.storage.staging`. No
+snapshot has them, so they are not in `KINDS`."""
 DIRTY_MARKS = {DATA: DIRTY, PAGE: 7, TOKENS[0]: 10, TOKENS[1]: 11, GARBAGE: 13}
 """The kinds whose rows move with their bucket, each with the kind of its dirty marks. The cursor of
 a move relies on their ascending order."""

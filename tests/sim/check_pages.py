@@ -7,19 +7,10 @@ from eraft.storage import rows as layout
 from tests.shardkv.types.trees import check_trees
 from tests.sim.check_state import Violation
 
-_NUMBER = 3
-"""Where the number is in the key of a PAGE row, from its kind on."""
 
-
-def check_pages(node_id: int, replica: ShardReplica, commit: int) -> None:
-    """Check the trees of the served buckets, between two entries.
-
-    A replica that is behind the group's `commit` index may have crashed within an entry. Pages that
-    it had written ahead belong to nothing until it applies that entry again.
-    """
+def check_pages(node_id: int, replica: ShardReplica) -> None:
+    """Check the trees of the served buckets, between two entries."""
     rows = _rows_of(replica, layout.DATA, layout.PAGE, layout.GARBAGE)
-    if replica.applied < commit:
-        rows = {key: row for key, row in rows.items() if not _is_ahead(key, rows)}
     try:
         check_trees(rows, replica.state_machine.ownership.served)
     except (AssertionError, KeyError) as error:
@@ -41,8 +32,3 @@ def _rows_of(replica: ShardReplica, *kinds: int) -> dict[bytes, bytes]:
         for kind in kinds
         for key, row in rows.scan(*layout.kind_range(rows.generation, kind))
     }
-
-
-def _is_ahead(key: bytes, rows: dict[bytes, bytes]) -> bool:
-    """Return whether a row is a page with a number that its bucket has not given out yet."""
-    return key[0] == layout.PAGE and key[_NUMBER:] >= rows.get(key[:_NUMBER] + bytes(8), b"")

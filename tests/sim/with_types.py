@@ -22,10 +22,12 @@ SHORT = Profile(keys=(2, 0, 0, 0), clients=4, ticks=120, operations=100)
 BUCKETS_USED = 2
 WORK_BYTES = (12 * limits.KIB, 40 * limits.KIB)
 """Budgets of a turn: for 3 elements, or for 10."""
+STAGED_ROWS = (12, 40)
+SLICE_ROWS = 5
 SCRIPT_WORK_BYTES = 100 * limits.KIB
 """With more work a script is a long one."""
 AIMED_FAULTS = 3
-"""So often a node crashes within a command, or stops leading within a long script, at most."""
+"""So often a node crashes in a command or a staged write, or stops leading in a long script."""
 AT_SCRIPTS_EVERY = 4
 """In one seed in so many those faults aim only at long scripts, which are rarer."""
 CALM_US = 1_000_000
@@ -77,6 +79,8 @@ class TypesSimulation(Simulation):
             "APPLY_WORK_BYTES": rng.choice(WORK_BYTES),
             "READ_WORK_BYTES": rng.choice(WORK_BYTES),
             "WRITE_BEHIND_TICKS": rng.choice((2, limits.WRITE_BEHIND_TICKS)),
+            "STAGED_ROWS": rng.choice(STAGED_ROWS),
+            "SLICE_ROWS": SLICE_ROWS,
             "TRANSACTION_WORK_BYTES": SCRIPT_WORK_BYTES,
             "LONG_SLICE_S": limits.LONG_SCRIPT_S,  # so only work ends a slice, never CPU time
             "SWEEPS": rng.choice((1, limits.SWEEPS)),
@@ -119,7 +123,7 @@ class TypesSimulation(Simulation):
         busy = [
             (node_id, replica)
             for node_id, replica in self._shards()
-            if replica.reserved or (at_commands and replica.rows.torn)
+            if replica.reserved or (at_commands and (replica.rows.torn or replica.rows.staging))
             if node_id not in self.world.paused
         ]
         if busy and not self._over and self._aimed < min(AIMED_FAULTS, self.nemesis.strikes):
@@ -148,7 +152,7 @@ class TypesSimulation(Simulation):
             is_new = self._checked.get(where) != replica.applied
             if is_new and not replica.rows.partial and node_id not in checks.destroyed:
                 self._checked[where] = replica.applied
-                check_pages(node_id, replica, checks.group(replica.gid).commit)
+                check_pages(node_id, replica)
 
     def _recover(self) -> None:
         for clients in self.collection_clients:
@@ -177,7 +181,7 @@ class TypesSimulation(Simulation):
         super()._check_outcome()
         for node_id, replica in self._shards():
             if node_id in self.nemesis.good() and not replica.rows.partial:
-                check_pages(node_id, replica, 0)
+                check_pages(node_id, replica)
 
     def _check_availability(self) -> None:
         """Leave this to the other seeds."""

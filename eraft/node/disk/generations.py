@@ -27,8 +27,10 @@ class Generations:
         return self._next - 1
 
     def rows(self, generation: int) -> ReplicaRows:
-        """Return the rows of a generation."""
-        return ReplicaRows(self._store, generation)
+        """Return the rows of a generation, also if a staged write to it was interrupted."""
+        rows = ReplicaRows(self._store, generation)
+        rows.recover()
+        return rows
 
     def sink(
         self, gid: int, snapshot_id: int, generation: int, check_row: CheckRow

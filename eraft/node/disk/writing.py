@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Generator, Mapping
 
 from eraft import limits
 from eraft.errors import StoreStalled
-from eraft.node.turn import LocalReplica
+from eraft.node.turn import Job, LocalReplica, Turn
 from eraft.storage.replica_rows import ReplicaRows
 
 
@@ -19,11 +19,16 @@ class Writing:
 
     Replicas take turns: all at once would block the event loop for long, and make the store stall.
     If the store stalls for long, the overlays fill until replicas apply nothing more.
+
+    An overlay that one entry has made huge is written by a job, a slice in each turn: see
+    `eraft.storage.staging`. To all callers it is as if the store stalled for that replica.
     """
 
-    def __init__(self, replicas: Mapping[int, LocalReplica]) -> None:
+    def __init__(self, turn: Turn, replicas: Mapping[int, LocalReplica]) -> None:
+        self._turn = turn
         self._replicas = replicas
         self._stalled = False
+        self._has_job = False
         self._ticks = 0
         self._due: dict[int, LocalReplica] = {}
         """By group: the replicas whose rows are to be written as soon as a tick has time."""
@@ -33,7 +38,7 @@ class Writing:
         self._ticks += 1
         for gid, replica in self._replicas.items():
             waited = (gid + self._ticks) % limits.WRITE_BEHIND_TICKS == 0
-            if self._stalled or waited or _fills_batch(replica.rows):
+            if self._stalled or waited or _fills_batch(replica.rows) or replica.rows.needs_steps:
                 self._due[gid] = replica
         self._stalled = False
         self.write_some(self._due)
@@ -59,9 +64,34 @@ class Writing:
         if self._stalled or rows.partial:
             return
         try:
-            rows.write()
+            if rows.needs_steps:
+                self._write_step(rows)
+            else:
+                rows.write()
         except StoreStalled:
             self._stalled = True
+
+    def _write_step(self, rows: ReplicaRows) -> None:
+        """Advance a staged write, and see to it that the next turn goes on."""
+        rows.write_step()
+        for replica in self._replicas.values():
+            if replica.rows.staging is not None:
+                replica.extend_deadlines()
+            elif replica.rows is rows:
+                self._turn.touch(replica)
+        if not self._has_job:
+            self._has_job = True
+            self._turn.start(Job(self._finish_staged(), lambda _: None))
+
+    def _finish_staged(self) -> Generator[None, None, None]:
+        """Do a step in each turn, until the store stalls. Rows of no replica stay as they are."""
+        while not self._stalled:
+            staged = [it.rows for it in self._replicas.values() if it.rows.staging is not None]
+            if not staged:
+                break
+            self.write(staged[0])
+            yield
+        self._has_job = False
 
     def write_meanwhile(self) -> None:
         """Write large overlays while this turn's record is being synced.
@@ -73,11 +103,11 @@ class Writing:
         for replica in self._replicas.values():
             rows = replica.rows
             many = len(rows.rows) >= rows_limit > rows.replaced
-            if many or rows.size_hint >= bytes_limit:
+            if (many or rows.size_hint >= bytes_limit) and rows.staging is None:
                 self.write(rows)
 
     def write_all(self) -> None:
-        """Write all applied rows, also if the store stalled before."""
+        """Write all applied rows, also if the store stalled before; of a staged write, a step."""
         self._stalled = False
         for replica in self._replicas.values():
             self.write(replica.rows)

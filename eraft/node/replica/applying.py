@@ -70,6 +70,7 @@ class Applying:
             and self._proposals.pending
             and not self.retired
             and not rows.partial
+            and rows.staging is None
             and len(rows.rows) < limits.WRITE_BEHIND_ROWS
             and rows.size_hint < limits.WRITE_BEHIND_BYTES
             and not self._read_times.slow
@@ -136,6 +137,8 @@ class Applying:
             # Only now: a turn either applies a large value or hands it to the store.
             before_bytes = rows.size_hint
             replica.host.writing.write(rows)
+            if rows.staging is not None:
+                return
             budget.left_bytes -= before_bytes - rows.size_hint
         run_bytes = slice_bytes
         last, times = self.up_to, self._read_times

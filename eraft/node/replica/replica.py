@@ -173,9 +173,13 @@ class Replica:
 
     @property
     def overlay_full(self) -> bool:
-        """Whether applying has to wait because a stalled store has let the overlay fill up."""
+        """Whether applying has to wait for a staged write, or for a store that has long stalled."""
         rows = self.rows
-        return len(rows.rows) >= limits.OVERLAY_ROWS or rows.size_hint >= limits.OVERLAY_BYTES
+        return (
+            len(rows.rows) >= limits.OVERLAY_ROWS
+            or rows.size_hint >= limits.OVERLAY_BYTES
+            or rows.staging is not None
+        )
 
     def propose(self, payload: bytes, waiters: Sequence[Waiter]) -> int:
         """Append an entry as leader and remember its waiters; return its index."""
@@ -381,8 +385,9 @@ class Replica:
         """Apply committed entries, and serve the reads that waited for them."""
         if self.retired:
             return
-        if self.applying.is_behind() and (self.rows.partial or not self.overlay_full):
-            self.applying.advance()
+        if self.applying.is_behind():
+            if self.rows.partial or not self.overlay_full:
+                self.applying.advance()
             if not self.led and self.overlay_full:
                 fast_path.enable_fast_path(self.raft, 0)
         if self.raft.applied < self.applying.applied and not self.retired:

@@ -23,6 +23,7 @@ from eraft.storage.replica_rows import ReplicaRows
 from eraft.types import GroupState, HardState, Message
 
 _LATE_EXPIRY_INDEX_PROTOCOL = 2
+_STAGED_ROWS_PROTOCOL = 3
 
 
 class Unforwarded:
@@ -57,6 +58,7 @@ class ShardReplica(ShardBase):
         self.state_machine.sweeper.advance()
         self.batch.large_rows = self.rows.large_rows
         self.rows.late_expiries = self.host.table.protocol >= _LATE_EXPIRY_INDEX_PROTOCOL
+        self.rows.may_stage = self.host.table.protocol >= _STAGED_ROWS_PROTOCOL
         if self.serving:
             self._steer_clock()
             self.proposing.maintain()

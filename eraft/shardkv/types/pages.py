@@ -46,8 +46,7 @@ def use(rows: ReplicaRows) -> None:
 def write(rows: ReplicaRows, pages: tree.Pages, give_way: Callable[[], bool] = bool) -> None:
     """Write the changes of a command; `Key.write_pages` does the same.
 
-    `give_way` returns True if a turn has ended. The new pages so far then go to the store, as all
-    of a large collection at once would stop the event loop for too long.
+    `give_way` is called after each row, and may end the turn.
     """
     changed = pages.take_changes()
     if not changed:
@@ -55,20 +54,14 @@ def write(rows: ReplicaRows, pages: tree.Pages, give_way: Callable[[], bool] = b
     use(rows)
     rows.new_pages += pages.next_number - pages.first_number
     rows.has_garbage |= pages.has_garbage
-    first, behind = pages.key_of(pages.first_number), pages.key_of(pages.next_number)
-    new: list[bytes] = []
     for key in sorted(changed):
         row = changed.pop(key)
         if row is None:
             rows.delete(key)
         else:
             rows.put(key, row)
-            if first <= key < behind:
-                new.append(key)
         rows.add_work(limits.ELEMENT_WORK_BYTES)
-        if give_way():
-            rows.write_ahead(new)
-            new.clear()
+        give_way()
 
 
 def release(rows: ReplicaRows, row_key: bytes) -> None:

@@ -47,14 +47,6 @@ def test_a_move_takes_along_the_pages_of_a_long_write_after_its_first_pass(group
     assert mover.target.execute("LRANGE", OTHER, 0, -1) == ELEMENTS
 
 
-def test_new_pages_are_written_ahead_while_other_buckets_move(group: Group) -> None:
-    Mover(5, 0, FIRST - 1, group, Group(own=None)).begin()
-    group.rows.write()
-    before = group.rows.store.batches
-    group.execute("COPY", KEY, OTHER)
-    assert group.rows.store.batches > before
-
-
 def test_a_key_with_a_large_element_is_still_large_after_a_restart(group: Group) -> None:
     """Otherwise its pops would be admitted without room for their replies."""
     group.execute("RPUSH", KEY, bytes(limits.CACHED_ROW_BYTES + 1))

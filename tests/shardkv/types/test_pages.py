@@ -266,18 +266,15 @@ def test_a_long_command_makes_the_same_rows_also_after_a_crash_in_any_turn(
     group.entry([b"SADD", b"{k}a", *ELEMENTS])
     group.entry([b"SUNIONSTORE", b"{k}b", b"{k}a"], [b"COPY", b"{k}b", b"{k}c"])
     monkeypatch.setattr(limits, "APPLY_WORK_BYTES", 40 * limits.ELEMENT_WORK_BYTES)
-    other, ahead = group.replicas[1], 0
+    other = group.replicas[1]
     for turns in range(1, 200, 7):
         other.catch_up(2)
         other.rows.write()
         other.store.flush()
-        batches = other.store.batches
         other.state_machine.begin(3, group.log[2])
         if any(other.state_machine.execute(None, 1) for _ in range(turns)):
             break
-        ahead += other.store.batches > batches
         other.crash(turns)
-    assert ahead, "new pages were written before their entry was done"
     assert other.rows.digest == group.led.rows.digest
     everything = layout.kind_range(1, layout.DATA)[0], layout.generation_range(1)[1]
     assert dict(other.rows.scan(*everything)) == dict(group.led.rows.scan(*everything))
