@@ -13,6 +13,7 @@ from tests.sim.check_pages import check_pages, has_garbage
 from tests.sim.check_waits import WaitChecks
 from tests.sim.collection_clients import CollectionClients
 from tests.sim.moving import MovingSimulation, profile_of
+from tests.sim.pipelining_clients import PipeliningClients
 from tests.sim.portable_random import PortableRandom
 from tests.sim.queue_clients import QueueClients
 from tests.sim.run import Profile, Simulation
@@ -60,6 +61,10 @@ class TypesSimulation(Simulation):
             for number, tag in enumerate(rng.sample(self.histories.texts, BUCKETS_USED))
         ]
         self._flushes = seed % FLUSHES_EVERY == 0
+        if not self._flushes:  # their FLUSHALL would take the jobs of the queues
+            self.pipelining_clients = PipeliningClients(
+                self.histories, "", PortableRandom(seed + (1 << 47))
+            )
         self.queue_clients = QueueClients(self.histories, self.histories.texts[0], 200, rng)
         self._waits = WaitChecks(self.world, self.queue_clients)
         self.nemesis.longest_us = min(self.nemesis.longest_us, FAULT_US)
