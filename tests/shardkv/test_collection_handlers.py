@@ -59,6 +59,9 @@ def draw(rng: random.Random) -> list[bytes]:
         bounds = [rng.choice(SCORES if rng.random() < 0.9 else ODD) for _ in range(2)]
         options = rng.choice(("", "LIMIT 0 9", "LIMIT x 9", "LIMIT 0 x", "LIMIT 0", "WITHSCORES"))
         return [name, key, *bounds, *options.encode().split()]
+    if name == b"LTRIM":
+        start = rng.choice((b"0", b"0", b"1", b"-9", b"-90", b"12"))
+        return [name, key, start, rng.choice((b"-1", b"-1", b"-2", b"-90", b"9", b"90", b"x"))]
     if name == b"LREM":
         return [name, key, rng.choice((b"1", b"-1", b"-1", b"0", b"2")), text(rng, 10)]
     if name == b"HINCRBY":
@@ -109,7 +112,7 @@ def test_ordinary_commands_need_no_declared_function(monkeypatch: pytest.MonkeyP
         HGETALL h | EXPIRE h 100 | HDEL h f | SADD s a | SISMEMBER s a | SCARD s | SREM s a
         LPUSH {k}l a b | RPUSH {k}l c d | LLEN {k}l | LPOP {k}l | RPOP {k}l | RPOPLPUSH {k}l {k}m
         ZADD z 1.5 a | ZSCORE z a | ZCARD z | ZREM z a | XADD x MAXLEN ~ 10 * f v | DEL h
-        LREM {k}l -1 c | ZRANGEBYSCORE z 0 9 LIMIT 0 5 | XTRIM x MAXLEN ~ 10
+        LREM {k}l -1 c | LTRIM {k}m 0 9 | ZRANGEBYSCORE z 0 9 LIMIT 0 5 | XTRIM x MAXLEN ~ 10
     """
     commands = [it.encode().split() for it in lines.replace("\n", "|").split("|") if it.strip()]
     replies: list[Any] = group.entry(*commands)

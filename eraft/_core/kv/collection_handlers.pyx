@@ -338,6 +338,23 @@ cdef object _lrem(Key key, const Bulk *args, int count):
 register(b"LREM", 4, 4, _lrem)
 
 
+cdef object _ltrim(Key key, const Bulk *args, int count):
+    cdef Tree tree = key.open(LIST)
+    cdef int64_t length = <int64_t>tree.count()
+    cdef int64_t start = read_integer(&args[2]), stop = read_integer(&args[3])
+    start = max(start + length, 0) if start < 0 else start
+    stop = stop + length if stop < 0 else min(stop, length - 1)
+    if start > stop:
+        start, stop = 0, -1
+    tree.remove_ranks(0, start)
+    tree.remove_ranks(stop + 1 - start, length - stop - 1)
+    tree.changed = length > 0  # WATCH sees it, even if all elements stay
+    key.store(tree, LIST)
+    return _ok
+
+register(b"LTRIM", 4, 4, _ltrim)
+
+
 cdef object _llen(Key key, const Bulk *args, int count):
     return _length(key, LIST)
 
