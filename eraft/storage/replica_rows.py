@@ -245,6 +245,13 @@ class ReplicaRows(shared_state.RowsBase):
         """Return index and term of the last applied entry and the replica's clock in ms."""
         return layout.decode_applied(self.get(self._applied_key))[:3]
 
+    def stored_index(self) -> int:
+        """Return an applied index that a start would find, if the store were flushed now.
+
+        A staged write changes that row only behind its commit mark, so a start has the rest too.
+        """
+        return layout.decode_applied(self.store.get(self._applied_key))[0]
+
     def set_applied(self, index: int, term: int, clock_ms: int) -> None:
         """Set how far the replica has applied; the host does this after each range."""
         self.rows[self._applied_key] = layout.encode_applied(index, term, clock_ms, self.digest)

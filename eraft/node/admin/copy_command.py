@@ -32,7 +32,9 @@ class Copy:
     """The keys that a group serves when this is made. Until `close` they cost disk space."""
 
     def __init__(self, shard: ShardReplica) -> None:
-        shard.rows.write()  # what is not in the store is not in its snapshot either
+        # A scan is faster without an overlay. But under a bulk load one is always being staged.
+        if shard.rows.partial or not shard.rows.needs_steps:
+            shard.rows.write()
         ownership = shard.state_machine.ownership
         index, term = shard.rows.applied()[:2]
         self._keys = self._elements = 0
@@ -42,7 +44,7 @@ class Copy:
         self._served = bytes(ownership.served)
         generation = shard.rows.generation
         with ExitStack() as stack:
-            scan = shard.rows.store.sliced_scan(*layout.kind_range(generation, layout.DATA))
+            scan = shard.rows.sliced_scan(*layout.kind_range(generation, layout.DATA))
             self._scan = stack.enter_context(closing(scan))
             self._rows = stack.enter_context(shard.rows.frozen())
             """The same moment as the scan, for the pages of collections."""

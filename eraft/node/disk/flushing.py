@@ -88,11 +88,11 @@ class Flushing:
         if not self._left:
             self._left = dict(self._replicas)
             self._released = []
-        self._released += [
-            (replica.gid, replica.rows.generation, replica.applied)
-            for replica in self._writing.write_some(self._left)
-            if not replica.rows.pending
-        ]
+        for replica in self._writing.write_some(self._left):
+            rows = replica.rows
+            # Under a steady load of huge entries, no flush would find all rows written.
+            index = rows.stored_index() if rows.pending else replica.applied
+            self._released.append((replica.gid, rows.generation, index))
         if self._left:
             self._turn.wake()
         return not self._left

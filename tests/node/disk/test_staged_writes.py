@@ -66,6 +66,17 @@ def test_a_node_that_stops_midway_has_all_rows_after_its_start(world: World, ste
     assert not has_staged_rows(world)
 
 
+def test_a_start_finds_the_stored_index_after_every_step(world: World) -> None:
+    rows = world.nodes[1].replicas[1].rows
+    while rows.staging is not None:
+        rows.write_step()
+        found = world.nodes[1].generations.rows(rows.generation)
+        assert found.applied()[0] >= rows.stored_index()
+        if rows.stored_index() == rows.applied()[0]:
+            data = layout.kind_range(rows.generation, layout.DATA)
+            assert len(list(found.scan(*data))) == len(KEYS)
+
+
 def test_the_rows_of_a_replica_that_is_gone_get_no_further_step(world: World) -> None:
     node, store = world.nodes[1], world.disks[1].store
     del node.replicas[1]
