@@ -118,3 +118,14 @@ def test_ordinary_commands_need_no_declared_function(monkeypatch: pytest.MonkeyP
     replies: list[Any] = group.entry(*commands)
     assert not any(isinstance(reply, resp.ReplyError) for reply in replies)
     assert {args[0] for args in commands} >= set(NAMES)
+
+
+@pytest.mark.parametrize("bounds", [(0, 5), (5, 5), (5, 9)])
+def test_a_range_of_scores_is_not_empty_if_a_member_is_at_its_bound(
+    bounds: tuple[int, int], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(apply, "apply_fast_path", compiled.apply_fast_path)
+    group = Group()
+    group.execute("RPUSH", "first pages of the group", bytes(1000))
+    group.execute("ZADD", "k", 5, "due")
+    assert group.entry([b"ZRANGEBYSCORE", b"k", *(b"%d" % it for it in bounds)]) == [[b"due"]]

@@ -53,3 +53,10 @@ def test_much_work_is_left_to_python() -> None:
     found = [calls([b"APPEND", KEYS[0], b"x"]) for _ in range(60)]
     assert found == list(range(10_001, 10_061))
     assert calls.work_bytes, "declared functions have done some, and looked at the limits"
+
+
+def test_a_value_that_looks_like_a_key_does_not_hide_the_next_key() -> None:
+    group = Group()
+    group.execute("SET", "{k}b", "old")
+    calls = calls_on(group.rows, 9, START_MS, plain=True)
+    assert calls([b"MSETNX", b"{k}a", b"{k}value", b"{k}b", b"new"]) == 0

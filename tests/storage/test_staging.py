@@ -7,6 +7,7 @@ import pytest
 from eraft import limits
 from eraft.errors import StoreStalled
 from eraft.storage import rows as layout
+from eraft.storage import staging
 from eraft.storage.replica_rows import MemoryStore, ReplicaRows, StateStore
 from tests.sim.disk import FaultyStore
 
@@ -97,10 +98,10 @@ def test_a_refused_step_is_repeated_and_a_refused_first_one_begins_nothing() -> 
     store = FaultyStore()
     rows = changed(store)
     while rows.needs_steps:
-        staging, store.stalls = rows.staging, True
+        before, store.stalls = rows.staging, True
         with pytest.raises(StoreStalled):
             rows.write_step()
-        assert rows.staging is staging
+        assert rows.staging is before
         store.stalls = False
         rows.write_step()
     assert content(store) == before_and_after()[1]
@@ -122,3 +123,8 @@ def test_one_large_value_is_not_staged_but_two_are() -> None:
     assert not rows.needs_steps
     rows.put(key(rows, 2), bytes(limits.STAGED_BYTES))
     assert rows.needs_steps
+
+
+def test_a_few_large_rows_fill_a_slice() -> None:
+    rows: staging.Rows = dict.fromkeys((b"a", b"b", b"c"), bytes(limits.SLICE_BYTES // 2))
+    assert [list(part) for part in staging.cut(rows)] == [[b"a", b"b"], [b"c"]]

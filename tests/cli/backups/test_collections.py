@@ -273,7 +273,7 @@ def test_redis_loads_an_export_again_and_again(source: Group, redis: Connection)
 @pytest.mark.slow
 def test_an_export_keeps_a_deleted_id_that_is_above_the_last_id(redis: Connection) -> None:
     group, target = Group(), Target()
-    for line in ("XADD k 1-1 f v", "XADD k 5-5 f v", "XDEL k 5-5", "XSETID k 2-2"):
+    for line in ("XADD k 1-1 f v", "XADD k 10-5 f v", "XDEL k 10-5", "XSETID k 2-2"):
         group.execute(*line.split())
     for args in row_commands.split(exported(group)):
         assert not isinstance(reply := redis.execute(*args), ErrorReply), (args, reply)

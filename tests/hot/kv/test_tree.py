@@ -190,3 +190,11 @@ def test_both_refuse_the_same_pages() -> None:
         assert len(found) == 1, page
         verdicts |= found
     assert None in verdicts and len(verdicts) > 5
+
+
+@pytest.mark.parametrize("twin", TWINS)
+def test_a_sound_page_that_is_too_large_is_refused(twin: Any) -> None:
+    items = [Item(b"", bytes(100), False)] * (limits.CACHED_ROW_BYTES // 100)
+    twin.check_page(encode_page(0, items[: len(items) // 2]))
+    with pytest.raises(ProtocolError):
+        twin.check_page(encode_page(0, items))

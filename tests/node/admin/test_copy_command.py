@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+import pytest
+
+from eraft import limits
 from eraft._impl import hashing
+from eraft.errors import StoreStalled
 from eraft.node.admin.copy_command import Copy
 from eraft.node.shards.shard_replica import ShardReplica
 from tests.sim.opening import opened
@@ -37,3 +41,19 @@ def test_a_copy_has_only_keys_that_exist_and_are_served() -> None:
     shard.state_machine.clock_ms += 60_001
     shard.state_machine.ownership.served[hashing.bucket_of(b"elsewhere")] = 0
     assert commands(world) == b"*3\r\n$3\r\nSET\r\n$5\r\nstays\r\n$1\r\n1\r\n"
+
+
+def test_no_copy_begins_within_an_entry_whose_rows_will_be_staged(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    world = opened(nodes=1)
+    world.tick()
+    rows = world.nodes[1].replicas[1].rows
+    monkeypatch.setattr(limits, "APPLY_WORK_BYTES", 10 * limits.ELEMENT_WORK_BYTES)
+    world.connect(1).send("SET a 1", "SADD k " + " ".join(map(str, range(100))))
+    while not rows.partial:
+        world.step()
+    monkeypatch.setattr(limits, "STAGED_ROWS", 1)
+    assert rows.needs_steps
+    with pytest.raises(StoreStalled, match="partly applied"):
+        commands(world)

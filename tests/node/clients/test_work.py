@@ -61,6 +61,19 @@ def test_copies_of_a_collection_that_is_being_renamed_go_into_entries_of_their_o
     assert replica.expensive.estimate_cost([b"COPY", b"k", b"{k}new"]) < limits.CHEAP_WRITE_BYTES
 
 
+def test_the_copy_of_a_collection_has_its_weight_before_it_is_applied(
+    world: World, client: Conversation
+) -> None:
+    replica = world.nodes[world.leader(1)].replicas[1]
+    client.ask("RPUSH {k}old" + " a" * 2000)
+    before = replica.applied
+    client.send("COPY {k}old k")
+    while replica.entries.last_index == before:
+        world.step()
+    assert replica.applied == before
+    assert replica.expensive.estimate_cost([b"COPY", b"k", b"{k}new"]) > limits.CHEAP_WRITE_BYTES
+
+
 def test_a_value_that_has_grown_since_the_last_expensive_write_is_weighed_as_it_is(
     world: World, client: Conversation
 ) -> None:

@@ -93,3 +93,23 @@ def test_nothing_is_staged_while_the_cluster_can_go_back_to_protocol_2(
     monkeypatch.setattr(node, "table", replace(node.table, protocol=2))
     node.replicas[1].tick()
     assert not node.replicas[1].rows.may_stage
+
+
+def test_a_flush_before_the_commit_mark_does_not_release_the_entry(world: World) -> None:
+    with world.acting(1) as node:
+        node.flushing.call_flushed(lambda: None)
+        assert node.flushing.begin()
+        node.flushing.on_finished()
+    assert (node.log.groups[1].released or 0) < node.replicas[1].applied
+
+
+def test_a_write_that_waits_behind_it_for_long_does_not_time_out(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(limits, "SLICE_ROWS", 1)
+    world.conditions.turn_us = (400_000, 400_000)
+    client, sent_us = world.connect(1), world.now_us
+    client.send(f"SET {KEYS[0]} new")
+    world.until(lambda: bool(client.received))
+    assert client.received == b"+OK\r\n"
+    assert world.now_us - sent_us > limits.ANSWER_DEADLINE_S * 1e6

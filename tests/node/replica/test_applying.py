@@ -24,3 +24,18 @@ def test_the_rows_can_be_written_between_two_long_entries(monkeypatch: pytest.Mo
         node.apply()
         between_turns.add((replica.applied, replica.rows.partial))
     assert {(first, False), (first, True)} <= between_turns
+
+
+def test_the_turn_that_begins_a_staged_write_applies_no_entry(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    world = opened(nodes=1)
+    client, replica = world.connect(1), world.nodes[1].replicas[1]
+    client.ask("MSET {k}a 1 {k}b 2")
+    before = replica.applied
+    monkeypatch.setattr(limits, "STAGED_ROWS", 2)
+    monkeypatch.setattr(limits, "WRITE_BEHIND_ROWS", 2)
+    client.send("SET k 3")
+    while replica.rows.staging is None:
+        world.step()
+    assert replica.applied == before < replica.entries.last_index
