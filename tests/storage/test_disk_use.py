@@ -181,6 +181,7 @@ def test_what_a_deleted_generation_took_is_given_back(tmp_path: Path) -> None:
         Overwriter(store, generation, live).write(live)
     store.flush()
     assert size(tmp_path, "*.sst") > 2 * live
+    wait_until(lambda: not store.stats()["write_stopped"], "compactions have caught up")
     delete_generation(store, 1)
     store.compact()
     wait_until(lambda: size(tmp_path, "*.sst") < 1.2 * live, "the rows are gone from the disk")
