@@ -1,6 +1,7 @@
 """The tests of Redis 7.0.15 pass, but for those in redis_units/left_out/.
 
 Each file there names its `units`, and has a table for each reason: the tests that fail, by unit.
+Those of a table with `race = true` pass now and then.
 Redis itself leaves out more against a cluster that it has not started: tests of several databases,
 of keys in several slots, and those that start or end servers.
 """
@@ -27,13 +28,17 @@ TAGS = {
 """Of tests that are not run, with the reasons."""
 
 
-def _left_out() -> dict[str, set[str]]:
-    """Return the names of the tests that fail, for each unit."""
+def _left_out() -> dict[str, dict[str, bool]]:
+    """Return the tests that fail for each unit: their names, and whether they always do."""
     found = {}
     for path in sorted(Path(redis_units.__file__).with_name("left_out").glob("*.toml")):
         reasons = tomllib.loads(path.read_text())
         for unit in reasons.pop("units"):
-            found[unit] = {name for units in reasons.values() for name in units.get(unit, ())}
+            found[unit] = {
+                name: not table.get("race")
+                for table in reasons.values()
+                for name in table.get(unit, ())
+            }
     return found
 
 
@@ -57,4 +62,5 @@ def test_a_unit_of_redis_passes(address: str, unit: str) -> None:
     tests = redis_units.failures(Path(SOURCE or ""), address, f"unit/{unit}", TAGS)
     failed = [f"{name}: {why}" for name, why in tests.items() if why and name not in left_out]
     assert not failed, "\n".join([f"{len(failed)} of {len(tests)} tests failed:", *failed])
-    assert {name for name in left_out if tests.get(name) == []} == set(), "they pass now"
+    passed = {name for name, always in left_out.items() if always and tests.get(name) == []}
+    assert not passed, "they pass now"
