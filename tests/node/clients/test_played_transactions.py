@@ -12,7 +12,7 @@ from tests.sim.conditions import Conditions
 from tests.sim.conversation import Conversation
 from tests.sim.opening import opened
 
-pytestmark = pytest.mark.skipif(eraft.IMPL != "cython", reason="only compiled code has handlers")
+compiled = pytest.mark.skipif(eraft.IMPL != "cython", reason="only compiled code has handlers")
 
 
 @pytest.fixture
@@ -28,6 +28,7 @@ def declared(monkeypatch: pytest.MonkeyPatch) -> list[bytes]:
     return names
 
 
+@compiled
 def test_only_commands_without_a_compiled_handler_are_left_to_their_functions(
     client: Conversation, declared: list[bytes]
 ) -> None:
@@ -46,6 +47,7 @@ def test_its_writes_are_logged_for_the_bucket_of_their_keys() -> None:
     assert client.ask(f"GET {key}") == b"$1\r\n2\r\n"
 
 
+@compiled
 def test_many_cheap_commands_are_too_much_for_a_turn(monkeypatch: pytest.MonkeyPatch) -> None:
     world = opened(nodes=1, conditions=Conditions(turn_us=(20_000, 20_000)))
     client = world.connect(1)
