@@ -293,9 +293,6 @@ cdef class Pages:
         self.has_garbage = self.fetched = False
         return 0
 
-    def key_of(self, uint64_t number):
-        return self._key(PAGE_KIND, number)
-
     cdef bytes _key(self, unsigned char kind, uint64_t number):
         cdef bytes key = PyBytes_FromStringAndSize(NULL, PREFIX + 8)
         memcpy(_data(key), self._prefix, PREFIX)

@@ -168,13 +168,13 @@ class Pages:
         self._garbage_prefix = row_key[_GENERATION] + _GARBAGE_KIND + row_key[_BUCKET]
         self._changed: dict[bytes, bytes | None] = {}
 
-    def key_of(self, number: int) -> bytes:
+    def _key_of(self, number: int) -> bytes:
         """Return the full key of a PAGE row. Row 0 has the next number of the bucket."""
         return self._prefix + _NUMBER.pack(number)
 
     def read(self, number: int) -> bytes:
         """Return a row; DamagedTree if there is none."""
-        key = self.key_of(number)
+        key = self._key_of(number)
         row = self._changed[key] if key in self._changed else self._rows.get(key)
         if not row:
             raise DamagedTree(f"page {number} is missing")
@@ -189,7 +189,7 @@ class Pages:
 
     def write(self, number: int, row: bytes | None) -> None:
         """Replace a row, or delete it with None."""
-        self._changed[self.key_of(number)] = row
+        self._changed[self._key_of(number)] = row
 
     def discard(self, page: bytes) -> int:
         """Give up all rows below a page, and return how many of them that deletes.
@@ -225,7 +225,7 @@ class Pages:
 
     def _allocate(self) -> int:
         if not self.next_number:
-            counter = self._rows.get(self.key_of(0))
+            counter = self._rows.get(self._key_of(0))
             self.first_number = self.next_number = int.from_bytes(counter or b"\1", "big")
         self.next_number += 1
         return self.next_number - 1

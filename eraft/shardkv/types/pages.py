@@ -43,7 +43,7 @@ def use(rows: ReplicaRows) -> None:
         rows.set_meta(USED_NAME, b"1")
 
 
-def write(rows: ReplicaRows, pages: tree.Pages, give_way: Callable[[], bool] = bool) -> None:
+def write(rows: ReplicaRows, pages: tree.Pages, give_way: Callable[[], object] = bool) -> None:
     """Write the changes of a command; `Key.write_pages` does the same.
 
     `give_way` is called after each row, and may end the turn.
