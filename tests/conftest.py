@@ -14,7 +14,7 @@ import eraft
 from eraft.cli.local_cluster.free_ports import PORTS_VARIABLE, port_range
 from tests import guard
 
-pytest_plugins = ["tests.selection"]
+pytest_plugins = ["tests.client_sockets", "tests.selection"]
 
 RUN_PORTS = "ERAFT_TEST_PORTS"
 MEMORY_BYTES = (4000 if "ASAN_OPTIONS" in os.environ else 400) * 1024 * 1024
