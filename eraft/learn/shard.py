@@ -38,7 +38,7 @@ class Shard:
         self.send_frame = self.send_bulk = send
         self.turn = Turn(0, 0.0)
         self.disk_space = DiskSpace(node_id, 0, Peers())
-        self.writing = Writing(self.turn, {})
+        self.writing = Writing(self.turn, {}, lambda: None)
         self.loads = Loads(0.0)
         self.rows = ReplicaRows(MemoryStore(), 1)
         self.batch = resp.WriteBatch(self.rows.data_prefix, 0)

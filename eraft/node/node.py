@@ -121,7 +121,7 @@ class Node:
 
         self.journal = Journal(log, corrupt, turn, self.outbox)
         self.disk_speed = DiskSpeed(identity.node_id, turn, self.journal, self.peers, self.gossip)
-        self.writing = Writing(turn, self.replicas)
+        self.writing = Writing(turn, self.replicas, self._on_staged_end)
         self.flushing = Flushing(
             turn,
             self.journal,
@@ -419,6 +419,11 @@ class Node:
         service.context.answers.clear()
         turn.answer_budget.left_bytes = limits.ANSWER_WORK_BYTES
         turn.scripts_s = limits.TURN_SCRIPTS_S  # scripts that arrive now wait for the next turn
+
+    def _on_staged_end(self) -> None:
+        """Let snapshots and moves read the store now: the next entry may be staged too."""
+        self.sending.retry()
+        self.mover.tick()
 
     def _announce(self) -> None:
         """Announce the groups that this node leads, and their clocks, to the other nodes."""

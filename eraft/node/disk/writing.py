@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator, Mapping
+from collections.abc import Callable, Generator, Mapping
 
 from eraft import limits
 from eraft.errors import StoreStalled
@@ -24,9 +24,12 @@ class Writing:
     `eraft.storage.staging`. To all callers it is as if the store stalled for that replica.
     """
 
-    def __init__(self, turn: Turn, replicas: Mapping[int, LocalReplica]) -> None:
+    def __init__(
+        self, turn: Turn, replicas: Mapping[int, LocalReplica], on_staged_end: Callable[[], None]
+    ) -> None:
         self._turn = turn
         self._replicas = replicas
+        self._on_staged_end = on_staged_end
         self._stalled = False
         self._has_job = False
         self._ticks = 0
@@ -79,6 +82,7 @@ class Writing:
                 replica.extend_deadlines()
             elif replica.rows is rows:
                 self._turn.touch(replica)
+                self._on_staged_end()
         if not self._has_job:
             self._has_job = True
             self._turn.start(Job(self._finish_staged(), lambda _: None))

@@ -79,6 +79,12 @@ class SnapshotSender:
         self._wanted[gid, replica_id] = None
         self._turn.wake()
 
+    def retry(self) -> None:
+        """Try again, before the next tick, to take a snapshot whose rows could not be written."""
+        if self._stalled:
+            self._stalled = False
+            self._turn.wake()
+
     def close(self) -> None:
         """End the transfer and forget all others, as the node is quarantined."""
         self._wanted.clear()

@@ -81,3 +81,20 @@ def test_a_move_ends() -> None:
     with load.world.acting(1) as node:
         node.meta.request(Move(2, ((bucket, bucket),)), lambda answer: None)
     load.until(lambda: load.world.table.owner(bucket) == 2, entries=200)
+
+
+def test_a_frozen_bucket_is_served_again_before_its_commands_are_refused() -> None:
+    load = Load(opened(groups=2, nodes=1, seed=2))
+    bucket = hashing.bucket_of(load.tags[1])
+    with load.world.acting(1) as node:
+        node.meta.request(Move(2, ((bucket, bucket),)), lambda answer: None)
+    load.until(lambda: node.mover.ended, entries=200)
+    assert node.mover.ended[0]["frozen_ms"] < 1000 * limits.HOLD_NO_LEADER_S
+
+
+def test_a_snapshot_begins_when_the_staged_write_ends() -> None:
+    load = Load(opened(nodes=2, replicas=1))
+    sending = load.world.nodes[1].sending
+    load.world.send_admin(1, "META", "REPLICAS", 1, "ADD", 2)
+    load.until(lambda: sending.waiting or sending.progress, entries=30)
+    load.until(lambda: sending.progress, entries=1)
