@@ -1,5 +1,5 @@
 -- The library `cmsgpack`: values as MessagePack.
-local locations, bytes = ...
+local locations, bytes, unpack_short = ...
 local integer_bytes, integer = bytes.integer_bytes, bytes.integer
 local sub, byte, char, concat, floor = string.sub, string.byte, string.char, table.concat, math.floor
 local type, next, select, tonumber, tostring, unpack = type, next, select, tonumber, tostring, unpack
@@ -206,6 +206,10 @@ function cmsgpack.pack(...)
 end
 
 function cmsgpack.unpack(s)
+  local value = unpack_short(s)
+  if value ~= nil then
+    return value
+  end
   local _, values, count = unpacked("unpack", s, 2 ^ 31 - 1, 0)
   return unpack(values, 1, count)
 end

@@ -2,6 +2,7 @@ cimport cython
 
 
 cdef Py_ssize_t _PART, _SMALL_BYTES
+cdef object _EXACT
 
 
 @cython.final
@@ -33,6 +34,10 @@ cdef class Lua:
 
     @cython.locals(runtime=Runtime, spoiled=bint)
     cdef _attempt(self, double limit_s, action, tuple args)
+
+
+cdef bytes _word(arg)
+cdef list _short_list(reply)
 
 
 @cython.locals(size_bytes=Py_ssize_t)

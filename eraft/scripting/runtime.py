@@ -44,6 +44,9 @@ _RESERVE_BYTES: Final = limits.MIB
 _ENDLESS: Final = limits.COUNT_LIMIT
 """The instructions of a long script."""
 
+_EXACT: Final = 2**53
+"""A double has all integers up to this one."""
+
 _NO_COMMAND: Final = resp.ReplyError(
     b"ERR Please specify at least one argument for this redis lib call"
 )
@@ -228,7 +231,7 @@ class Runtime:
             b"set_protocol": self._set_protocol,
         }
         callbacks = {name: calls.leave(method) for name, method in python.items()}
-        box = load_sandbox(self._lua, callbacks, guard, self.memory_bytes)
+        box = load_sandbox(self._lua, callbacks, guard, calls, self.memory_bytes)
         self._box = {name: calls.enter(function) for name, function in box.items()}
 
     def close(self) -> None:
@@ -332,8 +335,8 @@ class Runtime:
         """Return the reply that Lua has made. An error tells the name and its line, if any."""
         if type(result) is not tuple:
             return integer(result) if isinstance(result, float) else result
-        if result[0] is None:  # a plain list
-            return [self._reply(item, name) for item in result[1:]]
+        if result[0] is None:  # a whole flat list
+            return unflatten(iter(result[1:]))
         if result[0]:
             _, count, *flat = result
             while len(flat) < count:
@@ -449,6 +452,8 @@ class _NotAWord(Exception):
 
 
 def _word(arg: Any) -> bytes:
+    if type(arg) is int and -_EXACT < arg < _EXACT:  # the same digits, in a third of the time
+        return str(arg).encode()
     if isinstance(arg, bool) or not isinstance(arg, (int, float)):
         raise _NotAWord
     return b"-nan" if arg != arg and copysign(1, arg) < 0 else b"%.17g" % arg

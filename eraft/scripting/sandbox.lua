@@ -1,17 +1,16 @@
 -- The sandbox of scripts. It is made once for a runtime, with new KEYS and ARGV for each run.
 -- Shared state is behind empty read-only tables, so no write of a script outlives its run.
 local locations, protection, libraries, resets, forget_window, python, stop, encode, decode,
-  memory_kib, copied_bytes, SELECT, register, collect = ...
+  flatten_short, memory_kib, copied_bytes, SELECT, register, collect = ...
 
 local type, rawget, rawset, setmetatable, getmetatable = type, rawget, rawset, setmetatable, getmetatable
 local error, pcall, xpcall, select, unpack, tostring = error, pcall, xpcall, select, unpack, tostring
 local setfenv, collectgarbage, load, dump = setfenv, collectgarbage, load, string.dump
 local loadstring, sub, getinfo = loadstring, string.sub, debug.getinfo
-local find, int, next = string.find, locations.int, next
+local find, int, gcinfo = string.find, locations.int, gcinfo
 
 local PART = 500 -- values that pass between Lua and Python at the same time; its stack takes 8000
 local WORDS = 50 -- of a command, for which Python takes a time that grows with the square
-local PLAIN_ITEMS, PLAIN_BYTES = 32, 4096 -- of a list that passes as it is, far from any limit
 
 local STACK_SLOTS = 8000 -- of a C function
 local CALLS, C_CALLS = 16000, 195 -- that a script can always nest; Lua has a few more
@@ -45,15 +44,18 @@ end
 
 -- Values that come from Python, and go there.
 
+-- Returns a size in bytes that no string exceeds: that of the heap.
 local function need_memory()
   -- A failed allocation between Lua and Python cannot be handled, so some memory stays in reserve.
-  if collectgarbage("count") > memory_kib then
+  local used_kib = gcinfo()
+  if used_kib >= memory_kib then
     collectgarbage()
     -- A collection takes milliseconds, so it has to be worth it.
     if collectgarbage("count") > 0.9 * memory_kib then
       stop(NO_MEMORY)
     end
   end
+  return (used_kib + 1) * 1024
 end
 
 local function need_copies(list, count)
@@ -90,9 +92,8 @@ end
 
 -- Calls a function of Python with the words of a command.
 local function with_words(func, ...)
-  need_memory()
-  local count = select("#", ...)
-  if count <= 8 then -- they cannot be much
+  local count, heap_bytes = select("#", ...), need_memory()
+  if count <= 8 or count <= WORDS and count * heap_bytes <= copied_bytes then -- they cannot be much
     return func(0, ...)
   end
   local list, before = { ... }, 0
@@ -115,8 +116,15 @@ local function as_reply(reply, status, ...)
   return reply
 end
 
-local function command(...)
-  return as_reply(with_words(python.command, ...))
+-- The same for `redis.call`, which raises errors. They come as flat lists.
+local function unless_error(reply, ...)
+  if reply == nil then
+    reply = as_reply(nil, ...)
+    if type(reply) == "table" and reply.err then
+      error(reply, 0)
+    end
+  end
+  return reply
 end
 
 local sent
@@ -125,29 +133,10 @@ local function part_from(from)
   return unpack(sent, from, from + PART - 1)
 end
 
--- Returns the length of a short list of numbers and short strings, as most tables in replies are,
--- and 0 for any other table.
-local function plain_length(list)
-  local count = 0
-  for index, item in next, list do
-    local kind = type(item)
-    count = count + 1
-    if index ~= count or count > PLAIN_ITEMS
-        or not (kind == "number" or kind == "string" and #item <= PLAIN_BYTES) then
-      return 0
-    end
-  end
-  return count
-end
-
-local function send(value)
-  local kind = type(value)
-  if kind == "string" or kind == "number" or kind == "nil" then
-    return value
-  end
-  local length = kind == "table" and plain_length(value) or 0
-  if length > 0 then
-    return nil, unpack(value, 1, length)
+-- `...` is the flat list of the value, if that is known.
+local function send_flat(value, ...)
+  if ... then
+    return nil, ...
   end
   sent = {}
   local ok, last = pcall(encode, value, sent, 1, protocol, 0)
@@ -159,6 +148,14 @@ local function send(value)
   need_copies(sent, count)
   need_memory()
   return true, count, unpack(sent, 1, count < PART and count or PART)
+end
+
+local function send(value)
+  local kind = type(value)
+  if kind == "string" or kind == "number" or kind == "nil" then
+    return value
+  end
+  return send_flat(value, flatten_short(value))
 end
 
 -- The table `redis`.
@@ -181,14 +178,12 @@ local redis = {
   REPL_ALL = 3,
 }
 
-redis.pcall = command
+function redis.pcall(...)
+  return as_reply(with_words(python.command, ...))
+end
 
 function redis.call(...)
-  local reply = command(...)
-  if type(reply) == "table" and reply.err then
-    error(reply, 0)
-  end
-  return reply
+  return (unless_error(with_words(python.command, ...)))
 end
 
 function redis.acl_check_cmd(...)
@@ -482,10 +477,12 @@ local function divided(key_count, key, ...)
   if key_count == 1 and key then -- as most have; tables that need not grow are made faster
     return { key }, { ... }
   end
-  local keys, args = { key, ... }, {}
-  if #waiting > 0 then
-    keys, waiting = waiting, {}
+  if key then
+    local values = { key, ... }
+    return { unpack(values, 1, key_count) }, { unpack(values, key_count + 1) }
   end
+  local keys, args = waiting, {}
+  waiting = {}
   for n = key_count + 1, #keys do
     args[n - key_count], keys[n] = keys[n], nil
   end

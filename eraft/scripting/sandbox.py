@@ -8,7 +8,9 @@ from eraft.scripting.bytecode import SELECT
 from eraft.scripting.script import FLAGS
 
 
-def load_sandbox(lua: Any, callbacks: dict[bytes, Any], guard: Any, memory_bytes: int) -> Any:
+def load_sandbox(
+    lua: Any, callbacks: dict[bytes, Any], guard: Any, calls: Any, memory_bytes: int
+) -> Any:
     """Return the table of the sandbox's functions; `callbacks` are its ways to Python."""
 
     def load(name: str, *args: Any) -> Any:
@@ -24,7 +26,7 @@ def load_sandbox(lua: Any, callbacks: dict[bytes, Any], guard: Any, memory_bytes
     number_bytes = load("bytes")
     libraries[b"bit"] = load("bit", locations)
     libraries[b"struct"] = load("struct", locations, number_bytes)
-    libraries[b"cmsgpack"] = load("cmsgpack", locations, number_bytes)
+    libraries[b"cmsgpack"] = load("cmsgpack", locations, number_bytes, calls.unpack_short)
     libraries[b"cjson"], reset_json = load("cjson", locations, in_pieces, scanning)
     return load(
         "sandbox",
@@ -36,6 +38,7 @@ def load_sandbox(lua: Any, callbacks: dict[bytes, Any], guard: Any, memory_bytes
         lua.table_from(callbacks),
         guard.stop,
         *load("values", guard.stop, limits.SCRIPT_REPLY_DEPTH),
+        calls.flatten_short,
         memory_bytes // limits.KIB,
         limits.REPLY_SIZE_BYTES,
         SELECT,

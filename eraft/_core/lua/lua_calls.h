@@ -14,8 +14,10 @@ typedef int (*lua_CFunction)(lua_State *);
 
 #define CALL_FUNCTIONS(DO) \
     DO(int, lua_checkstack, (lua_State *, int count)) \
+    DO(void, lua_createtable, (lua_State *, int items, int fields)) \
     DO(int, lua_error, (lua_State *)) \
     DO(int, lua_gettop, (lua_State *)) \
+    DO(size_t, lua_objlen, (lua_State *, int pos)) \
     DO(int, lua_pcall, (lua_State *, int args, int results, int handler)) \
     DO(void, lua_pushboolean, (lua_State *, int)) \
     DO(void, lua_pushcclosure, (lua_State *, lua_CFunction, int upvalues)) \
@@ -24,7 +26,10 @@ typedef int (*lua_CFunction)(lua_State *);
     DO(void, lua_pushnil, (lua_State *)) \
     DO(void, lua_pushnumber, (lua_State *, double)) \
     DO(void, lua_pushvalue, (lua_State *, int pos)) \
+    DO(void, lua_rawget, (lua_State *, int pos)) \
     DO(void, lua_rawgeti, (lua_State *, int pos, int number)) \
+    DO(void, lua_rawset, (lua_State *, int pos)) \
+    DO(void, lua_replace, (lua_State *, int pos)) \
     DO(void, lua_settop, (lua_State *, int)) \
     DO(int, lua_toboolean, (lua_State *, int pos)) \
     DO(const char *, lua_tolstring, (lua_State *, int pos, size_t *)) \

@@ -13,6 +13,9 @@ from eraft._core.lua.lua_calls_h cimport (
     lua_settop, lua_State, lua_toboolean, lua_tolstring, lua_tonumber, lua_type, reached,
 )
 
+cdef extern from "lua_values.h":
+    pass  # Lua loads its functions by their names
+
 cdef enum:
     _BOOLEAN = 1
     _NUMBER = 3
@@ -89,6 +92,7 @@ cdef class _Entry:
 
 
 cdef class Calls:
+    cdef readonly object flatten_short, unpack_short
     cdef object _keep
     cdef object _wrap
     cdef object _error
@@ -101,6 +105,8 @@ cdef class Calls:
         load = lua.execute(b"return package.loadlib")
         self._keep = load(__file__.encode(), b"eraft_lua_keep")
         self._wrap = load(__file__.encode(), b"eraft_lua_wrap")
+        self.flatten_short = load(__file__.encode(), b"eraft_lua_flatten_short")
+        self.unpack_short = load(__file__.encode(), b"eraft_lua_unpack_short")
         self._error = module.LuaError
         self._offered = []
 

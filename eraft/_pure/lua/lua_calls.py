@@ -15,6 +15,9 @@ class Calls:
 
     def __init__(self, lua: Any) -> None:
         """Begin with a new runtime, which has all functions of Lua."""
+        self.flatten_short = self.unpack_short = lua.eval(b"function() end")
+        """Functions of Lua that may return the flat list of a reply (values.lua), and the value of
+        a message (cmsgpack.lua). If they return nothing, those files do it; here they always do."""
 
     def enter(self, function: Any) -> Callable[..., Any]:
         """Return what calls a function of Lua. It raises LuaError if that fails."""
