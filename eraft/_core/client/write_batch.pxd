@@ -23,6 +23,8 @@ cdef class WriteBatch:
     cdef const unsigned char *data(self) noexcept
     cdef bint is_full(self) noexcept
     cdef bint has_room(self, Py_ssize_t size_bytes) noexcept
+    cpdef add(self, args)
+    cpdef clear(self)
     cpdef int enqueue(self, waiter) except -1
     cpdef rearm(self, Py_ssize_t size_bytes)
     cdef unsigned char *room(self, Py_ssize_t size_bytes) except NULL

@@ -33,6 +33,13 @@ cdef Py_ssize_t _command_bytes(list args) except -1:
     return <Py_ssize_t>size
 
 
+cdef inline void _to_upper(unsigned char *text, Py_ssize_t size) noexcept:
+    cdef Py_ssize_t i
+    for i in range(size):
+        if c"a" <= text[i] <= c"z":
+            text[i] -= 32
+
+
 cdef bytes row_key(WriteBatch batch, int bucket, const unsigned char *key, Py_ssize_t size):
     """Return the key of the DATA row of a client's key in the write batch's group."""
     cdef Py_ssize_t prefix_size = PyBytes_GET_SIZE(batch.prefix)
@@ -99,18 +106,21 @@ cdef class WriteBatch:
             <size_t>PyBytes_GET_SIZE(command),
         )
 
-    def add(self, args):
-        cdef list parts = list(args)
+    cpdef add(self, args):
+        cdef list parts = args if type(args) is list else list(args)
         cdef unsigned char *pos
+        cdef bint is_name = True
         if not parts:
             raise ValueError("a command has at least a name")
-        parts[0] = (<bytes?>parts[0]).upper()
         pos = self.room(_command_bytes(parts))
         pos = eraft_write_length(pos, b"*", <size_t>len(parts))
         for part in parts:
             pos = eraft_write_bulk(
                 pos, PyBytes_AS_STRING(part), <size_t>PyBytes_GET_SIZE(part)
             )
+            if is_name:
+                _to_upper(pos - 2 - PyBytes_GET_SIZE(part), PyBytes_GET_SIZE(part))
+                is_name = False
 
     cpdef int enqueue(self, waiter) except -1:
         cdef double deadline_s
@@ -145,7 +155,7 @@ cdef class WriteBatch:
         self.clear()
         return payload
 
-    def clear(self):
+    cpdef clear(self):
         self.size_bytes = 0
         self._charged_bytes = 0
         self.count = 0

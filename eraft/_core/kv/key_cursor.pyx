@@ -22,7 +22,7 @@ from eraft._core.kv.key_table_h cimport (
     eraft_keytable_has,
     eraft_keytable_prefetch,
 )
-from eraft._core.kv.row_cache cimport cached_row
+from eraft._core.kv.row_cache cimport RowCache, cached_row
 from eraft._core.kv.row_codec cimport bulk_of, check_row, digest_row, new_key, new_row
 from eraft._core.kv.row_codec_h cimport (
     ERAFT_ROW_HEADER_BYTES, eraft_row_value_at, eraft_update_row_header,
@@ -221,7 +221,10 @@ cdef class Key:
         Nothing changes until `store`. The first tree of a command drops what an earlier command has
         changed without storing it.
         """
-        cdef Tree tree = Tree.__new__(Tree)
+        cdef Tree tree
+        if type(self._cached) is RowCache:  # while the key index is being loaded too
+            (<RowCache>self._cached).prefetch_cell(self._row_key)
+        tree = Tree.__new__(Tree)
         if is_first:
             if self.work_bytes > _turn_bytes:  # within a transaction, which only Python can pause
                 raise SlowPath

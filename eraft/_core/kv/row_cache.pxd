@@ -44,6 +44,7 @@ cdef class RowCache:
 
     cpdef object get(self, bytes key, object default=*)
     cpdef int put(self, bytes key, bytes row) except -1
+    cdef int prefetch_cell(self, key) except -1
     cdef int prefetch(self, list keys) except -1
 
     cdef eraft_keytable *_table(self, uint64_t hash) noexcept
@@ -56,8 +57,16 @@ cdef class RowCache:
 
 
 cdef inline object cached_row(object cached, bytes key, object default):
-    """Return `cached.get(key, default)` of a `RowCache` or a dict."""
+    """Return `cached.get(key, default)` of a `RowCache` or a dict.
+
+    Beneath a write set it is a pair of them, `in_memory` of the replica's rows.
+    """
     cdef PyObject *found
+    if type(cached) is tuple:
+        unwritten, cached = <tuple>cached
+        found = PyDict_GetItemWithError(<dict?>unwritten, key)
+        if found != NULL:
+            return <object>found
     if type(cached) is RowCache:
         return (<RowCache>cached).get(key, default)
     found = PyDict_GetItemWithError(<dict?>cached, key)

@@ -34,6 +34,8 @@ cdef extern from * nogil:
 cdef enum:
     CELL_BYTES = 16
     CPU_LINE_BYTES = 64
+    # Of the rows of a batch at a time: more would leave the CPU's cache before they are used.
+    PREFETCHED = 64
 
 cdef Py_ssize_t _segment_bytes = limits.CACHE_SEGMENT_BYTES
 cdef Py_ssize_t _room_bytes = _segment_bytes - <Py_ssize_t>sizeof(Segment)
@@ -139,8 +141,11 @@ cdef class RowCache:
 
     def update(self, dict rows not None):
         cdef Record *record
-        self.prefetch(list(rows))
-        for key, row in rows.items():
+        cdef list keys = list(rows)
+        cdef Py_ssize_t at
+        for at, (key, row) in enumerate(rows.items()):
+            if at % PREFETCHED == 0:
+                self.prefetch(keys[at:at + PREFETCHED])
             if self._find(key, &record):
                 self.put(key, row)
 
@@ -150,13 +155,17 @@ cdef class RowCache:
             self._deletions += 1
         del self._ranges[:-limits.CACHE_DELETED_RANGES]
 
+    cdef int prefetch_cell(self, key) except -1:
+        """Begin to load the address of a key's record from memory."""
+        cdef uint64_t hash = <uint64_t>PyObject_Hash(key)
+        eraft_keytable_prefetch(self._table(hash), _number(hash))
+        return 0
+
     cdef int prefetch(self, list keys) except -1:
         """Begin to load the records of the keys from memory, all at the same time."""
-        cdef uint64_t hash
         cdef char *record
         for key in keys:
-            hash = <uint64_t>PyObject_Hash(key)
-            eraft_keytable_prefetch(self._table(hash), _number(hash))
+            self.prefetch_cell(key)
         for key in keys:
             record = <char *>self._at(<uint64_t>PyObject_Hash(key))
             if record != NULL:

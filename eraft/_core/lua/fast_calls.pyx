@@ -72,7 +72,7 @@ cdef class FastCalls:
             if table.bucket_of(&call, measure, encoded.data()) != bucket:
                 return _left
         else:
-            name = args[0].upper()
+            name = args[0] if args[0] in _self_checking else args[0].upper()
             if name not in _self_checking or name not in allowed:
                 return _left
             keys, is_write = _self_checking[name]
@@ -97,7 +97,9 @@ cdef class FastCalls:
         key.work_bytes = 0
         self.size_bytes = key._size_bytes
         if is_write:
-            writes.append([name, *args[1:]])
+            args = args[:]
+            args[0] = name
+            writes.append(args)
         return reply
 
     cdef bint _known(self, int bucket) except -1:
