@@ -136,6 +136,7 @@ end
 -- `...` is the flat list of the value, if that is known.
 local function send_flat(value, ...)
   if ... then
+    need_memory()
     return nil, ...
   end
   sent = {}
@@ -477,12 +478,10 @@ local function divided(key_count, key, ...)
   if key_count == 1 and key then -- as most have; tables that need not grow are made faster
     return { key }, { ... }
   end
-  if key then
-    local values = { key, ... }
-    return { unpack(values, 1, key_count) }, { unpack(values, key_count + 1) }
+  local keys, args = { key, ... }, {}
+  if #waiting > 0 then
+    keys, waiting = waiting, {}
   end
-  local keys, args = waiting, {}
-  waiting = {}
   for n = key_count + 1, #keys do
     args[n - key_count], keys[n] = keys[n], nil
   end

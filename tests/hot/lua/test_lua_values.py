@@ -6,9 +6,10 @@ from random import Random
 import pytest
 from lupa.lua51 import LuaRuntime
 
+from eraft import limits
 from eraft._impl import resp
 from eraft.scripting import runtime
-from eraft.scripting.script import Script
+from eraft.scripting.script import Exceeded, Script
 from tests.hot.conftest import Twin
 
 SHOW_UNPACKED = b"""
@@ -35,16 +36,20 @@ FIELDS = [
 ]
 
 
+def use_twin(monkeypatch, name):
+    twin = Twin(name)
+    monkeypatch.setattr(
+        runtime, "bind_lua", lambda lua: (twin.lua_guard.Guard(lua), twin.lua_calls.Calls(lua))
+    )
+
+
 @pytest.fixture
 def same_reply(monkeypatch):
     """A function that runs a script with both twins, and returns the reply that they agree on."""
     runtimes = {name: runtime.Lua() for name in ("cython", "python")}
 
     def reply(name, source, args):
-        twin = Twin(name)
-        monkeypatch.setattr(
-            runtime, "bind_lua", lambda lua: (twin.lua_guard.Guard(lua), twin.lua_calls.Calls(lua))
-        )
+        use_twin(monkeypatch, name)
         return resp.encode([runtimes[name].run(Script.of(source), [], [*args], len)], 0, 1, 3)
 
     def run(source, *args):
@@ -128,3 +133,16 @@ def test_compiled_code_takes_short_values_and_no_long_ones():
     assert calls.flatten_short(lua.eval(b"{('a'):rep(4097)}")) is None
     assert dict(calls.unpack_short(b"\xde\0\1\xa1a\xc3")) == {b"a": True}
     assert calls.unpack_short(b"\xda\x10\0" + bytes(4096)) is None
+
+
+@pytest.mark.parametrize("name", ["cython", "python"])
+def test_a_short_reply_meets_the_memory_limit_too(monkeypatch, name):
+    use_twin(monkeypatch, name)
+    monkeypatch.setattr(limits, "SCRIPT_MEMORY_BYTES", limits.MIB)
+    source = b"local s = ('x'):rep(2^16) for i = 1, 17 do KEYS[i] = s:sub(i) end return {1}"
+    with pytest.raises(Exceeded, match="bytes of memory"):
+        runtime.Lua().run(Script.of(source), [], [], len)
+
+
+def test_the_arguments_end_at_a_hole(same_reply):
+    assert same_reply(b"ARGV[2] = nil return #ARGV", b"a", b"b", b"c") == b":1\r\n"
