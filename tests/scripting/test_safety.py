@@ -112,6 +112,12 @@ def test_a_string_that_is_used_many_times_takes_no_memory_outside_of_lua(use: st
     assert reason(Lua(), many) == "a command or its reply has more than 33554432 bytes"
 
 
+def test_a_command_of_few_words_has_a_size_limit_too() -> None:
+    few = "local s = ARGV[1] return redis.call(s, s, s, s, s, s, s, s, s)"
+    word = bytes(limits.REPLY_SIZE_BYTES // 9 + 1)
+    assert reason(Lua(), few, word) == "a command or its reply has more than 33554432 bytes"
+
+
 def test_a_script_that_leaves_no_memory_does_not_harm_the_next_one() -> None:
     fill = (
         "local t, s = {}, ('x'):rep(2e4) ARGV.x = t "

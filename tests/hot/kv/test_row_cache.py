@@ -28,6 +28,14 @@ def test_only_rows_that_were_read_are_kept(cache: Any) -> None:
     assert cache.hits == 2
 
 
+def test_a_long_batch_updates_all_its_rows(cache: Any) -> None:
+    rows = {b"%d" % number: b"new" for number in range(200)}
+    for key in rows:
+        cache.put(key, b"old")
+    cache.update(rows)
+    assert {key: cache.get(key) for key in rows} == rows
+
+
 def test_of_a_large_row_only_the_head_is_kept(cache: Any) -> None:
     key = bytes(limits.KEY_SIZE_BYTES + 11)
     cache.put(key, LARGE[1:])
