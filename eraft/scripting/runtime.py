@@ -452,7 +452,7 @@ class _NotAWord(Exception):
 
 
 def _word(arg: Any) -> bytes:
-    if type(arg) is int and -_EXACT < arg < _EXACT:  # the same digits, in a third of the time
+    if type(arg) is int and -_EXACT < arg < _EXACT:  # the same digits, made faster
         return str(arg).encode()
     if isinstance(arg, bool) or not isinstance(arg, (int, float)):
         raise _NotAWord

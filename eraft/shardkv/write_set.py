@@ -72,7 +72,7 @@ class _Beneath:
         self._rows = rows
         self.get = rows.get
         self.sliced_scan = rows.sliced_scan
-        self.cached = rows.in_memory  # stays valid, as no entry is applied beneath a write set
+        self.cached = rows.rows
 
     @property
     def copied_bytes(self) -> int:

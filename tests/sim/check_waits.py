@@ -45,6 +45,8 @@ class WaitChecks:
 
     def all_idle(self) -> bool:
         """Return whether the queues are empty, and each has workers that are blocked."""
+        if self._clients.producer.waiting:  # its last jobs are still on their way
+            return False
         leader = self._sound_leader()
         return leader is not None and all(
             _blocked(queue, leader) and not _has_jobs(queue, leader)

@@ -66,7 +66,7 @@ class QueueClients:
             ),
         ]
         numbers = count(number)
-        self._producer = Caller(world, histories, next(numbers), rng)
+        self.producer = Caller(world, histories, next(numbers), rng)
         for queue in self.queues:
             queue.workers = [Caller(world, histories, next(numbers), rng) for _ in range(WORKERS)]
         self._jobs = count()
@@ -84,14 +84,14 @@ class QueueClients:
 
     def finish(self) -> bool:
         """Try to read what is left once the workers have ended; return whether that is done."""
-        callers = [self._producer, *(it for queue in self.queues for it in queue.workers)]
+        callers = [self.producer, *(it for queue in self.queues for it in queue.workers)]
         for caller in callers:
             caller.look()
         if self._last is not None and self._last.known:
             return True
         if not any(caller.waiting for caller in callers):
             self._last = Call.of([self._command(form) for form in LAST], Form.TRANSACTION)
-            self._producer.call(self._tag, [self._last])
+            self.producer.call(self._tag, [self._last])
         return False
 
     def check(self) -> None:
@@ -118,7 +118,7 @@ class QueueClients:
         return Call.of([self._command(form, **words)])
 
     def _produce(self) -> None:
-        rng, producer = self._rng, self._producer
+        rng, producer = self._rng, self.producer
         producer.look()
         if producer.waiting:
             pass

@@ -58,6 +58,14 @@ def test_random_faults_while_clients_use_collections(moves: bool) -> None:
     assert outcome.strikes >= STRIKES_LEAST, "too few faults to show anything"
 
 
+def test_a_long_script_reads_pages_that_reach_the_store_meanwhile() -> None:
+    Mode(moves=True, types=True).simulation(71031).run()
+
+
+def test_workers_are_not_idle_while_a_push_is_on_its_way() -> None:
+    Mode(moves=False, types=True).simulation(70106).run()
+
+
 @pytest.mark.parametrize("seed", [1, 2])
 def test_clients_wait_for_room_in_entries(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """An entry is full after one command, so clients and their pipelines wait in line."""

@@ -222,7 +222,7 @@ cdef class Key:
         changed without storing it.
         """
         cdef Tree tree
-        if type(self._cached) is RowCache:  # while the key index is being loaded too
+        if type(self._cached) is RowCache:  # so that this miss overlaps with that of the key index
             (<RowCache>self._cached).prefetch_cell(self._row_key)
         tree = Tree.__new__(Tree)
         if is_first:

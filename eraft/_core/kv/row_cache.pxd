@@ -57,16 +57,8 @@ cdef class RowCache:
 
 
 cdef inline object cached_row(object cached, bytes key, object default):
-    """Return `cached.get(key, default)` of a `RowCache` or a dict.
-
-    Beneath a write set it is a pair of them, `in_memory` of the replica's rows.
-    """
+    """Return `cached.get(key, default)` of a `RowCache` or a dict."""
     cdef PyObject *found
-    if type(cached) is tuple:
-        unwritten, cached = <tuple>cached
-        found = PyDict_GetItemWithError(<dict?>unwritten, key)
-        if found != NULL:
-            return <object>found
     if type(cached) is RowCache:
         return (<RowCache>cached).get(key, default)
     found = PyDict_GetItemWithError(<dict?>cached, key)

@@ -144,6 +144,7 @@ class RowsBase:
     def in_memory(self) -> tuple[dict[bytes, bytes | None], RowCache | dict[bytes, bytes | None]]:
         """What compiled code searches before `get`: unwritten rows, then cached ones.
 
-        None at a key means that there is no such row. Both are valid until the next `delete_range`.
+        None at a key means that there is no such row. Both are valid until the next `delete_range`
+        or write to the store.
         """
         return self.rows, {} if self._ranges else self.store.cached
