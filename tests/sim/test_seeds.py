@@ -63,7 +63,7 @@ def test_a_long_script_reads_pages_that_reach_the_store_meanwhile() -> None:
 
 
 def test_workers_are_not_idle_while_a_push_is_on_its_way() -> None:
-    Mode(moves=False, types=True).simulation(70106).run()
+    Mode(moves=False, types=True).simulation(70159).run()
 
 
 @pytest.mark.parametrize("seed", [1, 2])

@@ -47,6 +47,7 @@ class RespConnection(NodeConnection, sockets.Endpoint, asyncio.BufferedProtocol)
         """How often it has filled the receive buffer since it last had to wait for others."""
         self._aborting = False
         self._discarded_bytes = 0
+        self._reply_check: asyncio.TimerHandle | None = None
 
     @abstractmethod
     def open_conversation(self, addr: str, laddr: str) -> Connection | AdminClient:
@@ -63,6 +64,9 @@ class RespConnection(NodeConnection, sockets.Endpoint, asyncio.BufferedProtocol)
 
     def _ended(self) -> None:
         self.traffic.forget(self)
+        if self._reply_check is not None:
+            # It would keep all objects of the connection, and garbage collections would take long.
+            self._reply_check.cancel()
         if self.open:
             self.open = False
             self.close_conversation()
@@ -164,7 +168,7 @@ class RespConnection(NodeConnection, sockets.Endpoint, asyncio.BufferedProtocol)
         it, and others would wait. Replies on their way to a slow client are
         no reason to end it: if it is gone, they will show that.
         """
-        asyncio.get_running_loop().call_later(
+        self._reply_check = asyncio.get_running_loop().call_later(
             limits.HALF_CLOSED_S, self._check_replies, self.conversation.replies.taken
         )
 
@@ -266,6 +270,8 @@ class ClientConnection(RespConnection):
     conversation: Connection
     has_input: Callable[[], bool]
     """Whether the transport has input that is not received yet."""
+    has_eof: Callable[[], bool]
+    """Whether the client has closed its side, even if that is not received yet."""
 
     def __init__(self, shell: Shell, traffic: Traffic, *, encrypted: bool = False) -> None:
         super().__init__(shell, traffic)
@@ -303,6 +309,7 @@ class ClientConnection(RespConnection):
             addr, laddr, self.on_output, self.on_close, encrypted=self._encrypted
         )
         client.hung_up = self.transport.is_closing
+        client.has_eof = self.has_eof
         return client
 
     def close_conversation(self) -> None:

@@ -7,6 +7,7 @@ and have to be called for each reply. Here, fast-path writes and small replies n
 from __future__ import annotations
 
 import asyncio
+import select
 import socket
 from collections import deque
 from typing import cast
@@ -28,7 +29,7 @@ class PlainTransport(sockets.Socket):
         super().__init__(sock.fileno(), connection)
         self._sockets = all_sockets
         connection.transport = cast(asyncio.Transport, self)  # it may be aborted from now on
-        connection.has_input = self.has_input
+        connection.has_input, connection.has_eof = self.has_input, self.has_eof
         self._sock = sock
         self._loop = asyncio.get_running_loop()
         self._unsent: deque[memoryview] = deque()
@@ -65,6 +66,14 @@ class PlainTransport(sockets.Socket):
             return bool(self._sock.recv(1, socket.MSG_PEEK))
         except OSError:
             return False
+
+    def has_eof(self) -> bool:
+        """Return whether the kernel has the client's FIN or RST, perhaps behind other input."""
+        if self._lost:
+            return True
+        poll = select.poll()
+        poll.register(self._sock, select.POLLRDHUP)
+        return bool(poll.poll(0))
 
     # As of asyncio.Transport
 

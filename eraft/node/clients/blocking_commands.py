@@ -87,7 +87,7 @@ class Blocked:
         if self._ended:
             return
         self._turn.answer_budget.left_bytes -= limits.REQUEST_WORK_BYTES * self.keys
-        if connection.session.input_ended or connection.gone:
+        if self._has_hung_up():
             connection.close("the client has hung up while it was blocked")
         elif self._looking or self._attempt is not None:
             pass
@@ -102,6 +102,12 @@ class Blocked:
             self._enter(shard)
         elif self._is_authorized() and self._has_room(shard):
             self._try(shard)
+
+    def _has_hung_up(self) -> bool:
+        """Before an attempt, ask the kernel too: a busy node reads the end of the input late."""
+        connection = self._connection
+        is_known = connection.session.input_ended or connection.gone
+        return is_known or (self._woken and connection.has_eof())
 
     def _resume_later(self) -> None:
         if not self._ended:

@@ -111,6 +111,8 @@ class Connection(connection_input.ConnectionInput):
         """The command that waits. Nothing behind it is parsed."""
         self.hung_up: Callable[[], bool] = bool
         """Whether the shell has seen that the client is gone; it may not have told the node yet."""
+        self.has_eof: Callable[[], bool] = bool
+        """Whether the client has closed its side, though the shell may not have read so far."""
         self.watch_pending = False
         """Whether a WATCH may be among the unanswered reads."""
         self.allowed: frozenset[bytes] = frozenset()
@@ -566,5 +568,5 @@ class Connection(connection_input.ConnectionInput):
         """Called when the socket is gone. Admitted commands take effect all the same."""
         self._discard(replies=True)
         self._on_close = do_nothing
-        self.hung_up = bool
+        self.hung_up = self.has_eof = bool
         self.parser = None  # type: ignore[assignment]  # frees its buffer

@@ -1,19 +1,23 @@
 """The end of a blocked client is seen at once, even behind further commands."""
 
+import asyncio
+import socket
 import weakref
 from pathlib import Path
 
 import pytest
 
 from eraft import limits
+from eraft.types import split_address
 from tests.cluster.nodes import command
 from tests.net.serving import Stream, serving_tls, until
 
 
 @pytest.mark.slow
 async def test_clients_that_hang_up_get_no_element_and_are_freed(
-    tmp_path: Path, no_collector: None
+    tmp_path: Path, no_collector: None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.setattr(limits, "HALF_CLOSED_S", 3600)  # no timer may keep them
     async with serving_tls(tmp_path) as server:
         service, traffic = server.node.service, server.shell.traffic
         streams = [await Stream.to(server.options.client) for _ in range(2)]
@@ -33,5 +37,20 @@ async def test_clients_that_hang_up_get_no_element_and_are_freed(
         assert (service.count_waits(), service.memory.held_bytes) == (0, 0)
         other = await Stream.to(server.options.client)
         assert await other.ask("RPUSH", "k", "a") == b":1\r\n"
+        assert await other.ask("RPUSH", "k", "b") == b":2\r\n"
+        other.writer.close()
+
+
+async def test_a_client_that_has_hung_up_before_it_is_accepted_gets_no_element(
+    tmp_path: Path,
+) -> None:
+    async with serving_tls(tmp_path) as server:
+        other = await Stream.to(server.options.client)
+        assert await other.ask("RPUSH", "k", "a") == b":1\r\n"
+        with socket.create_connection(split_address(server.options.client)) as sock:
+            sock.sendall(command("BLPOP", "k", 0))  # the node's event loop stands still meanwhile
+            sock.shutdown(socket.SHUT_WR)
+            sock.setblocking(False)
+            assert await asyncio.get_running_loop().sock_recv(sock, 100) == b""
         assert await other.ask("RPUSH", "k", "b") == b":2\r\n"
         other.writer.close()
