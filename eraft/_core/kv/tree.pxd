@@ -65,7 +65,6 @@ cdef class Pages:
 
 
 @cython.final
-@cython.no_gc  # nothing that it refers to can refer to it, but through `Pages`
 cdef class Tree:
     cdef readonly uint32_t largest_bytes
     cdef public bytes state

@@ -378,7 +378,6 @@ cdef class Pages:
 
 
 @cython.final
-@cython.no_gc
 @cython.freelist(4)
 cdef class Tree:
     def __init__(self, Pages pages not None, bytes root not None = b"", bint unordered=False):

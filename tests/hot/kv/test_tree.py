@@ -1,6 +1,8 @@
 """Both trees do what a dict or a list does, and they make the same rows."""
 
+import gc
 import random
+import weakref
 from typing import Any
 
 import pytest
@@ -198,3 +200,17 @@ def test_a_sound_page_that_is_too_large_is_refused(twin: Any) -> None:
     twin.check_page(encode_page(0, items[: len(items) // 2]))
     with pytest.raises(ProtocolError):
         twin.check_page(encode_page(0, items))
+
+
+@pytest.mark.parametrize("twin", TWINS)
+def test_a_tree_is_collected_with_the_view_that_counts_its_work(twin: Any) -> None:
+    """Blocked clients and backups drop their views with open trees."""
+
+    def view(work_bytes: int) -> None: ...
+
+    stored = Stored(twin)
+    view.tree = twin.Tree(twin.Pages(stored.rows, stored.key, view))
+    kept = weakref.ref(view)
+    del view
+    gc.collect()
+    assert kept() is None
