@@ -104,10 +104,10 @@ class Blocked:
             self._try(shard)
 
     def _has_hung_up(self) -> bool:
-        """Before an attempt, ask the kernel too: a busy node reads the end of the input late."""
+        """Before a pop, ask the kernel too: a busy node reads the end of the input late."""
         connection = self._connection
         is_known = connection.session.input_ended or connection.gone
-        return is_known or (self._woken and connection.has_eof())
+        return is_known or (self._woken and self._spec.kind is Kind.WRITE and connection.has_eof())
 
     def _resume_later(self) -> None:
         if not self._ended:

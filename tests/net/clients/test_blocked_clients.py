@@ -54,3 +54,16 @@ async def test_a_client_that_has_hung_up_before_it_is_accepted_gets_no_element(
             assert await asyncio.get_running_loop().sock_recv(sock, 100) == b""
         assert await other.ask("RPUSH", "k", "b") == b":2\r\n"
         other.writer.close()
+
+
+async def test_a_read_that_need_not_wait_is_answered_before_the_end_of_its_input(
+    tmp_path: Path,
+) -> None:
+    async with serving_tls(tmp_path) as server:
+        stream = await Stream.to(server.options.client)
+        await stream.ask("EVAL", "redis.call('XADD', KEYS[1], '1-1', 'a', 'b') return 1", 1, "s")
+        (connection,) = server.node.service.clients.values()
+        connection.has_eof = lambda: True  # a real FIN would race with the read
+        reply = await stream.ask("XREAD", "BLOCK", 0, "STREAMS", "s", 0)
+        stream.writer.close()
+        assert reply.startswith(b"*1\r\n")
