@@ -6,7 +6,7 @@ gets nothing, it waits again. The rules:
 - It begins when all earlier commands of its connection are answered. Later ones wait for it.
 - It has one step under way at most: a look or an attempt. Nothing ends it during an attempt, which
   may take an element.
-- No attempt begins for a client that has hung up, and one that is still queued is withdrawn.
+- No pop begins for a client that has hung up, and one that is still queued is withdrawn.
 - Null is answered only after a linearizable look or an attempt has found nothing.
 - A wait that its leader drops is routed again, as is an attempt that was not executed.
 """
@@ -104,10 +104,13 @@ class Blocked:
             self._try(shard)
 
     def _has_hung_up(self) -> bool:
-        """Before a pop, ask the kernel too: a busy node reads the end of the input late."""
         connection = self._connection
-        is_known = connection.session.input_ended or connection.gone
-        return is_known or (self._woken and self._spec.kind is Kind.WRITE and connection.has_eof())
+        if connection.gone:
+            return True
+        if self._spec.kind is Kind.READ:  # it takes nothing, so it goes on until it has to wait
+            return connection.session.input_ended and self._wait is not None and not self._woken
+        # Before a pop, ask the kernel too: a busy node reads the end of the input late.
+        return connection.session.input_ended or (self._woken and connection.has_eof())
 
     def _resume_later(self) -> None:
         if not self._ended:
@@ -144,7 +147,7 @@ class Blocked:
     def _enter(self, shard: ShardReplica) -> None:
         self._stuck_s = NEVER
         self._wait = shard.waits.enter(self, self._bucket, self._wanted)
-        if self._is_due:
+        if self._is_due or self._connection.session.input_ended:
             self._resume_later()
 
     def _look(self, queue: WaitQueue) -> None:

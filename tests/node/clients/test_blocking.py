@@ -353,6 +353,19 @@ def test_a_queued_pop_is_withdrawn_when_its_client_closes_its_side(
     assert client.ask("LLEN k") == b":2\r\n"
 
 
+@pytest.mark.parametrize(("after", "is_answered"), [("0", True), ("1-1", False), ("$", False)])
+def test_a_read_of_a_half_closed_client_goes_on_until_it_has_to_wait(
+    world: World, client: Conversation, after: str, is_answered: bool
+) -> None:
+    client.ask("XADD s 1-1 a b")
+    reader = world.connect(client.node_id)
+    reader.send(f"XREAD BLOCK 0 STREAMS s {after}")
+    reader.client.on_input_ended()
+    world.settle()
+    assert reader.received.startswith(b"*1\r\n") == is_answered
+    assert bool(reader.closed) != is_answered
+
+
 def test_a_new_leader_ends_the_wait_with_a_redirection(world: World) -> None:
     (waiter,) = blocked(world, "BLPOP k 0")
     world.isolate(waiter.node_id)
