@@ -52,6 +52,7 @@ LAYERS: tuple[tuple[str, ...], ...] = (
     ("_core",),
     ("_pure",),
     ("schema",),
+    ("databases",),
     ("errors",),
     ("limits",),
     ("types",),

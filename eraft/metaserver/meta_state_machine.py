@@ -158,6 +158,8 @@ def _outcome(table: ConfigTable, operation: Change, time_ms: int) -> Outcome:
             return _join(table, operation)
         case operations.Open():
             return _open(table)
+        case operations.Mode():
+            return _set_mode(table, operation.mode)
         case operations.Replicas():
             return membership.change(table, operation)
         case operations.Settle():
@@ -256,6 +258,15 @@ def _upgrade(table: ConfigTable, protocol: int) -> Outcome:
     if protocol == table.protocol:
         return table, {"version": table.version}
     changed = replace(table, version=table.version + 1, protocol=protocol)
+    return changed, {"version": changed.version}
+
+
+def _set_mode(table: ConfigTable, mode: str) -> Outcome:
+    if mode == table.mode:
+        return table, {"version": table.version}
+    if table.opened:
+        return table, f"the cluster is open in {table.mode} mode: export its data into a new one"
+    changed = replace(table, version=table.version + 1, mode=mode)
     return changed, {"version": changed.version}
 
 

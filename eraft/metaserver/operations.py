@@ -23,7 +23,7 @@ from eraft.metaserver.operation_kinds import (
     Reading,
     operation,
 )
-from eraft.metaserver.parts import NODE, Bucket, Epoch, Ranges
+from eraft.metaserver.parts import NODE, Bucket, Epoch, Ranges, read_mode
 from eraft.metaserver.users import Accounts, Texts, read_rules, read_texts
 from eraft.schema import U32, U63, Gid, NodeId, array, optional, whole
 from eraft.types import BUCKETS, NodeAddress
@@ -150,6 +150,17 @@ class Forget(Change):
 @operation("OPEN")
 class Open(Change):
     """Split all buckets between the groups that have joined; a cluster does this once."""
+
+
+@operation("MODE cluster|standalone")
+class Mode(Change):
+    """Choose how the cluster appears to clients, before it is opened."""
+
+    mode: Annotated[str, read_mode]
+
+    @classmethod
+    def from_words(cls, words: Sequence[bytes]) -> Self:
+        return cls(read_mode(b" ".join(words).decode("latin-1").lower(), "mode"))
 
 
 @operation("UPGRADE version", "version")

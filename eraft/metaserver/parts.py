@@ -11,6 +11,7 @@ from typing import Annotated, Any, NamedTuple, TypeVar
 import orjson
 
 from eraft import limits, schema
+from eraft.databases import CLUSTER, MODES
 from eraft.errors import ProtocolError
 from eraft.schema import U32, U63, Codec, Gid, NodeId, Since, array, whole
 from eraft.types import BUCKETS, NodeAddress, ReplicaAddress
@@ -243,6 +244,13 @@ _ChangedGroups = Annotated[
 ]
 
 
+def read_mode(value: object, where: str) -> str:
+    """Return the mode of a cluster; ProtocolError if it is none."""
+    if value not in MODES:
+        raise ProtocolError(f"{where}: must be {' or '.join(MODES)}, not {schema.short(value)}")
+    return str(value)
+
+
 @dataclass(slots=True, frozen=True)
 class TableFields:
     """The fields of a config table and of a difference between two, in the order of their JSON."""
@@ -269,6 +277,8 @@ class TableFields:
     """The version of formats and protocols that the whole cluster uses."""
     held_until_ms: Annotated[int, Since(1)] = 0
     """The end of a backup's lease, which holds new moves. The backup renews the lease."""
+    mode: Annotated[str, read_mode, Since(3)] = CLUSTER
+    """One of `MODES`. It is chosen before the cluster is opened."""
 
     def to_json(self, version: int = schema.VERSION) -> bytes:
         """Return the JSON form; equal values give equal bytes."""

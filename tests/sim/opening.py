@@ -36,6 +36,7 @@ def opened(
     ago_ms: int = 0,
     replicas: int = ALL,
     members: int = 0,
+    mode: str = "cluster",
 ) -> World:
     """Return a cluster whose groups 1..n own all buckets, with the nodes that `homes_of` says."""
     world = World(nodes, seed, members, conditions=conditions)
@@ -50,6 +51,8 @@ def opened(
     for gid in range(1, groups + 1):
         homes = homes_of(gid, nodes, replicas, members)
         assert world.meta(1, "JOIN", str(gid), *map(str, homes)).startswith(b"$")
+    if mode != "cluster":
+        assert world.meta(1, "MODE", mode).startswith(b"$")
     assert world.meta(1, "OPEN").startswith(b"$")
     world.until(lambda: all(world.ready(gid) for gid in range(1, groups + 1)))
     world.until(lambda: all(_owned(world, gid) for gid in range(1, groups + 1)))

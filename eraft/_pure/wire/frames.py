@@ -60,6 +60,12 @@ MOVE_PAGE: Final = 13
 """The source answers with rows, see there."""
 MOVE_WORD: Final = 14
 """The target says whether it serves the buckets or has given them up, see there."""
+RELAY: Final = 15
+"""Commands of clients for the leader of their database: `eraft.node.relay.relay_frames`."""
+RELAYED: Final = 16
+"""The leader's answer, see there."""
+WAITS: Final = 17
+"""Blocking commands begin or end to wait at the leader, or are woken: see there."""
 
 FRAME_HEADER_BYTES: Final = 8
 """Length and checksum; the kind is the first byte after this header."""

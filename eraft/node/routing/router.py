@@ -12,6 +12,7 @@ from typing import NamedTuple, TypeAlias
 
 from eraft import limits
 from eraft._impl import resp
+from eraft.databases import STANDALONE
 from eraft.metaserver.bucket_ranges import differences
 from eraft.metaserver.parts import UNOWNED, BucketRange
 from eraft.metaserver.table import ConfigTable
@@ -176,6 +177,11 @@ class Router:
         A node that has just started may not know it yet: then its newest one, as routing decides.
         """
         return self.table.protocol if self.table.opened else PROTOCOL
+
+    @property
+    def standalone(self) -> bool:
+        """Whether the cluster is known to be in standalone mode."""
+        return self.table.mode == STANDALONE
 
     @property
     def logs_transactions(self) -> bool:

@@ -57,6 +57,9 @@ class Session(shared_state.SessionBase):
     lib_name: bytes = b""
     lib_ver: bytes = b""
     readonly: bool = False
+    database: int = 0
+    standalone: bool = False
+    """Whether the client sees one Redis with databases, so that its commands are relayed."""
     last_command: bytes = b""
     reply_mode: ReplyMode = ReplyMode.ON
     closing: bool = False

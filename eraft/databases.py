@@ -1,0 +1,29 @@
+"""The databases of standalone mode: each is one bucket, and its keys are stored behind its tag."""
+
+from binascii import crc_hqx
+from typing import Final
+
+from eraft.types import BUCKETS
+
+PROTOCOL: Final = 3
+"""The version that a cluster has to use before there are databases, relays and events."""
+
+CLUSTER: Final = "cluster"
+STANDALONE: Final = "standalone"
+MODES: Final = (CLUSTER, STANDALONE)
+"""How a cluster appears to its clients: as a Redis Cluster, or each node as one whole Redis."""
+
+DATABASES: Final = 16
+TAGS: Final = tuple(b"{db%d}" % number for number in range(DATABASES))
+"""By database. Only the first hash tag of a key counts, so a client's own tag changes nothing."""
+BUCKET_OF: Final = tuple(crc_hqx(tag[1:-1], 0) % BUCKETS for tag in TAGS)
+"""By database."""
+BY_BUCKET: Final = {bucket: number for number, bucket in enumerate(BUCKET_OF)}
+_BY_TAG: Final = {tag: number for number, tag in enumerate(TAGS)}
+
+
+def split_key(stored: bytes) -> tuple[int, bytes] | None:
+    """Return the database of a stored key and the name that clients use; None without a tag."""
+    end = stored.find(b"}", 0, len(TAGS[-1])) + 1
+    number = _BY_TAG.get(stored[:end])
+    return None if number is None else (number, stored[end:])
