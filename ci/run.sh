@@ -138,7 +138,7 @@ finish newest-build
 step "the newest Python: tests, and the demo from the wheel in an empty environment"
 ci/newest.sh "$work/newest"
 
-step "the protocol of moves, with planted bugs, which began before the build"
+step "the protocols of moves and of the relay, with planted bugs, which began before the build"
 finish spec
 
 step "simulations, which began after the build"

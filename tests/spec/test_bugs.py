@@ -1,11 +1,12 @@
-"""The planted bugs still apply to the model; `make spec` checks that SPIN finds them."""
+"""The planted bugs still apply to the models; `make spec` checks that SPIN finds them."""
 
 import pytest
 
-from tests.spec.__main__ import MODEL, Bug, bugs
+from tests.spec.__main__ import Bug, specs
+
+BUGS = [pytest.param(it.model, bug, id=bug.what) for it in specs().values() for bug in it.bugs]
 
 
-@pytest.mark.parametrize("bug", bugs(), ids=lambda bug: bug.what)
-def test_a_planted_bug_applies_to_the_model(bug: Bug) -> None:
-    model = MODEL.read_text()
+@pytest.mark.parametrize(("model", "bug"), BUGS)
+def test_a_planted_bug_applies_to_its_model(model: str, bug: Bug) -> None:
     assert bug.planted(model) != model
