@@ -99,7 +99,7 @@ class Operation:
 
 
 READS = ("GET", "GETRANGE")
-FLUSHES = ("FLUSHALL", "FLUSHSOME")
+FLUSHES = ("FLUSHALL", "FLUSHDB", "FLUSHSOME")
 """FLUSHSOME may have spared the key: only the asked node knows which keys it has flushed."""
 BLIND = ("SET", "SETPX", "APPEND", "LAPSE", "WATCH", *FLUSHES)
 DECLARED = ("ANY", "READ")
@@ -141,7 +141,7 @@ def execute(name: str, value: bytes, state: State) -> tuple[Any, State]:
             return int(text is not None), NOTHING
         case "PERSIST":
             return int(deadline != b""), (text, b"")
-        case "FLUSHALL" | "FLUSHSOME":
+        case "FLUSHALL" | "FLUSHDB" | "FLUSHSOME":
             return None, NOTHING
         case "LAPSE":
             return None, NOTHING if deadline == value else state

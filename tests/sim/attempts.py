@@ -6,6 +6,7 @@ import gc
 import logging
 from typing import NamedTuple
 
+from tests.sim import standalone
 from tests.sim.moving import MovingSimulation
 from tests.sim.run import Simulation
 from tests.sim.with_types import MovingTypesSimulation, TypesSimulation
@@ -16,6 +17,7 @@ class Mode(NamedTuple):
 
     moves: bool = False
     types: bool = False
+    standalone: bool = False
 
     @property
     def flags(self) -> list[str]:
@@ -32,6 +34,10 @@ _SIMULATIONS = {
     Mode(moves=True): MovingSimulation,
     Mode(types=True): TypesSimulation,
     Mode(moves=True, types=True): MovingTypesSimulation,
+    Mode(standalone=True): standalone.StandaloneSimulation,
+    Mode(moves=True, standalone=True): standalone.MovingStandaloneSimulation,
+    Mode(types=True, standalone=True): standalone.TypesStandaloneSimulation,
+    Mode(moves=True, types=True, standalone=True): standalone.MovingTypesStandaloneSimulation,
 }
 
 

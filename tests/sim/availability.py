@@ -9,8 +9,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from itertools import cycle
 
+from eraft import databases
 from tests.sim.check_state import Violation, is_quorum
 from tests.sim.clients import SimulatedClient
+from tests.sim.ledger_clients import DATABASES, LedgerClient
 from tests.sim.portable_random import PortableRandom
 from tests.sim.world import TICK_US, World
 
@@ -28,6 +30,7 @@ class AvailabilityCheck:
         self._world = world
         self._rng = rng
         self._good = good
+        self._failed = 0
         self._kinds: list[Callable[[int, int], None]] = [
             self._down,
             self._paused,
@@ -45,9 +48,8 @@ class AvailabilityCheck:
         spare = [node_id for node_id in self._good if self._can_spare(node_id)]
         if not spare:
             return ""
-        leading = [self._world.leader(gid) for gid in self._gids]
-        leaders = [node_id for node_id in spare if node_id in leading]
-        node_id = self._rng.choice(leaders or spare)
+        leaders = [node_id for node_id in spare if node_id in self._leaders()]
+        node_id = self._failed = self._rng.choice(leaders or spare)
         kind = self._rng.choice(self._kinds)
         kind(node_id, self._rng.choice([other for other in self._world.ids if other != node_id]))
         return f"node {node_id} is {kind.__name__[1:].replace('_', ' ')}"
@@ -55,6 +57,9 @@ class AvailabilityCheck:
     @property
     def _gids(self) -> list[int]:
         return sorted(self._world.table.groups)
+
+    def _leaders(self) -> list[int]:
+        return [self._world.leader(gid) for gid in self._gids]
 
     def _can_spare(self, node_id: int) -> bool:
         """Whether the other good nodes have a majority of every group."""
@@ -124,3 +129,32 @@ class AvailabilityCheck:
         self._world.disks[node_id].free_bytes = 1
         with self._world.acting(node_id) as node:
             node.on_free_disk(1)
+
+
+class FailoverCheck(AvailabilityCheck):
+    """In standalone mode one node fails amid requests to the others, which must hide that."""
+
+    def __init__(self, world: World, rng: PortableRandom, good: list[int]) -> None:
+        super().__init__(world, rng, good)
+        self._kinds = [self._down, self._paused, self._away, self._mute, self._deaf, self._stalled]
+
+    def run(self) -> None:
+        """Raise Violation if a client of another node gets an error, or loses its connection."""
+        world, rng = self._world, self._rng
+        clients = {it: LedgerClient(world, it, f"failover{it}", it % 2 == 0) for it in self._good}
+        for client in clients.values():
+            client.send(client.pipeline(rng) + client.audit())
+        world.run_for(rng.within((0, 4 * world.conditions.network_us[1])))
+        wrong = self.begin() or "no node can be spared"
+        world.trace(f"! {wrong}, and stays so")
+        clients.pop(self._failed, None)
+        while any(client.pending for client in clients.values()):
+            world.run_for(TICK_US)
+            for node_id, client in clients.items():
+                client.look()
+                if client.errors or client.closed:
+                    raise Violation(f"failover: {wrong}, and node {node_id} says {client.errors}")
+
+    def _leaders(self) -> list[int]:
+        owners = self._world.table.owners()
+        return [self._world.leader(owners[databases.BUCKET_OF[it]]) for it in DATABASES]

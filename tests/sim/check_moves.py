@@ -6,7 +6,6 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, TypeAlias
 
-from eraft._impl import hashing
 from eraft._impl import row_codec as codec
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv.ownership import Run, State
@@ -79,7 +78,7 @@ class MoveChecks:
 
     def arrived(self, key: bytes, since_us: int, until_us: int) -> bool:
         """Return whether the bucket of a key has arrived in another group in that time."""
-        bucket = hashing.bucket_of(key)
+        bucket = self._world.bucket_of(key)
         return any(
             since_us < at_us < until_us and run.start <= bucket <= run.end
             for at_us, run in self._arrivals

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import Counter
 from typing import Any
 
-from eraft._impl import hashing
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.handlers import READS
@@ -25,7 +24,7 @@ class WaitChecks:
     def __init__(self, world: World, clients: QueueClients) -> None:
         self._world = world
         self._clients = clients
-        self._bucket = hashing.bucket_of(clients.prefix)
+        self._bucket = world.bucket_of(clients.prefix)
         self._beside: Counter[int] = Counter()
         """By the identity of a call: the ticks for which it has been blocked beside a job."""
 
@@ -36,8 +35,8 @@ class WaitChecks:
             return
         beside: Counter[int] = Counter()
         for queue in self._clients.queues:
-            calls = _blocked(queue, leader)
-            for call in calls if calls and _has_jobs(queue, leader) else ():
+            calls = _blocked(queue, [leader.host.node_id])
+            for call in calls if calls and _has_jobs(self._world.stored(queue.key), leader) else ():
                 beside[id(call)] = self._beside[id(call)] + 1
                 if beside[id(call)] > BESIDE_TICKS:
                     raise Violation(f"waits: node {leader.host.node_id} has a job for {call}")
@@ -48,8 +47,12 @@ class WaitChecks:
         if self._clients.producer.waiting:  # its last jobs are still on their way
             return False
         leader = self._sound_leader()
-        return leader is not None and all(
-            _blocked(queue, leader) and not _has_jobs(queue, leader)
+        if leader is None:
+            return False
+        world = self._world
+        fronts = world.ids if world.standalone else [leader.host.node_id]
+        return all(
+            _blocked(queue, fronts) and not _has_jobs(world.stored(queue.key), leader)
             for queue in self._clients.queues
         )
 
@@ -79,17 +82,17 @@ class WaitChecks:
         return None
 
 
-def _blocked(queue: Queue, leader: ShardReplica) -> list[Any]:
-    """Return the blocking calls that a leader has not answered."""
-    waiting = (it.waiting for it in queue.workers if it.node_id == leader.host.node_id)
+def _blocked(queue: Queue, node_ids: list[int]) -> list[Any]:
+    """Return the blocking calls that these nodes have not answered."""
+    waiting = (it.waiting for it in queue.workers if it.node_id in node_ids)
     return [calls[0][1] for calls in waiting if calls and calls[0][1].commands[0][0] != b"XACK"]
 
 
-def _has_jobs(queue: Queue, leader: ShardReplica) -> bool:
-    kind = _read(leader, b"TYPE", queue.key)
+def _has_jobs(key: bytes, leader: ShardReplica) -> bool:
+    kind = _read(leader, b"TYPE", key)
     if kind != b"stream":
         return bool(kind != b"none")
-    return any(group[b"lag"] for group in _read(leader, b"XINFO", b"GROUPS", queue.key))
+    return any(group[b"lag"] for group in _read(leader, b"XINFO", b"GROUPS", key))
 
 
 def _read(leader: ShardReplica, *words: bytes) -> Any:

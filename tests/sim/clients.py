@@ -235,7 +235,7 @@ class SimulatedClient:
             self._orders += 1
             self._conversation = world.connect(self._node)
             self._conversation.on_data = self.listen
-            if self.readonly:
+            if self.readonly and not world.standalone:
                 self._greeted = False
                 self._conversation.send("READONLY")
         return self._conversation
@@ -337,7 +337,7 @@ class SimulatedClient:
             found = MOVED.match(error)
             return int(found[1]) if found else int(self.rng.choice(self.world.ids))
         only_reads = operation.name == "GET" and key in self.histories.texts
-        if error != b"TIMEOUT outcome unknown" or only_reads:
+        if error != b"TIMEOUT outcome unknown" or (only_reads and not self.world.standalone):
             raise Violation(f"answers: {operation} is answered {error!r}")
         # Reads that were sent behind this command no longer wait for it (seed 98).
         operation.connection = 0

@@ -15,7 +15,7 @@ from tests.sim.check_state import Violation
 
 Reply: TypeAlias = bytes | int | list["Reply"] | None
 
-_LINE = re.compile(rb"([+:\-$*])([^\r]*)\r\n")
+_LINE = re.compile(rb"([+:\-$*%,_])([^\r]*)\r\n")
 _OF_PAIRS = {"SET": b"MSET", "SETNX": b"MSETNX", "GET": b"MGET", "DEL": b"DEL"}
 _OPTIONS = {"SETNX": b"NX", "SETXX": b"XX"}
 
@@ -36,6 +36,8 @@ def words_of(operation: Operation, key: bytes, lifetime: tuple[bytes, bytes]) ->
     match name:
         case "FLUSHALL" | "FLUSHSOME":
             return [b"FLUSHALL"]
+        case "FLUSHDB":
+            return [b"FLUSHDB"]
         case "GETRANGE":
             return [b"GETRANGE", key, b"0", b"-1"]
         case "SETPX":
@@ -82,7 +84,9 @@ def parse(data: bytes, start: int) -> tuple[Reply, int] | None:
     kind, text = line.groups()
     end = line.end()
     match kind:
-        case b"+":
+        case b"_":
+            return None, end
+        case b"+" | b",":
             return text, end
         case b"-":
             return Refusal(text), end
@@ -98,7 +102,7 @@ def parse(data: bytes, start: int) -> tuple[Reply, int] | None:
     if text == b"-1":
         return None, end
     found: list[Reply] = []
-    for _ in range(int(text)):
+    for _ in range(int(text) * (2 if kind == b"%" else 1)):
         item = parse(data, end)
         if item is None:
             return None

@@ -90,6 +90,8 @@ class Conversation:
         data = self.client.replies.take()
         self.client.count_memory(0)
         world = self._world
+        if world.on_output is not None:
+            world.on_output(self.node_id, data)
         if world.conditions.read_bytes:
             if not self._unread:
                 self._read_later()

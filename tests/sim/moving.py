@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from eraft import limits
-from eraft._impl import apply, hashing
+from eraft._impl import apply
 from eraft.node.shards.shard_replica import ShardReplica
 from tests.sim.check_moves import left_over
 from tests.sim.checks import Violation
@@ -50,8 +50,11 @@ class MovingSimulation(Simulation):
         self.world.checks.commits.rejects = True
         self.workload.hurry(WRITES_FACTOR)
         rng = PortableRandom(seed + (1 << 42))
-        keys = list(self.histories.of_key)
-        self.mover = Mover(self.world, self.nemesis, rng, keys, self.move_factor)
+        self.mover = Mover(self.world, self.nemesis, rng, self._moving_keys(), self.move_factor)
+
+    def _moving_keys(self) -> list[bytes]:
+        """Return the stored keys at whose buckets moves aim."""
+        return list(self.histories.of_key)
 
     def _limits(self) -> dict[str, object]:
         rng = PortableRandom(self.seed + (1 << 43))
@@ -75,7 +78,7 @@ class MovingSimulation(Simulation):
             return
         buckets = range(run.start, run.end + 1)
         self.pipelining_clients.on_freeze(buckets, replica.host.node_id)
-        numbers = [it for it in self.histories.numbers if hashing.bucket_of(it) in buckets]
+        numbers = [it for it in self.histories.numbers if self.world.bucket_of(it) in buckets]
         for client in self.watching_clients:
             client.hurry()
         if numbers and self.token_client is not None and self.token_client.operation is None:

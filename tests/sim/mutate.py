@@ -99,7 +99,7 @@ def mutations() -> dict[str, Mutation]:
             )
             for edit in form["edits"]
         )
-        mode = Mode(form.get("moves", False), form.get("types", False))
+        mode = Mode(*(form.get(name, False) for name in Mode._fields))
         test = form.get("test", "")
         found[path.stem] = Mutation(path.stem, form["what"], form["source"], edits, mode, test)
     return found

@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 
 CHANNELS = (handshake.MAIN, handshake.BULK)
 KIND_OFFSET = frames.FRAME_HEADER_BYTES
+UNRELIABLE = frozenset((frames.RAFT,))
+"""The kinds of frames that may be lost, doubled or late on a sound connection."""
 ASKED_AGAIN_US = (1_000, 15_000_000)
 UNACKED_US = int(limits.PEER_UNACKED_S * 1e6)
 
@@ -101,7 +103,7 @@ class Network:
 
     def _passes(self, link: Link, frame: bytes) -> bool:
         """Whether a frame takes the usual way. A late or a second copy goes by itself."""
-        if frame[KIND_OFFSET] != frames.RAFT:
+        if frame[KIND_OFFSET] not in UNRELIABLE:
             return True
         world, conditions = self._world, self._world.conditions
         chance = world.rng.random()

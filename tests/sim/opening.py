@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from functools import cache
 
+from eraft import databases
 from eraft._impl import hashing
 from tests.sim.clients import Histories
 from tests.sim.conditions import Conditions
@@ -40,6 +41,7 @@ def opened(
 ) -> World:
     """Return a cluster whose groups 1..n own all buckets, with the nodes that `homes_of` says."""
     world = World(nodes, seed, members, conditions=conditions)
+    world.standalone = mode == databases.STANDALONE
     world.wall_offset_ms = dict.fromkeys(world.ids, -ago_ms)
     world.until(lambda: world.ready(0))
     world.until(lambda: all(len(node.table.nodes) == nodes for node in world.nodes.values()))
@@ -67,7 +69,9 @@ def _owned(world: World, gid: int) -> bool:
 
 
 @cache
-def disks_of_opened(groups: int, nodes: int, replicas: int, members: int) -> dict[int, Disk]:
+def disks_of_opened(
+    groups: int, nodes: int, replicas: int, members: int, mode: str = "cluster"
+) -> dict[int, Disk]:
     """Return the disks of a cluster that was opened and stopped.
 
     Their segments are small, so that segments of the size that a test wants begin soon.
@@ -80,6 +84,7 @@ def disks_of_opened(groups: int, nodes: int, replicas: int, members: int) -> dic
         ago_ms=OPENED_AGO_MS,
         replicas=replicas,
         members=members,
+        mode=mode,
     )
     world.tick(40)
     for node_id in world.ids:
@@ -94,13 +99,15 @@ def reopened(
     conditions: Conditions,
     replicas: int = ALL,
     members: int = 0,
+    mode: str = "cluster",
 ) -> World:
     """Do the same as `opened` in less time: copy the disks, and tell replicas to stand at once."""
     disks = {
         node_id: disk.copy(conditions)
-        for node_id, disk in disks_of_opened(groups, nodes, replicas, members).items()
+        for node_id, disk in disks_of_opened(groups, nodes, replicas, members, mode).items()
     }
     world = World(nodes, seed, members, replace(conditions, dial_us=(0, 0)), disks)
+    world.standalone = mode == databases.STANDALONE
     world.run_for(0)
     for gid in range(groups + 1):
         homes = [node_id for node_id in world.ids if gid in world.nodes[node_id].replicas]

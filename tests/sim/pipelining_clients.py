@@ -10,7 +10,6 @@ from dataclasses import dataclass
 from typing import Final
 
 from eraft import limits
-from eraft._impl import hashing
 from eraft._impl import row_codec as codec
 from eraft.node.shards.shard_replica import ShardReplica
 from tests.sim.check_state import Violation
@@ -80,7 +79,9 @@ class PipeliningClients:
         self._keys = [b"piped{%b}" % key.strip(b"{}") for key in histories.of_key]
         histories.pipelined.update({key: [] for key in self._keys})
         self._key = rng.choice(self._keys)
-        self._pipelines = RandomPipelines(rng, 0, TTLS_MS, flush, histories.paddings)
+        self._pipelines = RandomPipelines(
+            rng, 0, TTLS_MS, flush, histories.paddings, self._world.standalone
+        )
         self._connections: dict[tuple[int, int], Connection] = {}
         """By client and node."""
         self._opened = 0
@@ -108,7 +109,7 @@ class PipeliningClients:
 
     def on_freeze(self, buckets: range, node_id: int) -> None:
         """Called when a leader proposes to freeze buckets: a write now has to be routed again."""
-        keys = [key for key in self._keys if hashing.bucket_of(key) in buckets]
+        keys = [key for key in self._keys if self._world.bucket_of(key) in buckets]
         if keys:
             self._send(0, node_id, self._pipelines.behind_write(self._rng.choice(keys)))
 
@@ -123,9 +124,7 @@ class PipeliningClients:
             self._key = rng.choice(self._keys)
         key = self._key
         for client in rng.sample(range(CLIENTS), rng.choice((1, 1, 1, CLIENTS))):
-            self._send(
-                client, self._leader_of(key), pipelines.pipeline(key, rng.choice(self._keys))
-            )
+            self._send(client, self._node_for(key), pipelines.pipeline(key, rng.choice(self._keys)))
         if rng.random() < 0.2:
             self._read_at(rng.choice(self._world.ids), key)
         self._world.later(rng.within(PAUSE_US), 0, self._send_round)
@@ -148,13 +147,14 @@ class PipeliningClients:
         if not self._stopped:
             world.later(LEADER_POLL_US, 0, self._ask_lost_leaders, asked)
 
-    def _leader_of(self, key: bytes) -> int:
-        """Return a leader for the key, perhaps a deposed one; any node if there is none."""
-        return self._rng.choice([*self._leaders_of(key)] or self._world.ids)
+    def _node_for(self, key: bytes) -> int:
+        """Return a node that serves the key, perhaps a deposed leader; without one any node."""
+        fronts = self._world.ids if self._world.standalone else ()
+        return self._rng.choice([*self._leaders_of(key), *fronts] or self._world.ids)
 
     def _leaders_of(self, key: bytes) -> dict[int, ShardReplica]:
         """Return, by node, the replicas that believe that they serve the key as leaders."""
-        bucket = hashing.bucket_of(key)
+        bucket = self._world.bucket_of(key)
         return {
             node_id: replica
             for node_id, node in self._world.nodes.items()
@@ -221,7 +221,7 @@ class PipeliningClients:
     def _await_expiry(self, client: int, node_id: int, key: bytes) -> None:
         """Read a key as soon as it has expired by the leader's clock, mostly before its removal."""
         leader = self._leaders_of(key).get(node_id)
-        if leader is None or (expiry_ms := _expiry_ms(leader, key)) <= 0:
+        if leader is None or (expiry_ms := _expiry_ms(leader, self._world.stored(key))) <= 0:
             return
         read = self._pipelines.after_expiry(key)
         self._expiry_reads[id(read)] = ExpiryRead(read, node_id, leader.raft.term, expiry_ms)
@@ -237,7 +237,7 @@ class PipeliningClients:
         """
         key, found = expiry.request.key, expiry.request.operation.result
         leader = self._leaders_of(key).get(expiry.node_id)
-        if leader is None or (leader.raft.term, _expiry_ms(leader, key)) != (
+        if leader is None or (leader.raft.term, _expiry_ms(leader, self._world.stored(key))) != (
             expiry.term,
             expiry.at_ms,
         ):

@@ -94,6 +94,7 @@ class RandomPipelines:
         ttls_ms: Sequence[int],
         flush: str = "",
         paddings: Sequence[int] = (0,),
+        standalone: bool = False,
     ) -> None:
         """`flush` is the operation that a FLUSHALL is; without it none is sent."""
         self._callers: Sequence[str] = CALLERS
@@ -103,6 +104,8 @@ class RandomPipelines:
         self._flush = flush
         self._paddings = paddings
         self._count = 0
+        self._switches = ("SELECT 0",) if standalone else ("READONLY", "READWRITE")
+        """Commands that set the state of a connection. The first lets any node serve reads."""
 
     def call_functions(self) -> None:
         """Use FCALL too from now on: `LIBRARY` is loaded."""
@@ -137,7 +140,7 @@ class RandomPipelines:
         rng = self._rng
         reads = [self.request(key, READS, "", token=False) for _ in range(rng.choice((1, 1, 2)))]
         watches = [self._watch(key)] * (rng.random() < 0.2)
-        return [Request([[b"READONLY"]]), *watches, *reads]
+        return [Request([_filled(self._switches[0])]), *watches, *reads]
 
     def request(
         self,
@@ -190,7 +193,7 @@ class RandomPipelines:
         if draw < 0.11:
             return self._unwatch(key)
         if draw < 0.14:
-            return Request([[rng.choice((b"READONLY", b"READWRITE"))]])
+            return Request([_filled(rng.choice(self._switches))])
         return self.request(key, READS if draw < 0.52 else WRITES)
 
     def _watching(self, key: bytes) -> list[Request]:
@@ -221,7 +224,8 @@ class RandomPipelines:
         return [self._any(key), watch, self._any(key), transaction()]
 
     def _flush_all(self) -> Request:
-        return Request([[b"FLUSHALL"]], b"", Operation(self._flush, b"", inf))
+        command = b"FLUSHDB" if self._flush == "FLUSHDB" else b"FLUSHALL"
+        return Request([[command]], b"", Operation(self._flush, b"", inf))
 
     def _watch(self, key: bytes) -> Request:
         return Request([[b"WATCH", key]], key, Operation("WATCH", b"", inf))

@@ -7,8 +7,7 @@ from dataclasses import dataclass, replace
 from itertools import combinations
 from unittest.mock import patch
 
-from eraft import limits
-from eraft._impl import hashing
+from eraft import databases, limits
 from eraft._impl import row_codec as codec
 from eraft.node.node import Node
 from eraft.node.peers import handshake
@@ -107,6 +106,8 @@ class Outcome:
 class Simulation:
     """Runs one seed."""
 
+    mode = databases.CLUSTER
+
     def __init__(
         self, seed: int, profile: Profile = STANDARD, trace_lines: list[str] | None = None
     ):
@@ -135,8 +136,7 @@ class Simulation:
         self.histories.late_us = LATE_US
         jumps = self.nemesis.jump_clock in self.nemesis.kinds
         self.histories.wall_clocks = not jumps and not conditions.drift
-        flush = "FLUSHALL" if profile.groups == 1 else "FLUSHSOME"
-        self.workload = Workload(self.rng, self.histories, flush)
+        self.workload = Workload(self.rng, self.histories, self._flush_name)
         if self.workload.large:
             self.world.conditions.read_bytes = self.workload.read_bytes
         self.token_client: TokenClient | None = None
@@ -160,6 +160,11 @@ class Simulation:
             self.operator = Operator(self.world, self.nemesis, PortableRandom(seed + (1 << 40)))
         self._aim_at_changes()
 
+    @property
+    def _flush_name(self) -> str:
+        """The operation by which clients delete keys of all kinds."""
+        return "FLUSHALL" if self.profile.groups == 1 else "FLUSHSOME"
+
     def _aim_at_changes(self) -> None:
         """Decide how often faults aim at membership changes, also at those of an operator."""
         rng = PortableRandom(self.seed + (1 << 45))
@@ -182,7 +187,9 @@ class Simulation:
         """Return an open cluster, mostly a copy of one, as opening takes time."""
         open_one = opened if self.seed % OPENS_EVERY == 0 else reopened
         size = self.profile
-        return open_one(size.groups, size.nodes, self.seed, conditions, replicas=size.replicas)
+        return open_one(
+            size.groups, size.nodes, self.seed, conditions, replicas=size.replicas, mode=self.mode
+        )
 
     def _client(self, number: int, readonly: bool) -> Client:
         return SimulatedClient(self.world, self.histories, number, self.rng, readonly)
@@ -342,8 +349,8 @@ class Simulation:
         self._until(self._settled, "all groups have a leader and all clients have their replies")
         self._until(self._has_room, "all nodes know that their disks have room")
 
-    def _check_availability(self) -> None:
-        """Let one node fail again, and check that all groups answer nevertheless."""
+    def _await_calm(self) -> None:
+        """Wait until the repaired faults have no more effects."""
         # Late messages may still come from a leader of before. And a replica that needs a snapshot,
         # which may wait for a slow flush, cannot replace another one.
         conditions = self.world.conditions
@@ -352,6 +359,10 @@ class Simulation:
             lambda: self._settled() and all(map(self._caught_up, self._gids())),
             "all groups have a leader, and all their replicas have applied the same entries",
         )
+
+    def _check_availability(self) -> None:
+        """Let one node fail again, and check that all groups answer nevertheless."""
+        self._await_calm()
         check = AvailabilityCheck(self.world, self.rng, self.nemesis.good())
         wrong = check.begin()
         if wrong:
@@ -367,7 +378,7 @@ class Simulation:
 
     def _owner(self, key: bytes) -> int:
         """Return the group that owns a key."""
-        return self.world.table.owners()[hashing.bucket_of(key)]
+        return self.world.table.owners()[self.world.bucket_of(key)]
 
     def _replace(self, operator: Operator) -> None:
         what = "the operator has replaced all damaged nodes"

@@ -109,7 +109,7 @@ class TypesSimulation(Simulation):
         if not self._over:
             if not client.waiting:
                 client.go_to(self.world.leader(self._owner(self.histories.texts[0])) or 1)
-                client.send([("FLUSHALL" if self.profile.groups == 1 else "FLUSHSOME", b"")])
+                client.send([(self._flush_name, b"")])
             self.world.later(self._types_rng.within(FLUSH_PAUSE_US), 0, self._flush)
 
     def _operations(self) -> int:
@@ -200,9 +200,11 @@ class MovingTypesSimulation(TypesSimulation, MovingSimulation):
 
     move_factor = MOVE_FACTOR
 
-    def __init__(self, seed: int, trace_lines: list[str] | None = None) -> None:
+    def __init__(
+        self, seed: int, profile: Profile | None = None, trace_lines: list[str] | None = None
+    ) -> None:
         size = profile_of(seed)
-        profile = replace(
+        profile = profile or replace(
             SHORT, nodes=size.nodes, groups=2, replicas=size.replicas, keys=(1, 0, 0, 0)
         )
         super().__init__(seed, profile, trace_lines)

@@ -15,7 +15,7 @@ NUMBERS = ("INCR", "INCR", "GET")
 PAIRS = ("SET", "SET", "SETNX", "GET", "GET", "DEL")
 ANY = ("ANY",)
 """The commands for each kind of key; some of them only in some seeds."""
-FLUSHES = {"FLUSHALL": 0.02, "FLUSHSOME": 0.04}
+FLUSHES = {"FLUSHALL": 0.02, "FLUSHDB": 0.04, "FLUSHSOME": 0.04}
 """The probability that a pipeline flushes keys, in seeds with flushes: of all keys, or of some."""
 LARGE_BYTES = 2000
 SMALL_LIMITS = {

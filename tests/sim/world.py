@@ -13,6 +13,8 @@ from collections.abc import Callable
 from math import inf
 from zlib import crc32
 
+from eraft import databases
+from eraft._impl import hashing
 from eraft.errors import LogCorrupt, StorageError
 from eraft.metaserver.table import ConfigTable
 from eraft.node.admin.admin_client import AdminClient
@@ -87,6 +89,10 @@ class World(Timeline):
         """Called with each node that appends a membership change, its replica and the index."""
         self.on_proposal: Callable[[ShardReplica, bytes], None] | None = None
         """Called with each replica of a data group that has proposed an entry, and that."""
+        self.on_output: Callable[[int, bytes], None] | None = None
+        """Called with each node that sends bytes to a client, and these."""
+        self.standalone = False
+        """Whether the cluster is opened in standalone mode."""
         self.trace_lines: list[str] | None = None
         self.actor = 0
         """The node that acts at the moment, for the trace."""
@@ -234,6 +240,14 @@ class World(Timeline):
         conversation = Conversation(self, node_id)
         self.conversations[node_id].append(conversation)
         return conversation
+
+    def stored(self, key: bytes) -> bytes:
+        """Return the stored form of a key that a new connection uses."""
+        return databases.TAGS[0] + key if self.standalone else key
+
+    def bucket_of(self, key: bytes) -> int:
+        """Return the bucket of a key that a new connection uses."""
+        return hashing.bucket_of(self.stored(key))
 
     def others(self, *nodes: int) -> list[int]:
         """Return all nodes except these."""

@@ -1,0 +1,101 @@
+"""Simulations in standalone mode: the other kinds of seeds, with all requests through relays.
+
+The usual clients use database 0, at any node. `APPLICATIONS` run beside them.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from eraft import databases
+from tests.sim.applications import Application
+from tests.sim.availability import FailoverCheck
+from tests.sim.check_databases import check_output, check_tags
+from tests.sim.clients import SimulatedClient
+from tests.sim.cluster_clients import Client
+from tests.sim.ledger_clients import LedgerClients
+from tests.sim.moving import MovingSimulation
+from tests.sim.portable_random import PortableRandom
+from tests.sim.run import Profile, Simulation
+from tests.sim.with_types import SHORT, MovingTypesSimulation, TypesSimulation
+
+APPLICATIONS: tuple[type[Application], ...] = (LedgerClients,)
+MOVING = (0, 0, 0, 1, 2, 4)
+"""The databases at which moves aim."""
+
+
+class StandaloneSimulation(Simulation):
+    """Runs one seed on five nodes, of which two lack a replica of each group."""
+
+    mode = databases.STANDALONE
+    size = Profile(nodes=5, groups=2, replicas=3, keys=(2, 1, 1, 1), ticks=300)
+
+    def __init__(self, seed: int, trace_lines: list[str] | None = None) -> None:
+        super().__init__(seed, self.size, trace_lines)
+        self.world.checks.commits.rejects = True  # a committed batch may be skipped, or end early
+        self.world.on_output = check_output
+        self.applications = [
+            application(self.histories, PortableRandom(seed + (number << 56)))
+            for number, application in enumerate(APPLICATIONS, 1)
+        ]
+
+    @property
+    def _flush_name(self) -> str:
+        return "FLUSHDB"
+
+    def _client(self, number: int, readonly: bool) -> Client:
+        return SimulatedClient(self.world, self.histories, number, self.rng, readonly)
+
+    def _limits(self) -> dict[str, object]:
+        found = super()._limits()
+        for application in self.applications:
+            found |= application.limits
+        return found
+
+    def _start_clients(self) -> None:
+        for application in self.applications:
+            application.start()
+        super()._start_clients()
+
+    def _recover(self) -> None:
+        for application in self.applications:
+            application.stop()
+        super()._recover()
+        for application in self.applications:
+            self._until(application.finish, f"{type(application).__name__} are done")
+            application.check()
+
+    def _check_availability(self) -> None:
+        """Let a leader fail again: clients of the other nodes may get no error."""
+        self._await_calm()
+        FailoverCheck(self.world, self.rng, self.nemesis.good()).run()
+        self.nemesis.repair()
+        self._settle()
+
+    def _check_outcome(self) -> None:
+        super()._check_outcome()
+        for gid in self._gids()[1:]:
+            node_id = self._homes(gid)[0]
+            check_tags(node_id, self.world.nodes[node_id].replicas[gid])
+
+    def _check_last_faults(self) -> None:
+        """Leave this to the seeds of cluster mode."""
+
+
+class MovingStandaloneSimulation(StandaloneSimulation, MovingSimulation):
+    """Runs one seed in which databases move."""
+
+    def _moving_keys(self) -> list[bytes]:
+        return [databases.TAGS[number] for number in MOVING]
+
+
+class TypesStandaloneSimulation(StandaloneSimulation, TypesSimulation):
+    """Runs one seed with collections and queues."""
+
+    size = replace(SHORT, nodes=5, groups=2, replicas=3, keys=(1, 0, 0, 0))
+
+
+class MovingTypesStandaloneSimulation(
+    TypesStandaloneSimulation, MovingStandaloneSimulation, MovingTypesSimulation
+):
+    """Runs one seed with collections and queues whose databases move."""
