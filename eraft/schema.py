@@ -220,13 +220,16 @@ class Codec(Generic[_V]):
 _CODECS: dict[type, Codec[Any]] = {}
 
 
-def dumps(value: object, version: int = VERSION) -> bytes:
-    """Return JSON text; equal values give equal bytes. Named tuples become arrays."""
+def dumps(value: object, version: int = VERSION, option: int = 0) -> bytes:
+    """Return JSON text; equal values give equal bytes. Named tuples become arrays.
+
+    `option` has further flags of `orjson`.
+    """
 
     def plain(item: Any) -> object:
         return tuple(item) if isinstance(item, tuple) else _CODECS[type(item)].write(item, version)
 
-    return orjson.dumps(value, plain, orjson.OPT_PASSTHROUGH_DATACLASS)
+    return orjson.dumps(value, plain, orjson.OPT_PASSTHROUGH_DATACLASS | option)
 
 
 def short(value: object) -> str:

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 from eraft.cli import output
+from eraft.databases import MODES
 from eraft.errors import EraftError
 
 if TYPE_CHECKING:
@@ -113,6 +114,15 @@ def add_command(
 
 def add_json(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--json", action="store_true", help="print JSON, for programs")
+
+
+def add_mode(parser: argparse.ArgumentParser, default: str | None = None) -> None:
+    parser.add_argument(
+        "--mode",
+        choices=MODES,
+        default=default,
+        help="a new cluster is for Redis Cluster clients (default), or for those of a single Redis",
+    )
 
 
 def positive(text: str) -> int:

@@ -57,6 +57,8 @@ def _named(replica: ReplicaAddress) -> str:
 def _buckets(before: ConfigTable, after: ConfigTable) -> Iterator[str]:
     if before.protocol != after.protocol:
         yield f"the cluster uses version {after.protocol} of formats and protocols"
+    if before.mode != after.mode:
+        yield f"the cluster is in {after.mode} mode"
     if after.opened and not before.opened:
         yield "the cluster is open"
     if before.paused != after.paused:

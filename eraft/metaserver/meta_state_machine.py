@@ -6,8 +6,9 @@ from itertools import pairwise
 from typing import Any
 
 from eraft import limits
+from eraft.databases import STANDALONE
 from eraft.errors import InvariantViolation, ProtocolError
-from eraft.metaserver import bucket_moves, formats, membership, operations, table_recovery
+from eraft.metaserver import bucket_moves, formats, membership, modes, operations, table_recovery
 from eraft.metaserver.balance import first_assignment
 from eraft.metaserver.change_texts import changes
 from eraft.metaserver.formats import Format
@@ -159,7 +160,7 @@ def _outcome(table: ConfigTable, operation: Change, time_ms: int) -> Outcome:
         case operations.Open():
             return _open(table)
         case operations.Mode():
-            return _set_mode(table, operation.mode)
+            return modes.choose(table, operation.mode)
         case operations.Replicas():
             return membership.change(table, operation)
         case operations.Settle():
@@ -261,21 +262,14 @@ def _upgrade(table: ConfigTable, protocol: int) -> Outcome:
     return changed, {"version": changed.version}
 
 
-def _set_mode(table: ConfigTable, mode: str) -> Outcome:
-    if mode == table.mode:
-        return table, {"version": table.version}
-    if table.opened:
-        return table, f"the cluster is open in {table.mode} mode: export its data into a new one"
-    changed = replace(table, version=table.version + 1, mode=mode)
-    return changed, {"version": changed.version}
-
-
 def _open(table: ConfigTable) -> Outcome:
     if table.opened:
         return table, "the cluster is already open"
     weights = {gid: group.weight for gid, group in table.groups.items() if gid != METASERVER_GID}
     if not weights:
         return table, "no group has joined: a cluster opens with at least one"
+    if table.mode == STANDALONE and (why := modes.refusal(table)):
+        return table, why  # an older node has registered since the choice
     known = min(node.protocol for node in table.nodes.values() if node.store_id)
     changed = replace(table, version=table.version + 1, opened=True, protocol=known)
     changed = changed.with_owners(first_assignment(weights))

@@ -27,6 +27,20 @@ def cluster(shared: Cluster) -> Iterator[Cluster]:
     shared.repair()
 
 
+@pytest.fixture(scope="session")
+def shared_standalone(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    with running(tmp_path_factory.mktemp("standalone") / "c", "--mode", "standalone") as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def standalone(shared_standalone: Cluster) -> Iterator[Cluster]:
+    """Like `cluster`, in standalone mode."""
+    shared_standalone.repair()
+    yield shared_standalone
+    shared_standalone.repair()
+
+
 @pytest.fixture(params=[2, 3], ids=["resp2", "resp3"])
 def client(request: pytest.FixtureRequest, cluster: Cluster) -> Iterator[Any]:
     """A cluster client of redis-py, once for each protocol. The cluster is empty."""

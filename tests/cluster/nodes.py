@@ -17,6 +17,7 @@ from redis.cluster import RedisCluster
 from bench.memory import rss_bytes
 from eraft.cli import admin
 from eraft.cli.lifecycle import processes
+from eraft.cli.lifecycle.config_table import databases
 from eraft.cli.local_cluster.free_ports import PORTS_PER_NODE, choose_base_port
 from eraft.node.options import NodeOptions
 from eraft.storage.directory import format_directory
@@ -43,6 +44,14 @@ class Cluster(Local):
         host, port = self.node(name)["client"].split(":")
         options = {"socket_timeout": ANSWER_S, "decode_responses": True, **options}
         return RedisCluster(host=host, port=int(port), **options)
+
+    def url(self, name: str = "n1", database: int = 0) -> str:
+        """Return the URL of a database at a node, in standalone mode."""
+        return f"redis://{self.node(name)['client']}/{database}"
+
+    def group_of(self, database: int, name: str = "n1") -> int:
+        """Return the group that has a database, in standalone mode."""
+        return next(gid for gid, own in databases(self.table(name)).items() if database in own)
 
     def wire(self, name: str = "n1") -> Wire:
         return Wire(self.node(name)["client"])
@@ -195,9 +204,11 @@ class Node:
         assert "Traceback" not in result.stderr
         return result.stderr
 
-    def open(self, *node_ids: int) -> None:
+    def open(self, *node_ids: int, mode: str = "cluster") -> None:
         """Make one group on this node, or on these nodes, own every bucket."""
         wait_until(lambda: self._join(node_ids or (1,)), "the metaserver adds the group")
+        if mode != "cluster":
+            admin.ask(self.admin, "META", "MODE", mode)
         admin.ask(self.admin, "META", "OPEN")
         wait_until(lambda: self._buckets() == 16384, "the node owns all buckets")
 

@@ -34,10 +34,10 @@ async def serving(options: NodeOptions) -> AsyncIterator[Server]:
             assert await running == 0
 
 
-async def open_cluster(server: Server) -> None:
+async def open_cluster(server: Server, mode: str = "cluster") -> None:
     """Let a group that is only on node 1 own all buckets."""
     await until(lambda: server.node.leader_of(0) and server.node.table.nodes[1].store_id)
-    for words in (("JOIN", 1, 1), ("OPEN",)):
+    for words in (("JOIN", 1, 1), ("MODE", mode), ("OPEN",)):
         await asyncio.to_thread(admin.ask, server.options.admin, "META", *words)
     await until(lambda: any(server.node.service.batches.admit))
 

@@ -1,4 +1,4 @@
-"""Cluster bootstrap, once the nodes have registered: password, groups and buckets.
+"""Cluster bootstrap, once the nodes have registered: password, mode, groups and buckets.
 
 Bootstrap is idempotent, because the config table shows the missing steps. Several commands may run
 it at the same time, or again after a crash or a lost reply.
@@ -12,15 +12,19 @@ from itertools import chain
 from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed
 from eraft.cli.lifecycle.config_table import has_empty_group, unregistered
+from eraft.databases import CLUSTER
 
 
-def make_groups(where: str, groups: Mapping[int, Sequence[int]], password_digest: str = "") -> bool:
-    """Set the password and make the missing groups; return False if the cluster is open already.
+def make_groups(
+    where: str, groups: Mapping[int, Sequence[int]], password_digest: str = "", mode: str = CLUSTER
+) -> bool:
+    """Set password and mode, and make the missing groups; return False if the cluster is open.
 
     Args:
         where: The admin address of a node.
         groups: The nodes of each group.
         password_digest: The SHA-256 of the password of the user `default`, "" for no password.
+        mode: One of `databases.MODES`.
     """
     table = admin.ask(where, "META", "QUERY")
     if table["opened"]:
@@ -29,6 +33,8 @@ def make_groups(where: str, groups: Mapping[int, Sequence[int]], password_digest
         raise CommandFailed(f"node {missing[0]} has not registered yet")
     if password_digest:
         admin.ask(where, "META", "SETUSER", "default", "resetpass", f"#{password_digest}")
+    if mode != CLUSTER:
+        _ask_once(where, "MODE", mode)
     for gid, nodes in groups.items():
         if str(gid) not in table["groups"] and gid not in table["removed_groups"]:
             _ask_once(where, "JOIN", gid, *nodes)

@@ -4,9 +4,25 @@ from __future__ import annotations
 
 from typing import Any
 
+from eraft.databases import BUCKET_OF, CLUSTER, STANDALONE
 from eraft.types import METASERVER_GID
 
 Table = dict[str, Any]
+
+
+def mode(table: Table) -> str:
+    """Return the mode of the cluster. The JSON form leaves out the default."""
+    return str(table.get("mode", CLUSTER))
+
+
+def databases(table: Table) -> dict[int, list[int]]:
+    """Return the databases of each group that has any; there are none in cluster mode."""
+    found: dict[int, list[int]] = {}
+    for number, bucket in enumerate(BUCKET_OF if mode(table) == STANDALONE else ()):
+        for start, end, gid in table["buckets"]:
+            if start <= bucket <= end:
+                found.setdefault(gid, []).append(number)
+    return found
 
 
 def placement(table: Table) -> dict[int, list[int]]:

@@ -11,7 +11,7 @@ import signal
 from pathlib import Path
 
 from eraft.cli import node_settings
-from eraft.cli.arguments import Commands, add_command, positive, seconds
+from eraft.cli.arguments import Commands, add_command, add_mode, positive, seconds
 from eraft.cli.files import text_files
 from eraft.cli.local_cluster import (
     cluster_file,
@@ -21,6 +21,7 @@ from eraft.cli.local_cluster import (
     cluster_start,
 )
 from eraft.cli.status import status_command
+from eraft.databases import CLUSTER
 
 TEXT = """
 Makes, starts and breaks a cluster of node processes on this machine, all under
@@ -29,6 +30,7 @@ ids and command lines, and the groups. Every command brings it up to date.
 """
 EXAMPLES = """
   eraft cluster start --dir ./try           3 nodes, 2 groups with 3 replicas each
+  eraft cluster start --dir ./one --mode standalone     for clients that know no cluster
   eraft cluster status --dir ./try
   eraft cluster kill n2 --dir ./try         SIGKILL, like a crash
   eraft cluster restart n2 --dir ./try
@@ -61,6 +63,7 @@ def add_parser(commands: Commands) -> None:
     start = add_command(
         inner, "start", run_start, "start a cluster, or its stopped nodes", START_TEXT
     )
+    add_mode(start)
     start.add_argument("--nodes", type=positive, metavar="N", help="node processes (default 3)")
     start.add_argument("--groups", type=positive, metavar="N", help="data groups (default 2)")
     start.add_argument(
@@ -111,7 +114,7 @@ def run_start(args: argparse.Namespace) -> int:
         if path := settings.pop(name, ""):
             settings[name] = str(Path(path).absolute())  # nodes run in another directory
     flags = cluster_start.StartFlags(
-        args.nodes, args.groups, args.replicas, args.base_port, settings
+        args.nodes, args.groups, args.replicas, args.base_port, settings, args.mode
     )
     cluster = cluster_start.start(directory(args), flags, args.timeout_s)
     for node in cluster.nodes:
@@ -119,14 +122,15 @@ def run_start(args: argparse.Namespace) -> int:
         client = f"{node.client}, with TLS {tls}" if tls else node.client
         http = f", {'https' if tls else 'http'}://{node.http}" if node.http else ""
         print(f"{node.name}: pid {node.pid}, client {client}, admin {node.admin}{http}")
-    print(f"the cluster serves; try: {shlex.join(redis_cli(cluster.nodes[0]))}")
+    print(f"the cluster serves; try: {shlex.join(redis_cli(cluster.nodes[0], cluster.mode))}")
     return 0
 
 
-def redis_cli(node: cluster_file.NodeEntry) -> list[str]:
+def redis_cli(node: cluster_file.NodeEntry, mode: str = CLUSTER) -> list[str]:
     """Return the command line of a client of this node."""
     tls = node.setting("client_tls")
-    words = ["redis-cli", "-c", "-p", (tls or node.client).rpartition(":")[2]]
+    words = ["redis-cli", "-c"] if mode == CLUSTER else ["redis-cli"]
+    words += ["-p", (tls or node.client).rpartition(":")[2]]
     if tls:
         words += ["--tls", "--cacert", node.setting("tls_ca")]
     if node_settings.flag("tls_client_certs") in node.command:

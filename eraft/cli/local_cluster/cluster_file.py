@@ -19,6 +19,7 @@ from eraft.cli.files import text_files
 from eraft.cli.files.replacing import replace_file
 from eraft.cli.lifecycle import config_table, processes
 from eraft.cli.lifecycle.config_table import Table
+from eraft.databases import CLUSTER
 from eraft.errors import ConfigError
 from eraft.storage.directory import read_pid
 
@@ -79,6 +80,7 @@ class Cluster:
     groups: list[GroupEntry]
     opened: bool = True
     """Whether the cluster may have keys: False until its first start opens the config table."""
+    mode: str = CLUSTER
 
     def node(self, name: str) -> NodeEntry:
         for node in self.nodes:
@@ -163,6 +165,7 @@ def _parse(path: Path, values: Any) -> Cluster:
             nodes=[NodeEntry(**node) for node in values["nodes"]],
             groups=[GroupEntry(**group) for group in values["groups"]],
             opened=values.get("opened", True),
+            mode=values.get("mode", CLUSTER),
         )
     except (KeyError, TypeError) as error:
         raise ConfigError(f"{path} is damaged: {type(error).__name__}: {error}") from None

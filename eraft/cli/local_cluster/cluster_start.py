@@ -14,12 +14,13 @@ from eraft._impl import hashing
 from eraft.cli import admin, credentials, node_settings
 from eraft.cli.arguments import CommandFailed
 from eraft.cli.lifecycle import bootstrap, processes
-from eraft.cli.lifecycle.config_table import Table, unregistered
+from eraft.cli.lifecycle.config_table import Table, databases, unregistered
 from eraft.cli.lifecycle.replica_placement import in_turn, wanted_replicas
 from eraft.cli.local_cluster import cluster_file, cluster_nodes, free_ports
 from eraft.cli.local_cluster.cluster_file import Cluster, GroupEntry, NodeEntry
 from eraft.cli.local_cluster.free_ports import PORTS_BELOW
 from eraft.cli.status import status_report
+from eraft.databases import CLUSTER, STANDALONE
 from eraft.errors import ConfigError, EraftError
 from eraft.net.ports.advertised import is_certified
 from eraft.node.monitoring.advice import buckets_to_move
@@ -42,6 +43,7 @@ class StartFlags:
     replicas: int | None
     base_port: int | None
     settings: dict[str, Any]
+    mode: str | None = None
 
 
 def start(directory: Path, flags: StartFlags, timeout_s: float) -> Cluster:
@@ -154,6 +156,7 @@ def new_cluster(directory: Path, flags: StartFlags) -> Cluster:
         nodes=nodes,
         groups=[GroupEntry(gid, hosts) for gid, hosts in in_turn(names, groups, replicas).items()],
         opened=False,
+        mode=flags.mode or CLUSTER,
     )
 
 
@@ -181,10 +184,10 @@ def check_same(cluster: Cluster, flags: StartFlags) -> None:
         "--groups": len(cluster.groups),
         "--replicas": len(cluster.groups[0].nodes),
         "--base-port": int(first.client.rpartition(":")[2]),
+        "--mode": cluster.mode,
     }
-    want: dict[str, Any] = dict(
-        zip(have, (flags.nodes, flags.groups, flags.replicas, flags.base_port), strict=True)
-    )
+    given = (flags.nodes, flags.groups, flags.replicas, flags.base_port, flags.mode)
+    want: dict[str, Any] = dict(zip(have, given, strict=True))
     for name, value in flags.settings.items():
         flag, *words = node_settings.flag_words(name, value)
         want[flag] = " ".join(words)
@@ -279,7 +282,7 @@ class Starter:
             group.gid: [ids[name] for name in group.nodes if name in ids]
             for group in self._cluster.groups
         }
-        if bootstrap.make_groups(self._where, groups):
+        if bootstrap.make_groups(self._where, groups, mode=self._cluster.mode):
             self._cluster.opened = True  # noted before, because an open cluster may have keys
             cluster_file.write(self._directory, self._cluster)
             bootstrap.open_buckets(self._where)
@@ -307,9 +310,23 @@ class Starter:
         owned = status_report.buckets_owned(groups)
         if owned != BUCKETS:
             raise CommandFailed(f"only {owned} of {BUCKETS} buckets are owned")
+        if self._cluster.mode == STANDALONE:
+            self._read_at_each_node(table)
+            return
         leaders = {group["gid"]: self._cluster.node(str(group["leader"])) for group in groups}
         self._read_from_each(table, leaders)
         self._check_views(table, leaders)
+
+    def _read_at_each_node(self, table: Table) -> None:
+        """Let every node relay a GET to every group that has a database."""
+        for node in self._cluster.nodes:
+            try:
+                with _as_client(node) as connection:
+                    for first, *_ in databases(table).values():
+                        connection.call("SELECT", first)
+                        connection.call("GET", "eraft-start")
+            except EraftError as error:
+                raise CommandFailed(f"{node.name} does not answer a read: {error}") from error
 
     def _read_from_each(self, table: dict[str, Any], leaders: dict[int, NodeEntry]) -> None:
         """Send a GET to the leader of every group with buckets: a linearizable read."""

@@ -15,6 +15,8 @@ from typing import Annotated, TypeAlias, TypeVar
 
 from eraft import limits, schema
 from eraft.cli.lifecycle.replica_placement import first_metaserver
+from eraft.databases import CLUSTER
+from eraft.metaserver.parts import read_mode
 from eraft.schema import Codec, Reader, array, optional, whole
 
 _K = TypeVar("_K")
@@ -23,6 +25,7 @@ _V = TypeVar("_V")
 _name = partial(schema.name, minimum=1)
 Name = Annotated[str, _name]
 """A name that is not empty."""
+Mode = Annotated[str, read_mode, schema.Since(3)]
 _node_id = partial(schema.number_key, minimum=1, maximum=schema.U32)
 
 
@@ -45,6 +48,7 @@ class Plan:
     """By machine; "" stands for one that joins."""
     metaserver: Annotated[Mapping[int, str], _mapped(_node_id, schema.address)]
     """Peer addresses by node id, for `eraft init`."""
+    mode: Mode = CLUSTER
 
 
 PLAN = Codec(Plan)
@@ -69,6 +73,8 @@ class Report:
     """All machines in the config table, as far as its nodes tell."""
     zone: Annotated[str, schema.Since(1)] = ""
     """Told only to machines that ask for it: earlier releases refuse unknown fields."""
+    mode: Mode = CLUSTER
+    """That of its plan, or else that of its settings."""
 
 
 REPORT = Codec(Report)
@@ -133,6 +139,8 @@ def next_step(
     for name, report in reports.items():
         if report.machines != own.machines and not report.founded:
             return Wait(f"{name} has another list of machines: {_shown(report.machines)}")
+        if report.mode != own.mode:
+            return Wait(f"{name} has --mode {report.mode}, this has {own.mode}: give all the same")
     plans = {it.plan.cluster_id: it.plan for it in (own, *reports.values()) if it.plan}
     if len(plans) > 1:
         return Wait(f"the machines have agreed to different clusters: {', '.join(sorted(plans))}")
@@ -182,7 +190,7 @@ def _plan(own: Report, reports: Mapping[str, Report], digits: str) -> Plan:
         {node: it.zone for node, it in firsts.items()},
     )
     metaserver = {node: firsts[node].peers[0] for node in sorted(members)}
-    return Plan(f"{own.cluster}:{digits}", node_ids, metaserver)
+    return Plan(f"{own.cluster}:{digits}", node_ids, metaserver, own.mode)
 
 
 def _shown(machines: Mapping[str, str]) -> str:

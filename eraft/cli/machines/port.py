@@ -23,7 +23,7 @@ from eraft.net.ports.lookup import look_up
 from eraft.net.tls.remote_certificate import is_member
 
 Handle = Callable[[dict[str, Any]], object]
-"""Returns the answer to a request, of which `orjson` makes JSON; ProtocolError if there is none."""
+"""Returns the answer to a request, of which `schema` makes JSON; ProtocolError if there is none."""
 
 
 def serve(
@@ -55,7 +55,7 @@ def serve(
 def _answer(line: bytes, handle: Handle) -> bytes:
     try:
         request = schema.mapping(schema.document(line, "request"), "request")
-        return orjson.dumps({"ok": handle(request)}, option=orjson.OPT_NON_STR_KEYS) + b"\n"
+        return schema.dumps({"ok": handle(request)}, option=orjson.OPT_NON_STR_KEYS) + b"\n"
     except ProtocolError as error:
         return _error(str(error))
 

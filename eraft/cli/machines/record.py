@@ -59,7 +59,7 @@ def write(directory: Path, record: Record) -> None:
     path = directory / _FILE
     try:
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-        replace_file(path, orjson.dumps(record, option=_OPTIONS))
+        replace_file(path, schema.dumps(record, option=_OPTIONS))
         sync_directory(str(directory))
     except OSError as error:
         raise ConfigError(f"{error.filename or path}: {error.strerror}") from error

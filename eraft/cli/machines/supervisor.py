@@ -37,6 +37,7 @@ from eraft.cli.machines.record import Record
 from eraft.cli.machines.stream_server import StreamServer
 from eraft.cli.machines.up_settings import Settings
 from eraft.cli.machines.waiting_port import WaitingPort
+from eraft.databases import CLUSTER
 from eraft.errors import ConfigError, EraftError, ProtocolError
 from eraft.storage.directory import format_directory
 
@@ -58,8 +59,10 @@ class Supervisor:
         self._settings = settings
         self._name = settings.machine
         self._record = record.read(settings.data_dir)
-        if self._record is not None and self._record.name != self._name:
-            raise ConfigError(f"{settings.data_dir} is of machine {self._record.name!r}")
+        if self._record is not None:
+            if self._record.name != self._name:
+                raise ConfigError(f"{settings.data_dir} is of machine {self._record.name!r}")
+            self._check_mode(self._record.plan)
         self._anew = False
         """Whether an operator lets this machine begin without its data."""
         self._table: dict[str, Any] = {}
@@ -94,6 +97,14 @@ class Supervisor:
             raise error
         return 0
 
+    def _check_mode(self, plan: Plan) -> None:
+        if self._settings.mode not in ("", plan.mode):
+            raise ConfigError(
+                f"--mode {self._settings.mode}: cluster {plan.cluster_id} is in {plan.mode} mode."
+                " Leave the setting out, or carry the data to a new cluster with `eraft export`"
+                " and `eraft import`"
+            )
+
     # Requests from other machines and operators
 
     def _answer(self, request: dict[str, Any]) -> object:
@@ -126,6 +137,7 @@ class Supervisor:
             known.founded if known else False,
             tuple(sorted({it["machine"] for it in self._table.get("nodes", {}).values()} - {""})),
             settings.node_settings.get("zone", ""),
+            known.plan.mode if known else settings.mode or CLUSTER,
         )
 
     def _invite(self, nodes: int) -> Plan:
@@ -136,7 +148,7 @@ class Supervisor:
         self._reserved = first + nodes - 1
         node_ids = tuple(range(first, first + nodes))
         peers = config_table.metaserver_peers(table)
-        return Plan(self._record.plan.cluster_id, {"": node_ids}, peers)
+        return replace(self._record.plan, node_ids={"": node_ids}, metaserver=peers)
 
     # From the first start to running nodes
 
@@ -256,6 +268,7 @@ class Supervisor:
         except ProtocolError as error:
             self._wait(Wait(f"{by} lets no machine join yet: {error}"))
             return False
+        self._check_mode(plan)
         own = replace(plan, node_ids={self._name: plan.node_ids[""]})
         await self._remember(Record(self._name, own, True))
         return True
@@ -319,7 +332,7 @@ class Supervisor:
             zones = config_table.zones(table)
             zone_of = {node: zones[nodes[0]] for nodes in plan.node_ids.values() for node in nodes}
             groups = first_groups(plan.node_ids, zone_of, per_node=self._settings.group_per_node)
-            if bootstrap.make_groups(where, groups, digest):
+            if bootstrap.make_groups(where, groups, digest, plan.mode):
                 bootstrap.open_buckets(where)
         except EraftError as error:
             has_password = bool(credentials.mine.user)

@@ -13,10 +13,11 @@ from typing import Any, Final
 
 from eraft import limits
 from eraft.cli import address, credentials, environment, node_settings
-from eraft.cli.arguments import Commands, add_command, positive
+from eraft.cli.arguments import Commands, add_command, add_mode, positive
 from eraft.cli.files import text_files
 from eraft.cli.machines import capacity
 from eraft.cli.machines.up_settings import Settings, parse_machines, with_port
+from eraft.databases import MODES
 from eraft.errors import ConfigError
 from eraft.metaserver.users import DEFAULT
 from eraft.net.ports.advertised import check_name, unusable
@@ -34,6 +35,9 @@ each with its replicas on different machines, and open for clients. Until then t
 says for whom it waits. Later the list only tells where to ask: a machine that is not in
 the cluster yet joins it. `eraft machine balance` gives it its share, and adds groups until
 there is one for each node.
+
+With --mode standalone on all machines, every node of the new cluster appears as one whole
+Redis with 16 databases. The mode cannot be changed later.
 
 A machine that comes back without its data does not begin by itself: `eraft machine
 replace NAME` lets it.
@@ -66,6 +70,7 @@ _OWN: Final[dict[str, type]] = {
     "machines": str,
     "data_dir": str,
     "cluster_id": str,
+    "mode": str,
     "nodes": int,
     "certs": str,
     "password_file": str,
@@ -103,6 +108,7 @@ def add_parser(commands: Commands) -> None:
     ):
         kind = text_files.path if metavar in ("DIR", "FILE") else str
         parser.add_argument(flag, type=kind, default=argparse.SUPPRESS, metavar=metavar, help=text)
+    add_mode(parser, argparse.SUPPRESS)
     parser.add_argument(
         "--nodes",
         type=positive,
@@ -230,6 +236,9 @@ def settings_of(values: dict[str, Any]) -> Settings:
     nodes = values.get("nodes", fitting)
     if not 1 <= nodes <= limits.MACHINE_NODES:
         raise ConfigError(f"--nodes: from 1 to {limits.MACHINE_NODES}")
+    mode = values.get("mode", "")
+    if mode not in ("", *MODES):
+        raise ConfigError(f"--mode: {mode!r} is not {' or '.join(MODES)}")
     found = Settings(
         machine=machine,
         machines=machines,
@@ -243,6 +252,7 @@ def settings_of(values: dict[str, Any]) -> Settings:
         group_per_node="nodes" in values,
         listen=_listen(values.get("listen", "")),
         loopback=values.get("loopback", True),
+        mode=mode,
     )
     found = replace(found, advertised=_advertised(values, found))
     _check_exposed(found)

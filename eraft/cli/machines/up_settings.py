@@ -72,6 +72,8 @@ class Settings:
     loopback: bool = True
     advertised: dict[str, str] = field(default_factory=dict)
     """By kind: the first node's port as reached through NAT. Further nodes add their index."""
+    mode: str = ""
+    """If empty, an existing cluster may have either mode, and a new one gets cluster mode."""
 
     def port(self, kind: str, index: int = 0) -> str:
         """Return the address of a port of one of this machine's nodes."""

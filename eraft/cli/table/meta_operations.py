@@ -17,6 +17,7 @@ from eraft.cli.nodes import Nodes, add_nodes, named_nodes, runnable
 from eraft.cli.status import move_status
 from eraft.cli.table import move_operations
 from eraft.cli.table.meta_request import ask, change, show
+from eraft.databases import MODES
 
 START_S = 10.0
 """How long `join` and `replicas` wait for nodes that have not registered yet."""
@@ -57,6 +58,11 @@ and the old replica is removed in the same step. `eraft status` shows the
 progress. A node in both lists gets a new replica in place of its old one. The
 leader waits with a step that would cost the group its quorum.
 """
+MODE_TEXT = """
+In cluster mode, the default, clients are those of Redis Cluster. In standalone mode
+every node appears as one whole Redis with 16 databases. Once the cluster is open, its
+mode is final.
+"""
 LOG_TEXT = """
 Shows when each version of the config table was made, and what it has changed: the
 last 32 versions up to VERSION. The times are those of the nodes that passed on the
@@ -90,6 +96,8 @@ def add_parser(commands: Commands) -> None:
         inner, "forget", run_forget, "remove a node without replicas; its id is never used again"
     )
     forget.add_argument("node_id", type=positive)
+    mode = add_command(inner, "mode", run_mode, "choose the mode, before `open`", MODE_TEXT)
+    mode.add_argument("mode", choices=MODES)
     opened = add_command(inner, "open", run_open, "split the buckets between the groups, once")
     query = add_command(inner, "query", run_query, "show a version of the table")
     query.add_argument(
@@ -120,6 +128,7 @@ def add_parser(commands: Commands) -> None:
         join,
         replicas,
         forget,
+        mode,
         opened,
         query,
         log,
@@ -194,6 +203,10 @@ def run_replicas(args: argparse.Namespace) -> int:
 
 def run_forget(args: argparse.Namespace) -> int:
     return change(args, "FORGET", args.node_id)
+
+
+def run_mode(args: argparse.Namespace) -> int:
+    return change(args, "MODE", args.mode)
 
 
 def run_open(args: argparse.Namespace) -> int:

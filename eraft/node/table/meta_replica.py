@@ -6,11 +6,11 @@ from typing import Any
 
 from eraft._impl import entry_log
 from eraft.errors import NotLeader, ProtocolError, stops_node
-from eraft.metaserver import operations, requests, version_chain
+from eraft.metaserver import modes, operations, requests, version_chain
 from eraft.metaserver.membership import Reply
 from eraft.metaserver.meta_state_machine import USERS, MetaStateMachine
-from eraft.metaserver.operation_kinds import Reading
-from eraft.metaserver.operations import Recover
+from eraft.metaserver.operation_kinds import Operation, Reading
+from eraft.metaserver.operations import Mode, Recover
 from eraft.metaserver.table import ConfigTable
 from eraft.metaserver.users import Accounts
 from eraft.node.auth.authenticator import Authenticator
@@ -75,8 +75,8 @@ class MetaReplica(Replica):
             self.read(TableRead(operation, on_answer, self.turn))
         elif (seen := requests.RequestLog(self.rows).find(request_id, operation)) is not None:
             on_answer(answer(seen))  # sent again, and perhaps by one that no answer reaches
-        elif isinstance(operation, Recover) and self.host.leader_of(operation.gid):
-            on_answer({"error": f"group {operation.gid} has a leader: it needs no recovery"})
+        elif why := self._refusal(operation):
+            on_answer({"error": why})
         else:
             waiter = OneReply(
                 lambda reply: on_answer(answer(reply)), lambda _: on_answer(RETRY), self.turn.now_s
@@ -86,6 +86,15 @@ class MetaReplica(Replica):
             except NotLeader:
                 on_answer(RETRY)
         self.turn.touch(self)
+
+    def _refusal(self, operation: Operation) -> str:
+        """Return why an operation must not reach the log, "" if it may."""
+        if isinstance(operation, Recover) and self.host.leader_of(operation.gid):
+            return f"group {operation.gid} has a leader: it needs no recovery"
+        if isinstance(operation, Mode):
+            # Replicas of an earlier release would not cache the reply, and so would diverge.
+            return modes.refusal(self.state_machine.table(self.rows))
+        return ""
 
     def check_row(self, key: bytes, row: bytes) -> None:
         version_chain.check_row(key, row)

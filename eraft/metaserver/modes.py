@@ -1,0 +1,31 @@
+"""The choice of a cluster's mode, which is final once the cluster is open."""
+
+from dataclasses import replace
+
+from eraft import databases
+from eraft.metaserver.membership import Outcome
+from eraft.metaserver.table import ConfigTable
+
+
+def choose(table: ConfigTable, mode: str) -> Outcome:
+    """Return the table with this mode."""
+    if why := refusal(table):
+        return table, why
+    if mode != table.mode:
+        table = replace(table, version=table.version + 1, mode=mode)
+    return table, {"version": table.version}
+
+
+def refusal(table: ConfigTable) -> str:
+    """Return why no mode can be chosen, "" if one can."""
+    if table.opened:
+        return (
+            f"the cluster is already open, in {table.mode} mode: `eraft export` and `eraft import`"
+            " carry its data to a new cluster of the other mode"
+        )
+    old = [
+        str(node_id)
+        for node_id, node in table.nodes.items()
+        if node.store_id and node.protocol < databases.PROTOCOL
+    ]
+    return f"these nodes know only cluster mode, upgrade them: {', '.join(old)}" if old else ""
