@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from eraft._pure.client import connection_input as connection_input
     from eraft._pure.client import fast_reads as fast_reads
     from eraft._pure.client import pending_replies as pending_replies
+    from eraft._pure.client import relayed as relayed
     from eraft._pure.client import resp as resp
     from eraft._pure.client import shared_state as shared_state
     from eraft._pure.client import sockets as sockets
@@ -41,6 +42,7 @@ if TYPE_CHECKING:
     from eraft._pure.wire import frames as frames
     from eraft._pure.wire import hashing as hashing
     from eraft._pure.wire import raft_message as raft_message
+    from eraft._pure.wire import reply_codec as reply_codec
     from eraft._pure.wire import tls_records as tls_records
 
 

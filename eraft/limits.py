@@ -89,6 +89,20 @@ SMALL_INTEGER_SET = 512  # the same for a set of integers, which are returned in
 LONG_READS = 4  # at a time in a group; each has a thread and a snapshot of the store
 SORTED_AT_ONCE = 4 * 1024  # elements: takes 3 ms
 
+# The relay
+RELAY_BATCH_BYTES = 1 * MIB  # of the commands in a batch, and one more
+RELAY_COMMAND_BYTES = 256  # that a fast-path command counts besides: so a batch has up to 4096
+RELAY_SLOW_COMMAND_BYTES = 4 * KIB  # the same for any other command
+RELAY_CHECKED_ARGS = 2 * 1024  # of a batch, that the leader checks in Python: takes 10 ms
+RELAY_RESERVED_BYTES = 16 * MIB  # that the replies to a batch may be expected to have
+RELAY_REPLIES_BYTES = 35 * MIB  # that they can have: they fit a frame, a chunk and an entry
+RELAY_BUSY_S = 0.3  # after which a leader tells that it is still at work on a batch
+RELAY_SILENT_S = 1.0  # without any answer, after which a batch is sent again
+RELAY_BYTES_PER_S = 8 * MIB  # a large batch may take so much longer
+WAIT_RENEW_S = 2.0  # after which a node tells the leader again that a client waits
+WAIT_LEASE_S = 7.0  # without that, after which the leader drops the wait
+WAIT_MESSAGES = 128  # in a frame: take 4 ms
+
 # Blocking commands
 WAIT_KEYS = 4096  # that one command waits for: the leader looks at all of them in one turn
 WAITED_KEYS = 200_000  # of all blocked clients of a node; each takes up to 2 KiB

@@ -19,7 +19,7 @@ from eraft.types import Message
 
 logger = logging.getLogger("eraft.node")
 
-_FREQUENT = frozenset((frames.RAFT, frames.LEADS))
+_FREQUENT = frozenset((frames.RAFT, frames.LEADS, frames.RELAY, frames.RELAYED, frames.WAITS))
 """Frame kinds whose handlers wake the node only if there is work. All other kinds always do."""
 
 
@@ -48,6 +48,7 @@ class Inbound:
             frames.MOVE_PULL: partial(node.mover.on_frame, frames.MOVE_PULL),
             frames.MOVE_PAGE: partial(node.mover.on_frame, frames.MOVE_PAGE),
             frames.MOVE_WORD: partial(node.mover.on_frame, frames.MOVE_WORD),
+            **node.relays.channel.handlers,
         }
         """By frame kind. A handler gets the sender's node id and the body."""
 

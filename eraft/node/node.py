@@ -42,6 +42,11 @@ from eraft.node.peers.known import Peer, Peers
 from eraft.node.peers.node_load import LoadMeter
 from eraft.node.peers.outbox import Outbox
 from eraft.node.placement import Placement
+from eraft.node.relay.relay_frames import Channel
+from eraft.node.relay.relays import Relays
+from eraft.node.relay.starts import Start
+from eraft.node.relay_leader.batch_server import BatchServer
+from eraft.node.relay_leader.wait_server import WaitServer
 from eraft.node.replica.disk_space import DiskSpace
 from eraft.node.replica.proposals import Waiter
 from eraft.node.replica.replica import Replica
@@ -166,6 +171,9 @@ class Node:
         self.authenticator.use_protocol(self.table.protocol)
         self.authenticator.on_change = self._on_users
         self.meta.on_copy = self.authenticator.on_copy
+        start = Start(turn, self.catalog.rows, self.writing, self.flushing)
+        channel = Channel(self.node_id, self.outbox)
+        self.relays = Relays(turn, self.router, channel, self.authenticator, start, random)
         self.service = Service(
             turn,
             self.router,
@@ -173,10 +181,13 @@ class Node:
             options,
             self.counters,
             authenticator=self.authenticator,
+            relays=self.relays,
             client_address=address.client,
             cluster_id=identity.cluster_id,
             pid=pid,
         )
+        self.batch_server = BatchServer(self.service, self.router)
+        self.wait_server = WaitServer(turn, self.router, self.relays.messages)
         self.load = LoadMeter(turn, lambda: self.service.statistics.total)
         self.mover = Mover(self, self.router, self.catalog, self.meta)
         self.service.context.progress = self.mover.progress
@@ -273,6 +284,9 @@ class Node:
         self.service.context.pause.tick()
         self.service.blocked.tick(self.turn.now_s)
         self.service.waiting.route_again()
+        self.batch_server.tick()
+        self.wait_server.tick()
+        self.relays.tick()
         self.generations.tick()
         self.sending.tick()
         self.receiving.tick()
@@ -284,6 +298,7 @@ class Node:
         """Called when there is a connection to a node."""
         self.peers[node_id].connected = True
         self.router.on_link_up(node_id)
+        self.relays.route_again(node_id)
         self.on_disk_space_changed()
         self.meta.on_leader_changed()
 
@@ -291,6 +306,7 @@ class Node:
         """Called when the connection to a node is gone."""
         self.peers[node_id].connected = False
         self.router.on_link_down(node_id)
+        self.wait_server.on_front_lost(node_id)
         self.on_disk_space_changed()
         for replica in self.replicas.values():
             replica.on_node_unreachable(node_id)
@@ -483,6 +499,7 @@ class Node:
             self.service.waiting.readmit()
             self.service.batches.update(replica)
             self.service.waiting.route_soon()
+            self.relays.route_again()
         self.gossip.announce_soon()
 
     def on_batch_replaced(self, gid: int) -> None:
@@ -541,6 +558,7 @@ class Node:
         if self.leader_of(METASERVER_GID) != before:
             self.meta.on_leader_changed()
         self.service.waiting.route_again()
+        self.relays.route_again()
 
     def on_disk_space_changed(self) -> None:
         """Called when the disk of this node or of a peer is full now, or no longer."""
@@ -562,13 +580,18 @@ class Node:
         """Called when the users have changed."""
         for client in list(self.service.clients.values()):
             client.on_users_changed()
+        self.batch_server.callers.clear()
         self.service.waiting.route_soon()  # some may have waited for them
         self.gossip.announce_soon()
 
     def _on_table(self, table: ConfigTable) -> None:
         """Called when there is a newer version of the config table to act on."""
-        self.table = table
+        before, self.table = self.table, table
         self.router.set_table(table)
+        if table.mode != before.mode:
+            for client in self.service.clients.values():
+                client.sync_session()
+        self.relays.route_again()
         self.authenticator.use_protocol(table.protocol)
         self._learn_peers()
         self.handshakes.enforce(table)

@@ -48,20 +48,27 @@ class Job:
         return True
 
 
-class LocalReplica(Protocol):
+class Drainable(Protocol):
+    """A replica, or a queue of the relay: it sends in the first half of a turn."""
+
+    gid: int
+    """Negative for a queue."""
+
+    def drain(self) -> None: ...
+
+
+class LocalReplica(Drainable, Protocol):
     """A replica on this node, as the turn, the log and the state store keep it while it has work.
 
     Replicas lie above these three; see `Replica` for the methods.
     """
 
-    gid: int
     raft: RaftReplica
     rows: ReplicaRows
     retired: bool
 
     @property
     def applied(self) -> int: ...
-    def drain(self) -> None: ...
     def apply(self) -> None: ...
     def answer_next(self) -> None: ...
     def extend_deadlines(self) -> None: ...
@@ -94,7 +101,7 @@ class Turn(shared_state.TurnBase):
         """Whether something other than a replica has work for a turn."""
         self.jobs: deque[Job] = deque()
         """Work that takes several turns."""
-        self.to_drain: dict[int, LocalReplica] = {}
+        self.to_drain: dict[int, Drainable] = {}
         """By group: replicas that have something to do in the first half of a turn."""
         self.to_apply: dict[int, LocalReplica] = {}
         """By group: replicas that have entries to apply, or reads to serve, in the second half."""
@@ -105,7 +112,7 @@ class Turn(shared_state.TurnBase):
         self.linger_until_s = inf
         """When the shell has to call `end_linger`."""
 
-    def touch(self, replica: LocalReplica) -> None:
+    def touch(self, replica: Drainable) -> None:
         """Drain the replica in this turn."""
         self.to_drain[replica.gid] = replica
 

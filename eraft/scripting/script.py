@@ -47,10 +47,15 @@ class Script:
     @classmethod
     def of(cls, source: bytes) -> "Script":
         """Return the script of a source text; ScriptError if its first line is wrong."""
-        name = sha1(source, usedforsecurity=False).hexdigest().encode()
+        name = cls.sha1_of(source)
         if not source.startswith(b"#!"):
             return cls(source, name, frozenset(), False)
         return cls(source, name, _flags(source), True)
+
+    @staticmethod
+    def sha1_of(source: bytes) -> bytes:
+        """Return the name by which EVALSHA calls a text."""
+        return sha1(source, usedforsecurity=False).hexdigest().encode()
 
     @property
     def body(self) -> bytes:

@@ -2,7 +2,7 @@
 
 from typing import NamedTuple
 
-from eraft.shardkv import idempotency
+from eraft.shardkv import batches, idempotency
 from eraft.shardkv.ownership import Run
 from eraft.shardkv.shard_state_machine import ShardStateMachine
 from eraft.shardkv.types import pages, row_commands
@@ -117,4 +117,6 @@ def _command(kind: int, name: bytes, row: bytes | None, clock_ms: int) -> Comman
         return row_commands.for_group(name[_NAME:], row)
     if kind in pages.KINDS:
         return pages.copy_command(kind, name, row)
+    if kind == layout.BATCHES:
+        return None if row is None else [batches.COPY, name, row]
     return idempotency.copy(name, row, clock_ms)

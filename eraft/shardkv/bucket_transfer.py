@@ -15,7 +15,7 @@ import orjson
 from eraft import limits
 from eraft._impl import apply, resp
 from eraft.errors import ProtocolError
-from eraft.shardkv import bucket_recovery
+from eraft.shardkv import batches, bucket_recovery
 from eraft.shardkv.errors import parse_int
 from eraft.shardkv.idempotency import Tokens
 from eraft.shardkv.ownership import MARKED, Ownership, Run, State
@@ -160,10 +160,10 @@ class Moves:
         """Return the index of the last FLUSHALL during an export, 0 if there was none."""
         return int(self._rows.meta(EXPORT_NAME + b"%d" % epoch) or 0)
 
-    def on_flushed(self, index: int) -> None:
+    def on_flushed(self, index: int, first: int = 0, last: int = BUCKETS - 1) -> None:
         """Remember for the other groups that the keys of exported buckets were deleted."""
         for run in self._ownership.runs:
-            if run.state == State.EXPORTING:
+            if run.state == State.EXPORTING and run.start <= last and first <= run.end:
                 self._delete_marks(run)
                 self._rows.set_meta(EXPORT_NAME + b"%d" % run.epoch, b"%d" % index)
 
@@ -171,8 +171,8 @@ class Moves:
         """`_CHUNK epoch number cursor until pass_start index flushed last frozen rows`.
 
         The other commands of the entry are the rows: SET, `_PUT`, `_DROP`, ERAFT.RESTORE, `_ROW`,
-        `_TOKEN`. The last entry of a move ends with `_ACTIVATE`. Return the buckets to which the
-        rows belong.
+        `_TOKEN`, `_BATCH_ROW`. The last entry of a move ends with `_ACTIVATE`. Return the buckets
+        to which the rows belong.
         """
         numbers = _parse([*args[1:3], *args[5:]])
         if numbers is None or len(numbers) != 8:
@@ -337,6 +337,7 @@ class Moves:
         """Delete what this group has of buckets that another one serves."""
         self._delete_keys(run)
         self._tokens.drop(run)
+        batches.drop(self._rows, run)
 
     def _delete_keys(self, run: Run) -> None:
         self._delete(layout.DATA, run)
@@ -362,6 +363,7 @@ class Moves:
     def _forget_export(self, run: Run) -> None:
         self._delete_marks(run)
         self._tokens.drop_marks(run)
+        batches.drop(self._rows, run, marks=True)
         self._rows.delete_meta(EXPORT_NAME + b"%d" % run.epoch)
 
 

@@ -33,6 +33,7 @@ def is_limit_error(reply: object) -> bool:
 SYNTAX_ERROR: Final = error(b"syntax error")
 NOT_AN_INTEGER: Final = error(b"value is not an integer or out of range")
 NOT_A_FLOAT: Final = error(b"value is not a valid float")
+TWO_DATABASES: Final = error(b"commands on two databases are not supported")
 VALUE_TOO_LARGE: Final = limit_error(b"string exceeds maximum allowed size (proto-max-bulk-len)")
 REPLY_TOO_LARGE: Final = limit_error(b"the reply exceeds %d bytes" % limits.REPLY_SIZE_BYTES)
 

@@ -21,9 +21,9 @@ from typing import Final, NamedTuple
 from zlib import crc32
 
 from eraft import limits
-from eraft._impl import hashing, resp
+from eraft._impl import hashing, reply_codec, resp
 from eraft.errors import ProtocolError
-from eraft.shardkv import reply_codec, transactions
+from eraft.shardkv import transactions
 from eraft.shardkv.command_table.grammar import Syntax
 from eraft.shardkv.command_table.specs import INTERNAL, CommandSpec, Kind
 from eraft.shardkv.errors import CommandError, error
@@ -182,6 +182,15 @@ def answer(kept: bytes, digest: bytes) -> resp.Reply:
     """Return the reply to a request whose token is known."""
     used_for, _, reply = kept.partition(b" ")
     return reply_codec.decode(reply) if used_for == digest else REUSED
+
+
+def without_sets(reply: resp.Reply) -> resp.Reply:
+    """Return a script's reply with lists in place of sets, which protocol 2 cannot decode."""
+    if isinstance(reply, list):
+        return [without_sets(item) for item in reply]
+    if isinstance(reply, dict):
+        return {name: without_sets(value) for name, value in reply.items()}
+    return reply
 
 
 def copy(name: bytes, row: bytes | None, clock_ms: int) -> list[bytes] | None:

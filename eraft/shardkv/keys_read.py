@@ -1,6 +1,6 @@
 """The keys whose rows a command reads, as its declaration tells before it is executed."""
 
-from eraft.shardkv import transactions, watching
+from eraft.shardkv import batches, transactions, watching
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, INTERNAL, Kind
 
 _WITHOUT_OLD_ROW = ("OW", "RM")
@@ -13,6 +13,8 @@ def keys_read(args: list[bytes], answers: bool) -> list[bytes]:
     The reads in the log are only executed by the replica that `answers`.
     """
     name = args[0]
+    if name == batches.BATCH:  # each replica keeps its replies
+        return [key for part in transactions.split(args[-1]) for key in keys_read(part, True)]
     if name in INTERNAL:
         is_transaction = name in (transactions.EXEC, transactions.READ)
         keys = watching.watched_keys(args[2]) if is_transaction else []

@@ -1,7 +1,7 @@
 """Validation of the rows of a data group that come from another node, as in a snapshot."""
 
 from eraft.errors import ProtocolError
-from eraft.shardkv import bucket_transfer, idempotency, ownership
+from eraft.shardkv import batches, bucket_transfer, idempotency, ownership
 from eraft.shardkv.types import pages, value_types
 from eraft.storage import rows as layout
 from eraft.types import BUCKETS
@@ -27,6 +27,8 @@ def check_row(key: bytes, row: bytes) -> None:
     elif kind in layout.TOKENS:
         good = bucket < BUCKETS
         idempotency.check(key[1:], row)
+    elif kind == layout.BATCHES:
+        batches.check(key[1:], row)
     elif kind in pages.KINDS:
         pages.check_row(kind, key[1:], row)
     elif kind in layout.DIRTY_MARKS.values():

@@ -15,10 +15,10 @@ from contextlib import closing
 from functools import partial
 from typing import Any, Final, NamedTuple, TypeAlias
 
-from eraft import limits
+from eraft import databases, limits
 from eraft._impl import row_codec as codec
 from eraft.shardkv.command_table.arguments import scan_count, scan_cursor, scan_pattern
-from eraft.shardkv.command_table.specs import ALL_COMMANDS, CommandGroup
+from eraft.shardkv.command_table.specs import ALL_COMMANDS, CommandGroup, CommandSpec
 from eraft.shardkv.errors import (
     REPLY_TOO_LARGE,
     error,
@@ -41,7 +41,6 @@ _HASH_BITS: Final = 32
 _LAST_POS: Final = BUCKETS << _HASH_BITS
 _POS = slice(layout.PREFIX_BYTES, layout.PREFIX_BYTES + 6)
 _POS_BYTES = 6
-_KEY = slice(_POS.stop, None)
 ROWS_PER_SLICE = 64
 SCAN_PAUSES = 50
 """After so many pauses of the store, SCAN answers with fewer keys than its COUNT."""
@@ -71,6 +70,18 @@ def execute(args: list[bytes], shards: Sequence[ShardStateMachine], random_u64: 
         random_u64: A random number below 2**64; only RANDOMKEY uses it.
     """
     return _begin(Space(shards, random_u64), args)
+
+
+def execute_in_database(
+    args: list[bytes], shard: ShardStateMachine, database: int, random_u64: int
+) -> Slices:
+    """Do the same as `execute` with a command of OF_BUCKET, on the keys of one database."""
+    return _begin(_Database(shard, database, random_u64), args)
+
+
+def is_in_bucket(spec: CommandSpec, tag: bytes) -> bool:
+    """Return whether a script or transaction may have this command on all keys of its bucket."""
+    return spec.name in OF_BUCKET or (bool(tag) and spec.name == b"FLUSHDB")
 
 
 def execute_in_bucket(data: WriteSet, bucket: int, args: list[bytes]) -> Reply:
@@ -112,6 +123,13 @@ def count_all(shards: Sequence[ShardStateMachine]) -> Generator[None, None, int]
     """
     yield from _load(shards)
     return count(shards)
+
+
+def _count_bucket(shards: Sequence[ShardStateMachine], bucket: int) -> Generator[None, None, int]:
+    yield from _load(shards)
+    wanted = bytearray(BUCKETS)
+    wanted[bucket] = 1
+    return sum(shard.rows.key_index.count(wanted, shard.clock_ms) for shard in shards)
 
 
 def _load(shards: Sequence[ShardStateMachine]) -> Generator[None, None, None]:
@@ -163,6 +181,8 @@ class Space:
             for first, last in shard.ownership.served_runs
         ]
         self.runs = sorted(runs, key=lambda run: run.start)
+        self.tag = b""
+        """That of a database, which its clients do not see."""
         self.store_pauses = 0
         """How often the store has paused, as among tombstones."""
         self.reached = 0
@@ -187,7 +207,7 @@ class Space:
         rows = run.rows
         while rows.torn:
             yield None
-        prefix = rows.data_prefix
+        prefix, name = rows.data_prefix, slice(layout.NAME_OFFSET + len(self.tag), None)
         scan = rows.sliced_scan(
             prefix + start.to_bytes(_POS_BYTES, "big"),
             prefix + end.to_bytes(_POS_BYTES, "big"),
@@ -204,7 +224,7 @@ class Space:
                 flags, _, expiry_ms = codec.decode_header(row)
                 size_bytes = len(row_key) + len(row)
                 if not expiry_ms or run.lives(expiry_ms):
-                    yield int.from_bytes(row_key[_POS], "big"), row_key[_KEY], size_bytes, flags
+                    yield int.from_bytes(row_key[_POS], "big"), row_key[name], size_bytes, flags
                 rows_left -= 1 + size_bytes // _ROW_BYTES
                 while rows_left <= 0:
                     yield None
@@ -214,12 +234,27 @@ class Space:
         yield None
 
 
+class _Database(Space):
+    """The keys of one database."""
+
+    def __init__(self, shard: ShardStateMachine, database: int, random_u64: int) -> None:
+        super().__init__((), random_u64)
+        self.shards, self.tag = (shard,), databases.TAGS[database]
+        self._bucket = databases.BUCKET_OF[database]
+        start = self._bucket << _HASH_BITS
+        self.runs = [_Run(start, start + (1 << _HASH_BITS), shard.rows, partial(_lives_in, shard))]
+
+    def count(self) -> Generator[None, None, int]:
+        return _count_bucket(self.shards, self._bucket)
+
+
 class _Bucket(Space):
     """The keys of one bucket in a write set."""
 
     def __init__(self, data: WriteSet, bucket: int) -> None:
         super().__init__((), Chance.of_read(data).below(1 << 64))
         self.runs = [_Run(bucket << _HASH_BITS, (bucket + 1) << _HASH_BITS, data.rows, data.lives)]
+        self.tag = data.tag
 
     def count(self) -> Generator[None, None, int]:
         """Count the keys one by one: the index of a write set has only those that it has used."""
@@ -260,10 +295,7 @@ def count_keys_in_slot(space: Space, slot: int) -> Slices:
     if not 0 <= slot < BUCKETS:
         return error(b"Invalid slot")
     shards = [shard for shard in space.shards if shard.ownership.served[slot]]
-    yield from _load(shards)
-    wanted = bytearray(BUCKETS)
-    wanted[slot] = 1
-    return sum(shard.rows.key_index.count(wanted, shard.clock_ms) for shard in shards)
+    return (yield from _count_bucket(shards, slot))
 
 
 @cluster.keyspace(

@@ -7,7 +7,7 @@ from eraft import limits
 from eraft._impl import fast_calls, resp
 from eraft._impl import row_codec as codec
 from eraft.shardkv import scan
-from eraft.shardkv.command_table import redis_names, validation
+from eraft.shardkv.command_table import redis_names, tags, validation
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, COMMANDS, CommandSpec, Kind
 from eraft.shardkv.errors import Aborted, CommandError, error, is_limit_error, printable
 from eraft.shardkv.handlers import READS, WRITES
@@ -69,7 +69,7 @@ class ScriptCalls(fast_calls.CallsBase):
         """
         self.now_ms = now_ms if data is None else data.now_ms
         self.bucket = bucket
-        self.key = b""
+        self.key = self.tag = b""
         self.writes = []
         self.left_s = limits.TRANSACTION_SCRIPTS_S
         """CPU time that all scripts with these calls may still take."""
@@ -141,6 +141,9 @@ class ScriptCalls(fast_calls.CallsBase):
         spec = self._find(args)
         if spec.name in KEYLESS:
             return KEYLESS[spec.name](args, self.now_ms)
+        if self.tag:
+            admitted = validation.admit(spec, args, self.tag)
+            return self.execute(spec, tags.add(spec, admitted, self.tag))
         if spec.kind is Kind.KEYSPACE:
             if self.bucket < 0:
                 raise self._refuse(_NO_BUCKET % spec.name)
@@ -168,9 +171,9 @@ class ScriptCalls(fast_calls.CallsBase):
         if "noscript" in spec.flags:
             raise CommandError(error(_REFUSED))
         is_keyed = spec.kind is Kind.READ or spec.kind is Kind.WRITE
-        if not (is_keyed or spec.name in KEYLESS or spec.name in scan.OF_BUCKET):
+        if not (is_keyed or spec.name in KEYLESS or scan.is_in_bucket(spec, self.tag)):
             raise self._refuse(b"%b: '%b'" % (_REFUSED, spec.name.lower()))
-        if self.reads_only and spec.kind is Kind.WRITE:
+        if self.reads_only and "write" in spec.flags:
             raise CommandError(_READS_ONLY)
         denied = self._authorize(spec, args)
         if denied is not None:
@@ -183,8 +186,8 @@ class ScriptCalls(fast_calls.CallsBase):
         if data is None:
             raise Aborted(_FOUND if self.bucket >= 0 else _NO_BUCKET % spec.name)
         try:
-            data.work(limits.CALL_WORK_BYTES + limits.FAST_CALLS_BYTES - data.fast.left_bytes)
-            data.fast.left_bytes = limits.FAST_CALLS_BYTES
+            data.work(limits.CALL_WORK_BYTES + data.fast_bytes - data.fast.left_bytes)
+            data.fast.left_bytes = data.fast_bytes
             if self.protocol < LONG_PROTOCOL and self.work_bytes > self.work_limit_bytes:
                 raise Aborted(_TOO_MUCH % self.work_limit_bytes)
             if data.size_bytes > limits.WRITE_SET_BYTES:
@@ -199,7 +202,11 @@ class ScriptCalls(fast_calls.CallsBase):
 
     def _execute(self, data: WriteSet, spec: CommandSpec, args: list[bytes]) -> Any:
         if spec.kind is Kind.KEYSPACE:
-            return scan.execute_in_bucket(data, self.bucket, args)
+            if "write" not in spec.flags:
+                return scan.execute_in_bucket(data, self.bucket, args)
+            data.clear(self.bucket)
+            self.writes.append(args)
+            return resp.OK
         self.key = spec.key_of(args)
         if spec.kind is Kind.READ:
             return READS[spec.name](data, args)

@@ -8,9 +8,9 @@ from types import GeneratorType
 from typing import Any, TypeAlias
 
 from eraft import limits
-from eraft._impl import apply, hashing, pending_replies, resp
+from eraft._impl import apply, hashing, pending_replies, reply_codec, resp
 from eraft._impl import row_codec as codec
-from eraft.shardkv import bucket_transfer, idempotency, ownership, reply_codec, transactions
+from eraft.shardkv import batches, bucket_transfer, idempotency, ownership, transactions
 from eraft.shardkv.bucket_transfer import Import, Moves
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, spec_of
 from eraft.shardkv.errors import REPLY_TOO_LARGE, parse_int
@@ -43,9 +43,7 @@ _BUCKET_HIGH = layout.PREFIX_BYTES
 _BUCKET_LOW = layout.PREFIX_BYTES + 1
 _UNKNOWN = resp.ReplyError(b"ERR unknown command in the log")
 _MALFORMED = resp.ReplyError(b"ERR malformed _EXPIRE")
-_REPLY_LOST = resp.ReplyError(
-    b"EXECUTED the command has taken effect, but its value has grown too large for the reply"
-)
+
 _KEYED: dict[bytes, tuple[Callable[..., Any], int]] = {
     **{name: (it, ALL_COMMANDS[name].first_key) for name, it in (READS | WRITES).items()},
     b"_PUT": (bucket_transfer.put, 1),
@@ -79,7 +77,7 @@ class _Entry:
     left_bytes: int = limits.ENTRY_REPLY_BYTES
     """Space left for values in replies. Admission keeps them far below it, by the sizes that the
     values have then. This protects the node's memory if they grow before the entry is applied."""
-    too_large: resp.ReplyError = _REPLY_LOST
+    too_large: resp.ReplyError = batches.REPLY_LOST
     """The reply in place of a value for which there is no space."""
     cached_bytes: int = limits.TOKEN_REPLIES_BYTES
     """Space left for values in replies that are kept with their tokens. Only entries of release
@@ -123,6 +121,9 @@ class ShardStateMachine:
         """Whether somebody waits for the replies to the present entry."""
         self._others: dict[bytes, Callable[[list[bytes]], resp.Reply]] = {
             b"FLUSHALL": self._flush,
+            b"FLUSHDB": self._flush_database,
+            batches.BATCH: self._batch,
+            batches.COPY: self._copy_batch,
             transactions.EXEC: self._exec,
             idempotency.ONCE: self._once,
             idempotency.COPY: self._copy_token,
@@ -276,7 +277,12 @@ class ShardStateMachine:
         self.rows.add_work(limits.COMMAND_WORK_BYTES)
 
     def read(
-        self, args: list[bytes], clock_ms: int, now_ms: int, counts: pending_replies.Counts
+        self,
+        args: list[bytes],
+        clock_ms: int,
+        now_ms: int,
+        counts: pending_replies.Counts,
+        tag: bytes = b"",
     ) -> Any:
         """Answer an admitted command of `Kind.READ` from the rows as they are.
 
@@ -287,6 +293,7 @@ class ShardStateMachine:
             clock_ms: The time by the log's clock: `self.clock_ms`.
             now_ms: The present time; TTLs count from the later of the two.
             counts: Where to count which keys were there.
+            tag: That of the database, if the command is relayed.
 
         Raises:
             ClockBehind: let the log's clock pass `now_ms`, then ask again.
@@ -294,18 +301,20 @@ class ShardStateMachine:
             TurnOver: use `read_in_slices`.
         """
         view = ReadView(self.rows, clock_ms, now_ms, limits.READ_WORK_BYTES)
+        view.tag = tag
         reply = view.answer(args, self._epoch_for(args), counts)
         if isinstance(reply, Watched):
             reply.epoch = self.ownership.epoch_of(hashing.bucket_of(args[1]))
         return reply
 
     def read_in_slices(
-        self, args: list[bytes], now_ms: int, counts: pending_replies.Counts
+        self, args: list[bytes], now_ms: int, counts: pending_replies.Counts, tag: bytes = b""
     ) -> Steps:
         """Answer a read from the rows as they are at the first step; may raise ClockBehind."""
         epoch = self._epoch_for(args)
         with self.rows.frozen() as rows:
             view = ReadView(rows, self.clock_ms, now_ms, inf)
+            view.tag = tag
 
             def read(give_way: GiveWay) -> Any:
                 view.limit_work(limits.READ_WORK_BYTES, give_way)
@@ -401,6 +410,32 @@ class ShardStateMachine:
         self.tokens.keep(name, digest, kept, clock_ms)
         return reply
 
+    def _batch(self, args: list[bytes]) -> Steps:
+        """`_BATCH`: execute relayed commands unless that was done before; return their replies."""
+        _, tag, batch_id, given, commands = args
+        entry, bucket = self._entry, hashing.bucket_of(tag)
+        inner = _Entry(entry.index, commands, entry.served, entry.begun_bytes)
+        replies = entry.begun_replies or []
+        entry.begun_bytes, entry.begun_replies = 0, None
+        if not entry.served[bucket]:
+            self.not_owned = NotOwned(bucket, args)
+            return self.not_owned
+        known = batches.known_answer(self.rows, bucket, batch_id)
+        if known is not None:
+            return known
+        self._data.tag = tag
+        yield from self._execute_within(inner, None if given else replies)
+        self._data.tag = b""
+        kept = given or batches.encode_replies(replies, batches.REPLY_LOST)
+        batches.keep(self.rows, bucket, batch_id, kept)
+        return kept
+
+    def _copy_batch(self, args: list[bytes]) -> Reply:
+        _, name, row = args
+        if self._entry.served[batches.bucket_of(name)]:
+            batches.put(self.rows, name, row)
+        return resp.OK
+
     def _copy_token(self, args: list[bytes]) -> Reply:
         _, name, row = args
         if self._entry.served[idempotency.bucket_of(name)]:
@@ -433,6 +468,15 @@ class ShardStateMachine:
             rows.delete_range(*layout.kind_range(generation, layout.EXPIRY))
             pages.drop(rows, 0, BUCKETS - 1)
         self._moves.on_flushed(self._entry.index)
+        return resp.OK
+
+    def _flush_database(self, args: list[bytes]) -> Reply:
+        """FLUSHDB, which only a batch has: delete every key of its database."""
+        if not self._data.tag:
+            return _UNKNOWN
+        bucket = hashing.bucket_of(self._data.tag)
+        self._data.clear(bucket)
+        self._moves.on_flushed(self._entry.index, bucket, bucket)
         return resp.OK
 
     def _expire(self, args: list[bytes]) -> Reply:

@@ -38,6 +38,13 @@ class Watched:
         if later.epoch != self.epoch:  # the bucket has moved in between
             self.epoch = _NO_EPOCH
 
+    @classmethod
+    def decode(cls, watched: bytes) -> "Watched":
+        """Return what `encode` was called on."""
+        epoch, pairs = _decode(watched)
+        versions = dict(pairs)
+        return cls(epoch, versions, sum(map(len, versions)))
+
     def encode(self) -> bytes:
         """Return an array of the epoch, and then each key with its version."""
         array = [b"%d" % self.epoch]

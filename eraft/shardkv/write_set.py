@@ -16,13 +16,17 @@ from eraft.storage.replica_rows import ReplicaRows, StateStore
 class WriteSet(Data):
     """The keys as commands of the next entry see and change them."""
 
-    __slots__ = ("_absences", "expired_ms", "fast", "large", "rows")
+    __slots__ = ("_absences", "expired_ms", "fast", "fast_bytes", "large", "rows", "tokens")
 
     def __init__(self, rows: ReplicaRows, fast: fast_calls.FastCalls) -> None:
         super().__init__(rows)
         self.rows = rows
         self.fast = fast
         """Executes fast-path commands on the same rows."""
+        self.fast_bytes = limits.FAST_CALLS_BYTES
+        """The work that it may do at a time."""
+        self.tokens: set[bytes] = set()
+        """The names of the idempotency tokens that the entry will have."""
         self.large = rows.large
         """The row keys of the large values that were written here."""
         self.expired_ms = 0
@@ -37,8 +41,12 @@ class WriteSet(Data):
     def begin_script(self) -> None:
         """Give the next script or transaction the work of a turn."""
         self.limit_work(limits.TRANSACTION_WORK_BYTES)
-        self.fast.left_bytes = limits.FAST_CALLS_BYTES
+        self.fast.left_bytes = self.fast_bytes
         self._absences = {}
+
+    def clear(self, bucket: int) -> None:
+        super().clear(bucket)
+        self.fast.left_bytes = self.fast_bytes = 0  # it would find the keys in the replica's index
 
     def note_absences(self, keys: list[bytes]) -> None:
         """Remember since when the watched keys of the transaction that begins are absent."""

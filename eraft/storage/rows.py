@@ -58,7 +58,11 @@ GARBAGE = 12
 STAGED = 14
 """Redo records, which exist only while a large overlay is written: see `eraft.storage.staging`. No
 snapshot has them, so they are not in `KINDS`."""
-DIRTY_MARKS = {DATA: DIRTY, PAGE: 7, TOKENS[0]: 10, TOKENS[1]: 11, GARBAGE: 13}
+BATCHES = 16
+"""u16 bucket, u64 node -> u64 start, u64 number and the replies of the last batch that this node
+has relayed: see `eraft.shardkv.batches`."""
+
+DIRTY_MARKS = {DATA: DIRTY, PAGE: 7, TOKENS[0]: 10, TOKENS[1]: 11, GARBAGE: 13, BATCHES: 17}
 """The kinds whose rows move with their bucket, each with the kind of its dirty marks. The cursor of
 a move relies on their ascending order."""
 

@@ -12,7 +12,7 @@ from itertools import chain, product
 from pathlib import Path
 
 from eraft import limits
-from eraft._impl import bulk_ops, resp
+from eraft._impl import bulk_ops, reply_codec, resp
 from eraft.metaserver.libraries import FunctionRecord, LibraryRecord
 from eraft.metaserver.meta_state_machine import MetaStateMachine
 from eraft.metaserver.operation_kinds import Operation
@@ -46,7 +46,7 @@ from eraft.metaserver.operations import (
     encode,
 )
 from eraft.metaserver.table import ConfigTable
-from eraft.shardkv import idempotency, reply_codec, transactions
+from eraft.shardkv import idempotency, transactions
 from eraft.shardkv.types import dump_format
 from eraft.types import PROTOCOL, NodeAddress
 from tests.compat import entries, record_collections

@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from eraft import limits
-from eraft._impl import hashing, resp
+from eraft._impl import hashing, reply_codec, resp
 from eraft.errors import ProtocolError
-from eraft.shardkv import idempotency, reply_codec
+from eraft.shardkv import idempotency
 from eraft.shardkv.row_checks import check_row
 from eraft.shardkv.shard_state_machine import NotOwned, ShardStateMachine
 from eraft.storage import rows as layout

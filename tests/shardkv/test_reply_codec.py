@@ -6,9 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from eraft._impl import resp
+from eraft._impl import reply_codec, resp
 from eraft.errors import ProtocolError
-from eraft.shardkv import reply_codec
 
 LINE = st.binary(max_size=20).map(lambda text: text.translate(None, b"\r\n"))
 SIMPLE = st.one_of(

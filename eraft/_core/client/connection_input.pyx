@@ -11,7 +11,9 @@ from eraft import limits
 from eraft._core.client.shared_state cimport Budget, MemoryBase, ReadsBase, SessionBase, TurnBase
 from eraft._core.client.fast_reads cimport count_replies, encode
 from eraft._core.client.write_batch cimport WriteBatch
-from eraft._core.client.resp cimport _ANSWERED, _COMMAND, _MIXED, _MOVED, _READS, _WRITES, Parser
+from eraft._core.client.resp cimport (
+    _ANSWERED, _COMMAND, _MIXED, _MOVED, _READS, _RELAYED_WRITES, _WRITES, Parser,
+)
 from eraft._core.client.pending_replies cimport Counts, Queue, PendingReply
 from eraft._core.kv.fast_writes cimport MAX_ARGS, Command, find_command, read_args
 from eraft._core.kv.key_cursor cimport Key
@@ -130,6 +132,7 @@ cdef class ConnectionInput:
 
     cpdef int admit(self, list items) except -1:
         cdef int kind
+        cdef Py_ssize_t number
         cdef list names
         cdef dict rides
         cdef bytes prefix = b""
@@ -141,14 +144,18 @@ cdef class ConnectionInput:
             if kind == _WRITES and <Py_ssize_t>item[1] < 0:
                 self._callbacks.on_queued(self, item[2])
             elif kind == _WRITES or kind == _MIXED:
-                batch = self._batches[<Py_ssize_t>item[1]]
+                number = item[1]
+                if number < _RELAYED_WRITES:
+                    batch = self._batches[number]
+                else:
+                    batch = self.parser.relayed[number - _RELAYED_WRITES]
                 if kind == _MIXED:
                     names, rides = <tuple>item[2]
                 else:
                     names, rides = item[2], None
                 deadline_s = self._turn.now_s + self._turn.answer_s
                 pending = self.replies.open_logged(
-                    item[1], names, rides, self.session.protocol, deadline_s
+                    number, names, rides, self.session.protocol, deadline_s
                 )
                 pending.prefix, prefix = prefix, b""
                 batch.enqueue(pending)

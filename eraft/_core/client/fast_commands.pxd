@@ -74,6 +74,7 @@ cdef class CommandTable:
 
     cdef int _add(self, command) except -1
     cdef bint covers(self, const unsigned char *key, Py_ssize_t size, int rights) except -1
+    cdef bint allows(self, const Call *call, Measure measure, const unsigned char *data) except -1
     cdef int bucket_of(
         self, const Call *call, Measure measure, const unsigned char *data
     ) except -2

@@ -106,12 +106,18 @@ cdef class CommandTable:
         cdef Word word = _word(key)
         return bool(self._prefixes or self._patterns) and self.covers(word.data, word.size, rights)
 
+    cdef bint allows(self, const Call *call, Measure measure, const unsigned char *data) except -1:
+        cdef int rights = call.command.rights | (READ if call.copies else 0), at
+        for at in call.key_at[:call.keys]:
+            if not self.covers(data + measure.offsets[at], measure.sizes[at], rights):
+                return False
+        return True
+
     cdef int bucket_of(
         self, const Call *call, Measure measure, const unsigned char *data
     ) except -2:
         """Return the bucket of all keys; -1 if they have several, or if one is not covered."""
         cdef int bucket = -1, i
-        cdef int rights = call.command.rights | (READ if call.copies else 0)
         cdef Py_ssize_t at, size
         for i in range(call.keys):
             at = measure.offsets[call.key_at[i]]
@@ -120,9 +126,7 @@ cdef class CommandTable:
                 bucket = eraft_bucket(data + at, <size_t>size)
             elif bucket != eraft_bucket(data + at, <size_t>size):
                 return -1
-            if not self.covers(data + at, size, rights):
-                return -1
-        return bucket
+        return bucket if CommandTable.allows(self, call, measure, data) else -1
 
     cdef bint find(self, Measure measure, const unsigned char *data, Call *call) noexcept:
         """Read a command of at most PLACES arguments; return whether it takes the fast path."""

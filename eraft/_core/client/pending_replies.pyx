@@ -184,6 +184,12 @@ cdef class Queue:
     def add(self, PendingReply pending not None):
         self._pending.append(pending)
 
+    def mark_last(self, Py_ssize_t number, PendingReply pending not None):
+        self.writing, self._last_write = number, pending
+
+    def add_before(self, PendingReply pending not None, PendingReply other not None):
+        self._pending.insert(self._pending.index(pending), other)
+
     def add_behind(self, PendingReply pending not None, PendingReply other not None):
         self._pending.insert(self._pending.index(pending) + 1, other)
 

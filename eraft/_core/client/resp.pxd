@@ -19,6 +19,8 @@ cdef enum:
     _MOVED = 8
     _ANSWERED = 9
     _MIXED = 10
+    _RELAYED_WRITES = 256
+    _RELAYED_READS = 257
 
 cdef class Parser:
     cdef public bint fast
@@ -30,6 +32,8 @@ cdef class Parser:
     cdef readonly bytes last_fast_command
     cdef public CBatch queue
     cdef public int queue_bucket
+    cdef public bytes tag
+    cdef public tuple relayed
     cdef public Queue replies
     cdef public int64_t reserved_bytes
     cdef list _batches
@@ -75,6 +79,10 @@ cdef class Parser:
     ) except -1
     cdef int _emit(self, list args) except -1
     cdef int _fast(self, Measure measure, const unsigned char *data, Py_ssize_t size) except -1
+    cdef int _relay(
+        self, const Call *call, Measure measure, const unsigned char *data, Py_ssize_t size
+    ) except -1
+    cdef int _count(self, const Call *call) except -1
     cdef bint _queues(self, int bucket) noexcept
     cdef int _count_calls(self) except -1
     cdef Calls _calls_of(self, bytes name)

@@ -19,6 +19,7 @@ from eraft._core.wire.checksum_h cimport eraft_checksum_init
 from eraft._core.client.fast_commands cimport (
     Call, CommandTable as CTable, FastCommand, may_be_logged, returns_value,
 )
+from eraft._core.wire.resp_h cimport eraft_bulk_bytes, eraft_write_bulk, eraft_write_length
 from eraft._core.client.multi cimport Multi
 from eraft._core.kv.row_codec cimport write_big_endian
 from eraft._core.client.write_batch cimport WriteBatch as CBatch, row_key
@@ -72,9 +73,13 @@ ERROR = _ERROR
 MOVED = _MOVED
 ANSWERED = _ANSWERED
 MIXED = _MIXED
+RELAYED_WRITES = _RELAYED_WRITES
+RELAYED_READS = _RELAYED_READS
 
 cdef Py_ssize_t _buckets = BUCKETS
 cdef Py_ssize_t _cheap_bytes = limits.CHEAP_WRITE_BYTES
+cdef Py_ssize_t _key_bytes = limits.KEY_SIZE_BYTES
+cdef Py_ssize_t _relayed_bytes = limits.RELAY_COMMAND_BYTES
 cdef Py_ssize_t _large_bytes = limits.CACHED_ROW_BYTES
 cdef int64_t _max_reserved_bytes = limits.RESERVED_REPLY_BYTES
 cdef int64_t _reserved_replies = limits.RESERVED_REPLY_BYTES // limits.CACHED_ROW_BYTES
@@ -113,6 +118,33 @@ cdef bytes _as_call(
     return made
 
 
+cdef int _append_tagged(
+    CBatch batch, bytes tag, const Call *call, Measure measure, const unsigned char *data
+) except -1:
+    """Append a measured command in canonical form, with the tag before each of its keys."""
+    cdef size_t size = <size_t>measure.size, tag_size = <size_t>len(tag), own
+    cdef unsigned char *pos
+    cdef int i, keys = 0
+    for i in call.key_at[:call.keys]:
+        own = <size_t>measure.sizes[i]
+        size += eraft_bulk_bytes(tag_size + own) - eraft_bulk_bytes(own)
+    pos = eraft_write_length(batch.room(<Py_ssize_t>size), b"*", <size_t>measure.args)
+    pos = eraft_write_bulk(pos, call.command.name.data, <size_t>call.command.name.size)
+    for i in range(1, <int>measure.args):
+        own = <size_t>measure.sizes[i]
+        if keys < call.keys and call.key_at[keys] == i:
+            keys += 1
+            pos = eraft_write_length(pos, b"$", tag_size + own)
+            memcpy(pos, PyBytes_AS_STRING(tag), tag_size)
+            pos += tag_size
+        else:
+            pos = eraft_write_length(pos, b"$", own)
+        memcpy(pos, data + measure.offsets[i], own)
+        memcpy(pos + own, b"\r\n", 2)
+        pos += own + 2
+    return 0
+
+
 @cython.no_gc_clear  # the collector would drop the view of `admit` without releasing it
 cdef class Parser:
     def __cinit__(
@@ -131,6 +163,8 @@ cdef class Parser:
         self.calls = {}
         self.last_fast_command = b""
         self.queue_bucket = -1
+        self.tag = b""
+        self.relayed = ()
         self._batches = batches
         self._measure = Measure(
             value_limit_bytes, command_limit_bytes, args_limit, inline_limit_bytes
@@ -293,6 +327,8 @@ cdef class Parser:
         cdef CBatch batch
         if not self.fast or measure.args > FAST_ARGS or not self.table.find(measure, data, &call):
             return GENERAL
+        if self.tag:
+            return self._relay(&call, measure, data, size)
         bucket = self.table.bucket_of(&call, measure, data)
         if bucket < 0:
             return GENERAL
@@ -318,12 +354,45 @@ cdef class Parser:
         else:
             outcome = self._read(&call, k, batch, bucket, measure, data)
         if outcome == ADMITTED:
-            if call.command != self._called:
-                self._count_calls()
-                self._called = call.command
-            self._call_count += 1
-            self._extended_count += call.extended
+            Parser._count(self, &call)
         return outcome
+
+    cdef int _count(self, const Call *call) except -1:
+        if call.command != self._called:
+            self._count_calls()
+            self._called = call.command
+        self._call_count += 1
+        self._extended_count += call.extended
+        return 0
+
+    cdef int _relay(
+        self, const Call *call, Measure measure, const unsigned char *data, Py_ssize_t size
+    ) except -1:
+        """Admit a fast-path command in standalone mode."""
+        cdef CBatch batch = self.queue
+        cdef Py_ssize_t k = QUEUE
+        if measure.size > _key_bytes or not self.table.allows(call, measure, data):  # so tags fit
+            return GENERAL
+        if batch is None:
+            k = _RELAYED_READS
+            if not call.shape or (may_be_logged(call) and (
+                self._writing == _RELAYED_WRITES if self._writing
+                else self._finds_write(ANY_BATCH, data + measure.size, size - measure.size)
+            )):
+                k = _RELAYED_WRITES
+            writes, reads = self.relayed
+            batch = <CBatch?>(writes if k == _RELAYED_WRITES else reads)
+            self._reads_first = self._writing != 0 and self._writing != k
+            if self._waits(k, batch):
+                return HELD
+            batch._charged_bytes += _relayed_bytes
+            self._writing = k
+            self._count(call)
+        elif batch.is_full() or batch.count >= _max_queued:
+            return GENERAL
+        _append_tagged(batch, self.tag, call, measure, data)
+        self._written(k, <object>call.command.text)
+        return ADMITTED
 
     cdef int _multi(
         self, Measure measure, const unsigned char *data, Py_ssize_t size

@@ -12,9 +12,10 @@ from libc.string cimport memcmp, memcpy, memset
 
 from eraft._core.wire.checksum_h cimport eraft_checksum_init, eraft_crc32
 from eraft._core.wire.reply cimport encode
+from eraft._core.wire.reply_codec cimport encode as encode_kept
 from eraft._core.wire.resp_h cimport ERAFT_LINE_BYTES, eraft_write_number
 from eraft._core.kv.key_cursor cimport Key
-from eraft._core.kv.row_codec cimport Bulk
+from eraft._core.kv.row_codec cimport Bulk, digest_row
 from eraft._core.kv.row_codec_h cimport ERAFT_KEY_HEADER_BYTES
 
 from eraft import limits
@@ -30,6 +31,9 @@ cdef enum:
     BUCKET_BYTES = 2
     PREFIX_BYTES = 5  # generation and kind
     WORD_BYTES = 8
+    BATCHES = 16  # `eraft.storage.rows.BATCHES`
+    NODE_BYTES = 8
+    SEQUENCE_BYTES = 16
     ZERO = 48
     # As clients may write them: longer TTLs could lead to expiry times beyond 63 bits.
     TIME_DIGITS = 10
@@ -41,6 +45,7 @@ eraft_checksum_init()
 cdef uint64_t CLOCK_LIMIT_MS = 1ULL << 62
 cdef Py_ssize_t _large_row = limits.CACHED_ROW_BYTES
 cdef object _ok = OK
+cdef Py_ssize_t _batch_reply_bytes = limits.RELAY_RESERVED_BYTES
 cdef Py_ssize_t _token_size = limits.TOKEN_BYTES
 cdef const char *_token_kinds = b"\x08\x09"  # `eraft.storage.rows.TOKENS`
 
@@ -490,13 +495,13 @@ cdef object _execute_within(Key key, const Bulk *command):
         key.answers, key.reply_bytes = answers, reply_bytes
 
 
-cdef bytes _token_key(Key key, int pos, const Bulk *token):
-    """Return the key of a token's row, in the bucket of the present key."""
+cdef bytes _named_key(Key key, char kind, const Bulk *token):
+    """Return the key of the row of a token or a batch, in the bucket of the present key."""
     cdef Py_ssize_t start = PREFIX_BYTES + BUCKET_BYTES
     cdef bytes row_key = PyBytes_FromStringAndSize(NULL, start + token.size)
     cdef char *name = PyBytes_AS_STRING(row_key)
     memcpy(name, PyBytes_AS_STRING(key._row_key), <size_t>start)
-    name[PREFIX_BYTES - 1] = _token_kinds[pos]
+    name[PREFIX_BYTES - 1] = kind
     memcpy(name + start, token.data, <size_t>token.size)
     return row_key
 
@@ -528,14 +533,14 @@ cdef object _once(Key key, const Bulk *args, int count):
     cdef object reply
     if args[4].size or args[2].size > _token_size or rows.token_period != period:
         raise SlowPath
-    row_key = _token_key(key, newest, &args[2])
+    row_key = _named_key(key, _token_kinds[newest], &args[2])
     hashed = eraft_crc32(
         0, <const unsigned char *>PyBytes_AS_STRING(row_key) + PREFIX_BYTES,
         <size_t>(BUCKET_BYTES + args[2].size),
     )
     for pos in range(2):
         if _bit(rows.token_filters[pos], hashed, False) and (
-            rows.get(_token_key(key, pos, &args[2])) is not None
+            rows.get(_named_key(key, _token_kinds[pos], &args[2])) is not None
         ):
             raise SlowPath
     reply = _execute_within(key, &args[5])
@@ -546,21 +551,19 @@ cdef object _once(Key key, const Bulk *args, int count):
 register(b"_ONCE", 6, 6, _once)
 
 
-cdef object _exec(Key key, const Bulk *args, int count):
-    """`_EXEC key watched commands` without watched keys: see `eraft.shardkv.transactions`.
+cdef list _execute_all(Key key, const Bulk *commands):
+    """Execute the commands in an argument, and return their replies if somebody wants them.
 
     Python goes on behind the last command that was executed here.
     """
     cdef Bulk[MAX_ARGS] inner
     cdef int inner_count = 0
-    cdef const unsigned char *end = args[3].data + args[3].size
-    cdef const unsigned char *pos = args[3].data + key.begun_bytes
+    cdef const unsigned char *end = commands.data + commands.size
+    cdef const unsigned char *pos = commands.data + key.begun_bytes
     cdef const unsigned char *next_pos
     cdef const Command *found
     cdef list replies = key.begun_replies
     cdef object reply
-    if args[2].size:
-        raise SlowPath
     if replies is None and key.answers:
         replies = []
     try:
@@ -579,9 +582,44 @@ cdef object _exec(Key key, const Bulk *args, int count):
                 replies.append(reply)
             pos = next_pos
     except SlowPath:
-        key.begun_bytes, key.begun_replies = pos - args[3].data, replies
+        key.begun_bytes, key.begun_replies = pos - commands.data, replies
         raise
     key.begun_bytes, key.begun_replies = 0, None
     return replies
 
+cdef object _exec(Key key, const Bulk *args, int count):
+    """`_EXEC key watched commands` without watched keys: see `eraft.shardkv.transactions`."""
+    if args[2].size:
+        raise SlowPath
+    return _execute_all(key, &args[3])
+
+
 register(b"_EXEC", 4, 4, _exec)
+
+
+cdef object _batch(Key key, const Bulk *args, int count):
+    """`_BATCH tag id replies commands` that is new, but no node's first: see `shardkv.batches`."""
+    cdef Bulk node = Bulk(args[2].data, NODE_BYTES)
+    cdef Py_ssize_t reply_bytes = key.reply_bytes
+    cdef bint answers = key.answers
+    cdef bytes row_key, sequence, kept
+    cdef uint32_t digest
+    if args[2].size != NODE_BYTES + SEQUENCE_BYTES:
+        raise SlowPath
+    row_key, sequence = _named_key(key, BATCHES, &node), args[2].data[NODE_BYTES:args[2].size]
+    row = key._unwritten.get(row_key) or key._rows.get(row_key)
+    if row is None or row >= sequence:
+        raise SlowPath
+    key.answers, key.reply_bytes = args[3].size == 0, _batch_reply_bytes
+    try:
+        replies = _execute_all(key, &args[4])
+    finally:
+        key.answers, key.reply_bytes = answers, reply_bytes
+    kept = args[3].data[:args[3].size] if args[3].size else encode_kept(replies)
+    digest = digest_row(key._digest, row_key, sequence)
+    key._change(row_key, sequence + kept)
+    key._digest = digest
+    return kept
+
+
+register(b"_BATCH", 5, 5, _batch)

@@ -18,7 +18,7 @@ cdef class FastCalls:
     cdef Measure _measure
 
     cdef object _execute(
-        self, CommandTable table, frozenset allowed, list args, int bucket, list writes
+        self, CommandTable table, frozenset allowed, list args, int bucket, bytes tag, list writes
     )
     cdef bint _known(self, int bucket) except -1
 
@@ -28,6 +28,6 @@ cdef class CallsBase:
     cdef public CommandTable fast_path_commands
     cdef public frozenset allowed
     cdef public int bucket
-    cdef public bytes key
+    cdef public bytes key, tag
     cdef public bint reads_only
     cdef public list writes

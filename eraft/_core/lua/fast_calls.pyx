@@ -42,7 +42,7 @@ cdef class FastCalls:
         self._measure = Measure(_max_bytes, _max_bytes, FAST_ARGS, _max_bytes)
 
     cdef object _execute(
-        self, CommandTable table, frozenset allowed, list args, int bucket, list writes
+        self, CommandTable table, frozenset allowed, list args, int bucket, bytes tag, list writes
     ):
         """Return the reply to a command, or `_left` without a change.
 
@@ -69,7 +69,7 @@ cdef class FastCalls:
             name, keys, is_write = <object>call.command.text, call.keys, not call.shape
             if 1 < keys < len(args) - 1:  # values are between them
                 return _left
-            if table.bucket_of(&call, measure, encoded.data()) != bucket:
+            if not table.allows(&call, measure, encoded.data()):
                 return _left
         else:
             name = args[0] if args[0] in _self_checking else args[0].upper()
@@ -78,6 +78,12 @@ cdef class FastCalls:
             keys, is_write = _self_checking[name]
         if is_write and writes is None:
             return _left
+        if tag:
+            args = args[:]
+            for at in range(1, min(keys + 1, len(args))):
+                args[at] = tag + args[at]
+            encoded.clear()
+            encoded.add(args)
         read_args(encoded.data(), encoded.data() + encoded.size_bytes, bulks, &count)
         command = find_command(bulks, count)
         if command == NULL:
@@ -127,7 +133,7 @@ cdef class CallsBase:
         if self.fast is not None and self.fast_path_commands is not None:
             writes = None if self.reads_only else self.writes
             reply = self.fast._execute(
-                self.fast_path_commands, self.allowed, args, self.bucket, writes
+                self.fast_path_commands, self.allowed, args, self.bucket, self.tag, writes
             )
             if reply is not _left:
                 self.key = self.key or args[1]

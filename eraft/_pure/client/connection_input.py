@@ -12,7 +12,17 @@ from typing import Any, Generic, Literal, Protocol, Self, TypeVar
 from eraft import limits
 from eraft._pure.client import fast_reads
 from eraft._pure.client.pending_replies import Counts, PendingReply, Queue
-from eraft._pure.client.resp import ANSWERED, COMMAND, MIXED, MOVED, READS, WRITES, Item, Parser
+from eraft._pure.client.resp import (
+    ANSWERED,
+    COMMAND,
+    MIXED,
+    MOVED,
+    READS,
+    RELAYED_WRITES,
+    WRITES,
+    Item,
+    Parser,
+)
 from eraft._pure.client.shared_state import Budget, MemoryBase, ReadsBase, SessionBase, TurnBase
 from eraft._pure.client.write_batch import WriteBatch
 from eraft._pure.kv.key_index import KeyIndex
@@ -199,7 +209,8 @@ class ConnectionInput:
             if kind == WRITES and subject < 0:
                 self._callbacks.on_queued(self, detail)
             elif kind in (WRITES, MIXED):
-                batch = self._batches[subject]
+                relayed = subject - RELAYED_WRITES
+                batch = self._batches[subject] if relayed < 0 else self.parser.relayed[relayed]
                 assert batch is not None, "the parser admits commands only where there is a batch"
                 deadline_s = self._turn.now_s + self._turn.answer_s
                 names, rides = detail if kind == MIXED else (detail, None)

@@ -202,7 +202,8 @@ class Queue:
         self.taken = 0
         """Number of times that replies have left."""
         self.writing = 0
-        """The number of the write batch of the last fast-path write; 0 once that is answered."""
+        """The number of the write batch of the last fast-path write or relayed command; 0 once
+        that is answered."""
         self.riding = 0
         """The number of the write batch of the unanswered riding reads, 0 if there are none."""
         self.on_ridden: Callable[[], None] | None = None
@@ -262,6 +263,14 @@ class Queue:
     def add(self, pending: PendingReply) -> None:
         """Put a pending reply that was made for this queue at its end."""
         self._pending.append(pending)
+
+    def mark_last(self, number: int, pending: PendingReply) -> None:
+        """Let `writing` be this number until the pending reply is filled."""
+        self.writing, self._last_write = number, pending
+
+    def add_before(self, pending: PendingReply, other: PendingReply) -> None:
+        """Put `other`, which was made for this queue, right before `pending`."""
+        self._pending.insert(self._pending.index(pending), other)
 
     def add_behind(self, pending: PendingReply, other: PendingReply) -> None:
         """Put `other`, which was made for this queue, right behind `pending`."""

@@ -16,6 +16,10 @@ connection stays as it is without riding:
   that are handed out, wait until these reads are answered.
 - No read of a bucket rides while that moves. The group might reject the read, and execute a later
   write on another bucket. Reads from before the move are logged before its freeze.
+
+In standalone mode all fast-path commands are *relayed*: they get the tag of the connection's
+database, and go into its batch of writes or of reads. Reads ride as above. The unanswered commands
+of a connection are all in one of the two, so a command for the other one waits for their replies.
 """
 
 import re
@@ -30,6 +34,7 @@ from eraft._pure.client import inline_commands, multi
 from eraft._pure.client.fast_commands import MISSING_KEY_REPLIES, Call, CommandTable
 from eraft._pure.client.pending_replies import Calls, Queue
 from eraft._pure.client.write_batch import WriteBatch
+from eraft._pure.kv.apply import read_command
 from eraft._pure.wire.hashing import bucket_of
 from eraft._pure.wire.reply import (
     NO_ARRAY,
@@ -59,6 +64,8 @@ __all__ = [
     "OK",
     "READS",
     "READS_FIRST",
+    "RELAYED_READS",
+    "RELAYED_WRITES",
     "WRITES",
     "CommandTable",
     "NamedPairs",
@@ -83,6 +90,9 @@ BROKEN: Final = 4
 
 QUEUE: Final = -1
 """In place of the number of a write batch: the transaction of this connection."""
+RELAYED_WRITES: Final = 256
+RELAYED_READS: Final = 257
+"""Likewise: the two batches of `Parser.relayed`."""
 
 # Kinds of items; COMMAND is also one.
 WRITES: Final = 5
@@ -110,6 +120,7 @@ _INT64_MIN = -(2**63)
 _ASTERISK = ord("*")
 _TLS = 0x16
 """The first byte of a TLS connection, and of no command that anybody types."""
+_KEY = ord("k")
 _DOLLAR = ord("$")
 
 
@@ -160,6 +171,10 @@ class Parser:
         the cluster has them, and the client watches no keys."""
         self.queue: WriteBatch | None = None
         """The connection's transaction, which takes fast-path commands instead of `batches`."""
+        self.tag = b""
+        """That of the connection's database if commands are relayed, otherwise empty."""
+        self.relayed: tuple[WriteBatch, ...] = ()
+        """The batches that take its writes and its reads then, instead of `batches`."""
         self.queue_bucket = -1
         """The bucket of the commands that it has taken."""
         self.replies: Queue | None = None
@@ -324,6 +339,8 @@ class Parser:
 
     def _admit_call(self, call: Call, encoded: bytes, following: _Following) -> bool:
         """Admit a canonical fast-path command; False if it has to wait or be handed out."""
+        if self.tag:
+            return self._relay(call, encoded, following)
         bucket = self._bucket_of(call)
         if bucket < 0:
             return False
@@ -347,11 +364,52 @@ class Parser:
             return False
         elif len(encoded) > limits.CACHED_ROW_BYTES and batch.large_rows is not None:
             batch.large_rows.update(row_keys)
+        self._count(call)
+        return True
+
+    def _count(self, call: Call) -> None:
         self.last_fast_command = call.command.name
         calls = self.calls.setdefault(self.last_fast_command, Calls())
         calls.admitted += 1
         calls.extended += call.extended
+
+    def _relay(self, call: Call, encoded: bytes, following: _Following) -> bool:
+        """Do the same as `_admit_call` in standalone mode."""
+        if len(encoded) > limits.KEY_SIZE_BYTES or not self.table.allows(call):  # so tags fit
+            return False
+        if self.queue is not None:
+            k, batch = QUEUE, self.queue
+            if batch.full or batch.count >= limits.TRANSACTION_COMMANDS:
+                return False
+        else:
+            is_logged = not call.shape or self._rides_relayed(call, following)
+            k = RELAYED_WRITES if is_logged else RELAYED_READS
+            batch = self.relayed[k - RELAYED_WRITES]
+            if self._writing not in (0, k) or batch.full:
+                self.stopped = BATCH_FULL if self._writing in (0, k) else READS_FIRST
+                return False
+            batch.charge(limits.RELAY_COMMAND_BYTES)
+            self._writing = k
+            self._count(call)
+        name, *args = read_command(encoded, 0)[0]
+        kinds, repeats = call.command.kinds, call.command.repeats
+        kinds += (kinds[-repeats:] if repeats else b"v") * len(args)
+        tagged = (self.tag * (kind == _KEY) + arg for kind, arg in zip(kinds, args, strict=False))
+        batch.add([name, *tagged])
+        self._names(k).append(name)
         return True
+
+    def _rides_relayed(self, call: Call, following: _Following) -> bool:
+        """Return whether a read goes with a write: an unanswered one, or one that follows."""
+        if call.shape not in MISSING_KEY_REPLIES:
+            return False
+        if self._writing or self._is_inline:
+            return self._writing == RELAYED_WRITES
+        for args, _ in islice(following, limits.READS_BEFORE_WRITE):
+            later = self.table.find(args)
+            if later is None or later.shape not in MISSING_KEY_REPLIES:
+                return later is not None and not later.shape
+        return False
 
     def _read_multi(self, data: bytes | bytearray, pos: int) -> int | None:
         """Admit what begins with the command in `_args`, and return where it ends.

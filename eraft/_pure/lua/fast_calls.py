@@ -35,7 +35,16 @@ class FastCalls:
 class CallsBase:
     """The part of `eraft.shardkv.script_calls.ScriptCalls` that compiled code uses."""
 
-    __slots__ = ("allowed", "bucket", "fast", "fast_path_commands", "key", "reads_only", "writes")
+    __slots__ = (
+        "allowed",
+        "bucket",
+        "fast",
+        "fast_path_commands",
+        "key",
+        "reads_only",
+        "tag",
+        "writes",
+    )
 
     fast: FastCalls | None
     """None if there is no write set."""
@@ -47,6 +56,8 @@ class CallsBase:
     """The only one that the script may use."""
     key: bytes
     """One of that bucket, once a command has named one."""
+    tag: bytes
+    """That of the script's database, which its keys still need; otherwise empty."""
     reads_only: bool
     """Whether the present script may not write."""
     writes: list[list[bytes]]

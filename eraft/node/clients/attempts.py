@@ -18,8 +18,8 @@ OnReply = Callable[[bytes | None], None]
 """Gets the encoded reply, or None if the command has got nothing."""
 
 
-class PopAttempt(Unforwarded):
-    """The waiter for a blocking write. `on_moved` is called if it was certainly not executed."""
+class Attempt:
+    """The waiter for one execution. `on_moved` is called if it certainly had no effect."""
 
     def __init__(
         self, pending: PendingReply, on_reply: OnReply, on_moved: Callable[[], None]
@@ -29,35 +29,13 @@ class PopAttempt(Unforwarded):
         self.queue = pending.queue
         self.closed = False
         """Whether it has an outcome, or was withdrawn."""
-        self._taken = False
-        """Whether it is in a write batch or in the log."""
         self._protocol = pending.protocol
         self._on_reply = on_reply
         self._on_moved = on_moved
 
-    def submit(self, shard: ShardReplica, args: list[bytes]) -> None:
-        """Add the write to the write batch of its group, or to the expensive writes."""
-        self.deadline_s = shard.turn.now_s + shard.turn.answer_s
-        cost_bytes = shard.expensive.estimate_cost(args)
-        if cost_bytes > limits.CHEAP_WRITE_BYTES:
-            shard.expensive.add(args, self, self)
-        else:
-            shard.add(args, self, cost_bytes + limits.CACHED_ROW_BYTES)  # its element may grow
-            self._taken = True
-
-    def on_write_taken(self) -> None:
-        self._taken = True
-
     def withdraw(self) -> bool:
-        """Take the write back if that is still possible; return whether it was."""
-        self.closed = self.closed or not self._taken
-        return not self._taken
-
-    def prolong(self, until_s: float) -> None:
-        """Wait longer for the outcome: with "outcome unknown" an element may be lost."""
-        if self._taken:
-            longest_s = self.deadline_s + limits.POP_OUTCOME_S
-            self.deadline_s = max(self.deadline_s, min(until_s, longest_s))
+        """Take the command back if that is still possible; return whether it certainly was."""
+        raise NotImplementedError
 
     def resolve(self, replies: list[Any], start: int) -> None:
         if self.closed:
@@ -75,6 +53,36 @@ class PopAttempt(Unforwarded):
 
     def fail(self, error: resp.ReplyError) -> None:
         self.resolve([error], 0)
+
+
+class PopAttempt(Attempt, Unforwarded):
+    """That of a blocking write, in a group that this node leads."""
+
+    _taken = False
+    """Whether it is in a write batch or in the log."""
+
+    def submit(self, shard: ShardReplica, args: list[bytes]) -> None:
+        """Add the write to the write batch of its group, or to the expensive writes."""
+        self.deadline_s = shard.turn.now_s + shard.turn.answer_s
+        cost_bytes = shard.expensive.estimate_cost(args)
+        if cost_bytes > limits.CHEAP_WRITE_BYTES:
+            shard.expensive.add(args, self, self)
+        else:
+            shard.add(args, self, cost_bytes + limits.CACHED_ROW_BYTES)  # its element may grow
+            self._taken = True
+
+    def on_write_taken(self) -> None:
+        self._taken = True
+
+    def withdraw(self) -> bool:
+        self.closed = self.closed or not self._taken
+        return not self._taken
+
+    def prolong(self, until_s: float) -> None:
+        """Wait longer for the outcome: with "outcome unknown" an element may be lost."""
+        if self._taken:
+            longest_s = self.deadline_s + limits.POP_OUTCOME_S
+            self.deadline_s = max(self.deadline_s, min(until_s, longest_s))
 
 
 class ReadAttempt(CommandRead):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from eraft.node.clients.connection import Connection
-from eraft.node.commands.client_subcommands import describe
+from eraft.node.commands.client_subcommands import describe_client
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import INTERNAL, CommandSpec, spec_of
 from eraft.shardkv.permissions import Denied
@@ -38,6 +38,6 @@ def check_permissions(
     denied = account.permissions.authorize(spec, args)
     if denied is not None:
         service.authenticator.denials.add(
-            *denied, account.name, lambda: describe(service.context, connection.session), context
+            *denied, account.name, lambda: describe_client(service.context, connection), context
         )
     return denied

@@ -13,12 +13,12 @@ gets nothing, it waits again. The rules:
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Any, Final
 
 from eraft import limits
 from eraft._impl import resp
 from eraft.node.clients import key_commands
-from eraft.node.clients.attempts import PopAttempt, ReadAttempt
+from eraft.node.clients.attempts import Attempt, PopAttempt, ReadAttempt
 from eraft.node.clients.authorization import authorize
 from eraft.node.clients.connection import Connection
 from eraft.node.clients.paused_router import Paused
@@ -42,37 +42,47 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
     wanted = WANTED_BY[spec.name](args)
     if wanted is None:
         key_commands.execute(connection, spec, args, since_s)
-    elif len(wanted.conditions) > limits.WAIT_KEYS:
+    elif may_block(connection, spec, args, wanted):
+        _LocalBlocked(connection, spec, args, wanted).resume()
+
+
+def may_block(connection: Connection, spec: CommandSpec, args: list[bytes], wanted: Wanted) -> bool:
+    """Return whether a command can begin to wait. Otherwise hold it, or raise CommandError."""
+    if len(wanted.conditions) > limits.WAIT_KEYS:
         raise CommandError(_TOO_MANY_KEYS)
-    elif len(connection.replies):
+    if len(connection.replies):
         connection.hold_for_replies(spec, args)
-    elif connection.service.blocked.keys + len(wanted.conditions) > limits.WAITED_KEYS:
+        return False
+    if connection.service.blocked.keys + len(wanted.conditions) > limits.WAITED_KEYS:
         raise CommandError(_TOO_MANY_WAITS)
-    else:
-        Blocked(connection, spec, wanted).resume()
+    return True
 
 
 class Blocked:
     """The command of a blocked connection. Events note what has happened, and `resume` acts."""
 
-    def __init__(self, connection: Connection, spec: CommandSpec, wanted: Wanted) -> None:
+    def __init__(
+        self, connection: Connection, spec: CommandSpec, args: list[bytes], wanted: Wanted
+    ) -> None:
         self._connection = connection
         self._service, self._turn = connection.service, connection.turn
         self._spec = spec
+        self._args = args
+        """As the client has sent it."""
         self._wanted = wanted
         self._bucket = validation.bucket_of_command(spec, wanted.args)
         self._account = connection.session.account
         """The user that was authorized to call it."""
         self._pending = connection.open_reply(NEVER)
-        self.number = next(self._service.blocked.numbers)
+        self.number: float = next(self._service.blocked.numbers)
         self.keys = len(wanted.conditions)
         timeout_ms = wanted.timeout_ms
         self.deadline_s = self._turn.now_s + timeout_ms / 1000 if timeout_ms else NEVER
-        self._wait: Wait | None = None
+        self._wait: Any = None
         """None until it is routed and pinned, and after its leader has dropped it."""
         self._woken = False
         self._looking = False
-        self._attempt: PopAttempt | ReadAttempt | None = None
+        self._attempt: Attempt | ReadAttempt | None = None
         self._stuck_s = NEVER
         """Since when no step has been possible: for lack of a leader, or of room in its batch."""
         self._ended = False
@@ -93,15 +103,17 @@ class Blocked:
             pass
         elif self._wait is not None and not self._woken:
             if self._is_due:
-                self._look(self._wait.queue)
-        elif (shard := self._route()) is None:
-            pass
-        elif self._wanted.pin is not None:
-            self._look(shard.waits)
-        elif self._wait is None:
-            self._enter(shard)
-        elif self._is_authorized() and self._has_room(shard):
-            self._try(shard)
+                self._look()
+        else:
+            self._step()
+
+    def _step(self) -> None:
+        """Pin the command, or let it enter the leader's queue, or attempt it as it is woken."""
+        raise NotImplementedError
+
+    def _look(self) -> None:
+        """Find out whether a command that waits would get something."""
+        raise NotImplementedError
 
     def _has_hung_up(self) -> bool:
         connection = self._connection
@@ -120,77 +132,23 @@ class Blocked:
     def _is_due(self) -> bool:
         return self._turn.now_s >= self.deadline_s
 
-    def _is_late(self) -> bool:
-        """Note that no step is possible; return whether that has been so for too long."""
-        self._stuck_s = min(self._stuck_s, self._turn.now_s)
-        return self._connection.is_late(self._stuck_s)
-
-    def _route(self) -> ShardReplica | None:
-        """Return the leader of the bucket if it is here. Otherwise hold or answer the command."""
-        decision = self._service.router.route(
-            self._bucket,
-            self._turn.now_s,
-            write=self._spec.kind is Kind.WRITE,
-            readonly=False,  # followers have no queue
-            encrypted=self._connection.session.encrypted,
-        )
-        if isinstance(decision, router.Serve):
-            return self._service.batches.shard(decision.gid)
-        if isinstance(decision, Paused):
-            self._stuck_s = NEVER
-        elif not isinstance(decision, router.Hold) or self._is_late():
-            self._answer(decision.reply)
-            return None
-        self._service.waiting.hold(self)
-        return None
-
-    def _enter(self, shard: ShardReplica) -> None:
-        self._stuck_s = NEVER
-        self._wait = shard.waits.enter(self, self._bucket, self._wanted)
-        if self._is_due or self._connection.session.input_ended:
-            self._resume_later()
-
-    def _look(self, queue: WaitQueue) -> None:
-        self._looking = True
-        self._stuck_s = min(self._stuck_s, self._turn.now_s)
-        queue.look(self, self._bucket, self._wanted)
-
     def _is_authorized(self) -> bool:
         """Return whether the user may still call the command; otherwise answer it."""
         account = self._connection.session.account
         if account is not self._account or not self._service.authenticator.admits(account):
             try:
-                authorize(self._connection, self._spec, self._wanted.args)
+                authorize(self._connection, self._spec, self._args)
             except CommandError as refusal:
                 self._answer(refusal.reply)
                 return False
         return True
 
-    def _has_room(self, shard: ShardReplica) -> bool:
-        """Return whether there is room for the command and its reply; if not, hold or answer it."""
-        connection, memory, waiting = self._connection, self._service.memory, self._service.waiting
-        if connection.output_full or (
-            memory.scarce and not memory.admits(connection.replies, reply=True)
-        ):
-            waiting.hold(self)
-        elif self._spec.kind is Kind.READ or (shard.refusal is None and not shard.batch.full):
-            return True
-        elif shard.refusal is not None or self._is_late():
-            self._answer(shard.refusal or CLUSTER_DOWN)
-        else:
-            waiting.wait_for_batch(self, True)
-        return False
-
-    def _try(self, shard: ShardReplica) -> None:
-        self._stuck_s, args, pending = NEVER, self._wanted.args, self._pending
-        if self._spec.kind is Kind.WRITE:
-            self._attempt = PopAttempt(pending, self._on_reply, self._on_moved)
-            self._attempt.submit(shard, args)
-        else:
-            self._attempt = ReadAttempt(
-                self._connection, pending, args, self._bucket, self._on_reply, self._on_moved
-            )
-            shard.read(self._attempt)
+    def _has_reply_room(self) -> bool:
+        """Return whether there is room for the reply; if not, hold the command."""
+        is_stalled = self._service.is_stalled(self._connection.replies)
+        if is_stalled:
+            self._service.waiting.hold(self)
+        return not is_stalled
 
     # Events of the queue: see `WaitingClient`
 
@@ -218,13 +176,6 @@ class Blocked:
         elif self._wait is not None:
             self._woken = True
         self._resume_later()
-
-    def on_look_failed(self) -> None:
-        self._looking = False
-        if self._is_late():
-            self._answer(CLUSTER_DOWN)
-        elif not self._ended:
-            self._service.waiting.hold(self)
 
     # Events of attempts
 
@@ -262,7 +213,7 @@ class Blocked:
         return True
 
     def abandon(self) -> None:
-        if isinstance(self._attempt, PopAttempt) and not self._attempt.withdraw():
+        if isinstance(self._attempt, Attempt) and not self._attempt.withdraw():
             self._leave()  # the client may still read the reply
         else:
             self._end(b"")
@@ -292,3 +243,86 @@ class Blocked:
         self._service.waiting.forget(self)
         self._connection.session.active_s = self._turn.now_s  # its idle time begins now
         self._connection.unblock()
+
+
+class _LocalBlocked(Blocked):
+    """A blocked command of a cluster client, which is redirected unless this node leads."""
+
+    _wait: Wait | None
+
+    def _step(self) -> None:
+        if (shard := self._route()) is None:
+            pass
+        elif self._wanted.pin is not None:
+            self._look_in(shard.waits)
+        elif self._wait is None:
+            self._enter(shard)
+        elif self._is_authorized() and self._has_reply_room() and self._has_room(shard):
+            self._try(shard)
+
+    def _look(self) -> None:
+        assert self._wait is not None, "it sleeps"
+        self._look_in(self._wait.queue)
+
+    def _is_late(self) -> bool:
+        """Note that no step is possible; return whether that has been so for too long."""
+        self._stuck_s = min(self._stuck_s, self._turn.now_s)
+        return self._connection.is_late(self._stuck_s)
+
+    def _route(self) -> ShardReplica | None:
+        """Return the leader of the bucket if it is here. Otherwise hold or answer the command."""
+        decision = self._service.router.route(
+            self._bucket,
+            self._turn.now_s,
+            write=self._spec.kind is Kind.WRITE,
+            readonly=False,  # followers have no queue
+            encrypted=self._connection.session.encrypted,
+        )
+        if isinstance(decision, router.Serve):
+            return self._service.batches.shard(decision.gid)
+        if isinstance(decision, Paused):
+            self._stuck_s = NEVER
+        elif not isinstance(decision, router.Hold) or self._is_late():
+            self._answer(decision.reply)
+            return None
+        self._service.waiting.hold(self)
+        return None
+
+    def _enter(self, shard: ShardReplica) -> None:
+        self._stuck_s = NEVER
+        self._wait = shard.waits.enter(self, self._bucket, self._wanted)
+        if self._is_due or self._connection.session.input_ended:
+            self._resume_later()
+
+    def _look_in(self, queue: WaitQueue) -> None:
+        self._looking = True
+        self._stuck_s = min(self._stuck_s, self._turn.now_s)
+        queue.look(self, self._bucket, self._wanted)
+
+    def _has_room(self, shard: ShardReplica) -> bool:
+        """Return whether there is room for the command; if not, hold or answer it."""
+        if self._spec.kind is Kind.READ or (shard.refusal is None and not shard.batch.full):
+            return True
+        if shard.refusal is not None or self._is_late():
+            self._answer(shard.refusal or CLUSTER_DOWN)
+        else:
+            self._service.waiting.wait_for_batch(self, True)
+        return False
+
+    def _try(self, shard: ShardReplica) -> None:
+        self._stuck_s, args, pending = NEVER, self._wanted.args, self._pending
+        if self._spec.kind is Kind.WRITE:
+            self._attempt = PopAttempt(pending, self._on_reply, self._on_moved)
+            self._attempt.submit(shard, args)
+        else:
+            self._attempt = ReadAttempt(
+                self._connection, pending, args, self._bucket, self._on_reply, self._on_moved
+            )
+            shard.read(self._attempt)
+
+    def on_look_failed(self) -> None:
+        self._looking = False
+        if self._is_late():
+            self._answer(CLUSTER_DOWN)
+        elif not self._ended:
+            self._service.waiting.hold(self)

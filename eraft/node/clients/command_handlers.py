@@ -22,6 +22,8 @@ from eraft.node.clients import (
     idempotent_requests,
     key_commands,
     keyspace_scans,
+    relayed_blocking,
+    relayed_commands,
     script_commands,
     transaction_commands,
 )
@@ -48,6 +50,7 @@ _NEED_NEWEST_USERS = frozenset(
     (b"ACL", b"AUTH", b"FCALL", b"FCALL_RO", b"FUNCTION", b"HELLO", b"RESET")
 )
 """The commands, with their subcommands, that wait while this node's copy of the users is old."""
+_LEAVE_DATABASE: Final = (b"ERAFT.STORED", b"RESET", b"SELECT")
 _ABORTED_BY = b"EXECABORT Transaction discarded because of: "
 
 
@@ -65,6 +68,9 @@ def _on_command(connection: Connection, args: list[bytes], since_s: float = NEVE
     """Look up and authorize a command; then execute it, or queue it in the transaction."""
     if connection.watch_pending and connection.reads:  # it may end or use the watch
         connection.hold(None, args)
+        return
+    if connection.watch_pending and connection.replies.writing >= resp.RELAYED_READS:
+        connection.hold_for_replies(None, args)
         return
     if connection.provisional:
         connection.hold_for_route(None, args, since_s, router.Hold(BEHIND))
@@ -87,7 +93,7 @@ def _on_command(connection: Connection, args: list[bytes], since_s: float = NEVE
                 connection.reply(transactions.NO_WATCH)
                 return
         if spec.kind not in _VALIDATED_BY_HANDLER:
-            args = validation.admit(spec, args)
+            args = validation.admit(spec, args, connection.parser.tag)
         _execute(connection, spec, args, turn.now_s)
         if spec.kind is Kind.LOCAL:
             reply_bytes = connection.replies.size_bytes - before_bytes
@@ -126,14 +132,15 @@ def _execute(connection: Connection, spec: CommandSpec, args: list[bytes], since
         connection.hold(spec, args, since_s if since_s < connection.turn.now_s else NEVER)
         connection.resume_next_turn()
     else:
-        handler = _HANDLERS_BY_NAME.get(spec.name) or _HANDLERS[spec.kind]
+        by_name, by_kind = _STANDALONE if connection.session.standalone else _CLUSTER
+        handler = by_name.get(spec.name) or by_kind[spec.kind]
         handler(connection, spec, args, since_s)
 
 
 def _needs_newest_users(session: Session, spec: CommandSpec, args: list[bytes]) -> bool:
     """Return whether a command logs in, shows users or functions, or may call a function."""
     if session.transaction is not None and spec.name == b"EXEC":
-        return any(name in _NEED_NEWEST_USERS for name in session.transaction.scripts)
+        return any(name in _NEED_NEWEST_USERS for name, _ in session.transaction.scripts)
     name = args[3] if spec.kind is Kind.ONCE and len(args) > 3 else args[0]
     return name.upper() in _NEED_NEWEST_USERS
 
@@ -186,6 +193,10 @@ def _server_command(
     if session.transaction is not None and spec.name == b"EXEC":
         transaction_commands.execute(connection, session.transaction, spec, args, since_s)
         return
+    is_relaying = connection.replies.writing >= resp.RELAYED_WRITES
+    if is_relaying and spec.name in _LEAVE_DATABASE:
+        connection.hold_for_replies(spec, args)
+        return
     value = dispatch.execute(connection.service.context, session, args)
     connection.sync_session()
     connection.sync_redirects()
@@ -194,6 +205,8 @@ def _server_command(
     if isinstance(value, Later):
         if connection.reads:
             connection.hold(spec, args)
+        elif is_relaying:
+            connection.hold_for_replies(spec, args)
         else:
             _answer_later(connection, value)
     elif value is not NO_REPLY:
@@ -228,6 +241,21 @@ _HANDLERS_BY_NAME: Final[dict[bytes, Handler]] = {
     **dict.fromkeys(WANTED_BY, blocking_commands.execute),
 }
 """The commands that need more than the handler of their kind."""
+_CLUSTER: Final = _HANDLERS_BY_NAME, _HANDLERS
+_STANDALONE: Final[tuple[dict[bytes, Handler], dict[Kind, Handler]]] = (
+    {
+        **_HANDLERS_BY_NAME,
+        b"FLUSHALL": relayed_commands.flush_all,
+        **dict.fromkeys(WANTED_BY, relayed_blocking.execute),
+    },
+    {
+        **_HANDLERS,
+        Kind.READ: relayed_commands.execute,
+        Kind.WRITE: relayed_commands.execute,
+        Kind.KEYSPACE: relayed_commands.on_database,
+        Kind.SCRIPT: relayed_commands.run_script,
+    },
+)
 
 _CALLBACKS: Final = connection_input.Callbacks(
     on_command=partial(script_commands.admit_or, _on_command),

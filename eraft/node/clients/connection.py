@@ -10,7 +10,7 @@ import logging
 from collections.abc import Callable
 from typing import Any, TypeAlias
 
-from eraft import limits
+from eraft import databases, limits
 from eraft._impl import connection_input, resp
 from eraft.node.auth.authenticator import Account
 from eraft.node.clients.client_states import (
@@ -26,6 +26,7 @@ from eraft.node.clients.client_states import (
 )
 from eraft.node.clients.paused_router import Paused
 from eraft.node.clients.service import Service
+from eraft.node.relay import relay_frames
 from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, NOT_APPLIED, OUTCOME_UNKNOWN
 from eraft.node.routing import router
 from eraft.node.session.query_buffer import QueryBuffer
@@ -43,6 +44,7 @@ ARGUMENT_BYTES = 48
 _WATCHED_KEY_BYTES = 112
 """The same for a watched key, with its version."""
 _ON, _SKIP = ReplyMode.ON, ReplyMode.SKIP
+_RELAYED = resp.RELAYED_WRITES
 _NO_COMMANDS = resp.CommandTable(())
 """The fast-path commands of a client without permissions."""
 _READ_ERRORS = {
@@ -180,6 +182,16 @@ class Connection(connection_input.ConnectionInput):
         parser.queue = None if session.transaction is None else session.transaction.batch
         parser.queue_bucket = -1
         parser.admits_multi = self.service.router.logs_transactions and not session.watching
+        session.standalone = self.service.context.router.standalone and not session.stored
+        parser.tag = databases.TAGS[session.database] if session.standalone else b""
+        if session.standalone:
+            queue, database = self.service.relays.queue, session.database
+            writes, reads = (
+                queue(database, relay_frames.WRITES),
+                queue(database, relay_frames.READS),
+            )
+            parser.relayed = writes.batch, reads.batch
+            parser.admits_multi, parser.queue_bucket = False, databases.BUCKET_OF[database]
 
     def sync_redirects(self) -> None:
         """Let the parser redirect commands, unless this node may serve them as a follower."""
@@ -296,6 +308,9 @@ class Connection(connection_input.ConnectionInput):
                 replies.on_ridden = self.resume_later
             elif parser.stopped == resp.READS_FIRST and self.reads:
                 self._pause()
+            elif parser.stopped == resp.READS_FIRST and parser.tag and replies.writing:
+                self._pause()
+                replies.on_answered = self.resume_later
             elif parser.stopped == resp.BATCH_FULL:
                 self._pause()
                 self.service.waiting.wait_for_batch(self, self.has_little_input)
@@ -348,6 +363,8 @@ class Connection(connection_input.ConnectionInput):
         """Continue where the connection stopped: the awaited event has happened."""
         if self.output_full:
             return
+        if self.replies.writing >= _RELAYED:  # its commands may have waited for room
+            self.service.relays.wake(self.session.database)
         # Only the reads that are answered next: any others would be postponed again.
         for shard, read in self.postponed.pop(self.replies.head, ()):
             read.deadline_s = self.turn.now_s + self.turn.answer_s
@@ -391,7 +408,7 @@ class Connection(connection_input.ConnectionInput):
             self.hold(spec, args, min(since_s, self.turn.now_s))
         self.service.waiting.hold(self)
 
-    def hold_for_replies(self, spec: CommandSpec, args: list[bytes]) -> None:
+    def hold_for_replies(self, spec: CommandSpec | None, args: list[bytes]) -> None:
         """Hold a command until all earlier ones are answered, and their replies could be sent."""
         self.hold(spec, args)
         if len(self.replies):
@@ -552,6 +569,8 @@ class Connection(connection_input.ConnectionInput):
         for shard in self.service.batches.shards:
             if shard is not None:
                 shard.await_abandoned()
+        for queue in self.service.relays.queues.values():
+            queue.await_abandoned(self.replies)
         self.replies.close_on_error(error)
 
     def evict(self, why: str, at_once: bool = False) -> None:

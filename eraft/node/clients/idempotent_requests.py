@@ -5,11 +5,12 @@ from __future__ import annotations
 from typing import Any
 
 from eraft._impl import hashing, resp
-from eraft.node.clients import key_commands, script_commands
+from eraft.node.clients import key_commands, relayed_commands, script_commands
 from eraft.node.clients.authorization import authorize
 from eraft.node.clients.connection import Connection
+from eraft.node.relay.relay_frames import WRITES
 from eraft.shardkv import idempotency
-from eraft.shardkv.command_table import validation
+from eraft.shardkv.command_table import tags, validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind, spec_of
 from eraft.shardkv.errors import error
 from eraft.shardkv.script_calls import ScriptCalls
@@ -27,17 +28,40 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
     inner = validation.lookup(command, connection.service.router.protocol)
     authorize(connection, inner, command)
     once = idempotency.Request.of(key, token, resp.encode([[inner.name, *command[1:]]], 0, 1, 2))
-    if inner.kind is Kind.SCRIPT:
+    is_keyed = inner.kind in (Kind.READ, Kind.WRITE) and "noscript" not in inner.flags
+    if not (is_keyed or inner.kind is Kind.SCRIPT):
+        raise validation.CommandError(_NO_KEYS)
+    if connection.session.standalone:
+        _relay(connection, once, inner, spec, args, since_s)
+    elif inner.kind is Kind.SCRIPT:
         validation.check_bucket([key, *validation.keys_of(inner, command)])
 
         def run(calls: ScriptCalls) -> Any:  # a known token needs no script
             return script_commands.Invocation(connection, inner, command)(calls)
 
         script_commands.submit(connection, hashing.bucket_of(key), run, spec, args, since_s, once)
-    elif inner.kind in (Kind.READ, Kind.WRITE) and "noscript" not in inner.flags:
+    else:
         command = validation.admit(inner, command)
         validation.check_bucket([key, inner.key_of(command)])
         request = once.command(command)
         key_commands.execute(connection, spec_of(request), request, since_s)
+
+
+def _relay(
+    connection: Connection,
+    once: idempotency.Request,
+    inner: CommandSpec,
+    spec: CommandSpec,
+    args: list[bytes],
+    since_s: float,
+) -> None:
+    tag = connection.parser.tag
+    once = once._replace(key=tag)
+    if inner.kind is Kind.SCRIPT:
+        command = relayed_commands.admit_script(connection, inner, args[3:])
+        if (queue := relayed_commands.enter(connection, WRITES, spec, args, since_s)) is not None:
+            request = once.command(command)
+            relayed_commands.send_to_play(connection, queue, request, [command], since_s)
     else:
-        raise validation.CommandError(_NO_KEYS)
+        command = tags.add(inner, validation.admit(inner, args[3:], tag), tag)
+        relayed_commands.write(connection, spec, args, once.command(command), since_s)

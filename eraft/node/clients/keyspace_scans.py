@@ -60,7 +60,7 @@ def _flush(service: Service, pending: PendingReply, args: list[bytes]) -> None:
     if refusal is not None:
         pending.fail(refusal)
         return
-    flushes = _Flushes(pending, len(led))
+    flushes = Flushes(pending, len(led))
     for shard in led:
         shard.add(args, flushes)
 
@@ -129,7 +129,7 @@ class _KeyspaceRead:
             self._client.on_read_done()
 
 
-class _Flushes:
+class Flushes:
     """Answers FLUSHALL once all groups have executed it.
 
     If one of several groups has not, another one may have: the outcome is unknown.
@@ -139,6 +139,7 @@ class _Flushes:
 
     def __init__(self, pending: PendingReply, groups: int) -> None:
         self.deadline_s = pending.deadline_s
+        self.queue = pending.queue
         self._pending = pending
         self._alone = groups == 1
         self._missing = groups

@@ -58,17 +58,19 @@ def submit(
     """Queue an `_EXEC` or `_ONCE` among the scripts of its group."""
     once = idempotency.Request(*args[1:4]) if spec.name == idempotency.ONCE else None
     request = args if once is None else next(split(args[-1]))
-    run = partial(_run_request, connection, request, cost_bytes)
+    run = partial(run_request, connection, request, cost_bytes)
     script_commands.submit(connection, hashing.bucket_of(args[1]), run, spec, args, since_s, once)
 
 
-def _run_request(
+def run_request(
     connection: Connection, args: list[bytes], cost_bytes: int, calls: ScriptCalls
 ) -> Any:
     """Execute a command or an `_EXEC` on a write set; return its reply."""
     calls.protocol = connection.service.router.protocol
     if args[0] != EXEC:
-        return calls.execute(spec_of(args), args)
+        if args[0] not in KEYLESS and (spec := spec_of(args)).kind is Kind.SCRIPT:
+            return script_commands.Invocation(connection, spec, args)(calls)
+        return _run_part(connection, args, calls)
     # Only now: its token may be known.
     if calls.protocol < LONG_PROTOCOL and cost_bytes > limits.TRANSACTION_WORK_BYTES:
         raise Aborted(TOO_MUCH_WORK)
@@ -105,7 +107,7 @@ class _AdmittedCalls(fast_calls.CallsBase):
     def __init__(self, connection: Connection, calls: ScriptCalls) -> None:
         self.fast, self.bucket, self.writes = calls.fast, calls.bucket, calls.writes
         self.fast_path_commands, self.allowed = connection.parser.table, connection.allowed
-        self.key, self.reads_only = b"", False
+        self.key, self.tag, self.reads_only = b"", b"", False
         self._connection = connection
         self._calls = calls
 

@@ -3,7 +3,7 @@ cimport cython
 from eraft._core.client.pending_replies cimport Calls
 from eraft._core.client.resp cimport Parser
 from eraft.node.clients.connection cimport Connection
-from eraft.node.shards.script_queue cimport Script, ScriptQueue
+from eraft.node.shards.script_queue cimport ClientScript, ScriptQueue
 from eraft.node.turn cimport Turn
 from eraft.shardkv.script_calls cimport ScriptCalls
 
@@ -23,7 +23,7 @@ cdef class Invocation:
     cdef _run(self, ScriptCalls calls)
 
 
-cdef bint _reads_only(script, spec) except -1
+cdef bint _reads_only(Connection connection, script, spec) except -1
 
 
 @cython.locals(turn=Turn, parser=Parser, calls=Calls)
@@ -37,7 +37,7 @@ cdef bint _allows_only_key(Connection connection, spec, list args) except -1
 cpdef execute(Connection connection, spec, list args, double since_s)
 
 
-@cython.locals(turn=Turn, queue=ScriptQueue)
+@cython.locals(turn=Turn, queue=ScriptQueue, script=ClientScript)
 cpdef submit(
     Connection connection, bucket, run, spec, list args, double since_s, once=*
 )

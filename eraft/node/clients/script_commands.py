@@ -19,14 +19,13 @@ from eraft.node.commands.function_cache import CachedFunction
 from eraft.node.replica.proposals import CLUSTER_DOWN
 from eraft.node.routing import router
 from eraft.node.shards.long_scripts import LongCalls
-from eraft.node.shards.script_queue import Script
+from eraft.node.shards.script_queue import ClientScript
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.scripting import Exceeded, Stopped
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import COMMANDS, CommandSpec, Kind
 from eraft.shardkv.errors import Aborted, CommandError
-from eraft.shardkv.idempotency import Request
-from eraft.shardkv.reply_codec import without_sets
+from eraft.shardkv.idempotency import Request, without_sets
 from eraft.shardkv.script_calls import ScriptCalls, TooLong
 from eraft.shardkv.types.value_types import COLLECTIONS_PROTOCOL
 
@@ -57,7 +56,7 @@ class Invocation:
         has_one = args[2] == b"1" and len(args) > _KEYS_AT  # as most have
         count = 1 if has_one else validation.count_script_keys(args)
         self.keys = args[_KEYS_AT : _KEYS_AT + count]
-        self._reads_only = _reads_only(self._script, spec)
+        self._reads_only = _reads_only(connection, self._script, spec)
 
     def __call__(self, calls: ScriptCalls) -> Any:
         """Return the reply; Aborted if the script has to be stopped."""
@@ -97,7 +96,7 @@ class Invocation:
         return reply
 
 
-def _reads_only(script: Any, spec: CommandSpec) -> bool:
+def _reads_only(connection: Connection, script: Any, spec: CommandSpec) -> bool:
     """Return whether a script is read-only if this command runs it.
 
     Raises:
@@ -105,7 +104,7 @@ def _reads_only(script: Any, spec: CommandSpec) -> bool:
     """
     if not script.has_first_line:
         return "readonly" in spec.flags
-    if b"no-cluster" in script.flags:
+    if b"no-cluster" in script.flags and not connection.session.standalone:
         raise CommandError(_NO_CLUSTER)
     if b"no-writes" in script.flags:
         return True
@@ -137,7 +136,7 @@ def find_ready(connection: Connection, args: list[bytes]) -> CommandSpec | None:
     None if it may have to refuse, queue or hold the command: a script without keys runs at once,
     and a new one is compiled at once.
     """
-    if len(args) <= _KEYS_AT:
+    if len(args) <= _KEYS_AT or connection.parser.tag:
         return None
     spec = COMMANDS.get(args[0]) or COMMANDS.get(args[0].upper())
     if spec is None or spec.kind is not _SCRIPT or args[2] == b"0":
@@ -229,8 +228,9 @@ def submit(
             return
     connection.hold_for_group(spec, args, since_s)
     check = partial(check_permissions, connection, b"lua")
-    queue = shard.scripts
-    queue.add(Script(connection, run, check, bucket, since_s + turn.hold_s, once))
+    script = ClientScript(connection, check, bucket, since_s + turn.hold_s, once)
+    script.run, queue = run, shard.scripts
+    queue.add(script)
 
 
 def _route(

@@ -14,9 +14,10 @@ from eraft.node.clients.write_batches import WriteBatches
 from eraft.node.commands.context import ServerContext, Usage
 from eraft.node.commands.statistics import Statistics
 from eraft.node.options import NodeOptions
+from eraft.node.relay.relays import Relays
 from eraft.node.routing.router import Router
 from eraft.node.session.connected_client import ConnectedClient
-from eraft.node.session.reply_queue import ClientMemory
+from eraft.node.session.reply_queue import ClientMemory, ReplyQueue
 from eraft.node.turn import Turn
 from eraft.shardkv import scan
 
@@ -33,6 +34,7 @@ class Service:
         counters: Counter[str],
         *,
         authenticator: Authenticator,
+        relays: Relays,
         client_address: str,
         cluster_id: str,
         pid: int,
@@ -70,14 +72,31 @@ class Service:
             count_keys=self._count_keys,
         )
         self.context.pause.on_change = self._on_pause
+        self.relays = relays
+        relays.is_paused, relays.is_stalled = self.context.pause.stops, self.is_stalled
+        relays.on_batch_drained = self.waiting.on_batch_drained
+
+    def is_stalled(self, replies: ReplyQueue) -> bool:
+        """Return whether a connection has no room for further replies."""
+        client = self.clients.get(replies.session.id) if replies.session else None
+        if client is None or replies.closed:
+            return False
+        memory = self.memory
+        return client.output_full or (memory.scarce and not memory.admits(replies, reply=True))
 
     def _on_pause(self, paused: bool) -> None:
         self.router = PausedRouter(self._router, self.context.pause) if paused else self._router
         self.batches.pause(paused)
         self.waiting.route_soon()
+        self.relays.route_again()
 
     def count_waits(self) -> int:
-        """Return how many blocking commands wait in the queues of the groups led here."""
+        """Return how many blocking commands wait in the queues of the groups led here.
+
+        In standalone mode these are the commands of this node's clients instead.
+        """
+        if self._router.standalone:
+            return len(self.relays.waits)
         return sum(len(shard.waits) for shard in self.batches.led)
 
     def _count_keys(self) -> tuple[int, int]:

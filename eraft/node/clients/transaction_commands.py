@@ -6,15 +6,17 @@ from functools import partial
 
 from eraft import limits
 from eraft._impl import resp
-from eraft.node.clients import key_commands, keyless_scripts, script_commands
+from eraft.node.clients import key_commands, keyless_scripts, relayed_commands, script_commands
 from eraft.node.clients.authorization import authorize
 from eraft.node.clients.connection import Connection
 from eraft.node.clients.leader_execution import run_transaction
+from eraft.node.relay.relay_frames import READS, WRITES
 from eraft.node.routing import router
 from eraft.node.session.transaction import Transaction
-from eraft.shardkv.command_table import validation
+from eraft.shardkv import transactions
+from eraft.shardkv.command_table import tags, validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind, spec_of
-from eraft.shardkv.errors import error, limit_error
+from eraft.shardkv.errors import TWO_DATABASES, error, limit_error
 from eraft.shardkv.transactions import KEYLESS, split
 from eraft.shardkv.watching import Watched
 
@@ -32,14 +34,15 @@ _QUEUED_LINE = b"+QUEUED\r\n"
 def watch(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
     """Begin to watch keys; no earlier WATCH is under way."""
     watched = connection.session.watched or Watched(0, {}, 0)
-    keys = {key for key in args[1:] if key not in watched.versions}
+    tag = connection.parser.tag
+    keys = {tag + key for key in args[1:] if tag + key not in watched.versions}
     if (
         len(watched.versions) + len(keys) > limits.WATCHED_KEYS
         or watched.size_bytes + sum(map(len, keys)) > limits.WATCHED_BYTES
     ):
         raise validation.CommandError(_TOO_MANY_WATCHED)
     connection.watch_pending = True
-    key_commands.execute(connection, spec, args, since_s)
+    (relayed_commands.watch if tag else key_commands.execute)(connection, spec, args, since_s)
 
 
 def queue(
@@ -54,15 +57,16 @@ def queue(
         transaction.add_error(refusal.reply)  # as in Redis, EXEC answers that for this command
         connection.reply(_QUEUED)
         return
-    validation.check_keys(spec, args)
+    tag = connection.parser.tag
+    validation.check_keys(spec, args, tag)
     if spec.kind is Kind.ONCE and connection.session.watching:
         raise validation.CommandError(_TOKEN_AND_WATCH)
-    if spec.kind in (Kind.READ, Kind.WRITE):
+    if spec.kind in (Kind.READ, Kind.WRITE) and not tag:
         bucket = validation.bucket_of_command(spec, args)
         decision = connection.route(bucket, spec.kind is Kind.WRITE)
         if isinstance(decision, (router.Moved, router.Refuse)):
             raise validation.CommandError(decision.reply)
-    transaction.add(spec, args)
+    transaction.add(spec, args, tag)
     connection.reply(_QUEUED)
 
 
@@ -86,23 +90,37 @@ def execute(
 ) -> None:
     """Execute the connection's transaction, as one command."""
     session, turn = connection.session, connection.turn
-    watched, watch_failed = session.watched, session.watch_failed
+    watched, watch_failed, tag = session.watched, session.watch_failed, connection.parser.tag
+    relay = None
+    if tag:
+        kind = WRITES if transaction.needs_write_set or transaction.is_logged else READS
+        if (relay := relayed_commands.enter(connection, kind, spec, args, since_s)) is None:
+            if connection.held is None:
+                connection.end_transaction()
+            return
     connection.end_transaction()
     try:
+        if tag and watched and not all(key.startswith(tag) for key in watched.versions):
+            raise validation.CommandError(TWO_DATABASES)
         bucket = transaction.check(watched, connection.service.router.protocol)
         if transaction.account is not session.account:
             for part in split(transaction.commands):
                 if part[0] not in KEYLESS:
-                    authorize(connection, spec_of(part), part)
+                    authorize(connection, spec_of(part), tags.remove(spec_of(part), part, tag))
     except validation.CommandError as refusal:
         connection.reply(refusal.reply)
         return
     if watch_failed:
         connection.reply(resp.NO_ARRAY)
+    elif relay is not None and transaction.needs_write_set:
+        request = transaction.wrap(transactions.EXEC, tag, watched)
+        relayed_commands.send_to_play(connection, relay, request, transaction.scripts, since_s)
     elif transaction.needs_write_set:
         _play(connection, transaction, watched, bucket, spec, args, since_s)
     elif bucket < 0:
         connection.reply([KEYLESS[it[0]](it, turn.wall_ms) for it in split(transaction.commands)])
+    elif relay is not None:
+        relayed_commands.send(connection, relay, transaction.request(watched), since_s)
     else:
         request = transaction.request(watched)
         cheap = transaction.cheap and sum(map(len, request)) <= limits.CHEAP_WRITE_BYTES

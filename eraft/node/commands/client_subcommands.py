@@ -10,6 +10,7 @@ from eraft._impl import resp
 from eraft.node.commands.context import Args, ServerContext
 from eraft.node.commands.error_texts import NO_REPLY, error, misused, read_timeout_ms
 from eraft.node.commands.statistics import NO_COMMAND
+from eraft.node.session.connected_client import ConnectedClient
 from eraft.node.session.session import ReplyMode, Session
 from eraft.shardkv.command_table.specs import CommandGroup
 from eraft.shardkv.errors import NOT_AN_INTEGER, SYNTAX_ERROR, parse_int
@@ -133,8 +134,13 @@ def _list(context: ServerContext, _session: Session, args: Args) -> Any:
 
 
 def describe(context: ServerContext, session: Session) -> bytes:
-    """Return the line of CLIENT LIST about a connection."""
-    now_s, client = context.turn.now_s, context.clients[session.id]
+    """Return the line of CLIENT LIST about a session."""
+    return describe_client(context, context.clients[session.id])
+
+
+def describe_client(context: ServerContext, client: ConnectedClient) -> bytes:
+    """Return the same about a connection, which need not be in that list."""
+    now_s, session = context.turn.now_s, client.session
     input_bytes, output_bytes = client.input_bytes, client.replies.size_bytes
     transaction = session.transaction
     queued = -1 if transaction is None else transaction.batch.count

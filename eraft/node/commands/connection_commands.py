@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
+from eraft import databases
 from eraft._impl import resp
 from eraft.node.commands import acl, client_subcommands, cluster_subcommands, info
 from eraft.node.commands.context import Args, ServerContext
@@ -65,15 +66,35 @@ def _reset(context: ServerContext, session: Session, _args: Args) -> Any:
     return resp.Simple(b"RESET")
 
 
-@_connection.local("SELECT index:int", "1.0.0", "Accepts database 0, the only one", **_SIMPLE)
-def _select(_context: ServerContext, _session: Session, args: Args) -> Any:
+@_connection.local(
+    "SELECT index:int", "1.0.0", "Chooses the database: in cluster mode only 0", **_SIMPLE
+)
+def _select(context: ServerContext, session: Session, args: Args) -> Any:
     database = parse_int(args[1])
     if database is None:
         return NOT_AN_INTEGER
     if database not in _DATABASES:
         return _OUT_OF_RANGE
-    if database:
+    if database and not context.router.table.opened:
+        return resp.ReplyError(b"LOADING this node does not know the mode of the cluster yet")
+    if database and not session.standalone:
         return resp.ReplyError(b"ERR SELECT is not allowed in cluster mode")
+    if not 0 <= database < databases.DATABASES:
+        return resp.ReplyError(b"ERR DB index is out of range")
+    session.database = database
+    return resp.OK
+
+
+@_connection.local(
+    "ERAFT.STORED",
+    "7.0.0",
+    "Shows this connection a standalone cluster as it is stored",
+    flags="admin noscript loading stale",
+    differs="is for eraft's tools: the connection is one of cluster mode, and the key `k` of"
+    " database 3 is `{db3}k`",
+)
+def _stored(_context: ServerContext, session: Session, _args: Args) -> Any:
+    session.stored, session.database = True, 0
     return resp.OK
 
 

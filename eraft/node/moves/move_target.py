@@ -18,7 +18,7 @@ from eraft.node.moves.move_proposals import MoveProposals, Reports
 from eraft.node.routing.router import Router
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.node.snapshots.rate import Rate
-from eraft.shardkv import idempotency
+from eraft.shardkv import batches, idempotency
 from eraft.shardkv.bucket_transfer import ChunkHead, Import, after_chunk
 from eraft.shardkv.ownership import Run, State
 from eraft.shardkv.types import pages, row_commands
@@ -31,6 +31,7 @@ _ROW_COMMANDS = {
     b"_DROP": 2,
     row_commands.RESTORE: row_commands.RESTORE_ARGS,
     idempotency.COPY: 3,
+    batches.COPY: 3,
 }
 """The commands that a page may have beside `_ROW`, with the number of their arguments."""
 
@@ -87,12 +88,15 @@ def check_rows(commands: bytes, start: int, end: int) -> None:
 
 
 def _check_row(args: list[bytes]) -> int:
-    """Return the bucket of a key or a token that a command copies; ProtocolError if it is none."""
+    """Return the bucket of the row that a command copies; ProtocolError if it is none."""
     if len(args) != _ROW_COMMANDS.get(args[0]):
         raise ProtocolError(f"page: a row as {args[0][:20]!r} with {len(args)} arguments")
     if args[0] == idempotency.COPY:
         idempotency.check(args[1], args[2])
         return idempotency.bucket_of(args[1])
+    if args[0] == batches.COPY:
+        batches.check(args[1], args[2])
+        return batches.bucket_of(args[1])
     if args[0] == row_commands.RESTORE:
         row_commands.check_restore(args)
     return hashing.bucket_of(args[1])

@@ -238,26 +238,14 @@ class Router:
         says where to look. With `readonly`, which a client asks for, a follower serves commands
         that do not `write`. Clients that speak TLS (`encrypted`) are sent to ports that do.
         """
-        owner = self._owners[bucket]
-        group = self.groups.get(owner)
-        if group is not None and group.serving and group.state_machine.ownership.served[bucket]:
-            return Serve(owner)
-        for group in self.groups.values():
-            if group.state_machine.ownership.served[bucket]:
-                if group.serving:
-                    return Serve(group.gid)
-                if owner == UNOWNED:  # the table is old: the group already owns the bucket
-                    owner = group.gid
+        group = self.leader_here(bucket)
+        if group is not None:
+            return Serve(group.gid)
+        owner = self._likely_owner(bucket)
         if owner == UNOWNED:
             return Refuse(NOT_SERVED)
-        group = self.groups.get(owner)
-        if group is not None:
-            state, epoch, peer = group.state_machine.ownership.within(bucket, bucket)[0][2:]
-            left = state == State.GONE or (state == State.FROZEN and epoch in self.activated)
-            if left and not self.closed(epoch):
-                owner = peer
-            elif state == State.FROZEN and group.serving:
-                return FROZEN
+        if owner is None:
+            return FROZEN
         if readonly and not write:
             group = self.groups.get(owner)
             if (
@@ -270,6 +258,39 @@ class Router:
         if moved is None:
             return HOLD
         return Moved(moved)
+
+    def server_of(self, bucket: int, now_s: float) -> int:
+        """Return the node that probably serves a bucket, 0 if none is known."""
+        if self.leader_here(bucket) is not None:
+            return self.node_id
+        owner = self._likely_owner(bucket)
+        return 0 if owner is None or owner == UNOWNED else self.leader(owner, now_s)
+
+    def leader_here(self, bucket: int) -> ShardReplica | None:
+        """Return the replica on this node that serves a bucket as leader, if there is one."""
+        group = self.groups.get(self._owners[bucket])
+        if group is not None and group.serving and group.state_machine.ownership.served[bucket]:
+            return group
+        for group in self.groups.values():
+            if group.serving and group.state_machine.ownership.served[bucket]:
+                return group
+        return None
+
+    def _likely_owner(self, bucket: int) -> int | None:
+        """Return the group that has a bucket; None if a leader on this node has frozen it."""
+        owner = self._owners[bucket]
+        if owner == UNOWNED:  # the table may be old: a group may already own the bucket
+            groups = self.groups.values()
+            owning = (it.gid for it in groups if it.state_machine.ownership.served[bucket])
+            owner = next(owning, UNOWNED)
+        group = self.groups.get(owner)
+        if group is None:
+            return owner
+        state, epoch, peer = group.state_machine.ownership.within(bucket, bucket)[0][2:]
+        left = state == State.GONE or (state == State.FROZEN and epoch in self.activated)
+        if left and not self.closed(epoch):
+            return peer
+        return None if state == State.FROZEN and group.serving else owner
 
     def _moved(self, bucket: int, node_id: int, encrypted: bool) -> resp.ReplyError | None:
         """Return the redirection to a node, None if it is this node or clients cannot reach it."""

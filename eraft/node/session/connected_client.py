@@ -15,6 +15,7 @@ class ConnectedClient(Protocol):
     parser: resp.Parser
     session: Session
     replies: ReplyQueue
+    output_full: bool
 
     @property
     def input_bytes(self) -> int:
@@ -26,6 +27,9 @@ class ConnectedClient(Protocol):
 
     def close(self, why: str, at_once: bool = False) -> None:
         """Close the connection, by default once all replies are sent."""
+
+    def sync_session(self) -> None:
+        """Let the connection follow its session, and the mode of the cluster."""
 
     def on_users_changed(self) -> None:
         """Called when users have changed: their new permissions apply from now on."""

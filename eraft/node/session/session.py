@@ -60,6 +60,8 @@ class Session(shared_state.SessionBase):
     database: int = 0
     standalone: bool = False
     """Whether the client sees one Redis with databases, so that its commands are relayed."""
+    stored: bool = False
+    """Whether the client has asked for the stored keys, as in cluster mode."""
     last_command: bytes = b""
     reply_mode: ReplyMode = ReplyMode.ON
     closing: bool = False
@@ -85,7 +87,8 @@ class Session(shared_state.SessionBase):
         """Restore the defaults that RESET restores."""
         self.name = b""
         self.protocol = 2
-        self.readonly = False
+        self.readonly = self.stored = False
+        self.database = 0
         self.reply_mode = ReplyMode.ON
         self.transaction = None
         self.unwatch()

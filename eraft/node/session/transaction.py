@@ -8,7 +8,7 @@ from eraft import limits
 from eraft._impl import apply, hashing, resp
 from eraft.node.auth.authenticator import Account
 from eraft.shardkv import idempotency, scan, transactions
-from eraft.shardkv.command_table import validation
+from eraft.shardkv.command_table import tags, validation
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, CommandSpec, Kind
 from eraft.shardkv.errors import CommandError, error, is_limit_error
 from eraft.shardkv.idempotency import Request
@@ -40,8 +40,8 @@ class Transaction:
         """Whether one of the commands was refused, so that none is executed."""
         self.batch = resp.WriteBatch(b"", limits.TRANSACTION_BYTES)
         """The commands as admission returned them, or with the error that it raised."""
-        self.scripts: list[bytes] = []
-        """The names of the commands that run scripts."""
+        self.scripts: list[list[bytes]] = []
+        """The name and the first argument of each command that runs a script."""
         self.cheap = True
         """Whether all of them only write their own arguments."""
         self._writes = self._scans = False
@@ -64,13 +64,13 @@ class Transaction:
             else:
                 self.cheap = False
 
-    def add(self, spec: CommandSpec, args: list[bytes]) -> None:
-        """Add a command whose keys are in one bucket.
+    def add(self, spec: CommandSpec, args: list[bytes], tag: bytes = b"") -> None:
+        """Add a command whose keys are in one bucket, or in the database of this tag.
 
         Raises:
             CommandError: it cannot be in a transaction, or that becomes too large.
         """
-        scans = spec.name in scan.OF_BUCKET
+        scans = scan.is_in_bucket(spec, tag)
         if spec.kind in (Kind.LOCAL, Kind.KEYSPACE) and not (scans or spec.name in KEYLESS):
             raise CommandError(error(b"%b is not allowed in transactions" % spec.name))
         if spec.kind is Kind.ONCE and (self.batch.count or len(args) > _TOKEN_ARGS):
@@ -81,12 +81,12 @@ class Transaction:
         self._writes = self._writes or spec.kind is Kind.WRITE
         self._scans = self._scans or scans
         if spec.kind is Kind.SCRIPT:
-            self.scripts.append(spec.name)
+            self.scripts.append([spec.name, args[1]])
         if len(self.scripts) > limits.TRANSACTION_SCRIPTS:
             raise CommandError(_TOO_MANY_SCRIPTS)
         for key in validation.keys_of(spec, args)[:1]:
-            self._buckets.add(hashing.bucket_of(key))
-            self._key = self._key or key
+            self._buckets.add(hashing.bucket_of(tag + key))
+            self._key = self._key or tag + key
         if scans or (spec.syntax.has_keys and spec.kind is not Kind.ONCE):
             try:
                 args = validation.check_arguments(spec, args)
@@ -96,6 +96,8 @@ class Transaction:
                 args = [transactions.ERROR, bytes(refusal.reply)]
         else:
             args = [spec.name, *args[1:]]
+        if tag and args[0] != transactions.ERROR:
+            args = tags.add(spec, args, tag)
         self.batch.add(args)
 
     def add_error(self, reply: resp.ReplyError) -> None:
@@ -147,6 +149,14 @@ class Transaction:
             key = next(iter(watched.versions))
         if key is None:  # those of the parser begin with their key
             key = next(it[1] for it in transactions.split(self.commands) if it[0] not in KEYLESS)
-        name = transactions.EXEC if self._writes or self.once is not None else transactions.READ
+        return self.wrap(transactions.EXEC if self.is_logged else transactions.READ, key, watched)
+
+    @property
+    def is_logged(self) -> bool:
+        """Whether its `request` is a write."""
+        return self._writes or self.once is not None
+
+    def wrap(self, name: bytes, key: bytes, watched: Watched | None) -> list[bytes]:
+        """Return all commands in an `_EXEC` or `_EXEC_RO`, with their token if they have one."""
         request = transactions.command(name, key, self.commands, watched)
         return request if self.once is None else self.once.command(request)

@@ -75,7 +75,7 @@ class ExpensiveWrites:
                 break
             left_bytes -= size_bytes
             self.waiting.popleft()
-            self._note_sizes(args)
+            self.note_sizes(args)
             self.note_filled_keys(args)
             self._shard.add(args, slot)
             client.on_write_taken()
@@ -161,7 +161,7 @@ class ExpensiveWrites:
                 filled[row_key] = extent, shard.entries.last_index + 1
                 filled.move_to_end(row_key)
 
-    def _note_sizes(self, args: list[bytes]) -> None:
+    def note_sizes(self, args: list[bytes]) -> None:
         """Note the large values of a write. Admission leaves room for small ones anyway."""
         prefix, index = self._shard.batch.prefix, self._shard.entries.last_index + 1
         for key, size_bytes in cost.sizes_of_all(args, self._size_of):

@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 
 from eraft import limits
 from eraft._impl import resp
-from eraft.node.shards.script_queue import Outcome, Script, ScriptQueue, outcome_of
+from eraft.node.shards.script_queue import Outcome, Script, ScriptQueue
 from eraft.node.shards.shard_base import ShardBase
 from eraft.node.turn import Job
 from eraft.scripting import Lua, Pace, Stopped
@@ -106,7 +106,7 @@ class LongScript:
 
     def _run(self, give_way: GiveWay) -> Outcome:
         with self._calls.paced(self._data, give_way, self._shard.host.options.script_time_s):
-            return outcome_of(self._script, self._calls)
+            return self._script.play(self._calls, self._data)
 
     def _end(self, outcome: Outcome | None) -> None:
         shard, queue, script, data = self._shard, self._queue, self._script, self._data

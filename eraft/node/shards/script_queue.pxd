@@ -10,13 +10,25 @@ from eraft.node.turn cimport Turn
 from eraft.shardkv.script_calls cimport ScriptCalls
 
 
-@cython.final
 cdef class Script:
-    cdef readonly ConnectionInput client
-    cdef readonly object run, judge, bucket, once
+    cdef readonly object client, judge, bucket, once
     cdef readonly double deadline_s
-    cdef public bint is_long
-    cdef bint rehearsed
+    cdef public bint is_long, rehearsed
+
+    cpdef tuple play(self, ScriptCalls calls, data)
+    cpdef logged(self, bytes reply)
+    cpdef settled(self, bytes reply)
+
+
+cdef class ClientScript(Script):
+    cdef public object run
+
+    cpdef tuple play(self, ScriptCalls calls, data)
+    cpdef logged(self, bytes reply)
+    cpdef settled(self, bytes reply)
+
+    @cython.locals(client=ConnectionInput)
+    cpdef bytes encode(self, reply)
 
 
 @cython.final
@@ -38,20 +50,17 @@ cdef class ScriptQueue:
     @cython.locals(calls=ScriptCalls, outcome=tuple)
     cdef bint _run(self, Script script, data, WriteBatch batch, index) except -1
 
-    @cython.locals(
-        shard=Replica, client=ConnectionInput, reply=bytes, is_dropped=bint, work_bytes=int64_t
-    )
+    @cython.locals(shard=Replica, reply=bytes, is_dropped=bint, work_bytes=int64_t)
     cpdef bint conclude(
         self, Script script, ScriptCalls calls, tuple outcome, data, WriteBatch batch, index
     ) except -1
 
     cdef bint _overtakes_replies(self, Script script, data, index) except -1
     cdef bint _answer_again(self, Script script, once) except -1
-    cdef _settle(self, Script script, slot, bytes reply, index)
+    cdef _settle(self, Script script, bytes reply, index)
 
 
-cpdef tuple outcome_of(Script script, ScriptCalls calls)
-cdef _log_command(list writes, key, reply, once)
+cpdef log_command(list writes, key, reply, once)
 
 
 @cython.final

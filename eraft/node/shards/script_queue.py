@@ -15,12 +15,14 @@ from collections.abc import Callable
 from typing import Any, Protocol, TypeAlias
 
 from eraft import limits
-from eraft._impl import resp
+from eraft._impl import reply_codec, resp
+from eraft.node.replica.proposals import Waiter
+from eraft.node.replica.read_request import Read
 from eraft.node.session.reply_queue import PendingReply
 from eraft.node.shards.expensive_writes import ExpensiveWrites
 from eraft.node.shards.shard_base import TICK, ShardBase, Unattended
 from eraft.node.shards.shard_reads import SettledRead, ShardClient
-from eraft.shardkv import idempotency, reply_codec, transactions
+from eraft.shardkv import idempotency, transactions
 from eraft.shardkv.errors import Aborted, CommandError
 from eraft.shardkv.idempotency import Request
 from eraft.shardkv.script_calls import Judge, ScriptCalls, TooLong
@@ -30,11 +32,23 @@ Outcome: TypeAlias = "tuple[bytes, list[bytes] | None, bool]"
 """The encoded reply of a script, its command for the log, and whether its writes are dropped."""
 
 
-class ScriptClient(ShardClient, Protocol):
-    """The connection that a script came from."""
+class ScriptOrigin(Protocol):
+    """The connection or the relayed batch that a script came from."""
+
+    closed: bool
 
     def on_script_run(self) -> None:
         """Called when its script has run. Its next one may come into the same entry."""
+
+    def route_held(self) -> None:
+        """Route the command that is held again: this group cannot execute it."""
+
+    def close_on_error(self, error: Exception) -> None:
+        """End it because of an error in its script."""
+
+
+class ScriptClient(ShardClient, ScriptOrigin, Protocol):
+    """Such a connection."""
 
     def reserve(self, size_bytes: int) -> None:
         """Reserve room for the reply to a write that is admitted."""
@@ -42,25 +56,19 @@ class ScriptClient(ShardClient, Protocol):
     def open_held(self) -> PendingReply:
         """Return the pending reply of the command that is held."""
 
-    def route_held(self) -> None:
-        """Route the command that is held again: this group cannot execute it."""
-
 
 class Script:
-    """A script that a client wants to run."""
+    """Commands that wait for the write set of an entry."""
 
     def __init__(
         self,
-        client: ScriptClient,
-        run: Callable[[ScriptCalls], Any],
+        client: ScriptOrigin,
         judge: Judge,
         bucket: int,
         deadline_s: float,
         once: Request | None,
     ) -> None:
         self.client = client
-        self.run = run
-        """Returns its reply. Raises `Aborted`, or another CommandError if the script is unknown."""
         self.judge = judge
         self.bucket = bucket
         self.deadline_s = deadline_s
@@ -71,6 +79,52 @@ class Script:
         """Whether it has proved too much for a turn."""
         self.rehearsed = False
         """Whether it has run once only to show how large it makes values."""
+
+    def play(self, calls: ScriptCalls, data: WriteSet) -> Outcome:
+        """Run it; TooLong if it has to run again as a long one."""
+        raise NotImplementedError
+
+    def logged(self, reply: bytes) -> Waiter:
+        """Return the waiter for its command in the log."""
+        raise NotImplementedError
+
+    def settled(self, reply: bytes) -> Read:
+        """Return the read that answers it, as it has nothing for the log."""
+        raise NotImplementedError
+
+
+class ClientScript(Script):
+    """A script that a client of this node wants to run."""
+
+    client: ScriptClient
+    run: Callable[[ScriptCalls], Any]
+    """Returns its reply. Raises `Aborted`, or another CommandError if the script is unknown."""
+
+    def play(self, calls: ScriptCalls, data: WriteSet) -> Outcome:
+        command, is_dropped = None, True
+        try:
+            reply = self.run(calls)
+            command, is_dropped = log_command(calls.writes, calls.key, reply, self.once), False
+        except Aborted as end:  # it uses its token: a late copy must have no effect either
+            if type(end) is TooLong and not self.is_long:
+                raise
+            reply, command = end.reply, log_command([], calls.key, end.reply, self.once)
+        except CommandError as refusal:  # the node lacks the script, so its token stays new
+            reply = refusal.reply
+        return self.encode(reply), command, is_dropped
+
+    def encode(self, reply: Any) -> bytes:
+        """Return a reply in the client's protocol."""
+        client = self.client
+        return resp.encode([reply], 0, 1, client.session.protocol)
+
+    def logged(self, reply: bytes) -> Waiter:
+        slot = self.client.open_held()
+        self.client.reserve(len(reply))
+        return slot if self.once else ScriptReply(slot, reply)
+
+    def settled(self, reply: bytes) -> Read:
+        return SettledRead(self.client, self.client.open_held(), reply)
 
 
 class ScriptQueue:
@@ -106,7 +160,7 @@ class ScriptQueue:
         shard, turn = self._shard, self._shard.turn
         budget = turn.answer_budget
         data = new_write_set(shard.rows, index, clock_ms)
-        names: set[bytes] = set()
+        names = data.tokens
         later: deque[Script] = deque()
         usable = True
         self.running = True
@@ -138,7 +192,7 @@ class ScriptQueue:
         epoch_of = self._shard.state_machine.ownership.epoch_of
         calls = ScriptCalls(data, script.bucket, epoch_of, script.judge)
         try:
-            outcome = outcome_of(script, calls)
+            outcome = script.play(calls, data)
         except TooLong:
             self.run_again(script, data)
             script.is_long = True
@@ -174,17 +228,15 @@ class ScriptQueue:
                 return False
             for row_key in data.large:
                 self._expensive.expect(row_key, data.size_of(row_key), index)
-        slot = client.open_held()
         if command is not None:
-            client.reserve(len(reply))
             batch.add(command)
-            batch.enqueue(slot if script.once else ScriptReply(slot, reply))
+            batch.enqueue(script.logged(reply))
         else:
             if data.expired_ms > shard.clock_ms and not batch.count:
                 batch.add(TICK)  # so that the key is expired on all replicas, and for later leaders
                 batch.enqueue(Unattended(1, shard.turn.now_s))
             # It may have seen the writes of others in this entry.
-            self._settle(script, slot, reply, index if batch.count else 0)
+            self._settle(script, reply, index if batch.count else 0)
         client.on_script_run()
         return not (is_dropped and calls.writes)
 
@@ -209,16 +261,16 @@ class ScriptQueue:
         known = state_machine.tokens.find(once.name, state_machine.clock_ms)
         if known is None:
             return False
-        slot = script.client.open_held()
-        reply = resp.encode([idempotency.answer(known, once.digest)], 0, 1, slot.protocol)
+        assert isinstance(script, ClientScript), "a batch has no token of its own"
+        reply = script.encode(idempotency.answer(known, once.digest))
         self._shard.turn.answer_budget.left_bytes -= len(reply)
-        self._settle(script, slot, reply, 0)
+        self._settle(script, reply, 0)
         script.client.on_write_taken()
         return True
 
-    def _settle(self, script: Script, slot: PendingReply, reply: bytes, index: int) -> None:
+    def _settle(self, script: Script, reply: bytes, index: int) -> None:
         """Answer without an entry, once the one at `index` is applied and this node still leads."""
-        read = SettledRead(script.client, slot, reply)
+        read = script.settled(reply)
         read.barrier = index
         self._shard.read(read)
 
@@ -234,22 +286,7 @@ class ScriptQueue:
             self.waiting.popleft().client.route_held()
 
 
-def outcome_of(script: Script, calls: ScriptCalls) -> Outcome:
-    """Run a script; TooLong if it has to run again as a long one."""
-    command, is_dropped = None, True
-    try:
-        reply = script.run(calls)
-        command, is_dropped = _log_command(calls.writes, calls.key, reply, script.once), False
-    except Aborted as end:  # it uses its token: a late copy must have no effect either
-        if type(end) is TooLong and not script.is_long:
-            raise
-        reply, command = end.reply, _log_command([], calls.key, end.reply, script.once)
-    except CommandError as refusal:  # the node lacks the script, so its token stays new
-        reply = refusal.reply
-    return resp.encode([reply], 0, 1, script.client.session.protocol), command, is_dropped
-
-
-def _log_command(
+def log_command(
     writes: list[list[bytes]], key: bytes, reply: Any, once: Request | None
 ) -> list[bytes] | None:
     """Return the command to log for a script that has run, None if there is none.

@@ -26,7 +26,7 @@ from eraft.shardkv.waits import Condition, Unblocked, Wanted
 class WaitingClient(Protocol):
     """The origin of a wait, which lies above the data groups."""
 
-    number: int
+    number: float
     """Lower for one that began to wait earlier, perhaps in another queue."""
 
     def on_woken(self) -> None:
@@ -37,6 +37,10 @@ class WaitingClient(Protocol):
 
     def on_dropped(self) -> None:
         """Called when the wait has left the queue, as its bucket is no longer served here."""
+
+
+class LookingClient(WaitingClient, Protocol):
+    """The origin of a `WaitQueue.look`."""
 
     def on_pinned(self, wanted: Wanted) -> None:
         """Called after `look` with the command that replaces one that had a `pin`."""
@@ -153,7 +157,7 @@ class WaitQueue:
         if wait.woken_tick and wait.demand:
             self._signal(wait)
 
-    def look(self, client: WaitingClient, bucket: int, wanted: Wanted) -> None:
+    def look(self, client: LookingClient, bucket: int, wanted: Wanted) -> None:
         """By a linearizable read, pin a command or find out whether it would get something."""
         self._shard.read(_Look(self._shard, client, bucket, wanted))
 
@@ -251,7 +255,7 @@ class _Look(LoneRead):
     __slots__ = ("_bucket", "_waiter", "_wanted")
 
     def __init__(
-        self, shard: ShardBase, waiter: WaitingClient, bucket: int, wanted: Wanted
+        self, shard: ShardBase, waiter: LookingClient, bucket: int, wanted: Wanted
     ) -> None:
         super().__init__(shard.turn)
         self._waiter = waiter
@@ -262,15 +266,15 @@ class _Look(LoneRead):
         if not shard.state_machine.ownership.served[self._bucket]:
             self.reroute()
             return True
-        wanted, waiter = self._wanted, self._waiter
-        shard.turn.read_budget.left_bytes -= limits.REQUEST_WORK_BYTES * len(wanted.conditions)
-        if wanted.pin is None:
-            waiter.on_looked(any(_has_supply(shard, *it) for it in _by_row_key(shard, wanted)))
-            return True
         try:
-            waiter.on_pinned(wanted.pin(_view(shard)))
+            found = look_at(shard, self._wanted)
         except CommandError as refusal:
-            waiter.on_unblocked(refusal.reply)
+            self._waiter.on_unblocked(refusal.reply)
+            return True
+        if isinstance(found, bool):
+            self._waiter.on_looked(found)
+        else:
+            self._waiter.on_pinned(found)
         return True
 
     def reroute(self) -> None:
@@ -281,6 +285,18 @@ class _Look(LoneRead):
 
     def close_on_error(self, error: Exception) -> None:
         self._waiter.close_on_error(error)
+
+
+def look_at(shard: ShardBase, wanted: Wanted) -> Wanted | bool:
+    """Return the pinned form of a command, or else whether it would get something.
+
+    Raises:
+        CommandError: it cannot be pinned.
+    """
+    shard.turn.read_budget.left_bytes -= limits.REQUEST_WORK_BYTES * len(wanted.conditions)
+    if wanted.pin is not None:
+        return wanted.pin(_view(shard))
+    return any(_has_supply(shard, *it) for it in _by_row_key(shard, wanted))
 
 
 def _by_row_key(shard: ShardBase, wanted: Wanted) -> list[tuple[bytes, Condition]]:

@@ -81,24 +81,25 @@ def lookup(args: list[bytes], protocol: int = PROTOCOL) -> CommandSpec:
     return spec
 
 
-def admit(spec: CommandSpec, args: list[bytes]) -> list[bytes]:
+def admit(spec: CommandSpec, args: list[bytes], tag: bytes = b"") -> list[bytes]:
     """Check a command that `lookup` found, and return it as it is logged or executed.
 
     The result begins with a name in upper case, which may be another one: FLUSHDB becomes FLUSHALL,
-    and a subcommand on the key space gets its full name.
+    and a subcommand on the key space gets its full name. `tag` is that of the client's database,
+    if it has one; `tags.add` puts it on the keys.
 
     Raises:
         CommandError: it is not well-formed or too large, or its keys are in several buckets.
     """
-    check_keys(spec, args)
+    check_keys(spec, args, tag)
     return check_arguments(spec, args)
 
 
-def check_keys(spec: CommandSpec, args: list[bytes]) -> None:
+def check_keys(spec: CommandSpec, args: list[bytes], tag: bytes = b"") -> None:
     """Raise CommandError if the command is too large, or its keys are in several buckets."""
     keys = keys_of(spec, args)
     if keys:
-        check_key_list(keys)
+        check_key_list(keys, tag)
         if spec.kind is Kind.WRITE and max(map(len, args)) > limits.LARGEST_VALUE_BYTES:
             raise CommandError(VALUE_TOO_LARGE)
 
@@ -156,13 +157,13 @@ def _unknown(args: list[bytes]) -> resp.ReplyError:
     return error(b"unknown command '%b', with args beginning with: %b" % (name, shown))
 
 
-def check_key_list(keys: list[bytes]) -> None:
+def check_key_list(keys: list[bytes], tag: bytes = b"") -> None:
     """Raise CommandError if the keys are too many or too long, or in several buckets."""
     if len(keys) > limits.COMMAND_KEYS:
         raise CommandError(_TOO_MANY_KEYS)
-    if max(map(len, keys)) > limits.KEY_SIZE_BYTES:
+    if len(tag) + max(map(len, keys)) > limits.KEY_SIZE_BYTES:
         raise CommandError(_KEY_TOO_LARGE)
-    if len(keys) > 1:
+    if len(keys) > 1 and not tag:
         check_bucket(keys)
 
 

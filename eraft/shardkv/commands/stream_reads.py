@@ -176,7 +176,8 @@ _FACTS = {
 @stream.read(f"XREAD {_OPTIONS} {_STREAMS}", "5.0.0", "Returns the entries behind ids", **_FACTS)
 def xread(view: View, keys: list[bytes], args: list[bytes]) -> resp.Reply:
     read, room, reply = StreamRead.parse(args), Room(), resp.NamedPairs()
-    for key, name, behind in zip(keys, read.keys, read.positions(view), strict=True):
+    for key, behind in zip(keys, read.positions(view), strict=True):
+        name = view.name_of(key)
         entries = room.fitting(Stream.open(view, key).entries(behind + 1, count=read.max_count))
         if entries:
             reply.append((name, for_reply(view, map(entry_reply, paced(view, entries)))))
@@ -193,8 +194,8 @@ def xread(view: View, keys: list[bytes], args: list[bytes]) -> resp.Reply:
 def xreadgroup(data: Data, keys: list[bytes], args: list[bytes]) -> resp.Reply:
     read, room, reply = StreamRead.parse(args), Room(), resp.NamedPairs()
     assert read.group is not None, "`parse` demands one"
-    for key, name, behind in zip(keys, read.keys, read.positions(data), strict=True):
-        group = open_group(data, key, read.group)
+    for key, behind in zip(keys, read.positions(data), strict=True):
+        name, group = data.name_of(key), open_group(data, key, read.group)
         if behind == _NEW:
             entries = _deliver(group, read, room)
         else:

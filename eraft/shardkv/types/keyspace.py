@@ -62,6 +62,7 @@ class View:
         "now_ms",
         "prefix",
         "replied_bytes",
+        "tag",
     )
 
     def __init__(
@@ -75,6 +76,8 @@ class View:
         """The time by the log's clock."""
         self.now_ms = max(clock_ms, now_ms)
         """The time from which TTLs count."""
+        self.tag = b""
+        """That of the database while a relayed command is executed, otherwise empty."""
         self.replied_bytes = 0
         """The size of the elements that commands have returned, since the owner has reset it."""
 
@@ -103,7 +106,7 @@ class View:
 
     def name_of(self, row_key: bytes) -> bytes:
         """Return the key as clients know it, for a reply."""
-        return row_key[layout.NAME_OFFSET :]
+        return row_key[layout.NAME_OFFSET + len(self.tag) :]
 
     def limit_work(self, work_bytes: float, give_way: Callable[[], None] | None = None) -> None:
         """Allow so much work from now on; in a fiber, so much in each slice."""
@@ -433,6 +436,12 @@ class Data(View):
         if row_key in rows.awaited:
             rows.signalled[row_key] = None
         self.expiries.move(row_key, old_expiry_ms, expiry_ms)
+
+    def clear(self, bucket: int) -> None:
+        """Delete all keys of a bucket. Their expiry index entries stay until they are due."""
+        rows = self._rows
+        rows.delete_range(*layout.bucket_range(rows.generation, layout.DATA, bucket, bucket))
+        pages.drop(rows, bucket, bucket)
 
     def remove(self, row_key: bytes, expiry_ms: int) -> None:
         """Delete a key that has this expiry time (0 for none)."""

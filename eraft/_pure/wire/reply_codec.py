@@ -7,8 +7,10 @@ get a cached reply in the same form as the first one. For that reason pairs have
 from collections.abc import Callable, Mapping
 from typing import Final
 
-from eraft._impl import resp
+from eraft._pure.wire import reply as resp
 from eraft.errors import ProtocolError
+
+__all__ = ["decode", "encode"]
 
 _NO_ARRAY: Final = b"*-1\r\n"
 _LINES: Final[Mapping[bytes, Callable[[bytes], resp.Reply]]] = {
@@ -41,15 +43,6 @@ def encode(reply: resp.Reply) -> bytes:
         items = [encode(item) for pair in reply.items() for item in pair]
         return b"%%%d\r\n%b" % (len(reply), b"".join(items))
     return resp.encode([reply], 0, 1, 3)
-
-
-def without_sets(reply: resp.Reply) -> resp.Reply:
-    """Return a script's reply with lists in place of sets, which protocol 2 cannot decode."""
-    if isinstance(reply, list):
-        return [without_sets(item) for item in reply]
-    if isinstance(reply, dict):
-        return {name: without_sets(value) for name, value in reply.items()}
-    return reply
 
 
 def decode(kept: bytes) -> resp.Reply:

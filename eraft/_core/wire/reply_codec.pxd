@@ -1,0 +1,3 @@
+"""Replies as rows keep them."""
+
+cpdef bytes encode(reply)

@@ -1,0 +1,151 @@
+"""The handlers of standalone mode, which put commands into the relay of their database.
+
+The unanswered commands of a connection are all in one queue, which keeps their order. A command is
+held with the client's names for its keys, and gets the tag only as it leaves.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any, Final
+
+from eraft import databases, limits
+from eraft._impl import resp
+from eraft.node.clients import script_commands
+from eraft.node.clients.connection import Connection
+from eraft.node.clients.keyspace_scans import Flushes
+from eraft.node.relay import relay_frames
+from eraft.node.relay.relay_frames import LONG_READS, READS, WRITES
+from eraft.node.relay.relay_queue import PendingScripts, RelayQueue
+from eraft.node.replica.proposals import CLUSTER_DOWN
+from eraft.node.session.reply_queue import PendingReply
+from eraft.shardkv.command_table import tags, validation
+from eraft.shardkv.command_table.specs import CommandSpec, Kind
+from eraft.shardkv.watching import Watched
+
+_ALL_QUEUES: Final = resp.RELAYED_WRITES + LONG_READS + 1
+"""`Queue.writing` during FLUSHALL, for which any command waits."""
+_BY_SHA1: Final = (b"EVALSHA", b"EVALSHA_RO")
+
+
+def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
+    """Relay a read or write of keys."""
+    kind = WRITES if spec.kind is Kind.WRITE else READS
+    if (queue := enter(connection, kind, spec, args, since_s)) is not None:
+        send(connection, queue, tags.add(spec, args, connection.parser.tag), since_s)
+
+
+def on_database(
+    connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float
+) -> None:
+    """Relay a command on all keys of the database."""
+    kind = WRITES if "write" in spec.flags else LONG_READS
+    if (queue := enter(connection, kind, spec, args, since_s)) is not None:
+        send(connection, queue, tags.add(spec, args, connection.parser.tag), since_s)
+
+
+def flush_all(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
+    """Relay a FLUSHDB to each database."""
+    if enter(connection, WRITES, spec, args, since_s) is not None:
+        pending = connection.open_reply(connection.turn.now_s)
+        connection.replies.mark_last(_ALL_QUEUES, pending)
+        flushes = Flushes(pending, databases.DATABASES)
+        for database in range(databases.DATABASES):
+            connection.service.relays.queue(database, WRITES).add([b"FLUSHDB"], flushes)
+
+
+def watch(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
+    """Read the versions of keys that are to be watched."""
+    if (queue := enter(connection, READS, spec, args, since_s)) is not None:
+        tagged = tags.add(spec, args, connection.parser.tag)
+        send(connection, queue, tagged, since_s, _PendingWatch).connection = connection
+
+
+class _PendingWatch(PendingReply):
+    """The pending reply to WATCH, to which the leader answers with the versions."""
+
+    __slots__ = ("connection",)
+    connection: Connection
+
+    def resolve(self, replies: list[Any], start: int) -> None:
+        reply = replies[start]
+        if type(reply) is bytes and self.data is None and not self.queue.closed:
+            self.connection.on_watched(Watched.decode(reply))
+            reply = resp.OK
+        super().resolve([reply], 0)
+
+
+def run_script(
+    connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float
+) -> None:
+    """Relay a script or function that this node knows."""
+    command = admit_script(connection, spec, args)
+    script_commands.Invocation(connection, spec, command)
+    if (queue := enter(connection, WRITES, spec, args, since_s)) is not None:
+        send_to_play(connection, queue, command, [command], since_s)
+
+
+def admit_script(connection: Connection, spec: CommandSpec, args: list[bytes]) -> list[bytes]:
+    """Return a command that runs a script as it is relayed; CommandError if it is malformed."""
+    validation.check_keys(spec, args, connection.parser.tag)
+    return [spec.name, *args[1:]]
+
+
+def write(
+    connection: Connection,
+    spec: CommandSpec,
+    args: list[bytes],
+    logged: list[bytes],
+    since_s: float,
+) -> None:
+    """Relay the write that stands for a command, or hold that command."""
+    if (queue := enter(connection, WRITES, spec, args, since_s)) is not None:
+        send(connection, queue, logged, since_s)
+
+
+def enter(
+    connection: Connection, kind: int, spec: CommandSpec, args: list[bytes], since_s: float
+) -> RelayQueue | None:
+    """Return the queue that takes a command now. Otherwise hold the command, or refuse it."""
+    service = connection.service
+    queue = service.relays.queue(connection.session.database, kind)
+    if connection.replies.writing not in (0, queue.mark):
+        connection.hold_for_replies(spec, args)
+    elif not queue.batch.full:
+        return queue
+    elif connection.turn.now_s - since_s >= limits.HOLD_LONGEST_S and queue.is_stuck:
+        connection.reply(CLUSTER_DOWN)
+    else:
+        connection.hold(spec, args, min(since_s, connection.turn.now_s))
+        service.waiting.wait_for_batch(connection, connection.has_little_input)
+    return None
+
+
+def send(
+    connection: Connection,
+    queue: RelayQueue,
+    command: list[bytes],
+    since_s: float,
+    kind: type[PendingReply] = PendingReply,
+) -> Any:
+    """Put a command into the queue that `enter` has returned; return its pending reply."""
+    pending = connection.open_reply(min(since_s, connection.turn.now_s), kind)
+    connection.replies.mark_last(queue.mark, pending)
+    queue.add(command, pending)
+    return pending
+
+
+def send_to_play(
+    connection: Connection,
+    queue: RelayQueue,
+    command: list[bytes],
+    scripts: Iterable[list[bytes]],
+    since_s: float,
+) -> None:
+    """Do the same with a command that needs a write set, and may run these scripts."""
+    cache = connection.service.context.scripts.cache
+    named = (it[1].lower() for it in scripts if it[0] in _BY_SHA1)
+    texts = {sha1: cache[sha1].source for sha1 in named if sha1 in cache}
+    wrapper = [relay_frames.AS, connection.session.user, b"".join(texts)]
+    wrapper.append(relay_frames.encode_command(command))
+    send(connection, queue, wrapper, since_s, PendingScripts).texts = list(texts.values())

@@ -1,0 +1,83 @@
+"""Relayed commands that cannot leave as the parser has batched them, such as a batch's rest."""
+
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any, NamedTuple, Protocol
+
+from eraft import limits
+from eraft._impl import apply, pending_replies
+from eraft.node.session.reply_queue import PendingReply
+
+
+class Sender(pending_replies.Waiter, Protocol):
+    """A waiter for relayed commands."""
+
+    @property
+    def queue(self) -> Any:
+        """The pending replies of its connection."""
+
+
+class Run(NamedTuple):
+    """Consecutive commands of one connection."""
+
+    waiter: Sender
+    commands: list[bytes]
+
+
+def runs_of(waiters: Iterable[Sender], commands: bytes) -> Iterator[Run]:
+    """Yield the commands of each waiter of a batch."""
+    offset = 0
+    for waiter in waiters:
+        own = []
+        for _ in range(waiter.count):
+            start, offset = offset, apply.read_command(commands, offset)[1]
+            own.append(commands[start:offset])
+        yield Run(waiter, own)
+
+
+def resolve_first(runs: Iterable[Run], replies: list[Any]) -> Iterator[Run]:
+    """Answer the first commands of a batch, and yield the others."""
+    start = 0
+    for waiter, commands in runs:
+        count = min(len(commands), len(replies) - start)
+        if count == len(commands):
+            waiter.resolve(replies, start)
+        else:
+            if count:
+                _resolve_part(waiter, replies, start, count)
+            yield Run(waiter, commands[count:])
+        start += count
+
+
+def _resolve_part(pending: Sender, replies: list[Any], start: int, count: int) -> None:
+    """Send the first replies of a run at once: all of them together could be huge."""
+    assert isinstance(pending, PendingReply), "only the parser makes runs of several commands"
+    first, names = PendingReply(pending.queue, count, pending.protocol, 0.0), pending.names or []
+    first.names, pending.names = names[:count], names[count:]
+    pending.count -= count
+    if pending.data is None and not pending.queue.closed:
+        pending.queue.add_before(pending, first)
+        first.resolve(replies, start)
+
+
+def next_batch(backlog: list[Run], is_stalled: Callable[[Any], bool]) -> tuple[list[Run], int]:
+    """Take the next batch out of a backlog, but nothing of connections that have to wait.
+
+    Also return the size of the commands that are left only because the batch is full.
+    """
+    taken, left, stalled = [], [], {}
+    taken_bytes = left_bytes = 0
+    for run in backlog:
+        queue = run.waiter.queue
+        if queue not in stalled:
+            stalled[queue] = is_stalled(queue)
+        size_bytes = sum(map(len, run.commands)) + limits.RELAY_COMMAND_BYTES * len(run.commands)
+        if stalled[queue]:
+            left.append(run)
+        elif taken_bytes < limits.RELAY_BATCH_BYTES:
+            taken.append(run)
+            taken_bytes += size_bytes
+        else:
+            left.append(run)
+            left_bytes += size_bytes
+    backlog[:] = left
+    return taken, left_bytes

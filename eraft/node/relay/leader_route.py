@@ -1,0 +1,30 @@
+"""The node to which a front sends the commands of one database."""
+
+from eraft import databases
+from eraft.node.routing.router import Router
+from eraft.node.turn import Turn
+
+
+class LeaderRoute:
+    """The router's choice, unless that node has named another one.
+
+    The config table learns of a move only from the metaserver, which may be down.
+    """
+
+    def __init__(self, turn: Turn, router: Router, database: int) -> None:
+        self.database = database
+        self._turn = turn
+        self._router = router
+        self._bucket = databases.BUCKET_OF[database]
+        self._routed = self._named = 0
+
+    def find(self) -> int:
+        """Return the node that probably serves the database, 0 if none is known."""
+        routed = self._router.server_of(self._bucket, self._turn.now_s)
+        if routed != self._routed:
+            self._routed, self._named = routed, 0
+        return self._named if self._named and self._router.reachable(self._named) else routed
+
+    def redirect(self, node_id: int) -> None:
+        """Prefer this node until the router makes another choice; 0 for none."""
+        self._named = node_id if node_id in self._router.table.nodes else 0

@@ -1,0 +1,156 @@
+"""The frames of the relay. Integers are little-endian, and commands are as in an entry.
+
+    RELAY     attempt, u64 revision of the users, u32 size of the commands, commands, scripts
+    RELAYED   attempt, u8 answer, its data
+    WAITS     messages, in the form of commands
+
+An attempt is u8 kind, u8 database, u64 start, u64 number of the batch, u64 number of the attempt.
+`scripts` is empty, or an array of texts. A batch may have two commands that no log has:
+
+    _AS user sha1s command      execute it on a write set, as that user, with these cached scripts
+    _LOOK command               whether a blocking command would get something, or its pinned form
+"""
+
+import struct
+from collections.abc import Callable, Iterator
+from enum import IntEnum
+from typing import Final, TypeAlias
+
+from eraft import limits
+from eraft._impl import frames, resp
+from eraft.databases import DATABASES
+from eraft.errors import InvariantViolation, ProtocolError
+from eraft.node.peers.outbox import Outbox
+from eraft.shardkv import transactions
+
+WRITES: Final = 0
+READS: Final = 1
+LONG_READS: Final = 2
+"""The kinds of batches. Reads of several turns have their own, so that they delay no others."""
+
+AS: Final = b"_AS"
+LOOK: Final = b"_LOOK"
+SHA1_CHARS: Final = 40
+
+# Messages of a WAITS frame. Each has the id of its wait first.
+SLEEP: Final = b"SLEEP"
+"""To the leader, with the database, the age in ms and the command: it begins, or is not woken."""
+LEAVE: Final = b"LEAVE"
+WOKEN: Final = b"WOKEN"
+UNBLOCKED: Final = b"UNBLOCKED"
+"""From the leader, with an error."""
+DROPPED: Final = b"DROPPED"
+"""From a node that does not serve the database, with the one that may, or 0."""
+_MESSAGE_ARGS: Final = {SLEEP: 5, LEAVE: 2, WOKEN: 2, UNBLOCKED: 3, DROPPED: 3}
+
+Attempt: TypeAlias = tuple[int, int, int, int, int]
+
+_REQUEST: Final = struct.Struct("<BBQQQQI")
+_ANSWER: Final = struct.Struct("<BBQQQB")
+
+
+class Answer(IntEnum):
+    """A leader's answer. The first one counts for any attempt, the others only for the newest."""
+
+    DONE = 0
+    """With the replies to the first commands, as `reply_codec` encodes a list."""
+    UNLOGGED = 1
+    """The same for a first attempt whose commands have written nothing."""
+    AGAIN = 2
+    """With the node that may serve the database, in decimal, or 0."""
+    REFUSED = 3
+    """With the error for all commands: this attempt has no effect."""
+    NO_SCRIPT = 4
+    TOO_LONG = 5
+    """The first read needs several turns."""
+    WORKING = 6
+    """Another answer follows."""
+    BUSY = 7
+    """The same, and the cause is a long command: no client is to time out."""
+
+
+_ANSWERS: Final = tuple(Answer)
+
+
+def encode_request(attempt: Attempt, users: int, commands: bytes, scripts: list[bytes]) -> bytes:
+    """Return the body of a RELAY frame."""
+    body = _REQUEST.pack(*attempt, users, len(commands)) + commands
+    return body + encode_command(scripts) if scripts else body
+
+
+def decode_request(body: bytes) -> tuple[Attempt, int, bytes, list[bytes]]:
+    """Return the arguments of `encode_request`; ProtocolError if there are none."""
+    _check_head(body, _REQUEST.size)
+    head = _REQUEST.unpack_from(body)
+    end = _REQUEST.size + head[6]
+    if end > len(body):
+        raise ProtocolError(f"relay: {head[6]} bytes of commands in a frame of {len(body)}")
+    scripts = decode_command(body[end:]) if end < len(body) else []
+    return head[:5], head[5], body[_REQUEST.size : end], scripts
+
+
+def encode_answer(attempt: Attempt, answer: Answer, data: bytes) -> bytes:
+    """Return the body of a RELAYED frame."""
+    return _ANSWER.pack(*attempt, answer) + data
+
+
+def decode_answer(body: bytes) -> tuple[Attempt, Answer, bytes]:
+    """Return the arguments of `encode_answer`; ProtocolError if there are none."""
+    _check_head(body, _ANSWER.size)
+    head = _ANSWER.unpack_from(body)
+    if head[5] >= len(_ANSWERS):
+        raise ProtocolError(f"relay: no answer {head[5]}")
+    return head[:5], _ANSWERS[head[5]], body[_ANSWER.size :]
+
+
+def _check_head(body: bytes, size_bytes: int) -> None:
+    if len(body) < size_bytes or body[0] > LONG_READS or body[1] >= DATABASES:
+        raise ProtocolError(f"relay: no frame begins with {body[:size_bytes].hex()!r}")
+
+
+def encode_command(args: list[bytes]) -> bytes:
+    """Return a command as the argument of another one."""
+    return resp.encode([args], 0, 1, 2)
+
+
+def decode_command(data: bytes) -> list[bytes]:
+    """Return the argument of `encode_command`; ProtocolError if there is none."""
+    commands = _split(data)
+    args = next(commands, None)
+    if args is None or next(commands, None) is not None:
+        raise ProtocolError(f"relay: {data[:40]!r} is not one command")
+    return args
+
+
+def decode_messages(body: bytes) -> Iterator[list[bytes]]:
+    """Yield the messages of a WAITS frame; ProtocolError at one that is malformed."""
+    for message in _split(body):
+        if len(message) != _MESSAGE_ARGS.get(message[0]):
+            raise ProtocolError(f"waits: {message[0][:20]!r} with {len(message)} arguments")
+        yield message
+
+
+def _split(data: bytes) -> Iterator[list[bytes]]:
+    try:
+        yield from transactions.split(data)
+    except InvariantViolation as error:
+        raise ProtocolError(f"relay: {error}") from None
+
+
+class Channel:
+    """Sends the frames of the relay to any node, also to this one."""
+
+    def __init__(self, node_id: int, outbox: Outbox) -> None:
+        self.handlers: dict[int, Callable[[int, bytes], None]] = {}
+        """By frame kind. A handler gets the sender's node id and the body."""
+        self._node_id = node_id
+        self._outbox = outbox
+
+    def send(self, node_id: int, kind: int, body: bytes) -> None:
+        """Send a frame. A large one takes the bulk connection, so that no heartbeat waits."""
+        if node_id == self._node_id:
+            self.handlers[kind](node_id, body)
+        elif len(body) > limits.PEER_BULK_BYTES:
+            self._outbox.send_bulk(node_id, frames.encode_frame(kind, body))
+        else:
+            self._outbox.send_frame(node_id, frames.encode_frame(kind, body))

@@ -1,0 +1,276 @@
+"""The commands of one kind that a node's clients send to one database, in numbered batches.
+
+- One batch is under way at a time. So the commands keep their order, and a late batch is lower.
+- A batch is sent again, with its number, until a list of replies answers it. The group executes a
+  number once, so a leader's death only delays the replies.
+- The list may be shorter than the batch. The other commands were not executed, and begin the next.
+- Once a command has timed out or is withdrawn, the batch is repeated without any commands. That
+  finds the list of an earlier attempt, or shuts these attempts out.
+- Only the answer to a first attempt proves that a batch of writes had no effect.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, Final, Protocol, cast
+
+from eraft import limits
+from eraft._impl import apply, frames, pending_replies, reply_codec, resp
+from eraft.errors import ProtocolError
+from eraft.node.auth.authenticator import Authenticator
+from eraft.node.relay import backlog, relay_frames
+from eraft.node.relay.backlog import Run, Sender
+from eraft.node.relay.leader_route import LeaderRoute
+from eraft.node.relay.relay_frames import LONG_READS, WRITES, Answer, Channel
+from eraft.node.replica.proposals import CLUSTER_DOWN, NOT_APPLIED, OUTCOME_UNKNOWN
+from eraft.node.session.reply_queue import PendingReply
+from eraft.node.turn import Turn
+from eraft.shardkv.errors import parse_int
+
+_DONE: Final = Answer.DONE
+
+
+class Front(Protocol):
+    """The node, as its queues see it; see `Relays`."""
+
+    turn: Turn
+    channel: Channel
+    authenticator: Authenticator
+    is_paused: Callable[[bool], bool]
+    is_stalled: Callable[[Any], bool]
+    on_batch_drained: Callable[[], None]
+
+    def start_of(self, kind: int) -> int: ...
+    def queue(self, database: int, kind: int) -> RelayQueue: ...
+    def on_slow(self, waiter: Sender, commands: bytes, duration_s: float) -> None: ...
+
+
+class PendingScripts(PendingReply):
+    """The pending reply to a command that runs cached scripts, with their texts."""
+
+    __slots__ = ("texts",)
+    texts: list[bytes]
+
+
+class _Flight:
+    """The batch that is under way."""
+
+    def __init__(self, waiters: list[Sender], commands: bytes, count: int, now_s: float) -> None:
+        self.waiters = waiters
+        self.commands = commands
+        self.count = count
+        self.runs: list[Run] | None = None
+        """The same commands by waiter, if they came from the backlog."""
+        self.began_s = self.alive_s = now_s
+        """The second is also the last time at which a long command was known to delay it."""
+        self.attempts = 0
+        self.leader = 0
+        """The node of the newest attempt."""
+        self.resend_s = now_s
+        self.is_emptied = False
+        self.scripts: list[bytes] = []
+
+
+class RelayQueue:
+    """The next batch, which parsers fill, and the one that is under way."""
+
+    def __init__(self, front: Front, route: LeaderRoute, kind: int) -> None:
+        self.gid = -2 - (route.database * (LONG_READS + 1) + kind)
+        self.mark = resp.RELAYED_WRITES + kind
+        """`Queue.writing` of a connection that has unanswered commands here."""
+        self.batch = resp.WriteBatch(b"", limits.RELAY_BATCH_BYTES, self.wake)
+        self._front = front
+        self._turn = front.turn
+        self._route = route
+        self._kind = kind
+        self._start = self._number = 0
+        self._flight: _Flight | None = None
+        self._backlog: list[Run] = []
+        """Commands that come before those of `batch`."""
+        self._dropped: set[Sender] = set()
+        """Waiters whose commands go into no further batch."""
+
+    @property
+    def is_stuck(self) -> bool:
+        """Whether its batch has had no answer for as long as clients wait."""
+        flight = self._flight
+        return flight is not None and self._turn.now_s - flight.alive_s >= limits.HOLD_LONGEST_S
+
+    def add(self, args: list[bytes], waiter: Sender) -> None:
+        """Add a command. Only a short one may be added while the batch is full."""
+        self.batch.add(args)
+        self.batch.charge(limits.RELAY_SLOW_COMMAND_BYTES)
+        self.batch.enqueue(waiter)
+
+    def withdraw(self, waiter: Sender) -> None:
+        """Fail a waiter with NOT_APPLIED, unless its commands turn out to be executed."""
+        self._dropped.add(waiter)
+        if self._flight is not None and waiter in self._flight.waiters:
+            self._flight.is_emptied = True
+
+    def adopt(self, runs: list[Run]) -> None:
+        """Take over all unanswered commands of a connection from another queue."""
+        self._backlog += runs
+        last = runs[-1].waiter
+        if isinstance(last, PendingReply) and last.data is None:
+            last.queue.mark_last(self.mark, last)
+        self.wake()
+
+    def await_abandoned(self, replies: Any) -> None:
+        """Add a waiter for commands that an error of a connection has left without one."""
+        abandoned = self.batch.count - sum([it.count for it in self.batch.waiters])
+        if abandoned:
+            self.batch.enqueue(PendingReply(replies, abandoned, 2, 0.0))
+
+    # Sending
+
+    def wake(self) -> None:
+        """Let the next batch leave in this turn, if it can."""
+        if self._flight is None and (self.batch.count or self._backlog):
+            self._turn.touch(self)
+
+    def drain(self) -> None:
+        """Begin the next batch, or repeat the present one if that is due."""
+        if self._flight is None and not self._front.is_paused(self._kind == WRITES):
+            self._flight = self._take()
+            self._number += 1
+        flight = self._flight
+        if flight is not None:
+            leader = self._route.find()
+            if leader and (leader != flight.leader or self._turn.now_s >= flight.resend_s):
+                self._send(flight, leader)
+
+    def _take(self) -> _Flight | None:
+        now_s, count = self._turn.now_s, self.batch.count
+        if not (self._backlog or self._dropped):
+            waiters, commands = self._take_batch()
+            return _Flight(waiters, commands, count, now_s) if count else None
+        self._spill()
+        self._dropped.clear()
+        runs, left_bytes = backlog.next_batch(self._backlog, self._front.is_stalled)
+        self.batch.charge(left_bytes)
+        if not runs:
+            return None
+        parts = [command for run in runs for command in run.commands]
+        flight = _Flight([run.waiter for run in runs], b"".join(parts), len(parts), now_s)
+        flight.runs = runs
+        return flight
+
+    def _take_batch(self) -> tuple[list[Sender], bytes]:
+        batch = self.batch
+        if batch.full:
+            self._front.on_batch_drained()
+        return cast("list[Sender]", batch.take_waiters()), batch.take(0)[apply.COMMANDS_OFFSET :]
+
+    def _spill(self) -> None:
+        """Move the batch to the backlog, and take the commands out that nobody wants."""
+        runs, self._backlog = [*self._backlog, *backlog.runs_of(*self._take_batch())], []
+        for run in runs:
+            if run.waiter in self._dropped or (self._kind != WRITES and run.waiter.queue.closed):
+                self._dropped.discard(run.waiter)
+                run.waiter.fail(NOT_APPLIED)
+            else:
+                self._backlog.append(run)
+
+    def _send(self, flight: _Flight, leader: int) -> None:
+        front = self._front
+        self._start = self._start or front.start_of(self._kind)
+        if not self._start:
+            return
+        flight.attempts += 1
+        attempt = self._kind, self._route.database, self._start, self._number, flight.attempts
+        commands = b"" if flight.is_emptied else flight.commands
+        users = front.authenticator.revision
+        body = relay_frames.encode_request(attempt, users, commands, flight.scripts)
+        silent_s = limits.RELAY_SILENT_S + len(body) / limits.RELAY_BYTES_PER_S
+        flight.leader, flight.resend_s = leader, self._turn.now_s + silent_s
+        front.channel.send(leader, frames.RELAY, body)
+
+    def route_again(self, reconnected: int = 0) -> None:
+        """Called when another node may lead, or with a node to which frames may have been lost."""
+        if self._flight is None:
+            self.wake()
+            return
+        if self._flight.leader == reconnected:
+            self._flight.leader = 0
+        self._turn.touch(self)
+
+    def tick(self) -> None:
+        """Answer the commands that have waited too long, and repeat an unanswered batch."""
+        flight, now_s = self._flight, self._turn.now_s
+        if flight is not None:
+            if flight.leader and now_s >= flight.resend_s:
+                self._route.redirect(0)
+            if self.is_stuck:
+                self._expire(flight, now_s - limits.HOLD_LONGEST_S + self._turn.answer_s)
+        self.route_again()
+
+    def _expire(self, flight: _Flight, deadline_s: float) -> None:
+        is_unknown = self._kind == WRITES and flight.attempts > 0
+        for waiter in flight.waiters:
+            if waiter.deadline_s <= deadline_s and waiter not in self._dropped:
+                flight.is_emptied = True
+                self._dropped.add(waiter)
+                waiter.fail(OUTCOME_UNKNOWN if is_unknown else CLUSTER_DOWN)
+        self._spill()
+        for waiter, commands in self._backlog:
+            self.batch.charge(sum(map(len, commands)) + limits.RELAY_COMMAND_BYTES * len(commands))
+            if waiter.deadline_s <= deadline_s:
+                self._dropped.add(waiter)
+                waiter.fail(CLUSTER_DOWN)
+
+    # Answers
+
+    def on_answer(self, start: int, number: int, attempt: int, answer: Answer, data: bytes) -> None:
+        """Called with a leader's answer; ProtocolError if it is malformed."""
+        flight = self._flight
+        if flight is None or number != self._number or start != self._start:
+            return
+        if answer is _DONE:
+            self._finish(flight, reply_codec.decode(data))
+        elif attempt == flight.attempts:
+            self._on_newest(flight, answer, data)
+
+    def _on_newest(self, flight: _Flight, answer: Answer, data: bytes) -> None:
+        is_certain = flight.attempts == 1 or self._kind != WRITES
+        if answer is Answer.UNLOGGED and is_certain:
+            self._finish(flight, reply_codec.decode(data))
+        elif answer is Answer.REFUSED and is_certain:
+            self._finish(flight, [resp.ReplyError(data)] * flight.count)
+        elif answer is Answer.TOO_LONG and self._kind != WRITES:
+            self._finish(flight, [])
+            self._pass_on(flight.waiters[0].queue)
+        elif answer is Answer.WORKING or answer is Answer.BUSY:
+            flight.resend_s = self._turn.now_s + limits.RELAY_SILENT_S
+            if answer is Answer.BUSY:
+                flight.alive_s = self._turn.now_s
+        else:
+            flight.leader = 0
+            if answer is Answer.AGAIN:
+                self._route.redirect(parse_int(data) or 0)
+            elif answer is Answer.NO_SCRIPT and not flight.scripts:
+                running = [it for it in flight.waiters if isinstance(it, PendingScripts)]
+                flight.scripts = list({text: None for it in running for text in it.texts})
+                self._turn.touch(self)
+
+    def _finish(self, flight: _Flight, replies: Any) -> None:
+        if type(replies) is not list or len(replies) > flight.count:
+            raise ProtocolError(f"relay: the answer does not fit {flight.count} commands")
+        self._flight = None
+        duration_s = self._turn.now_s - flight.began_s
+        if duration_s >= self._turn.slow_s and replies:
+            self._front.on_slow(flight.waiters[0], flight.commands, duration_s)
+        if len(replies) == flight.count:
+            pending_replies.resolve_all(flight.waiters, replies)
+        else:
+            runs = flight.runs or backlog.runs_of(flight.waiters, flight.commands)
+            self._backlog[:0] = list(backlog.resolve_first(runs, replies))
+        self.wake()
+
+    def _pass_on(self, replies: Any) -> None:
+        """Move the reads of one connection to the queue of long ones."""
+        self._spill()
+        own = [run for run in self._backlog if run.waiter.queue is replies]
+        if own:
+            self._backlog = [run for run in self._backlog if run.waiter.queue is not replies]
+            self._front.queue(self._route.database, LONG_READS).adopt(own)

@@ -1,0 +1,114 @@
+"""The relays of a node: the queues of each database that its clients use."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import cached_property
+from random import Random
+from typing import Any
+
+from eraft import databases
+from eraft._impl import apply, frames
+from eraft.node.auth.authenticator import Authenticator
+from eraft.node.relay import relay_frames
+from eraft.node.relay.backlog import Sender
+from eraft.node.relay.leader_route import LeaderRoute
+from eraft.node.relay.relay_frames import LONG_READS, READS, WRITES, Channel
+from eraft.node.relay.relay_queue import RelayQueue
+from eraft.node.relay.remote_waits import RemoteWaits
+from eraft.node.relay.starts import Start
+from eraft.node.relay.wait_messages import WaitMessages
+from eraft.node.routing.router import Router
+from eraft.node.session.reply_queue import session_of
+from eraft.node.turn import Turn
+from eraft.shardkv.command_table import tags
+from eraft.shardkv.command_table.specs import ALL_COMMANDS
+
+
+class Relays:
+    """The `Front` of all queues. The owner of the connections sets the three callbacks."""
+
+    is_paused: Callable[[bool], bool]
+    """Returns whether CLIENT PAUSE stops writes, or with False reads."""
+    is_stalled: Callable[[Any], bool]
+    """Returns whether the connection of these pending replies has no room for further ones."""
+    on_batch_drained: Callable[[], None]
+
+    def __init__(
+        self,
+        turn: Turn,
+        router: Router,
+        channel: Channel,
+        authenticator: Authenticator,
+        start: Start,
+        random: Random,
+    ) -> None:
+        self.turn = turn
+        self.channel = channel
+        self.authenticator = authenticator
+        self.messages = WaitMessages(turn, channel)
+        self.waits = RemoteWaits(turn, self.messages)
+        self.routes = [LeaderRoute(turn, router, it) for it in range(databases.DATABASES)]
+        self.queues: dict[tuple[int, int], RelayQueue] = {}
+        """By database and kind."""
+        self._router = router
+        self._start = start
+        self._random = random
+        channel.handlers[frames.RELAYED] = self._on_answer
+
+    def queue(self, database: int, kind: int) -> RelayQueue:
+        """Return the queue for the commands of this kind."""
+        if (database, kind) not in self.queues:
+            for each in (WRITES, READS, LONG_READS):
+                self.queues[database, each] = RelayQueue(self, self.routes[database], each)
+        return self.queues[database, kind]
+
+    def wake(self, database: int) -> None:
+        """Let the next batches of a database leave, if they can."""
+        for kind in (WRITES, READS, LONG_READS):
+            self.queue(database, kind).wake()
+
+    @cached_property
+    def nonce(self) -> int:
+        """A number that tells this start from the others, and needs no disk."""
+        return 1 + self._random.getrandbits(63)
+
+    def start_of(self, kind: int) -> int:
+        """Return the start that batches of this kind name, 0 while it is not durable."""
+        if kind != WRITES:
+            return self.nonce
+        self._start.count(self.route_again)
+        return self._start.number
+
+    def tick(self) -> None:
+        """Repeat batches and waits, and end the commands that have waited for too long."""
+        if self._router.standalone:
+            self.start_of(WRITES)  # so that the first write need not wait for a flush
+            self.waits.tick()
+        for queue in self.queues.values():
+            queue.tick()
+
+    def route_again(self, reconnected: int = 0) -> None:
+        """Called when other nodes may lead, or with a node to which frames may have been lost."""
+        for queue in self.queues.values():
+            queue.route_again(reconnected)
+        self.waits.route_again(reconnected)
+
+    def on_slow(self, waiter: Sender, commands: bytes, duration_s: float) -> None:
+        """Add the first command of a slow batch to the SLOWLOG."""
+        session, args = session_of(waiter), apply.read_command(commands, 0)[0]
+        if session is None:
+            return
+        if args[0] == relay_frames.AS:
+            args = relay_frames.decode_command(args[-1])
+        if (spec := ALL_COMMANDS.get(args[0])) is not None:
+            args = tags.remove(spec, args, databases.TAGS[session.database])
+        else:
+            args = [getattr(waiter, "name", session.last_command)]
+        self.turn.timings.slow.add(self.turn.wall_ms, duration_s, args, session.addr, session.name)
+
+    def _on_answer(self, _node_id: int, body: bytes) -> None:
+        (kind, database, start, number, attempt), answer, data = relay_frames.decode_answer(body)
+        queue = self.queues.get((database, kind))
+        if queue is not None:
+            queue.on_answer(start, number, attempt, answer, data)

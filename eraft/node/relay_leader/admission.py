@@ -1,0 +1,104 @@
+"""Admission of a batch of writes: how many of its commands the next entry takes, and in which way.
+
+The front knows no sizes of values, so the leader estimates costs and replies, as it does for the
+clients of a cluster.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from eraft import limits
+from eraft._impl import relayed
+from eraft.errors import ProtocolError
+from eraft.node.clients import leader_execution
+from eraft.node.relay import relay_frames
+from eraft.node.relay_leader import checks
+from eraft.node.shards.shard_replica import ShardReplica
+from eraft.shardkv import cost, transactions
+from eraft.shardkv.command_table.specs import INTERNAL, Kind, spec_of
+from eraft.shardkv.watching import has_absent_key
+
+_KINDS: Final = (Kind.READ, Kind.WRITE)
+_AS_ARGS: Final = 4
+
+
+class Admission:
+    """The first commands of a batch, at least one; ProtocolError if one of them is malformed."""
+
+    def __init__(self, shard: ShardReplica, tag: bytes, commands: bytes) -> None:
+        self.count = 0
+        self.cost_bytes = 0
+        self.needs_write_set = False
+        self._shard = shard
+        self._tag = tag
+        self._left_bytes = limits.RELAY_RESERVED_BYTES
+        self._value_bytes = limits.CACHED_ROW_BYTES
+        """How large a small value can be behind the commands so far."""
+        self._is_expensive = False
+        scanner = relayed.Scanner(checks.all_commands(), tag, commands)
+        self._skip_cheap(scanner)
+        end = scanner.offset if scanner.offset == len(commands) else self._admit(scanner, commands)
+        self.count += scanner.count
+        self.commands = commands[:end]
+
+    def _skip_cheap(self, scanner: relayed.Scanner) -> None:
+        values = scanner.skip_cheap(self._shard.batch, self._left_bytes // self._value_bytes)
+        self._left_bytes -= values * self._value_bytes
+
+    def _admit(self, scanner: relayed.Scanner, commands: bytes) -> int:
+        """Go on from a command that is not cheap; return where the admitted ones end."""
+        checker = checks.Checker(self._tag, _KINDS)
+        while (end := scanner.offset) < len(commands):
+            is_full = self._left_bytes <= 0 or checker.arguments >= limits.RELAY_CHECKED_ARGS
+            if is_full or not self._add(checks.read_next(scanner, commands), checker, end == 0):
+                break
+            self.count += 1
+            self._skip_cheap(scanner)
+        return end
+
+    def _add(self, args: list[bytes], checker: checks.Checker, is_first: bool) -> bool:
+        """Admit a command, or return False."""
+        if args[0] == relay_frames.AS and len(args) != _AS_ARGS:
+            raise ProtocolError(f"relay: {args[0]!r} with {len(args)} arguments")
+        if args[0] == relay_frames.AS or args == [b"FLUSHDB"]:
+            return self._play()  # it may be long, so it is checked then
+        checker.check(args)
+        if args[0] in transactions.KEYLESS or self._is_cheap_transaction(args):
+            return True
+        expensive = self._shard.expensive
+        cost_bytes, values = expensive.estimate_cost(args), cost.count_values(args)
+        if args[0] in INTERNAL and leader_execution.is_needed(args, cost_bytes, values):
+            return self._play()
+        is_expensive = cost_bytes > limits.CHEAP_WRITE_BYTES
+        is_too_much = self.cost_bytes + cost_bytes > limits.EXPENSIVE_WRITE_BYTES
+        if (is_too_much and not is_first) or (is_expensive and self.needs_write_set):
+            return False
+        self._is_expensive = self._is_expensive or is_expensive
+        self.cost_bytes += cost_bytes
+        self._left_bytes -= cost_bytes + values * self._value_bytes
+        if spec_of(args).kind is Kind.WRITE:
+            self._note_growth(args, cost_bytes)
+        return True
+
+    def _is_cheap_transaction(self, args: list[bytes]) -> bool:
+        if args[0] != transactions.EXEC or has_absent_key(args[2]):
+            return False
+        scanner = relayed.Scanner(checks.all_commands(), self._tag, args[3])
+        values = scanner.skip_cheap(self._shard.batch, limits.TRANSACTION_VALUES)
+        self._left_bytes -= values * self._value_bytes
+        return scanner.offset == len(args[3])
+
+    def _note_growth(self, args: list[bytes], cost_bytes: int) -> None:
+        """Let the estimates for later commands, also of other fronts, know what a write makes."""
+        expensive = self._shard.expensive
+        expensive.note_filled_keys(args)
+        if cost_bytes > limits.CACHED_ROW_BYTES:
+            expensive.note_sizes(args)
+        elif args[0] in INTERNAL or spec_of(args).copies_value(args):
+            self._value_bytes += sum(map(len, args))
+
+    def _play(self) -> bool:
+        """Let the batch run on a write set, unless an expensive write would run twice for that."""
+        self.needs_write_set = not self._is_expensive
+        return self.needs_write_set

@@ -1,0 +1,91 @@
+"""Dispatch of the batches that fronts send to this node."""
+
+from __future__ import annotations
+
+from eraft import databases
+from eraft._impl import frames
+from eraft.node.clients.service import Service
+from eraft.node.relay import relay_frames
+from eraft.node.relay.relay_frames import WRITES, Answer, Attempt
+from eraft.node.relay_leader.admission import Admission
+from eraft.node.relay_leader.callers import Callers
+from eraft.node.relay_leader.logged_batch import LoggedBatch
+from eraft.node.relay_leader.played_batch import PlayedBatch
+from eraft.node.relay_leader.read_batch import ReadBatch
+from eraft.node.relay_leader.request import Request
+from eraft.node.routing.router import Router
+
+
+class BatchServer:
+    """Works on one batch at most for each front, database and kind."""
+
+    def __init__(self, service: Service, router: Router) -> None:
+        self.callers = Callers(service)
+        self._service = service
+        self._router = router
+        self._newest: dict[tuple[int, int, int], Attempt] = {}
+        self._requests: dict[tuple[int, int, int], Request] = {}
+        service.relays.channel.handlers[frames.RELAY] = self._on_frame
+
+    def tick(self) -> None:
+        """Forget the batches that are answered, and tell the fronts of the others."""
+        for key, request in list(self._requests.items()):
+            if request.closed:
+                del self._requests[key]
+            else:
+                request.tick()
+
+    def _on_frame(self, front: int, body: bytes) -> None:
+        attempt, users, commands, texts = relay_frames.decode_request(body)
+        kind, database = attempt[0], attempt[1]
+        key = front, kind, database
+        if not self._is_new(key, attempt):
+            return
+        bucket = databases.BUCKET_OF[database]
+        shard = self._router.leader_here(bucket)
+        if shard is None or self._router.protocol < databases.PROTOCOL:
+            leader = self._router.server_of(bucket, self._service.turn.now_s)
+            answer = relay_frames.encode_answer(attempt, Answer.AGAIN, b"%d" % leader)
+            self._service.relays.channel.send(front, frames.RELAYED, answer)
+        elif kind == WRITES:
+            batch = LoggedBatch(self._service, shard, front, attempt, commands)
+            self._write(batch, users, texts)
+            self._requests[key] = batch
+        else:
+            reads = self._requests[key] = ReadBatch(self._service, shard, front, attempt, commands)
+            reads.begin()
+
+    def _is_new(self, key: tuple[int, int, int], attempt: Attempt) -> bool:
+        """Return whether to begin an attempt; it then replaces the one before.
+
+        A first attempt that came twice could be refused once, and executed once.
+        """
+        newest = self._newest.get(key)
+        # The starts of reads have no order.
+        if newest and attempt <= newest and (attempt[0] == WRITES or attempt[2] == newest[2]):
+            return False
+        self._newest[key] = attempt
+        before = self._requests.get(key)
+        if before is not None and not before.closed:
+            if before.attempt[:4] == attempt[:4] and before.is_led:
+                before.newest = attempt
+                return False
+            before.closed = True
+        return True
+
+    def _write(self, batch: LoggedBatch, users: int, texts: list[bytes]) -> None:
+        shard = batch.shard
+        if shard.refusal is not None:
+            batch.answer(Answer.REFUSED, shard.refusal)
+            return
+        admission = Admission(shard, batch.tag, batch.commands)
+        shard.loads.add(batch.bucket, admission.count, batch.turn.now_s)
+        shard.proposing.proposed += admission.count
+        if not admission.needs_write_set:
+            batch.submit(admission)
+        elif users > self._service.authenticator.revision:
+            batch.answer(Answer.AGAIN)
+        elif (played := PlayedBatch(batch, admission.commands, self.callers, texts)).lacks_scripts:
+            batch.answer(Answer.NO_SCRIPT)
+        else:
+            shard.scripts.add(played)

@@ -1,0 +1,113 @@
+"""Validation of relayed commands: nothing that is malformed or of another database is executed."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import cache
+
+from eraft import limits
+from eraft._impl import apply, relayed, resp
+from eraft.errors import InvariantViolation, ProtocolError
+from eraft.node.relay.relay_frames import decode_command
+from eraft.shardkv import idempotency, scan, transactions, watching
+from eraft.shardkv.command_table import validation
+from eraft.shardkv.command_table.fast_commands import fast_path_commands
+from eraft.shardkv.command_table.specs import Kind
+from eraft.shardkv.errors import CommandError
+from eraft.shardkv.transactions import KEYLESS
+from eraft.shardkv.waits import WANTED_BY, Wanted
+
+_SMALL_VALUES = resp.WriteBatch(b"", 0)
+_SMALL_VALUES.large_rows = set()
+
+
+@cache
+def all_commands() -> resp.CommandTable:
+    """Return the table of all fast-path commands, on any keys."""
+    return resp.CommandTable(fast_path_commands())
+
+
+def read_next(scanner: relayed.Scanner, commands: bytes) -> list[bytes]:
+    """Return the command at which a scanner has stopped, and pass over it."""
+    try:
+        args, scanner.offset = apply.read_command(commands, scanner.offset)
+    except InvariantViolation as error:
+        raise ProtocolError(f"relay: {error}") from None
+    return args
+
+
+def read_blocking(command: bytes, tag: bytes) -> Wanted:
+    """Return what an encoded command waits for; ProtocolError unless it blocks."""
+    args = decode_command(command)
+    Checker(tag, (Kind.READ, Kind.WRITE)).check(args)
+    try:
+        wanted = WANTED_BY[args[0]](args) if args[0] in WANTED_BY else None
+    except CommandError:
+        wanted = None
+    if wanted is None or len(wanted.conditions) > limits.WAIT_KEYS:
+        raise ProtocolError(f"relay: this {args[0][:20]!r} cannot wait")
+    return wanted
+
+
+class Checker:
+    """Checks commands of these kinds. `on_work` is called with the work for each of them."""
+
+    def __init__(
+        self, tag: bytes, kinds: tuple[Kind, ...], on_work: Callable[[int], object] = int
+    ) -> None:
+        self.arguments = 0
+        """How many it has looked at in Python."""
+        self._tag = tag
+        self._kinds = kinds
+        self._on_work = on_work
+
+    def check(self, args: list[bytes]) -> None:
+        """Raise ProtocolError unless a front can have admitted this command or transaction."""
+        try:
+            is_valid = self._is_request(args)
+        except (CommandError, InvariantViolation, ValueError) as error:
+            raise ProtocolError(f"relay: {args[0][:20]!r}: {error}") from None
+        if not is_valid:
+            raise ProtocolError(f"relay: this {args[0][:20]!r} is not for {self._tag.decode()}")
+
+    def _is_request(self, args: list[bytes]) -> bool:
+        writes = Kind.WRITE in self._kinds
+        if args[0] == idempotency.ONCE and writes:
+            _, key, token, digest, given, command = args
+            idempotency.check_length(token)
+            if given or not (digest.isdigit() and self._are_tagged([key])):
+                return False
+            args = decode_command(command)
+        if args[0] == (transactions.EXEC if writes else transactions.READ):
+            return self._is_transaction(args)
+        return self._is_command(args) and not (writes and args[0] == b"WATCH")
+
+    def _is_transaction(self, args: list[bytes]) -> bool:
+        _, key, watched, commands = args
+        scanner = relayed.Scanner(all_commands(), self._tag, commands)
+        while True:
+            if Kind.WRITE in self._kinds:
+                scanner.skip_cheap(_SMALL_VALUES, len(commands))
+            if scanner.offset == len(commands):
+                return self._are_tagged([key, *watching.watched_keys(watched)])
+            part = read_next(scanner, commands)
+            if part[0] == b"WATCH" or not self._is_command(part):
+                return False
+
+    def _is_command(self, args: list[bytes]) -> bool:
+        self.arguments += len(args)
+        self._on_work(limits.PART_WORK_BYTES)
+        if args[0] == transactions.ERROR:
+            return len(args) == 2
+        spec = validation.lookup(args)
+        if spec.name != args[0] or spec.kind not in self._kinds:
+            return args[0] in KEYLESS
+        if spec.kind is Kind.SCRIPT:
+            return True
+        validation.admit(spec, args)
+        if spec.kind is Kind.KEYSPACE:
+            return scan.is_in_bucket(spec, self._tag if Kind.WRITE in self._kinds else b"")
+        return self._are_tagged(validation.keys_of(spec, args))
+
+    def _are_tagged(self, keys: list[bytes]) -> bool:
+        return all(key.startswith(self._tag) for key in keys)

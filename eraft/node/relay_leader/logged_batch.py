@@ -1,0 +1,70 @@
+"""A batch of writes on its way through the log."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from eraft._impl import resp
+from eraft.node.relay.relay_frames import Answer
+from eraft.node.relay_leader.admission import Admission
+from eraft.node.relay_leader.request import Request
+from eraft.node.shards.shard_replica import Unforwarded
+from eraft.shardkv import batches
+
+
+class LoggedBatch(Request, Unforwarded):
+    """The waiter for `_BATCH`, and the client of its script if it needs a write set."""
+
+    count = 1
+    _admission: Admission
+
+    @property
+    def id(self) -> bytes:
+        """Its name in the log."""
+        return batches.ID.pack(self.front, self.attempt[2], self.attempt[3])
+
+    @property
+    def is_first(self) -> bool:
+        """Whether no other attempt at this batch is known."""
+        return self.newest[4] == 1
+
+    def command(self, commands: bytes, replies: bytes = b"") -> list[bytes]:
+        """Return its command for the log."""
+        return [batches.BATCH, self.tag, self.id, replies, commands]
+
+    def submit(self, admission: Admission) -> None:
+        """Add the admitted commands to the group's write batch, once that has room."""
+        self._admission = admission
+        self.resume()
+
+    def resume(self) -> None:
+        """Go on with `submit`."""
+        shard, admission = self.shard, self._admission
+        if self.closed or not self.is_led:
+            self.answer(Answer.AGAIN)
+        elif shard.batch.full:
+            self.service.waiting.wait_for_batch(self, light=False)
+        else:
+            shard.add(self.command(admission.commands), self, admission.cost_bytes)
+
+    def tick(self) -> None:
+        self.deadline_s = self.turn.now_s + self.turn.answer_s  # a slow disk has to finish one
+        super().tick()
+
+    def resolve(self, replies: list[Any], start: int) -> None:
+        """Answer with the replies that the log has kept."""
+        if type(replies[start]) is bytes:
+            self.answer(Answer.DONE, replies[start])
+        else:
+            self.answer(Answer.AGAIN)
+
+    def fail(self, error: resp.ReplyError) -> None:
+        """Let the front find out by another attempt whether this one had an effect."""
+        self.answer(Answer.AGAIN)
+
+    def route_held(self) -> None:
+        """Called if the group cannot run its script."""
+        self.answer(Answer.AGAIN)
+
+    def on_script_run(self) -> None:
+        """Do nothing: the front's next batch comes after the answer."""

@@ -1,0 +1,79 @@
+"""One attempt at a batch, from its arrival at the leader to its answer."""
+
+from __future__ import annotations
+
+import logging
+from typing import Final
+
+from eraft import databases, limits
+from eraft._impl import frames
+from eraft.errors import stops_node
+from eraft.node.clients.service import Service
+from eraft.node.relay import relay_frames
+from eraft.node.relay.relay_frames import Answer, Attempt
+from eraft.node.shards.shard_replica import ShardReplica
+
+logger = logging.getLogger("eraft.node")
+
+_DONE: Final = Answer.DONE
+_FAILED: Final = b"ERR the leader has refused the command as malformed: see its log"
+
+
+class Request:
+    """A batch that a replica works on, while that stays the leader of one term."""
+
+    def __init__(
+        self, service: Service, shard: ShardReplica, front: int, attempt: Attempt, commands: bytes
+    ) -> None:
+        self.service = service
+        self.shard = shard
+        self.turn = turn = service.turn
+        self.front = front
+        self.attempt = self.newest = attempt
+        """A newer attempt at the same batch does not begin: a long script would never end."""
+        self.commands = commands
+        self.tag = databases.TAGS[attempt[1]]
+        self.bucket = databases.BUCKET_OF[attempt[1]]
+        self.closed = False
+        """Whether it is answered, or its front wants no answer any longer."""
+        self.deadline_s = turn.now_s + turn.answer_s
+        self._term = shard.raft.term
+        self._told_s = turn.now_s
+
+    @property
+    def is_led(self) -> bool:
+        """Whether its replica has led the group ever since it came."""
+        shard = self.shard
+        return shard.serving and not shard.retired and shard.raft.term == self._term
+
+    @property
+    def is_long(self) -> bool:
+        """Whether a long command delays it."""
+        return self.shard.has_extended_deadlines
+
+    def answer(self, answer: Answer, data: bytes = b"") -> None:
+        """Send the last answer. Another leader may have got an attempt before the newest one."""
+        if not self.closed:
+            self.closed = True
+            if answer is not _DONE and self.newest is not self.attempt:
+                answer, data = Answer.AGAIN, b""
+            self._send(answer, data)
+
+    def tick(self) -> None:
+        """Tell the front whether to wait."""
+        if not self.is_led:
+            self.answer(Answer.AGAIN)
+        elif self.turn.now_s - self._told_s >= limits.RELAY_BUSY_S:
+            self._told_s = self.turn.now_s
+            self._send(Answer.BUSY if self.is_long else Answer.WORKING, b"")
+
+    def close_on_error(self, error: Exception) -> None:
+        """Refuse the batch because of an error before anything of it was logged."""
+        if stops_node(error):
+            raise error
+        logger.error("a batch of node %d is refused", self.front, exc_info=error)
+        self.answer(Answer.REFUSED, _FAILED)
+
+    def _send(self, answer: Answer, data: bytes) -> None:
+        body = relay_frames.encode_answer(self.newest, answer, data)
+        self.service.relays.channel.send(self.front, frames.RELAYED, body)

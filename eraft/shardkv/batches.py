@@ -1,0 +1,105 @@
+"""Numbered batches, by which the writes that a node relays take effect exactly once.
+
+    _BATCH tag id replies commands
+
+`tag` is that of the database. `id` is three u64, big-endian: the node, its start, and the number of
+the batch since that start. `commands` are as in the payload of an entry. If `replies` is not empty,
+the leader has executed the batch on a write set: it has the answer, and `commands` only the writes.
+
+A database has one row for each node, with the start, number and replies of its last batch. A higher
+batch is executed, the same one gets these replies again, and a lower one is late and has no effect.
+The digest does not cover the replies, or no release could correct the text of an error.
+
+    _BATCH_ROW name row     copy a row from the group that had the bucket before
+"""
+
+import struct
+from typing import Any, Final
+
+from eraft import databases, limits
+from eraft._impl import reply_codec, resp
+from eraft.errors import ProtocolError
+from eraft.shardkv.errors import error
+from eraft.shardkv.ownership import Run
+from eraft.storage import rows as layout
+from eraft.storage.replica_rows import ReplicaRows
+
+BATCH: Final = b"_BATCH"
+COPY: Final = b"_BATCH_ROW"
+ID: Final = struct.Struct(">QQQ")
+LATE: Final = error(b"a later batch of this node was executed")
+REPLY_LOST: Final = resp.ReplyError(
+    b"EXECUTED the command has taken effect, but its value has grown too large for the reply"
+)
+
+_USED_NAME: Final = b"batches"
+"""The name of the META row of a group that has ever had a batch. Other groups delete no ranges of
+this kind: the digest covers each range, and earlier releases delete none."""
+_BUCKET_BYTES: Final = 2
+_NODE_BYTES: Final = 8
+_SEQUENCE_BYTES: Final = ID.size - _NODE_BYTES
+
+
+def known_answer(rows: ReplicaRows, bucket: int, batch_id: bytes) -> bytes | None:
+    """Return the encoded replies to the node's last batch, LATE for an earlier one, else None."""
+    row, sequence = rows.get(_row_key(rows, _name(bucket, batch_id))), batch_id[_NODE_BYTES:]
+    if row is None or row[:_SEQUENCE_BYTES] < sequence:
+        return None
+    return row[_SEQUENCE_BYTES:] if row.startswith(sequence) else LATE
+
+
+def keep(rows: ReplicaRows, bucket: int, batch_id: bytes, replies: bytes) -> None:
+    """Keep the encoded replies to a batch that was executed just now."""
+    put(rows, _name(bucket, batch_id), batch_id[_NODE_BYTES:] + replies)
+
+
+def put(rows: ReplicaRows, name: bytes, row: bytes) -> None:
+    """Set the row of a bucket and a node."""
+    key = _row_key(rows, name)
+    if rows.get(key) is None:
+        rows.set_meta(_USED_NAME, b"1")
+    rows.put(key, row[:_SEQUENCE_BYTES])
+    digest = rows.digest
+    rows.put(key, row)
+    rows.digest = digest
+
+
+def encode_replies(replies: list[Any], too_large: resp.ReplyError) -> bytes:
+    """Return the replies to a batch, with an error in place of those that do not fit a frame."""
+    encoded = reply_codec.encode(replies)
+    if len(encoded) <= limits.RELAY_REPLIES_BYTES:
+        return encoded
+    sizes = [len(reply_codec.encode(reply)) for reply in replies]
+    excess_bytes, fitting = len(encoded) - limits.RELAY_REPLIES_BYTES, replies.copy()
+    for index in sorted(range(len(sizes)), key=sizes.__getitem__, reverse=True):
+        if excess_bytes > 0:
+            fitting[index] = too_large
+            excess_bytes -= sizes[index]
+    return reply_codec.encode(fitting)
+
+
+def drop(rows: ReplicaRows, run: Run, *, marks: bool = False) -> None:
+    """Delete the rows of buckets that are not here any longer, or their dirty marks."""
+    if rows.meta(_USED_NAME) is not None:
+        kind = layout.DIRTY_MARKS[layout.BATCHES] if marks else layout.BATCHES
+        rows.delete_range(*layout.bucket_range(rows.generation, kind, run.start, run.end))
+
+
+def bucket_of(name: bytes) -> int:
+    """Return the bucket of a row's name."""
+    return int.from_bytes(name[:_BUCKET_BYTES], "big")
+
+
+def check(name: bytes, row: bytes) -> None:
+    """Raise ProtocolError unless this can be the row of a batch."""
+    is_named = len(name) == _BUCKET_BYTES + _NODE_BYTES and bucket_of(name) in databases.BY_BUCKET
+    if not is_named or type(reply_codec.decode(row[_SEQUENCE_BYTES:])) is not list:
+        raise ProtocolError(f"no batch is named {name[:40]!r} and has a row of {len(row)} bytes")
+
+
+def _name(bucket: int, batch_id: bytes) -> bytes:
+    return bucket.to_bytes(_BUCKET_BYTES, "big") + batch_id[:_NODE_BYTES]
+
+
+def _row_key(rows: ReplicaRows, name: bytes) -> bytes:
+    return layout.prefix(rows.generation, layout.BATCHES) + name
