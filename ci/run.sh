@@ -53,6 +53,7 @@ make make
 $PYTHON python3
 redis-server redis-server
 redis-benchmark redis-tools
+sidekiq ruby-sidekiq
 curl curl
 ip iproute2
 nft nftables

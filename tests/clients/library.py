@@ -87,8 +87,8 @@ def build(name: str) -> list[str]:
     return LIBRARIES[name]()
 
 
-def install_packages() -> str:
-    """Return a directory with the packages of python_libraries/, which is not on the path yet.
+def install_packages(name: str = "python_libraries") -> str:
+    """Return a directory with the packages that the folder `name` lists. It is not on the path.
 
     Raises:
         Missing: pip cannot get them.
@@ -99,7 +99,7 @@ def install_packages() -> str:
         download([*pip, "--no-deps", "--target", str(place), "-r", "requirements.txt"], source)
 
     # Some packages are compiled for one version of Python.
-    return str(cached("python_libraries", install, sys.implementation.cache_tag))
+    return str(cached(name, install, sys.implementation.cache_tag))
 
 
 def cached(name: str, install: Callable[[Path, Path], None], variant: str = "") -> Path:

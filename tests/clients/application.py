@@ -1,0 +1,120 @@
+"""Applications that know no cluster, as processes: a producer, and the stock worker of its tool.
+
+A producer reads a JSON list of numbers from each line of its input, has a job square each number,
+and prints the list of results. All processes have these environment variables:
+
+    NODES    host:port,...
+    MASTER   the name to ask these nodes for as sentinels; if empty, the first node is the Redis
+    JOURNAL  a file to which each run of a job appends its number
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import select
+import signal
+import subprocess
+import sys
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Any, NamedTuple, Self
+
+from tests.clients.library import ANSWER_S, HERE, build_node, install_packages, require
+
+SOURCES = HERE / "applications"
+COMPLAINT = re.compile(r"Error|Exception|Traceback|ERROR|WARN|\berror\b")
+
+
+class Programs(NamedTuple):
+    """The command lines of an application. Without a worker, the producer does the jobs."""
+
+    producer: Sequence[str]
+    worker: Sequence[str] = ()
+
+
+def python(module: str, worker: str = "", packages: str = "python_libraries") -> Programs:
+    start = ["env", f"PYTHONPATH={install_packages(packages)}", sys.executable, "-u", "-m"]
+    return Programs([*start, "producer", module], [*start, *worker.split()] if worker else ())
+
+
+def sidekiq() -> Programs:
+    require("sidekiq")
+    return Programs(["ruby", "sidekiq_app.rb"], ["sidekiq", "--require", "./sidekiq_app.rb"])
+
+
+APPLICATIONS: dict[str, Callable[[], Programs]] = {
+    "celery": lambda: python("celery_app", "celery --app celery_app worker"),
+    "rq": lambda: python("rq_app", "rq.cli worker --config rq_app"),
+    "arq": lambda: python("arq_app", "arq arq_app.worker", "arq_libraries"),
+    "huey": lambda: python("huey_app", "huey.bin.huey_consumer huey_app.huey"),
+    "django": lambda: python("django_app"),
+    "channels": lambda: python("channels_app"),
+    "bullmq": lambda: Programs([*build_node("node_applications"), "bullmq"]),
+    "socket.io": lambda: Programs([*build_node("node_applications"), "socket.io"]),
+    "sidekiq": sidekiq,
+}
+"""Each installs an application, or raises `Missing`."""
+
+
+class JobsFailed(Exception):
+    """Results are wrong or missing. The text has the end of the application's log."""
+
+
+class Application(ExitStack):
+    """A context in which an application runs."""
+
+    def __init__(self, name: str, directory: Path, nodes: Sequence[str], master: str = "") -> None:
+        super().__init__()
+        self.done = 0
+        """The jobs below this number have returned their results."""
+        self._programs = APPLICATIONS[name]()
+        self._log, self._journal = directory / "application.log", directory / "journal"
+        self._variables = {
+            "NODES": ",".join(nodes),
+            "MASTER": master,
+            "JOURNAL": str(self._journal),
+        }
+
+    def __enter__(self) -> Self:
+        producer, worker = self._programs
+        with self._log.open("a") as log:
+            self._producer = self._start(producer, stdout=subprocess.PIPE, stderr=log)
+            if worker:
+                self._start(worker, stdout=log, stderr=log)
+        return self
+
+    def _start(self, command: Sequence[str], **output: Any) -> subprocess.Popen[bytes]:
+        process = subprocess.Popen(
+            command,
+            bufsize=0,
+            cwd=SOURCES,
+            env=os.environ | self._variables,
+            process_group=0,  # workers fork
+            stdin=subprocess.PIPE,
+            **output,
+        )
+        self.enter_context(process)
+        self.callback(os.killpg, process.pid, signal.SIGKILL)
+        return process
+
+    def run(self, jobs: int) -> None:
+        """Enqueue so many jobs, and wait for their results; JobsFailed unless these are right."""
+        numbers = list(range(self.done, self.done + jobs))
+        self._producer.stdin.write(f"{numbers}\n".encode())
+        answered, _, _ = select.select([self._producer.stdout], [], [], ANSWER_S)
+        line = self._producer.stdout.readline() if answered else b""
+        if not line or json.loads(line) != [number * number for number in numbers]:
+            log = self._log.read_text()[-4000:]
+            raise JobsFailed(f"the jobs from {self.done} on returned {line!r}\n{log}")
+        self.done += jobs
+
+    def runs(self) -> list[int]:
+        """Return the number of a job for each time that it ran, sorted."""
+        return sorted(map(int, self._journal.read_text().split()))
+
+    def complaints(self) -> list[str]:
+        """Return the errors and warnings that the processes have printed."""
+        return list(filter(COMPLAINT.search, self._log.read_text().splitlines()))

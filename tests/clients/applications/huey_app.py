@@ -1,0 +1,17 @@
+"""huey."""
+
+from common import MASTER, NODES, URL, work
+from huey import RedisHuey
+from redis import Sentinel
+
+if MASTER:
+    master = Sentinel(NODES).master_for(MASTER)
+    huey = RedisHuey(connection_pool=master.connection_pool)
+else:
+    huey = RedisHuey(url=URL)
+square = huey.task()(work)
+
+
+def run(numbers: list[int]) -> list[int]:
+    results = [square(number) for number in numbers]
+    return [result.get(blocking=True) for result in results]

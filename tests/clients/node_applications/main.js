@@ -1,0 +1,73 @@
+// BullMQ and socket.io with their default settings, as ../application.py runs them.
+//
+// Usage: node main.js bullmq | socket.io
+"use strict";
+
+const assert = require("node:assert/strict");
+const { once } = require("node:events");
+const { appendFileSync } = require("node:fs");
+const { createServer } = require("node:http");
+const { createInterface } = require("node:readline");
+const { setTimeout: sleep } = require("node:timers/promises");
+const { Redis } = require("ioredis");
+
+const SERVERS = 3;
+const POLL_MS = 20;
+
+const nodes = process.env.NODES.split(",").map((address) => {
+  const [host, port] = address.split(":");
+  return { host, port: Number(port) };
+});
+
+function connection(index = 0) {
+  return process.env.MASTER ? { sentinels: nodes, name: process.env.MASTER } : nodes[index % nodes.length];
+}
+
+function work(number) {
+  appendFileSync(process.env.JOURNAL, `${number}\n`);
+  return number * number;
+}
+
+// Each starts an application, and returns the function that runs one job.
+const APPLICATIONS = {
+  async bullmq() {
+    const { Queue, QueueEvents, Worker } = require("bullmq");
+    const options = { connection: connection() };
+    const queue = new Queue("jobs", options).setMaxListeners(0);
+    const events = new QueueEvents("jobs", { ...options, lastEventId: "0-0" });
+    const worker = new Worker("jobs", async (job) => work(job.data.number), options);
+    for (const it of [queue, events, worker]) it.on("error", (error) => console.error("error:", error));
+    return async (number) => (await queue.add("square", { number })).waitUntilFinished(events);
+  },
+
+  // A job is a broadcast, which the browser at each server has to acknowledge.
+  async "socket.io"() {
+    const { createAdapter } = require("@socket.io/redis-adapter");
+    const { Server } = require("socket.io");
+    const { io } = require("socket.io-client");
+    const servers = [];
+    for (let index = 0; index < SERVERS; index++) {
+      const http = createServer().listen(0, "127.0.0.1");
+      await once(http, "listening");
+      const redis = new Redis(connection(index));
+      servers.push(new Server(http, { adapter: createAdapter(redis, redis.duplicate()) }));
+      const browser = io(`http://127.0.0.1:${http.address().port}`);
+      browser.on("square", (number, acknowledge) => acknowledge(index ? 0 : work(number)));
+      await once(browser, "connect");
+    }
+    for (const server of servers) {
+      while ((await server.sockets.adapter.serverCount()) !== SERVERS) await sleep(POLL_MS);
+    }
+    return async (number) => {
+      const answers = await servers[number % SERVERS].timeout(60_000).emitWithAck("square", number);
+      assert.equal(answers.length, SERVERS);
+      return Math.max(...answers);
+    };
+  },
+};
+
+APPLICATIONS[process.argv[2]]().then(async (run) => {
+  for await (const line of createInterface({ input: process.stdin })) {
+    console.log(JSON.stringify(await Promise.all(JSON.parse(line).map(run))));
+  }
+});
