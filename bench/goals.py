@@ -23,7 +23,7 @@ class Figure(NamedTuple):
     title: str
     goal: Goal | None = None
     relative: bool = False
-    """Whether the goal is for the ratio of eraft's figure to that of Redis+2."""
+    """Whether the goal is for the ratio of eraft's figure to that of the baseline."""
 
 
 Figures = dict[Figure, float]

@@ -1,22 +1,26 @@
-"""Benchmarks of queues: the latency of a blocked pop, and the throughput of BullMQ."""
+"""Benchmarks of queues: the latency of a blocked pop, and the throughput of job queues."""
 
 from __future__ import annotations
 
+import tempfile
 import time
+from pathlib import Path
 from statistics import median
 
-from bench.clients import HOST, VALUE_BYTES, output
+from bench.clients import HOST, VALUE_BYTES, LoadFailed, output
 from bench.goals import Figure, Figures, Goal
 from bench.pipelines import connected, receive
-from bench.systems import System
+from bench.systems import Store, System
 from eraft.cli import admin
 from eraft.errors import ConfigError
+from tests.clients.application import Application, JobsFailed
 from tests.clients.library import Missing, build_node
 
 SAMPLES = 1000
 IDLE_S = 0.01
 """Before each push, so that the pop is blocked, and likewise before each SET."""
 JOBS = 20_000
+WARM_UP_JOBS = 20
 
 VALUE = "v" * VALUE_BYTES
 SET, PUSH = admin.encode("SET", "string", VALUE), admin.encode("LPUSH", "queue", VALUE)
@@ -57,3 +61,20 @@ def measure_bullmq(system: System, scale: float) -> Figures:
         [*program, "speed", str(round(JOBS * scale)), f"{HOST}:{system.target().port}"]
     )
     return {Figure("jobs per second", Goal(0.4, at_least=True), relative=True): float(printed)}
+
+
+def measure_application(name: str, jobs: int, store: Store, scale: float) -> Figures:
+    """Return the jobs per second of a producer that reads all results, and one stock worker."""
+    jobs = round(jobs * scale)
+    with tempfile.TemporaryDirectory() as directory:
+        try:
+            with Application(name, Path(directory), [f"{HOST}:{store.routes()[0].port}"]) as app:
+                app.run(WARM_UP_JOBS)
+                before_s = time.perf_counter()
+                app.run(jobs)
+                took_s = time.perf_counter() - before_s
+        except Missing as why:
+            raise ConfigError(f"{name} cannot be installed: {why}") from why
+        except JobsFailed as error:
+            raise LoadFailed(str(error)) from error
+    return {Figure("jobs per second", Goal(0.7, at_least=True), relative=True): jobs / took_s}

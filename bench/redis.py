@@ -30,6 +30,14 @@ runs are short: `--only eraft,redis,commands --rounds 9` tells more about them.
 - `blocked`: the time from a push to the reply of a blocked pop;
 - `bullmq`: jobs per second of BullMQ, which is installed from npm.
 
+`--only standalone` has the goals for standalone mode. Its parts are:
+
+- `leader` and `relayed`: SET, GET and mixed pipelines at the leader and at another node, beside
+  cluster mode;
+- `failover`: how much longer than the election a reply takes when the leader is killed;
+- `pubsub`: the CPU time of a PUBLISH to one subscriber, and to 1,000;
+- `celery` and `rq`: their jobs per second at a node that does not lead. pip installs them.
+
 With `--against DIR` the eraft that was built in an older checkout is loaded too,
 to see whether eraft has become slower.
 """
@@ -44,7 +52,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from bench import commands, mix_report, mix_rounds, mixes, type_rounds
+from bench import commands, mix_report, mix_rounds, mixes, part_rounds
 from bench.clients import KEYS, VALUE_BYTES, Point
 from bench.commands import Cost, Costs, number
 from bench.comparison import (
@@ -177,7 +185,7 @@ NAMES = ("redis", "replicas", "eraft", "pure", "floor", "wait")
 OPS = ("set", "get")
 LOADS = tuple(dict.fromkeys(point.load for point in POINTS))
 COMMANDS = [at for at in map(commands.point, commands.COMMANDS) if at not in POINTS]
-TYPES, SMALL = "types", "small"
+TYPES, SMALL, STANDALONE = "types", "small", "standalone"
 
 
 class Choice(NamedTuple):
@@ -188,19 +196,19 @@ class Choice(NamedTuple):
     commands: list[Point]
     mixes: list[Mix]
     parts: list[str]
-    """The names of `type_rounds.PARTS`."""
+    """The names of `part_rounds.PARTS`."""
 
 
 def chosen(text: str) -> Choice:
     """Return the systems, the points and the other loads that the words name, or else all.
 
     Of the points these are the union of each kind, then their intersection. Mixed loads and
-    the parts on types take long, so words that name only systems do not choose them.
+    the parts take long, so words that name only systems do not choose them.
     """
     words = [word.lower() for word in text.split(",") if word]
     ops_of_commands = [at.op.lower() for at in COMMANDS]
     known = [*NAMES, *OPS, *LOADS, *map(str, POINTS), "commands", *ops_of_commands]
-    known += [*map(str, COMMANDS), *mixes.WORDS, TYPES, SMALL, *type_rounds.PARTS]
+    known += [*map(str, COMMANDS), *mixes.WORDS, TYPES, SMALL, STANDALONE, *part_rounds.PARTS]
     for word in words:
         if word not in map(str.lower, known):
             raise argparse.ArgumentTypeError(f"there is no {word!r}; there are {', '.join(known)}")
@@ -210,12 +218,14 @@ def chosen(text: str) -> Choice:
     loads = [load for load in LOADS if load.lower() in words]
     exact = [point for point in POINTS if str(point).lower() in words]
     if TYPES in words:
-        words += [SMALL, *type_rounds.PARTS]
+        words += [SMALL, *part_rounds.ON_TYPES]
+    if STANDALONE in words:
+        words += part_rounds.ON_STANDALONE
     if SMALL in words:
         words += map(str.lower, commands.ON_COLLECTIONS)
     named = [at for at in COMMANDS if {"commands", at.op.lower(), str(at).lower()} & {*words}]
     mixed = mixes.named(words or [mixes.ALL])
-    parts = [name for name in type_rounds.PARTS if name in words or not words]
+    parts = [name for name in part_rounds.PARTS if name in words or not words]
     if not words or not (ops or loads or exact or named or mixed or parts):
         return Choice(names, POINTS, COMMANDS, mixed, parts)
     points = [
@@ -243,7 +253,8 @@ def parse(argv: Sequence[str] | None) -> argparse.Namespace:
         metavar="WORD,...",
         help=f"some of {', '.join((*NAMES, *OPS, *LOADS))}, points such as SET@64, "
         "for the other commands `commands`, or INCR, SET-EX ..., "
-        f"for collections {', '.join((TYPES, SMALL, *type_rounds.PARTS))}, "
+        f"for collections {', '.join((TYPES, SMALL, *part_rounds.ON_TYPES))}, "
+        f"for standalone mode {', '.join((STANDALONE, *part_rounds.ON_STANDALONE))}, "
         f"and for the mixed loads {', '.join(mixes.WORDS)}",
     )
     mix_rounds.add_arguments(parser)
@@ -284,7 +295,7 @@ def compare(args: argparse.Namespace) -> None:
     if mixed and not stores(names, None, Setup()):
         raise ConfigError("mixed loads run on redis, replicas, eraft and pure: name one in --only")
     if parts and "eraft" not in names:
-        raise ConfigError("the parts on types need eraft: name it in --only too")
+        raise ConfigError(f"{parts[0]} needs eraft: name it in --only too")
     older = built(args.against) if args.against else None
     rounds = args.rounds or (1 if args.quick else 3)
     mixing = MixRounds(args, rounds, partial(stores, names, older))
@@ -296,7 +307,7 @@ def compare(args: argparse.Namespace) -> None:
         found |= results(comparison, costs)
         save(args.json, found)
     for part in parts:
-        found[part] = type_rounds.compare(part, names, rounds, args.dir, quick=args.quick)
+        found[part] = part_rounds.compare(part, names, rounds, args.dir, quick=args.quick)
         save(args.json, found)
     if args.chart and (points or mixing.results.rows):
         Path(args.chart).write_text(draw(comparison) if points else mix_report.draw(mixing.results))

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from bench import __main__ as hot
-from bench import commands, memory, move, peers, pipelines, profile, redis, scale, type_rounds
+from bench import commands, memory, move, part_rounds, peers, pipelines, profile, redis, scale
 from bench.clients import LoadFailed, Point, RedisBenchmark, SetAndWait
 from bench.commands import Cost, Costs
 from bench.comparison import Comparison, running
@@ -129,8 +129,9 @@ def test_the_table_of_commands_has_the_goals(multiple: float, verdict: str) -> N
     assert commands.row(found, commands.point("HSET"))[-1] == verdict
 
 
-def test_the_parts_on_types_are_chosen_together_or_one_by_one() -> None:
-    assert chosen("types")[1:] == ([], chosen("small").commands, [], list(type_rounds.PARTS))
+def test_the_parts_are_chosen_together_or_one_by_one() -> None:
+    assert chosen("types")[1:] == ([], chosen("small").commands, [], list(part_rounds.ON_TYPES))
+    assert chosen("standalone")[1:] == ([], [], [], list(part_rounds.ON_STANDALONE))
     assert [at.op for at in chosen("small").commands] == list(commands.ON_COLLECTIONS)
     assert chosen("eraft,blocked") == (["eraft"], [], [], [], ["blocked"])
     assert not chosen("eraft").parts
@@ -139,7 +140,8 @@ def test_the_parts_on_types_are_chosen_together_or_one_by_one() -> None:
 def test_a_share_of_redis_is_the_median_of_the_shares_within_rounds() -> None:
     jobs = Figure("jobs/s", Goal(0.4, at_least=True), relative=True)
     rounds = {"eraft": [10.0, 90.0, 300.0], "replicas": [100.0, 100.0, 1000.0]}
-    assert type_rounds.rows(jobs, rounds) == [
+    systems = [part_rounds.Standalone(), part_rounds.REPLICAS()]
+    assert part_rounds.rows(jobs, rounds, systems) == [
         ("jobs/s", "90", "100", ""),
         ("  x Redis+2", "0.30", "", ">= 0.4 MISSED"),
     ]
