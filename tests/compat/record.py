@@ -49,7 +49,7 @@ from eraft.metaserver.table import ConfigTable
 from eraft.shardkv import idempotency, transactions
 from eraft.shardkv.types import dump_format
 from eraft.types import PROTOCOL, NodeAddress
-from tests.compat import entries, record_collections
+from tests.compat import entries, record_batches, record_collections
 from tests.compat.entries import Entry
 from tests.compat.recorded import Recorded, admitted, once, transaction
 from tests.metaserver.conftest import BOOTSTRAP_TABLE, new_rows
@@ -307,5 +307,5 @@ def moves() -> list[Entry]:
 
 if __name__ == "__main__":
     parts = (commands, dumps, watches, idempotent_requests, moved_tokens, ownership, moves)
-    every = (*parts, *record_collections.PARTS, metaserver)
+    every = (*parts, *record_collections.PARTS, record_batches.relayed, metaserver)
     entries.write(Path(sys.argv[1]), [it for part in every for it in part()])

@@ -68,6 +68,29 @@ def test_random_pipelines() -> None:
     assert {pure.MIXED, pure.ANSWERED, pure.READS} <= kinds
 
 
+def relayed_steps(twins: Any, seed: int, pieces: list[bytes]) -> list[Any]:
+    rng, connection, found = random.Random(seed), connected(*twins), []
+    parser, batches = connection.parser, [twins[0].WriteBatch(b"", 1500) for _ in range(3)]
+    parser.tag, parser.relayed, parser.admits_multi = b"{db12}", tuple(batches[:2]), False
+    parser.queue = rng.choice((None, None, batches[2]))
+    for piece in pieces:
+        parser.replies.writing = rng.choice((0, 0, pure.RELAYED_WRITES, pure.RELAYED_READS))
+        items = parser.feed_and_parse(piece, False)
+        found.append((parser.stopped, items, [it.take(0) for it in batches], connection.calls))
+    return found
+
+
+def test_random_pipelines_of_standalone_mode() -> None:
+    rng, stops = random.Random(1), set()
+    for seed in range(400):
+        data = random_input(rng)
+        cut = rng.randint(0, len(data))
+        ours, theirs = (relayed_steps(it, seed, [data[:cut], data[cut:], b"", b""]) for it in TWINS)
+        assert ours == theirs, data
+        stops.update(step[0] for step in ours)
+    assert {pure.READS_FIRST, pure.BATCH_FULL} <= stops
+
+
 @pytest.mark.parametrize("twins", TWINS, ids=["compiled", "pure"])
 @pytest.mark.parametrize(("excess", "kind"), [(0, pure.MIXED), (1, pure.READS)])
 def test_the_search_for_a_write_is_limited(twins: Any, excess: int, kind: int) -> None:

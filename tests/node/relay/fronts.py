@@ -42,3 +42,36 @@ def answer(world: World, client: Conversation, *commands: str | bytes) -> bytes:
     world.until(lambda: client.received.endswith(end))
     received, client.received = client.received, b""
     return received.removesuffix(end)
+
+
+def intercept(world: World, node_id: int, kind: int) -> list[tuple[int, bytes]]:
+    """Keep a node's frames of a kind back from now on; return the list of receivers and bodies."""
+    channel, kept = world.nodes[node_id].relays.channel, []
+    send = channel.send
+
+    def keep(to: int, sent: int, body: bytes) -> None:
+        if sent == kind:
+            kept.append((to, body))
+        else:
+            send(to, sent, body)
+
+    channel.send = keep
+    return kept
+
+
+def release(world: World, node_id: int) -> None:
+    """End `intercept`. The frames so far stay lost."""
+    del world.nodes[node_id].relays.channel.send
+
+
+def deliver(world: World, sender: int, kind: int, to: int, body: bytes) -> None:
+    with world.acting(to):
+        world.inbounds[to].take(sender, kind, body)
+    world.settle()
+
+
+def move(world: World, database: int = 0) -> None:
+    """Move a database to the other group."""
+    target = 3 - gid_of(world, database)
+    assert world.meta(1, "MOVE", str(target), str(databases.BUCKET_OF[database])).startswith(b"$")
+    world.until(lambda: gid_of(world, database) == target)

@@ -1,0 +1,135 @@
+"""Relayed writes take effect exactly once, and a leader's death is only a slow reply."""
+
+import pytest
+
+from eraft import limits
+from eraft._impl import frames
+from tests.node.relay.fronts import (
+    FRONT,
+    OK,
+    answer,
+    deliver,
+    intercept,
+    leader_of,
+    move,
+    release,
+    replies,
+    shard_of,
+)
+
+INCREMENTS = [
+    ["INCR n"],
+    ["MULTI", "INCR n", "EXEC"],
+    ["EVAL \"return redis.call('INCR', 'n')\" 0"],
+]
+OUTAGE_TICKS = round(limits.HOLD_LONGEST_S / limits.TICK_S) + 2
+
+
+@pytest.mark.parametrize("commands", INCREMENTS)
+@pytest.mark.parametrize("fault", ["death", "move", "silence"])
+def test_a_batch_whose_answer_is_lost_is_not_executed_again(world, ask, commands, fault):
+    ask("INCR n")
+    leader, client = leader_of(world), world.connect(FRONT)
+    lost = intercept(world, leader, frames.RELAYED)
+    client.ask(*commands)
+    assert lost
+    if fault == "move":
+        move(world)
+    release(world, leader)
+    if fault == "death":
+        world.crash(leader)
+    assert answer(world, client, "GET n").endswith(replies(2, b"2"))
+
+
+def test_a_batch_that_has_timed_out_cannot_come_behind_a_later_one(world, ask):
+    late = intercept(world, FRONT, frames.RELAY)
+    assert ask("SET k old") == b"-TIMEOUT outcome unknown\r\n"
+    release(world, FRONT)
+    assert ask("GET k", "SET k new") == replies(None) + OK
+    dead = leader_of(world)
+    world.crash(dead)
+    assert ask("GET k") == replies(b"new")
+    deliver(world, FRONT, frames.RELAY, leader_of(world), late[0][1])
+    assert ask("GET k") == replies(b"new")
+
+
+def test_a_command_that_never_left_is_known_to_have_no_effect(world, ask):
+    intercept(world, FRONT, frames.RELAY)
+    world.connect(FRONT).ask("SET first 1")
+    assert ask("SET k v").startswith(b"-CLUSTERDOWN")
+    release(world, FRONT)
+    assert ask("SET other 1", "EXISTS k first") == OK + replies(0)
+
+
+def test_a_front_that_starts_again_with_an_earlier_clock_is_heard(world, ask):
+    for _ in range(3):
+        ask("INCR n")
+    world.crash(FRONT)
+    world.wall_offset_ms[FRONT] = -3_600_000
+    world.start(FRONT)
+    world.tick(30)
+    assert answer(world, world.connect(FRONT), "INCR n") == replies(4)
+
+
+def test_a_pop_outlasts_an_outage_and_loses_nothing(world, ask):
+    ask("RPUSH l a")
+    waiter = world.connect(FRONT)
+    intercept(world, leader_of(world), frames.RELAYED)
+    waiter.send("BLPOP l 1")
+    world.tick(OUTAGE_TICKS)
+    release(world, leader_of(world))
+    assert answer(world, waiter) == replies([b"l", b"a"])
+
+
+def test_a_pop_is_not_repeated_for_a_client_that_has_hung_up(world, ask):
+    ask("RPUSH l a")
+    waiter, lost = world.connect(FRONT), intercept(world, FRONT, frames.RELAY)
+    waiter.ask("BLPOP l 0")
+    assert lost
+    waiter.hang_up()
+    world.settle()
+    release(world, FRONT)
+    assert ask("RPUSH l b") == replies(2)
+
+
+@pytest.mark.parametrize("fault", ["death", "move"])
+def test_waits_keep_their_order_at_a_new_leader(world, ask, fault):
+    fronts = world.others(leader_of(world))[::-1]
+    waiters = [world.connect(node_id) for node_id in fronts]
+    for waiter in waiters:
+        waiter.send("BLPOP l 0")
+        world.tick(1)
+    if fault == "move":
+        move(world)
+    else:
+        world.crash(leader_of(world))
+    ask("SET k v")
+    world.tick(3)
+    assert len(shard_of(world).waits) == len(waiters)
+    for number, waiter in enumerate(waiters):
+        ask(f"RPUSH l {number}")
+        assert answer(world, waiter) == replies([b"l", b"%d" % number])
+
+
+def test_a_lost_wake_is_made_up_for(world, ask):
+    waiter, lost = world.connect(FRONT), intercept(world, leader_of(world), frames.WAITS)
+    waiter.ask("BLPOP l 0")
+    ask("RPUSH l a")
+    assert lost
+    release(world, leader_of(world))
+    assert answer(world, waiter) == replies([b"l", b"a"])
+
+
+def test_the_waits_of_a_silent_front_end(world):
+    world.connect(FRONT).ask("BLPOP l 0")
+    intercept(world, FRONT, frames.WAITS)
+    assert len(shard_of(world).waits) == 1
+    world.until(lambda: not len(shard_of(world).waits))
+
+
+def test_full_disks_refuse_writes_and_no_reads(world, ask):
+    for node_id in world.ids:
+        with world.acting(node_id) as node:
+            node.on_free_disk(0)
+    assert ask("SET k v").startswith(b"-MISCONF")
+    assert ask("GET k") == replies(None)
