@@ -166,6 +166,7 @@ CONF_MEMBERS = 64
 CONF_CHANGES = 64
 CONF_CONTEXT_BYTES = 64 * KIB
 SEGMENT_SIZE_BYTES = 64 * MIB
+DEV_SEGMENT_BYTES = 16 * MIB  # of `eraft dev`, whose start waits for the first segment
 LOG_RETENTION_BYTES = 1024 * MIB
 FLUSH_LOG_BYTES = 64 * MIB  # logged since the last flush: a restart reads this much again
 FLUSH_INTERVAL_S = 600.0

@@ -15,6 +15,7 @@ PACKAGE = Path(eraft.__file__).parent
 # modules that are not named themselves.
 LAYERS: tuple[tuple[str, ...], ...] = (
     ("__main__",),
+    ("pytest_plugin",),
     ("cli",),
     ("client",),
     ("learn",),

@@ -15,6 +15,7 @@ INTERRUPTED = 130
 TEXT = """
 A sharded key-value store with Redis's protocol and etcd's guarantees.
 
+In place of redis-server:    eraft dev
 On one machine, to try it:   eraft cluster start --dir DIR
                              redis-cli -c -p PORT
 On each server:              eraft up
@@ -33,6 +34,7 @@ def build_parser() -> argparse.ArgumentParser:
     from eraft.cli.benchmark import bench_command
     from eraft.cli.certificates import certs_command
     from eraft.cli.demo import demo_command
+    from eraft.cli.dev import dev_command
     from eraft.cli.learn import learn_command
     from eraft.cli.local_cluster import cluster_command
     from eraft.cli.machines import ready_command, up_command
@@ -54,6 +56,7 @@ def build_parser() -> argparse.ArgumentParser:
 
     commands = parser.add_subparsers(title="commands", metavar="COMMAND", required=True)
     for module in (
+        dev_command,
         up_command,
         ready_command,
         machines,

@@ -37,13 +37,13 @@ def add_parser(commands: Commands) -> None:
     node_settings.add_flags(parser)
 
 
-def start_logging(log_format: str) -> None:
+def start_logging(log_format: str, level: int = logging.INFO) -> None:
     """Log to standard error."""
     handler = logging.StreamHandler()
     handler.setFormatter(logs.formatter(log_format))
     logger = logging.getLogger("eraft")
     logger.addHandler(handler)
-    logger.setLevel(logging.INFO)
+    logger.setLevel(level)
 
 
 def run(args: argparse.Namespace) -> int:

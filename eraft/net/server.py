@@ -60,7 +60,7 @@ class Server:
         self.ports: NodePorts
         self.listeners: Listeners
 
-    async def start(self) -> None:
+    async def start(self, *, admits_clients: bool = True) -> None:
         """Bind, recover, and serve; ConfigError or StorageError if that is impossible."""
         options, identity = self.options, self._directory.identity
         certificates = None
@@ -94,7 +94,9 @@ class Server:
         asyncio.get_running_loop().set_exception_handler(self._unexpected)
         client_limit = self._client_limit if self._state_machine is None else None
         self.ports = NodePorts(shell, traffic, self.links, ticker.watch, certificates, client_limit)
-        self.listeners.start(self.ports.accepts)
+        self.listeners.start(self.ports.accepts, of_clients=False)
+        if admits_clients:
+            self.admit_clients()
         ticker.start()
         for number in (signal.SIGTERM, signal.SIGINT):
             asyncio.get_running_loop().add_signal_handler(number, self.stop, number.name)
@@ -112,6 +114,10 @@ class Server:
             __version__,
             IMPL,
         )
+
+    def admit_clients(self) -> None:
+        """Open the ports for clients, which refuse connections until now."""
+        self.listeners.start(self.ports.accepts, of_clients=True)
 
     def _address(self) -> NodeAddress:
         """Return what the config table is to have of this node."""

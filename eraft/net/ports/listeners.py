@@ -138,19 +138,18 @@ class Listeners:
                 return False
         return True
 
-    def start(self, accepts: Mapping[str, Accept]) -> None:
-        """Begin to accept; ConfigError if a port has been taken meanwhile."""
+    def start(self, accepts: Mapping[str, Accept], *, of_clients: bool) -> None:
+        """Listen at the ports of clients, or at the others; ConfigError if one is taken by now."""
+        max_count = limits.CLIENTS_ACCEPTED_AT_ONCE if of_clients else limits.ACCEPTED_AT_ONCE
         for name, sockets in self._bound.items():
+            if (name in _OF_CLIENTS) != of_clients:
+                continue
             for listener in sockets:
                 try:
                     binding.listen(listener, _BACKLOG)
                 except OSError as error:
                     why = f"{name} address {self.advertised[name]}: {error.strerror}"
                     raise ConfigError(why) from error
-                of_clients = name in _OF_CLIENTS
-                max_count = (
-                    limits.CLIENTS_ACCEPTED_AT_ONCE if of_clients else limits.ACCEPTED_AT_ONCE
-                )
                 self._watch(listener, accepts[name], max_count)
 
     def _watch(self, listener: socket.socket, accept: Accept, max_count: int) -> None:

@@ -64,7 +64,9 @@ def bound(
         loop.run(run(lambda: node.bind(PORTS)))
         stack.callback(lambda: loop.run(run(node.close)))
         if listens:
-            loop.run(run(lambda: node.start(dict.fromkeys(PORTS, lambda sock: None))))
+            accepts = dict.fromkeys(PORTS, lambda sock: None)
+            loop.run(run(lambda: node.start(accepts, of_clients=False)))
+            loop.run(run(lambda: node.start(accepts, of_clients=True)))
         yield node
 
 
