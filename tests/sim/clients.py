@@ -162,9 +162,9 @@ class SimulatedClient:
             operation = Operation(name, value, called, connection=connection, place=self._count)
             parts: list[list[bytes]] = []
             if name in DECLARED:
-                args = on_key(self.rng, key, reads_only=name == "READ")
+                args = self._declared(key, reads_only=name == "READ")
                 if self.rng.random() < TRANSACTIONS:
-                    parts = [args, on_key(self.rng, key, reads_only=name == "READ")]
+                    parts = [args, self._declared(key, reads_only=name == "READ")]
                     operation.parts = tuple(map(tuple, parts))
                 else:
                     operation.args = tuple(args)
@@ -189,6 +189,13 @@ class SimulatedClient:
             if name == "FLUSHSOME":
                 self._flushes_twice(operation)
         self._transmit(conversation, said)
+
+    def _declared(self, key: bytes, reads_only: bool) -> list[bytes]:
+        """Draw a command. The model has no tags, which MEMORY USAGE counts."""
+        while True:
+            args = on_key(self.rng, key, reads_only)
+            if not (self.world.standalone and args[0].upper() == b"MEMORY"):
+                return args
 
     @property
     def _connection(self) -> int:

@@ -38,7 +38,7 @@ class Conditions:
     drop: float = 0.0
     duplicate: float = 0.0
     late: float = 0.0
-    """Probabilities for frames of Raft messages, in addition to what happens to connections."""
+    """Probabilities for `network.UNRELIABLE` frames, in addition to what happens to connections."""
     late_us: Span = (0, 0)
     fast_path: float = 0.7
     """The probability that messages may take the fast path, which has to make no difference."""

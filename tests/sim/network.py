@@ -2,11 +2,12 @@
 
 Data in flight is lost when a connection breaks. As in `eraft.net.peers` every node dials every
 other one twice, and sends only on the connections that it dialled. Under some conditions frames of
-Raft messages are also lost, duplicated or late: the core must not rely on connections.
+Raft messages and of batches are also lost, duplicated or late: neither may rely on connections.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
 
 CHANNELS = (handshake.MAIN, handshake.BULK)
 KIND_OFFSET = frames.FRAME_HEADER_BYTES
-UNRELIABLE = frozenset((frames.RAFT,))
+UNRELIABLE = frozenset((frames.RAFT, frames.RELAY, frames.RELAYED))
 """The kinds of frames that may be lost, doubled or late on a sound connection."""
 ASKED_AGAIN_US = (1_000, 15_000_000)
 UNACKED_US = int(limits.PEER_UNACKED_S * 1e6)
@@ -83,6 +84,8 @@ class Network:
         """Blocked directions (sender, receiver), each with the number of its block."""
         self._blocks = 0
         self.sent_bytes = 0
+        self.filter: Callable[[int, int, bytes], bool] | None = None
+        """Called with the sender, the receiver and each frame. Returns whether that passes."""
 
     # Traffic
 
@@ -92,6 +95,8 @@ class Network:
         if link is None or not link.up:
             return
         data = _whole(data)
+        if self.filter is not None:
+            data = [frame for frame in data if self.filter(sender, to, frame)]
         conditions = self._world.conditions
         if conditions.drop or conditions.duplicate or conditions.late:
             data = [frame for frame in data if self._passes(link, frame)]
@@ -112,7 +117,7 @@ class Network:
         chance -= conditions.drop
         if chance < conditions.late + conditions.duplicate:
             delay_us = world.rng.within(conditions.late_us)
-            world.later(delay_us, link.to, self._stray, link.sender, link.to, frame)
+            self.stray(delay_us, link.sender, link.to, frame)
         return chance >= conditions.late
 
     def _ask_again(self, link: Link, frame: bytes) -> None:
@@ -121,7 +126,7 @@ class Network:
         chance = world.conditions.asked_twice
         if frame[KIND_OFFSET] == frames.META_REQUEST and world.rng.random() < chance:
             delay_us = world.rng.within(ASKED_AGAIN_US)
-            world.later(delay_us, link.to, self._stray, link.sender, link.to, frame)
+            self.stray(delay_us, link.sender, link.to, frame)
 
     def _send(self, link: Link, data: bytes) -> None:
         self.sent_bytes += len(data)
@@ -147,6 +152,10 @@ class Network:
                 if epoch != link.epoch:
                     break  # the node has refused its peer because of the frame before
                 self._world.inbounds[link.to].take(link.sender, kind, body)
+
+    def stray(self, delay_us: int, sender: int, to: int, frame: bytes) -> None:
+        """Deliver a frame outside of any connection, unless its receiver stops before."""
+        self._world.later(delay_us, to, self._stray, sender, to, frame)
 
     def _stray(self, sender: int, to: int, frame: bytes) -> None:
         if (sender, to) not in self.blocked:

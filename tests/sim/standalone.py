@@ -6,8 +6,10 @@ The usual clients use database 0, at any node. `APPLICATIONS` run beside them.
 from __future__ import annotations
 
 from dataclasses import replace
+from unittest.mock import patch
 
-from eraft import databases
+from eraft import databases, limits
+from eraft.node.relay_leader.request import Request
 from tests.sim.applications import Application
 from tests.sim.availability import FailoverCheck
 from tests.sim.check_databases import check_output, check_tags
@@ -16,12 +18,23 @@ from tests.sim.cluster_clients import Client
 from tests.sim.ledger_clients import LedgerClients
 from tests.sim.moving import MovingSimulation
 from tests.sim.portable_random import PortableRandom
-from tests.sim.run import Profile, Simulation
+from tests.sim.relay_faults import RelayFaults
+from tests.sim.run import Outcome, Profile, Simulation
 from tests.sim.with_types import SHORT, MovingTypesSimulation, TypesSimulation
 
 APPLICATIONS: tuple[type[Application], ...] = (LedgerClients,)
 MOVING = (0, 0, 0, 1, 2, 4)
 """The databases at which moves aim."""
+SMALL_BATCHES = {
+    "RELAY_BATCH_BYTES": 3 * limits.RELAY_COMMAND_BYTES,
+    "RELAY_CHECKED_ARGS": 4,
+    "RELAY_RESERVED_BYTES": 2 * limits.CACHED_ROW_BYTES,
+}
+"""A third of the seeds has each of these limits: batches are full, or their lists are short."""
+
+
+def _raise(request: Request, error: Exception) -> None:
+    raise error
 
 
 class StandaloneSimulation(Simulation):
@@ -34,10 +47,16 @@ class StandaloneSimulation(Simulation):
         super().__init__(seed, self.size, trace_lines)
         self.world.checks.commits.rejects = True  # a committed batch may be skipped, or end early
         self.world.on_output = check_output
+        self._relay_rng = PortableRandom(seed + (1 << 49))
+        self.world.network.filter = RelayFaults(self.world, self.nemesis, self._relay_rng).passes
         self.applications = [
             application(self.histories, PortableRandom(seed + (number << 56)))
             for number, application in enumerate(APPLICATIONS, 1)
         ]
+
+    def run(self) -> Outcome:
+        with patch.object(Request, "close_on_error", _raise):  # a real leader logs it and goes on
+            return super().run()
 
     @property
     def _flush_name(self) -> str:
@@ -48,6 +67,9 @@ class StandaloneSimulation(Simulation):
 
     def _limits(self) -> dict[str, object]:
         found = super()._limits()
+        found |= {
+            name: it for name, it in SMALL_BATCHES.items() if not self._relay_rng.randrange(3)
+        }
         for application in self.applications:
             found |= application.limits
         return found
