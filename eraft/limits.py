@@ -21,6 +21,7 @@ TRANSACTION_COMMANDS = 128 * 1024  # or writes of a script
 ONE_TURN_COMMANDS = 16 * 1024  # the same while replicas may apply them in one turn: protocol 2
 SCRIPTS = 1000  # in a node's script cache, with at most SCRIPTS_BYTES of text together
 SCRIPTS_BYTES = 16 * MIB
+SCRIPT_BROADCAST_S = 0.5  # SCRIPT LOAD and FLUSH wait this long for the other nodes
 SCRIPT_WORK_BYTES = 64 * KIB  # cost of a script, without that of its commands
 CALL_WORK_BYTES = 64 * KIB  # of a command on a write set, if its declared function executes it
 PART_WORK_BYTES = 8 * KIB  # of reading and answering a command of a transaction on a write set
@@ -138,6 +139,8 @@ HOLD_NO_LEADER_S = 1.5
 HOLD_LONGEST_S = 3.75  # with slow elections: the answer comes within the 5 s that clients wait
 ANSWER_DEADLINE_S = 2.5
 LEAD_STALE_S = 3.0
+CUT_OFF_TICKS = 5  # of further silence: a node that was paused first reads what has arrived
+SENTINEL_NAMES = 64  # of the master, under which a switch is published
 PAUSE_S = 2 * 3600  # max duration of CLIENT PAUSE
 DISK_BUSY_S = 0.5  # min stall before a node counts as ill: elections can be faster than disks
 LEADERLESS_S = 3.0  # min time before a group can be recovered: it may elect a leader
@@ -358,7 +361,7 @@ CLOCK_STEER_SHARE = 0.01  # by which a group's clock may run faster or slower th
 CLOCK_STEER_S = 10.0  # in which that clock corrects its error, if the share allows it
 LEADS_INTERVAL_S = 1.0
 BALANCE_INTERVAL_S = 10.0  # a node transfers the leadership of at most one group in this time
-STOP_TRANSFER_S = 2.0  # a stop waits this long for leadership transfers
+STOP_TRANSFER_S = 2.0  # a stop waits this long for leadership transfers and for relayed commands
 SHUT_DOWN_S = 10.0  # after that, it waits this long for the disk
 
 # Work per turn of the event loop

@@ -92,7 +92,7 @@ SLOW_PATHS = (
 )
 """Folders and files of which most tests are slow. `make check` does not even import them."""
 SLOW = {path for pattern in SLOW_PATHS for path in TESTS.glob(pattern)}
-SLOW_FIXTURES = {"redis", "redis_port"}
+SLOW_FIXTURES = {"redis", "redis_port", "standalone_port"}
 """Fixtures with a process that several tests share, and that only the first of them starts."""
 INSTALLERS = (" npm ci ", " npm install ", " go mod ", " go build ", " pip install ")
 

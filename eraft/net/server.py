@@ -90,7 +90,7 @@ class Server:
         shell = self.shell = Shell(self.node, clock, traffic)
         shell.links = self.links = PeerLinks(shell, certificates)
         shell.disk_work = self.disk_work = DiskWork(shell, disk)
-        ticker = Ticker(shell, clock, traffic, self.disk_work, certificates)
+        ticker = Ticker(shell, clock, traffic, self.disk_work, self.listeners, certificates)
         asyncio.get_running_loop().set_exception_handler(self._unexpected)
         client_limit = self._client_limit if self._state_machine is None else None
         self.ports = NodePorts(shell, traffic, self.links, ticker.watch, certificates, client_limit)

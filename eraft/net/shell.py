@@ -103,12 +103,12 @@ class Shell:
             return
         self._end_at = self._loop.time() + limits.STOP_TRANSFER_S
         self.set_time()
-        self.node.leadership.leave()
+        self.node.leave()
         self.schedule()
 
     def _end_if_left(self) -> None:
         late = self._loop.time() >= self._end_at
-        if (self.node.leadership.left or late) and not self.ended.done():
+        if (self.node.left or late) and not self.ended.done():
             self.ended.set_result(True)
 
     def fail(self, error: BaseException) -> None:

@@ -10,6 +10,7 @@ from eraft import limits
 from eraft.net.clients.connections import Traffic
 from eraft.net.clock import Clock
 from eraft.net.disk_work import DiskWork
+from eraft.net.ports.listeners import Listeners
 from eraft.net.process import process_usage
 from eraft.net.shell import Shell
 from eraft.node.monitoring.cluster_watch import Watch
@@ -27,6 +28,7 @@ class Ticker:
         clock: Clock,
         traffic: Traffic,
         disk_work: DiskWork,
+        listeners: Listeners,
         certificates: Certificates | None,
     ) -> None:
         self.watch = Watch(shell.node)
@@ -34,6 +36,7 @@ class Ticker:
         self._clock = clock
         self._traffic = traffic
         self._disk_work = disk_work
+        self._listeners = listeners
         self._certificates = certificates
         self._loop = asyncio.get_running_loop()
         self._tick_at = self._measured_s = 0.0
@@ -59,6 +62,7 @@ class Ticker:
         try:
             node.disk_speed.measure()
             node.tick()
+            self._listeners.refuse_clients(node.availability.refuses_clients)
         except Exception as error:
             shell.fail(error)
         shell.schedule_if_needed()

@@ -41,6 +41,7 @@ class Inbound:
             frames.TABLE: node.catalog.on_update,
             frames.META_REQUEST: self._meta_request,
             frames.META_REPLY: node.meta.on_reply,
+            frames.SCRIPTS: node.service.context.script_broadcast.on_frame,
             frames.DIGEST: self._digest_report,
             frames.SNAPSHOT_REQUEST: partial(self._snapshot_frame, frames.SNAPSHOT_REQUEST),
             frames.SNAPSHOT_CHUNK: partial(self._snapshot_frame, frames.SNAPSHOT_CHUNK),
@@ -116,6 +117,7 @@ class Inbound:
         node.catalog.on_version(node_id, told.version)
         node.authenticator.on_revision(node_id, told.users)
         node.on_leads(node_id, told.leads)
+        node.service.context.sizes.note(told.sizes)
         for clock in told.clocks:
             replica = node.replicas.get(clock.gid)
             if replica is not None and node_id in replica.members.nodes.values():

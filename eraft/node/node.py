@@ -50,6 +50,7 @@ from eraft.node.relay_leader.wait_server import WaitServer
 from eraft.node.replica.disk_space import DiskSpace
 from eraft.node.replica.proposals import Waiter
 from eraft.node.replica.replica import Replica
+from eraft.node.routing.availability import Availability
 from eraft.node.routing.router import Router
 from eraft.node.session.session import Session
 from eraft.node.shards.hosted_replica import HostedReplica
@@ -119,6 +120,7 @@ class Node:
         self.router = Router(identity.node_id)
         self.outbox = Outbox(self.peers)
         self.gossip = Gossip(turn, self.peers, self.outbox)
+        self.availability = Availability(turn, self.router, self.peers)
         self.handshakes = Handshakes()
         self.expiry = Expiry()
         """Of this node's certificate."""
@@ -182,6 +184,8 @@ class Node:
             self.counters,
             authenticator=self.authenticator,
             relays=self.relays,
+            availability=self.availability,
+            outbox=self.outbox,
             client_address=address.client,
             cluster_id=identity.cluster_id,
             pid=pid,
@@ -281,7 +285,10 @@ class Node:
         self.leadership.tick()
         if self.gossip.due:
             self._announce()
-        self.service.context.pause.tick()
+        self.availability.tick()
+        self.service.context.tick()
+        if self.availability.refuses_clients:
+            self.service.dismiss_clients()
         self.service.blocked.tick(self.turn.now_s)
         self.service.waiting.route_again()
         self.batch_server.tick()
@@ -293,6 +300,17 @@ class Node:
         self.mover.tick()
         if self.flushing.due or self.sending.waiting:
             self.turn.wake()
+
+    def leave(self) -> None:
+        """Prepare to stop: hand over the groups, and in standalone mode the clients."""
+        self.availability.stopping = True
+        self.leadership.leave()
+
+    @property
+    def left(self) -> bool:
+        """Whether other nodes lead, and the commands that this one has relayed are answered."""
+        clients = self.service.clients.values()
+        return self.leadership.left and all(it.answered for it in clients if it.session.standalone)
 
     def on_peer_up(self, node_id: int) -> None:
         """Called when there is a connection to a node."""
@@ -466,6 +484,7 @@ class Node:
                 figures=figures,
                 full=bool(self.disk_space.full),
                 leaving=self.leadership.leaving,
+                sizes=self.service.context.sizes.count(),
             )
         )
         self.on_leads(self.node_id, leads)

@@ -75,6 +75,7 @@ class Permissions:
         keys = user.merged_keys
         self._keys = [_key_rule(rule) for rule in keys]
         self.every_key = "~*" in keys
+        self._reads_every_key = "%R~*" in keys
         rules = [] if self.every_key else self._keys
         self._prefixes = prefixes = tuple(rule.prefix for rule in rules if rule.is_prefix)
         patterns = tuple(_fast_patterns(rules))
@@ -97,6 +98,9 @@ class Permissions:
             return Denied(b"command", spec.name.lower())
         if self.every_key:
             return None
+        patterns = spec.key_patterns(args) if spec.key_patterns else []
+        if patterns and not self._reads_every_key:
+            return Denied(b"key", patterns[0])
         allowing = {use: self._rules_for(use) for use in spec.uses_of_keys(args)}
         left_bytes = limits.ACL_KEYS_BYTES
         try:

@@ -9,7 +9,14 @@ from eraft._impl import row_codec as codec
 from eraft.shardkv import scan
 from eraft.shardkv.command_table import redis_names, tags, validation
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, COMMANDS, CommandSpec, Kind
-from eraft.shardkv.errors import Aborted, CommandError, error, is_limit_error, printable
+from eraft.shardkv.errors import (
+    TWO_DATABASES,
+    Aborted,
+    CommandError,
+    error,
+    is_limit_error,
+    printable,
+)
 from eraft.shardkv.handlers import READS, WRITES
 from eraft.shardkv.permissions import Denied
 from eraft.shardkv.transactions import KEYLESS
@@ -141,6 +148,10 @@ class ScriptCalls(fast_calls.CallsBase):
         spec = self._find(args)
         if spec.name in KEYLESS:
             return KEYLESS[spec.name](args, self.now_ms)
+        if spec.name == b"SELECT":
+            if b"{db%b}" % args[1] != self.tag:
+                raise self._refuse(TWO_DATABASES.removeprefix(b"ERR "))
+            return resp.OK
         if self.tag:
             admitted = validation.admit(spec, args, self.tag)
             return self.execute(spec, tags.add(spec, admitted, self.tag))
@@ -171,7 +182,8 @@ class ScriptCalls(fast_calls.CallsBase):
         if "noscript" in spec.flags:
             raise CommandError(error(_REFUSED))
         is_keyed = spec.kind is Kind.READ or spec.kind is Kind.WRITE
-        if not (is_keyed or spec.name in KEYLESS or scan.is_in_bucket(spec, self.tag)):
+        is_keyless = spec.name in KEYLESS or (spec.name == b"SELECT" and bool(self.tag))
+        if not (is_keyed or is_keyless or scan.is_in_bucket(spec, self.tag)):
             raise self._refuse(b"%b: '%b'" % (_REFUSED, spec.name.lower()))
         if self.reads_only and "write" in spec.flags:
             raise CommandError(_READS_ONLY)

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 
 from eraft import limits
-from eraft._impl import apply, resp
+from eraft._impl import apply, reply_codec, resp
 from eraft.shardkv.command_table.grammar import Syntax
 from eraft.shardkv.command_table.specs import INTERNAL, CommandSpec, Kind
 from eraft.shardkv.errors import REPLY_TOO_LARGE, wrong_arity
@@ -26,6 +26,8 @@ EXEC: Final = b"_EXEC"
 READ: Final = b"_EXEC_RO"
 ERROR: Final = b"_ERROR"
 """Stands for a command that is answered with its argument, an error."""
+REPLY: Final = b"_REPLY"
+"""The same for any reply, in the form of `reply_codec`. Only standalone mode has it."""
 
 
 def _declare(name: bytes, kind: Kind) -> None:
@@ -73,6 +75,7 @@ def _ping(args: list[bytes], _: int) -> Reply:
 
 KEYLESS: Final[Mapping[bytes, Callable[[list[bytes], int], Reply]]] = {
     ERROR: lambda args, _: resp.ReplyError(args[1]),
+    REPLY: lambda args, _: reply_codec.decode(args[1]),
     b"ERAFT.ONCE": lambda _, __: resp.OK,
     b"ECHO": lambda args, _: args[1],
     b"PING": _ping,

@@ -15,6 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from redis.cluster import ClusterNode, RedisCluster
+from redis.sentinel import Sentinel
 
 THREADS = 32
 
@@ -43,7 +44,12 @@ def main() -> None:
     if authority := os.environ.get("CLIENT_TLS_CA"):
         password = os.environ["CLIENT_PASSWORD"]
         more = {"ssl": True, "ssl_ca_certs": authority, "password": password}
-    client = RedisCluster(startup_nodes=startup, decode_responses=True, **more)
+    client: Any
+    if master := os.environ.get("CLIENT_MASTER"):
+        sentinels = Sentinel([(node.host, node.port) for node in startup])
+        client = sentinels.master_for(master, decode_responses=True)
+    else:
+        client = RedisCluster(startup_nodes=startup, decode_responses=True, **more)
     lock = threading.Lock()
 
     def answer(line: str) -> None:

@@ -1,9 +1,9 @@
 """The tests of Redis 7.0.15 pass, but for those in redis_units/left_out/.
 
 Each file there names its `units`, and has a table for each reason: the tests that fail, by unit.
-Those of a table with `race = true` pass now and then.
-Redis itself leaves out more against a cluster that it has not started: tests of several databases,
-of keys in several slots, and those that start or end servers.
+Those of a table with `race = true` pass now and then. A table may count only in one `mode`.
+Redis itself leaves out more against a server that it has not started: tests that start or end
+servers, and in cluster mode those of several databases and of keys in several slots.
 """
 
 from __future__ import annotations
@@ -15,8 +15,9 @@ from pathlib import Path
 
 import pytest
 
+from eraft.databases import MODES, STANDALONE
 from tests.clients import redis_units
-from tests.cluster.nodes import running
+from tests.cluster.nodes import running, standalone_follower
 
 SOURCE = os.environ.get("ERAFT_REDIS_SOURCE")
 
@@ -28,7 +29,7 @@ TAGS = {
 """Of tests that are not run, with the reasons."""
 
 
-def _left_out() -> dict[str, dict[str, bool]]:
+def _left_out(mode: str) -> dict[str, dict[str, bool]]:
     """Return the tests that fail for each unit: their names, and whether they always do."""
     found = {}
     for path in sorted(Path(redis_units.__file__).with_name("left_out").glob("*.toml")):
@@ -37,29 +38,41 @@ def _left_out() -> dict[str, dict[str, bool]]:
             found[unit] = {
                 name: not table.get("race")
                 for table in reasons.values()
+                if table.get("mode", mode) == mode
                 for name in table.get(unit, ())
             }
     return found
 
 
-LEFT_OUT = _left_out()
+LEFT_OUT = {mode: _left_out(mode) for mode in MODES}
+
+
+@pytest.fixture(scope="module", params=MODES)
+def mode(request: pytest.FixtureRequest) -> str:
+    return str(request.param)
 
 
 @pytest.fixture(scope="module")
-def address(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
-    """The address of a node that has all keys."""
+def address(mode: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
+    """The address of a node that serves all keys; in standalone mode, through the relay."""
     if not SOURCE:
         pytest.skip("ERAFT_REDIS_SOURCE does not name a directory with Redis's source")
     if not redis_units.TCL:
         pytest.skip("tclsh is not installed")
-    with running(tmp_path_factory.mktemp("redis") / "cluster", "--nodes", 1) as cluster:
-        yield cluster.node("n1")["client"]
+    path = tmp_path_factory.mktemp("redis") / "cluster"
+    if mode == STANDALONE:
+        with standalone_follower(path) as found:
+            yield found
+    else:
+        with running(path, "--nodes", 1) as cluster:
+            yield cluster.node("n1")["client"]
 
 
-@pytest.mark.parametrize("unit", LEFT_OUT)
-def test_a_unit_of_redis_passes(address: str, unit: str) -> None:
-    left_out = LEFT_OUT[unit]
-    tests = redis_units.failures(Path(SOURCE or ""), address, f"unit/{unit}", TAGS)
+@pytest.mark.parametrize("unit", LEFT_OUT[STANDALONE])
+def test_a_unit_of_redis_passes(mode: str, address: str, unit: str) -> None:
+    left_out = LEFT_OUT[mode][unit]
+    options = () if mode == STANDALONE else ("--cluster-mode",)
+    tests = redis_units.failures(Path(SOURCE or ""), address, f"unit/{unit}", TAGS, *options)
     failed = [f"{name}: {why}" for name, why in tests.items() if why and name not in left_out]
     assert not failed, "\n".join([f"{len(failed)} of {len(tests)} tests failed:", *failed])
     passed = {name for name, always in left_out.items() if always and tests.get(name) == []}

@@ -133,6 +133,13 @@ def running(path: Path, *flags: object) -> Iterator[Cluster]:
         cluster.end()
 
 
+@contextmanager
+def standalone_follower(path: Path) -> Iterator[str]:
+    """The client address of a node that leads no database, in a new cluster in standalone mode."""
+    with running(path, "--nodes", 2, "--groups", 1, "--mode", "standalone") as cluster:
+        yield cluster.node("n2" if cluster.wait_for_leader(1) == "n1" else "n1")["client"]
+
+
 _recent_bases: deque[int] = deque(maxlen=16)
 
 

@@ -31,7 +31,7 @@ FORWARDED = {
 }
 """Commands that are declared as server commands, but take effect elsewhere."""
 
-OTHERS = ("generic", "server", "connection", "cluster", "transactions", "scripting")
+OTHERS = ("generic", "server", "connection", "cluster", "sentinel", "transactions", "scripting")
 """Redis's groups that are about no type of values."""
 
 

@@ -8,7 +8,7 @@ VERSION = (7, 0)
 def redis_has(spec: CommandSpec) -> bool:
     """Return whether that Redis has the command, according to its declaration."""
     major, minor, _ = map(int, spec.since.split("."))
-    return (major, minor) <= VERSION and not spec.name.startswith(b"ERAFT.")
+    return (major, minor) <= VERSION and not spec.name.startswith((b"ERAFT.", b"SENTINEL"))
 
 
 def flags_as_in_eraft(flags: list[bytes]) -> list[bytes]:

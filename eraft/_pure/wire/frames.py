@@ -66,6 +66,8 @@ RELAYED: Final = 16
 """The leader's answer, see there."""
 WAITS: Final = 17
 """Blocking commands begin or end to wait at the leader, or are woken: see there."""
+SCRIPTS: Final = 21
+"""A change of the script cache, or its confirmation: `eraft.node.commands.script_broadcast`."""
 
 FRAME_HEADER_BYTES: Final = 8
 """Length and checksum; the kind is the first byte after this header."""

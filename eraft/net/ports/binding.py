@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import socket
 from collections.abc import Iterable
+from contextlib import suppress
 from typing import Any, Final
 
 from eraft.types import is_loopback, is_name, is_unspecified, split_address
@@ -81,6 +82,15 @@ def listen(sock: socket.socket, backlog: int) -> None:
     # Connections inherit this. When they have ended, they do not keep the port from the next start.
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     sock.listen(backlog)
+
+
+def stop_listening(sock: socket.socket) -> None:
+    """Let the kernel refuse connections until `listen` is called again. The port stays claimed."""
+    address = sock.getsockname()
+    sock.shutdown(socket.SHUT_RD)
+    with suppress(OSError):  # only a port that the kernel has chosen is given up by the shutdown
+        sock.bind(address)
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 0)
 
 
 def close(sockets: Iterable[socket.socket]) -> None:

@@ -40,6 +40,8 @@ class Listeners:
         self._strict = strict
         self._bound: dict[str, list[socket.socket]] = {}
         """The sockets of each port, one for each address."""
+        self._accepts: Mapping[str, Accept] = {}
+        self._refusing = False
         self.advertised: dict[str, str] = dict.fromkeys(PORTS, "")
         """The address to advertise for each port, "" for a port that the node does not have."""
 
@@ -140,6 +142,8 @@ class Listeners:
 
     def start(self, accepts: Mapping[str, Accept], *, of_clients: bool) -> None:
         """Listen at the ports of clients, or at the others; ConfigError if one is taken by now."""
+        if of_clients:
+            self._accepts = accepts
         max_count = limits.CLIENTS_ACCEPTED_AT_ONCE if of_clients else limits.ACCEPTED_AT_ONCE
         for name, sockets in self._bound.items():
             if (name in _OF_CLIENTS) != of_clients:
@@ -152,8 +156,24 @@ class Listeners:
                     raise ConfigError(why) from error
                 self._watch(listener, accepts[name], max_count)
 
+    def refuse_clients(self, refuse: bool) -> None:
+        """Close the ports for clients, or open them again, once they have been started.
+
+        Only a connection that is refused lets a client or a balancer try the next address.
+        """
+        if refuse == self._refusing or not self._accepts:
+            return
+        self._refusing = refuse
+        if not refuse:
+            self.start(self._accepts, of_clients=True)
+            return
+        for name in _OF_CLIENTS:
+            for listener in self._bound.get(name, ()):
+                asyncio.get_running_loop().remove_reader(listener.fileno())
+                binding.stop_listening(listener)
+
     def _watch(self, listener: socket.socket, accept: Accept, max_count: int) -> None:
-        if listener.fileno() >= 0:
+        if listener.fileno() >= 0 and listener.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN):
             loop = asyncio.get_running_loop()
             loop.add_reader(listener.fileno(), self._accept, listener, accept, max_count)
 

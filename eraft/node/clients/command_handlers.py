@@ -35,6 +35,7 @@ from eraft.node.commands import dispatch, transactions
 from eraft.node.commands.context import Later
 from eraft.node.commands.error_texts import NO_REPLY
 from eraft.node.commands.statistics import NO_COMMAND
+from eraft.node.commands.wrong_mode import NOT_STANDALONE
 from eraft.node.replica.proposals import NEVER
 from eraft.node.routing import router
 from eraft.node.session.session import Session
@@ -81,12 +82,15 @@ def _on_command(connection: Connection, args: list[bytes], since_s: float = NEVE
     turn.answer_budget.left_bytes -= limits.REQUEST_WORK_BYTES
     session.last_command = NO_COMMAND
     try:
+        if session.standalone and session.account and args[0].upper() in NOT_STANDALONE:
+            raise validation.CommandError(NOT_STANDALONE[args[0].upper()])
         spec = validation.lookup(args, connection.service.router.protocol)
         _count_call(connection, spec.name)
         if spec.name not in connection.allowed:
             authorize(connection, spec, args)
         if session.transaction is not None:
-            if spec.name not in transactions.EXECUTED:
+            is_harmless = session.standalone and spec.name in transactions.HARMLESS
+            if spec.name not in transactions.EXECUTED and not is_harmless:
                 transaction_commands.queue(connection, session.transaction, spec, args)
                 return
             if spec.name == b"WATCH":
@@ -208,19 +212,19 @@ def _server_command(
         elif is_relaying:
             connection.hold_for_replies(spec, args)
         else:
-            _answer_later(connection, value)
+            _answer_later(connection, spec, value)
     elif value is not NO_REPLY:
-        connection.reply(value)
+        connection.reply(transaction_commands.queue_reply(connection, spec, value))
     if session.closing:
         connection.close("the client asked for it")
 
 
-def _answer_later(connection: Connection, value: Later) -> None:
+def _answer_later(connection: Connection, spec: CommandSpec, value: Later) -> None:
     pending = connection.open_reply(NEVER)
     connection.awaits = METASERVER_ASKED[connection.awaits]
 
     def answer(reply: Any) -> None:
-        pending.resolve([reply], 0)
+        pending.resolve([transaction_commands.queue_reply(connection, spec, reply)], 0)
         if not connection.replies.closed:
             connection.awaits = DONE[connection.awaits]
             connection.resume_later()

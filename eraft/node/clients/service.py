@@ -14,7 +14,9 @@ from eraft.node.clients.write_batches import WriteBatches
 from eraft.node.commands.context import ServerContext, Usage
 from eraft.node.commands.statistics import Statistics
 from eraft.node.options import NodeOptions
+from eraft.node.peers.outbox import Outbox
 from eraft.node.relay.relays import Relays
+from eraft.node.routing.availability import Availability
 from eraft.node.routing.router import Router
 from eraft.node.session.connected_client import ConnectedClient
 from eraft.node.session.reply_queue import ClientMemory, ReplyQueue
@@ -35,6 +37,8 @@ class Service:
         *,
         authenticator: Authenticator,
         relays: Relays,
+        availability: Availability,
+        outbox: Outbox,
         client_address: str,
         cluster_id: str,
         pid: int,
@@ -61,7 +65,9 @@ class Service:
             router,
             options,
             client_address,
+            outbox,
             authenticator=authenticator,
+            availability=availability,
             random=random,
             cluster_id=cluster_id,
             pid=pid,
@@ -112,6 +118,17 @@ class Service:
         idle_s = self.context.settings.idle_s
         if idle_s:
             self._close_idle(self.turn.now_s - idle_s)
+
+    def dismiss_clients(self) -> None:
+        """Close connections behind their pending replies, so that the clients try another node.
+
+        A node that stops finishes each pipeline first: the client would send all of it again.
+        """
+        cut_off = self.context.availability.cut_off
+        for client in list(self.clients.values()):
+            has_more = client.session.blocked is None and (client.stopped or client.input_bytes)
+            if client.session.standalone and (cut_off or not has_more):
+                client.close("this node is cut off" if cut_off else "this node stops")
 
     def _close_idle(self, since_s: float) -> None:
         """Close the connections that have neither sent nor expected anything since then."""

@@ -10,6 +10,7 @@ from eraft.node.clients import key_commands, keyless_scripts, relayed_commands, 
 from eraft.node.clients.authorization import authorize
 from eraft.node.clients.connection import Connection
 from eraft.node.clients.leader_execution import run_transaction
+from eraft.node.commands.transactions import HARMLESS
 from eraft.node.relay.relay_frames import READS, WRITES
 from eraft.node.routing import router
 from eraft.node.session.transaction import Transaction
@@ -54,7 +55,7 @@ def queue(
     except validation.CommandError as refusal:
         if spec.kind is Kind.SCRIPT:
             raise
-        transaction.add_error(refusal.reply)  # as in Redis, EXEC answers that for this command
+        transaction.add_reply(refusal.reply)  # as in Redis, EXEC answers that for this command
         connection.reply(_QUEUED)
         return
     tag = connection.parser.tag
@@ -68,6 +69,24 @@ def queue(
             raise validation.CommandError(decision.reply)
     transaction.add(spec, args, tag)
     connection.reply(_QUEUED)
+
+
+def queue_reply(connection: Connection, spec: CommandSpec, reply: resp.Reply) -> resp.Reply:
+    """Keep the reply to a server command for EXEC, if it is due there; return the one for now."""
+    transaction = connection.session.transaction
+    if transaction is None or spec.name not in HARMLESS:
+        return reply
+    if transaction.refused:
+        return _QUEUED
+    before_bytes = transaction.batch.size_bytes
+    try:
+        transaction.add_reply(reply)
+    except validation.CommandError as refusal:
+        transaction.refused = True
+        return refusal.reply
+    size_bytes = transaction.batch.size_bytes - before_bytes
+    connection.service.context.add_work(size_bytes * limits.REQUEST_WORK_PER_BYTE)
+    return _QUEUED
 
 
 def on_queued(connection: Connection, names: list[bytes]) -> None:

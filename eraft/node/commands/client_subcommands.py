@@ -156,7 +156,7 @@ def describe_client(context: ServerContext, client: ConnectedClient) -> bytes:
         (b"age", b"%d" % (now_s - session.created_s)),
         (b"idle", b"%d" % (now_s - session.active_s)),
         (b"flags", flags or b"N"),
-        (b"db", b"0"),
+        (b"db", b"%d" % session.database),
         (b"sub", b"0"),
         (b"psub", b"0"),
         (b"ssub", b"0"),

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, Final
 
 from eraft import limits
 from eraft._impl import resp
+from eraft.databases import DATABASES
 from eraft.node.commands.context import Args, ServerContext
 from eraft.node.session.session import Session
 from eraft.shardkv.command_table.specs import CommandGroup
@@ -15,6 +16,8 @@ from eraft.shardkv.glob_patterns import Pattern
 _config = CommandGroup("server", flags="admin noscript loading stale")
 _config.container("CONFIG", "2.0.0", "settings")
 
+_STANDALONE: Final = {b"cluster-enabled": b"no", b"databases": b"%d" % DATABASES}
+
 
 @_config.local(
     "CONFIG GET parameter [parameter ...]",
@@ -22,13 +25,13 @@ _config.container("CONFIG", "2.0.0", "settings")
     "Returns settings",
     differs="`GET *` shows all that it knows",
 )
-def _config_get(context: ServerContext, _session: Session, args: Args) -> Any:
+def _config_get(context: ServerContext, session: Session, args: Args) -> Any:
     patterns = [arg.lower() for arg in args[2:]]
     size_bytes = sum(map(len, patterns))
     if len(patterns) > limits.CONFIG_PATTERNS or size_bytes > limits.CONFIG_PATTERNS_BYTES:
         return resp.ReplyError(b"ERR too many patterns, or too long ones")
     context.add_work(size_bytes * limits.PATTERN_WORK_PER_BYTE)
-    settings = context.settings.values
+    settings = context.settings.values | (_STANDALONE if session.standalone else {})
     found: dict[bytes, bytes] = {}
     for arg, pattern in zip(args[2:], patterns, strict=True):
         if pattern in settings:

@@ -6,12 +6,13 @@ from typing import Any, Final
 
 from eraft import databases
 from eraft._impl import resp
-from eraft.node.commands import acl, client_subcommands, cluster_subcommands, info
+from eraft.node.commands import acl, client_subcommands, info, replication
 from eraft.node.commands.context import Args, ServerContext
 from eraft.node.commands.error_texts import error, wrong_arity
+from eraft.node.commands.wrong_mode import NO_SELECT
 from eraft.node.session.session import Session
 from eraft.shardkv.command_table.specs import CommandGroup
-from eraft.shardkv.errors import NOT_AN_INTEGER, parse_int
+from eraft.shardkv.errors import NOT_AN_INTEGER, TWO_DATABASES, CommandError, parse_int
 
 _connection = CommandGroup("connection", "connection")
 _cluster = CommandGroup("cluster", "connection")
@@ -78,9 +79,11 @@ def _select(context: ServerContext, session: Session, args: Args) -> Any:
     if database and not context.router.table.opened:
         return resp.ReplyError(b"LOADING this node does not know the mode of the cluster yet")
     if database and not session.standalone:
-        return resp.ReplyError(b"ERR SELECT is not allowed in cluster mode")
+        return NO_SELECT
     if not 0 <= database < databases.DATABASES:
         return resp.ReplyError(b"ERR DB index is out of range")
+    if session.transaction is not None and database != session.database:
+        raise CommandError(TWO_DATABASES)
     session.database = database
     return resp.OK
 
@@ -124,8 +127,8 @@ def _hello(context: ServerContext, session: Session, args: Args) -> Any:
         b"version": info.REDIS_VERSION.encode(),
         b"proto": version,
         b"id": session.id,
-        b"mode": b"cluster",
-        b"role": cluster_subcommands.view(context, session).role.encode(),
+        b"mode": session.mode.encode(),
+        b"role": replication.role(context, session).encode(),
         b"modules": [],
     }
 

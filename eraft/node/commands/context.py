@@ -9,11 +9,16 @@ from typing import Any, NamedTuple, TypeAlias
 
 from eraft.node.auth.authenticator import Authenticator
 from eraft.node.commands.pause import Pause
+from eraft.node.commands.script_broadcast import ScriptBroadcast
 from eraft.node.commands.script_cache import Scripts
 from eraft.node.commands.settings import Settings
 from eraft.node.commands.statistics import Statistics
 from eraft.node.options import NodeOptions
+from eraft.node.peers.outbox import Outbox
+from eraft.node.routing.availability import Availability
+from eraft.node.routing.database_sizes import DatabaseSizes
 from eraft.node.routing.router import Router
+from eraft.node.routing.sentinel_master import SentinelMaster
 from eraft.node.session.connected_client import ConnectedClient
 from eraft.node.session.reply_queue import ClientMemory
 from eraft.node.session.session import Session
@@ -64,7 +69,9 @@ class ServerContext:
     router: Router
     options: InitVar[NodeOptions]
     client_address: InitVar[str]
+    outbox: InitVar[Outbox]
     authenticator: Authenticator
+    availability: Availability
     random: Random
     cluster_id: str
     pid: int
@@ -77,7 +84,7 @@ class ServerContext:
     count_keys: Callable[[], tuple[int, int]]
     """Returns how many keys the groups led here have, and about how many of these expire."""
 
-    def __post_init__(self, options: NodeOptions, client_address: str) -> None:
+    def __post_init__(self, options: NodeOptions, client_address: str, outbox: Outbox) -> None:
         self.run_id = f"{self.random.getrandbits(160):040x}"
         """New at each start."""
         self.started_s = self.turn.now_s
@@ -91,11 +98,20 @@ class ServerContext:
         """Returns whether this node takes no writes, as its disk has no space for them."""
         self.describe_links: Callable[[], Sequence[Link]] = list
         """Set by the shell, which has the sockets."""
-        self.answers: dict[tuple[bytes, ...], Any] = {}
+        self.answers: dict[tuple[bool | bytes, ...], Any] = {}
         """Replies by command, cached until this turn ends: they are the same for all clients."""
         self.scripts = Scripts(self.authenticator, self.turn, options.script_time_s)
         self.settings = Settings(options, client_address, self.turn)
         self.pause = Pause(self.turn)
+        self.script_broadcast = ScriptBroadcast(self.turn, outbox, self.scripts)
+        self.sizes = DatabaseSizes(self.router)
+        self.master = SentinelMaster(self.turn, self.router, self.availability)
+
+    def tick(self) -> None:
+        """Let one tick pass."""
+        self.pause.tick()
+        self.script_broadcast.tick()
+        self.master.tick()
 
     @property
     def sessions(self) -> list[Session]:

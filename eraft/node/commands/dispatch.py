@@ -29,7 +29,7 @@ def execute(context: ServerContext, session: Session, args: Args) -> Any:
     session.active_s = context.turn.now_s
     spec = ALL_COMMANDS[name]
     if name in _SAME_FOR_ALL:
-        request = (b"TLS" if session.encrypted else b"", *args)
+        request = (session.encrypted, session.standalone, *args)
         if request not in context.answers:
             context.answers[request] = spec.function(context, session, args)
         reply = context.answers[request]

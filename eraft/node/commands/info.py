@@ -9,6 +9,7 @@ from eraft import IMPL, __version__
 from eraft.node.commands import replication
 from eraft.node.commands.context import ServerContext
 from eraft.node.routing.cluster_view import info_lines
+from eraft.node.session.session import Session
 
 REDIS_VERSION: Final = "7.0.15"
 """The version that clients are told: eraft behaves as this one does."""
@@ -22,11 +23,8 @@ _TITLES: Final = {"cpu": "CPU"}
 Fields: TypeAlias = Mapping[str, object]
 
 
-def text(context: ServerContext, role: str, wanted: Iterable[str]) -> bytes:
-    """Return the sections `wanted`, by lower-case name; the default ones if it is empty.
-
-    `role` is this node's, `master` or `replica`.
-    """
+def text(context: ServerContext, session: Session, wanted: Iterable[str]) -> bytes:
+    """Return the sections `wanted`, by lower-case name; the default ones if it is empty."""
     names = set(wanted) or {"default"}
     if names & {"all", "everything"}:
         names |= set(_SECTIONS)
@@ -34,20 +32,20 @@ def text(context: ServerContext, role: str, wanted: Iterable[str]) -> bytes:
         names |= set(_SECTIONS) - _ON_REQUEST
     return b"\r\n".join(
         b"# %b\r\n" % _TITLES.get(name, name.capitalize()).encode()
-        + info_lines(section(context, role))
+        + info_lines(section(context, session))
         for name, section in _SECTIONS.items()
         if name in names
     )
 
 
-def _server(context: ServerContext, _role: str) -> Fields:
+def _server(context: ServerContext, session: Session) -> Fields:
     uptime_s = int(context.turn.now_s - context.started_s)
     hz = _setting(context, b"hz")
     return {
         "redis_version": REDIS_VERSION,
         "redis_git_sha1": "00000000",
         "redis_git_dirty": 0,
-        "redis_mode": "cluster",
+        "redis_mode": session.mode,
         "os": context.usage.system,
         "arch_bits": 64,
         "multiplexing_api": "epoll",
@@ -68,7 +66,7 @@ def _setting(context: ServerContext, name: bytes) -> str:
     return context.settings.values[name].decode()
 
 
-def _clients(context: ServerContext, _role: str) -> Fields:
+def _clients(context: ServerContext, _session: Session) -> Fields:
     return {
         "connected_clients": len(context.clients),
         "cluster_connections": len(context.describe_links()),
@@ -79,7 +77,7 @@ def _clients(context: ServerContext, _role: str) -> Fields:
     }
 
 
-def _memory(context: ServerContext, _role: str) -> Fields:
+def _memory(context: ServerContext, _session: Session) -> Fields:
     """Only the resident memory is known: it counts as used, and nothing as fragmented."""
     usage, libraries = context.usage, context.authenticator.copy.libraries
     peak_share = usage.memory_bytes / max(usage.peak_memory_bytes, 1)
@@ -115,7 +113,7 @@ def _size(name: str, size_bytes: int) -> Fields:
     return {name: size_bytes, f"{name}_human": f"{shown:.2f}{unit}" if unit else f"{size_bytes}B"}
 
 
-def _persistence(context: ServerContext, _role: str) -> Fields:
+def _persistence(context: ServerContext, _session: Session) -> Fields:
     """An answered write is in the log, as with `appendfsync always`, and there are no dumps."""
     turn = context.turn
     return {
@@ -137,7 +135,7 @@ def _persistence(context: ServerContext, _role: str) -> Fields:
     }
 
 
-def _stats(context: ServerContext, _role: str) -> Fields:
+def _stats(context: ServerContext, _session: Session) -> Fields:
     counts, statistics = context.turn.counts, context.statistics
     rates, counters = statistics.rates, statistics.counters
     return {
@@ -165,9 +163,10 @@ _NEVER: Final = (
 """Fields that are 0 if the node has no counter with this name."""
 
 
-def _replication(context: ServerContext, role: str) -> Fields:
+def _replication(context: ServerContext, session: Session) -> Fields:
+    role = replication.role(context, session)
     master = replication.master(context) if role != "master" else None
-    replicas = replication.replicas(context)
+    replicas = replication.replicas(context, session)
     return {
         "role": "master" if role == "master" else "slave",
         **(_master(master) if master is not None else {}),
@@ -199,7 +198,7 @@ def _master(master: replication.Master) -> Fields:
     }
 
 
-def _cpu(context: ServerContext, _role: str) -> Fields:
+def _cpu(context: ServerContext, _session: Session) -> Fields:
     return {
         "used_cpu_sys": f"{context.usage.cpu_system_s:.6f}",
         "used_cpu_user": f"{context.usage.cpu_user_s:.6f}",
@@ -208,7 +207,7 @@ def _cpu(context: ServerContext, _role: str) -> Fields:
     }
 
 
-def _commandstats(context: ServerContext, _role: str) -> Fields:
+def _commandstats(context: ServerContext, _session: Session) -> Fields:
     """Times are not measured; the fields are there, as programs find others by position."""
     found, statistics = {}, context.statistics
     rejected_calls = statistics.rejected_calls
@@ -221,23 +220,27 @@ def _commandstats(context: ServerContext, _role: str) -> Fields:
     return found
 
 
-def _errorstats(context: ServerContext, _role: str) -> Fields:
+def _errorstats(context: ServerContext, _session: Session) -> Fields:
     return {
         f"errorstat_{word.decode()}": f"count={count}"
         for word, count in sorted(context.statistics.errors.items())
     }
 
 
-def _cluster(_context: ServerContext, _role: str) -> Fields:
-    return {"cluster_enabled": 1}
+def _cluster(_context: ServerContext, session: Session) -> Fields:
+    return {"cluster_enabled": int(not session.standalone)}
 
 
-def _keyspace(context: ServerContext, _role: str) -> Fields:
-    keys, expires = context.count_keys()
-    return {"db0": f"keys={keys},expires={expires},avg_ttl=0"} if keys else {}
+def _keyspace(context: ServerContext, session: Session) -> Fields:
+    sizes = context.sizes.of_all() if session.standalone else [(0, *context.count_keys())]
+    return {
+        f"db{database}": f"keys={keys},expires={expires},avg_ttl=0"
+        for database, keys, expires in sizes
+        if keys
+    }
 
 
-def _eraft(context: ServerContext, _role: str) -> Fields:
+def _eraft(context: ServerContext, _session: Session) -> Fields:
     router = context.router
     led = [gid for gid, group in sorted(router.groups.items()) if group.serving]
     return {
@@ -264,7 +267,7 @@ def _move(move: Mapping[str, object]) -> str:
     return ",".join(f"{name}={value}" for name, value in values)
 
 
-_SECTIONS: Final[Mapping[str, Callable[[ServerContext, str], Fields]]] = {
+_SECTIONS: Final[Mapping[str, Callable[[ServerContext, Session], Fields]]] = {
     "server": _server,
     "clients": _clients,
     "memory": _memory,

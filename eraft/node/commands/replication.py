@@ -1,6 +1,7 @@
 """WAIT and ROLE: the replicas of the groups that a node leads, in the terms of Redis.
 
 All groups of a node are one master to clients. There are no offsets: each group has a log.
+In standalone mode every node is a master without replicas.
 """
 
 from __future__ import annotations
@@ -8,9 +9,11 @@ from __future__ import annotations
 from typing import Any, Final, NamedTuple
 
 from eraft._impl import resp
+from eraft.databases import BUCKET_OF
 from eraft.node.commands import cluster_subcommands
 from eraft.node.commands.context import Args, ServerContext
 from eraft.node.commands.error_texts import read_timeout_ms
+from eraft.node.routing.router import Router
 from eraft.node.session.session import Session
 from eraft.shardkv.command_table.specs import CommandGroup
 from eraft.shardkv.errors import NOT_AN_INTEGER, parse_int
@@ -37,6 +40,11 @@ class Master(NamedTuple):
     """How long ago this was known for certain."""
 
 
+def role(context: ServerContext, session: Session) -> str:
+    """Return `master` or `replica`."""
+    return "master" if session.standalone else cluster_subcommands.view(context, session).role
+
+
 def master(context: ServerContext) -> Master | None:
     """Return this node's master, None if it has no replica or does not know any leader."""
     router = context.router
@@ -49,8 +57,10 @@ def master(context: ServerContext) -> Master | None:
     return Master(host, port, up, int(context.turn.now_s - router.groups[gid].leader_known_s))
 
 
-def replicas(context: ServerContext) -> list[tuple[str, int]]:
+def replicas(context: ServerContext, session: Session) -> list[tuple[str, int]]:
     """Return the addresses of the other nodes that have the groups led here, if reachable."""
+    if session.standalone:
+        return []
     router = context.router
     node_ids = {
         node_id
@@ -72,8 +82,8 @@ def replicas(context: ServerContext) -> list[tuple[str, int]]:
     differs="a node that leads any group is a master. Offsets are 0",
 )
 def _role(context: ServerContext, session: Session, _args: Args) -> Any:
-    if cluster_subcommands.view(context, session).role == "master":
-        shown = [[host.encode(), b"%d" % port, b"0"] for host, port in replicas(context)]
+    if role(context, session) == "master":
+        shown = [[host.encode(), b"%d" % port, b"0"] for host, port in replicas(context, session)]
         return [b"master", 0, shown]
     found = master(context)
     if found is None:
@@ -91,15 +101,24 @@ def _role(context: ServerContext, session: Session, _args: Args) -> Any:
     differs="answers at once, with the replicas besides the leader that are certain to have synced"
     " every write that was answered: 1 of 3 nodes, 2 of 5. No timeout makes it more",
 )
-def _wait(context: ServerContext, _session: Session, args: Args) -> Any:
-    """Return the number of followers in a quorum of the smallest group that is led here."""
-    led = [group.raft.conf for group in context.router.groups.values() if group.serving]
-    if not led:
+def _wait(context: ServerContext, session: Session, args: Args) -> Any:
+    """Return the number of followers in the smallest quorum."""
+    voter_counts = _count_voters(context.router, session)
+    if not voter_counts:
         return _NOT_A_MASTER
     if parse_int(args[1]) is None:
         return NOT_AN_INTEGER
     timeout_ms = read_timeout_ms(args[2])
     if isinstance(timeout_ms, resp.ReplyError):
         return timeout_ms
-    halves = (half for conf in led for half in (conf.voters, conf.outgoing) if half)
-    return min(len(half) // 2 for half in halves)
+    return min(voter_counts) // 2
+
+
+def _count_voters(router: Router, session: Session) -> list[int]:
+    """Return the sizes of the configurations that may have committed the client's writes."""
+    if session.standalone:  # of a group whose members change, only those that stay are certain
+        gids = set(map(router.table.owner, BUCKET_OF))
+        groups = (group for gid, group in router.table.groups.items() if gid in gids)
+        return [len(group.replicas) - len(group.joining) for group in groups]
+    led = (group.raft.conf for group in router.groups.values() if group.serving)
+    return [len(half) for conf in led for half in (conf.voters, conf.outgoing) if half]

@@ -20,8 +20,8 @@ _NO_SCRIPT: Final = resp.ReplyError(b"NOSCRIPT No matching script. Please use EV
 class Scripts:
     """An LRU cache of the scripts that clients have sent to this node.
 
-    Other nodes do not know them: as after a restart of Redis, clients send a script again.
-    Functions are on all nodes.
+    Other nodes know them only by `script_broadcast.py`. Otherwise clients send a script again, as
+    after a restart of Redis. Functions are on all nodes.
     """
 
     def __init__(self, authenticator: Authenticator, turn: Turn, script_time_s: float) -> None:

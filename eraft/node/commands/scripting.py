@@ -5,10 +5,12 @@ The functions of the EVAL commands only return the script; the connection has it
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any, Final
 
 from eraft._impl import resp
-from eraft.node.commands.context import Args, ServerContext
+from eraft.node.commands.context import Args, Later, ServerContext
+from eraft.node.commands.script_broadcast import FLUSH, LOAD
 from eraft.node.commands.script_cache import Scripts
 from eraft.node.session.session import Session
 from eraft.scripting import Script
@@ -54,8 +56,20 @@ def _evalsha(scripts: Scripts, args: Args) -> Script:
     flags="noscript stale",
     tips=_ALL_NODES,
 )
-def _load(context: ServerContext, _session: Session, args: Args) -> Any:
-    return context.scripts.add(args[2], loaded=True).sha1
+def _load(context: ServerContext, session: Session, args: Args) -> Any:
+    sha1 = context.scripts.add(args[2], loaded=True).sha1
+    return _broadcast(context, LOAD, args[2], sha1) if session.standalone else sha1
+
+
+def _broadcast(context: ServerContext, action: int, source: bytes, reply: Any) -> Later:
+    """Return a reply that waits until the other nodes have done the same."""
+
+    def begin(answer: Callable[[Any], None]) -> None:
+        others = context.router.table.nodes.keys() - {context.router.node_id}
+        node_ids = set(filter(context.availability.is_up, others))
+        context.script_broadcast.send(node_ids, action, source, lambda: answer(reply))
+
+    return Later(begin)
 
 
 @_scripting.local(
@@ -76,11 +90,11 @@ def _exists(context: ServerContext, _session: Session, args: Args) -> Any:
     flags="noscript",
     tips=_ALL_NODES,
 )
-def _flush(context: ServerContext, _session: Session, args: Args) -> Any:
+def _flush(context: ServerContext, session: Session, args: Args) -> Any:
     if len(args) > 3 or (len(args) == 3 and args[2].upper() not in (b"ASYNC", b"SYNC")):
         return resp.ReplyError(b"ERR SCRIPT FLUSH only support SYNC|ASYNC option")
     context.scripts.clear()
-    return resp.OK
+    return _broadcast(context, FLUSH, b"", resp.OK) if session.standalone else resp.OK
 
 
 @_scripting.local(

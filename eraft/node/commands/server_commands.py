@@ -6,7 +6,7 @@ from itertools import accumulate, islice
 from typing import Any
 
 from eraft._impl import resp
-from eraft.node.commands import cluster_subcommands, info
+from eraft.node.commands import info
 from eraft.node.commands.context import Args, ServerContext
 from eraft.node.commands.error_texts import misused
 from eraft.node.session.session import Session
@@ -50,9 +50,7 @@ def _time(context: ServerContext, _session: Session, _args: Args) -> Any:
 )
 def _info(context: ServerContext, session: Session, args: Args) -> Any:
     wanted = [arg.lower().decode("latin-1") for arg in args[1:]]
-    return resp.Verbatim(
-        info.text(context, cluster_subcommands.view(context, session).role, wanted)
-    )
+    return resp.Verbatim(info.text(context, session, wanted))
 
 
 @_latency.local(

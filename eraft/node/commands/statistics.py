@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from eraft._impl import pending_replies
+from eraft.node.commands.wrong_mode import Advice
 
 _REJECTIONS = (
     *(b"-MOVED ", b"-CLUSTERDOWN ", b"-TRYAGAIN ", b"-CROSSSLOT ", b"-MISCONF ", b"-READONLY "),
@@ -53,6 +54,7 @@ class Statistics:
         self._rejected: Counter[bytes] = Counter()
         self._errors: Counter[bytes] = Counter()
         self._counters = counters
+        self._advice = Advice()
 
     @property
     def counters(self) -> Mapping[str, int]:
@@ -112,6 +114,7 @@ class Statistics:
         if word not in self._errors and len(self._errors) >= _MAX_ERROR_CODES:
             word = b"ERR"
         self._errors[word] += 1
+        self._advice.on_error(reply)
 
     def measure(self, now_s: float) -> None:
         """Measure the rates since this was called last."""

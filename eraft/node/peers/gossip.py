@@ -10,11 +10,12 @@ from typing import Annotated, NamedTuple
 
 from eraft import limits, schema
 from eraft._impl import frames
+from eraft.databases import DATABASES
 from eraft.node.peers.known import Peers
 from eraft.node.peers.node_load import UNKNOWN, LoadStats
 from eraft.node.peers.outbox import Outbox
 from eraft.node.turn import Turn
-from eraft.schema import U32, U63, array, whole
+from eraft.schema import U32, U63, Since, array, whole
 
 _Gid = Annotated[int, whole(0, U32)]
 
@@ -35,6 +36,15 @@ class GroupTime(NamedTuple):
     """Whether wall clocks that agree have set the clock, see `GroupClock`."""
 
 
+class DatabaseSize(NamedTuple):
+    """The keys of a database of standalone mode."""
+
+    database: Annotated[int, whole(0, DATABASES - 1)]
+    keys: int
+    expiring: int
+
+
+_SIZE = schema.Codec(DatabaseSize)
 _LEAD = schema.Codec(Lead)
 _GROUP_TIME = schema.Codec(GroupTime)
 
@@ -63,6 +73,8 @@ class Announcement:
     """Whether its disk is full."""
     leaving: bool
     """Whether it is about to stop."""
+    sizes: Annotated[tuple[DatabaseSize, ...], array(_SIZE.read_array, DATABASES), Since(3)] = ()
+    """Of the databases that it leads."""
 
 
 _ANNOUNCEMENT = schema.Codec(Announcement)

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from functools import cache
 
 from eraft import limits
-from eraft._impl import apply, relayed, resp
+from eraft._impl import apply, relayed, reply_codec, resp
 from eraft.errors import InvariantViolation, ProtocolError
 from eraft.node.relay.relay_frames import decode_command
 from eraft.shardkv import idempotency, scan, transactions, watching
@@ -99,6 +99,9 @@ class Checker:
         self._on_work(limits.PART_WORK_BYTES)
         if args[0] == transactions.ERROR:
             return len(args) == 2
+        if args[0] == transactions.REPLY and len(args) == 2:
+            reply_codec.decode(args[1])
+            return True
         spec = validation.lookup(args)
         if spec.name != args[0] or spec.kind not in self._kinds:
             return args[0] in KEYLESS

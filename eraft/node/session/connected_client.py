@@ -25,6 +25,14 @@ class ConnectedClient(Protocol):
     def idle(self) -> bool:
         """Whether the client waits for nothing."""
 
+    @property
+    def answered(self) -> bool:
+        """Whether all work for the client's input is done."""
+
+    @property
+    def stopped(self) -> bool:
+        """Whether input has to wait."""
+
     def close(self, why: str, at_once: bool = False) -> None:
         """Close the connection, by default once all replies are sent."""
 

@@ -5,6 +5,7 @@ from enum import Enum
 from typing import Protocol
 
 from eraft._impl import resp, shared_state
+from eraft.databases import CLUSTER, STANDALONE
 from eraft.metaserver.users import DEFAULT
 from eraft.node.auth.authenticator import Account
 from eraft.node.session.transaction import Transaction
@@ -114,6 +115,11 @@ class Session(shared_state.SessionBase):
             self.watched = watched
         else:
             self.watched.add(watched)
+
+    @property
+    def mode(self) -> str:
+        """The kind of Redis that the client sees."""
+        return STANDALONE if self.standalone else CLUSTER
 
     @property
     def user(self) -> bytes:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import cached_property
 
 from eraft import limits
-from eraft._impl import apply, hashing, resp
+from eraft._impl import apply, hashing, reply_codec, resp
 from eraft.node.auth.authenticator import Account
 from eraft.shardkv import idempotency, scan, transactions
 from eraft.shardkv.command_table import tags, validation
@@ -100,9 +100,12 @@ class Transaction:
             args = tags.add(spec, args, tag)
         self.batch.add(args)
 
-    def add_error(self, reply: resp.ReplyError) -> None:
-        """Add a command that is answered with an error; raises as `add`."""
-        args = [transactions.ERROR, bytes(reply)]
+    def add_reply(self, reply: resp.Reply) -> None:
+        """Add a command whose reply is known already; raises as `add`."""
+        if isinstance(reply, resp.ReplyError):
+            args = [transactions.ERROR, bytes(reply)]
+        else:
+            args = [transactions.REPLY, reply_codec.encode(reply)]
         self._make_room(args)
         self.batch.add(args)
 

@@ -86,6 +86,8 @@ class CommandSpec:
     elements: Callable[[list[bytes]], int] | None = None
     """Returns how many elements of collections the command can return or gather, from its
     arguments. Only needed if that is any: see `arguments.py`."""
+    key_patterns: Callable[[list[bytes]], list[bytes]] | None = None
+    """Returns the patterns by which the command reads keys that it does not name."""
     check: Check | None = None
     """Looks at a command before it is read, for errors with words of their own. It may replace an
     argument by the form that is logged."""

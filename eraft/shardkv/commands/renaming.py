@@ -3,8 +3,9 @@
 from functools import partial
 
 from eraft._impl import resp
+from eraft.databases import DATABASES, TAGS
 from eraft.shardkv.command_table.specs import CommandGroup
-from eraft.shardkv.errors import CommandError, error, to_int
+from eraft.shardkv.errors import TWO_DATABASES, CommandError, error, to_int
 from eraft.shardkv.types.collection import gather
 from eraft.shardkv.types.keyspace import Data, Reply
 
@@ -14,15 +15,13 @@ _OTHER_DATABASE = error(b"Copying to another database is not allowed in cluster 
 _NO_DATABASE = error(b"DB index is out of range")
 _INTS = 2**31
 _NO_INT = error(b"value is out of range, value must between %d and %d" % (-_INTS, _INTS - 1))
-_DATABASES = 16
-"""As many as Redis has, for the same errors: here all but the first one do not exist."""
 
 
 def _database(text: bytes) -> int:
     index = to_int(text)
     if not -_INTS <= index < _INTS:
         raise CommandError(_NO_INT)
-    if not 0 <= index < _DATABASES:
+    if not 0 <= index < DATABASES:
         raise CommandError(_NO_DATABASE)
     return index
 
@@ -75,8 +74,9 @@ def renamenx(data: Data, key: bytes, newkey: bytes) -> Reply:
     protocol=2,
 )
 def copy(data: Data, key: bytes, newkey: bytes, **options: int) -> Reply:
-    if options.get("destination-db"):
-        return _OTHER_DATABASE
+    database = options.get("destination-db")
+    if database is not None and TAGS[database] != (data.tag or TAGS[0]):
+        return TWO_DATABASES if data.tag else _OTHER_DATABASE
     if key == newkey:
         return _SAME_KEY
     if data.head(key) is None or (data.head(newkey) is not None and "replace" not in options):

@@ -1,24 +1,28 @@
-"""SORT and SORT_RO, as a cluster of Redis 7.0 has them: without patterns that name other keys."""
+"""SORT and SORT_RO. Their patterns name other keys only within a database of standalone mode."""
 
 import sys
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import islice
 from typing import Any, Final, TypeAlias
 
 from eraft import limits
+from eraft._impl import row_codec
 from eraft.shardkv.command_table.arguments import all_elements
 from eraft.shardkv.command_table.specs import CollectionCommands
 from eraft.shardkv.errors import SYNTAX_ERROR, CommandError, error, to_int
 from eraft.shardkv.types import doubles
 from eraft.shardkv.types.collection import for_reply, gather, in_order, open_any, paced
-from eraft.shardkv.types.hashes import Set
+from eraft.shardkv.types.hashes import Hash, Set
 from eraft.shardkv.types.keyspace import Data, Reply, View
 from eraft.shardkv.types.lists import List
 from eraft.shardkv.types.sorted_sets import SortedSet
+from eraft.shardkv.types.value_types import STRING
 
 Option: TypeAlias = tuple[bytes, list[bytes]]
 """A word in upper case, with its values. The word is empty if any of them is missing."""
+Weight: TypeAlias = float | tuple[Any, ...]
+"""A number; with ALPHA the `_entry` of the value that BY finds."""
 
 _VALUE_COUNTS: Final = {b"LIMIT": 2, b"BY": 1, b"GET": 1, b"STORE": 1}
 _NO_BY: Final = error(b"BY option of SORT denied in Cluster mode.")
@@ -41,6 +45,36 @@ def _keys(args: list[bytes]) -> list[bytes]:
     return [args[1], *destinations[-1:]]
 
 
+def _has_star(pattern: bytes) -> bool:
+    return b"*" in pattern.partition(b"\0")[0]
+
+
+def _key_patterns(args: list[bytes]) -> list[bytes]:
+    options = _options(iter(args[2:]))
+    return [it[0] for word, it in options if word in (b"BY", b"GET") and _has_star(it[0])]
+
+
+def _look_up(view: View, pattern: bytes, element: bytes) -> bytes | None:
+    """Return what `#`, `key*` or `key*->field` stands for; None if that is missing."""
+    view.work(limits.ELEMENT_WORK_BYTES + len(pattern))
+    if not _has_star(pattern):
+        return element if pattern == b"#" else None
+    before, _, rest = pattern.partition(b"*")
+    after, _, hash_field = rest.partition(b"->")
+    name = (view.tag, before, element, after if hash_field else rest)
+    if sum(map(len, name)) > limits.KEY_SIZE_BYTES:
+        return None
+    key = row_codec.data_key(view.prefix, b"".join(name))
+    if view.stored_type(key) is not (Hash.type if hash_field else STRING):
+        return None
+    if not hash_field:
+        found = view.find(key)
+        return None if found is None else found[2]
+    value = Hash.open(view, key).get(hash_field)
+    del view.roots.opened[key]  # or a million hashes would stay in memory until the command ends
+    return value
+
+
 @dataclass(slots=True)
 class _Order:
     """The options of SORT."""
@@ -50,6 +84,8 @@ class _Order:
     unsorted: bool = False
     offset: int = 0
     max_count: int = -1
+    by: bytes = b""
+    gets: list[bytes] = field(default_factory=list)
 
     @classmethod
     def read(cls, view: View, args: list[bytes], *, may_store: bool) -> "_Order":
@@ -61,15 +97,26 @@ class _Order:
                 order.by_bytes = True
             elif word == b"LIMIT":
                 order.offset, order.max_count = map(to_int, values)
-            elif word == b"BY":
-                if b"*" in values[0].partition(b"\0")[0]:
-                    raise CommandError(_NO_BY)
+            elif word == b"BY" and not _has_star(values[0]):
                 order.unsorted = True
+            elif word in (b"BY", b"GET") and not view.tag:
+                raise CommandError(_NO_BY if word == b"BY" else _NO_GET)
+            elif word == b"BY":
+                order.by = values[0]
+            elif word == b"GET":
+                order.gets += values
             elif word != b"STORE" or not may_store:
-                raise CommandError(_NO_GET if word == b"GET" else SYNTAX_ERROR)
+                raise CommandError(SYNTAX_ERROR)
         return order
 
-    def elements(self, view: View, key: bytes) -> Iterator[bytes]:
+    def results(self, view: View, key: bytes) -> Iterator[bytes | None]:
+        """Open a key, and return what the GET patterns find for its elements, or else these."""
+        elements = self._elements(view, key)
+        if not self.gets:
+            return elements
+        return (_look_up(view, pattern, it) for it in elements for pattern in self.gets)
+
+    def _elements(self, view: View, key: bytes) -> Iterator[bytes]:
         """Open a key, and return its elements in this order."""
         found = open_any(view, key, List, Set, SortedSet)
         length = len(found)
@@ -78,12 +125,19 @@ class _Order:
         if self.unsorted and not isinstance(found, Set):
             rank = length - 1 - skipped if self.descending else skipped
             return _at_ranks(found, rank, count, backwards=self.descending)
-        # A set has no order of its own. Redis gives it that of its bytes for STORE and scripts.
-        by_bytes = self.by_bytes or self.unsorted
         elements = found if isinstance(found, Set) else _at_ranks(found, 0, length)
-        entries = (_entry(view, 0.0 if by_bytes else _number(it), it) for it in elements)
+        entries = (_entry(view, self._weight(view, it), it) for it in elements)
         wanted = islice(in_order(view, entries, reverse=self.descending), skipped, skipped + count)
         return (bytes(entry[-1]) for entry in wanted)
+
+    def _weight(self, view: View, element: bytes) -> Weight:
+        # A set has no order of its own. Redis gives it that of its bytes for STORE and scripts.
+        if self.unsorted or (self.by_bytes and not self.by):
+            return 0.0
+        value = _look_up(view, self.by, element) if self.by else element
+        if self.by_bytes:
+            return () if value is None else _entry(view, 0.0, value)
+        return 0.0 if value is None else _number(value)
 
 
 def _at_ranks(
@@ -116,17 +170,21 @@ class _Long:
         return self.element < other.element
 
 
-def _entry(view: View, number: float, element: bytes) -> tuple[Any, ...]:
-    """Return a tuple that sorts by the number and then by the element, which is its last item."""
+def _entry(view: View, weight: Weight, element: bytes) -> tuple[Any, ...]:
+    """Return a tuple that sorts by the weight and then by the element, which is its last item."""
     gather(view, len(element))
     if len(element) <= limits.ITEM_NAME_BYTES:
-        return number, element
-    return number, element[: limits.ITEM_NAME_BYTES], _Long(view, element)
+        return weight, element
+    return weight, element[: limits.ITEM_NAME_BYTES], _Long(view, element)
 
 
-_OPTIONS = "[BY pattern:pattern] [LIMIT offset:int count:int] [ASC|DESC] [ALPHA]"
+_OPTIONS = (
+    "[BY pattern:pattern] [LIMIT offset:int count:int] [GET pattern:pattern [GET pattern ...]]"
+    " [ASC|DESC] [ALPHA]"
+)
 _DIFFERS = (
-    "no GET and no `*` in BY, as in a cluster of Redis; ALPHA compares bytes, whatever the locale;"
+    "GET, and `*` in BY, need standalone mode; a `*` gets NOPERM unless the user may read all keys;"
+    " ALPHA compares bytes, whatever the locale;"
     " `BY nosort` sorts a set as ALPHA does"
 )
 
@@ -136,11 +194,12 @@ _DIFFERS = (
     "7.0.0",
     "Returns the elements of a list, set or sorted set in order",
     raw=True,
+    key_patterns=_key_patterns,
     elements=all_elements,
     differs=_DIFFERS,
 )
 def sort_ro(view: View, key: bytes, args: list[bytes]) -> Reply:
-    return for_reply(view, _Order.read(view, args, may_store=False).elements(view, key))
+    return for_reply(view, _Order.read(view, args, may_store=False).results(view, key))
 
 
 @sorting.write(
@@ -150,16 +209,20 @@ def sort_ro(view: View, key: bytes, args: list[bytes]) -> Reply:
     flags="denyoom",
     use="RO access, OW update",
     keys=_keys,
+    key_patterns=_key_patterns,
     elements=all_elements,
     differs=_DIFFERS,
 )
 def sort(data: Data, keys: list[bytes], args: list[bytes]) -> Reply:
-    elements = _Order.read(data, args, may_store=True).elements(data, keys[0])
+    results = _Order.read(data, args, may_store=True).results(data, keys[0])
     if len(keys) == 1:
-        return for_reply(data, elements)
+        return for_reply(data, results)
+    elements = []
+    for result in results:  # first, as a pattern may name the destination
+        elements.append(result or b"")
+        gather(data, len(elements[-1]))
     stored = List.replace(data, keys[1])
-    for element in elements:
-        gather(data, len(element))
+    for element in paced(data, elements):
         data.work(len(element))
         stored.push(element, left=False)
     return len(stored)

@@ -6,6 +6,7 @@
 // line of output is [id, [[value, error], ...]]. Lines are executed at the same time.
 //
 // With CLIENT_TLS_CA, the file of an authority, it speaks TLS, and logs in with CLIENT_PASSWORD.
+// With CLIENT_MASTER, the name of a master, the addresses are those of sentinels.
 package main
 
 import (
@@ -30,7 +31,7 @@ func (r *request) UnmarshalJSON(data []byte) error {
 	return json.Unmarshal(data, &[]any{&r.id, &r.commands})
 }
 
-func execute(client *redis.ClusterClient, commands [][]any) []redis.Cmder {
+func execute(client redis.UniversalClient, commands [][]any) []redis.Cmder {
 	ctx := context.Background()
 	if len(commands) == 1 {
 		return []redis.Cmder{client.Do(ctx, commands[0]...)}
@@ -53,7 +54,10 @@ func reply(done redis.Cmder) [2]any {
 	return [2]any{value, nil}
 }
 
-func main() {
+func connect() redis.UniversalClient {
+	if name := os.Getenv("CLIENT_MASTER"); name != "" {
+		return redis.NewFailoverClient(&redis.FailoverOptions{MasterName: name, SentinelAddrs: os.Args[1:]})
+	}
 	options := redis.ClusterOptions{Addrs: os.Args[1:]}
 	if file := os.Getenv("CLIENT_TLS_CA"); file != "" {
 		authority, err := os.ReadFile(file)
@@ -64,7 +68,11 @@ func main() {
 		options.TLSConfig.RootCAs.AppendCertsFromPEM(authority)
 		options.Password = os.Getenv("CLIENT_PASSWORD")
 	}
-	client := redis.NewClusterClient(&options)
+	return redis.NewClusterClient(&options)
+}
+
+func main() {
+	client := connect()
 	output := json.NewEncoder(os.Stdout)
 	var lock sync.Mutex
 	input := bufio.NewScanner(os.Stdin)

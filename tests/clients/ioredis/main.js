@@ -7,7 +7,7 @@
 
 const fs = require("node:fs");
 const readline = require("node:readline");
-const { Cluster } = require("ioredis");
+const { Cluster, Redis } = require("ioredis");
 
 const nodes = process.argv.slice(2).map((address) => {
   const [host, port] = address.split(":");
@@ -17,16 +17,19 @@ const ca = process.env.CLIENT_TLS_CA;
 // Otherwise ioredis resolves the first name itself, and compares certificates with the address.
 const dnsLookup = (address, callback) => callback(null, address);
 const redisOptions = { tls: { ca: ca && fs.readFileSync(ca) }, password: process.env.CLIENT_PASSWORD };
-const cluster = ca ? new Cluster(nodes, { dnsLookup, redisOptions }) : new Cluster(nodes);
+const name = process.env.CLIENT_MASTER;
+const client = name
+  ? new Redis({ sentinels: nodes, name })
+  : new Cluster(nodes, ca ? { dnsLookup, redisOptions } : {});
 // Without a listener ioredis prints each failed connection.
-cluster.on("error", () => {});
+client.on("error", () => {});
 
 async function execute(commands) {
   try {
     if (commands.length === 1) {
-      return [[null, await cluster.call(...commands[0])]];
+      return [[null, await client.call(...commands[0])]];
     }
-    const pipeline = cluster.pipeline();
+    const pipeline = client.pipeline();
     commands.forEach(([name, ...args]) => pipeline[name.toLowerCase()](...args));
     return await pipeline.exec();
   } catch (error) {

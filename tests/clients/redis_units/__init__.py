@@ -18,13 +18,16 @@ TEST_S = 900.0
 """For one test: some send 20,000 requests, one after the other."""
 
 
-def failures(source: Path, address: str, unit: str, without: Iterable[str]) -> dict[str, list[str]]:
+def failures(
+    source: Path, address: str, unit: str, without: Iterable[str], *options: str
+) -> dict[str, list[str]]:
     """Run a unit. Return for each of its tests why it has failed, each time that it has run.
 
     `source` is the directory of Redis's source, and `without` are tags of tests that are not run.
+    `options` are those of Redis's runner.
     """
     found: dict[str, list[str]] = {}
-    for status, text in _reports(source, address, unit, without):
+    for status, text in _reports(source, address, unit, without, options):
         if status == "testing":
             found.setdefault(text, [])
         elif status == "err":
@@ -34,7 +37,7 @@ def failures(source: Path, address: str, unit: str, without: Iterable[str]) -> d
 
 
 def _reports(
-    source: Path, address: str, unit: str, without: Iterable[str]
+    source: Path, address: str, unit: str, without: Iterable[str], options: Iterable[str]
 ) -> Iterator[tuple[str, str]]:
     """Yield what the client reports until it is done with the unit."""
     host, port = address.split(":")
@@ -42,7 +45,7 @@ def _reports(
         server.settimeout(TEST_S)
         flags = ("--client", server.getsockname()[1], "--host", host, "--port", port)
         tags = " ".join(f"-{tag}" for tag in without)
-        words = ("tests/test_helper.tcl", *flags, "--cluster-mode", "--durable", "--tags", tags)
+        words = ("tests/test_helper.tcl", *flags, *options, "--durable", "--tags", tags)
         client = subprocess.Popen([str(TCL), *map(str, words)], cwd=source)
         try:
             connection, _ = server.accept()

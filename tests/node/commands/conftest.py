@@ -6,6 +6,7 @@ import socket
 import subprocess
 from collections.abc import Iterator
 from contextlib import closing
+from pathlib import Path
 
 import pytest
 
@@ -35,13 +36,23 @@ class RealRedis:
         self._socket.close()
 
 
+def _serve(directory: Path, *, cluster: bool) -> Iterator[int]:
+    if SERVER is None or b"v=7.0." not in subprocess.check_output([SERVER, "--version"]):
+        pytest.skip("needs redis-server 7.0")
+    with redis_server(directory, cluster=cluster) as connection:
+        yield connection.port
+
+
 @pytest.fixture(scope="module")
 def redis_port(tmp_path_factory: pytest.TempPathFactory) -> Iterator[int]:
     """The port of a redis-server 7.0 in cluster mode."""
-    if SERVER is None or b"v=7.0." not in subprocess.check_output([SERVER, "--version"]):
-        pytest.skip("needs redis-server 7.0")
-    with redis_server(tmp_path_factory.mktemp("redis")) as connection:
-        yield connection.port
+    yield from _serve(tmp_path_factory.mktemp("redis"), cluster=True)
+
+
+@pytest.fixture
+def standalone_port(tmp_path: Path) -> Iterator[int]:
+    """The port of a new redis-server 7.0 without cluster support."""
+    yield from _serve(tmp_path, cluster=False)
 
 
 @pytest.fixture

@@ -65,7 +65,7 @@ DIFFERENT = {
         "Redis calls an increment or a weight an integer",
     ),
     **dict.fromkeys((b"ZCOUNT", b"ZREMRANGEBYSCORE"), "a bound such as (1 is no double"),
-    **dict.fromkeys((b"SORT", b"SORT_RO"), "a cluster has no GET"),
+    **dict.fromkeys((b"SORT", b"SORT_RO"), "Redis has a flag for words that are repeated"),
     **dict.fromkeys((b"XREADGROUP", b"XTRIM", b"ZRANGESTORE"), "other blocks, with the same hint"),
 }
 

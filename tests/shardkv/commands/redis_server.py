@@ -66,8 +66,8 @@ class Connection:
 
 
 @contextmanager
-def redis_server(directory: Path) -> Iterator[Connection]:
-    """Start a server that owns all hash slots; stop it at the end."""
+def redis_server(directory: Path, *, cluster: bool = True) -> Iterator[Connection]:
+    """Start a server, which in a `cluster` owns all hash slots; stop it at the end."""
     assert SERVER is not None
     with socket.socket() as probe:
         probe.bind(("127.0.0.1", 0))
@@ -75,7 +75,7 @@ def redis_server(directory: Path) -> Iterator[Connection]:
     settings = {
         "port": str(port),
         "bind": "127.0.0.1",
-        "cluster-enabled": "yes",
+        "cluster-enabled": "yes" if cluster else "no",
         "cluster-port": str(_free_port()),
         "save": "",
         "set-proc-title": "no",  # it would take the place of the mark that `guard` looks for
@@ -94,8 +94,9 @@ def redis_server(directory: Path) -> Iterator[Connection]:
             raise RuntimeError(f"redis-server did not start: exit status {process.wait()}")
         connection = Connection(port)
         try:
-            connection.execute(b"CLUSTER", b"ADDSLOTSRANGE", b"0", b"16383")
-            while b"cluster_state:ok" not in connection.execute(b"CLUSTER", b"INFO"):
+            if cluster:
+                connection.execute(b"CLUSTER", b"ADDSLOTSRANGE", b"0", b"16383")
+            while cluster and b"cluster_state:ok" not in connection.execute(b"CLUSTER", b"INFO"):
                 pass
             yield connection
         finally:

@@ -1,0 +1,47 @@
+"""The node that Sentinel's commands name as the master.
+
+Any node could be named, as each serves all keys. The leader of database 0 saves most clients a hop.
+But a node stays the master while it is up: at a switch, clients such as go-redis close their
+connections and repeat the commands under way, which then take effect twice.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from eraft.databases import BUCKET_OF
+from eraft.node.routing.availability import Availability
+from eraft.node.routing.router import Router
+from eraft.node.turn import Turn
+from eraft.types import NodeAddress
+
+
+class SentinelMaster:
+    """This node's choice of the master. Other nodes may have made another one."""
+
+    def __init__(self, turn: Turn, router: Router, availability: Availability) -> None:
+        self.on_switch: Callable[[NodeAddress, NodeAddress], None] = lambda old, new: None
+        self.names: dict[bytes, None] = {}
+        """The names by which clients have asked for it, the most recent one last."""
+        self._turn = turn
+        self._router = router
+        self._availability = availability
+        self._chosen: NodeAddress | None = None
+
+    def find(self) -> NodeAddress | None:
+        """Return the master, None if no node is up."""
+        router, old = self._router, self._chosen
+        nodes = router.table.nodes
+        leader = router.leader(router.table.owner(BUCKET_OF[0]), self._turn.now_s)
+        for node_id in (old.node_id if old else 0, leader, *sorted(nodes)):
+            if node_id in nodes and self._availability.is_up(node_id):
+                self._chosen = nodes[node_id]
+                if old is not None and old.node_id != node_id:
+                    self.on_switch(old, self._chosen)
+                return self._chosen
+        return None
+
+    def tick(self) -> None:
+        """Replace a master that is down, once a client has been told of one."""
+        if self._chosen is not None:
+            self.find()

@@ -1,0 +1,88 @@
+"""Stock clients with a list of sentinels go on when their node dies or stops."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from threading import Event
+
+import pytest
+import redis
+
+from eraft.types import split_address
+from tests.cli.local import wait_until
+from tests.clients.library import Library, Missing, Reply, build
+from tests.cluster.nodes import Cluster, running
+
+COMMANDS = 20
+
+
+@pytest.fixture(scope="module")
+def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    flags = ("--nodes", 3, "--groups", 1, "--mode", "standalone")
+    with running(tmp_path_factory.mktemp("sentinels") / "cluster", *flags) as cluster:
+        yield cluster
+
+
+@pytest.mark.parametrize(
+    ("name", "fault", "max_repeated"),
+    [
+        ("redis-py", "stop", 0),
+        ("redis-py", "kill", 1),
+        pytest.param("ioredis", "kill", 1, marks=pytest.mark.downloads),
+        pytest.param("go-redis", "kill", 1, marks=pytest.mark.downloads),
+    ],
+)
+def test_a_library_finds_another_node(
+    cluster: Cluster, tmp_path: Path, name: str, fault: str, max_repeated: int
+) -> None:
+    try:
+        build(name)
+    except Missing as why:
+        pytest.skip(str(why))
+    nodes = {node["client"]: node["name"] for node in cluster.file()["nodes"]}
+    replies: list[Reply] = []
+    done = Event()
+
+    def count() -> None:
+        while not done.is_set():
+            replies.extend(library.execute(("INCR", name + fault)))
+
+    def wait_for_replies() -> None:
+        wanted = len(replies) + COMMANDS
+        wait_until(lambda: len(replies) >= wanted, "the client has more replies")
+
+    with (
+        (tmp_path / "log").open("w") as log,
+        Library(name, nodes, log, ("env", "CLIENT_MASTER=mymaster")) as library,
+        ThreadPoolExecutor(1) as pool,
+    ):
+        counting = pool.submit(count)
+        try:
+            wait_for_replies()
+            (own,) = library.execute(("client", "info"))
+            cluster.do(fault, next(nodes[it] for it in nodes if f"laddr={it} " in own.value))
+            wait_for_replies()
+        finally:
+            done.set()
+        counting.result()
+    assert [reply.error for reply in replies if reply.error] == []
+    assert 0 <= replies[-1].value - len(replies) <= max_repeated
+
+
+def test_a_node_that_is_cut_off_refuses_connections_until_it_is_back(cluster: Cluster) -> None:
+    address = split_address(cluster.node("n1")["client"])
+
+    def accepts() -> bool:
+        with socket.socket() as sock:
+            return sock.connect_ex(address) == 0
+
+    cluster.do("pause", "n2")
+    cluster.do("pause", "n3")
+    wait_until(lambda: not accepts(), "the node refuses connections")
+    cluster.repair()
+    wait_until(accepts, "the node accepts connections")
+    with redis.Redis(*address) as client:
+        assert client.ping()

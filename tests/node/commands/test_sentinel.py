@@ -1,0 +1,52 @@
+"""Sentinel's discovery commands, and +switch-master."""
+
+from eraft import limits
+from tests.node.commands.decoding import decoded
+from tests.sim.conversation import Conversation
+from tests.sim.opening import opened
+
+
+def master(client: Conversation, name: str = "jobs") -> int:
+    host, port = decoded(client.ask(f"SENTINEL GET-MASTER-ADDR-BY-NAME {name}"))
+    assert port == b"6379"
+    return int(host.removeprefix(b"10.0.0."))
+
+
+def described(client: Conversation, line: str) -> list[dict[bytes, bytes]]:
+    return [dict(zip(it[::2], it[1::2], strict=True)) for it in decoded(client.ask(line))]
+
+
+def test_the_first_master_is_the_leader_of_database_0() -> None:
+    world = opened(mode="standalone")
+    for client in map(world.connect, world.ids):
+        assert master(client) == world.leader(1)
+        usual, _ = described(client, "SENTINEL MASTERS")
+        assert (usual[b"name"], usual[b"flags"]) == (b"mymaster", b"master")
+        others = [it[b"ip"] for it in described(client, "SENTINEL SENTINELS jobs")]
+        assert others == [b"10.0.0.%d" % it for it in world.others(client.node_id)]
+        assert client.ask("SENTINEL REPLICAS jobs") == b"*0\r\n"
+
+
+def test_a_master_that_only_stops_leading_stays() -> None:
+    world = opened(mode="standalone")
+    client = world.connect(1)
+    old = master(client)
+    with world.acting(old) as node:
+        raft = node.replicas[1].raft
+        raft.transfer_leadership(raft.status().peers[0].replica_id)
+        node.turn.touch(node.replicas[1])
+    world.until(lambda: world.ready(1) and world.leader(1) != old)
+    assert master(client) == old
+
+
+def test_names_take_bounded_memory() -> None:
+    world = opened(nodes=1, mode="standalone")
+    client = world.connect(1)
+    for number in range(limits.SENTINEL_NAMES + 1):
+        master(client, str(number))
+    assert len(world.nodes[1].service.context.master.names) == limits.SENTINEL_NAMES
+    assert client.ask("SENTINEL MASTER " + "x" * 257).startswith(b"-ERR No such master")
+
+
+def test_cluster_mode_says_what_to_do() -> None:
+    assert b"use a client for Redis Cluster" in opened(nodes=1).connect(1).ask("SENTINEL MASTERS")
