@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import os
 import socket
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from signal import SIGKILL, SIGTERM
 from threading import Event
 
 import pytest
 import redis
 
+from eraft.cli.lifecycle.processes import state
 from eraft.types import split_address
 from tests.cli.local import wait_until
 from tests.clients.library import Library, Missing, Reply, build
@@ -29,26 +32,26 @@ def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 @pytest.mark.parametrize(
     ("name", "fault", "max_repeated"),
     [
-        ("redis-py", "stop", 0),
-        ("redis-py", "kill", 1),
-        pytest.param("ioredis", "kill", 1, marks=pytest.mark.downloads),
-        pytest.param("go-redis", "kill", 1, marks=pytest.mark.downloads),
+        ("redis-py", SIGTERM, 0),
+        ("redis-py", SIGKILL, 1),
+        pytest.param("ioredis", SIGKILL, 1, marks=pytest.mark.downloads),
+        pytest.param("go-redis", SIGKILL, 1, marks=pytest.mark.downloads),
     ],
 )
 def test_a_library_finds_another_node(
-    cluster: Cluster, tmp_path: Path, name: str, fault: str, max_repeated: int
+    cluster: Cluster, tmp_path: Path, name: str, fault: int, max_repeated: int
 ) -> None:
     try:
         build(name)
     except Missing as why:
         pytest.skip(str(why))
-    nodes = {node["client"]: node["name"] for node in cluster.file()["nodes"]}
+    nodes = {node["client"]: node for node in cluster.file()["nodes"]}
     replies: list[Reply] = []
     done = Event()
 
     def count() -> None:
         while not done.is_set():
-            replies.extend(library.execute(("INCR", name + fault)))
+            replies.extend(library.execute(("INCR", f"{name}{fault}")))
 
     def wait_for_replies() -> None:
         wanted = len(replies) + COMMANDS
@@ -63,7 +66,9 @@ def test_a_library_finds_another_node(
         try:
             wait_for_replies()
             (own,) = library.execute(("client", "info"))
-            cluster.do(fault, next(nodes[it] for it in nodes if f"laddr={it} " in own.value))
+            node = next(nodes[it] for it in nodes if f"laddr={it} " in own.value)
+            os.kill(node["pid"], fault)
+            wait_until(lambda: state(node["pid"], node["data_dir"]) == "stopped", "the node ends")
             wait_for_replies()
         finally:
             done.set()
