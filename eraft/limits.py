@@ -111,6 +111,33 @@ WAIT_CHECKS = 16  # keys with waits at which a leader looks in a tick, though no
 WAKE_TICKS = 2  # for which an element is left to a woken client; then the next one is woken, too
 POP_OUTCOME_S = 7.5  # that a blocking pop waits longer for its outcome once its leader is deposed
 
+# Pub/sub
+SUBSCRIPTIONS_BYTES = 256 * MIB  # of a node; each takes 440 bytes and its name
+SUBSCRIBED_PATTERNS = 10_000  # different ones on a node
+SUBSCRIBED_AT_ONCE = 512  # names of a command in one turn: takes 3 ms
+PATTERN_PREFIX_BYTES = 64  # by which a subscribed pattern is found
+SUBSCRIBER_OUTPUT_BYTES = 32 * MIB  # default of client-output-buffer-limit pubsub: the hard limit
+SUBSCRIBER_SOFT_BYTES = 8 * MIB  # the soft limit
+SUBSCRIBER_SOFT_S = 60
+SUBSCRIBER_MEMORY_SHARE = 3 / 8  # of CLIENT_MEMORY_BYTES; from a half on, all clients would wait
+EVENT_RINGS_BYTES = 64 * MIB  # of all replicas of a node
+EVENT_RING_S = 60.0
+EVENTS_FRAME_BYTES = 1 * MIB  # or the events of one entry
+EVENTS_PROGRESS_S = 0.25  # within which a request is answered, even without events
+EVENTS_WAIT_S = 0.05  # for which the replies to a batch wait for the events before them
+FOLLOW_AGAIN_S = 0.5  # without an answer, after which a request is repeated
+FOLLOW_BACKOFF_S = 2.0  # up to which that time doubles
+FOLLOW_LINGER_S = 60.0  # for which a node follows the groups after its last subscriber
+CENSUS_BYTES = 64 * MIB  # of the counts of other nodes; further names are not counted
+CHANNELS_FRAME_BYTES = 128 * KIB  # of such counts; less than PEER_BULK_BYTES, to stay in order
+UNFLUSHED_BYTES = 4 * MIB  # of the messages that subscribers collect for one push each
+DELIVERY_WORK_BYTES = 16 * MIB  # in a turn
+PUSH_WORK_BYTES = 128  # of a message for each of its subscribers
+AUTOMATON_WORK_PER_BYTE = 384  # of a channel, for a pattern with `?` or a class
+RECEIVERS_WORK_BYTES = 1 * MIB  # of the patterns that are matched for the reply to PUBLISH
+DELIVERY_LATE_S = 1.0  # of delivery without a pause, after which expensive patterns are looked for
+WASTED_MATCH_BYTES = 512 * MIB  # of failed matches in that time: the costliest subscriber ends
+
 # Scripts
 SCRIPT_INSTRUCTIONS = 50_000_000  # on most machines, the time ends first
 SCRIPT_TIME_S = 0.08  # of CPU time; the last step may take some milliseconds more

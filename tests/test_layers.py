@@ -35,6 +35,7 @@ LAYERS: tuple[tuple[str, ...], ...] = (
     ("node.clients",),
     ("node.relay",),
     ("node.commands",),
+    ("node.events",),
     ("node.table",),
     ("node.routing",),
     ("node.shards",),

@@ -76,7 +76,7 @@ class User:
     keys: Texts = ()
     """Patterns of keys: ~pattern, or %R~pattern and %W~pattern for reading or writing alone."""
     channels: Texts = ()
-    """Patterns of channels, of which eraft has none yet."""
+    """Patterns of channels, each behind its `&`."""
 
     @property
     def merged_keys(self) -> tuple[str, ...]:

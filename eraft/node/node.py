@@ -189,7 +189,9 @@ class Node:
             client_address=address.client,
             cluster_id=identity.cluster_id,
             pid=pid,
+            peers=self.peers,
         )
+        self.events = self.service.events
         self.batch_server = BatchServer(self.service, self.router)
         self.wait_server = WaitServer(turn, self.router, self.relays.messages)
         self.load = LoadMeter(turn, lambda: self.service.statistics.total)
@@ -294,6 +296,7 @@ class Node:
         self.batch_server.tick()
         self.wait_server.tick()
         self.relays.tick()
+        self.events.tick()
         self.generations.tick()
         self.sending.tick()
         self.receiving.tick()
@@ -316,6 +319,7 @@ class Node:
         """Called when there is a connection to a node."""
         self.peers[node_id].connected = True
         self.router.on_link_up(node_id)
+        self.events.exchange.begin(node_id)
         self.relays.route_again(node_id)
         self.on_disk_space_changed()
         self.meta.on_leader_changed()
@@ -324,6 +328,8 @@ class Node:
         """Called when the connection to a node is gone."""
         self.peers[node_id].connected = False
         self.router.on_link_down(node_id)
+        self.events.exchange.on_peer_down(node_id)
+        self.events.following.ask_again()
         self.wait_server.on_front_lost(node_id)
         self.on_disk_space_changed()
         for replica in self.replicas.values():
@@ -367,6 +373,7 @@ class Node:
     def disconnect(self, client: Connection) -> None:
         """Forget a client connection that is gone."""
         client.on_lost()
+        self.events.subscriptions.end(client)
         self.service.clients.pop(client.session.id, None)
         self.service.waiting.forget(client)
 
@@ -574,6 +581,7 @@ class Node:
         """Called when a node says that it leads these groups, as (gid, term), and no others."""
         before = self.leader_of(METASERVER_GID)
         self.router.note_leads(node_id, leads, self.turn.now_s)
+        self.events.following.ask_again()
         if self.leader_of(METASERVER_GID) != before:
             self.meta.on_leader_changed()
         self.service.waiting.route_again()
@@ -599,6 +607,7 @@ class Node:
         """Called when the users have changed."""
         for client in list(self.service.clients.values()):
             client.on_users_changed()
+        self.events.subscriptions.on_users_changed()
         self.batch_server.callers.clear()
         self.service.waiting.route_soon()  # some may have waited for them
         self.gossip.announce_soon()
@@ -616,6 +625,7 @@ class Node:
         self.handshakes.enforce(table)
         if not self.quarantined:
             self.placement.follow(table)
+        self.events.following.on_table()
         self.gossip.announce_soon()
         self.mover.woken = True
         metaserver = self.replicas.get(METASERVER_GID)

@@ -15,7 +15,7 @@ import orjson
 from eraft import limits
 from eraft._impl import apply, resp
 from eraft.errors import ProtocolError
-from eraft.shardkv import batches, bucket_recovery
+from eraft.shardkv import batches, bucket_recovery, events
 from eraft.shardkv.errors import parse_int
 from eraft.shardkv.idempotency import Tokens
 from eraft.shardkv.ownership import MARKED, Ownership, Run, State
@@ -139,7 +139,7 @@ class Moves:
         self._rows = rows
         self._ownership = ownership
         self._tokens = tokens
-        self._clock_ms = 0
+        self._index = self._clock_ms = 0
         self.imports = {
             run.epoch: decode_import(rows.meta(IMPORT_NAME + b"%d" % run.epoch))
             for run in ownership.runs
@@ -147,9 +147,9 @@ class Moves:
         }
         """Progress of each import, by the epoch of its move."""
 
-    def execute(self, args: list[bytes], clock_ms: int) -> bytes:
-        """Execute a command of `COMMANDS`, at this time of the log's clock."""
-        self._clock_ms = clock_ms
+    def execute(self, args: list[bytes], index: int, clock_ms: int) -> bytes:
+        """Execute a command of `COMMANDS` at this index and time of the log."""
+        self._index, self._clock_ms = index, clock_ms
         handler, count = COMMANDS[args[0]]
         numbers = _parse(args[1:])
         if numbers is None or (count is not None and len(numbers) != count):
@@ -215,6 +215,7 @@ class Moves:
                 return _INCOMPLETE
             self._forget_import(epoch)
             self._ownership.set(run._replace(state=State.OWNED))
+            self._emit(events.ACTIVATED, epoch, run.peer, record.index, self._index)
         return resp.OK
 
     def _cancel(self, epoch: int, src: int, start: int, end: int) -> bytes:
@@ -255,6 +256,7 @@ class Moves:
             return _REFUSED
         if run.state == State.EXPORTING:
             self._ownership.set(run._replace(state=State.FROZEN))
+            self._emit(events.FROZEN, epoch, run.start, run.end)
         return resp.OK
 
     def _release(self, epoch: int) -> bytes:
@@ -312,6 +314,9 @@ class Moves:
                     pages.abandon(self._rows, run.start, run.end, self._clock_ms)
         self._ownership.replace(found)
         return resp.OK
+
+    def _emit(self, kind: bytes, *numbers: int) -> None:
+        self._rows.events[self._index].append([kind, *(b"%d" % number for number in numbers)])
 
     def _give_up_older(self, run: Run) -> bool:
         """Give up older imports of these buckets; False if this group may not import them now.

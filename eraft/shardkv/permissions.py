@@ -1,4 +1,4 @@
-"""The commands and keys that a user may use, by the rules of Redis 7.0.
+"""The commands, keys and channels that a user may use, by the rules of Redis 7.0.
 
 A command is authorized when it is admitted, never when it is applied.
 """
@@ -14,6 +14,7 @@ from eraft import limits
 from eraft._impl import resp
 from eraft.fast_syntax import PATTERN_ELEMENTS, READ, WRITE, KeyPattern
 from eraft.metaserver.users import RuleError, User
+from eraft.shardkv import pubsub
 from eraft.shardkv.command_table import redis_names
 from eraft.shardkv.command_table.fast_commands import fast_path_commands
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, CATEGORIES, CommandSpec, KeyUse
@@ -27,27 +28,35 @@ _FAST_KEYS: Final = 32
 _NO_KEY: Final = resp.ReplyError(
     b"NOPERM this user has no permissions to access one of the keys used as arguments"
 )
+_NO_CHANNEL: Final = resp.ReplyError(
+    b"NOPERM this user has no permissions to access one of the channels used as arguments"
+)
 _NO_COMMAND: Final = b"NOPERM this user has no permissions to run the '%b' command"
 _WRITING: Final = frozenset(("insert", "update", "delete"))
 """The effects on a key for which a user has to have the right to write it."""
 
+_ON_CHANNELS: Final = frozenset(
+    (b"PUBLISH", b"SPUBLISH", b"SUBSCRIBE", b"PSUBSCRIBE", b"SSUBSCRIBE")
+)
 _MATCH_BYTES: Final = 20
 """To compare a key with a pattern takes as long as for so many more bytes."""
 
 
 class Denied(NamedTuple):
-    """Why a user may not call a command: because of its name, or of a key."""
+    """Why a user may not call a command: because of its name, a key or a channel."""
 
     reason: bytes
-    """`command` or `key`."""
+    """`command`, `key` or `channel`."""
     subject: bytes
-    """The name of the command or the key."""
+    """The name of the command, the key or the channel."""
 
     @property
     def reply(self) -> resp.ReplyError:
         """The error that tells the client."""
         if self.reason == b"key":
             return _NO_KEY
+        if self.reason == b"channel":
+            return _NO_CHANNEL
         return resp.ReplyError(_NO_COMMAND % self.subject)
 
 
@@ -76,6 +85,13 @@ class Permissions:
         self._keys = [_key_rule(rule) for rule in keys]
         self.every_key = "~*" in keys
         self._reads_every_key = "%R~*" in keys
+        self._every_channel = "&*" in user.channels
+        texts = (rule[1:].encode("latin-1") for rule in user.channels)
+        self._channels = {text: Pattern(text) for text in texts}
+        self.unrestricted = self.commands if self.every_key else frozenset()
+        """The commands that the user may call with any arguments."""
+        if not self._every_channel:
+            self.unrestricted -= _ON_CHANNELS
         rules = [] if self.every_key else self._keys
         self._prefixes = prefixes = tuple(rule.prefix for rule in rules if rule.is_prefix)
         patterns = tuple(_fast_patterns(rules))
@@ -96,6 +112,12 @@ class Permissions:
             return None
         if spec.name not in self.commands and not self._allows_first_arg(spec, args):
             return Denied(b"command", spec.name.lower())
+        if spec.name in _ON_CHANNELS:
+            scope, names = spec.function(args)
+            size_bytes = sum(map(len, names)) + _MATCH_BYTES * len(names)
+            if not self._every_channel and size_bytes * len(self._channels) > limits.ACL_KEYS_BYTES:
+                return Denied(b"channel", names[-1])
+            return self.authorize_names(scope, names)
         if self.every_key:
             return None
         patterns = spec.key_patterns(args) if spec.key_patterns else []
@@ -115,6 +137,16 @@ class Permissions:
             if left_bytes < 0 or not any(rule.pattern.matches(key) for rule in rules):
                 return Denied(b"key", key)
         return None
+
+    def authorize_names(self, scope: pubsub.Scope, names: Iterable[bytes]) -> Denied | None:
+        """Return why the user may not use these channels. A pattern has to be one of the user's."""
+        for name in () if self._every_channel else names:
+            if not (name in self._channels if scope is pubsub.Scope.PATTERN else self._has(name)):
+                return Denied(b"channel", name)
+        return None
+
+    def _has(self, channel: bytes) -> bool:
+        return any(pattern.matches(channel) for pattern in self._channels.values())
 
     def _allows_first_arg(self, spec: CommandSpec, args: list[bytes]) -> bool:
         return len(args) > 1 and args[1].lower() in self._first_args.get(spec.name, ())

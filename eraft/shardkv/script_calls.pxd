@@ -4,7 +4,7 @@ cimport eraft._core.lua.fast_calls as fast_calls
 
 
 cdef class ScriptCalls(fast_calls.CallsBase):
-    cdef public object now_ms, protocol, work_limit_bytes
+    cdef public object now_ms, protocol, work_limit_bytes, count_receivers
     cdef public double left_s
     cdef public int64_t work_bytes
     cdef public list refusals

@@ -4,9 +4,9 @@ from collections.abc import Callable
 from typing import Any, Final, TypeAlias
 
 from eraft import limits
-from eraft._impl import fast_calls, resp
+from eraft._impl import fast_calls, hashing, resp
 from eraft._impl import row_codec as codec
-from eraft.shardkv import scan
+from eraft.shardkv import pubsub, scan
 from eraft.shardkv.command_table import redis_names, tags, validation
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, COMMANDS, CommandSpec, Kind
 from eraft.shardkv.errors import (
@@ -39,6 +39,10 @@ _NO_KEY: Final = error(
     b"The user executing the script can't access at least one of the keys mentioned in the command"
     b" arguments"
 )
+_NO_CHANNEL: Final = error(
+    b"The user executing the script can't publish to the channel mentioned in the command"
+)
+_DENIALS: Final = {b"command": _NO_COMMAND, b"key": _NO_KEY, b"channel": _NO_CHANNEL}
 _TOO_MUCH: Final = b"the script writes or copies too much (%d bytes)"
 _TOO_MANY: Final = b"the script writes too often (%d times)"
 _NO_BUCKET: Final = b"%b sees only the keys of one slot here: name a key of that slot first"
@@ -60,6 +64,9 @@ class ScriptCalls(fast_calls.CallsBase):
     commands that a server may lack or refuse, and go on without them. So such a refusal is a reply,
     and `check_reply` looks at how the script has ended.
     """
+
+    count_receivers: pubsub.CountReceivers
+    """Set by the node, before a script or a transaction runs."""
 
     def __init__(
         self,
@@ -155,12 +162,14 @@ class ScriptCalls(fast_calls.CallsBase):
         if self.tag:
             admitted = validation.admit(spec, args, self.tag)
             return self.execute(spec, tags.add(spec, admitted, self.tag))
+        if spec.name == b"PUBLISH":
+            return self.execute(spec, args)
         if spec.kind is Kind.KEYSPACE:
             if self.bucket < 0:
                 raise self._refuse(_NO_BUCKET % spec.name)
             return self.execute(spec, validation.check_arguments(spec, args))
         validation.check_keys(spec, args)
-        bucket = validation.bucket_of_command(spec, args)
+        bucket = hashing.bucket_of(args[1] if spec.kind is Kind.PUBLISH else spec.key_of(args))
         if self.bucket < 0:
             self.bucket = bucket
         if bucket != self.bucket:
@@ -181,20 +190,24 @@ class ScriptCalls(fast_calls.CallsBase):
             raise CommandError(error(_UNKNOWN % name)) from None
         if "noscript" in spec.flags:
             raise CommandError(error(_REFUSED))
-        is_keyed = spec.kind is Kind.READ or spec.kind is Kind.WRITE
+        is_logged = spec.kind is Kind.WRITE or spec.kind is Kind.PUBLISH
+        is_keyed = is_logged or spec.kind is Kind.READ
         is_keyless = spec.name in KEYLESS or (spec.name == b"SELECT" and bool(self.tag))
         if not (is_keyed or is_keyless or scan.is_in_bucket(spec, self.tag)):
             raise self._refuse(b"%b: '%b'" % (_REFUSED, spec.name.lower()))
-        if self.reads_only and "write" in spec.flags:
+        if self.reads_only and (is_logged or "write" in spec.flags):
             raise CommandError(_READS_ONLY)
         denied = self._authorize(spec, args)
         if denied is not None:
-            raise CommandError(_NO_KEY if denied.reason == b"key" else _NO_COMMAND)
+            raise CommandError(_DENIALS[denied.reason])
         return spec
 
     def execute(self, spec: CommandSpec, args: list[bytes]) -> Any:
         """Execute a command on keys that was admitted and is allowed; TooLong beyond a turn."""
         data = self._data
+        if data is None and spec.kind is Kind.PUBLISH and self.bucket < 0:
+            self.writes[:] = [args]  # a key may still follow, and decide on the bucket
+            return self.count_receivers(pubsub.Scope.CHANNEL, args[1])
         if data is None:
             raise Aborted(_FOUND if self.bucket >= 0 else _NO_BUCKET % spec.name)
         try:
@@ -219,6 +232,8 @@ class ScriptCalls(fast_calls.CallsBase):
             data.clear(self.bucket)
             self.writes.append(args)
             return resp.OK
+        if spec.kind is Kind.PUBLISH:
+            return self._publish(spec, args)
         self.key = spec.key_of(args)
         if spec.kind is Kind.READ:
             return READS[spec.name](data, args)
@@ -226,6 +241,16 @@ class ScriptCalls(fast_calls.CallsBase):
         if not isinstance(reply, resp.ReplyError):
             self.writes.append(args)
         return reply
+
+    def _publish(self, spec: CommandSpec, args: list[bytes]) -> int:
+        key = self.tag or pubsub.key_in(self.bucket)
+        self.key = self.key or key
+        return self.add_message(pubsub.logged(spec, args, key, self.count_receivers))
+
+    def add_message(self, logged: list[bytes]) -> int:
+        """Add a `_PUBLISH` to the writes, so that it takes effect with them; return its reply."""
+        self.writes.append(logged)
+        return int(logged[-1])
 
     def _check_writes(self) -> None:
         """Raise Aborted if the writes so far, also those of compiled handlers, are too many."""

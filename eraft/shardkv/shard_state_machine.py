@@ -10,7 +10,7 @@ from typing import Any, TypeAlias
 from eraft import limits
 from eraft._impl import apply, hashing, pending_replies, reply_codec, resp
 from eraft._impl import row_codec as codec
-from eraft.shardkv import batches, bucket_transfer, idempotency, ownership, transactions
+from eraft.shardkv import batches, bucket_transfer, idempotency, ownership, pubsub, transactions
 from eraft.shardkv.bucket_transfer import Import, Moves
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, spec_of
 from eraft.shardkv.errors import REPLY_TOO_LARGE, parse_int
@@ -48,6 +48,7 @@ _KEYED: dict[bytes, tuple[Callable[..., Any], int]] = {
     **{name: (it, ALL_COMMANDS[name].first_key) for name, it in (READS | WRITES).items()},
     b"_PUT": (bucket_transfer.put, 1),
     b"_DROP": (bucket_transfer.drop, 1),
+    **dict.fromkeys(pubsub.LOGGED, (pubsub.publish, 1)),
 }
 """Commands that are executed only where the bucket of their first key is served, with its index.
 
@@ -506,7 +507,7 @@ class ShardStateMachine:
     def _move(self, args: list[bytes]) -> Reply:
         """Execute a command that begins or ends a move of buckets, or freezes them."""
         version = self.ownership.version
-        reply = self._moves.execute(args, self.clock_ms)
+        reply = self._moves.execute(args, self._entry.index, self.clock_ms)
         if self.ownership.version != version:
             self._data.expiries.next_key = b""  # keys of buckets that are served now may be due
             self.rows.has_garbage = self.rows.has_pages

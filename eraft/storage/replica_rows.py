@@ -1,6 +1,7 @@
 """The rows of a state machine: an overlay of unwritten rows above the state store."""
 
 from bisect import bisect_left
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from typing import Generic, TypeAlias, TypeVar, cast
@@ -91,6 +92,8 @@ class ReplicaRows(shared_state.RowsBase):
         """The keys of the DATA rows on which clients are blocked."""
         self.signalled: dict[bytes, None] = {}
         """Those of them whose collections were written, until their clients are woken."""
+        self.events: defaultdict[int, list[list[bytes]]] = defaultdict(list)
+        """By index of their entry: see `shardkv.events`. The replica moves them to its ring."""
         self.marked: list[Range] = []
         """Key ranges that another group copies: `write` adds dirty marks for their changes."""
         self.key_index = key_index.KeyIndex(self.data_prefix)

@@ -19,6 +19,7 @@ EXECUTED = {
     Kind.SCRIPT: "the leader of the bucket's group, which logs the writes",
     Kind.ONCE: "as the command that it contains",
     Kind.KEYSPACE: "all groups that the node leads",
+    Kind.PUBLISH: "the nodes of the subscribers, from a group's log",
 }
 
 
@@ -31,7 +32,16 @@ FORWARDED = {
 }
 """Commands that are declared as server commands, but take effect elsewhere."""
 
-OTHERS = ("generic", "server", "connection", "cluster", "sentinel", "transactions", "scripting")
+OTHERS = (
+    "generic",
+    "pubsub",
+    "server",
+    "connection",
+    "cluster",
+    "sentinel",
+    "transactions",
+    "scripting",
+)
 """Redis's groups that are about no type of values."""
 
 

@@ -444,6 +444,19 @@ cdef object _put(Key key, const Bulk *args, int count):
 register(b"_PUT", 4, 4, _put)
 
 
+cdef object _publish(Key key, const Bulk *args, int count):
+    """`_PUBLISH key channel message receivers` and `_SPUBLISH`: see `eraft.shardkv.pubsub`."""
+    cdef int64_t receivers = read_integer(&args[4])
+    cdef bytes kind = b"smessage" if args[0].data[1] == b"S" else b"message"
+    cdef list events = key._rows.events[key._version]
+    events.append([kind, args[2].data[:args[2].size], args[3].data[:args[3].size]])
+    key.work_bytes += args[3].size
+    return receivers
+
+register(b"_PUBLISH", 5, 5, _publish)
+alias(b"_SPUBLISH", b"_PUBLISH")
+
+
 cdef object _expire_due(Key key, const Bulk *args, int count):
     """`_EXPIRE bucket row_key expiry_ms` deletes an index entry, and its key if due."""
     cdef uint64_t due_ms = _positive(&args[3], EXPIRY_DIGITS)
@@ -569,10 +582,8 @@ cdef list _execute_all(Key key, const Bulk *commands):
     try:
         while pos < end:
             next_pos = read_args(pos, end, inner, &inner_count)
-            if next_pos == NULL or inner[0].data[0] == b"_":
-                raise SlowPath
-            found = find_command(inner, inner_count)
-            if found == NULL:
+            found = find_command(inner, inner_count) if next_pos != NULL else NULL
+            if found == NULL or (inner[0].data[0] == b"_" and found.function != _publish):
                 raise SlowPath
             key.move(&inner[1])
             if not key.owned:

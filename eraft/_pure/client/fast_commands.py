@@ -22,7 +22,7 @@ __all__ = ["MISSING_KEY_REPLIES", "Call", "CommandTable", "checked", "rights_of"
 _COMMANDS = 192
 _OPTIONS = 64
 _ARGS = 32
-_NAME = re.compile(rb"[A-Z][A-Z0-9_.]{0,31}")
+_NAME = re.compile(rb"_?[A-Z][A-Z0-9_.]{0,31}")
 _KEY = ord("k")
 
 _FITS: Final[dict[int, Callable[[bytes], object]]] = {

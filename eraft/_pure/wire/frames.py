@@ -66,6 +66,12 @@ RELAYED: Final = 16
 """The leader's answer, see there."""
 WAITS: Final = 17
 """Blocking commands begin or end to wait at the leader, or are woken: see there."""
+FOLLOW: Final = 18
+"""A node asks the leader of a group for events: `eraft.node.events.event_frames`."""
+EVENTS: Final = 19
+"""The leader's answer, see there."""
+CHANNELS: Final = 20
+"""The numbers of a node's subscribers, see there."""
 SCRIPTS: Final = 21
 """A change of the script cache, or its confirmation: `eraft.node.commands.script_broadcast`."""
 

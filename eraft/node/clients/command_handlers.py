@@ -22,9 +22,11 @@ from eraft.node.clients import (
     idempotent_requests,
     key_commands,
     keyspace_scans,
+    publish_commands,
     relayed_blocking,
     relayed_commands,
     script_commands,
+    subscribe_commands,
     transaction_commands,
 )
 from eraft.node.clients.authorization import authorize
@@ -46,7 +48,7 @@ from eraft.shardkv.waits import WANTED_BY
 
 Handler: TypeAlias = Callable[[Connection, CommandSpec, list[bytes], float], None]
 
-_VALIDATED_BY_HANDLER: Final = (Kind.LOCAL, Kind.SCRIPT, Kind.ONCE)
+_VALIDATED_BY_HANDLER: Final = (Kind.LOCAL, Kind.SCRIPT, Kind.ONCE, Kind.PUBLISH, Kind.SUBSCRIBE)
 _NEED_NEWEST_USERS = frozenset(
     (b"ACL", b"AUTH", b"FCALL", b"FCALL_RO", b"FUNCTION", b"HELLO", b"RESET")
 )
@@ -88,6 +90,8 @@ def _on_command(connection: Connection, args: list[bytes], since_s: float = NEVE
         _count_call(connection, spec.name)
         if spec.name not in connection.allowed:
             authorize(connection, spec, args)
+        if session.subscriptions and session.only_listens:
+            subscribe_commands.check_allowed(spec)
         if session.transaction is not None:
             is_harmless = session.standalone and spec.name in transactions.HARMLESS
             if spec.name not in transactions.EXECUTED and not is_harmless:
@@ -239,6 +243,8 @@ _HANDLERS: Final[dict[Kind, Handler]] = {
     Kind.KEYSPACE: keyspace_scans.execute,
     Kind.SCRIPT: script_commands.execute,
     Kind.ONCE: idempotent_requests.execute,
+    Kind.PUBLISH: publish_commands.execute,
+    Kind.SUBSCRIBE: subscribe_commands.execute,
 }
 _HANDLERS_BY_NAME: Final[dict[bytes, Handler]] = {
     b"WATCH": transaction_commands.watch,

@@ -209,8 +209,7 @@ class Connection(connection_input.ConnectionInput):
         if account is not None and authenticator.admits(account) and not self.provisional:
             permissions = account.permissions
             parser.table = permissions.fast_commands
-            if permissions.every_key:
-                self.allowed = permissions.commands
+            self.allowed = permissions.unrestricted
         if account is None and authenticator.accounts:
             parser.limit(
                 limits.ANONYMOUS_VALUE_BYTES,

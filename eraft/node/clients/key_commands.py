@@ -91,7 +91,19 @@ def _write(
             shard.expensive.note_filled_keys(args)
         if copies:
             shard.batch.growth_bytes += sum(map(len, args))
-    elif connection.is_late(since_s) and not shard.has_extended_deadlines:
+    else:
+        hold_for_batch(connection, shard, spec, args, since_s)
+
+
+def hold_for_batch(
+    connection: Connection,
+    shard: ShardReplica,
+    spec: CommandSpec,
+    args: list[bytes],
+    since_s: float,
+) -> None:
+    """Hold a write until the full write batch is proposed, or refuse it if it is late."""
+    if connection.is_late(since_s) and not shard.has_extended_deadlines:
         connection.reply(CLUSTER_DOWN)
     else:
         connection.hold(spec, args, since_s)

@@ -50,10 +50,19 @@ def execute(
         return
     except Aborted as end:
         reply = end.reply
+    else:
+        _place_messages(connection, calls)
     if calls.bucket < 0:
         connection.reply(reply)
     else:
         submit(calls.bucket, since_s)
+
+
+def _place_messages(connection: Connection, calls: ScriptCalls) -> None:
+    """Give a script that has only published a bucket: if possible one that is served here."""
+    if calls.writes:
+        served = (it.state_machine.ownership.served for it in connection.service.batches.led)
+        calls.bucket = next((it.index(1) for it in served if 1 in it), 0)
 
 
 def _slices(
@@ -64,9 +73,11 @@ def _slices(
     def run_long(give_way: GiveWay) -> Any:
         with calls.paced(None, give_way, connection.service.context.scripts.script_time_s):
             try:
-                return run(calls)
+                reply = run(calls)
             except Aborted as end:
                 return end.reply
+            _place_messages(connection, calls)
+            return reply
 
     try:
         reply = yield from while_wanted(run_long, lambda: not connection.closed)

@@ -12,7 +12,7 @@ from eraft import limits
 from eraft._impl import fast_calls, hashing, resp
 from eraft.node.clients import script_commands
 from eraft.node.clients.connection import Connection
-from eraft.shardkv import idempotency
+from eraft.shardkv import idempotency, pubsub
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind, spec_of
 from eraft.shardkv.errors import REPLY_TOO_LARGE, Aborted
@@ -67,6 +67,8 @@ def run_request(
 ) -> Any:
     """Execute a command or an `_EXEC` on a write set; return its reply."""
     calls.protocol = connection.service.router.protocol
+    if args[0] in pubsub.LOGGED:
+        return calls.add_message(args)
     if args[0] != EXEC:
         if args[0] not in KEYLESS and (spec := spec_of(args)).kind is Kind.SCRIPT:
             return script_commands.Invocation(connection, spec, args)(calls)
@@ -82,6 +84,7 @@ def run_transaction(
 ) -> Any:
     """Execute a transaction on a write set; return its replies."""
     calls.protocol = connection.service.router.protocol
+    calls.count_receivers = connection.service.count_receivers
     calls.work_limit_bytes *= _WORK_PER_COST
     if calls.changed(watched):
         return resp.NO_ARRAY

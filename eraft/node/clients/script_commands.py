@@ -69,6 +69,7 @@ class Invocation:
         calls.reads_only = self._reads_only
         calls.fast_path_commands = connection.parser.table
         calls.protocol = connection.service.router.protocol
+        calls.count_receivers = connection.service.count_receivers
         if calls.protocol >= COLLECTIONS_PROTOCOL:
             calls.allowed = connection.allowed
         try:
@@ -146,6 +147,7 @@ def find_ready(connection: Connection, args: list[bytes]) -> CommandSpec | None:
         not (name in connection.allowed or _allows_only_key(connection, spec, args))
         or connection.session.transaction is not None
         or connection.watch_pending
+        or not connection.parser.fast
         or service.authenticator.behind
         or spec.protocol > service.router.protocol
         or (name in BRING_SCRIPTS and not service.context.scripts.has(args[1]))

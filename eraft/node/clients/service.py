@@ -13,7 +13,10 @@ from eraft.node.clients.waiting_clients import WaitingClients
 from eraft.node.clients.write_batches import WriteBatches
 from eraft.node.commands.context import ServerContext, Usage
 from eraft.node.commands.statistics import Statistics
+from eraft.node.events.node_events import NodeEvents
+from eraft.node.events.slow_subscribers import SlowSubscribers
 from eraft.node.options import NodeOptions
+from eraft.node.peers.known import Peers
 from eraft.node.peers.outbox import Outbox
 from eraft.node.relay.relays import Relays
 from eraft.node.routing.availability import Availability
@@ -42,6 +45,7 @@ class Service:
         client_address: str,
         cluster_id: str,
         pid: int,
+        peers: Peers,
     ) -> None:
         self.turn = turn
         self.router: Router | PausedRouter = router
@@ -78,6 +82,14 @@ class Service:
             count_keys=self._count_keys,
         )
         self.context.pause.on_change = self._on_pause
+        census, settings = self.context.census, self.context.settings
+        slow = SlowSubscribers(turn, self.memory, lambda: settings.subscriber_limits)
+        self.events = NodeEvents(turn, router, random, peers, relays.channel.send, census, slow)
+        relays.channel.handlers |= self.events.frame_handlers
+        relays.after_events = self.events.following.after
+        self.events.following.on_begun = self.waiting.route_soon
+        self.context.unsubscribe = self.events.subscriptions.end
+        self.count_receivers = census.receivers
         self.relays = relays
         relays.is_paused, relays.is_stalled = self.context.pause.stops, self.is_stalled
         relays.on_batch_drained = self.waiting.on_batch_drained
@@ -133,5 +145,9 @@ class Service:
     def _close_idle(self, since_s: float) -> None:
         """Close the connections that have neither sent nor expected anything since then."""
         for client in list(self.clients.values()):
-            if client.session.active_s <= since_s and client.idle:
+            if (
+                client.session.active_s <= since_s
+                and client.idle
+                and not client.session.subscriptions
+            ):
                 client.close("it was idle for as long as `timeout` allows")

@@ -189,7 +189,7 @@ def _dryrun(context: ServerContext, _session: Session, args: Args) -> Any:
     denied = account.permissions.authorize(spec, command)
     if denied is None:
         return resp.OK
-    action = b"access" if denied.reason == b"key" else b"run"
+    action = b"run" if denied.reason == b"command" else b"access"
     return b"This user has no permissions to %b the '%b' %b" % (
         action,
         denied.subject,

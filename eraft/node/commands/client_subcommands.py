@@ -19,8 +19,6 @@ _client = CommandGroup("connection", "connection", flags="noscript loading stale
 _client.container("CLIENT", "2.4.0", "connections")
 
 _TYPES: Final = frozenset((b"normal", b"slave", b"replica", b"pubsub", b"master"))
-_NORMAL: Final = b"normal"
-"""All connections are of this type; clients may ask for the others."""
 
 _BAD_MODE: Final = resp.ReplyError(b"ERR CLIENT PAUSE mode must be WRITE or ALL")
 _TOO_LONG: Final = resp.ReplyError(
@@ -117,8 +115,7 @@ def _list(context: ServerContext, _session: Session, args: Args) -> Any:
     if len(args) == 4 and args[2].upper() == b"TYPE":
         if args[3].lower() not in _TYPES:
             return error(b"Unknown client type '%b'", args[3])
-        if args[3].lower() != _NORMAL:
-            listed = ()
+        listed = [it for it in listed if _type_of(it) == args[3].lower()]
     elif len(args) > 3 and args[2].upper() == b"ID":
         chosen = []
         for arg in args[3:]:
@@ -133,6 +130,10 @@ def _list(context: ServerContext, _session: Session, args: Args) -> Any:
     return resp.Verbatim(b"".join(describe(context, session) for session in listed))
 
 
+def _type_of(session: Session) -> bytes:
+    return b"pubsub" if session.subscriptions else b"normal"
+
+
 def describe(context: ServerContext, session: Session) -> bytes:
     """Return the line of CLIENT LIST about a session."""
     return describe_client(context, context.clients[session.id])
@@ -144,7 +145,9 @@ def describe_client(context: ServerContext, client: ConnectedClient) -> bytes:
     input_bytes, output_bytes = client.input_bytes, client.replies.size_bytes
     transaction = session.transaction
     queued = -1 if transaction is None else transaction.batch.count
-    flags = b"x" * (queued >= 0) + b"b" * (session.blocked is not None)
+    channels, patterns, shards = map(len, session.subscriptions or ({}, {}, {}))
+    flags = b"P" * bool(session.subscriptions)
+    flags += b"x" * (queued >= 0) + b"b" * (session.blocked is not None)
     flags += b"r" * session.readonly + b"e" * client.replies.spared
     command = client.parser.last_fast_command or session.last_command
     fields = (
@@ -157,9 +160,9 @@ def describe_client(context: ServerContext, client: ConnectedClient) -> bytes:
         (b"idle", b"%d" % (now_s - session.active_s)),
         (b"flags", flags or b"N"),
         (b"db", b"%d" % session.database),
-        (b"sub", b"0"),
-        (b"psub", b"0"),
-        (b"ssub", b"0"),
+        (b"sub", b"%d" % channels),
+        (b"psub", b"%d" % patterns),
+        (b"ssub", b"%d" % shards),
         (b"multi", b"%d" % queued),
         (b"qbuf", b"%d" % input_bytes),
         # redis-py 5 fails on a line without all of these.
@@ -317,7 +320,7 @@ def _kill_test(context: ServerContext, option: bytes, value: bytes) -> _Test | r
     if option == b"TYPE":
         if value.lower() not in _TYPES:
             return error(b"Unknown client type '%b'", value)
-        return lambda other: value.lower() == _NORMAL
+        return lambda other: value.lower() == _type_of(other)
     if option == b"USER":
         if value not in context.authenticator.accounts:
             return error(b"No such user '%b'", value)

@@ -32,9 +32,11 @@ _OUT_OF_RANGE: Final = resp.ReplyError(
     flags="fast",
     tips="request_policy:all_shards response_policy:all_succeeded",
 )
-def _ping(_context: ServerContext, _session: Session, args: Args) -> Any:
+def _ping(_context: ServerContext, session: Session, args: Args) -> Any:
     if len(args) > 2:
         return wrong_arity(b"PING")
+    if session.only_listens:
+        return [b"pong", b"".join(args[1:])]
     return args[1] if len(args) == 2 else resp.Simple(b"PONG")
 
 
@@ -62,6 +64,8 @@ def _quit(_context: ServerContext, session: Session, _args: Args) -> Any:
 
 @_connection.local("RESET", "6.2.0", "Clears the connection's state", **_ALWAYS)
 def _reset(context: ServerContext, session: Session, _args: Args) -> Any:
+    if session.subscriptions:
+        context.unsubscribe(context.clients[session.id])
     session.reset()
     session.account = context.authenticator.enter(session.addr, session.laddr)
     return resp.Simple(b"RESET")

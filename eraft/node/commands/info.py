@@ -150,14 +150,16 @@ def _stats(context: ServerContext, _session: Session) -> Fields:
         "expired_keys": counts.expired,
         "keyspace_hits": counts.hits,
         "keyspace_misses": counts.misses,
+        **dict(zip(_SUBSCRIBED, map(len, context.census.own.tables), strict=True)),
         "total_error_replies": sum(statistics.errors.values()),
         **dict.fromkeys(_NEVER, 0),
         **dict(sorted(counters.items())),
     }
 
 
+_SUBSCRIBED: Final = ("pubsub_channels", "pubsub_patterns", "pubsubshard_channels")
 _NEVER: Final = (
-    *("evicted_keys", "evicted_clients", "pubsub_channels", "pubsub_patterns", "latest_fork_usec"),
+    *("evicted_keys", "evicted_clients", "latest_fork_usec"),
     *("total_forks", "migrate_cached_sockets"),
 )
 """Fields that are 0 if the node has no counter with this name."""

@@ -44,9 +44,7 @@ def entry(spec: CommandSpec) -> list[Any]:
         spec.name.lower(),
         spec.arity,
         _simple(spec.flags),
-        spec.first_key,
-        spec.last_key,
-        spec.key_step,
+        *spec.routing_range,
         _simple(f"@{category}" for category in spec.categories),
         [tip.encode() for tip in spec.tips],
         _key_specs(spec),
@@ -56,15 +54,15 @@ def entry(spec: CommandSpec) -> list[Any]:
 
 def _key_specs(spec: CommandSpec) -> list[dict[bytes, Any]]:
     """Describe the fixed keys, the first one apart if its flags differ; then the movable ones."""
-    first, last = spec.first_key, spec.last_key
-    use, others = spec.key_uses
+    first, last, step = spec.routing_range
+    use, others = (("not_key",),) * 2 if spec.sharded else spec.key_uses
     if spec.lesser_use:
         use = others = (*use, "variable_flags")
     ranges = [(first, last)] if first else []
     if use != others and first != last:
         ranges = [(first, first), (first + 1, last)]
     searches = [
-        (_step(b"index", index=start), _range(end if end < 0 else end - start, spec.key_step))
+        (_step(b"index", index=start), _range(end if end < 0 else end - start, step))
         for start, end in ranges
     ]
     searches += map(_search, spec.syntax.movable_keys)

@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable
 from typing import Final, TypeAlias
 
+from eraft import limits
 from eraft.shardkv.errors import INT64_MAX, parse_int
 
 _MEMORY: Final = re.compile(rb"(\d{1,19})(|b|k|kb|m|mb|g|gb)", re.IGNORECASE)
@@ -76,16 +77,17 @@ def one_of(*words: bytes) -> Read:
 def output_limits(normal: bytes, former: bytes, why: bytes) -> Read:
     """Read the output buffer limits by client class: hard limit, soft limit and soft seconds.
 
-    All clients are `normal`, and that limit is fixed; `why` says so. The `former` one of earlier
-    releases stands for it. The other classes have no clients, so any limit is accepted for them.
+    The limit of `normal` clients is fixed; `why` says so. The `former` one of earlier releases
+    stands for it. No client is a replica, so any limit is accepted for these.
     """
     size, seconds = number(memory=True), number()
+    pubsub = limits.SUBSCRIBER_OUTPUT_BYTES, limits.SUBSCRIBER_SOFT_BYTES, limits.SUBSCRIBER_SOFT_S
 
     def read(value: bytes) -> bytes:
         words = value.lower().split(None, 12)  # there are three classes
         if len(words) % 4:
             raise InvalidValue(b"Wrong number of arguments in buffer limit configuration.")
-        found = {b"normal": normal, b"slave": b"0 0 0", b"pubsub": b"0 0 0"}
+        found = {b"normal": normal, b"slave": b"0 0 0", b"pubsub": b"%d %d %d" % pubsub}
         for index in range(0, len(words), 4):
             name = b"slave" if words[index] == b"replica" else words[index]
             if name not in found:

@@ -168,7 +168,7 @@ def _output(limit_bytes: int) -> _Setting:
     """Return the setting of a node at which each client's replies may take `limit_bytes`."""
     normal, former = b"%d 0 0" % limit_bytes, b"%d 0 0" % limits.CLIENT_OUTPUT_BYTES
     read = output_limits(normal, former, b"each client's replies may take %d bytes" % limit_bytes)
-    return _Setting(b"normal %b slave 0 0 0 pubsub 0 0 0" % normal, read)
+    return _Setting(read(b""), read)
 
 
 def _clients(max_clients: int) -> _Setting:
@@ -192,6 +192,8 @@ class Settings:
         self._changed: dict[bytes, bytes] = {}
         self._turn = turn
         self._on_client_limit: Callable[[int], None] = lambda count: None
+        self.subscriber_limits = self._read_subscriber_limits()
+        """The hard limit of a subscriber's output, the soft limit, and its seconds."""
 
     @property
     def values(self) -> dict[bytes, bytes]:
@@ -244,6 +246,10 @@ class Settings:
         turn.slow_s = slower_than_us / 1e6 if slower_than_us >= 0 else inf
         turn.timings.slow.keep(int(values[b"slowlog-max-len"]))
         self._on_client_limit(int(values[b"maxclients"]))
+        self.subscriber_limits = self._read_subscriber_limits()
+
+    def _read_subscriber_limits(self) -> tuple[int, ...]:
+        return tuple(map(int, self.values[b"client-output-buffer-limit"].split()[-3:]))
 
 
 def _failed(name: bytes, why: bytes) -> resp.ReplyError:

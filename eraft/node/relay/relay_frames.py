@@ -1,7 +1,7 @@
 """The frames of the relay. Integers are little-endian, and commands are as in an entry.
 
     RELAY     attempt, u64 revision of the users, u32 size of the commands, commands, scripts
-    RELAYED   attempt, u8 answer, its data
+    RELAYED   attempt, u8 answer, u32 gid, u64 index of that group's last events, the answer's data
     WAITS     messages, in the form of commands
 
 An attempt is u8 kind, u8 database, u64 start, u64 number of the batch, u64 number of the attempt.
@@ -46,7 +46,7 @@ _MESSAGE_ARGS: Final = {SLEEP: 5, LEAVE: 2, WOKEN: 2, UNBLOCKED: 3, DROPPED: 3}
 Attempt: TypeAlias = tuple[int, int, int, int, int]
 
 _REQUEST: Final = struct.Struct("<BBQQQQI")
-_ANSWER: Final = struct.Struct("<BBQQQB")
+_ANSWER: Final = struct.Struct("<BBQQQBIQ")
 
 
 class Answer(IntEnum):
@@ -89,18 +89,20 @@ def decode_request(body: bytes) -> tuple[Attempt, int, bytes, list[bytes]]:
     return head[:5], head[5], body[_REQUEST.size : end], scripts
 
 
-def encode_answer(attempt: Attempt, answer: Answer, data: bytes) -> bytes:
+def encode_answer(
+    attempt: Attempt, answer: Answer, data: bytes, gid: int = 0, events_index: int = 0
+) -> bytes:
     """Return the body of a RELAYED frame."""
-    return _ANSWER.pack(*attempt, answer) + data
+    return _ANSWER.pack(*attempt, answer, gid, events_index) + data
 
 
-def decode_answer(body: bytes) -> tuple[Attempt, Answer, bytes]:
+def decode_answer(body: bytes) -> tuple[Attempt, Answer, bytes, int, int]:
     """Return the arguments of `encode_answer`; ProtocolError if there are none."""
     _check_head(body, _ANSWER.size)
     head = _ANSWER.unpack_from(body)
     if head[5] >= len(_ANSWERS):
         raise ProtocolError(f"relay: no answer {head[5]}")
-    return head[:5], _ANSWERS[head[5]], body[_ANSWER.size :]
+    return head[:5], _ANSWERS[head[5]], body[_ANSWER.size :], head[6], head[7]
 
 
 def _check_head(body: bytes, size_bytes: int) -> None:
@@ -138,7 +140,7 @@ def _split(data: bytes) -> Iterator[list[bytes]]:
 
 
 class Channel:
-    """Sends the frames of the relay to any node, also to this one."""
+    """Sends the frames of the relay and of pub/sub to any node, also to this one."""
 
     def __init__(self, node_id: int, outbox: Outbox) -> None:
         self.handlers: dict[int, Callable[[int, bytes], None]] = {}

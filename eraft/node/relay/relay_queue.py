@@ -7,11 +7,13 @@
 - Once a command has timed out or is withdrawn, the batch is repeated without any commands. That
   finds the list of an earlier attempt, or shuts these attempts out.
 - Only the answer to a first attempt proves that a batch of writes had no effect.
+- Replies come after the events before them: a later SUBSCRIBE here gets none of these messages.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import Any, Final, Protocol, cast
 
 from eraft import limits
@@ -39,6 +41,7 @@ class Front(Protocol):
     is_paused: Callable[[bool], bool]
     is_stalled: Callable[[Any], bool]
     on_batch_drained: Callable[[], None]
+    after_events: Callable[[int, int, Callable[[], None]], None]
 
     def start_of(self, kind: int) -> int: ...
     def queue(self, database: int, kind: int) -> RelayQueue: ...
@@ -69,6 +72,13 @@ class _Flight:
         self.resend_s = now_s
         self.is_emptied = False
         self.scripts: list[bytes] = []
+
+    def decode(self, data: bytes) -> list[Any]:
+        """Return the replies in an answer; ProtocolError if they are not for these commands."""
+        replies = reply_codec.decode(data)
+        if type(replies) is not list or len(replies) > self.count:
+            raise ProtocolError(f"relay: the answer does not fit {self.count} commands")
+        return replies
 
 
 class RelayQueue:
@@ -221,20 +231,32 @@ class RelayQueue:
 
     # Answers
 
-    def on_answer(self, start: int, number: int, attempt: int, answer: Answer, data: bytes) -> None:
+    def on_answer(
+        self,
+        start: int,
+        number: int,
+        attempt: int,
+        answer: Answer,
+        data: bytes,
+        gid: int,
+        events_index: int,
+    ) -> None:
         """Called with a leader's answer; ProtocolError if it is malformed."""
         flight = self._flight
         if flight is None or number != self._number or start != self._start:
             return
-        if answer is _DONE:
-            self._finish(flight, reply_codec.decode(data))
+        if answer is _DONE and events_index:
+            finish = partial(self._finish, flight, flight.decode(data))
+            self._front.after_events(gid, events_index, finish)
+        elif answer is _DONE:
+            self._finish(flight, flight.decode(data))
         elif attempt == flight.attempts:
             self._on_newest(flight, answer, data)
 
     def _on_newest(self, flight: _Flight, answer: Answer, data: bytes) -> None:
         is_certain = flight.attempts == 1 or self._kind != WRITES
         if answer is Answer.UNLOGGED and is_certain:
-            self._finish(flight, reply_codec.decode(data))
+            self._finish(flight, flight.decode(data))
         elif answer is Answer.REFUSED and is_certain:
             self._finish(flight, [resp.ReplyError(data)] * flight.count)
         elif answer is Answer.TOO_LONG and self._kind != WRITES:
@@ -253,9 +275,9 @@ class RelayQueue:
                 flight.scripts = list({text: None for it in running for text in it.texts})
                 self._turn.touch(self)
 
-    def _finish(self, flight: _Flight, replies: Any) -> None:
-        if type(replies) is not list or len(replies) > flight.count:
-            raise ProtocolError(f"relay: the answer does not fit {flight.count} commands")
+    def _finish(self, flight: _Flight, replies: list[Any]) -> None:
+        if flight is not self._flight:  # two answers have waited for the same events
+            return
         self._flight = None
         duration_s = self._turn.now_s - flight.began_s
         if duration_s >= self._turn.slow_s and replies:

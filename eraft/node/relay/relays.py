@@ -26,13 +26,15 @@ from eraft.shardkv.command_table.specs import ALL_COMMANDS
 
 
 class Relays:
-    """The `Front` of all queues. The owner of the connections sets the three callbacks."""
+    """The `Front` of all queues. The owner of the connections sets the callbacks."""
 
     is_paused: Callable[[bool], bool]
     """Returns whether CLIENT PAUSE stops writes, or with False reads."""
     is_stalled: Callable[[Any], bool]
     """Returns whether the connection of these pending replies has no room for further ones."""
     on_batch_drained: Callable[[], None]
+    after_events: Callable[[int, int, Callable[[], None]], None]
+    """See `Following.after`."""
 
     def __init__(
         self,
@@ -108,7 +110,8 @@ class Relays:
         self.turn.timings.slow.add(self.turn.wall_ms, duration_s, args, session.addr, session.name)
 
     def _on_answer(self, _node_id: int, body: bytes) -> None:
-        (kind, database, start, number, attempt), answer, data = relay_frames.decode_answer(body)
+        head, answer, data, gid, events_index = relay_frames.decode_answer(body)
+        kind, database, start, number, attempt = head
         queue = self.queues.get((database, kind))
         if queue is not None:
-            queue.on_answer(start, number, attempt, answer, data)
+            queue.on_answer(start, number, attempt, answer, data, gid, events_index)

@@ -15,12 +15,13 @@ from eraft.node.clients import leader_execution
 from eraft.node.relay import relay_frames
 from eraft.node.relay_leader import checks
 from eraft.node.shards.shard_replica import ShardReplica
-from eraft.shardkv import cost, transactions
+from eraft.shardkv import cost, pubsub, transactions
 from eraft.shardkv.command_table.specs import INTERNAL, Kind, spec_of
 from eraft.shardkv.watching import has_absent_key
 
 _KINDS: Final = (Kind.READ, Kind.WRITE)
 _AS_ARGS: Final = 4
+_WITHOUT_ROWS: Final = frozenset((*transactions.KEYLESS, *pubsub.LOGGED))
 
 
 class Admission:
@@ -36,7 +37,7 @@ class Admission:
         self._value_bytes = limits.CACHED_ROW_BYTES
         """How large a small value can be behind the commands so far."""
         self._is_expensive = False
-        scanner = relayed.Scanner(checks.all_commands(), tag, commands)
+        scanner = relayed.Scanner(checks.batch_commands(), tag, commands)
         self._skip_cheap(scanner)
         end = scanner.offset if scanner.offset == len(commands) else self._admit(scanner, commands)
         self.count += scanner.count
@@ -64,7 +65,7 @@ class Admission:
         if args[0] == relay_frames.AS or args == [b"FLUSHDB"]:
             return self._play()  # it may be long, so it is checked then
         checker.check(args)
-        if args[0] in transactions.KEYLESS or self._is_cheap_transaction(args):
+        if args[0] in _WITHOUT_ROWS or self._is_cheap_transaction(args):
             return True
         expensive = self._shard.expensive
         cost_bytes, values = expensive.estimate_cost(args), cost.count_values(args)

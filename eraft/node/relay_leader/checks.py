@@ -8,8 +8,9 @@ from functools import cache
 from eraft import limits
 from eraft._impl import apply, relayed, reply_codec, resp
 from eraft.errors import InvariantViolation, ProtocolError
+from eraft.fast_syntax import FastSyntax
 from eraft.node.relay.relay_frames import decode_command
-from eraft.shardkv import idempotency, scan, transactions, watching
+from eraft.shardkv import idempotency, pubsub, scan, transactions, watching
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.fast_commands import fast_path_commands
 from eraft.shardkv.command_table.specs import Kind
@@ -25,6 +26,13 @@ _SMALL_VALUES.large_rows = set()
 def all_commands() -> resp.CommandTable:
     """Return the table of all fast-path commands, on any keys."""
     return resp.CommandTable(fast_path_commands())
+
+
+@cache
+def batch_commands() -> resp.CommandTable:
+    """Return the same table with messages, which a batch may have outside of transactions."""
+    messages = (FastSyntax(name, b"kvvi") for name in pubsub.LOGGED)
+    return resp.CommandTable((*fast_path_commands(), *messages))
 
 
 def read_next(scanner: relayed.Scanner, commands: bytes) -> list[bytes]:
@@ -72,6 +80,8 @@ class Checker:
 
     def _is_request(self, args: list[bytes]) -> bool:
         writes = Kind.WRITE in self._kinds
+        if args[0] in pubsub.LOGGED and writes:
+            return pubsub.receivers_of(args) is not None and self._are_tagged(args[1:2])
         if args[0] == idempotency.ONCE and writes:
             _, key, token, digest, given, command = args
             idempotency.check_length(token)

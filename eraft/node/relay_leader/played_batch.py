@@ -30,7 +30,7 @@ from eraft.shardkv.script_calls import ScriptCalls, TooLong
 from eraft.shardkv.types.keyspace import TurnOver
 from eraft.shardkv.write_set import WriteSet
 
-_KINDS: Final = (Kind.READ, Kind.WRITE, Kind.SCRIPT, Kind.KEYSPACE)
+_KINDS: Final = (Kind.READ, Kind.WRITE, Kind.SCRIPT, Kind.KEYSPACE, Kind.PUBLISH)
 _TOO_LARGE: Final = (
     b"the writes and the reply exceed %d bytes together" % limits.RELAY_REPLIES_BYTES
 )

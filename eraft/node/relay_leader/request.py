@@ -75,5 +75,6 @@ class Request:
         self.answer(Answer.REFUSED, _FAILED)
 
     def _send(self, answer: Answer, data: bytes) -> None:
-        body = relay_frames.encode_answer(self.newest, answer, data)
+        events_index = self.shard.ring.last_index if self.newest[0] == relay_frames.WRITES else 0
+        body = relay_frames.encode_answer(self.newest, answer, data, self.shard.gid, events_index)
         self.service.relays.channel.send(self.front, frames.RELAYED, body)

@@ -15,6 +15,7 @@ class ConnectedClient(Protocol):
     parser: resp.Parser
     session: Session
     replies: ReplyQueue
+    closed: bool
     output_full: bool
 
     @property
@@ -38,6 +39,9 @@ class ConnectedClient(Protocol):
 
     def sync_session(self) -> None:
         """Let the connection follow its session, and the mode of the cluster."""
+
+    def evict(self, why: str, at_once: bool = False) -> None:
+        """Close the connection because of its cost, by default with an error as last reply."""
 
     def on_users_changed(self) -> None:
         """Called when users have changed: their new permissions apply from now on."""

@@ -84,6 +84,10 @@ class ReplyQueue(pending_replies.Queue):
         if name == b"WATCH" and reply.startswith(_NOT_SERVED):
             self.on_watch_failed()
 
+    def push(self, data: bytes) -> None:
+        """Queue output that answers no command, behind the replies to the commands so far."""
+        self.open(0, 2, 0.0).fill(data)
+
     def resume_reading(self) -> None:
         """Tell the shell that it may resume reading from the connection."""
         self.on_output()

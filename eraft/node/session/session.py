@@ -78,6 +78,8 @@ class Session(shared_state.SessionBase):
     """Whether a WATCH has failed while the client was sending on. The client may count on it all
     the same, so the next EXEC answers null."""
     blocked: BlockedCommand | None = None
+    subscriptions: tuple[dict[bytes, None], ...] = ()
+    """Its channels, patterns and shard channels; () unless it has any."""
     input_ended: bool = False
     """Whether the client has closed its side. It may be gone, so it gets no blocking pop."""
 
@@ -98,7 +100,12 @@ class Session(shared_state.SessionBase):
     def allows_fast_path(self) -> bool:
         """Whether all commands are executed and answered, as the fast path assumes."""
         known = self.account is not None
-        return known and self.reply_mode is ReplyMode.ON
+        return known and self.reply_mode is ReplyMode.ON and not self.only_listens
+
+    @property
+    def only_listens(self) -> bool:
+        """Whether it is a subscriber in RESP2, whose client cannot tell replies from messages."""
+        return bool(self.subscriptions) and self.protocol == 2
 
     @property
     def watching(self) -> bool:

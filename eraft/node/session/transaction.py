@@ -7,7 +7,7 @@ from functools import cached_property
 from eraft import limits
 from eraft._impl import apply, hashing, reply_codec, resp
 from eraft.node.auth.authenticator import Account
-from eraft.shardkv import idempotency, scan, transactions
+from eraft.shardkv import idempotency, pubsub, scan, transactions
 from eraft.shardkv.command_table import tags, validation
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, CommandSpec, Kind
 from eraft.shardkv.errors import CommandError, error, is_limit_error
@@ -44,7 +44,7 @@ class Transaction:
         """The name and the first argument of each command that runs a script."""
         self.cheap = True
         """Whether all of them only write their own arguments."""
-        self._writes = self._scans = False
+        self._writes = self._scans = self._publishes = False
         self._key: bytes | None = None
         """The first key that `add` has seen."""
         self._buckets: set[int] = set()
@@ -53,7 +53,12 @@ class Transaction:
     @property
     def needs_write_set(self) -> bool:
         """Whether only the leader can execute it, or it is too large to be estimated in a turn."""
-        return bool(self.scripts) or self._scans or len(self.commands) > limits.CHEAP_WRITE_BYTES
+        return (
+            bool(self.scripts)
+            or self._scans
+            or self._publishes
+            or len(self.commands) > limits.CHEAP_WRITE_BYTES
+        )
 
     def on_queued(self, names: list[bytes], bucket: int) -> None:
         """Called when the parser has appended fast-path commands with these names."""
@@ -71,12 +76,19 @@ class Transaction:
             CommandError: it cannot be in a transaction, or that becomes too large.
         """
         scans = scan.is_in_bucket(spec, tag)
-        if spec.kind in (Kind.LOCAL, Kind.KEYSPACE) and not (scans or spec.name in KEYLESS):
+        if spec.kind in (Kind.LOCAL, Kind.KEYSPACE, Kind.SUBSCRIBE) and not (
+            scans or spec.name in KEYLESS
+        ):
             raise CommandError(error(b"%b is not allowed in transactions" % spec.name))
         if spec.kind is Kind.ONCE and (self.batch.count or len(args) > _TOKEN_ARGS):
             raise CommandError(_NOT_FIRST)
         if spec.kind is Kind.ONCE:
             idempotency.check_length(args[2])
+        if spec.kind is Kind.PUBLISH:
+            pubsub.check_names(*spec.function(args))
+            self._publishes = True
+        if spec.sharded:
+            self._buckets.add(hashing.bucket_of(tag + args[1]))
         self._make_room(args)
         self._writes = self._writes or spec.kind is Kind.WRITE
         self._scans = self._scans or scans

@@ -16,6 +16,7 @@ from eraft.node.replica.proposals import Waiter
 from eraft.node.replica.replica import Replica
 from eraft.node.replica.replica_host import ReplicaHost
 from eraft.node.shards.bucket_loads import Loads
+from eraft.node.shards.event_ring import EventRing
 from eraft.node.shards.group_clock import GroupClock
 from eraft.node.shards.long_reads import LongReads
 from eraft.node.shards.lookahead import Lookahead
@@ -72,6 +73,7 @@ class ShardBase(Replica):
         self._clock = GroupClock(self.turn.now_s)
         self.read_times = rows.store.read_times
         self.long_reads = LongReads(self.turn)
+        self.ring = EventRing(rows)
         self._equip_applying()
         self._load_keys()
 
@@ -82,6 +84,7 @@ class ShardBase(Replica):
         version = self.state_machine.ownership.version
         self.state_machine.close()
         self.state_machine = ShardStateMachine(self.rows)
+        self.ring = EventRing(self.rows)
         # Reads that were admitted before have row keys of the old generation.
         self.state_machine.ownership.version = version + 1
         self.reads.ownership = self.state_machine.ownership

@@ -129,6 +129,8 @@ class ShardReplica(ShardBase):
         return self.proposing.has_outdated
 
     def on_applied(self) -> None:
+        if self.rows.events:
+            self.ring.collect(self.applied, self.turn.now_s)
         if self.state_machine.ownership.version != self._ownership:
             self._ownership = self.state_machine.ownership.version
             self.proposing.on_ownership_changed()

@@ -51,6 +51,10 @@ class Kind(Enum):
     """As the command that it contains, if its token is new."""
     KEYSPACE = "keyspace"
     """All groups that this node leads; through their logs if it has the flag `write`."""
+    PUBLISH = "publish"
+    """The nodes of the subscribers, once a group has applied the entry with the message."""
+    SUBSCRIBE = "subscribe"
+    """The node itself, for one connection. Pushes take the place of a reply."""
 
 
 @dataclass(eq=False, slots=True)
@@ -98,6 +102,8 @@ class CommandSpec:
     most one option. Any other check keeps the command on the slow path."""
     shape: ReplyShape | None = None
     """How compiled code makes the reply to a read from the row of its key."""
+    sharded: bool = False
+    """Whether its channels belong to buckets, as keys do."""
     protocol: int = 1
     """The version that a cluster has to use before this command may be in its log."""
     differs: str = ""
@@ -137,6 +143,13 @@ class CommandSpec:
     def last_key(self) -> int:
         """Position of the last key; negative counts from the end."""
         return self.syntax.key_range[1]
+
+    @property
+    def routing_range(self) -> tuple[int, int, int]:
+        """First and last argument by which cluster clients route it, and the step."""
+        if self.sharded:
+            return 1, 1 if self.arity > 0 else -1, 1
+        return self.syntax.key_range
 
     @property
     def key_step(self) -> int:
@@ -254,6 +267,16 @@ class CommandGroup:
         """Declare a command that a node answers by itself."""
         return self._declare(Kind.LOCAL, "", line, since, summary, **facts)
 
+    def publish(self, line: str, since: str, summary: str, **facts: Any) -> Callable[[F], F]:
+        """Declare a command that sends a message to a channel."""
+        flags = "pubsub loading stale fast"
+        return self._declare(Kind.PUBLISH, flags, line, since, summary, protocol=3, **facts)
+
+    def subscribe(self, line: str, since: str, summary: str, **facts: Any) -> Callable[[F], F]:
+        """Declare a command that changes the subscriptions of a connection."""
+        flags = "pubsub noscript loading stale"
+        return self._declare(Kind.SUBSCRIBE, flags, line, since, summary, protocol=3, **facts)
+
     def container(self, name: str, since: str, about: str, help_since: str = "5.0.0") -> None:
         """Declare a command that is nothing without a subcommand, and its HELP."""
         summary = f"Container for commands about {about}"
@@ -343,8 +366,7 @@ def _categories(flags: tuple[str, ...], more: str) -> tuple[str, ...]:
         chosen.add("read")
     if "write" in flags:
         chosen.add("write")
-    if "blocking" in flags:
-        chosen.add("blocking")
+    chosen |= {"blocking", "pubsub"}.intersection(flags)
     if "admin" in flags:
         chosen |= {"admin", "dangerous"}
     return tuple(category for category in CATEGORIES if category in chosen)

@@ -335,6 +335,10 @@ class Data(View):
         self.version = index
         self.clock_ms = self.now_ms = clock_ms
 
+    def emit(self, event: list[bytes]) -> None:
+        """Add an event to those of the present entry."""
+        self._rows.events[self.version].append(event)
+
     def put(self, row_key: bytes, value: bytes, expiry_ms: int = 0, old_expiry_ms: int = 0) -> None:
         """Set a key to a string; `old_expiry_ms` is its expiry time so far, if it is known."""
         row = codec.encode_row(self.version, expiry_ms, value)

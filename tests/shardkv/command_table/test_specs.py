@@ -24,9 +24,7 @@ def ours(spec: CommandSpec) -> tuple[Any, ...]:
         spec.name.lower(),
         spec.arity,
         {flag.encode() for flag in spec.flags},
-        spec.first_key,
-        spec.last_key,
-        spec.key_step,
+        *spec.routing_range,
         [b"@" + category.encode() for category in spec.categories],
         [tip.encode() for tip in spec.tips],
     )

@@ -1,0 +1,137 @@
+"""CHANNELS frames: in standalone mode each node tells the others how many subscribers it has.
+
+The frames to a node are numbered. Number 0 replaces all earlier counts, and later ones have
+changes. A node that misses one asks for a new beginning; heartbeats show that the last one is lost.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator
+from dataclasses import dataclass, field
+
+from eraft import limits
+from eraft.node.events.census import Census, NodeCounts, name_bytes
+from eraft.node.events.event_frames import Count, decode_channels, encode_channels
+from eraft.node.peers.known import Peers
+from eraft.node.routing.router import Router
+from eraft.node.turn import Job, Turn
+from eraft.shardkv.pubsub import Scope
+
+
+@dataclass(slots=True)
+class _Stream:
+    """The frames to one node."""
+
+    unsent: list[list[bytes]]
+    """By scope: the names that had subscribers at its beginning, and are not told yet."""
+    changed: dict[tuple[Scope, bytes], None] = field(default_factory=dict)
+    sequence: int = 0
+
+    def pop(self) -> tuple[Scope, bytes] | None:
+        if self.changed:
+            return self.changed.popitem()[0]
+        return next(((it, self.unsent[it].pop()) for it in Scope if self.unsent[it]), None)
+
+
+class CensusExchange:
+    """Keeps the census up to date. A node that never had a subscriber sends nothing."""
+
+    def __init__(
+        self,
+        turn: Turn,
+        router: Router,
+        peers: Peers,
+        census: Census,
+        send: Callable[[int, bytes], None],
+    ) -> None:
+        self._turn = turn
+        self._router = router
+        self._peers = peers
+        self._census = census
+        self._send = send
+        self._tells = self._sending = False
+        self._heartbeat_s = 0.0
+        self._streams: dict[int, _Stream] = {}
+        """By connected node."""
+        self._expected: dict[int, tuple[int, float]] = {}
+        """By node: the number of its next frame, and when the last one came."""
+
+    def on_changed(self, scope: Scope, name: bytes) -> None:
+        """Called when a name has another number of subscribers on this node."""
+        if not self._tells and self._router.standalone:
+            self._tells = True
+            for node_id in self._peers:
+                self.begin(node_id)
+        for stream in self._streams.values():
+            stream.changed[scope, name] = None
+        self._send_soon()
+
+    def begin(self, node_id: int) -> None:
+        """Tell a node all counts."""
+        if self._tells and self._peers[node_id].connected:
+            self._streams[node_id] = _Stream([list(it) for it in self._census.own.tables])
+            self._send_soon()
+
+    def on_peer_down(self, node_id: int) -> None:
+        """Called when the connection to a node is gone: its subscribers count as none."""
+        self._streams.pop(node_id, None)
+        self._forget(node_id)
+
+    def tick(self) -> None:
+        """Send heartbeats, and forget the counts of silent nodes."""
+        now_s = self._turn.now_s
+        if now_s >= self._heartbeat_s:
+            self._heartbeat_s = now_s + limits.LEADS_INTERVAL_S
+            self._streams = {it: self._streams[it] for it in self._streams if it in self._peers}
+            self._send_soon()
+            for node_id, (_, heard_s) in list(self._expected.items()):
+                if now_s - heard_s > limits.LEAD_STALE_S:
+                    self._forget(node_id)
+
+    def on_channels(self, node_id: int, body: bytes) -> None:
+        """Called with a node's frame; ProtocolError if it is malformed."""
+        if not body:
+            self.begin(node_id)
+            return
+        sequence, told = decode_channels(body)
+        nodes = self._census.nodes
+        if not sequence:
+            nodes[node_id] = NodeCounts()
+        elif node_id not in nodes or sequence != self._expected[node_id][0]:
+            self._send(node_id, b"")
+            return
+        self._expected[node_id] = sequence + 1, self._turn.now_s
+        counts, others = nodes[node_id], (it for it in self._expected if it != node_id)
+        limit_bytes = limits.CENSUS_BYTES - sum(nodes[it].size_bytes for it in others)
+        for scope, name, count in told:
+            if counts.size_bytes < limit_bytes or name in counts.tables[scope]:
+                counts.set(scope, name, count)
+
+    def _forget(self, node_id: int) -> None:
+        if self._expected.pop(node_id, None) is not None:
+            del self._census.nodes[node_id]
+
+    def _send_soon(self) -> None:
+        if self._streams and not self._sending:
+            self._sending = True
+            self._turn.start(Job(self._send_all(), bool))
+
+    def _send_all(self) -> Generator[None, None, None]:
+        """Send a frame to each node in each turn, until all is told."""
+        while True:
+            for node_id, stream in self._streams.items():
+                self._send(node_id, encode_channels(stream.sequence, self._take(stream)))
+                stream.sequence += 1
+            if not any(it.changed or any(it.unsent) for it in self._streams.values()):
+                break
+            yield
+        self._sending = False
+
+    def _take(self, stream: _Stream) -> list[Count]:
+        counts: list[Count] = []
+        tables, left_bytes = self._census.own.tables, limits.CHANNELS_FRAME_BYTES
+        while left_bytes > 0 and (named := stream.pop()) is not None:
+            scope, name = named
+            counts.append((scope, name, tables[scope].get(name, 0)))
+            left_bytes -= name_bytes(scope, name)
+        return counts

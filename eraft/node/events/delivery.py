@@ -1,0 +1,156 @@
+"""Delivery of messages to this node's subscribers, a slice in each turn.
+
+A message is encoded once. Each subscriber collects those of a batch, and gets them in one push.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Generator, Iterable
+from typing import Final, TypeAlias
+
+from eraft import limits
+from eraft._impl import hashing
+from eraft.node.events.slow_subscribers import SlowSubscribers
+from eraft.node.events.subscriptions import Subscriber, Subscriptions
+from eraft.node.session.session import Session
+from eraft.node.turn import Job, Turn
+from eraft.shardkv.pubsub import Scope
+
+Slices: TypeAlias = Generator[None, None, None]
+
+_BODY: Final = b"$%d\r\n%b\r\n$%d\r\n%b\r\n"
+_MESSAGE: Final = b"3\r\n$7\r\nmessage\r\n" + _BODY
+_SHARD_MESSAGE: Final = b"3\r\n$8\r\nsmessage\r\n" + _BODY
+_PATTERN_MESSAGE: Final = b"4\r\n$8\r\npmessage\r\n$%d\r\n%b\r\n" + _BODY
+
+
+class Delivery:
+    """The generators that hand out messages. Each yields when the work of a turn is done."""
+
+    def __init__(self, turn: Turn, subscriptions: Subscriptions, slow: SlowSubscribers) -> None:
+        self._turn = turn
+        self._subscriptions = subscriptions
+        self._channels, self._patterns, self._shards = subscriptions.tables
+        self._slow = slow
+        self._unflushed: list[Subscriber] = []
+        self._left_bytes = 0
+        """The work that this slice may still do."""
+        self._unsent_bytes = 0
+        """The memory of the pushes since the last flush."""
+        self._wasted: Counter[bytes] = Counter()
+        """By pattern: the work of failed matches since this node last had caught up."""
+        self._wasted_bytes = 0
+        self._begun_s = 0.0
+
+    def begin(self) -> None:
+        """Called when events arrive, and all earlier ones are handed out."""
+        self._left_bytes, self._begun_s = limits.DELIVERY_WORK_BYTES, self._turn.now_s
+        self._wasted.clear()
+        self._wasted_bytes = 0
+
+    def publish(
+        self, channel: bytes, message: bytes, only: set[Subscriber] | None = None
+    ) -> Slices:
+        """Hand a message to the subscribers of its channel, and of the patterns that match it."""
+        self._left_bytes -= limits.ELEMENT_WORK_BYTES
+        body = len(channel), channel, len(message), message
+        if channel in self._channels:
+            self._add(self._channels[channel], _MESSAGE % body, only)
+        for pattern in self._subscriptions.patterns.candidates(channel) if self._patterns else ():
+            text, work_bytes = pattern.text, pattern.work_bytes(channel)
+            if text not in self._patterns:  # since the last slice
+                continue
+            self._left_bytes -= work_bytes
+            if pattern.compiled.matches(channel):
+                self._add(self._patterns[text], _PATTERN_MESSAGE % (len(text), text, *body), only)
+            else:
+                self._wasted[text] += work_bytes
+                self._wasted_bytes += work_bytes
+            if self._left_bytes <= 0:
+                yield from self._end_slice()
+        if self._left_bytes <= 0:
+            yield from self._end_slice()
+
+    def publish_to_shard(self, channel: bytes, message: bytes) -> Slices:
+        """Hand a message to the subscribers of its shard channel."""
+        self._left_bytes -= limits.ELEMENT_WORK_BYTES
+        if channel in self._shards:
+            push = _SHARD_MESSAGE % (len(channel), channel, len(message), message)
+            self._add(self._shards[channel], push, None)
+        if self._left_bytes <= 0:
+            yield from self._end_slice()
+
+    def announce(self, channel: bytes, message_for: Callable[[Session], bytes]) -> None:
+        """Publish a message of this node to its own subscribers, without a log."""
+        audiences: dict[bytes, set[Subscriber]] = {}
+        for subscriber in self._subscriptions.subscribers.values():
+            audiences.setdefault(message_for(subscriber.client.session), set()).add(subscriber)
+
+        def slices() -> Slices:
+            for message, audience in audiences.items():
+                yield from self.publish(channel, message, audience)
+            yield from self.flush()
+
+        if audiences:
+            self._turn.start(Job(slices(), bool))
+
+    def end_shard_channels(self, buckets: range) -> Slices:
+        """Unsubscribe cluster clients from the channels of buckets that leave their group."""
+        for channel in list(self._shards):
+            self._left_bytes -= limits.COMMAND_WORK_BYTES + len(channel)
+            is_leaving = hashing.bucket_of(channel) in buckets
+            for subscriber in list(self._shards.get(channel, ())) if is_leaving else ():
+                if subscriber.is_current and not subscriber.client.session.standalone:
+                    self._subscriptions.unsubscribe(subscriber.client, Scope.SHARD, [channel])
+                    self._left_bytes -= limits.REQUEST_WORK_BYTES
+            if self._left_bytes <= 0:
+                yield from self._end_slice()
+
+    def flush(self) -> Slices:
+        """Push to each subscriber what it has collected."""
+        self._unsent_bytes = 0
+        unflushed = self._unflushed
+        while unflushed:
+            subscriber = unflushed.pop()
+            if subscriber.is_current:
+                self._left_bytes -= limits.REQUEST_WORK_BYTES + 4 * subscriber.flush()
+                self._slow.watch(subscriber.client)
+            subscriber.unsent.clear()
+            if self._left_bytes <= 0:
+                yield
+                self._left_bytes = limits.DELIVERY_WORK_BYTES
+
+    def _add(
+        self, subscribers: dict[Subscriber, None], push: bytes, only: set[Subscriber] | None
+    ) -> None:
+        self._left_bytes -= len(push) + len(subscribers) * limits.PUSH_WORK_BYTES
+        self._unsent_bytes += len(push) + 8 * len(subscribers)
+        chosen: Iterable[Subscriber] = subscribers
+        if only is not None:
+            chosen = filter(only.__contains__, subscribers)
+        for subscriber in chosen:
+            if not subscriber.unsent:
+                self._unflushed.append(subscriber)
+            subscriber.unsent.append(push)
+
+    def _end_slice(self) -> Slices:
+        if self._unsent_bytes > limits.UNFLUSHED_BYTES:
+            yield from self.flush()
+        is_late = self._turn.now_s - self._begun_s > limits.DELIVERY_LATE_S
+        if is_late and self._wasted_bytes > limits.WASTED_MATCH_BYTES:
+            self._evict_costliest()
+        yield
+        self._left_bytes = limits.DELIVERY_WORK_BYTES
+
+    def _evict_costliest(self) -> None:
+        """End the subscriber whose patterns delay all others most, before a gap ends them all."""
+        costs: Counter[Subscriber] = Counter()
+        for text, work_bytes in self._wasted.items():
+            subscribers = self._patterns.get(text, {})
+            for subscriber in subscribers:
+                costs[subscriber] += work_bytes // len(subscribers)
+        for subscriber, _ in costs.most_common(1):
+            self._subscriptions.end(subscriber.client)
+            subscriber.client.evict("its patterns take too long: begin them with literal text")
+        self.begin()

@@ -1,0 +1,95 @@
+"""The bodies of FOLLOW, EVENTS and CHANNELS frames, little-endian.
+
+    FOLLOW     u32 gid, u64 founder, u64 nonce, i64 after
+    EVENTS     the FOLLOW that it answers, i64 upto, the events as RESP arrays
+    CHANNELS   u64 sequence number, then for each name: u8 scope, u32 subscribers, u32 size, name
+
+An empty CHANNELS frame asks for all counts again.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Iterable
+from typing import Final, NamedTuple, TypeAlias
+
+from eraft.errors import InvariantViolation, ProtocolError
+from eraft.shardkv.events import Event
+from eraft.shardkv.pubsub import Scope, max_name_bytes
+from eraft.shardkv.transactions import split
+
+NOW: Final = -1
+"""As `after`: asks for no events, but for a confirmed index to begin at."""
+GAP: Final = -1
+"""As `upto`: the ring lacks some of the events."""
+
+_FOLLOW = struct.Struct("<IQQq")
+_EVENTS = struct.Struct("<IQQqq")
+_SEQUENCE = struct.Struct("<Q")
+_COUNT = struct.Struct("<BII")
+
+Count: TypeAlias = tuple[Scope, bytes, int]
+"""A channel or a pattern, with the number of its subscribers on one node."""
+
+
+class Follow(NamedTuple):
+    """A request for the events of a group's entries behind the index `after`."""
+
+    gid: int
+    founder: int
+    """The group's first replica. After a recovery it is another one, and indexes may come again."""
+    nonce: int
+    """New each time that a node begins to follow, so that it takes no answer from before."""
+    after: int
+
+
+def encode_follow(request: Follow) -> bytes:
+    """Return the body of a FOLLOW frame."""
+    return _FOLLOW.pack(*request)
+
+
+def decode_follow(body: bytes) -> Follow:
+    """Return the request in a FOLLOW frame; ProtocolError if it is malformed."""
+    if len(body) != _FOLLOW.size:
+        raise ProtocolError(f"FOLLOW body of {len(body)} bytes instead of {_FOLLOW.size}")
+    return Follow(*_FOLLOW.unpack(body))
+
+
+def encode_events(request: Follow, upto: int, events: bytes) -> bytes:
+    """Return the body of an EVENTS frame."""
+    return _EVENTS.pack(*request, upto) + events
+
+
+def decode_events(body: bytes) -> tuple[Follow, int, list[Event]]:
+    """Return request, `upto` and events of an EVENTS frame; ProtocolError if it is malformed."""
+    try:
+        *fields, upto = _EVENTS.unpack_from(body)
+        events = list(split(body[_EVENTS.size :]))
+    except (struct.error, InvariantViolation):
+        raise ProtocolError(f"malformed EVENTS body of {len(body)} bytes") from None
+    request = Follow(*fields)
+    if upto != GAP and upto < request.after + bool(events):
+        raise ProtocolError(f"EVENTS from index {request.after} up to {upto}")
+    return request, upto, events
+
+
+def encode_channels(sequence: int, counts: Iterable[Count]) -> bytes:
+    """Return the body of a CHANNELS frame."""
+    items = (_COUNT.pack(scope, count, len(name)) + name for scope, name, count in counts)
+    return _SEQUENCE.pack(sequence) + b"".join(items)
+
+
+def decode_channels(body: bytes) -> tuple[int, list[Count]]:
+    """Return sequence number and counts of a CHANNELS frame; ProtocolError if it is malformed."""
+    counts, offset = [], _SEQUENCE.size
+    try:
+        (sequence,) = _SEQUENCE.unpack_from(body)
+        while offset < len(body):
+            number, count, size = _COUNT.unpack_from(body, offset)
+            scope, offset = Scope(number), offset + _COUNT.size + size
+            if offset > len(body) or size > max_name_bytes(scope):
+                raise ProtocolError(f"CHANNELS body with a name of {size} bytes")
+            counts.append((scope, body[offset - size : offset], count))
+    except (struct.error, ValueError):
+        raise ProtocolError(f"malformed CHANNELS body at offset {offset}") from None
+    return sequence, counts

@@ -1,0 +1,106 @@
+"""The leader's side of following: it answers FOLLOW requests from the rings of its replicas.
+
+A ring has only committed events, so a leader that is deposed may go on to answer. A request that
+cannot be answered here is dropped: its node asks again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+
+from eraft import limits
+from eraft.node.events.event_frames import GAP, NOW, Follow, decode_follow, encode_events
+from eraft.node.replica.read_request import LoneRead
+from eraft.node.routing.router import Router
+from eraft.node.shards.shard_replica import ShardReplica
+from eraft.node.turn import Turn
+
+
+class EventSource:
+    """The open requests, one for each group and node. `send` takes the body of an answer."""
+
+    def __init__(self, turn: Turn, router: Router, send: Callable[[int, bytes], None]) -> None:
+        self._turn = turn
+        self._router = router
+        self._send = send
+        self._open: dict[int, dict[int, Follow]] = {}
+        """By group and node."""
+        self._progress_s = turn.now_s
+        """When all of them are answered next, even without events."""
+
+    def on_follow(self, node_id: int, body: bytes) -> None:
+        """Called with a node's request; ProtocolError if it is malformed."""
+        request = decode_follow(body)
+        shard = self._replica_for(request)
+        if shard is None:
+            return
+        if request.after == NOW:
+            shard.read(_IndexRead(self._turn, request, partial(self._send, node_id)))
+        elif request.after < min(shard.ring.last_index, shard.applied):
+            self._answer(node_id, request)
+        else:
+            self._open.setdefault(request.gid, {})[node_id] = request
+            shard.ring.on_added = partial(self._answer_all, request.gid)
+
+    def tick(self) -> None:
+        """Keep the rings within their limit, and tell nodes of entries without events.
+
+        Otherwise their indexes would fall behind the ring of a replica that has started since.
+        """
+        now_s = self._turn.now_s
+        if now_s < self._progress_s:
+            return
+        self._progress_s = now_s + limits.EVENTS_PROGRESS_S
+        for gid in list(self._open):
+            self._answer_all(gid)
+        rings = [it.ring for it in self._router.groups.values() if it.ring.size_bytes]
+        left_bytes = limits.EVENT_RINGS_BYTES
+        for done, ring in enumerate(sorted(rings, key=lambda ring: ring.size_bytes)):
+            ring.trim(left_bytes // (len(rings) - done), now_s)  # max-min fair shares
+            left_bytes -= ring.size_bytes
+
+    def _replica_for(self, request: Follow) -> ShardReplica | None:
+        group = self._router.table.groups.get(request.gid)
+        if group is None or group.founders[0] != request.founder:
+            return None
+        return self._router.groups.get(request.gid)
+
+    def _answer_all(self, gid: int) -> None:
+        for node_id, request in self._open.pop(gid, {}).items():
+            self._answer(node_id, request)
+
+    def _answer(self, node_id: int, request: Follow) -> None:
+        shard = self._replica_for(request)
+        if shard is None:
+            return
+        ring = shard.ring
+        if shard.rows.events:  # an entry may be applied ahead of its turn
+            ring.collect(shard.applied, self._turn.now_s)
+        if request.after < ring.base_index:
+            self._send(node_id, encode_events(request, GAP, b""))
+        else:
+            self._send(node_id, encode_events(request, *ring.read(request.after, shard.applied)))
+
+
+class _IndexRead(LoneRead):
+    """Answers with an index that is behind all acknowledged messages."""
+
+    __slots__ = ("_request", "_send")
+
+    def __init__(self, turn: Turn, request: Follow, send: Callable[[bytes], None]) -> None:
+        super().__init__(turn)
+        self._request = request
+        self._send = send
+
+    def serve(self, replica: ShardReplica) -> bool:
+        self._send(encode_events(self._request, replica.applied, b""))
+        return True
+
+    def reroute(self) -> None:
+        """Leave it to the node to ask again."""
+
+    expire = reroute
+
+    def close_on_error(self, error: Exception) -> None:
+        raise error

@@ -1,0 +1,80 @@
+"""Subscribed patterns by their literal prefix, so that a channel is compared with few of them."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from functools import cached_property
+
+from eraft import limits
+from eraft.shardkv.glob_patterns import Pattern
+
+_SPECIAL = re.compile(rb"[*?\[\\]")
+_NEEDS_AUTOMATON = re.compile(rb"[?\[\\]")
+_AUTOMATON_BYTES = 12 * limits.KIB
+"""The memory of an automaton's table, for a short pattern."""
+_BYTES_PER_ELEMENT = 40
+
+
+class ChannelPattern:
+    """A pattern, which is compiled for the first channel that has its prefix."""
+
+    def __init__(self, text: bytes) -> None:
+        self.text = text
+        self._work_per_byte = limits.AUTOMATON_WORK_PER_BYTE if _NEEDS_AUTOMATON.search(text) else 8
+        self._work_bytes = len(text) * limits.PATTERN_WORK_PER_BYTE
+
+    @cached_property
+    def compiled(self) -> Pattern:
+        """The pattern for matching."""
+        self._work_bytes = (
+            limits.ELEMENT_WORK_BYTES + self.text.count(b"*") * limits.PUSH_WORK_BYTES
+        )
+        return Pattern(self.text)
+
+    def work_bytes(self, channel: bytes) -> int:
+        """Return what the next match with this channel costs at most."""
+        return self._work_bytes + len(channel) * self._work_per_byte
+
+
+class PatternIndex:
+    """A set of patterns."""
+
+    def __init__(self) -> None:
+        self.by_prefix: dict[bytes, dict[bytes, ChannelPattern]] = {}
+        self._lengths: Counter[int] = Counter()
+        """How many patterns have a prefix of each length."""
+
+    def add(self, text: bytes) -> None:
+        """Add a new pattern."""
+        prefix = _prefix(text)
+        self.by_prefix.setdefault(prefix, {})[text] = ChannelPattern(text)
+        self._lengths[len(prefix)] += 1
+
+    def remove(self, text: bytes) -> None:
+        """Remove a pattern that was added."""
+        prefix = _prefix(text)
+        del self.by_prefix[prefix][text]
+        if not self.by_prefix[prefix]:
+            del self.by_prefix[prefix]
+        self._lengths[len(prefix)] -= 1
+        if not self._lengths[len(prefix)]:
+            del self._lengths[len(prefix)]
+
+    def candidates(self, channel: bytes) -> list[ChannelPattern]:
+        """Return the patterns with whose prefix a channel begins."""
+        found: list[ChannelPattern] = []
+        for length in self._lengths:
+            if length <= len(channel) and (patterns := self.by_prefix.get(channel[:length])):
+                found += patterns.values()
+        return found
+
+
+def compiled_bytes(text: bytes) -> int:
+    """Return how much memory a pattern takes at most once it is compiled."""
+    fixed_bytes = _AUTOMATON_BYTES if _NEEDS_AUTOMATON.search(text) else limits.KIB
+    return fixed_bytes + len(text) * _BYTES_PER_ELEMENT
+
+
+def _prefix(text: bytes) -> bytes:
+    return _SPECIAL.split(text[: limits.PATTERN_PREFIX_BYTES], 1)[0]

@@ -1,0 +1,66 @@
+"""Output buffer limits of subscribers: a slow one is disconnected, and no message is dropped."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from math import inf
+
+from eraft import limits
+from eraft.node.session.connected_client import ConnectedClient
+from eraft.node.session.reply_queue import ClientMemory
+from eraft.node.turn import Turn
+
+
+class SlowSubscribers:
+    """The connections for which pushes wait.
+
+    `read_limits` returns the hard limit, the soft limit and its seconds. A limit of 0 is none.
+    """
+
+    def __init__(
+        self, turn: Turn, memory: ClientMemory, read_limits: Callable[[], tuple[int, ...]]
+    ) -> None:
+        self._turn = turn
+        self._memory = memory
+        self._read_limits = read_limits
+        self._behind: dict[ConnectedClient, float] = {}
+        """Since when each is above the soft limit, inf if it is not."""
+
+    def watch(self, client: ConnectedClient) -> None:
+        """Apply the limits to a connection that has got a push."""
+        if client.replies.counted:
+            self._check(client)
+            self._free_memory()
+
+    def tick(self) -> None:
+        """Apply the soft limit, and forget the connections that have caught up."""
+        for client in list(self._behind):
+            self._check(client)
+
+    def _check(self, client: ConnectedClient) -> None:
+        hard_bytes, soft_bytes, soft_s = self._read_limits()
+        waiting_bytes, now_s = self._waiting_bytes(client), self._turn.now_s
+        since_s = min(self._behind.pop(client, inf), now_s)
+        if not 0 < soft_bytes <= waiting_bytes:
+            since_s = inf
+        if 0 < hard_bytes <= waiting_bytes or now_s - since_s > soft_s:
+            client.evict("it reads too slowly for client-output-buffer-limit pubsub", at_once=True)
+        elif waiting_bytes > 0:
+            self._behind[client] = since_s
+
+    def _free_memory(self) -> None:
+        """End the slowest subscribers before the commands of others have to wait for memory."""
+        memory = self._memory
+        limit_bytes = memory.limit_bytes * limits.SUBSCRIBER_MEMORY_SHARE
+        if memory.held_bytes <= limit_bytes:
+            return
+        waiting = {client: self._waiting_bytes(client) for client in self._behind}
+        excess_bytes = sum(waiting.values()) - limit_bytes / 2
+        for client in sorted(waiting, key=waiting.__getitem__, reverse=True):
+            if excess_bytes > 0 and not client.replies.spared:
+                excess_bytes -= waiting[client]
+                client.evict("it reads too slowly, and memory is scarce", at_once=True)
+
+    def _waiting_bytes(self, client: ConnectedClient) -> int:
+        held_bytes = self._memory.held_by(client.replies)
+        return held_bytes and held_bytes - client.input_bytes
