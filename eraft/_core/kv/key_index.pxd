@@ -9,6 +9,7 @@ from eraft._core.kv.key_table_h cimport (
 
 cdef enum:
     TABLES = 128
+    PARTS = 1 + 16
 
 
 cdef struct Position:
@@ -41,8 +42,9 @@ cdef class KeyIndex:
     cdef readonly bytes prefix
     cdef public bytes cursor
     cdef public dict absent
-    # Each has the keys of as many neighbouring buckets; NULL until there is one.
-    cdef eraft_keytable *_tables[TABLES]
+    # The shared part, then that of each database. Each is an array of TABLES pairs of tables.
+    # Parts and pairs are NULL until they are used.
+    cdef eraft_keytable **_parts[PARTS]
 
     cdef bint knows(self, bytes key) noexcept
     cdef int pos(self, bytes key, int bucket, Position *found) except -1

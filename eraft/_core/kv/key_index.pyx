@@ -3,6 +3,10 @@
 Of each key there are only 57 bits of a hash, the one that Python keeps in every `bytes` object:
 SipHash with a secret of the process. So nobody can look for keys that collide. Among 10 million
 keys in all buckets, the probability that any two of one bucket do is 1 in 50 million.
+
+The buckets share one *part* of 128 tables, each for 128 neighbours. The bucket of a database may
+have all keys, so it has a part of its own, in which 14 bits of a key's CRC-32 take the place of the
+bucket. So its tables grow in steps that are as short, and its keys collide as rarely.
 """
 
 import sys
@@ -12,7 +16,7 @@ from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_GET_SIZE
 from cpython.mem cimport PyMem_Calloc, PyMem_Free
 from cpython.object cimport PyObject_Hash
 from libc.stdint cimport int64_t, uint64_t
-from libc.string cimport memcmp
+from libc.string cimport memcmp, memset
 
 from eraft._core.kv.key_table_h cimport (
     ERAFT_KEYTABLE_BUCKETS,
@@ -26,15 +30,28 @@ from eraft._core.kv.key_table_h cimport (
 )
 from eraft._core.kv.row_codec_h cimport ERAFT_KEY_HEADER_BYTES
 
+from eraft.databases import BUCKET_OF, DATABASES
 from eraft.errors import InvariantViolation
 from eraft.types import BUCKETS
 
+cdef enum:
+    SHARED = 0
+
 cdef int _buckets = BUCKETS
+cdef unsigned char _part_of[TABLES * ERAFT_KEYTABLE_BUCKETS]
+cdef int _bucket_of[PARTS]
+cdef unsigned char _all_wanted[TABLES * ERAFT_KEYTABLE_BUCKETS]
 
 if TABLES * ERAFT_KEYTABLE_BUCKETS != BUCKETS:
     raise ImportError(f"{TABLES} tables of {ERAFT_KEYTABLE_BUCKETS} buckets are not {BUCKETS}")
 if sys.hash_info.hash_bits != 64 or not sys.hash_info.algorithm.startswith("siphash"):
     raise ImportError(f"Python hashes bytes by {sys.hash_info.algorithm}, not by SipHash")
+if PARTS != 1 + DATABASES:
+    raise ImportError(f"{PARTS} parts are not a shared one and those of {DATABASES} databases")
+
+for _part, _own_bucket in enumerate(BUCKET_OF, 1):
+    _part_of[_own_bucket], _bucket_of[_part] = _part, _own_bucket
+memset(_all_wanted, 1, sizeof(_all_wanted))
 
 
 cdef inline bint _precedes(bytes key, bytes other) noexcept:
@@ -61,6 +78,58 @@ cdef inline int _last(int table, int bucket) noexcept:
     return min(bucket - table * ERAFT_KEYTABLE_BUCKETS, ERAFT_KEYTABLE_BUCKETS - 1)
 
 
+cdef void *_allocate(size_t count, size_t size) except NULL:
+    cdef void *block = PyMem_Calloc(count, size)
+    if block == NULL:
+        raise MemoryError
+    return block
+
+
+cdef void _free(eraft_keytable **part) noexcept:
+    cdef int i
+    if part == NULL:
+        return
+    for i in range(TABLES):
+        if part[i] != NULL:
+            eraft_keytable_clear(part[i])
+            eraft_keytable_clear(part[i] + 1)
+            PyMem_Free(part[i])
+    PyMem_Free(part)
+
+
+cdef void _drop(eraft_keytable **part, int first, int last) noexcept:
+    cdef int i
+    if part == NULL:
+        return
+    for i in range(first // ERAFT_KEYTABLE_BUCKETS, last // ERAFT_KEYTABLE_BUCKETS + 1):
+        if part[i] != NULL:
+            eraft_keytable_drop(part[i], _first(i, first), _last(i, last))
+            eraft_keytable_drop(part[i] + 1, _first(i, first), _last(i, last))
+
+
+cdef Py_ssize_t _live(
+    eraft_keytable **part, const unsigned char *wanted, uint64_t clock_ms
+) noexcept:
+    cdef int i
+    cdef Py_ssize_t keys = 0
+    if part != NULL:
+        for i in range(TABLES):
+            if part[i] != NULL:
+                keys += eraft_keytable_live(part[i], wanted + i * ERAFT_KEYTABLE_BUCKETS, clock_ms)
+    return keys
+
+
+cdef (Py_ssize_t, Py_ssize_t) _sizes(eraft_keytable **part) noexcept:
+    cdef int i
+    cdef Py_ssize_t keys = 0, expiring = 0
+    if part != NULL:
+        for i in range(TABLES):
+            if part[i] != NULL:
+                keys += part[i].count
+                expiring += part[i].expiring
+    return keys, expiring
+
+
 cdef class KeyIndex:
     def __cinit__(self, bytes prefix not None):
         self.prefix = prefix
@@ -69,11 +138,8 @@ cdef class KeyIndex:
 
     def __dealloc__(self):
         cdef int i
-        for i in range(TABLES):
-            if self._tables[i] != NULL:
-                eraft_keytable_clear(self._tables[i])
-                eraft_keytable_clear(self._tables[i] + 1)
-                PyMem_Free(self._tables[i])
+        for i in range(PARTS):
+            _free(self._parts[i])
 
     cdef bint knows(self, bytes key) noexcept:
         """Whether the key is before the cursor."""
@@ -81,14 +147,20 @@ cdef class KeyIndex:
 
     cdef int pos(self, bytes key, int bucket, Position *found) except -1:
         """Find the position of a DATA row's key, which is in this bucket."""
-        cdef int i = bucket // ERAFT_KEYTABLE_BUCKETS
+        cdef const unsigned char *crc
+        cdef eraft_keytable **pair
         if not 0 <= bucket < _buckets:
             raise InvariantViolation(f"a key of bucket {bucket}")
-        if self._tables[i] == NULL:
-            self._tables[i] = <eraft_keytable *>PyMem_Calloc(2, sizeof(eraft_keytable))
-            if self._tables[i] == NULL:
-                raise MemoryError
-        found.table = self._tables[i]
+        cdef int part = _part_of[bucket]
+        if part != SHARED:
+            crc = <const unsigned char *>PyBytes_AS_STRING(key) + PyBytes_GET_SIZE(self.prefix) + 2
+            bucket = crc[0] << 6 | crc[1] >> 2
+        if self._parts[part] == NULL:
+            self._parts[part] = <eraft_keytable **>_allocate(TABLES, sizeof(eraft_keytable *))
+        pair = self._parts[part] + bucket // ERAFT_KEYTABLE_BUCKETS
+        if pair[0] == NULL:
+            pair[0] = <eraft_keytable *>_allocate(2, sizeof(eraft_keytable))
+        found.table = pair[0]
         found.number = eraft_keytable_number(<uint64_t>PyObject_Hash(key), bucket)
         return 0
 
@@ -155,10 +227,10 @@ cdef class KeyIndex:
                 del self.absent[key]
         if first >= behind:
             return
-        for i in range(first // ERAFT_KEYTABLE_BUCKETS, (behind - 1) // ERAFT_KEYTABLE_BUCKETS + 1):
-            if self._tables[i] != NULL:
-                eraft_keytable_drop(self._tables[i], _first(i, first), _last(i, behind - 1))
-                eraft_keytable_drop(self._tables[i] + 1, _first(i, first), _last(i, behind - 1))
+        _drop(self._parts[SHARED], first, behind - 1)
+        for i in range(1, PARTS):
+            if first <= _bucket_of[i] < behind:
+                _drop(self._parts[i], 0, _buckets - 1)
 
     cdef int _bucket(self, bytes limit) noexcept:
         """Return the first bucket with keys after a limit of a range."""
@@ -176,10 +248,14 @@ cdef class KeyIndex:
     def expiring(self):
         cdef int i
         cdef Py_ssize_t keys = 0
-        for i in range(TABLES):
-            if self._tables[i] != NULL:
-                keys += self._tables[i].expiring
+        for i in range(PARTS):
+            keys += _sizes(self._parts[i])[1]
         return keys
+
+    def sizes(self, int bucket):
+        if not 0 <= bucket < _buckets or _part_of[bucket] == SHARED:
+            raise ValueError(f"bucket {bucket} is not that of a database")
+        return _sizes(self._parts[_part_of[bucket]])
 
     def count(self, wanted, uint64_t clock_ms):
         cdef Py_buffer view
@@ -191,12 +267,10 @@ cdef class KeyIndex:
                 raise ValueError(
                     f"wanted has {view.len} bytes, not one for each of {BUCKETS} buckets"
                 )
-            for i in range(TABLES):
-                if self._tables[i] != NULL:
-                    keys += eraft_keytable_live(
-                        self._tables[i],
-                        <const unsigned char *>view.buf + i * ERAFT_KEYTABLE_BUCKETS, clock_ms,
-                    )
+            keys = _live(self._parts[SHARED], <const unsigned char *>view.buf, clock_ms)
+            for i in range(1, PARTS):
+                if (<const unsigned char *>view.buf)[_bucket_of[i]] == 1:
+                    keys += _live(self._parts[i], _all_wanted, clock_ms)
             return keys
         finally:
             PyBuffer_Release(&view)

@@ -213,14 +213,13 @@ static inline uint32_t eraft_keytable_live(
     if (live == 0 || table->expiries == NULL || now < table->earliest)
         return live;
     for (i = 0; i < table->cells; i++) {
-        uint64_t expiry = table->expiries[i];
-        if (expiry == 0)
-            continue;
-        if (expiry < earliest)
-            earliest = expiry;
-        live -= expiry <= now && wanted[eraft_keytable_bucket(table->numbers[i])] == 1;
+        /* 0 wraps around to "never": a branch on free cells would be mispredicted half the time. */
+        uint64_t last_live = table->expiries[i] - 1;
+        earliest = last_live < earliest ? last_live : earliest;
+        if (last_live < now)
+            live -= wanted[eraft_keytable_bucket(table->numbers[i])] == 1;
     }
-    table->earliest = earliest;
+    table->earliest = earliest + (earliest != UINT64_MAX);
     return live;
 }
 

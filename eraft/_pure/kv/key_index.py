@@ -5,7 +5,9 @@ a read of the store.
 """
 
 from collections import defaultdict
+from operator import countOf
 
+from eraft.databases import BY_BUCKET
 from eraft.types import BUCKETS
 
 __all__ = ["KeyIndex"]
@@ -80,6 +82,13 @@ class KeyIndex:
     def expiring(self) -> int:
         """Number of keys with an expiry time, passed ones included."""
         return sum(sum(map(bool, expiries.values())) for expiries in self._buckets.values())
+
+    def sizes(self, bucket: int) -> tuple[int, int]:
+        """Return how many keys a database has, and how many of them expire; due ones count."""
+        if bucket not in BY_BUCKET:
+            raise ValueError(f"bucket {bucket} is not that of a database")
+        expiries = self._buckets[bucket].values()
+        return len(expiries), len(expiries) - countOf(expiries, 0)
 
     def count(self, wanted: bytes | bytearray | memoryview, clock_ms: int) -> int:
         """Return how many keys are not due at this time.

@@ -83,6 +83,26 @@ def test_ranges_of_deleted_rows(index: Any, kind: int) -> None:
     assert index.count(ALL, 0) == (0 if kind == layout.DATA else len(left))
 
 
+def test_a_database_is_counted_and_dropped_apart_from_all_other_buckets(index: Any) -> None:
+    tags = ("{db0}", "{db4}", "{db15}", "{x}")
+    for tag in tags:
+        for n in range(500):
+            index.put(row_key(f"{tag}{n}"), n % 5, paged=n == 7)
+    own = bucket("{db0}")
+    wanted = bytes(it == own for it in range(BUCKETS))
+    assert [index.count(wanted, clock_ms) for clock_ms in (0, 1, 4)] == [500, 400, 100]
+    assert (index.count(ALL, 1), index.expiring, index.sizes(own)) == (1600, 1600, (500, 400))
+    for neighbour in (own - 1, own + 1):
+        index.drop(*layout.bucket_range(7, layout.DATA, neighbour, neighbour))
+    assert index.count(ALL, 0) == 2000
+    index.drop(*layout.bucket_range(7, layout.DATA, own, own))
+    assert (index.count(ALL, 0), index.sizes(own)) == (1500, (0, 0))
+    assert [index.may_be_paged(row_key(f"{tag}7")) for tag in tags] == [False, True, True, True]
+    for other in (-1, bucket("{x}"), BUCKETS):
+        with pytest.raises(ValueError, match="not that of a database"):
+            index.sizes(other)
+
+
 def test_nothing_is_known_from_the_cursor_on(twin: Any) -> None:
     index = twin.key_index.KeyIndex(PREFIX)
     keys = sorted(row_key(str(n)) for n in range(20))
@@ -111,11 +131,11 @@ def test_wrong_keys_and_buckets_are_refused(index: Any) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("keys", [6, 60, 2000])
 def test_both_implementations_agree(keys: int) -> None:
-    """All keys are in two buckets, so most changes move others in the table."""
+    """All keys are in two buckets and a database, so most changes move others in a table."""
     rng = random.Random(keys)
     ours, theirs = compiled.KeyIndex(PREFIX), pure.KeyIndex(PREFIX)
     ours.cursor = theirs.cursor = None
-    names = [row_key(f"{{{n % 2}}}{n}") for n in range(keys)]
+    names = [row_key(("{0}", "{1}", "{db0}")[n % 3] + str(n)) for n in range(keys)]
     for _ in range(100):
         growing = rng.random()
         for key in rng.choices(names, k=rng.randrange(2 * keys)):
