@@ -22,6 +22,7 @@ from eraft.node.options import NodeOptions
 MODULES = (
     *("eraft", "eraft.errors", "eraft.types", "eraft.host", "eraft.storage.machine"),
     "eraft.client",
+    "eraft.client.asyncio",
     *("eraft.raft", "eraft.raft.quorum", "eraft.raft.confchange"),
 )
 """What docs/ and examples/ import from."""

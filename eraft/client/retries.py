@@ -1,0 +1,86 @@
+"""The retry policy of the clients: after which errors, and for how long."""
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable
+from typing import Any, Final
+
+from redis import exceptions
+
+from eraft import limits
+
+WITHIN_S: Final = 30.0
+DEFAULTS: Final[dict[str, Any]] = {"socket_timeout": 5.0}
+"""The default of newer redis-py. Older ones wait for ever for a node that hangs."""
+_LONGEST_S: Final = limits.TOKEN_MS / 1000 / 2
+"""The last attempt may take as long again before its token is forgotten."""
+_PAUSE_S: Final = 0.1
+_FINAL: Final = (exceptions.AuthenticationError, exceptions.DataError, UnicodeError)
+"""Permanent errors, which are not retried."""
+_UNANSWERED: Final = (exceptions.ClusterError, exceptions.TryAgainError)
+_UNANSWERED_TEXTS: Final = ("TIMEOUT", "MISCONF")
+
+
+Repeats = Callable[[Exception], bool]
+"""Returns whether a command is sent again after an error."""
+
+
+class Retries:
+    """Sends commands again for up to `within_s` seconds."""
+
+    def __init__(self, within_s: float) -> None:
+        if not 0 < within_s <= _LONGEST_S:
+            raise ValueError(f"within_s has to be more than 0, and at most {_LONGEST_S:g}")
+        self._within_s = within_s
+
+    def run(self, send: Callable[[], Any], repeats: Repeats) -> Any:
+        """Return the first reply to a command."""
+        until_s = time.monotonic() + self._within_s
+        pause_s = 0.0  # after a redirection the next node is known
+        while True:
+            try:
+                return send()
+            except Exception as error:
+                self._check(error, repeats, until_s)
+            time.sleep(pause_s)
+            pause_s = _PAUSE_S
+
+    async def run_async(self, send: Callable[[], Awaitable[Any]], repeats: Repeats) -> Any:
+        """Like `run`, for asyncio."""
+        until_s = time.monotonic() + self._within_s
+        pause_s = 0.0
+        while True:
+            try:
+                return await send()
+            except Exception as error:
+                self._check(error, repeats, until_s)
+            await asyncio.sleep(pause_s)
+            pause_s = _PAUSE_S
+
+    def _check(self, error: Exception, repeats: Repeats, until_s: float) -> None:
+        """Raise an error unless there is to be another attempt."""
+        if not repeats(error):
+            raise error
+        if time.monotonic() > until_s:
+            raise exceptions.TimeoutError(f"outcome unknown after {self._within_s:g} s") from error
+
+
+def refused(error: Exception) -> bool:
+    """Return whether the node has redirected a command or knows no owner, without executing it."""
+    return type(error) is exceptions.ClusterError
+
+
+def unanswered(error: Exception) -> bool:
+    """Return whether a write may have been executed, now or when it was sent before.
+
+    Every error that is not a reply counts, even RuntimeError and AttributeError: redis-py
+    raises these if other threads lose their connections or read the slot map meanwhile.
+    """
+    if isinstance(error, exceptions.ResponseError):
+        return isinstance(error, _UNANSWERED) or str(error).startswith(_UNANSWERED_TEXTS)
+    return not isinstance(error, _FINAL)
+
+
+def disconnected(error: Exception) -> bool:
+    """Return whether a connection has failed, so that a read needs another one."""
+    return isinstance(error, exceptions.ConnectionError) and not isinstance(error, _FINAL)
