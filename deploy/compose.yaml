@@ -1,6 +1,7 @@
 # Three machines of eraft on one host, for clients on that host: see docs/deploy.md.
 #
 #   docker compose -f deploy/compose.yaml up --wait
+#   ERAFT_MODE=standalone docker compose -f deploy/compose.yaml up --wait
 #   docker compose -f deploy/compose.yaml --profile monitoring up --wait
 #
 # There is neither TLS nor a password, so the ports are published only at 127.0.0.1.
@@ -8,6 +9,7 @@ name: eraft
 
 x-settings: &settings
   ERAFT_MACHINES: m1=m1,m2=m2,m3=m3
+  ERAFT_MODE: ${ERAFT_MODE:-}
   ERAFT_NODES: "1"
   ERAFT_INSECURE: "true"
 

@@ -8,6 +8,9 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
+# `cluster` for Redis Cluster clients, `standalone` for those of a single Redis. It cannot be
+# changed later.
+mode: cluster
 # Change it with `helm upgrade`, which moves the data. `kubectl scale` does not.
 replicas: 3
 # Nodes in each pod: give each a CPU and 1 GiB. A pod keeps the number with which it has joined,

@@ -50,6 +50,7 @@ def test_it_passes_the_linter(values: str) -> None:
     [
         ("replicas=3", "set tls.secretName and password.secretName"),
         ("tls.secretName=a", "set tls.secretName and password.secretName"),
+        ("insecure=true,mode=single", "mode"),
         ("insecure=true,replica=5", "replica"),
         ("insecure=true,backup.restore=a", "backup.restore needs backup.claimName"),
     ],
@@ -65,6 +66,11 @@ def test_large_numbers_stay_as_they_are_written(tmp_path: Path) -> None:
     text = helm("template", "--set", "insecure=true", "-f", str(values)).stdout
     assert '"eraft:20260101"' in text
     assert '"67108864"' in text
+
+
+def test_the_pods_get_the_mode() -> None:
+    text = helm("template", "--set", "insecure=true,mode=standalone").stdout
+    assert '{name: ERAFT_MODE, value: "standalone"}' in text
 
 
 def test_it_has_the_version_of_eraft() -> None:

@@ -9,6 +9,7 @@ metadata:
   labels:
     {{- include "eraft.labels" . | nindent 4 }}
   annotations:
+    eraft/mode: {{ quote .Values.mode }}
     eraft/nodes: {{ .Values.nodes | quote }}
 spec:
   serviceName: {{ $name }}-pods
@@ -79,6 +80,7 @@ spec:
             - name: ERAFT_MACHINE
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - {name: ERAFT_CLUSTER_ID, value: {{ .Values.clusterId | default $name | quote }}}
+            - {name: ERAFT_MODE, value: {{ quote .Values.mode }}}
             - {name: ERAFT_NODES, value: {{ quote .Values.nodes }}}
             - {name: ERAFT_INSECURE, value: {{ quote .Values.insecure }}}
             {{- if .Values.tls.secretName }}
