@@ -27,3 +27,8 @@ def split_key(stored: bytes) -> tuple[int, bytes] | None:
     end = stored.find(b"}", 0, len(TAGS[-1])) + 1
     number = _BY_TAG.get(stored[:end])
     return None if number is None else (number, stored[end:])
+
+
+def buckets_within(first: int, last: int) -> list[int]:
+    """Return the buckets of databases in a range, in ascending order."""
+    return sorted(bucket for bucket in BUCKET_OF if first <= bucket <= last)

@@ -11,6 +11,7 @@ from dataclasses import replace
 from typing import Any
 
 from eraft import limits
+from eraft.databases import BUCKET_OF, STANDALONE, buckets_within
 from eraft.errors import InvariantViolation
 from eraft.metaserver import operations
 from eraft.metaserver.balance import rebalanced, vacated
@@ -20,6 +21,8 @@ from eraft.metaserver.operation_kinds import Change
 from eraft.metaserver.parts import UNOWNED, BucketRange, Move, Ranges
 from eraft.metaserver.table import ConfigTable
 from eraft.types import METASERVER_GID
+
+ON_REQUEST = "a database moves only if its group leaves, or on request: eraft meta move GID dbN"
 
 
 def outcome(table: ConfigTable, asked: Change, time_ms: int = 0) -> Outcome:
@@ -54,7 +57,9 @@ def outcome(table: ConfigTable, asked: Change, time_ms: int = 0) -> Outcome:
 
 
 def to_move(table: ConfigTable, separator: str = ", ") -> str:
-    """Return in words how many buckets are still to move from which group to which."""
+    """Return in words which databases, or how many buckets, are still to move, and where."""
+    if table.mode == STANDALONE and (ways := _database_ways(table)):
+        return f"databases to move: {separator.join(ways)}"
     counts: Counter[tuple[int, int]] = Counter()
     after = table.owners_after_moves()
     for before, then in ((table.owners(), after), (after, table.wanted_owners())):
@@ -63,6 +68,15 @@ def to_move(table: ConfigTable, separator: str = ", ") -> str:
         return "no buckets are to move"
     flows = [f"{count} from group {src} to {dst}" for (src, dst), count in sorted(counts.items())]
     return f"buckets to move: {separator.join(flows)}"
+
+
+def _database_ways(table: ConfigTable) -> list[str]:
+    owners, wanted = table.owners(), table.wanted_owners()
+    return [
+        f"db{number} from group {owners[bucket]} to {wanted[bucket]}"
+        for number, bucket in enumerate(BUCKET_OF)
+        if owners[bucket] != wanted[bucket]
+    ]
 
 
 def _note(table: ConfigTable) -> str:
@@ -152,9 +166,20 @@ def _move(table: ConfigTable, asked: operations.Move) -> Outcome:
 def _rebalance(table: ConfigTable, asked: operations.Rebalance) -> Outcome:
     if not table.opened:
         return table, "the cluster is not open yet: no group has buckets"
+    if table.mode == STANDALONE:
+        return _vacate_leaving(table)
     wanted = rebalanced(table.owners_after_moves(), _weights(table), asked.loads)
     changed = table.with_wanted_owners(wanted)
     return _changed(table, _note(changed), wanted=changed.wanted)
+
+
+def _vacate_leaving(table: ConfigTable) -> Outcome:
+    """Rebalance in standalone mode, where a share of the buckets says nothing about the load."""
+    wanted, weights = table.owners_after_moves(), _weights(table)
+    for gid in sorted({*wanted} - {*weights}):
+        wanted = vacated(wanted, gid, weights)
+    changed = table.with_wanted_owners(wanted)
+    return _changed(table, f"{_note(changed)}\n{ON_REQUEST}", wanted=changed.wanted)
 
 
 def _weight(table: ConfigTable, asked: operations.Weight) -> Outcome:
@@ -162,7 +187,7 @@ def _weight(table: ConfigTable, asked: operations.Weight) -> Outcome:
         return table, f"there is no group {asked.gid}"
     changed = _with_weight(table, asked.gid, asked.weight)
     note = "no buckets move until `eraft meta rebalance`"
-    return _changed(table, note, groups=changed.groups)
+    return _changed(table, ON_REQUEST if table.mode == STANDALONE else note, groups=changed.groups)
 
 
 def _cancel(table: ConfigTable, asked: operations.Cancel) -> Outcome:
@@ -219,6 +244,8 @@ def _plan(table: ConfigTable, asked: operations.Plan) -> Outcome:
         return table, f"no more than {limits.MOVES_OPEN} moves can be open"
     if _overlapping(table, ((asked.start, asked.end),)):
         return table, f"{where} are moving already"
+    if table.mode == STANDALONE and len(buckets_within(asked.start, asked.end)) > 1:
+        return table, f"{where} have several databases"
     if not table.owns(asked.src, asked.start, asked.end):
         return table, f"group {asked.src} does not own {where}"
     if any(table.groups[gid].origin for gid in (asked.src, asked.dst) if gid in table.groups):

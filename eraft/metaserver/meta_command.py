@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from eraft import limits, schema
+from eraft.databases import BUCKET_OF, DATABASES
 from eraft.errors import ProtocolError
 from eraft.metaserver.bucket_ranges import coalesced
 from eraft.metaserver.parts import Ranges
@@ -29,6 +30,9 @@ def parse_ranges(words: Sequence[bytes]) -> Ranges:
 
 
 def _parse_range(word: bytes) -> tuple[int, int]:
+    if word.lower().startswith(b"db"):
+        bucket = BUCKET_OF[number(word[2:], "database", 0, DATABASES - 1)]
+        return bucket, bucket
     first, dash, last = word.partition(b"-")
     start = number(first, "bucket", 0, BUCKETS - 1)
     return start, number(last, "last bucket", start, BUCKETS - 1) if dash else start

@@ -241,7 +241,9 @@ def _join(table: ConfigTable, wanted: operations.Join) -> Outcome:
         "gid": wanted.gid,
         "replicas": [replica.replica_id for replica in replicas],
     }
-    if table.opened:
+    if table.opened and table.mode == STANDALONE:
+        reply["note"] = bucket_moves.ON_REQUEST
+    elif table.opened:
         reply["note"] = (
             f"the cluster is open: group {wanted.gid} stays empty until `eraft meta rebalance`;"
             f" eraft meta leave {wanted.gid} removes it"

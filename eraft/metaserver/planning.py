@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from heapq import heapify, heappop, heapreplace
 
 from eraft import limits
+from eraft.databases import STANDALONE, buckets_within
 from eraft.metaserver.bucket_ranges import ranges_of
 from eraft.metaserver.operations import Plan
 from eraft.metaserver.parts import UNOWNED, Move
@@ -90,7 +91,7 @@ def _chosen(table: ConfigTable, pending: _Pending) -> Iterable[Plan]:
             heapreplace(heap, (order(way), way))
             continue
         span = pending[way].popleft()
-        plan = _cut(span, owners)
+        plan = _cut(span, owners, table.mode)
         if plan.start > span.start:
             pending[way].appendleft(Plan(span.start, plan.start - 1, src, dst))
         elif plan.end < span.end:
@@ -123,9 +124,15 @@ class _Load:
         return few and self._buckets[gid] <= limits.MOVE_BUCKETS
 
 
-def _cut(span: Plan, owners: list[int]) -> Plan:
-    """Return the part of a range that moves first, so that its owner's range is not split."""
+def _cut(span: Plan, owners: list[int], mode: str) -> Plan:
+    """Return the part of a range that moves first, so that its owner's range is not split.
+
+    A move has at most one database: after a FLUSHDB, its target deletes all that it has copied.
+    """
     start, end, src, dst = span.start, span.end, span.src, span.dst
+    databases = buckets_within(start, end) if mode == STANDALONE else []
     if start > 0 and owners[start - 1] == src:
+        start = databases[-2] + 1 if len(databases) > 1 else start
         return Plan(max(start, end - limits.MOVE_BUCKETS + 1), end, src, dst)
+    end = databases[1] - 1 if len(databases) > 1 else end
     return Plan(start, min(end, start + limits.MOVE_BUCKETS - 1), src, dst)

@@ -74,6 +74,11 @@ def check_counts_agree(browser: Browser) -> None:
     assert "2 groups, metaserver" in text
 
 
+def check_databases_are_shown(browser: Browser) -> None:
+    text = with_change(browser, "it.mode = 'standalone'; it.groups[1].databases = [0, 4, 13]")
+    assert all(it in text for it in ("standalone mode", "Databases", "0, 4, 13"))
+
+
 def check_an_axis_has_one_unit(browser: Browser) -> None:
     assert browser.ask("labels(axis([9000]))") == ["0", "2.5k", "5k", "7.5k", "10k"]
     assert browser.ask("labels(axis([2e4, 1e6], true), true)") == ["10 ms", "100 ms", "1,000 ms"]
@@ -99,6 +104,7 @@ def test_an_operator_sees_what_is_served_and_what_to_do(cluster: Cluster, browse
     # One test, as the starts of a cluster and a browser take most of the time.
     check_names_are_text(browser)
     check_counts_agree(browser)
+    check_databases_are_shown(browser)
     check_an_axis_has_one_unit(browser)
     check_upgrades_are_told(browser)
     check_links_use_tls_where_needed(browser)

@@ -71,7 +71,7 @@ def test_commands(line: str, operation: Operation) -> None:
 @pytest.mark.parametrize(
     ("line", "complaint"),
     [
-        ("", "META needs a subcommand: JOIN, REPLICAS, FORGET, OPEN, UPGRADE, LEAVE, "),
+        ("", "META needs a subcommand: JOIN, REPLICAS, FORGET, OPEN, MODE, UPGRADE, LEAVE, "),
         ("JOYN 1 1", "unknown subcommand META 'JOYN'"),
         ("JOIN", "META JOIN: needs a gid and at least one node id; usage: META JOIN gid"),
         ("JOIN 1", "needs a gid and at least one node id"),

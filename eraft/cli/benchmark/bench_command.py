@@ -22,13 +22,14 @@ from eraft import limits
 from eraft.cli import address, credentials, progress_line
 from eraft.cli.arguments import CommandFailed, Commands, add_command, positive, seconds
 from eraft.cli.benchmark import operations, own_clusters, reports
-from eraft.cli.benchmark.load_generator import LoadGenerator, Outcome, Topology
+from eraft.cli.benchmark.load_generator import LoadGenerator, Outcome, StandaloneTopology, Topology
 from eraft.cli.benchmark.operations import OPERATIONS, Encoder
 from eraft.cli.benchmark.reports import Report
 from eraft.cli.files import text_files
 from eraft.cli.files.replacing import replace_file
 from eraft.cli.nodes import add_nodes
 from eraft.cli.status import status_report
+from eraft.databases import STANDALONE
 from eraft.errors import ConfigError
 
 DEFAULT_SECONDS = 5.0
@@ -57,6 +58,7 @@ of YCSB, with a zipfian skew and one value of 1000 bytes for each record:
 It overwrites key:0 to key:N-1, and with incr counter:0 to counter:N-1, and no
 other keys. If an operation reads, or is a ratio, all N keys are written first.
 With --tls-ca, the load goes to the nodes' ports for clients with TLS.
+In standalone mode it goes to database 0, at the node that leads it.
 
 Each client waits for the replies to its pipeline before it sends the next.
 Refused commands (MOVED, TRYAGAIN, CLUSTERDOWN) are tried again and counted as
@@ -241,7 +243,7 @@ def compare(load: Load) -> dict[str, Report]:
 def measure(status: status_report.Status, load: Load, impl: str | None) -> Report:
     """Load the cluster that has this status, and return the report."""
     nodes = measurable([node for node in status["nodes"] if "error" not in node], impl)
-    topology = Topology(client_addresses(nodes))
+    topology = topology_of(status, nodes)
     topology.direct = status_report.direct(nodes)
     topology.learn()
     bench = Bench(load, topology, local_pids(nodes))
@@ -259,6 +261,15 @@ def measure(status: status_report.Status, load: Load, impl: str | None) -> Repor
         "warm_up_s": bench.warm_up_s,
         "operations": rows,
     }
+
+
+def topology_of(status: status_report.Status, nodes: list[dict[str, Any]]) -> Topology:
+    """Return where commands go: in standalone mode, to the leader of database 0."""
+    if status["mode"] != STANDALONE:
+        return Topology(client_addresses(nodes))
+    leader = next((it["leader"] for it in status["groups"] if 0 in it["databases"]), None)
+    leader_first = sorted(nodes, key=lambda it: it["node_id"] != leader)
+    return StandaloneTopology(client_addresses(leader_first))
 
 
 def client_addresses(nodes: list[dict[str, Any]]) -> list[str]:

@@ -78,15 +78,18 @@ class Topology:
         self._asked_s = 0.0
 
     def learn(self) -> None:
-        """Read CLUSTER SLOTS from the first node that answers; EraftError if none does. Blocks."""
+        """Learn the owners from the first node that answers; EraftError if none does. Blocks."""
         for index, where in enumerate(self.nodes):
             try:
                 with admin.Connection(self.direct.get(where, where), answer_s=2.0) as connection:
-                    admin.read_slots(connection.call("CLUSTER", "SLOTS"), self.owners)
+                    self._ask(connection, where)
                 return
             except EraftError:
                 if index == len(self.nodes) - 1:
                     raise
+
+    def _ask(self, connection: admin.Connection, where: str) -> None:
+        admin.read_slots(connection.call("CLUSTER", "SLOTS"), self.owners)
 
     async def refresh(self) -> None:
         """Call `learn` in a thread, at most once a second. Errors are ignored."""
@@ -105,6 +108,14 @@ class Topology:
             return False
         self.owners[int(words[1])] = words[2].decode(errors="replace")
         return True
+
+
+class StandaloneTopology(Topology):
+    """The topology of standalone mode: the first node that answers gets all commands."""
+
+    def _ask(self, connection: admin.Connection, where: str) -> None:
+        connection.call("PING")
+        self.owners[:] = [where] * BUCKETS
 
 
 class Latencies:

@@ -11,7 +11,9 @@ from eraft.cli import admin, progress_line
 from eraft.cli.arguments import CommandFailed
 from eraft.cli.nodes import Nodes
 from eraft.cli.status import move_status, status_report
+from eraft.databases import STANDALONE
 from eraft.errors import EraftError
+from eraft.metaserver.bucket_moves import ON_REQUEST
 from eraft.metaserver.table import ConfigTable
 from eraft.types import BUCKETS, METASERVER_GID
 
@@ -57,6 +59,8 @@ def rebalance(nodes: Nodes, name: str) -> None:
     """Give each group its share of the buckets, and return when they have moved."""
     version = nodes.ask("META", "REBALANCE")["version"]
     wait(nodes, name, arrival(nodes, version, range(BUCKETS)))
+    if read_table(nodes).mode == STANDALONE:
+        print(f"{name}: {ON_REQUEST} --node {nodes.first}", file=sys.stderr)
 
 
 def departure(gid: int) -> Left:

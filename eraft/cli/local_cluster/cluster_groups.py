@@ -29,6 +29,7 @@ from eraft.cli.table.meta_operations import joined
 ADD_TEXT = """
 Adds a data group, moves the fewest buckets after which every group has its share
 of them, and waits until they have moved. Clients read and write all the time.
+In standalone mode the group stays empty until `eraft meta move` gives it a database.
 
 If the command is interrupted, the buckets go on moving; `eraft status` shows it.
 To repeat it would add another group.

@@ -52,7 +52,7 @@ EXAMPLES = """
 BALANCE_TEXT = """
 Gives each machine its share: as many groups as there are nodes, each with three replicas
 on as many machines and in as many zones if there are so many, evenly spread, and the
-buckets divided between the groups.
+buckets divided between the groups. In standalone mode the databases stay in their groups.
 """
 DRAIN_TEXT = """
 Moves all replicas from the nodes of a machine to others. The machine stays in the

@@ -8,7 +8,7 @@ import orjson
 
 from eraft.cli.arguments import Commands, add_command, add_json
 from eraft.cli.nodes import add_nodes, runnable
-from eraft.cli.status import move_status, redundancy, silent
+from eraft.cli.status import database_status, move_status, redundancy, silent
 from eraft.cli.status.status_report import (
     Status,
     buckets_owned,
@@ -87,11 +87,13 @@ def describe(report: Status) -> list[str]:
     lines += ["", *columns(NODE_TITLES, [node_cells(node) for node in report["nodes"]])]
     lines += ["", *columns(GROUP_TITLES, [group_cells(group) for group in report["groups"]])]
     owned = buckets_owned(report["groups"])
-    changes = [line for group in report["groups"] for line in changes_of(group)]
+    changes = [line for group in report["groups"] for line in changes_of(group, report["mode"])]
     lines += ["", *changes] if changes else []
     with_buckets = any(group["buckets"] is not None for group in report["groups"])
     if with_buckets:
         lines += ["", f"{owned} of {BUCKETS} buckets owned"]
+    databases = {group["gid"]: group["databases"] for group in report["groups"]}
+    lines += database_status.describe(report["mode"], databases)
     if report["buckets_to_move"]:
         lines.append(f"{report['buckets_to_move']} buckets are to move to other groups")
     lines += move_status.settings(report)

@@ -13,6 +13,7 @@ from eraft.cli.arguments import CommandFailed
 from eraft.cli.lifecycle import config_table
 from eraft.cli.nodes import named_nodes
 from eraft.cli.status import first_release, inactive, move_status, silent
+from eraft.databases import CLUSTER
 from eraft.errors import EraftError
 from eraft.node.faults import read_codes
 from eraft.node.monitoring.advice import NodeState, buckets_to_move, shared_machines, vital
@@ -78,6 +79,7 @@ def gather(addresses: dict[int, str], cluster_id: str = "", *, count_keys: bool 
         and not any(row.get(it) for row in rows for it in NEEDS_OPERATOR),
         "table_version": table["version"],
         "opened": table["opened"],
+        "mode": config_table.mode(table),
         "metaserver": "does not answer" if trouble(groups[0]) else "answers",
         "buckets_to_move": to_move,
         "paused": table["paused"],
@@ -226,6 +228,7 @@ def group_rows(nodes: list[Status], table: Status | None = None) -> list[Status]
     failure_domains = {machine or node_id for node_id, machine in machines.items()}
     owners = {gid for _, _, gid in table["buckets"]} if table else set()
     awaiting = move_status.awaiting(table) if table else set()
+    databases = config_table.databases(table) if table else {}
     replicas: dict[int, list[Status]] = {gid: [] for gid in groups}
     for node in nodes:
         for group in node.get("groups", ()):
@@ -251,6 +254,7 @@ def group_rows(nodes: list[Status], table: Status | None = None) -> list[Status]
                 "leader": speaker["node_id"] if leaders else None,
                 **{name: speaker.get(name) for name in GROUP_FIELDS},
                 "empty": bool(owners) and not needs_none,
+                "databases": databases.get(gid, []),
                 "awaits_buckets": gid in awaiting,
                 "leaving": gid in groups and gid > 0 and not groups[gid]["weight"],
                 "replicas": reported,
@@ -290,7 +294,7 @@ def is_cut_off(node: Status, newest_version: int) -> bool:
     return is_behind and bool(groups) and all(group["leader"] is None for group in groups)
 
 
-def changes_of(group: Status) -> list[str]:
+def changes_of(group: Status, mode: str = CLUSTER) -> list[str]:
     """Return the changes of a group's members that are under way, and whether it can be removed."""
     lines = []
     gid = group["gid"]
@@ -300,8 +304,9 @@ def changes_of(group: Status) -> list[str]:
             " eraft meta rebalance"
         )
     elif group["empty"] and not group["awaits_buckets"]:
+        how = "rebalance" if mode == CLUSTER else f"move {gid} dbN"
         lines.append(
-            f"group {gid} has no buckets; to give it some: eraft meta rebalance;"
+            f"group {gid} has no buckets; to give it some: eraft meta {how};"
             f" to remove it: eraft meta leave {gid}"
         )
     if group["outgoing"]:

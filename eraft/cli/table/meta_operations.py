@@ -12,9 +12,10 @@ import orjson
 
 from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed, Commands, add_command, add_json, positive
+from eraft.cli.lifecycle import config_table
 from eraft.cli.lifecycle.member_changes import Members
 from eraft.cli.nodes import Nodes, add_nodes, named_nodes, runnable
-from eraft.cli.status import move_status
+from eraft.cli.status import database_status, move_status
 from eraft.cli.table import move_operations
 from eraft.cli.table.meta_request import ask, change, show
 from eraft.databases import MODES
@@ -46,6 +47,7 @@ EXAMPLES = """
   eraft meta forget 3 --node 127.0.0.1:26379         once no group needs node 3
   eraft meta rebalance --wait --node 127.0.0.1:26379 give groups that joined later their share
   eraft meta move 2 0-4095 8192 --node 127.0.0.1:26379
+  eraft meta move 2 db3 --node 127.0.0.1:26379       a database, in standalone mode
   eraft meta leave 1 --node 127.0.0.1:26379          move all buckets of group 1, then remove it
   eraft meta log --node 127.0.0.1:26379              what has changed, and when
   eraft meta query 2 --node 127.0.0.1:26379          version 2
@@ -290,4 +292,5 @@ def describe(table: dict[str, Any]) -> list[str]:
         lines.append(f"move {epoch}: buckets {start}-{end} from group {src} to {dst} {state}")
     for start, end, gid in table["wanted"]:
         lines.append(f"buckets {start}-{end} are to move to group {gid}")
+    lines += database_status.describe(config_table.mode(table), config_table.databases(table))
     return lines + move_status.settings(table)

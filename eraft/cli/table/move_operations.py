@@ -15,6 +15,7 @@ from eraft.cli.lifecycle import move_progress
 from eraft.cli.nodes import Nodes, named_nodes
 from eraft.cli.status import move_status, status_report
 from eraft.cli.table.meta_request import ask, change, show
+from eraft.databases import STANDALONE
 from eraft.errors import ConfigError, EraftError, ProtocolError
 from eraft.metaserver import meta_command, operations
 from eraft.metaserver.bucket_moves import outcome
@@ -27,7 +28,8 @@ LOAD_S = 30.0
 MOVE_TEXT = """
 Gives buckets to a group. The command returns once the config table says so; the
 groups' leaders then copy the keys while clients read and write them. A bucket
-changes its owner when the new group has everything.
+changes its owner when the new group has everything. In standalone mode db0 to db15
+name the buckets of the databases.
 """
 LEAVE_TEXT = """
 Moves all buckets of a group to the others, those with the fewest buckets for
@@ -38,6 +40,7 @@ REBALANCE_TEXT = """
 Gives each group its share of the buckets, in proportion to its weight, and moves
 as few of them as possible. Use it after `join` and `weight`, which move nothing.
 What other commands wanted of buckets that have not moved yet is forgotten.
+In standalone mode only groups that leave give buckets away: `move` moves a database.
 """
 CANCEL_TEXT = """
 Leaves buckets where they are, all that have not moved yet if none are named. A move
@@ -68,7 +71,7 @@ def add_parsers(inner: Commands) -> list[argparse.ArgumentParser]:
     cancel = add_command(inner, "cancel", run_cancel, "leave buckets where they are", CANCEL_TEXT)
     for parser, count in ((move, "+"), (cancel, "*")):
         parser.add_argument(
-            "buckets", type=_buckets, nargs=count, metavar="BUCKET", help="as 8192, or 0-4095"
+            "buckets", type=_buckets, nargs=count, metavar="BUCKET", help="as 8192, 0-4095, or db3"
         )
     for parser in (leave, move, rebalance, cancel):
         parser.add_argument(
@@ -93,7 +96,7 @@ def _buckets(text: str) -> str:
     except ProtocolError:
         raise argparse.ArgumentTypeError(
             f"{text} is not a bucket from 0 to {BUCKETS - 1}, nor a range like 0-4095; several are"
-            " separated by spaces"
+            " separated by spaces; the databases are db0 to db15"
         ) from None
     return text
 
@@ -104,6 +107,9 @@ def _named_buckets(args: argparse.Namespace) -> list[int]:
     buckets = [bucket for start, end in ranges for bucket in range(start, end + 1)]
     if len({*buckets}) < len(buckets):
         raise ConfigError("a bucket is named twice")
+    has_database = any(word[0].isalpha() for word in args.buckets)
+    if has_database and move_progress.read_table(named_nodes(args)).mode != STANDALONE:
+        raise ConfigError("a cluster in cluster mode has no databases: name buckets")
     return buckets
 
 

@@ -10,6 +10,7 @@ from typing import Any
 import orjson
 
 from eraft import limits
+from eraft.databases import BUCKET_OF
 from eraft.errors import ProtocolError
 from eraft.metaserver.change_texts import changes
 from eraft.metaserver.parts import Group
@@ -60,6 +61,7 @@ class Overview:
         buckets: Counter[int] = Counter()
         for start, end, gid in table.buckets:
             buckets[gid] += end - start + 1
+        owners = [*map(table.owner, BUCKET_OF)] if node.router.standalone else []
         points = watch.history.points
         problems = [it for it in watch.found if Shown.NOW in it.shown]
         return {
@@ -67,6 +69,7 @@ class Overview:
             "node": node.node_id,
             "version": table.version,
             "protocol": table.protocol,
+            "mode": table.mode,
             "opened": table.opened,
             "time_ms": node.turn.wall_ms,
             "watches_since_ms": self._wall_ms(watch.began_s),
@@ -83,6 +86,7 @@ class Overview:
                     "leader": leaders[gid],
                     "nodes": list(group.node_ids),
                     "buckets": buckets[gid],
+                    "databases": [number for number, it in enumerate(owners) if it == gid],
                     "changing": group.changing,
                     "joining": [
                         it.node_id for it in group.replicas if it.replica_id in group.joining

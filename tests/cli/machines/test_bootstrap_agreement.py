@@ -243,3 +243,12 @@ def test_the_first_metaserver_is_spread_over_the_zones() -> None:
     plan = machines[0].report.plan
     assert plan is not None
     assert [*plan.metaserver] == [1, 5, 7]
+
+
+def test_machines_make_a_plan_only_if_they_agree_on_the_mode() -> None:
+    machines = first, second, third = [Machine(name) for name in LIST]
+    for machine in (first, second):
+        machine.report = replace(machine.report, mode="standalone")
+    assert "m3 has --mode cluster, this has standalone" in first.step(machines, "1").why
+    third.report = replace(third.report, mode="standalone")
+    assert [it.step(machines, "1").plan.mode for it in machines] == ["standalone"] * 3

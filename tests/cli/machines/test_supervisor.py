@@ -15,6 +15,7 @@ from eraft.cli.machines.agreement import Plan
 from eraft.cli.machines.record import Record
 from eraft.cli.machines.supervisor import Supervisor
 from eraft.cli.machines.up_settings import Settings
+from eraft.errors import ConfigError
 from tests.cli.machines.fake_cluster import Cluster
 
 PLAN = Plan("shop:1", {"m1": (1, 2, 3)}, {1: "10.0.0.1:16379"})
@@ -79,3 +80,39 @@ def test_a_machine_joins_by_a_later_one_only_if_the_first_stays_silent(tmp_path:
             return [await joining._step() for _ in range(limits.MACHINE_JOIN_STEPS + 1)]
 
     assert asyncio.run(steps()) == [False] * limits.MACHINE_JOIN_STEPS + [True]
+
+
+def test_a_machine_that_restarts_or_joins_has_the_mode_of_its_cluster(tmp_path: Path) -> None:
+    where = f"127.0.0.1:{choose_base_port(1)}"
+
+    class Listed(Settings):
+        def supervisor(self, machine: str) -> str:
+            return where
+
+    machines = {"m1": "127.0.0.1:6379", "m2": "127.0.0.2:6379"}
+    settings = Listed("m1", machines, tmp_path / "m1", "shop", 3, None)
+    record.write(settings.data_dir, Record("m1", replace(PLAN, mode="standalone"), founded=True))
+    refusal = "--mode cluster: cluster shop:1 is in standalone mode"
+    with pytest.raises(ConfigError, match=refusal):
+        Supervisor(replace(settings, mode="cluster"))
+    member = Supervisor(settings)
+    member._table = Cluster({"m1": 3}).table()
+
+    async def join(mode: str) -> None:
+        own = replace(settings, machine="m2", data_dir=tmp_path / "m2", mode=mode)
+        with closing(port.serve(where, member._answer, None, "shop")):
+            await Supervisor(own)._step()
+
+    with pytest.raises(ConfigError, match=refusal):
+        asyncio.run(join("cluster"))
+    asyncio.run(join(""))
+    assert record.read(tmp_path / "m2").plan.mode == "standalone"
+
+
+def test_cluster_mode_is_not_named_to_earlier_releases(
+    supervisor: Supervisor, tmp_path: Path
+) -> None:
+    answer = port._answer(b'{"ask": "report"}', supervisor._answer)
+    for text in (answer, (tmp_path / "machine.json").read_bytes()):
+        assert b"metaserver" in text
+        assert b"mode" not in text

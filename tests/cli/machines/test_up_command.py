@@ -166,3 +166,14 @@ def test_an_empty_variable_with_the_line_end_of_windows_is_not_set(monkeypatch):
 def test_listening_where_nobody_connects_is_named(host, warnings):
     flags = ["--machine=m", "--machines=m=127.0.0.1", "--data-dir=d", "--insecure"]
     assert len([*up_command._listens_elsewhere(settings(*flags, "--listen", host))]) == warnings
+
+
+def test_the_mode_may_come_from_the_environment(monkeypatch):
+    words = ["up", "--machine", "m1", "--machines", "m1=127.0.0.1", "--data-dir", "d"]
+    args = build_parser().parse_args(words)
+    for mode in ("", "standalone"):
+        monkeypatch.setenv("ERAFT_MODE", mode)
+        assert up_command.settings_of(up_command.read(args)).mode == mode
+    monkeypatch.setenv("ERAFT_MODE", "single")
+    with pytest.raises(ConfigError, match="'single' is not cluster or standalone"):
+        up_command.settings_of(up_command.read(args))

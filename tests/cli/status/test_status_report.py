@@ -66,6 +66,7 @@ def report(*nodes, known=None):
     return {
         "table_version": 6,
         "opened": True,
+        "mode": "cluster",
         "buckets_to_move": 0,
         "paused": False,
         "move_bytes_per_s": 0,

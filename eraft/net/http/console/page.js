@@ -16,6 +16,7 @@ const where = (node) => (node.machine ? `node ${node.id} on ${node.machine}` : `
 const isDown = (node) => !node.up;
 const isOutage = (it) => it.level === "unserved" || it.level === "read-only";
 const isData = (group) => group.gid !== METASERVER;
+const isStandalone = (found) => found.mode === "standalone";
 const ownNode = (found) => found.nodes.find((it) => it.id === found.node);
 const commas = (items) => items.flatMap((it, n) => (n ? [", ", it] : [it]));
 const nodeNames = (items) => [items.length > 1 ? "nodes " : "node ", make("span.ids", commas(items))];
@@ -67,6 +68,7 @@ function status(found) {
   fill($("summary"), [
     `${up.length} of ${nodes.length} nodes up, ${led.length} of ${groups.length} groups led`
     + `, metaserver ${metaserver?.leader ? "led" : "not led"}`
+    + (isStandalone(found) ? ", standalone mode" : "")
     + (quiet ? `, no outage seen for ${duration(now - since)}` : ""),
   ]);
   fill($("problems"), problems.map((it) => problem(it, found)));
@@ -243,6 +245,7 @@ const REMARKS = { quarantined: "quarantined", joining: "joins", leaving: "leaves
 function groups(found) {
   const all = found.groups.filter(isData), total = all.reduce((sum, it) => sum + it.buckets, 0);
   const down = new Set(found.nodes.filter(isDown).map((it) => it.id));
+  const owned = (group) => (isStandalone(found) ? group.databases.join(", ") : share(group.buckets / total));
   const row = (group) => {
     const named = (id) => {
       const state = Object.keys(REMARKS).find((it) => group[it].includes(id));
@@ -254,13 +257,13 @@ function groups(found) {
     const out = ids.filter(isOut);
     return make("tr",
       make("th", { scope: "row" }, isData(group) ? `${group.gid}` : "Metaserver"),
-      make("td", isData(group) && total ? share(group.buckets / total) : "–"),
+      make("td", isData(group) && total && owned(group) || "–"),
       group.leader ? make("td", `node ${group.leader}`) : make("td.gone", "none"),
       make("td", list(ids.filter((id) => !isOut(id)))),
       make("td", { class: out.length ? "gone" : "soft" }, list(out)));
   };
   const list = make("table",
-    make("thead", make("tr", ["Group", "Buckets", "Leader", "Up", "Down"].map(heading))),
+    make("thead", make("tr", ["Group", isStandalone(found) ? "Databases" : "Buckets", "Leader", "Up", "Down"].map(heading))),
     make("tbody", found.groups.map(row)));
   const summary = make("summary", `All ${all.length} groups, and the metaserver`);
   return [make("h2", "Groups"), all.length > MANY ? make("details", summary, list) : list];
