@@ -32,6 +32,7 @@ cdef class Shell:
     cpdef flush(self)
 
     cpdef answer_next(self)
+    cdef _send_frames(self)
 
     @cython.locals(wire=Wire)
     cpdef send(self, dict frames_by_node)

@@ -140,13 +140,19 @@ class Shell:
         else:
             self.schedule_if_needed()
 
+    def on_relayed(self) -> None:
+        """Called when another node has sent a batch or its replies: what follows leaves at once."""
+        self.flush()
+        self._clients.flush()
+        self.schedule_if_needed()
+
     def flush(self) -> None:
         """Flush outgoing frames and the next log record, without a turn.
 
         Replicas are drained first, so that their entries share the record with those of the
         groups that this node follows.
         """
-        turn, journal, frames = self._node_turn, self._journal, self._outbox.frames
+        turn, journal = self._node_turn, self._journal
         if self.log_writer.quiet:
             self._hear()
         if self.ended.done():
@@ -158,9 +164,7 @@ class Shell:
                 turn.drain_replicas()
                 if turn.to_drain:  # entries that have lingered for a record
                     turn.drain_replicas()
-            if frames:
-                self.send(frames)
-                frames.clear()
+            self._send_frames()
             if journal.next.items and journal.flight is None:
                 self.set_time()
                 self.write(journal.next_record(), not (self._scheduled or drains or turn.to_apply))
@@ -186,9 +190,16 @@ class Shell:
             self.set_time()
             for replica in self._node_turn.to_apply.values():
                 replica.answer_next()
+            self._send_frames()
             self._clients.flush()
         except Exception as error:
             self.fail(error)
+
+    def _send_frames(self) -> None:
+        frames = self._outbox.frames
+        if frames:
+            self.send(frames)
+            frames.clear()
 
     def send(self, frames_by_node: dict[int, list[bytes]]) -> None:
         """Send frames to other nodes, on the connections for small ones."""
@@ -327,6 +338,7 @@ class Shell:
             self._node_turn.timings.applies.add(time.monotonic() - started_s)
         else:
             node.apply()
+        self._send_frames()  # the replies for other nodes' clients
         self._clients.flush()
 
     def _carry_out(self, outputs: Outputs) -> None:

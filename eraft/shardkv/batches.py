@@ -64,7 +64,7 @@ def put(rows: ReplicaRows, name: bytes, row: bytes) -> None:
     rows.digest = digest
 
 
-def encode_replies(replies: list[Any], too_large: resp.ReplyError) -> bytes:
+def encode_replies(replies: list[Any]) -> bytes:
     """Return the replies to a batch, with an error in place of those that do not fit a frame."""
     encoded = reply_codec.encode(replies)
     if len(encoded) <= limits.RELAY_REPLIES_BYTES:
@@ -73,7 +73,7 @@ def encode_replies(replies: list[Any], too_large: resp.ReplyError) -> bytes:
     excess_bytes, fitting = len(encoded) - limits.RELAY_REPLIES_BYTES, replies.copy()
     for index in sorted(range(len(sizes)), key=sizes.__getitem__, reverse=True):
         if excess_bytes > 0:
-            fitting[index] = too_large
+            fitting[index] = REPLY_LOST
             excess_bytes -= sizes[index]
     return reply_codec.encode(fitting)
 

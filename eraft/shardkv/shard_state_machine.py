@@ -427,7 +427,7 @@ class ShardStateMachine:
         self._data.tag = tag
         yield from self._execute_within(inner, None if given else replies)
         self._data.tag = b""
-        kept = given or batches.encode_replies(replies, batches.REPLY_LOST)
+        kept = given or batches.encode_replies(replies)
         batches.keep(self.rows, bucket, batch_id, kept)
         return kept
 

@@ -2,9 +2,7 @@
 """Compiled twin of `eraft._pure.client.connection_input`, which has the documentation."""
 
 from cpython.buffer cimport PyBUF_SIMPLE, PyBuffer_Release, PyObject_GetBuffer
-from cpython.bytes cimport PyBytes_FromStringAndSize, PyBytes_GET_SIZE
-from cpython.dict cimport PyDict_GetItemWithError
-from cpython.ref cimport PyObject
+from cpython.bytes cimport PyBytes_FromStringAndSize
 from libc.stdint cimport int64_t
 
 from eraft import limits
@@ -15,10 +13,9 @@ from eraft._core.client.resp cimport (
     _ANSWERED, _COMMAND, _MIXED, _MOVED, _READS, _RELAYED_WRITES, _WRITES, Parser,
 )
 from eraft._core.client.pending_replies cimport Counts, Queue, PendingReply
+from eraft._core.client.row_finder cimport RowFinder
 from eraft._core.kv.fast_writes cimport MAX_ARGS, Command, find_command, read_args
 from eraft._core.kv.key_cursor cimport Key
-from eraft._core.kv.key_index cimport KeyIndex
-from eraft._core.kv.row_cache cimport RowCache, cached_row
 from eraft._core.kv.row_codec cimport Bulk, bulk_of
 from eraft._core.wire.reply cimport encode as encode_replies
 
@@ -30,7 +27,6 @@ cdef int64_t _call = ReplyShape.CALL
 cdef Py_ssize_t _call_offset = CALL_OFFSET
 cdef bytes _served = b"\1" * BUCKETS  # the version of the ownership tells that
 cdef Py_ssize_t _work_per_byte = limits.REQUEST_WORK_PER_BYTE
-cdef object _unknown = object()
 cdef int64_t _max_reserved_bytes = limits.RESERVED_REPLY_BYTES
 
 
@@ -204,54 +200,15 @@ cdef class ConnectionInput:
         return 0
 
 
-cdef class _Serving:
+cdef class _Serving(RowFinder):
     """The state that the fast-path reads of one call of `serve` share."""
 
-    cdef object rows
-    cdef dict unwritten
-    cdef object cached
     cdef int64_t clock_ms
     cdef int64_t now_ms
     cdef Py_ssize_t piece_bytes
-    cdef Py_ssize_t large_bytes
-    cdef Py_ssize_t command_bytes
     cdef Py_ssize_t left_bytes
-    cdef Py_ssize_t work_bytes
     # None until a read needs a handler.
     cdef Key key
-
-    cdef list find(self, list keys):
-        """Return the rows of the keys, None if they are large or may be."""
-        cdef Py_ssize_t work_bytes = len(keys) * self.command_bytes
-        cdef PyObject *found
-        cdef list rows = []
-        if work_bytes > self.large_bytes:
-            return None
-        if len(keys) > 1 and type(self.cached) is RowCache:
-            (<RowCache>self.cached).prefetch(keys)
-        for key in keys:
-            found = PyDict_GetItemWithError(self.unwritten, key)
-            row = cached_row(self.cached, key, _unknown) if found == NULL else <object>found
-            if row is _unknown:
-                row = self.fetch(key)
-                if row is _unknown:
-                    return None
-            if row is not None:
-                work_bytes += PyBytes_GET_SIZE(row)
-                if work_bytes > self.large_bytes:
-                    return None
-            rows.append(row)
-        self.work_bytes = work_bytes
-        return rows
-
-    cdef object fetch(self, bytes key):
-        """Return a row that is not in memory, `_unknown` if it may be large or slow to read."""
-        if (<KeyIndex?>self.rows.key_index).lacks(key):
-            return None
-        if self.rows.store.read_times.slow:
-            return _unknown
-        large = self.rows.large_rows
-        return _unknown if large is None or key in large else self.rows.get(key)
 
     cdef bytes look_up(self, PendingRead pending):
         """Return the replies that follow from rows, nothing if that is left to Python."""
@@ -325,13 +282,10 @@ def serve(
     cdef _Serving serving = _Serving.__new__(_Serving)
     cdef list others = []
     cdef PendingRead pending
-    serving.rows = rows
-    serving.unwritten, serving.cached = rows.in_memory
+    serving.open(rows)
     serving.clock_ms = clock_ms
     serving.now_ms = now_ms
     serving.piece_bytes = limits.REPLY_PIECE_BYTES
-    serving.large_bytes = limits.LARGE_READ_BYTES
-    serving.command_bytes = limits.COMMAND_WORK_BYTES
     serving.left_bytes = budget.left_bytes
     for read in reads:
         if not isinstance(read, PendingRead):

@@ -2,27 +2,37 @@
 
 cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING
-from libc.stdint cimport uint64_t
+from libc.stdint cimport int64_t, uint64_t
 from libc.string cimport memcmp
 
 from eraft._core.client.fast_commands cimport Call, CommandTable, may_be_logged, returns_value
+from eraft._core.client.fast_reads cimport count_replies, encode as encode_rows
 from eraft._core.client.pending_replies cimport Counts
 from eraft._core.client.request_scanner cimport FAST_ARGS, Measure
+from eraft._core.client.row_finder cimport RowFinder
 from eraft._core.client.write_batch cimport WriteBatch, row_key
 from eraft._core.kv.fast_writes cimport Command, find_command, read_args
 from eraft._core.kv.key_cursor cimport Key
-from eraft._core.kv.row_codec cimport Bulk
+from eraft._core.kv.row_codec cimport Bulk, new_key
 from eraft._core.wire.checksum_h cimport eraft_bucket, eraft_checksum_init
+from eraft._core.wire.reply_codec cimport encode as encode_kept
 
 from eraft import limits
 from eraft._core.kv.key_cursor import SlowPath
+from eraft.fast_syntax import ReplyShape
 from eraft.types import BUCKETS
+
+
+cdef enum:
+    # Keys that are looked up together, so that their cache misses overlap.
+    RUN_KEYS = 32
 
 eraft_checksum_init()
 
 cdef Py_ssize_t _max_bytes = limits.CACHED_ROW_BYTES
 cdef Py_ssize_t _reply_bytes = limits.LARGE_READ_BYTES
 cdef Py_ssize_t _command_bytes = limits.COMMAND_WORK_BYTES
+cdef int64_t _call_shape = ReplyShape.CALL
 cdef bytes _served = b"\1" * BUCKETS  # the caller looks at the bucket
 
 # The command that any scanner has read last.
@@ -33,8 +43,7 @@ cdef Call _call
 
 @cython.final
 cdef class Scanner:
-    cdef public Py_ssize_t offset
-    cdef readonly Py_ssize_t count
+    cdef public Py_ssize_t offset, count
     cdef CommandTable _table
     cdef bytes _tag, _commands
 
@@ -57,32 +66,75 @@ cdef class Scanner:
         return values
 
     def answer_reads(
-        self, rows, uint64_t clock_ms, uint64_t now_ms, list replies not None,
-        Counts counts not None, Py_ssize_t work_bytes,
+        self, rows, uint64_t clock_ms, uint64_t now_ms, list parts not None,
+        Counts counts not None, Py_ssize_t limit_bytes,
     ):
-        cdef const Command *command
-        cdef Key key = Key(rows, _served)
-        cdef bint is_hit
-        key.begin(0, max(clock_ms, now_ms))
-        key.answers = True
+        cdef RowFinder finder = RowFinder.__new__(RowFinder)
+        cdef Py_ssize_t work_bytes = 0, run_keys = RUN_KEYS
+        cdef Key key = None
+        cdef bytes data
+        finder.open(rows)
+        while work_bytes < limit_bytes and self._read() and _call.shape:
+            if _call.shape & 0xFF < _call_shape:
+                data = self._look_up(finder, run_keys, clock_ms, now_ms, counts)
+                if not data and run_keys > 1:  # one of them needs Python
+                    run_keys = 1
+                    continue
+                work_bytes += finder.work_bytes
+            else:
+                if key is None:
+                    key = Key(rows, _served)
+                    key.begin(0, clock_ms)
+                    key.answers, key.now_ms = True, now_ms
+                data = self._handle(key, counts)
+                work_bytes += _command_bytes + key.work_bytes + len(data)
+            if not data:
+                break
+            parts.append(data)
+        return work_bytes
+
+    cdef bytes _look_up(
+        self, RowFinder finder, Py_ssize_t run_keys, uint64_t clock_ms, uint64_t now_ms,
+        Counts counts,
+    ):
+        """Answer the present command from its rows, and the next ones that have its shape."""
+        cdef int bucket = eraft_bucket(_args[1].data, <size_t>_args[1].size), at
+        cdef bytes prefix = finder.rows.data_prefix, data = None
+        cdef Py_ssize_t start = self.offset
+        cdef int64_t shape = _call.shape
+        cdef list keys = [], found
+        if count_replies(shape, 2) == 1:
+            run_keys = 1
+        while not keys or (len(keys) < run_keys and self._read() and _call.shape == shape):
+            for at in _call.key_at[:_call.keys]:
+                keys.append(new_key(prefix, bucket, _args[at].data, _args[at].size))
+            self.offset += _measure.size
+        found = finder.find(keys)
+        if found is not None:
+            data = encode_rows(found, 0, len(found), shape, clock_ms, now_ms, 3, counts)
+        if data:
+            self.count += count_replies(shape, len(keys))
+        else:
+            self.offset = start
+        return data
+
+    cdef bytes _handle(self, Key key, Counts counts):
+        """Answer the present command by its compiled handler; empty if it is left to Python."""
+        cdef const Command *command = find_command(_args, <int>_measure.args)
+        key.work_bytes = key.hits = key.misses = 0
+        if command == NULL:
+            return b""
+        key.reply_bytes = _reply_bytes
+        key.move(&_args[1])
         try:
-            while key.work_bytes < work_bytes and self._read() and _call.shape:
-                command = find_command(_args, <int>_measure.args)
-                if command == NULL:
-                    break
-                key.move(&_args[1])
-                key.look()
-                if clock_ms < key.expiry_ms <= now_ms:  # the log's clock has to pass that first
-                    break
-                is_hit, key.reply_bytes = key.find(), _reply_bytes
-                replies.append(command.function(key, _args, <int>_measure.args))
-                counts.hits += is_hit
-                counts.misses += not is_hit
-                key.work_bytes += _command_bytes + _reply_bytes - key.reply_bytes
-                self.offset += _measure.size
+            reply = command.function(key, _args, <int>_measure.args)
         except SlowPath:
-            pass
-        return key.work_bytes
+            return b""
+        counts.hits += key.hits
+        counts.misses += key.misses
+        self.offset += _measure.size
+        self.count += 1
+        return encode_kept(reply)
 
     cdef bint _read(self) except -1:
         """Read the command at `offset`; return whether it is a small fast-path one."""

@@ -12,7 +12,6 @@ from eraft._pure.client.pending_replies import Counts
 from eraft._pure.client.write_batch import WriteBatch
 from eraft._pure.kv.apply import Rows, read_command
 from eraft._pure.kv.row_codec import data_key
-from eraft._pure.wire.reply import Reply
 from eraft.errors import InvariantViolation
 
 __all__ = ["Scanner"]
@@ -25,7 +24,7 @@ class Scanner:
         self.offset = 0
         """Where the next command begins."""
         self.count = 0
-        """How many commands `skip_cheap` has passed."""
+        """How many commands it has passed over."""
         self._table = table
         self._tag = tag
         self._commands = commands
@@ -56,12 +55,13 @@ class Scanner:
         rows: Rows,
         clock_ms: int,
         now_ms: int,
-        replies: list[Reply],
+        parts: list[bytes],
         counts: Counts,
-        work_bytes: int,
+        limit_bytes: int,
     ) -> int:
-        """Answer the reads that have a compiled handler, up to so much work; return the work.
+        """Answer the next fast-path reads, up to so much work; return the work.
 
+        `parts` takes their replies, as `reply_codec` encodes them.
         Pure Python has no faster way than their declared functions, so it leaves all to those.
         """
         return 0

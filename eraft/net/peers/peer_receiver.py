@@ -23,6 +23,8 @@ from eraft.node.replica.fast_path import FastPath
 
 logger = logging.getLogger("eraft.peers")
 
+_RELAYED = (frames.RELAY, frames.RELAYED)
+
 
 class PeerReceivers:
     """All connections that other nodes have made."""
@@ -117,11 +119,23 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
             if self._fast_path is None:
                 self._take_handshake(data)
             elif arrived := self._fast_path.take(self._reader.feed(data)):
-                self.take(arrived)
+                self._take_relayed(self._fast_path, arrived)
             else:
                 self.shell.flush()
         except Exception as error:
             self.close_on_error(error)
+
+    def _take_relayed(self, fast_path: FastPath, arrived: list[tuple[int, bytes]]) -> None:
+        """Take batches and their answers without a turn, as the requests of clients are."""
+        if self._hello is not None and len(arrived) <= limits.PEER_REQUESTS:
+            while arrived and arrived[0][0] in _RELAYED:
+                self.shell.set_time()
+                self._receivers.inbound.take(self._hello.node_id, *arrived[0])
+                arrived = fast_path.take(arrived[1:])
+        if arrived:
+            self.take(arrived)
+        else:
+            self.shell.on_relayed()
 
     def _take_handshake(self, data: bytes) -> None:
         """Take what comes before this is the connection of its node and channel."""

@@ -102,9 +102,9 @@ class RelayQueue:
 
     @property
     def is_stuck(self) -> bool:
-        """Whether its batch has had no answer for as long as clients wait."""
+        """Whether its batch has had no answer for long: only then can commands time out."""
         flight = self._flight
-        return flight is not None and self._turn.now_s - flight.alive_s >= limits.HOLD_LONGEST_S
+        return flight is not None and self._turn.now_s - flight.alive_s >= limits.RELAY_SILENT_S
 
     def add(self, args: list[bytes], waiter: Sender) -> None:
         """Add a command. Only a short one may be added while the batch is full."""
@@ -222,6 +222,8 @@ class RelayQueue:
                 flight.is_emptied = True
                 self._dropped.add(waiter)
                 waiter.fail(OUTCOME_UNKNOWN if is_unknown else CLUSTER_DOWN)
+        if not self._backlog and self.batch.deadline_s > deadline_s:
+            return
         self._spill()
         for waiter, commands in self._backlog:
             self.batch.charge(sum(map(len, commands)) + limits.RELAY_COMMAND_BYTES * len(commands))

@@ -16,7 +16,7 @@ from eraft.node.relay_leader import checks
 from eraft.node.relay_leader.request import Request
 from eraft.node.shards import wait_queue
 from eraft.node.shards.shard_replica import ShardReplica
-from eraft.shardkv import batches, scan
+from eraft.shardkv import scan
 from eraft.shardkv.command_table.specs import INTERNAL, Kind
 from eraft.shardkv.errors import REPLY_TOO_LARGE, CommandError
 from eraft.shardkv.keys_read import keys_read
@@ -34,7 +34,8 @@ class ReadBatch(Request):
         self.after_writes = self.reads_large = self._is_sliced = False
         self.barrier = self._now_ms = self._size_bytes = 0
         self._scanner = relayed.Scanner(checks.all_commands(), self.tag, self.commands)
-        self._replies: list[Any] = []
+        self._parts: list[bytes] = []
+        """The encoded replies so far."""
         self.shard.read(self)
 
     @property
@@ -83,7 +84,7 @@ class ReadBatch(Request):
                 shard.rows,
                 shard.clock_ms,
                 self._now_ms,
-                self._replies,
+                self._parts,
                 self.turn.counts,
                 limits.REPLY_PIECE_BYTES - self._size_bytes,
             )
@@ -107,8 +108,18 @@ class ReadBatch(Request):
             work_bytes = rows.work_bytes - before_bytes + limits.REQUEST_WORK_BYTES
             self.turn.read_budget.left_bytes -= work_bytes
         scanner.offset = end
-        self._replies.append(reply)
-        self._size_bytes += len(reply if type(reply) is bytes else reply_codec.encode(reply))
+        self._add(reply)
+
+    def _add(self, reply: Any) -> None:
+        """Add a reply to the list, unless it fits only into the next one."""
+        encoded = reply_codec.encode(reply)
+        self._size_bytes += len(encoded)
+        if self._size_bytes > limits.RELAY_REPLIES_BYTES:
+            if self._parts:
+                return
+            encoded = reply_codec.encode(REPLY_TOO_LARGE)
+        self._parts.append(encoded)
+        self._scanner.count += 1
 
     def _execute(self, args: list[bytes]) -> Any:
         checks.Checker(self.tag, _KINDS).check(args)
@@ -126,15 +137,13 @@ class ReadBatch(Request):
         return found if isinstance(found, bool) else found.args
 
     def _finish(self) -> None:
-        replies, self._replies = self._replies, []
-        self.shard.loads.add(self.bucket, len(replies), self.turn.now_s)
-        if self._size_bytes > limits.REPLY_SIZE_BYTES and len(replies) > 1:
-            replies.pop()  # alone it may fit
-        self.answer(Answer.DONE, batches.encode_replies(replies, REPLY_TOO_LARGE))
+        count, parts, self._parts = self._scanner.count, self._parts, []
+        self.shard.loads.add(self.bucket, count, self.turn.now_s)
+        self.answer(Answer.DONE, b"".join([b"*%d\r\n" % count, *parts]))
 
     def _on_long(self) -> None:
         """Called when the next command needs several turns."""
-        if self._replies:
+        if self._parts:
             self._finish()
         elif self.attempt[0] == relay_frames.READS:
             self.answer(Answer.TOO_LONG)
@@ -152,7 +161,7 @@ class ReadBatch(Request):
                     yield next(steps)
             self.reroute()
         except StopIteration as end:
-            self._replies.append(end.value)
+            self._add(end.value)
             self._finish()
         except ClockBehind:
             self._scanner.offset, self._is_sliced = 0, False

@@ -157,3 +157,13 @@ def test_tools_see_the_stored_keys(world, ask):
     assert ask("ERAFT.STORED", "GET {db0}k").startswith(OK + b"-MOVED")
     tool = world.connect(shard_of(world).host.node_id)
     assert answer(world, tool, "ERAFT.STORED", "GET {db0}k") == OK + replies(b"v")
+
+
+def test_reads_of_all_shapes_share_a_batch(ask):
+    large = bytes(limits.LARGE_READ_BYTES)
+    ask("MSET a 1 b 22", "HSET h f v", encoded(b"SET", b"large", large))
+    lines = "GET a|GET large|GET b|MGET a b|MGET h|EXISTS a b|EXISTS h|HGET h f|STRLEN b|HKEYS h"
+    got = ask(*lines.split("|"), *40 * ["TTL a"])
+    assert got == replies(
+        b"1", large, b"22", [b"1", b"22"], [None], 2, 1, b"v", 2, [b"f"], *40 * [-1]
+    )

@@ -72,7 +72,7 @@ def test_a_long_script_runs_once_between_other_commands(ask):
 
 def test_only_the_replies_that_do_not_fit_are_lost(monkeypatch):
     monkeypatch.setattr(limits, "RELAY_REPLIES_BYTES", 1000)
-    kept = batches.encode_replies([1, bytes(900), bytes(500)], batches.REPLY_LOST)
+    kept = batches.encode_replies([1, bytes(900), bytes(500)])
     assert reply_codec.decode(kept) == [1, batches.REPLY_LOST, bytes(500)]
 
 
