@@ -112,7 +112,7 @@ class Checker:
         if args[0] == transactions.REPLY and len(args) == 2:
             reply_codec.decode(args[1])
             return True
-        spec = validation.lookup(args)
+        spec = validation.lookup([args[0].partition(b"|")[0], *args[1:]])  # also a subcommand
         if spec.name != args[0] or spec.kind not in self._kinds:
             return args[0] in KEYLESS
         if spec.kind is Kind.SCRIPT:
