@@ -12,7 +12,9 @@ placement.py       creation and removal of this node's replicas
 group_recovery.py  disaster recovery of a group from one replica
 reinstate.py       reinstatement of quarantined replicas of the metaserver
 moves/             migration of buckets (hash slots) between groups
+relay_leader/      the leader's side of the relay: batches and waits of other nodes
 clients/           the connections of Redis clients
+relay/             the front's side: commands go to the leader of their database
 commands/          server commands, which a node answers without its groups
 table/             the config table: this node's copy, its requests, the metaserver's replica
 routing/           the node that serves each bucket

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from eraft import databases
 from eraft._impl import frames
+from eraft.errors import ProtocolError
 from eraft.node.clients.service import Service
 from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import WRITES, Answer, Attempt
@@ -49,8 +50,13 @@ class BatchServer:
             self._service.relays.channel.send(front, frames.RELAYED, answer)
         elif kind == WRITES:
             batch = LoggedBatch(self._service, shard, front, attempt, commands)
-            self._write(batch, users, texts)
             self._requests[key] = batch
+            try:
+                self._write(batch, users, texts)
+            except ProtocolError as error:
+                batch.close_on_error(error)
+                if front != self._router.node_id:  # here it would stop the node
+                    raise
         else:
             reads = self._requests[key] = ReadBatch(self._service, shard, front, attempt, commands)
             reads.begin()
