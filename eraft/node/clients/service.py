@@ -88,6 +88,7 @@ class Service:
         relays.channel.handlers |= self.events.frame_handlers
         relays.after_events = self.events.following.after
         self.events.following.on_begun = self.waiting.route_soon
+        self.context.master.announce = self.events.delivery.announce
         self.context.unsubscribe = self.events.subscriptions.end
         self.count_receivers = census.receivers
         self.relays = relays

@@ -8,10 +8,11 @@ from eraft import limits
 from eraft._impl import resp
 from eraft.node.commands import cluster_subcommands
 from eraft.node.commands.context import Args, ServerContext
+from eraft.node.routing.sentinel_master import client_address
 from eraft.node.session.session import Session
 from eraft.shardkv.command_table.specs import CommandGroup
 from eraft.shardkv.errors import CommandError, error
-from eraft.types import NodeAddress, cluster_name, split_address
+from eraft.types import NodeAddress, cluster_name
 
 _sentinel = CommandGroup("sentinel", "connection", flags="noscript loading stale")
 _sentinel.container("SENTINEL", "2.8.4", "the discovery of nodes", help_since="6.2.0")
@@ -32,7 +33,7 @@ _CLUSTER_MODE: Final = error(
 )
 def _get_master_addr(context: ServerContext, session: Session, args: Args) -> Any:
     master = _find(context, session, args[2])
-    return resp.NO_ARRAY if master is None else _address(master, session.encrypted)
+    return resp.NO_ARRAY if master is None else client_address(master, session.encrypted)
 
 
 @_sentinel.local(
@@ -109,13 +110,7 @@ def _describe_master(context: ServerContext, session: Session, name: bytes) -> d
 def _describe(
     context: ServerContext, session: Session, node: NodeAddress, role: bytes
 ) -> dict[bytes, bytes]:
-    host, port = _address(node, session.encrypted)
+    host, port = client_address(node, session.encrypted)
     name = cluster_subcommands.view(context, session).name(node.node_id).encode()
     flags = role if context.availability.is_up(node.node_id) else b"s_down,%b,disconnected" % role
     return {b"name": name, b"ip": host, b"port": port, b"runid": name, b"flags": flags}
-
-
-def _address(node: NodeAddress, encrypted: bool) -> tuple[bytes, bytes]:
-    """Return host and port for a client with or without TLS."""
-    host, port = split_address(node.client_tls if encrypted else node.client)
-    return host.encode(), b"%d" % port

@@ -7,8 +7,6 @@ from collections.abc import Iterable
 from eraft.databases import BUCKET_OF
 from eraft.node.peers.gossip import DatabaseSize
 from eraft.node.routing.router import Router
-from eraft.shardkv.shard_state_machine import ShardStateMachine
-from eraft.types import BUCKETS
 
 
 class DatabaseSizes:
@@ -24,7 +22,7 @@ class DatabaseSizes:
             return ()
         led = [group.state_machine for group in self._router.groups.values() if group.serving]
         sizes = tuple(
-            DatabaseSize(database, *_count(shard, bucket))
+            DatabaseSize(database, *shard.rows.key_index.sizes(bucket))
             for shard in led
             for database, bucket in enumerate(BUCKET_OF)
             if shard.ownership.served[bucket]
@@ -40,10 +38,3 @@ class DatabaseSizes:
         """Return the sizes in the order of the databases."""
         self.count()
         return sorted(self._known.values())
-
-
-def _count(shard: ShardStateMachine, bucket: int) -> tuple[int, int]:
-    wanted, index = bytearray(BUCKETS), shard.rows.key_index
-    wanted[bucket] = 1
-    keys = index.count(wanted, 0)
-    return keys, keys - index.count(wanted, 2**63)

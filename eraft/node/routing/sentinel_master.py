@@ -8,19 +8,22 @@ connections and repeat the commands under way, which then take effect twice.
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 
 from eraft.databases import BUCKET_OF
 from eraft.node.routing.availability import Availability
 from eraft.node.routing.router import Router
+from eraft.node.session.session import Session
 from eraft.node.turn import Turn
-from eraft.types import NodeAddress
+from eraft.types import NodeAddress, split_address
 
 
 class SentinelMaster:
     """This node's choice of the master. Other nodes may have made another one."""
 
     def __init__(self, turn: Turn, router: Router, availability: Availability) -> None:
-        self.on_switch: Callable[[NodeAddress, NodeAddress], None] = lambda old, new: None
+        self.announce: Callable[[bytes, Callable[[Session], bytes]], None] = lambda *_: None
+        """Publishes on a channel, to the subscribers of this node."""
         self.names: dict[bytes, None] = {}
         """The names by which clients have asked for it, the most recent one last."""
         self._turn = turn
@@ -37,7 +40,8 @@ class SentinelMaster:
             if node_id in nodes and self._availability.is_up(node_id):
                 self._chosen = nodes[node_id]
                 if old is not None and old.node_id != node_id:
-                    self.on_switch(old, self._chosen)
+                    for name in self.names:
+                        self.announce(b"+switch-master", partial(_switch, name, old, self._chosen))
                 return self._chosen
         return None
 
@@ -45,3 +49,14 @@ class SentinelMaster:
         """Replace a master that is down, once a client has been told of one."""
         if self._chosen is not None:
             self.find()
+
+
+def _switch(name: bytes, old: NodeAddress, new: NodeAddress, subscriber: Session) -> bytes:
+    encrypted = subscriber.encrypted
+    return b" ".join((name, *client_address(old, encrypted), *client_address(new, encrypted)))
+
+
+def client_address(node: NodeAddress, encrypted: bool) -> tuple[bytes, bytes]:
+    """Return host and port for a client with or without TLS."""
+    host, port = split_address(node.client_tls if encrypted else node.client)
+    return host.encode(), b"%d" % port

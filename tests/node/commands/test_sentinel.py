@@ -27,6 +27,24 @@ def test_the_first_master_is_the_leader_of_database_0() -> None:
         assert client.ask("SENTINEL REPLICAS jobs") == b"*0\r\n"
 
 
+def test_a_dead_master_is_replaced_before_the_election_and_only_once() -> None:
+    world = opened(mode="standalone")
+    old = world.leader(1)
+    new, other = world.others(old)
+    client, subscriber = world.connect(other), world.connect(other)
+    subscriber.ask("SUBSCRIBE +switch-master")
+    assert master(client) == old
+    subscriber.received = b""
+    world.crash(old)
+    world.until(lambda: bool(subscriber.received))
+    assert not world.leader(1)
+    world.start(old)
+    world.until(lambda: world.ready(1))
+    assert master(client) == new
+    switch = b"jobs 10.0.0.%d 6379 10.0.0.%d 6379" % (old, new)
+    assert decoded(subscriber.received) == [b"message", b"+switch-master", switch]
+
+
 def test_a_master_that_only_stops_leading_stays() -> None:
     world = opened(mode="standalone")
     client = world.connect(1)
