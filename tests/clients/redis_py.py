@@ -14,9 +14,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from redis.backoff import ExponentialBackoff
 from redis.cluster import ClusterNode, RedisCluster
-from redis.retry import Retry
 from redis.sentinel import Sentinel
 
 THREADS = 32
@@ -49,8 +47,7 @@ def main() -> None:
     client: Any
     if master := os.environ.get("CLIENT_MASTER"):
         sentinels = Sentinel([(node.host, node.port) for node in startup])
-        retry = Retry(ExponentialBackoff(), 10)  # unlike its other clients, this one has none
-        client = sentinels.master_for(master, retry=retry, decode_responses=True)
+        client = sentinels.master_for(master, decode_responses=True)
     else:
         client = RedisCluster(startup_nodes=startup, decode_responses=True, **more)
     lock = threading.Lock()

@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 import tomllib
 from collections.abc import Iterator
+from fnmatch import fnmatch
 from pathlib import Path
 
 import pytest
@@ -28,7 +29,10 @@ FILES = (
 )
 """The others test modules, clusters, TLS, caching in clients, or the library against mocks."""
 REASONS = tomllib.loads((redis_py_suite.HERE / "left_out.toml").read_text())
-LEFT_OUT = {name for names in REASONS.values() for name in names}
+
+
+def is_left_out(name: str) -> bool:
+    return any(fnmatch(name, pattern) for patterns in REASONS.values() for pattern in patterns)
 
 
 @pytest.fixture(scope="module")
@@ -43,5 +47,5 @@ def address(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
 def test_a_file_of_redis_py_passes(address: str, file: str, tmp_path: Path) -> None:
     tests = redis_py_suite.failures(Path(SOURCE or ""), address, file, tmp_path / "report.xml")
     assert tests
-    failed = [f"{name}: {why}" for name, why in tests.items() if why and name not in LEFT_OUT]
+    failed = [f"{name}: {why}" for name, why in tests.items() if why and not is_left_out(name)]
     assert not failed, "\n".join([f"{len(failed)} of {len(tests)} tests failed:", *failed])

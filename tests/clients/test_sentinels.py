@@ -16,7 +16,7 @@ import redis
 from eraft.cli.lifecycle.processes import state
 from eraft.types import split_address
 from tests.cli.local import wait_until
-from tests.clients.library import Library, Missing, Reply, build
+from tests.clients.library import Library, Missing, build
 from tests.cluster.nodes import Cluster, running
 
 COMMANDS = 20
@@ -46,16 +46,21 @@ def test_a_library_finds_another_node(
     except Missing as why:
         pytest.skip(str(why))
     nodes = {node["client"]: node for node in cluster.file()["nodes"]}
-    replies: list[Reply] = []
+    counts: list[int] = []
+    errors: set[str] = set()
     done = Event()
 
     def count() -> None:
         while not done.is_set():
-            replies.extend(library.execute(("INCR", f"{name}{fault}")))
+            (reply,) = library.execute(("INCR", f"{name}{fault}"))
+            if reply.error:
+                errors.add(reply.error.partition(":")[0])
+            else:
+                counts.append(reply.value)
 
     def wait_for_replies() -> None:
-        wanted = len(replies) + COMMANDS
-        wait_until(lambda: len(replies) >= wanted, "the client has more replies")
+        wanted = len(counts) + COMMANDS
+        wait_until(lambda: len(counts) >= wanted, "the client has more replies")
 
     with (
         (tmp_path / "log").open("w") as log,
@@ -73,8 +78,9 @@ def test_a_library_finds_another_node(
         finally:
             done.set()
         counting.result()
-    assert [reply.error for reply in replies if reply.error] == []
-    assert 0 <= replies[-1].value - len(replies) <= max_repeated
+    # redis-py asks the sentinels only for its next command.
+    assert errors <= ({"ConnectionError"} if name == "redis-py" else set())
+    assert 0 <= counts[-1] - len(counts) <= max_repeated
 
 
 def test_a_node_that_is_cut_off_refuses_connections_until_it_is_back(cluster: Cluster) -> None:
