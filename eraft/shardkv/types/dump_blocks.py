@@ -88,6 +88,8 @@ def _listpack_item(block: bytes, pos: int) -> tuple[bytes, int]:
     else:
         item, end = _integer(block, pos + 1, _LISTPACK_INTEGERS[head])
     size = _size_backwards(end - pos)
+    if not size[0] and block[end]:  # Redis 8.8 and Valkey 9.1 write no leading zero
+        size = b"\x7f" + size[2:]
     if not block.startswith(size, end):
         raise ProtocolError("an item has the wrong size")
     return item, end + len(size)
