@@ -347,6 +347,9 @@ SLOW_ARG_BYTES = 128
 # Backups
 COPY_CHUNK_BYTES = 256 * KIB  # of commands in an answer; a larger one comes alone
 COPY_SLICE_ROWS = 128  # or elements, that a turn reads
+IMPORT_BATCH_BYTES = 1 * MIB  # of whole keys that an import sends together
+RDB_WINDOW_BYTES = 1 * MIB  # of an RDB file in memory, or one larger string
+RDB_BLOCK_BYTES = 64 * MIB  # of a listpack in such a file: a larger one is not read
 ADMIN_REPLY_BYTES = 64 * MIB
 
 # Users

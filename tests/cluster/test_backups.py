@@ -139,7 +139,7 @@ def test_keys_go_to_redis_and_come_back(cluster: Cluster, tmp_path: Path) -> Non
         client.flushall()
         for number in range(300):
             client.set(f"key{number}", number, ex=500 if number % 2 else None)
-        ok("export", tmp_path / "all.resp", "--node", node)
+        ok("export", tmp_path / "all.resp", "--without-functions", "--node", node)
         with (tmp_path / "all.resp").open("rb") as file:
             words = ["redis-cli", "-p", str(redis.port), "--pipe"]
             piped = subprocess.run(words, stdin=file, capture_output=True, text=True, check=True)
@@ -162,7 +162,13 @@ def exported(cluster: Cluster, tmp_path: Path) -> Path:
         for number in range(299):
             client.set(b"\xff\r\n%d" % number, number, ex=500 if number % 2 else None)
         client.set("large", bytes(5_000_000))
-        ok("export", tmp_path / "all.resp", "--node", cluster.node("n1")["admin"])
+        ok(
+            "export",
+            tmp_path / "all.resp",
+            "--without-functions",
+            "--node",
+            cluster.node("n1")["admin"],
+        )
         client.flushall()
     return tmp_path / "all.resp"
 
@@ -294,7 +300,7 @@ def test_only_the_newest_backups_are_kept(cluster: Cluster, tmp_path: Path) -> N
 
 
 @pytest.mark.skipif(SERVER is None, reason="redis-server is not installed")
-def test_an_import_names_the_databases_and_functions_that_it_leaves(
+def test_an_import_brings_functions_and_names_the_databases_that_it_leaves(
     cluster: Cluster, tmp_path: Path
 ) -> None:
     node, socket_path = cluster.node("n1")["admin"], str(tmp_path / "redis")
@@ -311,11 +317,12 @@ def test_an_import_names_the_databases_and_functions_that_it_leaves(
                 result = eraft("import", f"redis://127.0.0.1:{port}", "--node", node)
                 assert result.returncode == 1
                 assert "1 keys in database 3" in result.stderr
-                assert "the functions of lefting" in result.stderr
+                assert "1 libraries" in result.stdout
                 source.function_flush()
             for end in ("/3", "?db=3"):
                 assert "1 keys" in ok("import", f"redis://127.0.0.1:{port}{end}", "--node", node)
         finally:
             server.kill()
     with cluster.client() as client:
-        assert client.get("third") == "3"
+        assert client.fcall("left", 1, "third") == "3"
+        client.execute_command("FUNCTION DELETE", "lefting", target_nodes=client.get_random_node())

@@ -97,10 +97,10 @@ def combine_bits(bytes operation not None, values):
     return result
 
 
-def crc64(bytes data not None):
+def crc64(bytes data not None, uint64_t crc=0):
     cdef const unsigned char *pos = <const unsigned char *>PyBytes_AS_STRING(data)
     cdef Py_ssize_t left = PyBytes_GET_SIZE(data)
-    cdef uint64_t word, crc = 0
+    cdef uint64_t word
     while left >= WORD_BYTES:
         memcpy(&word, pos, WORD_BYTES)
         word ^= crc

@@ -42,9 +42,11 @@ def _shifted(crc: int) -> int:
 _CRCS: Final = [_shifted(byte) for byte in range(256)]
 
 
-def crc64(data: bytes) -> int:
-    """Return the CRC-64 that Redis has in its dumps (Jones's polynomial, all bits reflected)."""
-    crc = 0
+def crc64(data: bytes, crc: int = 0) -> int:
+    """Return the CRC-64 that Redis has in its dumps (Jones's polynomial, all bits reflected).
+
+    `crc` is that of the data before.
+    """
     for byte in data:
         crc = _CRCS[crc & 255 ^ byte] ^ crc >> 8
     return crc

@@ -9,7 +9,7 @@ import hashlib
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import asdict, dataclass, replace
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import Annotated, Final
@@ -21,7 +21,9 @@ from eraft.cli.backups import collection_pieces, command_reader
 from eraft.cli.backups.command_reader import Command, Damaged
 from eraft.cli.files import text_files
 from eraft.cli.files.replacing import replace_file
+from eraft.cli.lifecycle import config_table
 from eraft.cli.nodes import Nodes
+from eraft.databases import CLUSTER
 from eraft.errors import ConfigError, ProtocolError
 from eraft.metaserver.parts import read_range
 from eraft.metaserver.users import Accounts
@@ -38,6 +40,11 @@ USERS: Final = "users.json"
 def format_of(nodes: Nodes) -> int:
     """Return the format that a cluster writes, which is also the newest one that it can take."""
     return 2 if nodes.ask("STATUS", "TABLE").get("protocol", 1) >= COLLECTIONS_PROTOCOL else 1
+
+
+def mode_of(nodes: Nodes) -> str:
+    """Return the mode of a cluster."""
+    return config_table.mode(nodes.ask("STATUS", "TABLE"))
 
 
 def _read_range(value: object, where: str) -> tuple[int, int]:
@@ -83,6 +90,8 @@ class Manifest:
     eraft: str = ""
     """The version of the program that has made the backup; `write` sets it."""
     format: int = FORMAT
+    mode: Annotated[str, schema.Since(3)] = CLUSTER
+    """In standalone mode the keys have the tags of their databases. The default is not written."""
 
     @property
     def keys(self) -> int:
@@ -136,7 +145,7 @@ def complete(
         add(USERS, body)
         manifest = replace(manifest, users_sha256=hashlib.sha256(body).hexdigest())
     manifest = replace(manifest, eraft=__version__)
-    form = {"format": manifest.format, **asdict(manifest)}
+    form = {"format": manifest.format, **_CODEC.write(manifest, manifest.format)}
     add(MANIFEST, orjson.dumps(form, option=orjson.OPT_INDENT_2 | orjson.OPT_APPEND_NEWLINE))
     return manifest
 
@@ -249,7 +258,7 @@ class Reader:
     def __init__(self, directory: Path) -> None:
         self._directory = directory
         self.manifest = read(directory)
-        self.format = self.manifest.format
+        self.format, self.mode = self.manifest.format, self.manifest.mode
         self.accounts = users(directory, self.manifest)
 
     def commands(self, on_read: Callable[[int], None]) -> Iterator[list[Command]]:

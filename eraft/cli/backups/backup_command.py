@@ -49,8 +49,8 @@ nodes' admin ports. Without --keep, DIR must be missing or empty. An interrupted
 manifest.json, and is none.
 """
 RESTORE_TEXT = """
-Brings a backup into an empty cluster, which may have other groups and nodes than the
-one that it is of. Until all is there, the cluster serves nobody else. If the command is
+Brings a backup into an empty cluster of the same mode, which may have other groups and
+nodes. Until all is there, the cluster serves nobody else. If the command is
 interrupted, that stays so; when it is given again, it begins anew. A directory is verified
 first, standard input (-) while it is loaded.
 """
@@ -121,13 +121,14 @@ def _copy(nodes: Nodes, began_ms: int, copy_parts: CopyParts, *, with_users: boo
     archive.check_buckets({part.gid: part.buckets for part in parts})
     accounts = Accounts.from_dict(nodes.ask("META", "USERS")) if with_users else None
     cluster_id = nodes.ask("STATUS")["cluster_id"]
-    return Manifest(cluster_id, began_ms, parts, format=archive.format_of(nodes)), accounts
+    version, mode = archive.format_of(nodes), archive.mode_of(nodes)
+    return Manifest(cluster_id, began_ms, parts, format=version, mode=mode), accounts
 
 
 def _to_stream(copy: Callable[[CopyParts], Copied], nodes: Nodes, meter: Meter) -> Manifest:
     try:
         with open(1, "wb", closefd=False) as file:
-            writer = stream.Writer(file, archive.format_of(nodes))
+            writer = stream.Writer(file, archive.format_of(nodes), archive.mode_of(nodes))
             manifest = archive.complete(writer.add, *copy(lambda: writer.copy_all(nodes, meter)))
             writer.end()
     except OSError as error:
@@ -185,6 +186,11 @@ def run_restore(args: argparse.Namespace) -> int:
     nodes, backup = all_nodes(args), _open(args.directory)
     if backup.format > archive.format_of(nodes):
         raise CommandFailed(f"the cluster cannot take format {backup.format}: {NO_COLLECTIONS}")
+    if backup.mode != (mode := archive.mode_of(nodes)):
+        raise CommandFailed(
+            f"the backup is of {backup.mode} mode, and this cluster of {mode} mode: restore it into"
+            f" one of --mode {backup.mode}. From there `eraft export` and `eraft import` convert it"
+        )
     if isinstance(backup, archive.Reader):
         _verify(backup)
     meter = _meter("restore", backup)

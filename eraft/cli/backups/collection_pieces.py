@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from eraft.cli.backups.command_reader import Command, Damaged, shown
+from eraft.cli.backups.command_reader import FUNCTION, SELECT, Command, Damaged, shown
 from eraft.cli.backups.redis_commands import NAMES, Importer
 from eraft.errors import ProtocolError
 from eraft.shardkv.types import pieces, row_commands
@@ -48,7 +48,7 @@ class _Assembly:
 
     def add(self, command: Command) -> list[Command]:
         self.key = command.key
-        if not command.name:
+        if command.name in (b"", SELECT, FUNCTION):
             return [command] if self._is_between_keys else [*self.finish(), command]
         (args,) = row_commands.split(command.data)
         if command.name == row_commands.RESTORE:

@@ -2,6 +2,7 @@
 
 Strings are SETs. For other keys, backups have ERAFT.FILL and ERAFT.RESTORE, and exports have those
 of `redis_commands.py`. An export begins and ends with a mark: an ECHO, which any Redis takes.
+Only between these may it have SELECT and FUNCTION.
 """
 
 from __future__ import annotations
@@ -15,7 +16,8 @@ from eraft.errors import ConfigError
 from eraft.shardkv.types import pieces, row_commands
 
 _READ_BYTES: Final = 4 * 1024 * 1024
-_OTHERS: Final = (pieces.FILL, row_commands.RESTORE, *redis_commands.NAMES)
+SELECT, FUNCTION = b"SELECT", b"FUNCTION"
+_OTHERS: Final = (SELECT, FUNCTION, pieces.FILL, row_commands.RESTORE, *redis_commands.NAMES)
 _NAMES: Final = [b"$%d\r\n%b\r\n$" % (len(it), it) for it in (b"SET", *_OTHERS)]
 _HEAD: Final = re.compile(
     rb"\*([2-9]|[1-9]\d{1,6})\r\n(?:%b|(%b))(\d{1,8})\r\n"
@@ -40,10 +42,10 @@ _LINE_ENDS: Final = (
     "git or an editor has changed its line ends, and with them the values: take the original, and"
     " keep such files binary (*.resp -text in .gitattributes)"
 )
-_LOAD_IT: Final = "let a redis-server load it, and copy from there: eraft import redis://HOST:PORT"
+LOAD_IT: Final = "let a redis-server load it, and copy from there: eraft import redis://HOST:PORT"
+APPEND_ONLY: Final = f"this is an append-only file of Redis, or a part of one: {LOAD_IT}"
 _FOREIGN: Final = (
-    (b"REDIS", f"this is an RDB file of Redis: {_LOAD_IT}"),
-    (b"*2\r\n$6\r\nSELECT\r\n", f"this is an append-only file of Redis: {_LOAD_IT}"),
+    (b"*2\r\n$6\r\nSELECT\r\n", APPEND_ONLY),
     (b"\x1f\x8b", "it is compressed: zcat FILE | eraft import -"),
     (b"\x28\xb5\x2f\xfd", "it is compressed: zstdcat FILE | eraft import -"),
     (b"\xfd7zXZ", "it is compressed: xzcat FILE | eraft import -"),
@@ -152,6 +154,8 @@ def _split(data: bytes, marks: Marks) -> tuple[list[Command], int, bool]:
         if data[end - 2 : end] != b"\r\n":
             return found, start, size_bytes >= end
         name = head[2].split()[1].upper() if head[2] else b""
+        if name in (SELECT, FUNCTION) and not marks.open:
+            return found, start, True
         found.append(Command(data[first:last], data[start:end], name))
         start = end
     return found, start, size_bytes >= start + _HEADER_BYTES

@@ -11,11 +11,14 @@ from functools import partial
 from itertools import groupby
 from typing import Any, Final
 
+from eraft import limits
 from eraft._impl import hashing
 from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed
 from eraft.cli.backups.command_reader import Command, shown
+from eraft.cli.backups.redis_commands import library_command
 from eraft.cli.credentials import Credentials, mine
+from eraft.databases import CLUSTER, STANDALONE
 from eraft.errors import EraftError
 from eraft.shardkv.types import pieces, row_commands
 from eraft.types import BUCKETS
@@ -35,16 +38,28 @@ NO_COLLECTIONS: Final = "it has only strings until all nodes are upgraded: `eraf
 class _KeyRefused(CommandFailed):
     """A command that the cluster has not applied."""
 
+    def __init__(self, key: bytes, why: str) -> None:
+        super().__init__(_refusal(key, why))
+        self.why = why
+
 
 class CommandSender:
     """A blocking cluster client with one connection to each node's client port."""
 
-    def __init__(self, addresses: Mapping[str, str], user: str = "", password: bytes = b"") -> None:
+    def __init__(
+        self,
+        addresses: Mapping[str, str],
+        mode: str = CLUSTER,
+        user: str = "",
+        password: bytes = b"",
+    ) -> None:
         """`addresses` has where each node is dialled, by the address that clients are told.
 
         One node that answers is enough. Without a user, the command line's one is used.
+        In standalone mode, keys have the tags of their databases.
         """
         self._dialled = addresses
+        self._mode = mode
         self._nodes = deque(addresses)
         """All nodes that are known; the first one is asked who serves which bucket."""
         self._login = Credentials(user, password, mine.context) if user else mine
@@ -81,6 +96,22 @@ class CommandSender:
         except EraftError:  # `send` tries longer
             pass
         return False
+
+    def max_value_bytes(self) -> int:
+        """Return the cluster's `value_size_bytes`, or the default if the user may not ask."""
+        ask = Command(b"", admin.encode("CONFIG", "GET", "proto-max-bulk-len"))
+        try:
+            (reply,) = self._execute([ask], _RETRY_TIMEOUT_S)
+        except _KeyRefused:
+            reply = []
+        return int(reply[1]) if reply else limits.VALUE_SIZE_BYTES
+
+    def load_library(self, code: bytes) -> None:
+        """Load or replace a library of functions; Refused if the cluster does not take it."""
+        try:
+            self._execute([Command(b"", library_command(code))], _RETRY_TIMEOUT_S)
+        except _KeyRefused as error:
+            raise admin.Refused(error.why) from None
 
     def flush(self, where: str) -> None:
         """Delete all keys of the groups that a node leads."""
@@ -175,6 +206,12 @@ class CommandSender:
         if where not in self._connections:
             dialled = self._dialled.get(where, where)
             self._connections[where] = admin.Connection(dialled, answer_s=30.0, login=self._login)
+            if self._mode == STANDALONE:
+                try:
+                    self._connections[where].call("ERAFT.STORED")
+                except BaseException:  # this connection would give each key a second tag
+                    self._lose(where)
+                    raise
         return self._connections[where]
 
     def _lose(self, where: str) -> None:
@@ -200,7 +237,7 @@ class CommandSender:
                 if isinstance(reply, admin.Refused):
                     why = str(reply)
                     if not why.startswith(_RETRYABLE):
-                        raise _KeyRefused(_refusal(command.key, why))
+                        raise _KeyRefused(command.key, why)
                     failed.append(command)
                 else:
                     on_reply(reply)

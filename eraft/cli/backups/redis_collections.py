@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator
+from itertools import islice
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from eraft.cli import admin
+from eraft.cli.backups.left_behind import FIELD_TTLS, Unsupported
 from eraft.shardkv.types.elements import (
     CONSUMER,
     ENTRY,
@@ -43,6 +45,19 @@ def _scanned(command: str, elements: Callable[[list[bytes]], Iterator[Element]])
             yield from elements(reply[1])
 
     return Source(lambda key: (command, key, 0, "COUNT", _COUNT), scan)
+
+
+def without_field_ttls(ask: Ask, key: bytes, pairs: Iterator[Element]) -> Iterator[Element]:
+    """Yield the elements of a hash; Unsupported if a field expires."""
+    while page := list(islice(pairs, _COUNT)):
+        if max(ask("HPTTL", key, "FIELDS", len(page), *(it[0] for it in page)), default=-1) >= 0:
+            raise Unsupported(FIELD_TTLS)
+        yield from page
+
+
+def has_producer_ids(ask: Ask, key: bytes) -> bool:
+    """Return whether a stream remembers ids of XADD IDMP."""
+    return bool(_as_dict(ask("XINFO", "STREAM", key)).get(b"iids-tracked"))
 
 
 def _list(ask: Ask, key: bytes, reply: Any) -> Iterator[Element]:
@@ -95,6 +110,8 @@ def _by_id(page: Callable[[bytes], Any]) -> Iterator[Any]:
 
 
 def _before(idle_ms: int) -> bytes:
+    if idle_ms < 0:  # XNACK has released the entry, so that anybody may claim it at once
+        return b"0"
     return b"%d" % max(time.time_ns() // 1_000_000 - idle_ms, 0)
 
 

@@ -14,6 +14,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from eraft.cli.arguments import CommandFailed
+from eraft.databases import CLUSTER, STANDALONE, split_key
 from eraft.errors import ProtocolError
 from eraft.shardkv.errors import CommandError, parse_int
 from eraft.shardkv.types import dump_collections, dump_format, pieces, row_commands
@@ -28,21 +30,42 @@ NAMES: Final = (b"DEL", *_TYPES, b"XADD", b"XSETID", b"PEXPIREAT")
 _NO_IDS: Final = (IDS, b"0-0", b"0-0", b"0")
 
 
-class Exporter:
-    """Translates the commands of a backup, in their order, for any Redis."""
+def library_command(code: bytes) -> bytes:
+    """Return the command that loads a library of functions, and can be repeated."""
+    return row_commands.encode([b"FUNCTION", b"LOAD", b"REPLACE", code])
 
-    def __init__(self) -> None:
+
+class Exporter:
+    """Translates the commands of a backup, in their order, for any Redis; tags become SELECT."""
+
+    def __init__(self, mode: str = CLUSTER) -> None:
+        self._has_tags = mode == STANDALONE
+        self._database: int | None = None
         self._groups: list[Element] | None = None
         """The first elements of a stream, until its RESTORE is made."""
 
     def translate(self, commands: bytes) -> bytes:
         """Return whole commands translated; ProtocolError if this program cannot read one."""
-        if row_commands.RESTORE not in commands and pieces.FILL not in commands:
+        if not (self._has_tags or row_commands.RESTORE in commands or pieces.FILL in commands):
             return commands
         found = (it for args in row_commands.split(commands) for it in self._translate(args))
         return b"".join(map(row_commands.encode, found))
 
+    def finish(self) -> bytes:
+        """Return the command that selects database 0 again, for an export that may follow."""
+        return row_commands.encode([b"SELECT", b"0"]) if self._database else b""
+
     def _translate(self, args: Command) -> Iterator[Command]:
+        if self._has_tags:
+            found = split_key(args[1])
+            if found is None:
+                raise CommandFailed(
+                    f"the key {args[1]!r} is in no database: delete it after ERAFT.STORED"
+                )
+            database, args[1] = found
+            if database != self._database:
+                self._database = database
+                yield [b"SELECT", b"%d" % database]
         if args[0] == pieces.FILL:
             yield from self._of_piece(Piece.read(args))
         else:

@@ -3,24 +3,26 @@
 from __future__ import annotations
 
 import re
+import socket
 import ssl
-from collections import Counter
-from collections.abc import Iterator
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from typing import Any, Final, NamedTuple
 from urllib.parse import parse_qsl, unquote, urlsplit
 
-from eraft.cli import admin
+from eraft.cli import address, admin
 from eraft.cli.arguments import CommandFailed
-from eraft.cli.backups.collection_pieces import command_of
 from eraft.cli.backups.command_reader import Command, shown
-from eraft.cli.backups.command_sender import CommandSender
-from eraft.cli.backups.meter import Meter
-from eraft.cli.backups.redis_collections import SOURCES
+from eraft.cli.backups.destination import Destination
+from eraft.cli.backups.left_behind import PRODUCER_IDS, LeftBehind, of_type
+from eraft.cli.backups.redis_collections import SOURCES, Ask, has_producer_ids, without_field_ttls
 from eraft.cli.credentials import Credentials
+from eraft.databases import DATABASES
 from eraft.errors import ConfigError
 from eraft.shardkv.types import pieces
+from eraft.shardkv.types.elements import Element
 from eraft.shardkv.types.pieces import Cutter, Piece
+from eraft.shardkv.types.value_types import HASH, STREAM
 
 SCHEMES: Final = ("redis", "rediss")
 _ANSWER_S: Final = 60.0
@@ -29,74 +31,91 @@ _KEYS: Final = 500
 _WRONG_TYPE: Final = "WRONGTYPE"
 _GONE: Final = -2
 """The answer to PTTL for a key that does not exist."""
+_KEY_COUNTS: Final = re.compile(rb"^db(\d+):keys=(\d+)", re.MULTILINE)
+_FIELDS_EXPIRE: Final = re.compile(rb",(subexpiry|keys_with_volatile_items)=[1-9]")
+"""In INFO of Redis and of Valkey."""
 
 
-@dataclass(slots=True)
-class Left:
-    """The data of the source that is not copied."""
+class Server(NamedTuple):
+    """The source of an import."""
 
-    types: Counter[str] = field(default_factory=Counter)
-    """The number of keys by type."""
-    databases: Counter[int] = field(default_factory=Counter)
-    """The number of keys by database."""
-    libraries: dict[str, bytes] = field(default_factory=dict)
-    """The code of each library of functions, by name."""
-    unknown: set[str] = field(default_factory=set)
-    """The commands that would show more of it, and that the user may not call."""
+    where: str
+    login: Credentials
+    database: int | None
+    """None unless the URL names one."""
 
-    def reasons(self) -> list[str]:
-        """Return each kind in words, with the next step."""
-        types = [f"{count} of type {name}" for name, count in sorted(self.types.items())]
-        databases = [f"{count} keys in database {n}" for n, count in sorted(self.databases.items())]
-        kinds = (
-            ("not copied, as eraft lacks their types: {}", types),
-            ("not copied: {}; copy a database with redis://HOST:PORT/NUMBER", databases),
-            ("not copied: the functions of {}; use FUNCTION DUMP and RESTORE", self.libraries),
-            ("more may be left, as the source refuses {}", self.unknown),
-        )
-        return [text.format(", ".join(sorted(items))) for text, items in kinds if items]
+    def is_among(self, addresses: Iterable[str]) -> bool:
+        """Return whether the server is at one of these addresses, by any name."""
+        own = _resolved(self.where)
+        return any(own & _resolved(it) for it in addresses)
 
 
-def copy(source: str, sender: CommandSender, meter: Meter) -> tuple[int, Left]:
-    """Copy all keys of a database; return their number, and what stays behind."""
-    keys, left = 0, Left()
-    host, login, database = _parse(source)
-    with admin.Connection(host, answer_s=_ANSWER_S, login=login) as first:
-        masters = _masters(first, host)
+def _resolved(where: str) -> set[object]:
+    try:
+        return {it[4] for it in socket.getaddrinfo(*address.parse(where, "address"))}
+    except (OSError, UnicodeError):  # the attempt to connect says why
+        return set()
+
+
+def copy(server: Server, destination: Destination) -> None:
+    """Copy the keys and the functions."""
+    with admin.Connection(server.where, answer_s=_ANSWER_S, login=server.login) as first:
+        masters = _masters(first, server.where)
+    libraries: set[bytes] = set()
     for master in masters:
-        with _connect(master, login) as connection:
+        with _connect(master, server.login) as connection:
+            _copy_keys(connection, destination)
+            listed = _ask(connection, destination.left, "FUNCTION", "LIST", "WITHCODE")
+            libraries.update(library[-1] for library in listed or ())
+    for code in sorted(libraries):
+        destination.add_library(code)
+
+
+def _copy_keys(connection: admin.Connection, destination: Destination) -> None:
+    info = _ask(connection, destination.left, "INFO", "keyspace") or b""
+    copier = _Copier(connection, destination, fields_expire=bool(_FIELDS_EXPIRE.search(info)))
+    sizes = _sizes(connection, info) if destination.only is None else {destination.only: 0}
+    for database, keys in sorted(sizes.items()):
+        destination.select(database)
+        if destination.admit(keys):
             if database:
-                _select(connection, host, database)
+                _select(connection, database)
             for names in _scan(connection):
-                keys += _Batch(connection, sender, meter).copy(names, left.types)
-            if database is None:
-                info = _ask(connection, left, "INFO", "keyspace") or b""
-                found = re.findall(rb"^db([1-9]\d*):keys=(\d+)", info, re.MULTILINE)
-                left.databases.update({int(number): int(count) for number, count in found})
-            for library in _ask(connection, left, "FUNCTION", "LIST", "WITHCODE") or ():
-                left.libraries[library[1].decode("ascii", "backslashreplace")] = library[-1]
-    return keys, left
+                copier.copy(names)
 
 
-def _select(connection: admin.Connection, host: str, database: int) -> None:
+def _sizes(connection: admin.Connection, info: bytes) -> dict[int, int]:
+    """Return the number of keys by database. eraft's own INFO may lack the last second."""
+    sizes = {0: 0} | {int(number): int(keys) for number, keys in _KEY_COUNTS.findall(info)}
+    with suppress(admin.Refused):  # the source has no more databases
+        for database in sorted(range(DATABASES) - sizes.keys()):
+            connection.call("SELECT", database)
+            keys: Any = connection.pipeline(admin.encode("DBSIZE"), 1)[0]
+            _select(connection, 0)
+            if _unless_refused(keys):
+                sizes[database] = keys
+    return sizes
+
+
+def _select(connection: admin.Connection, database: int) -> None:
     try:
         connection.call("SELECT", database)
     except admin.Refused as error:
-        raise CommandFailed(f"{host} refuses database {database}: {error}") from error
+        raise CommandFailed(f"{connection.where} refuses database {database}: {error}") from error
 
 
-def _ask(connection: admin.Connection, left: Left, *words: str) -> Any:
+def _ask(connection: admin.Connection, left: LeftBehind, *words: str) -> Any:
     """Return the reply to a command, None if the source lacks or refuses it."""
     try:
         return connection.call(*words)
     except admin.Refused as error:
         if words[0] == "INFO" or str(error).startswith("NOPERM"):  # before Redis 7: no functions
-            left.unknown.add(" ".join(words))
+            left.notes.add(f"possibly more, as the source refuses {' '.join(words)}: allow it")
         return None
 
 
-def _parse(source: str) -> tuple[str, Credentials, int | None]:
-    """Return the address, the credentials, and the database if one is named."""
+def parse(source: str) -> Server:
+    """Return the server that a URL names."""
     url = urlsplit(source)
     database = dict(parse_qsl(url.query)).get("db", url.path.strip("/"))  # as in redis-py
     if url.scheme not in SCHEMES or not url.hostname or not re.fullmatch("[0-9]{0,9}", database):
@@ -106,7 +125,11 @@ def _parse(source: str) -> tuple[str, Credentials, int | None]:
     context = ssl.create_default_context() if url.scheme == "rediss" else None
     host = f"[{url.hostname}]" if ":" in url.hostname else url.hostname
     login = Credentials(user, password, context)
-    return f"{host}:{url.port or 6379}", login, int(database) if database else None
+    try:
+        port = url.port or 6379
+    except ValueError:
+        raise ConfigError(f"the port of {host} is not a number from 1 to 65535") from None
+    return Server(f"{host}:{port}", login, int(database) if database else None)
 
 
 class _Master(NamedTuple):
@@ -178,38 +201,35 @@ def _scan(connection: admin.Connection) -> Iterator[list[bytes]]:
             return
 
 
-class _Batch:
-    """The copying of the keys that one SCAN has returned.
+class _Copier:
+    """The copying of the keys that SCAN returns.
 
     Their times to live are relative, as the clocks of the source, this machine and the group may
     all differ.
     """
 
-    def __init__(self, connection: admin.Connection, sender: CommandSender, meter: Meter) -> None:
+    def __init__(
+        self, connection: admin.Connection, destination: Destination, *, fields_expire: bool
+    ) -> None:
         self._connection = connection
-        self._sender = sender
-        self._meter = meter
-        self._whole: list[Command] = []
-        """The commands that make a key each, which are sent together."""
-        self._large_keys = 0
+        self._destination = destination
+        self._fields_expire = fields_expire
 
-    def copy(self, names: list[bytes], unknown: Counter[str]) -> int:
-        """Copy keys, and return how many; count those of types that eraft lacks in `unknown`."""
+    def copy(self, names: list[bytes]) -> None:
+        """Copy keys of the selected database."""
         others, cutters = self._read_strings(names), []
         types = self._ask_all([("TYPE", it) for it in others])
         for name, kind in zip(others, map(_unless_refused, types), strict=True):
             if kind in pieces.TYPES:
                 cutters.append(Cutter(name, pieces.TYPES[kind]))
             elif kind not in (b"none", b"string"):  # these have been written meanwhile
-                unknown[kind.decode(errors="replace")] += 1
+                self._destination.leave(name, of_type(kind.decode(errors="replace")))
         firsts = [SOURCES[it.type].first(it.key) for it in cutters]
         replies = self._ask_all([*firsts, *(("PTTL", it.key) for it in cutters)])
         for cutter, first, left_ms in zip(cutters, replies, replies[len(cutters) :], strict=False):
             if _unless_refused(left_ms) != _GONE:
                 self._read_collection(cutter, first, left_ms)
-        self._sender.send(self._whole)
-        self._meter.add(sum(len(command.data) for command in self._whole))
-        return len(self._whole) + self._large_keys
+        self._destination.flush()
 
     def _ask_all(self, commands: list[tuple[Any, ...]]) -> list[Any]:
         data = b"".join(admin.encode(*it) for it in commands)
@@ -224,42 +244,38 @@ class _Batch:
                 others.append(name)
             elif _unless_refused(value) is not None:
                 expiry = (b"PX", b"%d" % max(left_ms, 1)) if left_ms >= 0 else ()
-                self._whole.append(Command(name, admin.encode(b"SET", name, value, *expiry)))
+                self._destination.add(Command(name, admin.encode(b"SET", name, value, *expiry)))
         return others
 
     def _read_collection(self, cutter: Cutter, first: Any, left_ms: int) -> None:
         key, call = cutter.key, self._connection.call
-        asked_again = has_elements = False
+        asked_again = False
 
         def ask(*command: Any) -> Any:
             nonlocal asked_again
             asked_again = True
             return call(*command)
 
-        try:
-            for element in SOURCES[cutter.type].elements(ask, key, _unless_refused(first)):
-                has_elements = True
-                if piece := cutter.add(element):
-                    cutter.offset = self._send(piece)  # a scan may return an element twice
-        except admin.Refused as error:
-            if call("PTTL", key) != _GONE:
-                raise CommandFailed(f"the key {shown(key)} cannot be copied: {error}") from error
-        if asked_again:
-            left_ms = _unless_refused(call("PTTL", key))
-        if left_ms == _GONE and cutter.offset:
-            self._send(cutter.finish(1))  # a time long past deletes the part that was copied
-        elif left_ms != _GONE and has_elements:
-            last = cutter.finish(0 if left_ms < 0 else max(left_ms, 1), pieces.AFTER)
-            if last.offset:
-                self._send(last)
-                self._large_keys += 1
-            else:
-                self._whole.append(command_of(last))
+        def last() -> Piece | None:
+            ttl_ms = _unless_refused(call("PTTL", key)) if asked_again else left_ms
+            if ttl_ms == _GONE:
+                return None
+            return cutter.finish(0 if ttl_ms < 0 else max(ttl_ms, 1), pieces.AFTER)
 
-    def _send(self, piece: Piece) -> int:
-        command = command_of(piece)
-        self._meter.add(len(command.data))
-        return self._sender.send_piece(command)
+        self._destination.add_collection(cutter, self._elements(ask, cutter, first), last)
+
+    def _elements(self, ask: Ask, cutter: Cutter, first: Any) -> Iterator[Element]:
+        key = cutter.key
+        try:
+            elements = SOURCES[cutter.type].elements(ask, key, _unless_refused(first))
+            if cutter.type is HASH and self._fields_expire:
+                elements = without_field_ttls(ask, key, elements)
+            yield from elements
+            if cutter.type is STREAM and has_producer_ids(ask, key):
+                self._destination.left.notes.add(PRODUCER_IDS)
+        except admin.Refused as error:
+            if ask("PTTL", key) != _GONE:
+                raise CommandFailed(f"the key {shown(key)} cannot be copied: {error}") from error
 
 
 def _unless_refused(reply: Any) -> Any:

@@ -11,7 +11,7 @@ from typing import Final
 
 from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed
-from eraft.cli.backups import clock_offsets
+from eraft.cli.backups import archive, clock_offsets
 from eraft.cli.backups.command_reader import Command
 from eraft.cli.backups.command_sender import CommandSender
 from eraft.cli.credentials import Credentials, mine
@@ -52,7 +52,7 @@ def reserved(nodes: Nodes) -> Iterator[tuple[CommandSender, admin.Connection]]:
     interruption never deletes the keys of a cluster in use. Deleting the user ends the reservation.
     A superseded run has lost its user, and so cannot end the reservation of its successor.
     """
-    addresses = client_addresses(nodes)
+    addresses, mode = client_addresses(nodes), archive.mode_of(nodes)
     password, run = secrets.token_hex(32).encode(), secrets.token_hex(4)
     checker, user = _CHECK_USER + run, _USER + run
     accounts = Accounts.from_dict(nodes.ask("META", "USERS"))
@@ -75,7 +75,7 @@ def reserved(nodes: Nodes) -> Iterator[tuple[CommandSender, admin.Connection]]:
             operator.call("META", "DELUSER", checker, user)
             _refuse_keys(keys)
         _reserve(nodes, operator, user)
-        with closing(CommandSender(addresses, user, password)) as sender:
+        with closing(CommandSender(addresses, mode, user, password)) as sender:
             while keys:  # those of an interrupted restore
                 _delete_keys(nodes, sender)
                 keys = _count_keys(nodes)
@@ -151,7 +151,7 @@ def restore(
         if accounts is not None and accounts.libraries:
             sender.call("FUNCTION", "FLUSH")
             for library in accounts.libraries:
-                sender.call("FUNCTION", "LOAD", library.code.encode("latin-1"))
+                sender.load_library(library.code.encode("latin-1"))
         if accounts is not None:
             # The password of `default` comes last: the operator may need it for a rerun.
             for name, user in sorted(accounts.users.items(), key=lambda it: it[0] == DEFAULT):

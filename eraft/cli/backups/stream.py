@@ -1,7 +1,7 @@
 """A backup as one stream, which needs no room on this machine.
 
-The stream is a tar archive. Its first member has the format. Members with whole commands follow,
-as tar needs each size in advance. Then come the users and the manifest, as in a directory.
+The stream is a tar archive. Its first member has the format and the mode. Members with whole
+commands follow, as tar needs each size in advance. Then come the users and the manifest.
 """
 
 from __future__ import annotations
@@ -22,21 +22,27 @@ from eraft.cli.backups.archive import Manifest, Part
 from eraft.cli.backups.command_reader import Command, Damaged
 from eraft.cli.backups.meter import Meter
 from eraft.cli.nodes import Nodes
+from eraft.databases import CLUSTER, MODES
 from eraft.metaserver.users import Accounts
 
 _NAME: Final = "standard input"
 _FIRST: Final = "eraft-backup"
-_FORMATS: Final = {b"%d\n" % it: it for it in range(1, archive.FORMAT + 1)}
-"""By the contents of the first member."""
+_HEADS: Final = {
+    (version, mode): f"{version}\n".encode() if mode == CLUSTER else f"{version} {mode}\n".encode()
+    for version in range(1, archive.FORMAT + 1)
+    for mode in MODES
+}
+"""The contents of the first member."""
+_FORMATS: Final = {head: kind for kind, head in _HEADS.items()}
 _PIECE: Final = re.compile(r"group-(\d{1,10})\.\d+\.resp")
 
 
 class Writer:
     """Writes a backup to a file that cannot seek."""
 
-    def __init__(self, file: BinaryIO, version: int) -> None:
+    def __init__(self, file: BinaryIO, version: int, mode: str = CLUSTER) -> None:
         self._file = file
-        self.add(_FIRST, b"%d\n" % version)
+        self.add(_FIRST, _HEADS[version, mode])
 
     def add(self, name: str, data: bytes) -> None:
         """Write a member."""
@@ -71,7 +77,7 @@ class Reader:
             raise Damaged(f"{_NAME}: this is not what `eraft backup create -` writes")
         if body not in _FORMATS:
             raise Damaged(f"{_NAME} has another format: take the newer eraft that has made it")
-        self.format = _FORMATS[body]
+        self.format, self.mode = _FORMATS[body]
 
     def commands(self, on_read: Callable[[int], None]) -> Iterator[list[Command]]:
         """Yield all commands in batches; Damaged at the end if the manifest has others."""

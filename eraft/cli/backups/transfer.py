@@ -5,11 +5,9 @@ from __future__ import annotations
 import argparse
 import contextlib
 import hashlib
-import os
 import secrets
-import stat
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import BinaryIO
 from urllib.parse import urlsplit
@@ -19,44 +17,50 @@ from eraft.cli.arguments import CommandFailed, Commands, add_command, interrupti
 from eraft.cli.backups import (
     archive,
     clock_offsets,
-    collection_pieces,
     command_reader,
+    file_import,
     group_copies,
     redis_import,
     restoring,
 )
 from eraft.cli.backups.command_sender import CommandSender
+from eraft.cli.backups.destination import Destination
 from eraft.cli.backups.meter import Meter
-from eraft.cli.backups.redis_commands import Exporter
+from eraft.cli.backups.redis_commands import Exporter, library_command
 from eraft.cli.credentials import mine
 from eraft.cli.files import text_files
 from eraft.cli.files.replacing import replaced
 from eraft.cli.nodes import Nodes, add_nodes, all_nodes
+from eraft.databases import STANDALONE
 from eraft.errors import ConfigError, EraftError, ProtocolError
 from eraft.metaserver.users import Accounts
 
 EXPORT_TEXT = """
-Writes all keys as commands, for `eraft import FILE` into any cluster, or for any Redis from
-6.2 on (7.0 for streams): redis-cli --pipe < FILE. Each group's keys are as of one moment.
-With - the commands go to standard output. Until all keys are there, a file of that name
-stays as it was.
+Writes all keys and functions as commands, for `eraft import FILE` into a cluster of either
+mode, or for any Redis from 6.2 on (7.0 for streams and functions): redis-cli --pipe < FILE.
+Each group's keys are as of one moment. With - the commands go to standard output. Until all
+keys are there, a file of that name stays as it was.
 """
 EXPORT_EXAMPLES = """
   eraft export keys.resp --node 10.0.0.1:26379
   eraft export - --node 10.0.0.1:26379 | eraft import - --node 10.1.0.1:26379
 """
 IMPORT_TEXT = """
-Loads a file that `eraft export` has written, or standard input with -. Keys of the same name
-get the value in the file, and others stay. After an error the command can be repeated.
+Brings keys, times to live and functions from one of these sources:
 
-Or copies all keys, with their times to live, from a running Redis, Valkey or Redis
-Cluster (redis://[user:password@]host:port[/database], or rediss:// for TLS). It goes over
-the keys once, and over large ones in parts: what is written there meanwhile may be missed,
-as may elements of a list that shrinks. What stays behind is named, with exit status 1: types
-of modules, functions, and other databases unless the address names one.
+  a dump.rdb of Redis 6 to 8 or Valkey, which is checked before any key is loaded
+  a file that `eraft export` has written; - reads either from standard input
+  a running Redis, Valkey or Redis Cluster: redis://[user:password@]host:port[/database], or
+    rediss:// for TLS. Stop its writers first: what they write meanwhile may be missed
+
+A cluster in standalone mode takes the databases 0 to 15, one in cluster mode database 0.
+Keys and libraries of the same name are replaced, and others stay, so the command can be
+repeated. What stays behind is named, with exit status 1: other databases, types of modules,
+and hashes with fields that expire.
 """
 IMPORT_EXAMPLES = """
-  eraft import keys.resp --node 10.0.0.1:26379
+  eraft import dump.rdb --node 127.0.0.1:26379          into `eraft dev`
+  eraft import dump.rdb --database 20 --into 1 --node 10.0.0.1:26379
   zcat keys.resp.gz | eraft import - --node 10.0.0.1:26379
   eraft import redis://10.0.9.9:6379 --node 10.0.0.1:26379
 """
@@ -71,37 +75,52 @@ def add_parser(commands: Commands) -> None:
     export.add_argument(
         "--bytes-per-s", type=positive, default=0, metavar="N", help="read no faster than this"
     )
+    export.add_argument("--without-functions", action="store_true", help="only the keys")
     bring = add_command(
         commands,
         "import",
         run_import,
-        "load an export, or copy the keys of a running Redis",
+        "load a dump.rdb or an export, or copy a running Redis",
         IMPORT_TEXT,
         IMPORT_EXAMPLES,
     )
     bring.usage = (
         "eraft import [-h] (FILE | - | redis://HOST:PORT) (--node HOST:ADMINPORT | --dir DIR)"
+        "\n                    [--database N [--into N]]"
     )
     bring.add_argument("source", metavar="redis://HOST:PORT", help="or FILE, or -")
+    bring.add_argument(
+        "--database", type=_database, metavar="N", help="only this database of the source"
+    )
+    bring.add_argument(
+        "--into", type=_database, metavar="N", help="the database that gets it (default: the same)"
+    )
     for operation in (export, bring):
         add_nodes(operation)
+
+
+def _database(text: str) -> int:
+    if not (text.isascii() and text.isdigit()):
+        raise argparse.ArgumentTypeError(f"{text} is not the number of a database")
+    return int(text)
 
 
 def run_export(args: argparse.Namespace) -> int:
     nodes = all_nodes(args)
     meter = Meter("export", bytes_per_s=args.bytes_per_s)
+    mode, libraries = archive.mode_of(nodes), [] if args.without_functions else _libraries(nodes)
     to_stdout = output.is_stdout(args.file)
     if to_stdout:
         try:
             # With PYTHONUNBUFFERED, sys.stdout.buffer would write only a part of large data.
             with open(1, "wb", closefd=False) as file:
-                keys = _export(nodes, file, meter)
+                keys = _export(nodes, mode, libraries, file, meter)
         except OSError as error:
             return output.lost(error) or 1
     else:
         try:
             with interruptible(), replaced(Path(args.file), 0o600) as file:
-                keys = _export(nodes, file, meter)
+                keys = _export(nodes, mode, libraries, file, meter)
         except OSError as error:
             raise ConfigError(f"{args.file}: {error.strerror}") from error
     progress_line.clear()
@@ -109,9 +128,16 @@ def run_export(args: argparse.Namespace) -> int:
     return 0
 
 
-def _export(nodes: Nodes, file: BinaryIO, meter: Meter) -> int:
+def _libraries(nodes: Nodes) -> list[bytes]:
+    accounts = Accounts.from_dict(nodes.ask("META", "USERS"))
+    return [library.code.encode("latin-1") for library in accounts.libraries]
+
+
+def _export(
+    nodes: Nodes, mode: str, libraries: Iterable[bytes], file: BinaryIO, meter: Meter
+) -> int:
     """Write the commands of all groups; return the number of keys."""
-    exporter = Exporter()
+    exporter = Exporter(mode)
 
     def write(data: bytes) -> None:
         try:
@@ -128,28 +154,54 @@ def _export(nodes: Nodes, file: BinaryIO, meter: Meter) -> int:
         archive.check_buckets({head["gid"]: head["buckets"] for head in heads})
     except command_reader.Damaged as error:
         raise CommandFailed(f"buckets have moved meanwhile, so try again: {error}") from error
-    file.write(command_reader.END_MARK)
+    file.writelines((exporter.finish(), *map(library_command, libraries), command_reader.END_MARK))
     return sum(head["keys"] for head in heads)
 
 
 def run_import(args: argparse.Namespace) -> int:
+    is_url = urlsplit(args.source).scheme in redis_import.SCHEMES
+    server = redis_import.parse(args.source) if is_url else None
+    only = server.database if server and server.database is not None else args.database
+    if args.database not in (None, only):
+        raise ConfigError(f"the URL names database {only}, and --database another one")
     nodes = all_nodes(args)
-    with interruptible(), _sender(nodes) as sender, _only_whole_keys(sender):
-        if urlsplit(args.source).scheme in redis_import.SCHEMES:
-            return _import_from_server(args.source, sender, nodes)
-        sender.offsets_ms = clock_offsets.by_bucket(nodes)
-        return _import_file(args.source, sender)
+    mode, addresses = archive.mode_of(nodes), restoring.client_addresses(nodes)
+    if server and server.is_among({*addresses, *addresses.values()}):
+        # A large collection would be replaced by its first piece before the rest is read.
+        raise ConfigError(f"{server.where} is this cluster itself: give the address of the source")
+    with interruptible(), _sender(nodes, addresses, mode) as sender, _only_whole_keys(sender):
+        destination = Destination(sender, mode, only, args.into)
+        if server:
+            meter = Meter("import")
+            destination.on_send = meter.add
+            redis_import.copy(server, destination)
+            outcome = f"copied, {meter.rate()}; what was written meanwhile may be missing"
+        else:
+            sender.offsets_ms = clock_offsets.by_bucket(nodes)
+            name, value_bytes = text_files.path(args.source), sender.max_value_bytes()
+            outcome = f"loaded, {file_import.load(name, destination, value_bytes).rate()}"
+    _report(destination, outcome)
+    return 0
+
+
+def _report(destination: Destination, outcome: str) -> None:
+    """Print what has arrived; CommandFailed if anything stays behind."""
+    progress_line.clear()
+    print(f"{destination.keys} keys are {outcome}", flush=True)
+    if destination.libraries:
+        print(f"{destination.libraries} libraries of functions are loaded", flush=True)
+    if lines := destination.left.lines():
+        raise CommandFailed("\n  ".join(("not imported:", *lines)))
 
 
 @contextlib.contextmanager
-def _sender(nodes: Nodes) -> Iterator[CommandSender]:
+def _sender(nodes: Nodes, addresses: dict[str, str], mode: str) -> Iterator[CommandSender]:
     """Yield a sender to the client ports.
 
     A certificate does not authenticate on a client port. An operator who has only a certificate
     gets a temporary user.
     """
-    addresses = restoring.client_addresses(nodes)
-    with contextlib.closing(CommandSender(addresses)) as sender:
+    with contextlib.closing(CommandSender(addresses, mode)) as sender:
         if mine.user or not sender.wants_login():
             yield sender
             return
@@ -157,9 +209,11 @@ def _sender(nodes: Nodes) -> Iterator[CommandSender]:
     digest = hashlib.sha256(password).hexdigest()
     rules = ["~*", "+set", "+cluster|slots"]
     if archive.format_of(nodes) > 1:  # an earlier release refuses rules for unknown commands
-        rules += ("+eraft.fill", "+eraft.once", "+del")
+        rules += ("+eraft.fill", "+eraft.once", "+del", "+function|load", "+config|get")
+    if mode == STANDALONE:
+        rules.append("+eraft.stored")
     nodes.ask("META", "SETUSER", user, "reset", "on", f"#{digest}", *rules)
-    sender = CommandSender(addresses, user, password)
+    sender = CommandSender(addresses, mode, user, password)
     try:
         for where in addresses.values():
             with contextlib.suppress(admin.Unreachable):
@@ -194,52 +248,3 @@ def _remove_incomplete(sender: CommandSender, key: bytes) -> str:
         why = str(error) or "interrupted"
         return f"the key {name} may be left incomplete, without its time to live: delete it ({why})"
     return f"the key {name} was incomplete, and is removed"
-
-
-def _import_from_server(source: str, sender: CommandSender, nodes: Nodes) -> int:
-    meter = Meter("import")
-    keys, left = redis_import.copy(source, sender, meter)
-    progress_line.clear()
-    print(f"{keys} keys are copied, {meter.rate()}; what was written meanwhile may be missing")
-    if left.libraries:
-        loaded = Accounts.from_dict(nodes.ask("META", "USERS")).libraries
-        codes = {library.code.encode("latin-1") for library in loaded}
-        left.libraries = {name: code for name, code in left.libraries.items() if code not in codes}
-    if reasons := left.reasons():
-        raise CommandFailed("; ".join(reasons))
-    return 0
-
-
-def _import_file(source: str, sender: CommandSender) -> int:
-    name, keys, marks = text_files.path(source), 0, command_reader.Marks()
-    try:
-        with open(0 if name == "-" else name, "rb", closefd=name != "-") as file:
-            status = os.fstat(file.fileno())
-            meter = Meter("import", status.st_size if stat.S_ISREG(status.st_mode) else 0)
-            batches = command_reader.commands(file, name, lambda it: meter.add(len(it)), marks)
-            for commands in collection_pieces.assembled(batches, name):
-                sender.send(commands)
-                keys += collection_pieces.count_keys(commands)
-    except FileNotFoundError:
-        hint = "; a running Redis is redis://HOST:PORT" if ":" in name else ""
-        raise ConfigError(f"{name}: there is no such file{hint}") from None
-    except IsADirectoryError:
-        raise ConfigError(f"{name} is a directory; for a backup: eraft backup restore") from None
-    except OSError as error:
-        raise ConfigError(f"{name}: {error.strerror}; {keys} keys are loaded") from error
-    except command_reader.Damaged as error:
-        raise command_reader.Damaged(f"{error}; {keys} keys are loaded") from error
-    except EraftError as error:  # part of the batch may be loaded
-        raise CommandFailed(f"{error}; at least {keys} keys are loaded") from error
-    except KeyboardInterrupt:
-        raise KeyboardInterrupt(
-            f"at least {keys} keys are loaded; the command can be repeated"
-        ) from None
-    progress_line.clear()
-    if not (marks.seen or keys):
-        raise ConfigError(f"{name} is empty: even an export without keys has two marks")
-    if not marks.seen:
-        warning = "has no end mark, as exports before eraft 0.4.0: it may be cut off"
-        print(f"eraft: {name} {warning}", file=sys.stderr)
-    print(f"{keys} keys are loaded, {meter.rate()}")
-    return 0

@@ -144,6 +144,14 @@ def _value(payload: bytes) -> Form:
 
 def string_at(payload: bytes, pos: int) -> Form:
     """Return the string whose length is at a position; ProtocolError if there is none."""
+    form = form_at(payload, pos)
+    if form.end > len(payload):
+        raise ProtocolError("a string is cut off")
+    return form
+
+
+def form_at(payload: bytes, pos: int) -> Form:
+    """Return the same as `string_at`, also for a string that ends behind the payload."""
     try:
         encoding = payload[pos]
         if encoding in _INTEGERS:
@@ -158,8 +166,8 @@ def string_at(payload: bytes, pos: int) -> Form:
             end = start + size
     except LookupError:
         raise ProtocolError("there is no length") from None
-    if encoding > _COMPRESSED or end > len(payload):
-        raise ProtocolError("the encoding is unknown, or the string is cut off")
+    if encoding > _COMPRESSED:
+        raise ProtocolError("a string has an unknown encoding")
     return Form(encoding, start, end, size)
 
 

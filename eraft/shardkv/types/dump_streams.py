@@ -1,4 +1,4 @@
-"""Streams in Redis's dumps, in the versions 1 to 3. Version 2 is written.
+"""Streams in Redis's dumps, in the versions 1 to 5. Version 2 is written.
 
     stream      nodes, length, last id, [first id, highest deleted id, entries added], groups
     node        string with an id of 16 bytes, listpack: head, entries
@@ -10,6 +10,9 @@
 
 Brackets have the additions of versions 2 and 3. Plurals begin with their count, except in nodes.
 Other ids are two lengths, and times have 8 bytes, little-endian.
+
+Only RDB files are read in later versions. Version 4 appends to the stream, which the caller reads.
+Version 5 appends to each group the ids of the pending entries that XNACK took from their consumers.
 """
 
 from collections.abc import Iterable, Iterator
@@ -44,6 +47,8 @@ _DELETED, _SAME_FIELDS = 1, 2
 _ID_BYTES, _TIME_BYTES = 16, 8
 _NODE_ENTRIES, _NODE_BYTES = 100, 4096
 """A node ends with so many, as in Redis."""
+_NOBODY = b""
+"""The consumer that gets such entries. Redis's XPENDING shows them under this name."""
 
 
 def read(version: int, reader: Reader) -> Iterator[Element]:
@@ -108,18 +113,26 @@ def _read_consumers(version: int, reader: Reader, group: bytes) -> Iterator[Elem
         reader.on_read(_ID_BYTES)
         stored_id = reader.take(_ID_BYTES)
         pending[stored_id] = _read_time(reader), b"%d" % wrapped(reader.length())
-    for _ in range(reader.length()):
-        consumer = reader.string()
-        yield CONSUMER, group, consumer, _read_time(reader)
-        if version > 2:
-            _read_time(reader)
-        for _ in range(reader.length()):
+    for consumer, seen_ms, length in _consumer_heads(version, reader):
+        yield CONSUMER, group, consumer, seen_ms
+        for _ in range(length):
             stored_id, count = reader.take(_ID_BYTES), count - 1
             if stored_id not in pending:
                 raise ProtocolError("a consumer has an entry that is not pending")
             yield PENDING, group, id_text(decode_id(stored_id)), consumer, *pending.pop(stored_id)
     if count:
         raise ProtocolError("a pending entry has no consumer")
+
+
+def _consumer_heads(version: int, reader: Reader) -> Iterator[tuple[bytes, bytes, int]]:
+    """Yield the name of each consumer, when it was seen, and the number of ids that follow."""
+    for _ in range(reader.length()):
+        name, seen_ms = reader.string(), _read_time(reader)
+        if version > 2:
+            _read_time(reader)
+        yield name, seen_ms, reader.length()
+    if version > 4 and (length := reader.length()):
+        yield _NOBODY, b"0", length
 
 
 def _take(items: Iterator[bytes], count: int) -> list[bytes]:

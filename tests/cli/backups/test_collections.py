@@ -2,7 +2,7 @@
 
 import io
 from argparse import Namespace
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from types import SimpleNamespace
 from typing import Any
 
@@ -10,7 +10,6 @@ import pytest
 
 import eraft.node.node  # noqa: F401  declares all commands
 from eraft import limits
-from eraft._impl import resp
 from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed
 from eraft.cli.backups import (
@@ -23,12 +22,13 @@ from eraft.cli.backups import (
     stream,
 )
 from eraft.cli.backups.command_reader import Command, Damaged
-from eraft.cli.backups.meter import Meter
+from eraft.cli.backups.destination import Destination
 from eraft.cli.backups.redis_commands import Exporter
 from eraft.shardkv.types import dump_collections, row_commands
 from eraft.shardkv.types.value_types import STREAM
 from eraft.storage import rows as layout
 from tests.cli.backups.parts import answers, begin_copy, copy_of
+from tests.cli.backups.target import Target, read
 from tests.shardkv.commands.redis_server import SERVER, Connection, ErrorReply, redis_server
 from tests.shardkv.group import START_MS, Group
 from tests.shardkv.types import samples
@@ -36,30 +36,6 @@ from tests.shardkv.types.samples import LATER_MS, contents
 from tests.shardkv.types.trees import check_trees
 
 LENGTH = 150
-
-
-class Target(Group):
-    """A group that takes what would go to a cluster."""
-
-    def send(self, commands: Sequence[Command]) -> None:
-        for command in commands:
-            self.send_piece(command)
-
-    def send_piece(self, piece: Command) -> Any:
-        reply = self.execute(*next(row_commands.split(piece.data)))
-        assert not isinstance(reply, resp.ReplyError), reply
-        return reply
-
-    def load(self, data: bytes) -> int:
-        """Load a file; return its number of keys."""
-        commands = read(data)
-        self.send(commands)
-        return collection_pieces.count_keys(commands)
-
-
-def read(data: bytes) -> list[Command]:
-    batches = command_reader.commands(io.BytesIO(data), "f", lambda _: None)
-    return [it for commands in collection_pieces.assembled(batches, "f") for it in commands]
 
 
 def everything(server: Group | Connection, **options: bool) -> dict[bytes, Any]:
@@ -282,7 +258,9 @@ def test_an_export_keeps_a_deleted_id_that_is_above_the_last_id(redis: Connectio
 
 
 def import_from(redis: Connection, target: Any) -> int:
-    return redis_import.copy(f"redis://127.0.0.1:{redis.port}", target, Meter("import"))[0]
+    destination = Destination(target, "cluster")
+    redis_import.copy(redis_import.parse(f"redis://127.0.0.1:{redis.port}"), destination)
+    return destination.keys
 
 
 @pytest.mark.slow

@@ -8,7 +8,7 @@ import pytest
 from eraft.cli.arguments import CommandFailed
 from eraft.cli.backups import redis_import
 from eraft.cli.backups.command_reader import Command
-from eraft.cli.backups.meter import Meter
+from eraft.cli.backups.destination import Destination
 from eraft.cli.credentials import Credentials
 from tests.shardkv.commands.redis_server import SERVER, Connection, redis_server
 
@@ -37,7 +37,9 @@ class Kept:
 
 def copied(source: Connection) -> list[bytes]:
     kept: Any = Kept()
-    redis_import.copy(f"redis://127.0.0.1:{source.port}", kept, Meter("import"))
+    redis_import.copy(
+        redis_import.parse(f"redis://127.0.0.1:{source.port}"), Destination(kept, "cluster")
+    )
     keys: list[bytes] = kept.keys
     return keys
 

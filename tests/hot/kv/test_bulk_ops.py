@@ -40,6 +40,7 @@ def test_both_do_the_same(operation: bytes, values: list[bytes]) -> None:
 
 def test_checksums_are_those_of_redis(twin: Any) -> None:
     assert twin.bulk_ops.crc64(b"123456789") == 0xE9C6D914C4B8D9CA
+    assert twin.bulk_ops.crc64(b"23456789", twin.bulk_ops.crc64(b"1")) == 0xE9C6D914C4B8D9CA
 
 
 @pytest.mark.parametrize(

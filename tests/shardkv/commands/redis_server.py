@@ -66,9 +66,15 @@ class Connection:
 
 
 @contextmanager
-def redis_server(directory: Path, *, cluster: bool = True) -> Iterator[Connection]:
+def redis_server(
+    directory: Path,
+    *,
+    cluster: bool = True,
+    program: str | None = SERVER,
+    flags: Sequence[str] = (),
+) -> Iterator[Connection]:
     """Start a server, which in a `cluster` owns all hash slots; stop it at the end."""
-    assert SERVER is not None
+    assert program is not None
     with socket.socket() as probe:
         probe.bind(("127.0.0.1", 0))
         port = probe.getsockname()[1]
@@ -76,12 +82,12 @@ def redis_server(directory: Path, *, cluster: bool = True) -> Iterator[Connectio
         "port": str(port),
         "bind": "127.0.0.1",
         "cluster-enabled": "yes" if cluster else "no",
-        "cluster-port": str(_free_port()),
+        **({"cluster-port": str(_free_port())} if cluster else {}),  # unknown to Redis 6
         "save": "",
         "set-proc-title": "no",  # it would take the place of the mark that `guard` looks for
         "dir": str(directory),
     }
-    command = [SERVER]
+    command = [program, *flags]
     for name, value in settings.items():
         command += [f"--{name}", value]
     process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)

@@ -220,7 +220,7 @@ def test_an_export_tells_them_to_any_redis(source: Group, monkeypatch: pytest.Mo
     monkeypatch.setattr(group_copies, "leaders", lambda nodes: [1])
     monkeypatch.setattr(group_copies, "copy_group", copy_group)
     file = BytesIO()
-    transfer._export(cast(Any, None), file, Meter("export"))
+    transfer._export(cast(Any, None), "cluster", [], file, Meter("export"))
     assert set(split(file.getvalue())) == {
         command_reader.BEGIN_MARK,
         command_reader.END_MARK,

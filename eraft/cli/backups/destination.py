@@ -1,0 +1,148 @@
+"""The cluster as an import sees it: the source's databases are mapped to those of its mode."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+
+from eraft import limits
+from eraft.cli import admin
+from eraft.cli.backups.collection_pieces import command_of
+from eraft.cli.backups.command_reader import Command, shown
+from eraft.cli.backups.command_sender import CommandSender
+from eraft.cli.backups.left_behind import TOO_LARGE, LeftBehind, Reason, Unsupported
+from eraft.databases import DATABASES, STANDALONE, TAGS
+from eraft.errors import ConfigError
+from eraft.shardkv.types.elements import Element
+from eraft.shardkv.types.pieces import Cutter, Piece
+
+
+class Destination:
+    """Takes keys under their names in the source, and sends them in batches.
+
+    Args:
+        only: The source's only database to import; None for all.
+        into: The database that gets it; None for that of the same number.
+    """
+
+    def __init__(
+        self, sender: CommandSender, mode: str, only: int | None = None, into: int | None = None
+    ) -> None:
+        self.only = only
+        self.left = LeftBehind()
+        self.keys = self.libraries = 0
+        """How many the cluster has acknowledged."""
+        self.on_send: Callable[[int], None] = lambda _size_bytes: None
+        self._sender = sender
+        self._mode = mode
+        self._tags = _tags(mode, only, into)
+        self._database = 0
+        self._batch: list[Command] = []
+        self._batch_bytes = 0
+
+    def select(self, database: int) -> None:
+        """Set the source's database of the keys that follow."""
+        self._database = database
+
+    def admit(self, keys: int) -> bool:
+        """Return whether the selected database is imported; if not, so many keys stay behind."""
+        number = self._database
+        if number in self._tags:
+            return True
+        if self.only is None:
+            advice = (
+                f"eraft has {DATABASES} databases, so choose one with --database {number} --into N"
+                if self._mode == STANDALONE
+                else "cluster mode has one database, so import into a cluster of --mode standalone,"
+                f" or add them to the other keys with --database {number}"
+            )
+            self.left.add(Reason(f"in database {number}", advice), keys)
+        return False
+
+    def leave(self, key: bytes, reason: Reason) -> None:
+        """Report a key of the selected database as not imported."""
+        self.left.add_key(reason, self._database, key)
+
+    def add(self, command: Command) -> None:
+        """Take a command that makes a key, or a piece of one."""
+        if not self._fits(command.key):
+            if command.ends_key:
+                self.leave(command.key, TOO_LARGE)
+        elif command.begins_key and command.ends_key:
+            self._batch.append(self._tagged(command))
+            self._batch_bytes += len(command.data)
+            if self._batch_bytes >= limits.IMPORT_BATCH_BYTES:
+                self.flush()
+        else:
+            self._send_piece(command)
+            self.keys += command.ends_key
+
+    def add_collection(
+        self, cutter: Cutter, elements: Iterable[Element], last: Callable[[], Piece | None]
+    ) -> None:
+        """Take a collection whole, or leave no part of it.
+
+        `elements` may raise Unsupported. `last` finishes the cutter; None if the key has vanished.
+        """
+        is_empty = True
+        try:
+            if not self._fits(cutter.key):
+                raise Unsupported(TOO_LARGE)
+            for element in elements:
+                is_empty = False
+                if piece := cutter.add(element):  # a scan may return an element twice
+                    cutter.offset = self._send_piece(command_of(piece))
+            if not is_empty and (piece := last()):
+                self.add(command_of(piece))
+                return
+        except Unsupported as error:
+            self.leave(cutter.key, error.reason)
+        if cutter.offset:  # a time long past deletes the part that was sent
+            self._send_piece(command_of(cutter.finish(1)))
+
+    def add_library(self, code: bytes) -> None:
+        """Load a library of functions, in place of one of the same name."""
+        try:
+            self._sender.load_library(code)
+            self.libraries += 1
+        except admin.Refused as error:
+            name = shown(code.partition(b"\n")[0])
+            self.left.notes.add(f"the library {name}, as FUNCTION LOAD answers: {error}")
+
+    def flush(self) -> None:
+        """Send the keys that wait."""
+        self._sender.send(self._batch)
+        self.on_send(self._batch_bytes)
+        self.keys += len(self._batch)
+        self._batch, self._batch_bytes = [], 0
+
+    def _send_piece(self, piece: Command) -> int:
+        self.flush()
+        self.on_send(len(piece.data))
+        return self._sender.send_piece(self._tagged(piece))
+
+    def _fits(self, key: bytes) -> bool:
+        return len(self._tags[self._database]) + len(key) <= limits.KEY_SIZE_BYTES
+
+    def _tagged(self, command: Command) -> Command:
+        tag = self._tags[self._database]
+        if not tag:
+            return command
+        key = tag + command.key
+        *head, _key_size, rest = command.data.split(b"\r\n", 4)
+        return Command(key, b"\r\n".join((*head, b"$%d" % len(key), tag + rest)), *command[2:])
+
+
+def _tags(mode: str, only: int | None, into: int | None) -> dict[int, bytes]:
+    """Return the prefix of stored keys for each of the source's databases that is imported."""
+    if mode != STANDALONE:
+        if into:
+            raise ConfigError("--into needs a cluster of --mode standalone: this has one database")
+        return {only or 0: b""}
+    if only is None:
+        if into is not None:
+            raise ConfigError("--into takes one database of the source: name it with --database")
+        return dict(enumerate(TAGS))
+    target = only if into is None else into
+    if target >= DATABASES:
+        raise ConfigError(f"there is no database {target}: give --into 0 to {DATABASES - 1}")
+    return {only: TAGS[target]}

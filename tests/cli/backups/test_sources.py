@@ -1,0 +1,143 @@
+"""The same data from each version of Redis and Valkey: from its dump, and from the server."""
+
+import os
+from collections.abc import Iterator
+from functools import cache
+from typing import Any
+
+import pytest
+
+from eraft import limits
+from eraft.cli.backups import redis_import
+from eraft.cli.backups.destination import Destination
+from eraft.cli.backups.rdb import loading
+from eraft.cli.backups.redis_commands import Exporter, library_command
+from eraft.databases import STANDALONE
+from eraft.shardkv.types import row_commands
+from tests.cli.backups import make_dumps
+from tests.cli.backups.make_dumps import DUMPS, LIBRARY
+from tests.cli.backups.parts import copy_of
+from tests.cli.backups.target import Target
+from tests.shardkv.commands.redis_server import SERVER, Connection, ErrorReply, redis_server
+from tests.shardkv.group import Group
+from tests.shardkv.types.samples import contents
+
+SERVERS = os.environ.get("ERAFT_TEST_SERVERS", SERVER or "").split()
+FIELDS, VECTORS = "2 keys with hash fields that expire, such as", "1 keys of type vectorset"
+PRODUCERS = "the ids of XADD IDMP"
+LEFT = {
+    "redis-6.2": [],
+    "redis-7.0": [],
+    "redis-7.2": [],
+    "redis-7.4": [FIELDS],
+    "redis-8.6": [FIELDS, VECTORS, PRODUCERS],
+    "redis-8.8": [FIELDS, VECTORS, PRODUCERS, "1 keys of type array, such as b'array'"],
+    "valkey-9.1": [FIELDS],
+}
+"""The beginnings of the lines about database 5."""
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture(autouse=True)
+def small_buffers(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(limits, "COPY_CHUNK_BYTES", 2000)
+    monkeypatch.setattr(limits, "RDB_WINDOW_BYTES", 100)
+
+
+@pytest.fixture(params=SERVERS)
+def server(request: pytest.FixtureRequest, tmp_path) -> Iterator[Connection]:
+    with redis_server(tmp_path, cluster=False, program=request.param, flags=make_dumps.FLAGS) as it:
+        yield it
+
+
+def portable(server: Group | Connection, key: bytes) -> Any:
+    """Return the contents of a key, without those of a stream that differ between versions."""
+    found = contents(server.execute, key, times=False)
+    if found[0] != b"stream":
+        return found
+    groups = (b"a", b"b") if key.endswith(b"large") else ()
+    pending = [server.execute(b"XPENDING", key, it, b"-", b"+", b"999") for it in groups]
+    entries = [(it[0], list(it[1])) for it in server.execute(b"XRANGE", key, b"-", b"+")]
+    return found[1], found[2][:4], entries, [(*it[:2], it[3]) for rows in pending for it in rows]
+
+
+def database(server: Group | Connection, tag: bytes = b"") -> dict[bytes, Any]:
+    return {key[len(tag) :]: portable(server, key) for key in server.execute(b"KEYS", tag + b"*")}
+
+
+@cache
+def expected() -> dict[bytes, Any]:
+    group = Group()
+    for args in make_dumps.common_commands():
+        group.execute(*args)
+    return database(group)
+
+
+def load(path, target: Any) -> Destination:
+    destination = Destination(target, STANDALONE)
+    with path.open("rb") as file:
+        loading.load(file, "f", destination, limits.VALUE_SIZE_BYTES)
+    return destination
+
+
+def check(name: str, target: Target, destination: Destination) -> None:
+    assert database(target, b"{db0}") == expected()
+    third = target.execute("MGET", "{db3}string", "{db3}{tag}key", "{db3}SET")
+    assert list(third) == [b"three", b"tagged", b"set"]
+    assert target.libraries == (() if name == "redis-6.2" else (LIBRARY,))
+    assert destination.keys == target.execute("DBSIZE")
+    assert target.execute("HGET", "{db5}persisted", "a") == b"1"
+    if name not in LEFT:
+        return
+    starts = sorted([*LEFT[name], "1 keys in database 20: eraft has 16 databases"])
+    for line, start in zip(sorted(destination.left.lines()), starts, strict=True):
+        assert line.startswith(start)
+    assert target.execute("EXISTS", "{db5}packed", "{db5}table") == 2 * (FIELDS not in starts)
+    assert target.execute("XLEN", "{db5}produced") == (PRODUCERS in starts)
+    claimed = target.execute("XCLAIM", "{db5}released", "g", "next", 10**12, "1-1", "JUSTID")
+    assert len(claimed) == (name == "redis-8.8")
+
+
+@pytest.mark.parametrize("name", LEFT)
+def test_a_dump_is_imported_and_the_rest_is_named(name: str) -> None:
+    target = Target()
+    check(name, target, load(DUMPS / f"{name}.rdb", target))
+
+
+def test_a_running_server_is_imported_and_the_rest_is_named(server: Connection) -> None:
+    class OnTime(Target):
+        def send_piece(self, piece):
+            self.wall_ms = int(server.execute(b"TIME")[0]) * 1000
+            return super().send_piece(piece)
+
+    make_dumps.fill(server)
+    target: Any = OnTime()
+    destination = Destination(target, STANDALONE)
+    redis_import.copy(redis_import.parse(f"redis://127.0.0.1:{server.port}"), destination)
+    check(make_dumps.name_of(server), target, destination)
+
+
+def test_a_dump_brings_all_times_and_counts_of_streams(server: Connection, tmp_path) -> None:
+    if make_dumps.name_of(server) != "redis-7.0":
+        pytest.skip("its XINFO has other fields")
+    make_dumps.fill(server)
+    server.execute(b"SAVE")
+    load(tmp_path / "dump.rdb", target := Target())
+    for key in expected():
+        assert contents(target.execute, b"{db0}" + key) == contents(server.execute, key)
+
+
+def test_a_server_loads_the_export_of_several_databases(server: Connection) -> None:
+    if make_dumps.name_of(server) == "redis-6.2":
+        pytest.skip("it takes neither streams nor functions")
+    load(DUMPS / "redis-8.8.rdb", target := Target())
+    exporter = Exporter(STANDALONE)
+    data = exporter.translate(copy_of(target)) + exporter.finish() + library_command(LIBRARY)
+    replies = server.pipeline([*row_commands.split(data * 2)])
+    assert [it for it in replies if isinstance(it, ErrorReply)] == []
+    assert database(server) == expected()
+    assert server.execute(b"FCALL", b"seven", b"0") == 7
+    for number in (b"3", b"5"):
+        server.execute(b"SELECT", number)
+        assert database(server) == database(target, b"{db%b}" % number)

@@ -1,0 +1,121 @@
+"""Import, export, backup and restore with real clusters in standalone mode."""
+
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from redis import Redis
+
+from eraft.cli.backups.command_reader import BEGIN_MARK, END_MARK
+from eraft.cli.backups.redis_commands import library_command
+from eraft.cli.main import main
+from tests.cli.backups.make_dumps import LIBRARY
+from tests.cli.local import ERAFT
+from tests.cluster.nodes import Cluster
+from tests.shardkv.commands.redis_server import SERVER, redis_server
+
+JOBS = [b"%04d" % number * 250 for number in range(600)]
+
+
+def run(cluster: Cluster, *words: object) -> int:
+    return main([*map(str, words), "--node", cluster.node("n2")["admin"]])
+
+
+def piped(cluster: Cluster, data: bytes, *words: str) -> subprocess.CompletedProcess[bytes]:
+    command = [*ERAFT, *words, "-", "--node", cluster.node("n2")["admin"]]
+    return subprocess.run(command, input=data, capture_output=True, check=False)
+
+
+def fill(where: str) -> None:
+    for number in range(16):
+        with Redis.from_url(f"redis://{where}/{number}") as client:
+            client.set("number", number, ex=1000)
+    with Redis.from_url(f"redis://{where}/12") as client:
+        client.rpush("{db1}jobs", *JOBS)
+        client.function_load(LIBRARY.decode())
+
+
+def check(where: str) -> None:
+    for number in range(16):
+        with Redis.from_url(f"redis://{where}/{number}") as client:
+            assert (client.get("number"), client.dbsize()) == (b"%d" % number, 1 + (number == 12))
+            assert 500 < client.ttl("number") <= 1001
+    with Redis.from_url(f"redis://{where}/12") as client:
+        assert client.lrange("{db1}jobs", 0, -1) == JOBS
+        assert client.fcall("seven", 0) == 7
+
+
+def clear(where: str) -> None:
+    with Redis.from_url(f"redis://{where}") as client:
+        client.flushall()
+        client.function_flush()
+
+
+@pytest.fixture
+def front(standalone: Cluster) -> Iterator[str]:
+    """A client address of the cluster, which is empty."""
+    clear(where := standalone.node("n1")["client"])
+    yield where
+    clear(where)
+
+
+@pytest.mark.skipif(SERVER is None, reason="redis-server is not installed")
+def test_all_databases_come_from_redis_and_go_back(standalone, front, tmp_path: Path) -> None:
+    flags = ("--repl-diskless-sync-delay", "0")
+    with redis_server(tmp_path, cluster=False, flags=flags) as redis:
+        source, cli = f"127.0.0.1:{redis.port}", ("redis-cli", "-p", str(redis.port))
+        fill(source)
+        assert run(standalone, "import", f"redis://{source}") == 0
+        check(front)
+        clear(front)
+        result = piped(standalone, subprocess.check_output([*cli, "--rdb", "-"]), "import")
+        assert (result.returncode, result.stdout[:18]) == (0, b"17 keys are loaded"), result.stderr
+        clear(source)
+        assert run(standalone, "export", tmp_path / "all") == 0
+        subprocess.run([*cli, "--pipe"], input=(tmp_path / "all").read_bytes(), check=True)
+        check(source)
+
+
+def test_keys_go_from_one_mode_to_the_other(standalone, front, cluster, tmp_path, capsys) -> None:
+    fill(front)
+    file = tmp_path / "all"
+    with cluster.client(decode_responses=False) as client:
+        client.flushall()
+        assert run(standalone, "export", file, "--without-functions") == 0
+        assert run(cluster, "import", file) == 1
+        assert "2 keys in database 12: cluster mode has one database" in capsys.readouterr().err
+        assert run(cluster, "import", file, "--database", 12) == 0
+        assert client.lrange("{db1}jobs", 0, -1) == JOBS
+    with Redis.from_url(standalone.url(database=12)) as client:
+        client.flushdb()
+    assert run(cluster, "export", file) == 0
+    assert LIBRARY not in file.read_bytes()
+    assert run(standalone, "import", file, "--database", 0, "--into", 12) == 0
+    check(front)
+
+
+def test_a_backup_is_restored_only_in_its_mode(standalone, front, cluster, tmp_path, capsys):
+    fill(front)
+    stream = piped(standalone, b"", "backup", "create").stdout
+    for name, source, other in (("s", standalone, cluster), ("c", cluster, standalone)):
+        assert run(source, "backup", "create", tmp_path / name) == 0
+        assert run(other, "backup", "restore", tmp_path / name) == 1
+        assert "restore it into one of --mode" in capsys.readouterr().err
+    assert b"mode" not in (tmp_path / "c" / "manifest.json").read_bytes(), "as in earlier releases"
+    clear(front)
+    cut = piped(standalone, stream[: stream.index(b"manifest.json")], "backup", "restore")
+    assert b"serves nobody" in cut.stderr
+    assert run(standalone, "backup", "restore", tmp_path / "s") == 0
+    check(front)
+
+
+def test_a_cluster_is_not_imported_into_itself(standalone, front, capsys) -> None:
+    assert run(standalone, "import", f"redis://{front.replace('127.0.0.1', 'localhost')}") == 2
+    assert "is this cluster itself" in capsys.readouterr().err
+
+
+def test_a_library_that_is_refused_is_named(standalone, tmp_path, capsys) -> None:
+    (tmp_path / "f").write_bytes(BEGIN_MARK + library_command(b"#!js name=x\n1") + END_MARK)
+    assert run(standalone, "import", tmp_path / "f") == 1
+    assert "b'#!js name=x', as FUNCTION LOAD answers: Engine" in capsys.readouterr().err
