@@ -89,13 +89,16 @@ sim: build
 	$(PY) -m tests.sim --seed $(FIRST) --seeds $$((($(SEEDS) + 2) / 3)) --moves $(ARGS)
 	$(PY) -m tests.sim --seed $(FIRST) --seeds $$((($(SEEDS) + 14) / 15)) --types $(ARGS)
 	$(PY) -m tests.sim --seed $(FIRST) --seeds $$((($(SEEDS) + 29) / 30)) --types --moves $(ARGS)
+	for kind in "" --moves --types "--types --moves"; do \
+		$(PY) -m tests.sim --seed $(FIRST) --seeds $$((($(SEEDS) + 29) / 30)) --standalone $$kind $(ARGS) || exit 1; \
+	done
 
 MINUTES ?= 60
 SOAK = $(PY) -m tests.sim --seed $$(date +%s)000 --keep soak-failed.txt
 soak: build
-	status=0; for mode in "" --moves --types "--types --moves"; do \
-		$(SOAK) --minutes $$((($(MINUTES) + 3) / 4)) $$mode $(ARGS) || status=1; \
-	done; exit $$status
+	status=0; for mode in "" --standalone; do for kind in "" --moves --types "--types --moves"; do \
+		$(SOAK) --minutes $$((($(MINUTES) + 7) / 8)) $$mode $$kind $(ARGS) || status=1; \
+	done; done; exit $$status
 
 mutations: build
 	$(PY) -m tests.sim.mutate $(ARGS)

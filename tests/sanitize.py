@@ -75,7 +75,7 @@ def main() -> int:
     # Its log_path replaces that of ASan, so both need the same.
     variables["UBSAN_OPTIONS"] = f"{log_path}:abort_on_error=1"
     simulate = ["tests.sim", "--seed", options.seed, "--seeds", options.seeds, "--jobs", "1"]
-    modes = ([], ["--moves"], ["--types"], ["--types", "--moves"])
+    modes = ([], ["--moves"], ["--types"], ["--types", "--moves"], ["--standalone"])
     failed = [
         " ".join(step)
         for step in (["pytest", "-q", *(tests or TESTS)], *(simulate + mode for mode in modes))

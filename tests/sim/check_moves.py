@@ -40,6 +40,7 @@ class Frozen:
     contents: Contents
     tokens: dict[bytes, bytes]
     pages: dict[bytes, bytes]
+    batches: dict[bytes, bytes]
 
 
 class MoveChecks:
@@ -141,8 +142,8 @@ class MoveChecks:
         if run.state is State.FROZEN and frozen is None:
             contents = contents_of(replica.rows, run)
             tokens, pages = tokens_of(replica.rows, run), pages_of(replica.rows, run)
-            now_us = self._world.now_us
-            self._frozen[run.epoch] = Frozen(replica.gid, now_us, contents, tokens, pages)
+            now_us, batches = self._world.now_us, _rows_of(replica.rows, run, layout.BATCHES)
+            self._frozen[run.epoch] = Frozen(replica.gid, now_us, contents, tokens, pages, batches)
         elif run.state is State.OWNED and frozen is not None:
             del self._frozen[run.epoch]
             found = contents_of(replica.rows, run)
@@ -155,6 +156,9 @@ class MoveChecks:
             changed = {*pages_of(replica.rows, run).items()} ^ {*frozen.pages.items()}
             if changed and run.epoch not in self._unsure:
                 raise Violation(f"moved pages: {where}: {run} differs in {sorted(changed)[:4]}")
+            batches = _rows_of(replica.rows, run, layout.BATCHES)
+            if batches != frozen.batches and run.epoch not in self._unsure:
+                raise Violation(f"moved batches: {where}: {batches} instead of {frozen.batches}")
             kept = tokens_of(replica.rows, run)
             for name, row in frozen.tokens.items():
                 lives = int.from_bytes(row[:8], "big") > replica.clock_ms
@@ -199,9 +203,13 @@ def tokens_of(rows: ReplicaRows, run: Run) -> dict[bytes, bytes]:
 
 def pages_of(rows: ReplicaRows, run: Run) -> dict[bytes, bytes]:
     """Return the pages, their counters and the garbage of some buckets, by kind and name."""
+    return _rows_of(rows, run, layout.PAGE, layout.GARBAGE)
+
+
+def _rows_of(rows: ReplicaRows, run: Run, *kinds: int) -> dict[bytes, bytes]:
     return {
         key[layout.GENERATION_BYTES :]: row
-        for kind in (layout.PAGE, layout.GARBAGE)
+        for kind in kinds
         for key, row in rows.scan(*layout.bucket_range(rows.generation, kind, run.start, run.end))
     }
 

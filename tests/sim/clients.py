@@ -31,6 +31,8 @@ ABORTED = b"; nothing was executed"
 """The end of the error of a script or transaction that has met a limit."""
 PATIENCE_US = 12_000_000
 """Every pipeline must be answered in this time, also one whose commands wait for one another."""
+RELAYED_PATIENCE_US = 60_000_000
+"""The same for relayed pops and for commands behind long ones, which never time out."""
 
 MOVED = re.compile(rb"MOVED \d+ 10\.0\.0\.(\d+):")
 
@@ -63,6 +65,7 @@ class Histories:
     time_lost: list[tuple[int, int]] = field(default_factory=list)
     """Moments at which the leader of a group did not know how much time had passed, each after the
     one since when it did not."""
+    patience_us: int = PATIENCE_US
     scripts: bool = False
     """Whether clients also use scripts for numbers. Then several of an entry have the same key."""
     paddings: tuple[int, ...] = (0,)
@@ -274,7 +277,7 @@ class SimulatedClient:
             self.leave(conversation.closed)
         elif self.waiting and self._node in self.world.paused:
             self._since_us = self.world.now_us
-        elif self.waiting and self.world.now_us - self._since_us > PATIENCE_US:
+        elif self.waiting and self.world.now_us - self._since_us > self.histories.patience_us:
             raise Violation(
                 f"answers: client {self.number} gets no reply from node {self._node}:"
                 f" {self.waiting[0][1]}"

@@ -306,12 +306,13 @@ class Nemesis:
         if node_id in self.world.nodes and node_id not in self.world.paused:
             self._trace(f"node {node_id} is told to stop")
             with self.world.acting(node_id) as node:
-                node.leadership.leave()
+                node.leave()
             self.world.later(self.rng.within((0, SECOND_US)), node_id, self._stop, node_id)
 
     def _stop(self, node_id: int) -> None:
         if self.over:
-            self.world.nodes[node_id].leadership.leaving = False
+            node = self.world.nodes[node_id]
+            node.leadership.leaving = node.availability.stopping = False
             return
         self.world.stop(node_id)
         self._undo_later(self.restart, node_id)

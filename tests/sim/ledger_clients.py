@@ -11,7 +11,7 @@ from itertools import count
 
 from eraft import limits
 from tests.sim.check_state import Violation
-from tests.sim.clients import NOT_EXECUTED, PATIENCE_US, TOO_EARLY, Histories
+from tests.sim.clients import NOT_EXECUTED, RELAYED_PATIENCE_US, TOO_EARLY, Histories
 from tests.sim.commands import Refusal, parse
 from tests.sim.conversation import encoded
 from tests.sim.ledger import CERTAIN, STEPS, Ledger, Step, transaction
@@ -80,7 +80,7 @@ class LedgerClient:
         """Raise Violation if a reply takes too long."""
         if self.closed or not self.pending or self._node_id in self._world.paused:
             self._since_us = self._world.now_us
-        elif self._world.now_us - self._since_us > PATIENCE_US:
+        elif self._world.now_us - self._since_us > RELAYED_PATIENCE_US:
             raise Violation(f"answers: {self._name} gets no reply to {self.pending[0][0].commands}")
 
     @property

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from eraft._impl import frames
 from eraft.node.relay import relay_frames
-from eraft.node.relay.relay_frames import WRITES, Answer
+from eraft.node.relay.relay_frames import WRITES, Answer, Attempt
 from tests.sim.faults import Nemesis
 from tests.sim.network import KIND_OFFSET
 from tests.sim.portable_random import PortableRandom
 from tests.sim.world import World
 
 ECHO_US = (0, 300_000)
+KINDS = ("writes", "reads", "long reads")
 
 
 class RelayFaults:
@@ -37,7 +38,9 @@ class RelayFaults:
 
     def _on_attempt(self, front: int, leader: int, frame: bytes) -> None:
         """Let the answer to an earlier attempt come first, or that to an earlier start."""
-        kind, database, _, number, _ = relay_frames.decode_request(frame[KIND_OFFSET + 1 :])[0]
+        head, _, commands, _ = relay_frames.decode_request(frame[KIND_OFFSET + 1 :])
+        kind, database, _, number, _ = head
+        self._trace(front, leader, head, f"{len(commands)} bytes")
         if kind == WRITES:
             self._attempts[front, leader, database] = self._world.incarnation(leader), frame
         if earlier := self._answers.get((front, kind, database, number)):
@@ -47,12 +50,18 @@ class RelayFaults:
         """Let an attempt that was not logged come again. Return whether the answer passes."""
         head, answer, _ = relay_frames.decode_answer(frame[KIND_OFFSET + 1 :])
         kind, database, _, number, _ = head
+        self._trace(leader, front, head, answer.name)
         self._answers[front, kind, database, number] = leader, frame
         if kind == WRITES and answer is not Answer.DONE:
             incarnation, attempt = self._attempts[front, leader, database]
             if incarnation == self._world.incarnation(leader):
                 self._echo(self._rng.within(ECHO_US), front, leader, attempt)
         return kind != WRITES or self._rng.random() >= self._loss_share
+
+    def _trace(self, sender: int, to: int, head: Attempt, what: str) -> None:
+        kind, database, _, number, attempt = head
+        batch = f"{KINDS[kind]} {number}.{attempt} of db{database}"
+        self._world.trace(f"relay from node {sender} to node {to}: {batch}: {what}")
 
     def _echo(self, delay_us: int, sender: int, to: int, frame: bytes) -> None:
         if self._rng.random() < self._echo_share:

@@ -13,7 +13,7 @@ from eraft.node.relay_leader.request import Request
 from tests.sim.applications import Application
 from tests.sim.availability import FailoverCheck
 from tests.sim.check_databases import check_output, check_tags
-from tests.sim.clients import SimulatedClient
+from tests.sim.clients import RELAYED_PATIENCE_US, SimulatedClient
 from tests.sim.cluster_clients import Client
 from tests.sim.ledger_clients import LedgerClients
 from tests.sim.moving import MovingSimulation
@@ -87,6 +87,15 @@ class StandaloneSimulation(Simulation):
             self._until(application.finish, f"{type(application).__name__} are done")
             application.check()
 
+    def _settle(self) -> None:
+        super()._settle()
+        self._until(self._fronts_ready, "all nodes take clients and relay their writes")
+
+    def _fronts_ready(self) -> bool:
+        """Whether no node is cut off, and each has counted its start, which takes a flush."""
+        nodes = map(self.world.nodes.__getitem__, self.nemesis.good())
+        return all(it.relays._start.number and not it.availability.refuses_clients for it in nodes)
+
     def _check_availability(self) -> None:
         """Let a leader fail again: clients of the other nodes may get no error."""
         self._await_calm()
@@ -115,6 +124,10 @@ class TypesStandaloneSimulation(StandaloneSimulation, TypesSimulation):
     """Runs one seed with collections and queues."""
 
     size = replace(SHORT, nodes=5, groups=2, replicas=3, keys=(1, 0, 0, 0))
+
+    def _start_clients(self) -> None:
+        self.histories.patience_us = RELAYED_PATIENCE_US
+        super()._start_clients()
 
 
 class MovingTypesStandaloneSimulation(

@@ -58,6 +58,12 @@ def test_random_faults_while_clients_use_collections(moves: bool) -> None:
     assert outcome.strikes >= STRIKES_LEAST, "too few faults to show anything"
 
 
+@pytest.mark.parametrize(("moves", "types"), [(False, False), (True, False), (True, True)])
+def test_random_faults_in_standalone_mode(moves: bool, types: bool) -> None:
+    outcome = Mode(moves, types, standalone=True).simulation(FIRST_SEED).run()
+    assert outcome.strikes >= STRIKES_LEAST, "too few faults to show anything"
+
+
 def test_a_long_script_reads_pages_that_reach_the_store_meanwhile() -> None:
     Mode(moves=True, types=True).simulation(71031).run()
 
