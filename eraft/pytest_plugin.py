@@ -25,6 +25,7 @@ def eraft_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
         subprocess.Popen(_COMMAND, stdout=subprocess.PIPE, stderr=errors) as process,
     ):
         try:
+            assert process.stdout is not None
             readable, _, _ = select.select([process.stdout], [], [], _WAIT_S)
             line = readable[0].readline() if readable else b""
             if not line:

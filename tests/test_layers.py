@@ -99,6 +99,7 @@ ALLOWED = {
     ("shardkv.fiber", "threading"),  # never at the same time as the event loop
     ("_pure.lua.lua_guard", "time"),
     ("scripting.pace", "time"),
+    ("pytest_plugin", "select"),
 }
 
 CYTHON_IMPORT = re.compile(

@@ -50,7 +50,7 @@ class ExactlyOnce(RedisCluster):
             self._known = KnownCommands(self.commands_parser.commands)
         return self._known
 
-    async def _execute_pipeline_by_slot(
+    async def _execute_pipeline_by_slot(  # type: ignore[override]
         self, command: str, slots_to_args: Mapping[int, Any]
     ) -> Any:
         """Execute a command that redis-py has split, which it does by a pipeline."""

@@ -84,7 +84,7 @@ class KnownCommands:
         return len(words)
 
 
-def parsed(reply: Any, name: Any, options: Mapping[str, Any], *tables: Mapping[str, Any]) -> Any:
+def parsed(reply: Any, name: Any, options: Mapping[str, Any], *tables: Mapping[Any, Any]) -> Any:
     """Return the reply to ERAFT.ONCE as redis-py's response callbacks of the command make it."""
     for callbacks in tables:
         if name in callbacks:

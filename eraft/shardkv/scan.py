@@ -24,6 +24,7 @@ from eraft.shardkv.errors import (
     error,
 )
 from eraft.shardkv.glob_patterns import Pattern
+from eraft.shardkv.key_count import count_keys
 from eraft.shardkv.shard_state_machine import ShardStateMachine
 from eraft.shardkv.types.chance import Chance
 from eraft.shardkv.types.keyspace import Reply
@@ -255,9 +256,12 @@ class _Bucket(Space):
         super().__init__((), Chance.of_read(data).below(1 << 64))
         self.runs = [_Run(bucket << _HASH_BITS, (bucket + 1) << _HASH_BITS, data.rows, data.lives)]
         self.tag = data.tag
+        self._data, self._bucket = data, bucket
 
     def count(self) -> Generator[None, None, int]:
-        """Count the keys one by one: the index of a write set has only those that it has used."""
+        """Count the keys; one by one as long as the replica's index is being filled."""
+        if self._data.replica_index.cursor is None:
+            return count_keys(self._data, self._bucket)
         found = 0
         for item in self.keys(verify=False):
             if item is None:

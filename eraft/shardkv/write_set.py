@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import cast
 
 from eraft import limits
-from eraft._impl import fast_calls
+from eraft._impl import fast_calls, key_index
 from eraft._impl import row_codec as codec
 from eraft.shardkv.types.keyspace import Data
 from eraft.shardkv.types.value_types import extent_of
@@ -16,11 +16,27 @@ from eraft.storage.replica_rows import ReplicaRows, StateStore
 class WriteSet(Data):
     """The keys as commands of the next entry see and change them."""
 
-    __slots__ = ("_absences", "expired_ms", "fast", "fast_bytes", "large", "rows", "tokens")
+    __slots__ = (
+        "_absences",
+        "cleared",
+        "expired_ms",
+        "fast",
+        "fast_bytes",
+        "large",
+        "replica_index",
+        "rows",
+        "tokens",
+    )
 
-    def __init__(self, rows: ReplicaRows, fast: fast_calls.FastCalls) -> None:
+    def __init__(
+        self, rows: ReplicaRows, fast: fast_calls.FastCalls, replica_index: key_index.KeyIndex
+    ) -> None:
         super().__init__(rows)
         self.rows = rows
+        self.replica_index = replica_index
+        """The keys before the changes. The index of `rows` has only those that were used here."""
+        self.cleared: set[int] = set()
+        """The buckets whose keys were all deleted here."""
         self.fast = fast
         """Executes fast-path commands on the same rows."""
         self.fast_bytes = limits.FAST_CALLS_BYTES
@@ -46,6 +62,7 @@ class WriteSet(Data):
 
     def clear(self, bucket: int) -> None:
         super().clear(bucket)
+        self.cleared.add(bucket)
         self.fast.left_bytes = self.fast_bytes = 0  # it would find the keys in the replica's index
 
     def note_absences(self, keys: list[bytes]) -> None:
@@ -105,6 +122,6 @@ def new_write_set(rows: ReplicaRows, index: int, clock_ms: int) -> WriteSet:
     above.has_pages = True
     above.key_index.cursor = None  # `fast` lets it know the keys that it uses
     above.key_index.absent = rows.key_index.absent  # a deletion on the write set counts at once
-    data = WriteSet(above, fast_calls.FastCalls(above, rows, index, clock_ms))
+    data = WriteSet(above, fast_calls.FastCalls(above, rows, index, clock_ms), rows.key_index)
     data.begin(index, clock_ms)
     return data
