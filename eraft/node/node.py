@@ -36,13 +36,13 @@ from eraft.node.leading.reconcile import Reconcilers
 from eraft.node.moves.mover import Mover
 from eraft.node.options import NodeOptions
 from eraft.node.outputs import Outputs
+from eraft.node.peers.channel import Channel
 from eraft.node.peers.gossip import Announcement, Gossip, Lead
 from eraft.node.peers.handshake import Handshakes
 from eraft.node.peers.known import Peer, Peers
 from eraft.node.peers.node_load import LoadMeter
 from eraft.node.peers.outbox import Outbox
 from eraft.node.placement import Placement
-from eraft.node.relay.relay_frames import Channel
 from eraft.node.relay.relays import Relays
 from eraft.node.relay.starts import Start
 from eraft.node.relay_leader.batch_server import BatchServer
@@ -296,7 +296,7 @@ class Node:
         self.batch_server.tick()
         self.wait_server.tick()
         self.relays.tick()
-        self.events.tick()
+        self.events.tick(self.availability.cut_off)
         self.generations.tick()
         self.sending.tick()
         self.receiving.tick()

@@ -18,11 +18,12 @@ from tests.sim.cluster_clients import Client
 from tests.sim.ledger_clients import LedgerClients
 from tests.sim.moving import MovingSimulation
 from tests.sim.portable_random import PortableRandom
+from tests.sim.pubsub_clients import PubSubClients
 from tests.sim.relay_faults import RelayFaults
 from tests.sim.run import Outcome, Profile, Simulation
 from tests.sim.with_types import SHORT, MovingTypesSimulation, TypesSimulation
 
-APPLICATIONS: tuple[type[Application], ...] = (LedgerClients,)
+APPLICATIONS: tuple[type[Application], ...] = (LedgerClients, PubSubClients)
 MOVING = (0, 0, 0, 1, 2, 4)
 """The databases at which moves aim."""
 SMALL_BATCHES = {

@@ -2,13 +2,58 @@
 
 from __future__ import annotations
 
-from eraft import databases
-from eraft._impl import hashing
+from eraft import databases, limits
+from eraft._impl import hashing, pending_replies
 from eraft.node.clients import key_commands, relayed_commands
 from eraft.node.clients.connection import Connection
+from eraft.node.clients.script_commands import Dispatch
+from eraft.node.relay.relay_frames import WRITES
+from eraft.node.relay.relay_queue import RelayQueue
 from eraft.node.routing import router
 from eraft.shardkv import pubsub
 from eraft.shardkv.command_table.specs import CommandSpec
+
+_CHANNEL = pubsub.Scope.CHANNEL
+
+
+def admit_or(dispatch: Dispatch, connection: Connection, args: list[bytes]) -> None:
+    """Admit a PUBLISH on the fast path, or pass the command to the dispatch of the slow path."""
+    queue = _find_queue(connection, args)
+    if queue is None:
+        dispatch(connection, args)
+        return
+    parser, batch, name = connection.parser, queue.batch, b"PUBLISH"
+    connection.turn.answer_budget.left_bytes -= limits.ELEMENT_WORK_BYTES
+    calls = parser.calls.get(name) or parser.calls.setdefault(name, pending_replies.Calls())
+    calls.admitted += 1
+    connection.session.last_command = name
+    receivers = b"%d" % connection.service.count_receivers(_CHANNEL, args[1])
+    pending = connection.open_reply(connection.turn.now_s)
+    connection.replies.mark_last(queue.mark, pending)
+    batch.add([b"_PUBLISH", parser.tag or databases.TAGS[0], args[1], args[2], receivers])
+    batch.charge(limits.RELAY_COMMAND_BYTES)
+    batch.enqueue(pending)
+
+
+def _find_queue(connection: Connection, args: list[bytes]) -> RelayQueue | None:
+    """Return the queue for a PUBLISH that dispatch would neither refuse, queue nor hold."""
+    if len(args) != 3 or args[0] not in (b"PUBLISH", b"publish"):
+        return None
+    parser, service = connection.parser, connection.service
+    if (
+        b"PUBLISH" not in connection.allowed
+        or not parser.fast
+        or parser.queue is not None
+        or connection.watch_pending
+        or len(args[1]) > limits.KEY_SIZE_BYTES
+    ):
+        return None
+    if not parser.tag and (
+        service.router.protocol < databases.PROTOCOL or _has_unrelayed(connection)
+    ):
+        return None
+    queue: RelayQueue = service.relays.queue(connection.session.database, WRITES)
+    return queue if connection.replies.writing in (0, queue.mark) and not queue.batch.full else None
 
 
 def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:

@@ -84,8 +84,7 @@ class Service:
         self.context.pause.on_change = self._on_pause
         census, settings = self.context.census, self.context.settings
         slow = SlowSubscribers(turn, self.memory, lambda: settings.subscriber_limits)
-        self.events = NodeEvents(turn, router, random, peers, relays.channel.send, census, slow)
-        relays.channel.handlers |= self.events.frame_handlers
+        self.events = NodeEvents(turn, router, random, peers, relays.channel, census, slow)
         relays.after_events = self.events.following.after
         self.events.following.on_begun = self.waiting.route_soon
         self.context.master.announce = self.events.delivery.announce

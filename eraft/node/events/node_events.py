@@ -13,13 +13,14 @@ from eraft.node.events.event_source import EventSource
 from eraft.node.events.following import Following
 from eraft.node.events.slow_subscribers import SlowSubscribers
 from eraft.node.events.subscriptions import Subscriptions
+from eraft.node.peers.channel import Channel
 from eraft.node.peers.known import Peers
 from eraft.node.routing.router import Router
 from eraft.node.turn import Turn
 
 
 class NodeEvents:
-    """The parts. `send` takes node, kind and body of a frame, also for this node."""
+    """The parts, which reach this node's own replicas by the same frames as those of others."""
 
     def __init__(
         self,
@@ -27,12 +28,12 @@ class NodeEvents:
         router: Router,
         random: Random,
         peers: Peers,
-        send: Callable[[int, int, bytes], None],
+        channel: Channel,
         census: Census,
         slow: SlowSubscribers,
     ) -> None:
         def sender(kind: int) -> Callable[[int, bytes], None]:
-            return lambda node_id, body: send(node_id, kind, body)
+            return lambda node_id, body: channel.send(node_id, kind, body)
 
         self.slow = slow
         self.exchange = CensusExchange(turn, router, peers, census, sender(frames.CHANNELS))
@@ -43,14 +44,16 @@ class NodeEvents:
             turn, router, random, self.subscriptions, self.delivery, send_follow
         )
         self._source = EventSource(turn, router, sender(frames.EVENTS))
-        self.frame_handlers: dict[int, Callable[[int, bytes], None]] = {
+        channel.handlers |= {
             frames.FOLLOW: self._source.on_follow,
             frames.EVENTS: self.following.on_events,
             frames.CHANNELS: self.exchange.on_channels,
         }
 
-    def tick(self) -> None:
-        """Let a tick pass."""
+    def tick(self, cut_off: bool) -> None:
+        """Let a tick pass. The subscribers of a node that is `cut_off` would wait in vain."""
+        if cut_off:
+            self.following.give_up("this node is cut off")
         self._source.tick()
         self.following.tick()
         self.exchange.tick()

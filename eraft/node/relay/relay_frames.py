@@ -12,15 +12,13 @@ An attempt is u8 kind, u8 database, u64 start, u64 number of the batch, u64 numb
 """
 
 import struct
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from enum import IntEnum
 from typing import Final, TypeAlias
 
-from eraft import limits
-from eraft._impl import frames, resp
+from eraft._impl import resp
 from eraft.databases import DATABASES
 from eraft.errors import InvariantViolation, ProtocolError
-from eraft.node.peers.outbox import Outbox
 from eraft.shardkv import transactions
 
 WRITES: Final = 0
@@ -137,22 +135,3 @@ def _split(data: bytes) -> Iterator[list[bytes]]:
         yield from transactions.split(data)
     except InvariantViolation as error:
         raise ProtocolError(f"relay: {error}") from None
-
-
-class Channel:
-    """Sends the frames of the relay and of pub/sub to any node, also to this one."""
-
-    def __init__(self, node_id: int, outbox: Outbox) -> None:
-        self.handlers: dict[int, Callable[[int, bytes], None]] = {}
-        """By frame kind. A handler gets the sender's node id and the body."""
-        self._node_id = node_id
-        self._outbox = outbox
-
-    def send(self, node_id: int, kind: int, body: bytes) -> None:
-        """Send a frame. A large one takes the bulk connection, so that no heartbeat waits."""
-        if node_id == self._node_id:
-            self.handlers[kind](node_id, body)
-        elif len(body) > limits.PEER_BULK_BYTES:
-            self._outbox.send_bulk(node_id, frames.encode_frame(kind, body))
-        else:
-            self._outbox.send_frame(node_id, frames.encode_frame(kind, body))

@@ -20,10 +20,11 @@ from eraft import limits
 from eraft._impl import apply, frames, pending_replies, reply_codec, resp
 from eraft.errors import ProtocolError
 from eraft.node.auth.authenticator import Authenticator
+from eraft.node.peers.channel import Channel
 from eraft.node.relay import backlog, relay_frames
 from eraft.node.relay.backlog import Run, Sender
 from eraft.node.relay.leader_route import LeaderRoute
-from eraft.node.relay.relay_frames import LONG_READS, WRITES, Answer, Channel
+from eraft.node.relay.relay_frames import LONG_READS, WRITES, Answer
 from eraft.node.replica.proposals import CLUSTER_DOWN, NOT_APPLIED, OUTCOME_UNKNOWN
 from eraft.node.session.reply_queue import PendingReply
 from eraft.node.turn import Turn

@@ -10,10 +10,11 @@ from typing import Any
 from eraft import databases
 from eraft._impl import apply, frames
 from eraft.node.auth.authenticator import Authenticator
+from eraft.node.peers.channel import Channel
 from eraft.node.relay import relay_frames
 from eraft.node.relay.backlog import Sender
 from eraft.node.relay.leader_route import LeaderRoute
-from eraft.node.relay.relay_frames import LONG_READS, READS, WRITES, Channel
+from eraft.node.relay.relay_frames import LONG_READS, READS, WRITES
 from eraft.node.relay.relay_queue import RelayQueue
 from eraft.node.relay.remote_waits import RemoteWaits
 from eraft.node.relay.starts import Start

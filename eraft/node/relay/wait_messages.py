@@ -4,8 +4,8 @@ from collections.abc import Callable
 
 from eraft import limits
 from eraft._impl import frames
+from eraft.node.peers.channel import Channel
 from eraft.node.relay import relay_frames
-from eraft.node.relay.relay_frames import Channel
 from eraft.node.turn import Turn
 
 

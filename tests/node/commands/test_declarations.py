@@ -45,6 +45,7 @@ DIFFERENT = {
         (b"EXPIRE", b"PEXPIRE", b"EXPIREAT", b"PEXPIREAT"), "XX and GT can be given together"
     ),
     b"SET": "IFEQ and IFNE are eraft's own",
+    **dict.fromkeys((b"PSUBSCRIBE", b"PUNSUBSCRIBE"), "its patterns are strings"),
     b"COPY": "its keys have other names",
     b"LCS": "MINMATCHLEN has another name for its value",
     b"RESTORE": "IDLETIME has another name for its value",

@@ -1,0 +1,26 @@
+"""Frames to any node, where a call stands for one to the node itself."""
+
+from collections.abc import Callable
+
+from eraft import limits
+from eraft._impl import frames
+from eraft.node.peers.outbox import Outbox
+
+
+class Channel:
+    """Sends the frames of the relay and of pub/sub to any node, also to this one."""
+
+    def __init__(self, node_id: int, outbox: Outbox) -> None:
+        self.handlers: dict[int, Callable[[int, bytes], None]] = {}
+        """By frame kind. A handler gets the sender's node id and the body."""
+        self._node_id = node_id
+        self._outbox = outbox
+
+    def send(self, node_id: int, kind: int, body: bytes) -> None:
+        """Send a frame. A large one takes the bulk connection, so that no heartbeat waits."""
+        if node_id == self._node_id:
+            self.handlers[kind](node_id, body)
+        elif len(body) > limits.PEER_BULK_BYTES:
+            self._outbox.send_bulk(node_id, frames.encode_frame(kind, body))
+        else:
+            self._outbox.send_frame(node_id, frames.encode_frame(kind, body))

@@ -1,0 +1,169 @@
+"""Publishers that number their messages, and subscribers at all nodes, in standalone mode."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+from functools import partial
+from itertools import count
+from typing import Any
+
+from tests.sim.check_messages import Inbox, Message
+from tests.sim.check_state import Violation
+from tests.sim.clients import NOT_EXECUTED, Histories
+from tests.sim.commands import Refusal, parse
+from tests.sim.portable_random import PortableRandom
+from tests.sim.world import World
+
+DATABASE = 2
+PAUSE_US = (2_000, 300_000)
+FINISH_TICKS = 100
+LIMITS: tuple[dict[str, object], ...] = (
+    {},
+    {"EVENTS_FRAME_BYTES": 1, "DELIVERY_WORK_BYTES": 1},
+    {"EVENT_RINGS_BYTES": 600},
+)
+ABORTED = "WATCH w; SET w 1; MULTI; PUBLISH news {text}; EXEC"
+REQUESTS = (
+    "PUBLISH news {text}",
+    "MULTI; PUBLISH news {text}; EXEC",
+    "MULTI; SET {key} {number}; PUBLISH news {text}; EXEC",
+    "EVAL \"redis.call('SET', KEYS[1], ARGV[1]) return redis.call('PUBLISH', 'news', ARGV[2])\""
+    " 1 {key} {number} {text}",
+    ABORTED,
+)
+
+
+class _Client:
+    """A connection that passes each reply to a callback, and gives up at its first error."""
+
+    def __init__(self, world: World, node_id: int, name: str) -> None:
+        self.node_id = node_id
+        self.name = name
+        self.callbacks: deque[Callable[[Any], object]] = deque()
+        self.on_push: Callable[[Any], object] = bool
+        self.conversation = world.connect(node_id)
+        self.conversation.on_data = self._listen
+        self.is_ready = False
+        self._world = world
+
+    def ask(self, request: str, on_last: Callable[[Any], object]) -> None:
+        commands = request.split("; ")
+        self._world.trace(f"{self.name} at node {self.node_id} asks: {request}")
+        self.callbacks += [*[bool] * (len(commands) - 1), on_last]
+        self.conversation.send("\r\n".join(commands))
+
+    def _listen(self) -> None:
+        conversation = self.conversation
+        while (found := parse(conversation.received, 0)) is not None:
+            reply, conversation.received = found[0], conversation.received[found[1] :]
+            self._world.trace(f"{self.name} hears: {reply!r}")
+            (self.callbacks.popleft() if self.callbacks else self.on_push)(reply)
+            self.is_ready = not isinstance(reply, Refusal)
+            if not self.is_ready:
+                conversation.on_data = None
+                if not conversation.closed:
+                    conversation.closed = "the client has given up"
+                    conversation.hang_up()
+                return
+
+
+class PubSubClients:
+    """A publisher and a subscriber at each node, which are replaced when they are closed."""
+
+    def __init__(self, histories: Histories, rng: PortableRandom) -> None:
+        self.limits = rng.choice(LIMITS)
+        self._world = histories.world
+        self._rng = rng
+        self._numbers = count(1)
+        self._publishers: dict[int, _Client] = {}
+        self._subscribers: dict[int, _Client] = {}
+        self._inboxes: dict[_Client, Inbox] = {}
+        self._published: dict[bytes, Message] = {}
+        self._stopped = False
+        self._ticks = 0
+
+    def start(self) -> None:
+        """Publish and subscribe until `stop`."""
+        world, rng = self._world, self._rng
+        if self._stopped:
+            return
+        node_id = rng.choice(world.ids)
+        if node_id in world.nodes and node_id not in world.checks.destroyed:
+            if not self._is_open(self._subscribers.get(node_id)):
+                self._subscribe(node_id)
+            if not self._is_open(self._publishers.get(node_id)):
+                self._publishers[node_id] = _Client(world, node_id, f"p{next(self._numbers)}")
+                self._publishers[node_id].ask(f"SELECT {DATABASE}", bool)
+            elif self._publishers[node_id].is_ready and not self._publishers[node_id].callbacks:
+                for _ in range(rng.choice((1, 1, 3))):
+                    self._publish(self._publishers[node_id], rng.choice(REQUESTS))
+        world.later(rng.within(PAUSE_US), 0, self.start)
+
+    def stop(self) -> None:
+        """Publish no more."""
+        self._stopped = True
+
+    def finish(self) -> bool:
+        """Return whether all messages have arrived, or have had time enough."""
+        self._ticks += 1
+        if any(it.callbacks for it in self._publishers.values() if self._is_open(it)):
+            return False
+        inboxes = (inbox for it, inbox in self._inboxes.items() if self._is_open(it))
+        published = list(self._published.values())
+        return self._ticks > FINISH_TICKS or not any(it.missing(published) for it in inboxes)
+
+    def check(self) -> None:
+        """Check what each subscriber has got."""
+        for client, inbox in self._inboxes.items():
+            inbox.check(list(self._published.values()), self._is_open(client))
+            if "malformed" in client.conversation.closed:
+                raise Violation(f"events: {client.name} is closed: {client.conversation.closed}")
+
+    def _is_open(self, client: _Client | None) -> bool:
+        if client is None or client.conversation.closed:
+            return False
+        return client.node_id not in self._world.checks.destroyed
+
+    def _subscribe(self, node_id: int) -> None:
+        client = self._subscribers[node_id] = _Client(
+            self._world, node_id, f"s{next(self._numbers)}"
+        )
+
+        def on_subscribed(_reply: Any) -> None:
+            inbox = Inbox(f"{client.name} at node {node_id}", self._world.now_us)
+            self._inboxes[client], client.on_push = inbox, partial(self._on_message, inbox)
+
+        client.ask(self._rng.choice(("SUBSCRIBE news", "PSUBSCRIBE n?w*")), on_subscribed)
+
+    def _publish(self, client: _Client, request: str) -> None:
+        message = Message(client.name.encode(), next(self._numbers), self._world.now_us)
+        message.writes = "{key}" in request
+        self._published[str(message).encode()] = message
+
+        def on_reply(reply: Any) -> None:
+            if isinstance(reply, Refusal):
+                message.refused = reply.startswith(NOT_EXECUTED)
+            elif request is ABORTED:
+                message.refused = True
+            else:
+                message.known_us = min(message.known_us, self._world.now_us)
+
+        client.ask(request.format(key=client.name, number=message.number, text=message), on_reply)
+
+    def _on_message(self, inbox: Inbox, push: list[bytes]) -> None:
+        message = self._published[push[-1]]
+        if message.writes and message.known_us > self._world.now_us:
+            self._world.later(0, 0, self._read_behind, message)
+        inbox.add(message, self._world.now_us)
+
+    def _read_behind(self, message: Message) -> None:
+        """Check that a read sees the write of a message that was delivered before its reply."""
+
+        def on_value(value: Any) -> None:
+            if not isinstance(value, Refusal) and int(value or 0) < message.number:
+                raise Violation(f"events: {message} was delivered, but its key has {value!r}")
+
+        readers = [it for it in self._publishers.values() if self._is_open(it) and it.is_ready]
+        if readers:
+            self._rng.choice(readers).ask(f"GET {message.publisher.decode()}", on_value)
