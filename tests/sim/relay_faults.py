@@ -48,7 +48,7 @@ class RelayFaults:
 
     def _on_answer(self, leader: int, front: int, frame: bytes) -> bool:
         """Let an attempt that was not logged come again. Return whether the answer passes."""
-        head, answer, _ = relay_frames.decode_answer(frame[KIND_OFFSET + 1 :])
+        head, answer, *_ = relay_frames.decode_answer(frame[KIND_OFFSET + 1 :])
         kind, database, _, number, _ = head
         self._trace(leader, front, head, answer.name)
         self._answers[front, kind, database, number] = leader, frame

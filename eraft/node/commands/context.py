@@ -104,7 +104,7 @@ class ServerContext:
         self.scripts = Scripts(self.authenticator, self.turn, options.script_time_s)
         self.settings = Settings(options, client_address, self.turn)
         self.pause = Pause(self.turn)
-        self.census = Census(self.router.node_id)
+        self.census = Census(self.router.node_id, self.turn.answer_budget)
         self.unsubscribe: Callable[[ConnectedClient], object] = bool
         """Ends all subscriptions of a connection."""
         self.script_broadcast = ScriptBroadcast(self.turn, outbox, self.scripts)

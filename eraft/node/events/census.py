@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from eraft import limits
 from eraft.node.events.pattern_index import PatternIndex, compiled_bytes
+from eraft.node.turn import Budget
 from eraft.shardkv.pubsub import Scope
 
 _NAME_BYTES = 100
@@ -46,7 +47,8 @@ class NodeCounts:
 class Census:
     """The counts of this node, and those that others have told."""
 
-    def __init__(self, node_id: int) -> None:
+    def __init__(self, node_id: int, budget: Budget) -> None:
+        self._budget = budget
         self.own = NodeCounts()
         self.nodes = {node_id: self.own}
 
@@ -71,9 +73,11 @@ class Census:
             total += counts.tables[scope].get(channel, 0)
             if counts.patterns.by_prefix and scope is Scope.CHANNEL:
                 for pattern in counts.patterns.candidates(channel):
-                    left_bytes -= pattern.work_bytes(channel)
-                    if left_bytes < 0:
+                    work_bytes = pattern.work_bytes(channel)
+                    if work_bytes > left_bytes:
                         break
+                    left_bytes -= work_bytes
+                    self._budget.left_bytes -= work_bytes
                     if pattern.compiled.matches(channel):
                         total += counts.tables[Scope.PATTERN][pattern.text]
         return total

@@ -14,6 +14,8 @@ _NEEDS_AUTOMATON = re.compile(rb"[?\[\\]")
 _AUTOMATON_BYTES = 12 * limits.KIB
 """The memory of an automaton's table, for a short pattern."""
 _BYTES_PER_ELEMENT = 40
+_COMPILE_WORK_PER_BYTE = 16
+_SEARCH_WORK_PER_BYTE = 8
 
 
 class ChannelPattern:
@@ -21,14 +23,18 @@ class ChannelPattern:
 
     def __init__(self, text: bytes) -> None:
         self.text = text
-        self._work_per_byte = limits.AUTOMATON_WORK_PER_BYTE if _NEEDS_AUTOMATON.search(text) else 8
-        self._work_bytes = len(text) * limits.PATTERN_WORK_PER_BYTE
+        self._work_per_byte = (
+            limits.AUTOMATON_WORK_PER_BYTE
+            if _NEEDS_AUTOMATON.search(text)
+            else _SEARCH_WORK_PER_BYTE
+        )
+        self._work_bytes = compiled_bytes(text) * _COMPILE_WORK_PER_BYTE
 
     @cached_property
     def compiled(self) -> Pattern:
         """The pattern for matching."""
         self._work_bytes = (
-            limits.ELEMENT_WORK_BYTES + self.text.count(b"*") * limits.PUSH_WORK_BYTES
+            limits.CHANNEL_MATCH_BYTES + self.text.count(b"*") * limits.PUSH_WORK_BYTES
         )
         return Pattern(self.text)
 

@@ -168,6 +168,14 @@ def test_the_subscriber_whose_patterns_delay_the_others_ends(world: World, monke
     assert (len(messages(other)), other.closed) == (30, "")
 
 
+def test_counting_many_patterns_takes_a_publisher_several_turns(world: World) -> None:
+    subscribed(world, 1, encoded(b"PSUBSCRIBE", *(b"*%d" % it for it in range(500))))
+    client = world.connect(1)
+    client.send(b"PUBLISH news 1\r\n" * 20)
+    assert len(client.client.replies) < 10
+    assert answer(world, client) == replies(0) * 20
+
+
 def test_a_subscriber_ends_when_its_user_loses_one_of_its_channels(world: World) -> None:
     assert ask(world, "ACL SETUSER u on nopass +@all &a &b") == OK
     first, second = (subscribed(world, 2, "AUTH u x", f"SUBSCRIBE {it}") for it in "ab")
