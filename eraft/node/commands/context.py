@@ -99,7 +99,7 @@ class ServerContext:
         """Returns whether this node takes no writes, as its disk has no space for them."""
         self.describe_links: Callable[[], Sequence[Link]] = list
         """Set by the shell, which has the sockets."""
-        self.answers: dict[tuple[bool | bytes, ...], Any] = {}
+        self.answers: dict[tuple[object, ...], Any] = {}
         """Replies by command, cached until this turn ends: they are the same for all clients."""
         self.scripts = Scripts(self.authenticator, self.turn, options.script_time_s)
         self.settings = Settings(options, client_address, self.turn)
