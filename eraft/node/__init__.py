@@ -16,6 +16,7 @@ relay_leader/      the leader's side of the relay: batches and waits of other no
 clients/           the connections of Redis clients
 relay/             the front's side: commands go to the leader of their database
 commands/          server commands, which a node answers without its groups
+events/            pub/sub: messages from the logs of all groups to this node's subscribers
 table/             the config table: this node's copy, its requests, the metaserver's replica
 routing/           the node that serves each bucket
 shards/            the data groups that serve clients, or a state machine of the user's program
