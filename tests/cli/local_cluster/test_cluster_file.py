@@ -29,7 +29,7 @@ def cluster(tmp_path) -> Cluster:
 def test_the_contents_of_the_file(cluster, tmp_path):
     cluster_file.write(tmp_path, cluster)
     stored = json.loads((tmp_path / "cluster.json").read_text())
-    assert list(stored) == ["cluster_id", "metaserver", "nodes", "groups", "opened"]
+    assert list(stored) == ["cluster_id", "metaserver", "nodes", "groups", "opened", "mode"]
     assert stored["metaserver"] == ["n1", "n2", "n3"]
     assert stored["groups"] == [
         {"gid": 1, "nodes": ["n1", "n2", "n3"]},
