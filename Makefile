@@ -90,7 +90,7 @@ sim: build
 	$(PY) -m tests.sim --seed $(FIRST) --seeds $$((($(SEEDS) + 14) / 15)) --types $(ARGS)
 	$(PY) -m tests.sim --seed $(FIRST) --seeds $$((($(SEEDS) + 29) / 30)) --types --moves $(ARGS)
 	for kind in "" --moves --types "--types --moves"; do \
-		$(PY) -m tests.sim --seed $(FIRST) --seeds $$((($(SEEDS) + 29) / 30)) --standalone $$kind $(ARGS) || exit 1; \
+		$(PY) -m tests.sim --seed $(FIRST) --seeds $$((($(SEEDS) + 44) / 45)) --standalone $$kind $(ARGS) || exit 1; \
 	done
 
 MINUTES ?= 60

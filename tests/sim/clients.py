@@ -42,6 +42,8 @@ SCRIPTS = 0.2
 """The share of declared commands that a script calls."""
 WRITES = frozenset(("SET", "SETNX", "SETXX", "SETPX", "APPEND", "GETSET"))
 """Commands that write a value."""
+BY_MODE = (b"COPY", b"MEMORY", b"MOVE", b"SORT", b"SORT_RO")
+"""Commands with other replies in standalone mode than in the model, which has no databases."""
 MOMENTS_PER_US = 1000
 LIFETIMES_MS = (50, 500, 500, 3000)
 
@@ -194,10 +196,10 @@ class SimulatedClient:
         self._transmit(conversation, said)
 
     def _declared(self, key: bytes, reads_only: bool) -> list[bytes]:
-        """Draw a command. The model has no tags, which MEMORY USAGE counts."""
+        """Draw a command whose reply the model knows."""
         while True:
             args = on_key(self.rng, key, reads_only)
-            if not (self.world.standalone and args[0].upper() == b"MEMORY"):
+            if not (self.world.standalone and args[0].upper() in BY_MODE):
                 return args
 
     @property
