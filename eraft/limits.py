@@ -139,6 +139,14 @@ RECEIVERS_WORK_BYTES = 1 * MIB  # of the patterns that are matched for the reply
 DELIVERY_LATE_S = 1.0  # of delivery without a pause, after which expensive patterns are looked for
 WASTED_MATCH_BYTES = 512 * MIB  # of failed matches in that time: the costliest subscriber ends
 
+# Keyspace notifications and MONITOR
+ENTRY_NOTIFICATION_BYTES = 16 * MIB  # of one entry; each takes its key and about 10 bytes
+KEYS_EVENT_BYTES = 1 * KIB  # of notifications, after which the next event begins
+PROPAGATION_S = 2.0  # for which a setting of the cluster waits for a node that lacks it
+MONITOR_QUEUE_BYTES = 32 * MIB  # of commands without a line yet; beyond it all monitors end
+MONITOR_PIECE_BYTES = 64 * KIB  # of an argument that is quoted in one step
+MONITOR_WORK_PER_BYTE = 32
+
 # Scripts
 SCRIPT_INSTRUCTIONS = 50_000_000  # on most machines, the time ends first
 SCRIPT_TIME_S = 0.08  # of CPU time; the last step may take some milliseconds more

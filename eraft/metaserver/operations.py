@@ -415,6 +415,16 @@ class DeleteLibrary(AccountsChange):
         return accounts.without_library(self.name)
 
 
+@operation()
+class SetNotifications(AccountsChange):
+    """Choose the keyspace notifications of the cluster."""
+
+    flags: Text
+
+    def change(self, accounts: Accounts) -> Accounts:
+        return accounts.with_notifications(self.flags)
+
+
 # The table
 
 

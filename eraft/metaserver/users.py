@@ -210,6 +210,8 @@ class Accounts:
     """In the order of their names."""
     deleted_library: Annotated[Text, schema.Since(2)] = ""
     """The library that was deleted last, unless others have been loaded since."""
+    notifications: Annotated[Text, schema.Since(3)] = ""
+    """The flags of `notify-keyspace-events`, the one setting that all nodes share."""
 
     def with_user(self, name: str, rules: Iterable[str]) -> "Accounts":
         """Return the accounts after ACL SETUSER; ProtocolError says why that is refused."""
@@ -263,6 +265,12 @@ class Accounts:
                 return self
             raise ProtocolError("Library not found")
         return replace(self, revision=self.revision + 1, libraries=left, deleted_library=name)
+
+    def with_notifications(self, flags: str) -> "Accounts":
+        """Return the accounts after CONFIG SET notify-keyspace-events."""
+        if flags == self.notifications:
+            return self
+        return replace(self, revision=self.revision + 1, notifications=flags)
 
     def to_dict(self) -> dict[str, Any]:
         """Return the parsed JSON form."""

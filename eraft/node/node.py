@@ -375,6 +375,8 @@ class Node:
         client.on_lost()
         self.events.subscriptions.end(client)
         self.service.clients.pop(client.session.id, None)
+        if client.session.monitor:
+            self.service.monitors.update()
         self.service.waiting.forget(client)
 
     # One turn
@@ -609,6 +611,8 @@ class Node:
             client.on_users_changed()
         self.events.subscriptions.on_users_changed()
         self.batch_server.callers.clear()
+        for shard in self.router.groups.values():
+            shard.sync_notifier()
         self.service.waiting.route_soon()  # some may have waited for them
         self.gossip.announce_soon()
 

@@ -499,6 +499,7 @@ class ShardStateMachine:
         if not row_expiry_ms or row_expiry_ms > self.clock_ms:
             return 0
         self._data.remove(row_key, row_expiry_ms)
+        self._data.notify(b"expired", row_key)
         return 1
 
     def _own(self, args: list[bytes]) -> Reply:

@@ -4,7 +4,7 @@ from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
-from typing import Generic, TypeAlias, TypeVar, cast
+from typing import Generic, Protocol, TypeAlias, TypeVar, cast
 
 from eraft import limits
 from eraft._impl import key_index, shared_state, tree
@@ -36,6 +36,19 @@ StateStore: TypeAlias = RocksStore | MemoryStore
 
 After a crash it holds some prefix of the batches that were written, at least all of those before
 the last `flush` that returned."""
+
+
+class KeyObserver(Protocol):
+    """The receiver of keyspace notifications: see `eraft.shardkv.notifications`."""
+
+    names: frozenset[bytes]
+    """The notifications that it records. It ignores all others."""
+
+    def notify(self, index: int, name: bytes, row_key: bytes) -> None:
+        """Record a notification of the entry at `index`."""
+
+    def before_put(self, index: int, row_key: bytes, clock_ms: int) -> None:
+        """Record `expired` and `new`, as far as they apply to a key that gets a new value."""
 
 
 class ReplicaRows(shared_state.RowsBase):
@@ -81,6 +94,8 @@ class ReplicaRows(shared_state.RowsBase):
         """The staged write that is under way: no entry may be applied until it is done."""
         self.importing = False
         """Whether the entry that is applied has rows of another group."""
+        self.notifier: KeyObserver | None = None
+        """None while keyspace notifications are off."""
         self.has_pages = False
         """Whether the group has ever had PAGE rows; `shardkv.types.pages` keeps this and the next
         two up to date."""

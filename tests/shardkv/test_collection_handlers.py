@@ -13,6 +13,7 @@ from eraft._impl import apply, resp
 from eraft._pure.kv import apply as pure
 from eraft.shardkv import shard_state_machine
 from eraft.shardkv.command_table.specs import ALL_COMMANDS
+from eraft.shardkv.notifications import Notifier
 from eraft.storage.replica_rows import RocksStore
 from tests.hot.parsing import command
 from tests.shardkv.group import Group
@@ -81,6 +82,8 @@ def test_handlers_make_the_same_replies_and_rows(
     monkeypatch.setattr(pure, "OK", resp.OK)
     rng, rocks = random.Random(tiny), RocksStore(str(tmp_path / "rocks"))
     fast, reference = Group(rocks), Group()
+    for group in (fast, reference) if tiny else ():
+        group.rows.notifier = Notifier(group.rows, "EAn")
     for _ in range(600):
         commands = [draw(rng) for _ in range(10)]
         if rng.random() < 0.2:
@@ -98,6 +101,7 @@ def test_handlers_make_the_same_replies_and_rows(
         if rng.random() < 0.1:
             fast.rows.write()
     assert fast.dump() == reference.dump()
+    assert fast.rows.events == reference.rows.events
     check_trees(fast.dump())
     rocks.close()
 

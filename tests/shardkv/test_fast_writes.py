@@ -13,6 +13,7 @@ from eraft._impl import apply, resp
 from eraft._impl import row_codec as codec
 from eraft._pure.kv import apply as pure
 from eraft.errors import InvariantViolation
+from eraft.shardkv.notifications import Notifier
 from eraft.storage.replica_rows import RocksStore, StateStore
 from tests.shardkv import random_commands
 from tests.shardkv.group import START_MS, Group, encode
@@ -67,6 +68,7 @@ def test_compiled_handlers_do_what_the_declared_functions_do(
     fast, reference = Side(compiled, rocks, random.Random(1)), Side(pure, None, random.Random(2))
     for side in (fast, reference):
         side.group.rows.late_expiries = seed > 0
+        side.group.rows.notifier = Notifier(side.group.rows, "EAn") if seed > 1 else None
     now_ms = START_MS
     for _ in range(1000):
         commands = [draw(rng) for _ in range(10)]
@@ -83,6 +85,7 @@ def test_compiled_handlers_do_what_the_declared_functions_do(
         fast.settle()
         reference.settle()
     assert fast.group.dump() == reference.group.dump()
+    assert fast.group.rows.events == reference.group.rows.events
     rocks.close()
 
 

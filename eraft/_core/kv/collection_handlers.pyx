@@ -102,7 +102,9 @@ cdef bytes _lookup(Key key, int kind, unsigned char section, const Bulk *text):
     return _read(key, tree.lookup(_hashed(key, &name, section, text)))
 
 
-cdef object _change_all(Key key, int kind, const Bulk *args, int count, const Bulk *value):
+cdef object _change_all(
+    Key key, int kind, const Bulk *args, int count, const Bulk *value, bytes notification
+):
     """Put the fields behind the key, or remove them without a value; return how many that did."""
     cdef Tree tree = key.open(kind)
     cdef const Bulk *field
@@ -112,7 +114,7 @@ cdef object _change_all(Key key, int kind, const Bulk *args, int count, const Bu
         field = _hashed(key, &name, b"f", &args[i])
         if value == NULL or tree.lookup(field) is None:
             changed += tree.change(field, value) != 0
-    key.store(tree, kind)
+    key.store(tree, kind, notification)
     return changed
 
 
@@ -126,7 +128,7 @@ cdef object _hset(Key key, const Bulk *args, int count):
         raise SlowPath
     for i in range(2, count, 2):
         added += tree.change(_hashed(key, &name, b"f", &args[i]), &args[i + 1])
-    key.store(tree, HASH)
+    key.store(tree, HASH, b"hset")
     return added
 
 register(b"HSET", 4, MAX_ARGS, _hset)
@@ -140,7 +142,7 @@ register(b"HMSET", 4, MAX_ARGS, _hmset)
 
 
 cdef object _hdel(Key key, const Bulk *args, int count):
-    return _change_all(key, HASH, args, count, NULL)
+    return _change_all(key, HASH, args, count, NULL, b"hdel")
 
 register(b"HDEL", 3, MAX_ARGS, _hdel)
 
@@ -159,7 +161,7 @@ cdef object _hincrby(Key key, const Bulk *args, int count):
     text.data = line + 1  # behind the mark, and without the line's end
     text.size = eraft_write_number(line, b":", <uint64_t>abs(number), number < 0) - line - 3
     tree.change(field, &text)
-    key.store(tree, HASH)
+    key.store(tree, HASH, b"hincrby")
     return number
 
 register(b"HINCRBY", 4, 4, _hincrby)
@@ -217,13 +219,13 @@ register(b"HLEN", 2, 2, _hlen)
 # Sets
 
 cdef object _sadd(Key key, const Bulk *args, int count):
-    return _change_all(key, SET, args, count, &_nothing)
+    return _change_all(key, SET, args, count, &_nothing, b"sadd")
 
 register(b"SADD", 3, MAX_ARGS, _sadd)
 
 
 cdef object _srem(Key key, const Bulk *args, int count):
-    return _change_all(key, SET, args, count, NULL)
+    return _change_all(key, SET, args, count, NULL, b"srem")
 
 register(b"SREM", 3, MAX_ARGS, _srem)
 
@@ -249,7 +251,7 @@ cdef object _push(Key key, const Bulk *args, int count, bint left):
     for i in range(2, count):
         tree.change_at(0 if left else length, &args[i], False)
         length += 1
-    key.store(tree, LIST)
+    key.store(tree, LIST, b"lpush" if left else b"rpush")
     return length
 
 
@@ -279,7 +281,7 @@ cdef bytes _take(Key key, Tree tree, bint left):
 cdef object _pop(Key key, bint left):
     cdef Tree tree = key.open(LIST)
     cdef bytes element = _take(key, tree, left)
-    key.store(tree, LIST)
+    key.store(tree, LIST, b"lpop" if left else b"rpop")
     return element
 
 
@@ -312,10 +314,15 @@ cdef object _rpoplpush(Key key, const Bulk *args, int count):
     destination.change_at(0, &value, False)
     key.move(&args[1])
     key.find()
-    key.store(source, LIST)
+    key.store(source, LIST, None)
     key.move(&args[2])
     key.find()
-    key.store(destination, LIST)
+    key.store(destination, LIST, b"lpush")
+    if key._notifier is not None:  # Redis reports the push first
+        key.move(&args[1])
+        key.notify(b"rpop")
+        if source.count() == 0:
+            key.notify(b"del")
     return element
 
 register(b"RPOPLPUSH", 3, 3, _rpoplpush)
@@ -332,7 +339,7 @@ cdef object _lrem(Key key, const Bulk *args, int count):
     )
     if rank >= 0:
         tree.remove_ranks(rank, 1)
-    key.store(tree, LIST)
+    key.store(tree, LIST, b"lrem")
     return 1 if rank >= 0 else 0
 
 register(b"LREM", 4, 4, _lrem)
@@ -349,7 +356,7 @@ cdef object _ltrim(Key key, const Bulk *args, int count):
     tree.remove_ranks(0, start)
     tree.remove_ranks(stop + 1 - start, length - stop - 1)
     tree.changed = length > 0  # WATCH sees it, even if all elements stay
-    key.store(tree, LIST)
+    key.store(tree, LIST, b"ltrim")
     return _ok
 
 register(b"LTRIM", 4, 4, _ltrim)
@@ -415,7 +422,7 @@ cdef object _zadd(Key key, const Bulk *args, int count):
         write_big_endian(stored, score, SCORE_BYTES)
         added += tree.change(member, &value)
         tree.change(_named(key, &by_score, b"s", score, SCORE_BYTES, &args[i + 1]), &_nothing)
-    key.store(tree, SORTED_SET)
+    key.store(tree, SORTED_SET, b"zadd")
     return added
 
 register(b"ZADD", 4, MAX_ARGS, _zadd)
@@ -434,7 +441,7 @@ cdef object _zrem(Key key, const Bulk *args, int count):
             tree.change(member, NULL)
             tree.change(_named(key, &name, b"s", _stored_score(old), SCORE_BYTES, &args[i]), NULL)
             removed += 1
-    key.store(tree, SORTED_SET)
+    key.store(tree, SORTED_SET, b"zrem")
     return removed
 
 register(b"ZREM", 3, MAX_ARGS, _zrem)
@@ -546,7 +553,7 @@ cdef object _xadd(Key key, const Bulk *args, int count):
     value = bulk_of(fields)
     tree.change(&name, &value)
     tree.state = PyBytes_FromStringAndSize(<const char *>state, STREAM_STATE)
-    key.store(tree, STREAM)
+    key.store(tree, STREAM, b"xadd")
     return _id_text(time_ms, sequence) if key.answers else None
 
 register(b"XADD", 5, MAX_ARGS, _xadd)

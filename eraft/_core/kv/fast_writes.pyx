@@ -209,6 +209,7 @@ cdef object _set(Key key, const Bulk *args, int count):
     cdef bint exists
     if count == 3:
         key.set(&args[2], 0)  # an old expiry index entry may stay
+        key.notify(b"set")
         return _ok
     _read_options(key, args, count, 3, &options)
     if options.time == PERSIST:
@@ -219,6 +220,9 @@ cdef object _set(Key key, const Bulk *args, int count):
     if options.condition == (NX if exists else XX):
         return old
     key.set(&args[2], key.expiry_ms if options.time == KEEPTTL else options.expiry_ms)
+    key.notify(b"set")
+    if options.expiry_ms:
+        key.notify(b"expire")
     return old if options.get else _ok
 
 register(b"SET", 3, MAX_ARGS, _set)
@@ -256,6 +260,8 @@ cdef object _setex(Key key, const Bulk *args, int count):
     cdef uint64_t expiry_ms = _expiry(key, &args[2], 1000)
     key.find()
     key.set(&args[3], expiry_ms)
+    key.notify(b"set")
+    key.notify(b"expire")
     return _ok
 
 register(b"SETEX", 4, 4, _setex)
@@ -265,6 +271,8 @@ cdef object _psetex(Key key, const Bulk *args, int count):
     cdef uint64_t expiry_ms = _expiry(key, &args[2], 1)
     key.find()
     key.set(&args[3], expiry_ms)
+    key.notify(b"set")
+    key.notify(b"expire")
     return _ok
 
 register(b"PSETEX", 4, 4, _psetex)
@@ -274,6 +282,7 @@ cdef object _setnx(Key key, const Bulk *args, int count):
     if key.find():
         return 0
     key.set(&args[2], 0)
+    key.notify(b"set")
     return 1
 
 register(b"SETNX", 3, 3, _setnx)
@@ -282,6 +291,7 @@ register(b"SETNX", 3, 3, _setnx)
 cdef object _getset(Key key, const Bulk *args, int count):
     cdef object old = key.reply() if key.find() else None
     key.set(&args[2], 0)
+    key.notify(b"set")
     return old
 
 register(b"GETSET", 3, 3, _getset)
@@ -293,6 +303,7 @@ cdef object _getdel(Key key, const Bulk *args, int count):
         return None
     old = key.reply()
     key.delete()
+    key.notify(b"del")
     return old
 
 register(b"GETDEL", 2, 2, _getdel)
@@ -309,6 +320,7 @@ cdef object _getex(Key key, const Bulk *args, int count):
     value = key.reply()
     if options.expiry_ms or (options.time == PERSIST and key.expiry_ms):
         key.set(&key.value, options.expiry_ms)
+        key.notify(b"expire" if options.expiry_ms else b"persist")
     return value
 
 register(b"GETEX", 2, 4, _getex)
@@ -326,6 +338,7 @@ cdef object _append(Key key, const Bulk *args, int count):
         memcpy(PyBytes_AS_STRING(value), key.value.data, <size_t>key.value.size)
         memcpy(PyBytes_AS_STRING(value) + key.value.size, args[2].data, <size_t>args[2].size)
     key.set(&whole, key.expiry_ms)
+    key.notify(b"append")
     return whole.size
 
 register(b"APPEND", 3, 3, _append)
@@ -341,6 +354,7 @@ cdef object _add(Key key, int64_t amount):
     text.data = line + 1  # behind the mark, and without the line's end
     text.size = eraft_write_number(line, b":", <uint64_t>abs(number), number < 0) - line - 3
     key.set(&text, key.expiry_ms)
+    key.notify(b"incrby")
     return number
 
 
@@ -377,6 +391,7 @@ cdef object _delete(Key key, const Bulk *args, int count):
             key.move(&args[i])
         if key.find():
             key.delete()
+            key.notify(b"del")
             found += 1
     return found
 
@@ -391,6 +406,7 @@ cdef object _mset(Key key, const Bulk *args, int count):
     for i in range(1, count, 2):
         key.move(&args[i])
         key.set(&args[i + 1], 0)
+        key.notify(b"set")
     return _ok
 
 register(b"MSET", 3, MAX_ARGS, _mset)
@@ -415,6 +431,7 @@ cdef object _expire_at(Key key, uint64_t expiry_ms):
         return 0
     key.read_row()
     key.set_expiry(expiry_ms)
+    key.notify(b"expire" if expiry_ms else b"persist")
     return 1
 
 
@@ -470,6 +487,7 @@ cdef object _expire_due(Key key, const Bulk *args, int count):
     if key.expiry_ms == 0 or key.expiry_ms > key.clock_ms:
         return 0
     key.delete()
+    key.notify(b"expired")
     return 1
 
 register(b"_EXPIRE", 4, 4, _expire_due, keyed=False)

@@ -64,6 +64,9 @@ cdef class Key:
     # None until a command needs them.
     cdef Pages _pages
     cdef dict _awaited
+    # None while keyspace notifications are off.
+    cdef object _notifier
+    cdef frozenset _notified
 
     cdef void begin(self, uint64_t version, uint64_t clock_ms) noexcept
     cdef int move(self, const Bulk *key) except -1
@@ -77,15 +80,17 @@ cdef class Key:
     cdef int set_expiry(self, uint64_t expiry_ms) except -1
     cdef int delete(self) except -1
     cdef Tree open(self, int kind, bint is_first=*)
-    cdef int store(self, Tree tree, int kind) except -1
+    cdef int store(self, Tree tree, int kind, bytes notification) except -1
     cdef int write_pages(self) except -1
     cdef int reindex_expiry(self, uint64_t old_ms, uint64_t new_ms) except -1
     cdef int unindex_due(self, uint64_t due_ms) except -1
+    cdef int notify(self, bytes name) except -1
     cdef int save(self) except -1
 
     cdef int _move(self, int bucket) except -1
     cdef int _put(self, bytes row, uint64_t expiry_ms, bint is_large) except -1
     cdef int _remove(self) except -1
+    cdef int _before_put(self) except -1
     cdef int _begin_pages(self) except -1
     cdef int _release_pages(self) except -1
     cdef int _index_expiry(self, uint64_t stored_ms, bytes row) except -1

@@ -72,6 +72,9 @@ cdef class Key:
         self._lazy_expiry_index = rows.late_expiries
         self._digest = rows.digest
         self.index = rows.key_index
+        self._notifier = rows.notifier
+        if self._notifier is not None:
+            self._notified = self._notifier.names
         PyObject_GetBuffer(served, &self._served, PyBUF_SIMPLE)
         if self._served.len != BUCKETS:
             raise ValueError(f"served has {self._served.len} bytes, not one for each bucket")
@@ -176,6 +179,8 @@ cdef class Key:
         cdef bytes row = new_row(self._version, expiry_ms, value.data, value.size)
         if may_be_paged(&self._pos) or not self._known:
             self._release_pages()
+        if self._notifier is not None:
+            self._before_put()
         return self._put(row, expiry_ms, PyBytes_GET_SIZE(row) > _large_row)
 
     cdef int set_expiry(self, uint64_t expiry_ms) except -1:
@@ -213,6 +218,25 @@ cdef class Key:
         remove_at(&self._pos)
         return self.reindex_expiry(self.expiry_ms, 0)
 
+    # Keyspace notifications
+
+    cdef int notify(self, bytes name) except -1:
+        """Report a change of the key, once nothing can leave the command to Python."""
+        if self._notifier is not None and name in self._notified:
+            self._notifier.notify(self._version, name, self._row_key)
+        return 0
+
+    cdef int _before_put(self) except -1:
+        """Let the notifier look at the old row, unless the index shows that it has no news."""
+        if (
+            not self._known
+            or 0 < eraft_keytable_expiry(self._pos.table, self._pos.number) <= self.clock_ms
+        ):
+            self._notifier.before_put(self._version, self._row_key, self.clock_ms)
+        elif not eraft_keytable_has(self._pos.table, self._pos.number):
+            self.notify(b"new")
+        return 0
+
     # Collections: see `eraft.shardkv.types.roots` and `pages` there
 
     cdef Tree open(self, int kind, bint is_first=True):
@@ -244,13 +268,22 @@ cdef class Key:
             raise SlowPath
         return tree
 
-    cdef int store(self, Tree tree, int kind) except -1:
-        """Write the changes of the key's tree, after `open` or `find`."""
+    cdef int store(self, Tree tree, int kind, bytes notification) except -1:
+        """Write the changes of the key's tree, after `open` or `find`.
+
+        With None as `notification`, the caller reports them.
+        """
         cdef bytes row
         self.write_pages()
         if not tree.changed:
             return 0
-        if kind != STREAM and tree.count() == 0:
+        cdef bint is_empty = kind != STREAM and tree.count() == 0
+        if self._notifier is not None and notification is not None:
+            self._before_put()
+            self.notify(notification)
+            if is_empty:
+                self.notify(b"del")
+        if is_empty:
             return self._remove()
         row = tree.encoded(ERAFT_ROW_HEADER_BYTES)
         PyBytes_AS_STRING(row)[0] = <char>(kind | PAGED if tree.is_paged() else kind)

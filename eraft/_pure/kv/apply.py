@@ -65,6 +65,10 @@ class Rows(Protocol):
     def work_bytes(self) -> int:
         """The work done so far."""
 
+    @property
+    def notifier(self) -> object:
+        """The receiver of keyspace notifications, None while they are off."""
+
     def put(self, key: bytes, row: bytes) -> None:
         """Set the row at the full key."""
 
@@ -104,6 +108,8 @@ def apply_fast_path(
     Returns:
         The earliest time of a new expiry index entry, 0 if there is none.
     """
+    if rows.notifier is not None:
+        return 0
     payload, offset, served = entry.payload, entry.offset, entry.served
     header = encode_row(entry.index, 0, b"")
     while work_bytes > 0 and (match := _SET.match(payload, offset)):

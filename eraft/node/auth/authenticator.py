@@ -16,6 +16,7 @@ from eraft.metaserver.operation_kinds import AccountsChange, Operation
 from eraft.metaserver.operations import ReadUsers
 from eraft.metaserver.users import DEFAULT, Accounts, User
 from eraft.node.auth.acl_log import AclLog
+from eraft.node.auth.propagation import Propagation
 from eraft.node.turn import Turn
 from eraft.shardkv.permissions import Permissions
 from eraft.storage.replica_rows import ReplicaRows
@@ -96,6 +97,7 @@ class Authenticator:
         self.only = b""
         """The one user whose clients are admitted while a backup is restored, b"" for all."""
         self.denials = AclLog(turn)
+        self.propagation = Propagation(turn)
         self.on_change: Callable[[], None] = lambda: None
         """Called when users have changed."""
         self._rows = rows
@@ -193,6 +195,7 @@ class Authenticator:
         """Called with the revision that another node has."""
         self._unheard_ticks = 0
         self._hear_of(revision)
+        self.propagation.on_revision(node_id, revision)
         now_s = self._turn.now_s
         if revision > self.revision and now_s >= self._ask_node_s:
             self._ask_node_s = now_s + limits.TABLE_REQUEST_INTERVAL_S
@@ -215,6 +218,7 @@ class Authenticator:
 
     def tick(self) -> None:
         """Ask for the users if this node is behind."""
+        self.propagation.release()
         if self._unheard_ticks:
             self._unheard_ticks -= 1
             self._update_behind()

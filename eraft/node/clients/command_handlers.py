@@ -92,6 +92,8 @@ def _on_command(connection: Connection, args: list[bytes], since_s: float = NEVE
             authorize(connection, spec, args)
         if session.subscriptions and session.only_listens:
             subscribe_commands.check_allowed(spec)
+        if connection.service.monitors.active:
+            connection.service.monitors.on_command(session, spec, args)
         if session.transaction is not None:
             is_harmless = session.standalone and spec.name in transactions.HARMLESS
             if spec.name not in transactions.EXECUTED and not is_harmless:
@@ -197,7 +199,7 @@ def _server_command(
 ) -> None:
     """Execute a command that the node answers by itself. EXEC is one only without MULTI."""
     session = connection.session
-    account = session.account
+    account, was_monitor = session.account, session.monitor
     if session.transaction is not None and spec.name == b"EXEC":
         transaction_commands.execute(connection, session.transaction, spec, args, since_s)
         return
@@ -210,6 +212,8 @@ def _server_command(
     connection.sync_redirects()
     if session.account is not account:
         connection.sync_account()
+    if session.monitor != was_monitor:
+        connection.service.monitors.update()
     if isinstance(value, Later):
         if connection.reads:
             connection.hold(spec, args)

@@ -178,7 +178,7 @@ class Connection(connection_input.ConnectionInput):
     def sync_session(self) -> None:
         """Let the parser admit fast-path commands to the transaction, or to their groups."""
         parser, session = self.parser, self.session
-        parser.fast = session.allows_fast_path
+        parser.fast = session.allows_fast_path and not self.service.monitors.active
         parser.queue = None if session.transaction is None else session.transaction.batch
         parser.queue_bucket = -1
         parser.admits_multi = self.service.router.logs_transactions and not session.watching

@@ -16,6 +16,7 @@ from eraft.node.clients.connection import Connection, PendingScript
 from eraft.node.clients.keyless_scripts import Run
 from eraft.node.clients.paused_router import Paused
 from eraft.node.commands.function_cache import CachedFunction
+from eraft.node.events.monitors import RecordedCalls
 from eraft.node.replica.proposals import CLUSTER_DOWN
 from eraft.node.routing import router
 from eraft.node.shards.long_scripts import LongCalls
@@ -72,13 +73,16 @@ class Invocation:
         calls.count_receivers = connection.service.count_receivers
         if calls.protocol >= COLLECTIONS_PROTOCOL:
             calls.allowed = connection.allowed
+        monitors = connection.service.monitors
+        recorded = RecordedCalls(calls) if monitors.active else None
+        call = calls if recorded is None else recorded
         try:
             if type(script) is CachedFunction:
                 reply = lua.run_function(
-                    script.library, script.name, keys, rest, calls, calls.left_s, calls.allows
+                    script.library, script.name, keys, rest, call, calls.left_s, calls.allows
                 )
             else:
-                reply = lua.run(script, keys, rest, calls, calls.left_s, calls.allows)
+                reply = lua.run(script, keys, rest, call, calls.left_s, calls.allows)
         except Exceeded as stop:
             raise TooLong(stop.text) from None
         except Stopped as stop:
@@ -86,6 +90,8 @@ class Invocation:
         finally:
             used_s = runner.last_s
             calls.left_s -= used_s
+        if recorded is not None:
+            monitors.on_script(recorded)
         if calls.refusals:
             calls.check_reply(reply)
         if calls.protocol < COLLECTIONS_PROTOCOL:  # it may be cached with a token

@@ -13,6 +13,7 @@ from eraft.node.clients.waiting_clients import WaitingClients
 from eraft.node.clients.write_batches import WriteBatches
 from eraft.node.commands.context import ServerContext, Usage
 from eraft.node.commands.statistics import Statistics
+from eraft.node.events.monitors import Monitors
 from eraft.node.events.node_events import NodeEvents
 from eraft.node.events.slow_subscribers import SlowSubscribers
 from eraft.node.options import NodeOptions
@@ -89,6 +90,7 @@ class Service:
         self.events.following.on_begun = self.waiting.route_soon
         self.context.master.announce = self.events.delivery.announce
         self.context.unsubscribe = self.events.subscriptions.end
+        self.monitors = Monitors(turn, self.clients, slow)
         self.count_receivers = census.receivers
         self.relays = relays
         relays.is_paused, relays.is_stalled = self.context.pause.stops, self.is_stalled
@@ -149,5 +151,6 @@ class Service:
                 client.session.active_s <= since_s
                 and client.idle
                 and not client.session.subscriptions
+                and not client.session.monitor
             ):
                 client.close("it was idle for as long as `timeout` allows")

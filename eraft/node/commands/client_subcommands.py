@@ -146,7 +146,7 @@ def describe_client(context: ServerContext, client: ConnectedClient) -> bytes:
     transaction = session.transaction
     queued = -1 if transaction is None else transaction.batch.count
     channels, patterns, shards = map(len, session.subscriptions or ({}, {}, {}))
-    flags = b"P" * bool(session.subscriptions)
+    flags = b"O" * session.monitor + b"P" * bool(session.subscriptions)
     flags += b"x" * (queued >= 0) + b"b" * (session.blocked is not None)
     flags += b"r" * session.readonly + b"e" * client.replies.spared
     command = client.parser.last_fast_command or session.last_command

@@ -8,7 +8,7 @@ from typing import Any
 from eraft._impl import resp
 from eraft.node.commands import info
 from eraft.node.commands.context import Args, ServerContext
-from eraft.node.commands.error_texts import misused
+from eraft.node.commands.error_texts import NO_REPLY, misused
 from eraft.node.session.session import Session
 from eraft.node.timings import BOUNDS_S
 from eraft.shardkv.command_table.specs import CommandGroup
@@ -37,6 +37,18 @@ _ANY = f"nondeterministic_output {_ALL_NODES} response_policy:special"
 def _time(context: ServerContext, _session: Session, _args: Args) -> Any:
     seconds, milliseconds = divmod(context.turn.wall_ms, 1000)
     return [b"%d" % seconds, b"%d" % (milliseconds * 1000)]
+
+
+@_server.local(
+    "MONITOR",
+    "1.0.0",
+    "Shows each command of this node's clients from now on",
+    flags="admin noscript loading stale",
+    differs="shows commands [as this node admits them](notifications.md#monitor)",
+)
+def _monitor(_context: ServerContext, session: Session, _args: Args) -> Any:
+    was_monitor, session.monitor = session.monitor, True
+    return NO_REPLY if was_monitor else resp.OK
 
 
 @_server.local(

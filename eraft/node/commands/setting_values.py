@@ -8,6 +8,7 @@ from typing import Final, TypeAlias
 
 from eraft import limits
 from eraft.shardkv.errors import INT64_MAX, parse_int
+from eraft.shardkv.notifications import ALL_CLASSES, CHANNELS, CLASSES
 
 _MEMORY: Final = re.compile(rb"(\d{1,19})(|b|k|kb|m|mb|g|gb)", re.IGNORECASE)
 _UNITS: Final = {
@@ -72,6 +73,18 @@ def one_of(*words: bytes) -> Read:
         return value.lower()
 
     return read
+
+
+def notification_flags(value: bytes) -> bytes:
+    """Read the flags of `notify-keyspace-events`."""
+    known = "".join(CLASSES) + CHANNELS
+    if value.translate(None, b"Am" + known.encode()):
+        raise InvalidValue(b"Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
+    if b"m" in value:
+        raise InvalidValue(b"key misses are not reported, as reads are not logged: leave out 'm'")
+    implied = ALL_CLASSES if b"A" in value else ""
+    flags = "".join(it for it in known if it in implied or ord(it) in value)
+    return flags.replace(ALL_CLASSES, "A").encode()
 
 
 def output_limits(normal: bytes, former: bytes, why: bytes) -> Read:

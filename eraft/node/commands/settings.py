@@ -19,6 +19,7 @@ from eraft.node.commands.error_texts import error
 from eraft.node.commands.setting_values import (
     InvalidValue,
     Read,
+    notification_flags,
     number,
     one_of,
     output_limits,
@@ -28,6 +29,9 @@ from eraft.node.options import NodeOptions
 from eraft.node.session.reply_queue import output_limit_bytes
 from eraft.node.turn import Turn
 from eraft.types import split_address
+
+NOTIFICATIONS: Final = b"notify-keyspace-events"
+"""The one setting of the whole cluster. The metaserver keeps it, so `Settings` only checks it."""
 
 _INT_MAX: Final = 2**31 - 1
 _UINT_MAX: Final = 2**32 - 1
@@ -151,7 +155,7 @@ def _own(options: NodeOptions, client_address: str) -> dict[bytes, _Setting]:
         b"maxmemory": _Setting(b"0", _size, _NO_EVICTION),
         b"maxmemory-policy": _Setting(b"noeviction", bytes.lower, _NO_EVICTION),
         b"min-replicas-to-write": _Setting(b"0", number(0, _INT_MAX), _REPLICATED),
-        b"notify-keyspace-events": _Setting(b"", why=b"there are no keyspace events"),
+        NOTIFICATIONS: _Setting(b"", notification_flags),
         b"proto-max-bulk-len": _Setting(
             b"%d" % value_bytes, number(min(limits.MIB, value_bytes), value_bytes, memory=True)
         ),
@@ -211,8 +215,8 @@ class Settings:
         self._known[b"maxclients"] = _clients(count)
         self._on_client_limit = on_change
 
-    def change(self, pairs: Sequence[tuple[bytes, bytes]]) -> resp.ReplyError | None:
-        """Change all of these settings, or none of them and return why."""
+    def check(self, pairs: Sequence[tuple[bytes, bytes]]) -> dict[bytes, bytes] | resp.ReplyError:
+        """Return these settings as `change` takes them, or why one of them is refused."""
         changed: dict[bytes, bytes] = {}
         names = [_OLD_NAMES.get(name.lower(), name.lower()) for name, _ in pairs]
         for index, (name, _) in enumerate(pairs):
@@ -225,11 +229,14 @@ class Settings:
                 changed[name] = self._read(name, value)
             except InvalidValue as refusal:
                 return _failed(shown.lower(), refusal.why)
+        return changed
+
+    def change(self, changed: dict[bytes, bytes]) -> None:
+        """Change settings that are checked."""
         self._changed |= changed
         if b"loglevel" in changed:
             logging.getLogger("eraft").setLevel(_LOG_LEVELS[changed[b"loglevel"]])
         self._take_effect()
-        return None
 
     def _read(self, name: bytes, value: bytes) -> bytes:
         if name in _ELSEWHERE:

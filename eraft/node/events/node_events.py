@@ -11,12 +11,14 @@ from eraft.node.events.census_exchange import CensusExchange
 from eraft.node.events.delivery import Delivery
 from eraft.node.events.event_source import EventSource
 from eraft.node.events.following import Following
+from eraft.node.events.keyspace_channels import KeyspaceChannels
 from eraft.node.events.slow_subscribers import SlowSubscribers
 from eraft.node.events.subscriptions import Subscriptions
 from eraft.node.peers.channel import Channel
 from eraft.node.peers.known import Peers
 from eraft.node.routing.router import Router
 from eraft.node.turn import Turn
+from eraft.shardkv.notifications import KEYS, KEYS_LOST
 
 
 class NodeEvents:
@@ -43,6 +45,8 @@ class NodeEvents:
         self.following = Following(
             turn, router, random, self.subscriptions, self.delivery, send_follow
         )
+        keyspace = KeyspaceChannels(router, self.subscriptions, self.delivery, self.following)
+        self.following.handlers |= {KEYS: keyspace.on_keys, KEYS_LOST: keyspace.on_keys_lost}
         self._source = EventSource(turn, router, sender(frames.EVENTS))
         channel.handlers |= {
             frames.FOLLOW: self._source.on_follow,

@@ -58,6 +58,7 @@ class Session(shared_state.SessionBase):
     lib_name: bytes = b""
     lib_ver: bytes = b""
     readonly: bool = False
+    monitor: bool = False
     database: int = 0
     standalone: bool = False
     """Whether the client sees one Redis with databases, so that its commands are relayed."""
@@ -90,7 +91,7 @@ class Session(shared_state.SessionBase):
         """Restore the defaults that RESET restores."""
         self.name = b""
         self.protocol = 2
-        self.readonly = self.stored = False
+        self.readonly = self.stored = self.monitor = False
         self.database = 0
         self.reply_mode = ReplyMode.ON
         self.transaction = None

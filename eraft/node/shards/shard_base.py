@@ -8,6 +8,7 @@ from typing import Any, Protocol
 
 from eraft import limits
 from eraft._impl import entry_log, resp
+from eraft.node.auth.authenticator import Authenticator
 from eraft.node.disk.prefetching import Prefetching
 from eraft.node.peers.clocks import Span, agreed_by
 from eraft.node.peers.gossip import GroupTime
@@ -21,6 +22,7 @@ from eraft.node.shards.group_clock import GroupClock
 from eraft.node.shards.long_reads import LongReads
 from eraft.node.shards.lookahead import Lookahead
 from eraft.node.turn import Job
+from eraft.shardkv.notifications import Notifier, names_of
 from eraft.shardkv.ownership import Ownership
 from eraft.shardkv.row_checks import check_row
 from eraft.shardkv.shard_state_machine import ShardStateMachine
@@ -33,6 +35,7 @@ TICK = (b"_TICK",)
 class ShardHost(ReplicaHost, Protocol):
     """The additional interface of a node to the replica of a data group."""
 
+    authenticator: Authenticator
     disk_space: DiskSpace
     prefetching: Prefetching
 
@@ -74,6 +77,8 @@ class ShardBase(Replica):
         self.read_times = rows.store.read_times
         self.long_reads = LongReads(self.turn)
         self.ring = EventRing(rows)
+        self._notify_flags = ""
+        self.sync_notifier()
         self._equip_applying()
         self._load_keys()
 
@@ -85,6 +90,8 @@ class ShardBase(Replica):
         self.state_machine.close()
         self.state_machine = ShardStateMachine(self.rows)
         self.ring = EventRing(self.rows)
+        self._notify_flags = ""
+        self.sync_notifier()
         # Reads that were admitted before have row keys of the old generation.
         self.state_machine.ownership.version = version + 1
         self.reads.ownership = self.state_machine.ownership
@@ -92,6 +99,17 @@ class ShardBase(Replica):
         self._load_keys()
         self.batch = self._new_batch()
         self.host.on_batch_replaced(self.gid)
+
+    def sync_notifier(self) -> None:
+        """Record the keyspace notifications that the setting of the cluster asks for."""
+        rows, flags = self.rows, self.host.authenticator.copy.notifications
+        if flags == self._notify_flags:
+            return
+        self._notify_flags = flags
+        rows.notifier = Notifier(rows, flags) if names_of(flags) else None
+        # The leader may have begun at an earlier entry, so this ring cannot stand in for its one.
+        if rows.notifier is not None and not self.serving:
+            self.ring.base_index = rows.applied()[0] + rows.partial
 
     def _retire(self) -> None:
         super()._retire()

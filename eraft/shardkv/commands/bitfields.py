@@ -177,9 +177,14 @@ def bitfield_and_change(data: Data, key: bytes, args: list[bytes]) -> Reply:
     if size_bytes > limits.VALUE_SIZE_BYTES:
         return OFFSET_TOO_LARGE
     replies, start, part = _run(data, key, operations, size_bytes)
+    if not size_bytes:
+        return replies
     head = data.head(key)
-    if size_bytes and head is not None:
+    changes = head is None or data.part(key, start, start + len(part)) != part
+    if head is not None:
         data.patch(key, start, part, head[0], head[0])
-    elif size_bytes:
+    else:
         data.put(key, bytes(start) + part)
+    if changes:
+        data.notify(b"setbit", key)
     return replies

@@ -6,7 +6,7 @@ from eraft import limits
 from eraft._impl import bulk_ops
 from eraft.shardkv.command_table.specs import CommandGroup
 from eraft.shardkv.commands.many_keys import to_read
-from eraft.shardkv.commands.strings import setrange
+from eraft.shardkv.commands.strings import overwrite
 from eraft.shardkv.errors import (
     SYNTAX_ERROR,
     CommandError,
@@ -83,7 +83,10 @@ def setbit(data: Data, key: bytes, offset: int, bit: int) -> Reply:
     if offset // 8 >= limits.VALUE_SIZE_BYTES:
         return OFFSET_TOO_LARGE
     old, mask = _byte(data, key, offset), _mask(offset)
-    setrange(data, key, offset // 8, bytes([old | mask if bit else old & ~mask]))
+    head, new = data.head(key), old | mask if bit else old & ~mask
+    overwrite(data, key, offset // 8, bytes([new]), head)
+    if head is None or head[1] <= offset // 8 or new != old:
+        data.notify(b"setbit", key)
     return int(old & mask > 0)
 
 
@@ -213,6 +216,8 @@ def bitop(data: Data, operation: bytes, destkey: bytes, keys: list[bytes]) -> Re
     old_expiry_ms = 0 if old is None else old[0]
     if value:
         data.put(destkey, value, 0, old_expiry_ms)
+        data.notify(b"set", destkey)
     elif old is not None:
         data.remove(destkey, old_expiry_ms)
+        data.notify(b"del", destkey)
     return len(value)

@@ -32,8 +32,8 @@ def _check_row(args: list[bytes]) -> None:
     differs="is how `eraft backup restore` and moves of buckets bring keys that SET cannot make",
 )
 def restore(data: Data, key: bytes, row: bytes) -> Reply:
-    head = data.head(key)
-    data.restore(key, row, 0 if head is None else head[0])
+    data.restore(key, row)
+    data.notify(b"restore", key)
     return resp.OK
 
 
@@ -61,6 +61,7 @@ def fill(data: Data, key: bytes, args: list[bytes]) -> Reply:
     except ProtocolError as problem:
         return error(str(problem).encode())
     count = form.count(found)
+    found.notifying(b"restore")
     if piece.end != pieces.MORE:
         time = Time(piece.time_ms, piece.end == pieces.AFTER, b"eraft.fill")
         expire(data, key, found, time.expiry_ms(data.clock_ms))
@@ -77,3 +78,4 @@ def expire(data: Data, key: bytes, collection: Collection, expiry_ms: int) -> No
     data.end_command(succeeded=False)
     if root.old_expiry_ms is not None:
         data.remove(key, root.old_expiry_ms)
+        data.notify(b"del", key)

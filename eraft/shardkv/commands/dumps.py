@@ -149,10 +149,17 @@ def restore(
     except ProtocolError:
         return _BAD_FORMAT
     expiry_ms = Time(ttl_ms, not absttl, b"restore").expiry_ms(data.clock_ms) if ttl_ms else 0
+    names = [b"restore"] if head is None else [b"new", b"restore"]  # Redis deletes the key first
     if isinstance(value, Collection):
+        for name in names:
+            value.notifying(name)
         expire(data, key, value, expiry_ms)
     else:
         store(data, key, value, expiry_ms, head)
+        if 0 < expiry_ms <= data.clock_ms:
+            names = [] if head is None else [b"del"]
+        for name in names:
+            data.notify(name, key)
     return resp.OK
 
 

@@ -158,7 +158,7 @@ def hscan(view: View, key: bytes, args: list[bytes]) -> Reply:
 
 @hash_.write("HSET key field value [field value ...]", "2.0.0", "Sets fields", flags="denyoom fast")
 def hset(data: Data, key: bytes, pairs: list[tuple[bytes, bytes]]) -> Reply:
-    found = Hash.open(data, key)
+    found = Hash.open(data, key).notifying(b"hset")
     return sum(found.set(field, value) for field, value in pairs)
 
 
@@ -178,13 +178,13 @@ def hmset(data: Data, key: bytes, pairs: list[tuple[bytes, bytes]]) -> Reply:
     use="RW insert",
 )
 def hsetnx(data: Data, key: bytes, field: bytes, value: bytes) -> Reply:
-    found = Hash.open(data, key)
+    found = Hash.open(data, key).notifying(b"hset")
     return int(found.get(field) is None and found.set(field, value))
 
 
 @hash_.write("HDEL key field [field ...]", "2.0.0", "Deletes fields", flags="fast", use="RW delete")
 def hdel(data: Data, key: bytes, fields: list[bytes]) -> Reply:
-    return sum(map(Hash.open(data, key).remove, fields))
+    return sum(map(Hash.open(data, key).notifying(b"hdel").remove, fields))
 
 
 _COUNTER = {"flags": "denyoom fast", "use": "RW access update"}
@@ -192,7 +192,7 @@ _COUNTER = {"flags": "denyoom fast", "use": "RW access update"}
 
 @hash_.write("HINCRBY key field increment:int", "2.0.0", "Adds to a field's integer", **_COUNTER)
 def hincrby(data: Data, key: bytes, field: bytes, increment: int) -> Reply:
-    found = Hash.open(data, key)
+    found = Hash.open(data, key).notifying(b"hincrby")
     value = found.get(field)
     old = 0 if value is None else parse_int(value)
     if old is None:
@@ -213,7 +213,7 @@ def hincrbyfloat(data: Data, key: bytes, field: bytes, increment: bytes) -> Repl
     amount = to_float(increment)
     if longdouble.add(amount, (0, 0)) is None:
         return _INFINITE
-    found = Hash.open(data, key)
+    found = Hash.open(data, key).notifying(b"hincrbyfloat")
     value = found.get(field)
     value = b"0" if value is None else value
     old = longdouble.parse(value)

@@ -149,6 +149,7 @@ def delete(data: Data, keys: list[bytes]) -> Reply:
     found = {key: head[0] for key in to_read(data, keys) if (head := data.head(key)) is not None}
     for key, expiry_ms in to_write(data, found.items()):
         data.remove(key, expiry_ms)
+        data.notify(b"del", key)
     return len(found)
 
 
@@ -217,8 +218,10 @@ def expire(
         return 0
     if expiry_ms <= data.clock_ms:
         data.remove(key, old_ms)
+        data.notify(b"del", key)
     else:
         data.patch(key, 0, b"", expiry_ms, old_ms)
+        data.notify(b"expire", key)
     return 1
 
 
@@ -228,4 +231,5 @@ def persist(data: Data, key: bytes) -> Reply:
     if head is None or not head[0]:
         return 0
     data.patch(key, 0, b"", 0, head[0])
+    data.notify(b"persist", key)
     return 1

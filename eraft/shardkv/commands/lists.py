@@ -123,6 +123,7 @@ _PUSH = {"flags": "denyoom fast", "use": "RW insert"}
 def _push(found: List, elements: list[bytes], *, left: bool) -> Reply:
     for element in elements:
         found.push(element, left=left)
+    found.notifying(b"lpush" if left else b"rpush")
     return len(found)
 
 
@@ -164,7 +165,7 @@ def linsert(data: Data, key: bytes, args: list[bytes]) -> Reply:
     where, pivot, element = args[2].upper(), args[3], args[4]
     if where not in (b"BEFORE", b"AFTER"):
         return SYNTAX_ERROR
-    found = List.open(data, key)
+    found = List.open(data, key).notifying(b"linsert")
     if not found:
         return 0
     rank = found.find(pivot, 0, len(found))
@@ -178,7 +179,7 @@ def linsert(data: Data, key: bytes, args: list[bytes]) -> Reply:
     "LSET key index:int element", "1.0.0", "Replaces an element", flags="denyoom", raw=True
 )
 def lset(data: Data, key: bytes, args: list[bytes]) -> Reply:
-    found = List.open(data, key)
+    found = List.open(data, key).notifying(b"lset")
     if not found:
         return _NO_KEY
     rank = _rank(found, args[2])
@@ -200,6 +201,7 @@ def take(found: List, count: int, *, left: bool) -> list[bytes]:
     elements = found.elements(0 if left else length - 1, count, backwards=not left)
     taken = for_reply(found.view, elements)
     found.remove(0 if left else length - count, count)
+    found.notifying(b"lpop" if left else b"rpop")
     return taken
 
 
@@ -273,7 +275,7 @@ def lmove(data: Data, source: bytes, destination: bytes, wherefrom: bytes, where
     found = List.open(data, source)
     if not found:
         return None
-    target = List.open(data, destination)
+    target = List.open(data, destination).notifying(b"lpush" if to_left else b"rpush")
     (element,) = take(found, 1, left=from_left)
     target.push(element, left=to_left)
     return element
@@ -294,7 +296,7 @@ def rpoplpush(data: Data, source: bytes, destination: bytes) -> Reply:
 
 @list_.write("LREM key count:int element", "1.0.0", "Removes equal elements", use="RW delete")
 def lrem(data: Data, key: bytes, count: int, element: bytes) -> Reply:
-    found = List.open(data, key)
+    found = List.open(data, key).notifying(b"lrem")
     backwards, length = count < 0, len(found)
     rank, removed = length - 1 if backwards else 0, 0
     while removed < (abs(count) or length):
@@ -312,7 +314,7 @@ def lrem(data: Data, key: bytes, count: int, element: bytes) -> Reply:
     "LTRIM key start:int stop:int", "1.0.0", "Removes all but a range of elements", use="RW delete"
 )
 def ltrim(data: Data, key: bytes, start: int, stop: int) -> Reply:
-    found = List.open(data, key)
+    found = List.open(data, key).notifying(b"ltrim")
     rank, count = ranks_between(start, stop, len(found))
     found.remove(0, rank)
     found.remove(count, len(found) - count)

@@ -61,6 +61,7 @@ def incrby(data: Data, key: bytes, increment: int) -> Reply:
     found = data.find_short(key)
     if found is None:
         data.put(key, b"%d" % increment)
+        data.notify(b"incrby", key)
         return increment
     _, expiry_ms, value = found
     old = parse_int(value)
@@ -69,6 +70,7 @@ def incrby(data: Data, key: bytes, increment: int) -> Reply:
     if not INT64_MIN <= old + increment <= INT64_MAX:
         return OVERFLOW
     data.change(key, b"%d" % (old + increment), expiry_ms, expiry_ms)
+    data.notify(b"incrby", key)
     return old + increment
 
 
@@ -106,4 +108,5 @@ def incrbyfloat(data: Data, key: bytes, increment: bytes) -> Reply:
         data.put(key, text)
     else:
         data.change(key, text, expiry_ms, expiry_ms)
+    data.notify(b"incrbyfloat", key)
     return text

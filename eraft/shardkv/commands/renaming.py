@@ -43,6 +43,8 @@ def rename(data: Data, key: bytes, newkey: bytes) -> Reply:
         return _NO_KEY
     if key != newkey:
         data.rename(key, newkey, head[0])
+        data.notify(b"rename_from", key)
+        data.notify(b"rename_to", newkey)
     return resp.OK
 
 
@@ -82,4 +84,5 @@ def copy(data: Data, key: bytes, newkey: bytes, **options: int) -> Reply:
     if data.head(key) is None or (data.head(newkey) is not None and "replace" not in options):
         return 0
     data.copy(key, newkey, partial(gather, data))
+    data.notify(b"copy_to", newkey)
     return 1

@@ -124,14 +124,14 @@ def sscan(view: View, key: bytes, args: list[bytes]) -> Reply:
     "SADD key member [member ...]", "1.0.0", "Adds members", flags="denyoom fast", use="RW insert"
 )
 def sadd(data: Data, key: bytes, members: list[bytes]) -> Reply:
-    return sum(map(Set.open(data, key).add, members))
+    return sum(map(Set.open(data, key).notifying(b"sadd").add, members))
 
 
 @set_.write(
     "SREM key member [member ...]", "1.0.0", "Removes members", flags="fast", use="RW delete"
 )
 def srem(data: Data, key: bytes, members: list[bytes]) -> Reply:
-    return sum(map(Set.open(data, key).remove, members))
+    return sum(map(Set.open(data, key).notifying(b"srem").remove, members))
 
 
 @set_.write(
@@ -148,7 +148,7 @@ def spop(data: Data, key: bytes, args: list[bytes]) -> Reply:
     if len(args) > 3:
         return SYNTAX_ERROR
     count = not_negative(args[2]) if len(args) > 2 else 1
-    found = Set.open(data, key)
+    found = Set.open(data, key).notifying(b"spop")
     if count >= len(found):
         members = _ordered(for_reply(data, found))
         found.clear()
@@ -168,10 +168,10 @@ def spop(data: Data, key: bytes, args: list[bytes]) -> Reply:
     use="RW access delete, RW insert",
 )
 def smove(data: Data, source: bytes, destination: bytes, member: bytes) -> Reply:
-    found = Set.open(data, source)
+    found = Set.open(data, source).notifying(b"srem")
     if not found:
         return 0
-    target = Set.open(data, destination)
+    target = Set.open(data, destination).notifying(b"sadd")
     if source == destination:
         return int(member in found)
     if not found.remove(member):
@@ -207,8 +207,8 @@ def _combine(view: View, operation: Operation, keys: list[bytes]) -> Iterator[by
     return operation([Set.open(view, key) for key in keys])
 
 
-def _store(data: Data, destination: bytes, members: Iterator[bytes]) -> Reply:
-    stored = Set.replace(data, destination)
+def _store(data: Data, destination: bytes, members: Iterator[bytes], notification: bytes) -> Reply:
+    stored = Set.replace(data, destination).notifying(notification)
     for member in members:
         gather(data, len(member))
         stored.add(member)
@@ -242,19 +242,19 @@ def sdiff(view: View, keys: list[bytes]) -> Reply:
     **_STORE | {"use": "RW update, RO access"},  # as Redis declares it
 )
 def sinterstore(data: Data, destination: bytes, keys: list[bytes]) -> Reply:
-    return _store(data, destination, _combine(data, _intersection, keys))
+    return _store(data, destination, _combine(data, _intersection, keys), b"sinterstore")
 
 
 @set_.write(
     "SUNIONSTORE destination key [key ...]", "1.0.0", "Stores what SUNION returns", **_STORE
 )
 def sunionstore(data: Data, destination: bytes, keys: list[bytes]) -> Reply:
-    return _store(data, destination, _combine(data, _union, keys))
+    return _store(data, destination, _combine(data, _union, keys), b"sunionstore")
 
 
 @set_.write("SDIFFSTORE destination key [key ...]", "1.0.0", "Stores what SDIFF returns", **_STORE)
 def sdiffstore(data: Data, destination: bytes, keys: list[bytes]) -> Reply:
-    return _store(data, destination, _combine(data, _difference, keys))
+    return _store(data, destination, _combine(data, _difference, keys), b"sdiffstore")
 
 
 @set_.read(

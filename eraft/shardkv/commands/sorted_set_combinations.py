@@ -197,7 +197,7 @@ _STORE = {
 )
 def zunionstore(data: Data, keys: list[bytes], args: list[bytes]) -> Reply:
     combination = _Combination(data, keys[1:], args[2 + len(keys) :], *_WEIGHING)
-    return store(data, keys[0], combination.union())
+    return store(data, keys[0], combination.union(), b"zunionstore")
 
 
 @sorted_set.write(
@@ -205,10 +205,10 @@ def zunionstore(data: Data, keys: list[bytes], args: list[bytes]) -> Reply:
 )
 def zinterstore(data: Data, keys: list[bytes], args: list[bytes]) -> Reply:
     combination = _Combination(data, keys[1:], args[2 + len(keys) :], *_WEIGHING)
-    return store(data, keys[0], combination.intersection())
+    return store(data, keys[0], combination.intersection(), b"zinterstore")
 
 
 @sorted_set.write(f"ZDIFFSTORE destination {_KEYS}", "6.2.0", "Stores what ZDIFF returns", **_STORE)
 def zdiffstore(data: Data, keys: list[bytes], args: list[bytes]) -> Reply:
     combination = _Combination(data, keys[1:], args[2 + len(keys) :])
-    return store(data, keys[0], combination.difference())
+    return store(data, keys[0], combination.difference(), b"zdiffstore")

@@ -228,11 +228,11 @@ def zrangestore(
 ) -> Reply:
     query = _Query(stores=True)
     query.read(data, options)
-    return store(data, destination, query.members(data, source, start, stop))
+    return store(data, destination, query.members(data, source, start, stop), b"zrangestore")
 
 
-def _remove(data: Data, key: bytes, ranks: Range) -> Reply:
-    found = SortedSet.open(data, key)
+def _remove(data: Data, key: bytes, notification: bytes, ranks: Range) -> Reply:
+    found = SortedSet.open(data, key).notifying(notification)
     rank, count = ranks(found)
     found.remove_ranks(rank, count)
     return count
@@ -242,7 +242,9 @@ def _remove(data: Data, key: bytes, ranks: Range) -> Reply:
     "ZREMRANGEBYRANK key start:int stop:int", "2.0.0", "Removes a range of ranks", use="RW delete"
 )
 def zremrangebyrank(data: Data, key: bytes, start: int, stop: int) -> Reply:
-    return _remove(data, key, lambda found: ranks_between(start, stop, len(found)))
+    return _remove(
+        data, key, b"zremrangebyrank", lambda found: ranks_between(start, stop, len(found))
+    )
 
 
 @sorted_set.write(
@@ -252,11 +254,11 @@ def zremrangebyrank(data: Data, key: bytes, start: int, stop: int) -> Reply:
     use="RW delete",
 )
 def zremrangebyscore(data: Data, key: bytes, low: bytes, high: bytes) -> Reply:
-    return _remove(data, key, _by_score(low, high))
+    return _remove(data, key, b"zremrangebyscore", _by_score(low, high))
 
 
 @sorted_set.write(
     "ZREMRANGEBYLEX key min max", "2.8.9", "Removes the members between two texts", use="RW delete"
 )
 def zremrangebylex(data: Data, key: bytes, low: bytes, high: bytes) -> Reply:
-    return _remove(data, key, _by_bytes(low, high))
+    return _remove(data, key, b"zremrangebylex", _by_bytes(low, high))

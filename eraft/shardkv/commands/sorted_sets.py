@@ -56,9 +56,9 @@ def as_reply(view: View, members: Iterable[Scored], *, with_scores: bool) -> lis
     return for_reply(view, (member for member, _ in members))
 
 
-def store(data: Data, destination: bytes, members: Iterable[Scored]) -> int:
+def store(data: Data, destination: bytes, members: Iterable[Scored], notification: bytes) -> int:
     """Replace a key by different members, whose sources are open; return their number."""
-    stored = SortedSet.replace(data, destination)
+    stored = SortedSet.replace(data, destination).notifying(notification)
     for member, score in members:
         gather(data, len(member))
         stored.set(member, score, None)
@@ -193,7 +193,7 @@ def _new_score(old: float | None, score: float, options: set[bytes]) -> float | 
 
 def _add(data: Data, key: bytes, args: list[bytes], options: set[bytes]) -> Reply:
     additions = _read_additions(data, args, options)
-    found = SortedSet.open(data, key)
+    found = SortedSet.open(data, key).notifying(b"zincr" if b"INCR" in options else b"zadd")
     count, score = 0, None
     for member, given in additions:
         old = found.score(member)
@@ -235,7 +235,7 @@ def zincrby(data: Data, key: bytes, args: list[bytes]) -> Reply:
     "ZREM key member [member ...]", "1.2.0", "Removes members", flags="fast", use="RW delete"
 )
 def zrem(data: Data, key: bytes, members: list[bytes]) -> Reply:
-    return sum(map(SortedSet.open(data, key).remove, members))
+    return sum(map(SortedSet.open(data, key).notifying(b"zrem").remove, members))
 
 
 def _take(found: SortedSet, count: int, *, lowest: bool) -> list[Scored]:
@@ -245,6 +245,7 @@ def _take(found: SortedSet, count: int, *, lowest: bool) -> list[Scored]:
     members = found.members(0 if lowest else length - 1, count, backwards=not lowest)
     taken = for_reply(found.view, members)
     found.remove_ranks(0 if lowest else length - count, count)
+    found.notifying(b"zpopmin" if lowest else b"zpopmax")
     return taken
 
 

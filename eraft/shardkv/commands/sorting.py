@@ -221,7 +221,7 @@ def sort(data: Data, keys: list[bytes], args: list[bytes]) -> Reply:
     for result in results:  # first, as a pattern may name the destination
         elements.append(result or b"")
         gather(data, len(elements[-1]))
-    stored = List.replace(data, keys[1])
+    stored = List.replace(data, keys[1]).notifying(b"sortstore")
     for element in paced(data, elements):
         data.work(len(element))
         stored.push(element, left=False)

@@ -90,6 +90,7 @@ def create(data: Data, key: bytes, args: list[bytes]) -> Reply:
     if ConsumerGroup.find(found, args[3]) is not None:
         return _BUSY
     ConsumerGroup.create(found, args[3], last_id, entries_read)
+    found.notifying(b"xgroup-create")
     return resp.OK
 
 
@@ -106,6 +107,7 @@ def setid(data: Data, key: bytes, args: list[bytes]) -> Reply:
         return wrong_subcommand(b"XGROUP", args)
     last_id = group.stream.state.last_id if args[4] == b"$" else to_bound(args[4])
     group.move_to(last_id, entries_read)
+    group.stream.notifying(b"xgroup-setid")
     return resp.OK
 
 
@@ -120,6 +122,7 @@ def destroy(data: Data, key: bytes, name: bytes) -> Reply:
     if group is None:
         return 0
     group.destroy()
+    group.stream.notifying(b"xgroup-destroy")
     return 1
 
 
@@ -134,7 +137,7 @@ def createconsumer(data: Data, key: bytes, name: bytes, consumer: bytes) -> Repl
     group = group_of(_existing(data, key), key, name)
     if group.has_consumer(consumer):
         return 0
-    group.put_consumer(consumer, data.clock_ms)
+    group.on_consumer_seen(consumer, data.clock_ms)
     return 1
 
 
@@ -145,4 +148,5 @@ def createconsumer(data: Data, key: bytes, name: bytes, consumer: bytes) -> Repl
     use="RW delete",
 )
 def delconsumer(data: Data, key: bytes, name: bytes, consumer: bytes) -> Reply:
-    return group_of(_existing(data, key), key, name).remove_consumer(consumer)
+    found = _existing(data, key).notifying(b"xgroup-delconsumer")
+    return group_of(found, key, name).remove_consumer(consumer)

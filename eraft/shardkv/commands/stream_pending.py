@@ -175,7 +175,7 @@ def xclaim(data: Data, key: bytes, args: list[bytes]) -> resp.Reply:
         elif claim.forced if pending is None else claim.is_due(data, pending):
             claimed.append(claim.take(group, entry, 1 if pending is None else pending.deliveries))
     if claimed:
-        group.put_consumer(claim.consumer, data.clock_ms)
+        group.on_consumer_seen(claim.consumer, data.clock_ms)
     return claimed
 
 
@@ -232,5 +232,5 @@ def _claim_from(
             claimed.append(claim.take(group, entry, pending.deliveries))
         pending = next(group.pending(pending.id + 1, count=1), None)
     if claimed:
-        group.put_consumer(claim.consumer, data.clock_ms)
+        group.on_consumer_seen(claim.consumer, data.clock_ms)
     return [id_text(0 if pending is None else pending.id), claimed, deleted]

@@ -203,7 +203,7 @@ def xreadgroup(data: Data, keys: list[bytes], args: list[bytes]) -> resp.Reply:
         # An empty list says that nothing is pending, so it must not stand for a lack of room.
         if entries or (behind != _NEW and not room.exceeded):
             if entries or not group.has_consumer(read.consumer):
-                group.put_consumer(read.consumer, data.clock_ms)
+                group.on_consumer_seen(read.consumer, data.clock_ms)
             reply.append((name, for_reply(data, map(entry_reply, paced(data, entries)))))
             room.take([name])
     return reply or resp.NO_ARRAY

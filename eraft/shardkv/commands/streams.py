@@ -127,6 +127,8 @@ class _Trim:
             count -= (found.state.entries_added - len(found) + count) % limits.TRIM_SLACK
         count = min(count, self.max_count or count)
         found.trim(count)
+        if count:
+            found.notifying(b"xtrim")
         return count
 
 
@@ -176,7 +178,7 @@ def xadd(data: Data, key: bytes, args: list[bytes]) -> Reply:
         return wrong_arity(args[0])
     if not highest:
         return error(b"The ID specified in XADD must be greater than 0-0")
-    found = Stream.open(data, key)
+    found = Stream.open(data, key).notifying(b"xadd")
     if not found.exists and not creates:
         return None
     entry_id = max(lowest, found.state.last_id + 1)
@@ -216,7 +218,7 @@ def xtrim(data: Data, key: bytes, args: list[bytes]) -> Reply:
 
 @stream.write("XDEL key id [id ...]", "5.0.0", "Removes entries", flags="fast", use="RW delete")
 def xdel(data: Data, key: bytes, ids: list[bytes]) -> Reply:
-    found = Stream.open(data, key)
+    found = Stream.open(data, key).notifying(b"xdel")
     return sum(found.delete(to_id(text)) for text in paced(data, ids)) if found.exists else 0
 
 
@@ -241,7 +243,7 @@ def xsetid(data: Data, key: bytes, args: list[bytes]) -> Reply:
                 return _too_small(b"ID", b"provided max_deleted_entry_id")
         else:
             return SYNTAX_ERROR
-    found = Stream.open(data, key)
+    found = Stream.open(data, key).notifying(b"xsetid")
     if not found.exists:
         return NO_KEY
     if last_id < found.edge_id(last=True):

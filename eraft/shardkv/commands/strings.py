@@ -125,6 +125,7 @@ def set_(data: Data, key: bytes, value: bytes, **options: Any) -> Reply:
     if options:
         return _set_if(data, key, value, **options)
     data.put(key, value)  # an old expiry index entry may stay
+    data.notify(b"set", key)
     return resp.OK
 
 
@@ -154,10 +155,23 @@ def _set_if(
         or (unwanted is not None and unwanted == old_value)
     ):
         return old_value if get else None
-    if keepttl and head is not None:
-        expiry_ms = head[0]
-    store(data, key, value, expiry_ms, head)
+    if time is None:
+        store(data, key, value, head[0] if keepttl and head is not None else 0, head)
+        data.notify(b"set", key)
+    else:
+        _set_expiring(data, key, value, expiry_ms, head)
     return old_value if get else resp.OK
+
+
+def _set_expiring(data: Data, key: bytes, value: bytes, expiry_ms: int, old: Head) -> None:
+    store(data, key, value, expiry_ms, old)
+    is_due = expiry_ms <= data.clock_ms  # Redis stores the key, and then finds it expired
+    if is_due and old is None:
+        data.notify(b"new", key)
+    data.notify(b"set", key)
+    data.notify(b"expire", key)
+    if is_due:
+        data.notify(b"expired", key)
 
 
 def store(data: Data, key: bytes, value: bytes, expiry_ms: int, old: Head) -> None:
@@ -184,7 +198,7 @@ def store(data: Data, key: bytes, value: bytes, expiry_ms: int, old: Head) -> No
     use="OW update",
 )
 def setex(data: Data, key: bytes, time: Time, value: bytes) -> Reply:
-    store(data, key, value, time.expiry_ms(data.clock_ms), data.head(key))
+    _set_expiring(data, key, value, time.expiry_ms(data.clock_ms), data.head(key))
     return resp.OK
 
 
@@ -199,6 +213,7 @@ def setnx(data: Data, key: bytes, value: bytes) -> Reply:
     if data.head(key) is not None:
         return 0
     data.put(key, value)
+    data.notify(b"set", key)
     return 1
 
 
@@ -213,6 +228,7 @@ def setnx(data: Data, key: bytes, value: bytes) -> Reply:
 def getset(data: Data, key: bytes, value: bytes) -> Reply:
     found = data.find(key)
     data.put(key, value, 0, 0 if found is None else found[1])
+    data.notify(b"set", key)
     return None if found is None else found[2]
 
 
@@ -229,6 +245,7 @@ def getdel(data: Data, key: bytes) -> Reply:
     if found is None:
         return None
     data.remove(key, found[1])
+    data.notify(b"del", key)
     return found[2]
 
 
@@ -251,10 +268,13 @@ def getex(data: Data, key: bytes, *, time: LateTime | None = None, persist: bool
         expiry_ms = time.expiry_ms(data.clock_ms)
         if expiry_ms > data.clock_ms:
             data.change(key, value, expiry_ms, old_expiry_ms)
+            data.notify(b"expire", key)
         else:
             data.remove(key, old_expiry_ms)
+            data.notify(b"del", key)
     elif persist and old_expiry_ms:
         data.change(key, value, 0, old_expiry_ms)
+        data.notify(b"persist", key)
     return value
 
 
@@ -269,6 +289,7 @@ def getex(data: Data, key: bytes, *, time: LateTime | None = None, persist: bool
 def mset(data: Data, pairs: list[tuple[bytes, bytes]]) -> Reply:
     for key, value in to_write(data, pairs):
         data.put(key, value)
+        data.notify(b"set", key)
     return resp.OK
 
 
@@ -300,12 +321,14 @@ def append(data: Data, key: bytes, value: bytes) -> Reply:
     head = data.string_head(key)
     if head is None:
         data.put(key, value)
+        data.notify(b"append", key)
         return len(value)
     expiry_ms, old_bytes = head
     size_bytes = old_bytes + len(value)
     if size_bytes > limits.VALUE_SIZE_BYTES:
         return VALUE_TOO_LARGE
     data.patch(key, old_bytes, value, expiry_ms, expiry_ms)
+    data.notify(b"append", key)
     return size_bytes
 
 
@@ -319,16 +342,21 @@ def append(data: Data, key: bytes, value: bytes) -> Reply:
     differs="costs as much as a SET of the whole value",
 )
 def setrange(data: Data, key: bytes, offset: int, value: bytes) -> Reply:
-    """A gap is filled with zeros."""
     head = data.string_head(key)
-    expiry_ms, old_bytes = (0, 0) if head is None else head
+    old_bytes = 0 if head is None else head[1]
     if not value:
         return old_bytes
     end = offset + len(value)
     if end > limits.VALUE_SIZE_BYTES:
         return VALUE_TOO_LARGE
+    overwrite(data, key, offset, value, head)
+    data.notify(b"setrange", key)
+    return max(old_bytes, end)
+
+
+def overwrite(data: Data, key: bytes, offset: int, value: bytes, head: Head) -> None:
+    """Write a part of a string, which may not exist. A gap is filled with zeros."""
     if head is None:
         data.put(key, bytes(offset) + value)
     else:
-        data.patch(key, offset, value, expiry_ms, expiry_ms)
-    return max(old_bytes, end)
+        data.patch(key, offset, value, head[0], head[0])

@@ -62,6 +62,14 @@ class Collection:
     def __len__(self) -> int:
         return len(self._tree)
 
+    def notifying(self, name: bytes) -> Self:
+        """Add a keyspace notification for the case that the command changes this collection.
+
+        `new` and `del` follow from the change. Return the collection.
+        """
+        self.view.roots.notifications.append((self.root, name))
+        return self
+
     def touch(self) -> None:
         """Let a key that exists count as changed, for WATCH."""
         self._tree.changed |= self.exists

@@ -14,7 +14,7 @@ from eraft.shardkv.types.expiry_index import ExpiryIndex
 from eraft.shardkv.types.roots import Root, Roots
 from eraft.shardkv.types.value_types import WRONG_TYPE, TreeType, ValueType, is_string, type_of
 from eraft.storage import rows as layout
-from eraft.storage.replica_rows import ReplicaRows
+from eraft.storage.replica_rows import KeyObserver, ReplicaRows
 
 Reply: TypeAlias = bytes | float | Sequence["Reply"] | Mapping[bytes, "Reply"] | None
 """The answer to a command: a `resp` reply value."""
@@ -159,7 +159,7 @@ class View:
                 raise CommandError(WRONG_TYPE)
             value_at = codec.value_at(row[0])
             found = tree.Tree(roots.pages, row[value_at:], value_type.unordered)
-            root = roots.opened[row_key] = Root(value_type, found, b"", None)
+            root = roots.opened[row_key] = Root(row_key, value_type, found, b"", None)
             if head is not None:
                 root.header, root.old_expiry_ms, root.expiry_ms = row[:value_at], head[0], head[0]
             roots.pages.add_work(limits.ELEMENT_WORK_BYTES)
@@ -339,11 +339,15 @@ class Data(View):
         """Add an event to those of the present entry."""
         self._rows.events[self.version].append(event)
 
+    def notify(self, name: bytes, row_key: bytes) -> None:
+        """Report a change that is written as a keyspace notification."""
+        if self._rows.notifier is not None:
+            self._rows.notifier.notify(self.version, name, row_key)
+
     def put(self, row_key: bytes, value: bytes, expiry_ms: int = 0, old_expiry_ms: int = 0) -> None:
         """Set a key to a string; `old_expiry_ms` is its expiry time so far, if it is known."""
         row = codec.encode_row(self.version, expiry_ms, value)
-        pages.release(self._rows, row_key)
-        self._put(row_key, row, expiry_ms, old_expiry_ms)
+        self._replace(row_key, row, expiry_ms, old_expiry_ms)
 
     def change(self, row_key: bytes, value: bytes, expiry_ms: int, old_expiry_ms: int) -> None:
         """Replace the value of a key that exists. Its type and its further fields stay."""
@@ -371,10 +375,17 @@ class Data(View):
         row = codec.patch_row(old, self.version, expiry_ms, offset, patch)
         self._put(row_key, row, expiry_ms, old_expiry_ms)
 
-    def restore(self, row_key: bytes, row: bytes, old_expiry_ms: int) -> None:
+    def restore(self, row_key: bytes, row: bytes) -> None:
         """Set a key to a row from elsewhere, which may have any type."""
-        expiry_ms = codec.decode_header(row)[2]
+        old, expiry_ms = self.head(row_key), codec.decode_header(row)[2]
         row = codec.patch_row(row, self.version, expiry_ms, 0, b"")
+        self._replace(row_key, row, expiry_ms, 0 if old is None else old[0])
+        if old is not None:  # Redis deletes it first
+            self.notify(b"new", row_key)
+
+    def _replace(self, row_key: bytes, row: bytes, expiry_ms: int, old_expiry_ms: int) -> None:
+        if self._rows.notifier is not None:
+            self._rows.notifier.before_put(self.version, row_key, self.clock_ms)
         pages.release(self._rows, row_key)
         self._put(row_key, row, expiry_ms, old_expiry_ms)
 
@@ -384,12 +395,14 @@ class Data(View):
         made = tree.Tree(roots.pages, b"", value_type.unordered)
         made.changed = True
         root = roots.opened[row_key] = Root(
-            value_type, made, b"", None if head is None else head[0]
+            row_key, value_type, made, b"", None if head is None else head[0]
         )
         return root
 
     def _save(self, roots: Roots) -> None:
         pages.write(self._rows, roots.pages, self.give_way)
+        if self._rows.notifier is not None:
+            self._notify_all(self._rows.notifier, roots)
         for row_key, root in roots.opened.items():
             if root.tree.changed:
                 row = root.row(self.version)
@@ -401,6 +414,21 @@ class Data(View):
                     self._remove(row_key, root.old_expiry_ms or 0)
                 else:
                     self._put(row_key, row, root.expiry_ms, root.old_expiry_ms or 0)
+
+    def _notify_all(self, notifier: KeyObserver, roots: Roots) -> None:
+        """Report the changes of collections, while their old rows are still there."""
+        created: set[bytes] = set()
+        for root, name in roots.notifications:
+            is_new, is_empty = root.old_expiry_ms is None, root.is_empty
+            if not root.tree.changed or (is_new and is_empty):
+                continue
+            if is_new and root.row_key not in created:
+                created.add(root.row_key)
+                notifier.before_put(self.version, root.row_key, self.clock_ms)
+            if root.header or not is_empty:  # an empty result only deletes its destination
+                self.notify(name, root.row_key)
+            if is_empty:
+                self.notify(b"del", root.row_key)
 
     def rename(self, row_key: bytes, new_key: bytes, expiry_ms: int) -> None:
         """Give the row of a key with this expiry time, and its pages, to another key."""
@@ -420,16 +448,15 @@ class Data(View):
         largest_bytes, state, page = tree.decode_root(row[value_at:])
         value = tree.encode_root(largest_bytes, state, pages.copy(roots.pages, page, on_row))
         pages.write(self._rows, roots.pages, self.give_way)
-        old = self.head(new_key)
-        self.restore(new_key, row[:value_at] + value, 0 if old is None else old[0])
+        self.restore(new_key, row[:value_at] + value)
         self.end_command(succeeded=False)  # nothing is left to write
 
     def _copy_row(self, row_key: bytes, new_key: bytes) -> None:
         rows = self._rows
-        row, old = rows.get(row_key), self.head(new_key)
+        row = rows.get(row_key)
         assert row is not None, "the caller has seen its head"
         rows.add_work(len(row))
-        self.restore(new_key, row, 0 if old is None else old[0])
+        self.restore(new_key, row)
 
     def _put(self, row_key: bytes, row: bytes, expiry_ms: int, old_expiry_ms: int) -> None:
         rows = self._rows

@@ -20,6 +20,7 @@ from eraft.storage.replica_rows import ReplicaRows
 class Root:
     """A key whose value is a tree, or is to become one."""
 
+    row_key: bytes
     type: TreeType
     tree: tree.Tree
     header: bytes
@@ -29,9 +30,14 @@ class Root:
     """The expiry time of the key so far, 0 for none; None if there is no such key."""
     expiry_ms: int = 0
 
+    @property
+    def is_empty(self) -> bool:
+        """Whether the key has no row. A stream keeps its state without entries."""
+        return not len(self.tree) and not self.tree.state
+
     def row(self, version: int) -> bytes | None:
         """Return the new row of the key, None if an empty collection has none."""
-        if not len(self.tree) and not self.tree.state:
+        if self.is_empty:
             return None
         header = self.header or bytes(codec.ROW_HEADER_BYTES)
         flags = header[0] & ~layout.PAGED | self.type.number | layout.PAGED * self.tree.paged
@@ -42,10 +48,12 @@ class Root:
 class Roots:
     """The roots of one command by row key, and the pages of their bucket."""
 
-    __slots__ = ("gathered_bytes", "opened", "pages", "reply_bytes")
+    __slots__ = ("gathered_bytes", "notifications", "opened", "pages", "reply_bytes")
 
     def __init__(self, rows: ReplicaRows, row_key: bytes, on_work: Callable[[int], None]) -> None:
         self.opened: dict[bytes, Root] = {}
+        self.notifications: list[tuple[Root, bytes]] = []
+        """In their order. Each counts only if the command changes its root."""
         self.pages = tree.Pages(rows, row_key, on_work)
         self.reply_bytes = limits.ELEMENTS_REPLY_BYTES
         """The room that is left for elements in the reply."""

@@ -134,9 +134,14 @@ class ConsumerGroup:
         for name, value in self._consumers.items(self._consumers.ranks()):
             yield Consumer(name, *_CONSUMER.unpack(value))
 
-    def put_consumer(self, name: bytes, seen_ms: int) -> None:
-        """Add a consumer, or record when it was seen."""
-        self._consumers.put(_checked(name), _CONSUMER.pack(seen_ms))
+    def put_consumer(self, name: bytes, seen_ms: int) -> bool:
+        """Add a consumer, or record when it was seen; return whether it is new."""
+        return self._consumers.put(_checked(name), _CONSUMER.pack(seen_ms))
+
+    def on_consumer_seen(self, name: bytes, seen_ms: int) -> None:
+        """Called when a command acts for a consumer, which that may create."""
+        if self.put_consumer(name, seen_ms):
+            self.stream.notifying(b"xgroup-createconsumer")
 
     def remove_consumer(self, name: bytes) -> int:
         """Remove a consumer; return how many pending entries have gone with it."""

@@ -78,6 +78,9 @@ SLOWLOG RESET | SLOWLOG GET | SLOWLOG LEN | MEMORY | MEMORY FOO
 LATENCY | LATENCY FOO | LATENCY HISTOGRAM nosuch | LATENCY LATEST | LATENCY HISTORY x
 LATENCY HISTORY | LATENCY RESET | LATENCY RESET a b | MODULE | MODULE FOO | MODULE LIST
 CONFIG GET slowlog-max-len | CONFIG GET latency-monitor-threshold | CONFIG GET notify-keyspace-*
+CONFIG SET notify-keyspace-events EnxK$gg | CONFIG GET notify-keyspace-events
+CONFIG SET notify-keyspace-events Kdtexzhsl$g | CONFIG GET notify-keyspace-events
+CONFIG SET notify-keyspace-events Ea | CONFIG GET notify-keyspace-events
 READONLY | READWRITE | ASKING | READONLY x | ASKING x | TIME x
 CLUSTER | CLUSTER FOO | CLUSTER KEYSLOT foo | CLUSTER KEYSLOT | CLUSTER KEYSLOT {a}b
 CLUSTER REPLICAS foo | CLUSTER SLAVES foo | CLUSTER SLOTS x | CLUSTER SHARDS x
@@ -119,6 +122,7 @@ def test_replies_are_those_of_redis(redis: RealRedis, protocol: int) -> None:
         if line == "RESET":
             redis.ask(hello.encode().split())
             node.execute(session, hello)
+    redis.ask([b"CONFIG", b"SET", b"notify-keyspace-events", b""])
     assert differing == []
 
 

@@ -27,7 +27,7 @@ latency-monitor-threshold 0 | cluster-require-full-coverage no | stream-node-max
 client-output-buffer-limit "normal 536870912 0 0 slave 1 0 0 pubsub 0 0 0"
 """
 PROMISES = """
-notify-keyspace-events KEA | save "900 1" | appendonly no | appendfsync everysec | maxmemory 100mb
+notify-keyspace-events KEm | save "900 1" | appendonly no | appendfsync everysec | maxmemory 100mb
 maxmemory-policy allkeys-lru | min-replicas-to-write 2 | activedefrag yes | port 1 | dir /tmp
 latency-monitor-threshold 100 | cluster-require-full-coverage yes | proto-max-bulk-len 2gb
 requirepass secret | requirepass "" | client-output-buffer-limit "normal 0 0 0"

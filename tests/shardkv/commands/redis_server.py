@@ -41,14 +41,14 @@ class Connection:
     def pipeline(self, commands: Sequence[Sequence[bytes]]) -> list[Any]:
         """Send all commands at once and return their replies."""
         self._socket.sendall(b"".join(command(*args) for args in commands))
-        return [self._reply() for _ in commands]
+        return [self.read_reply() for _ in commands]
 
     def frame(self, *args: bytes) -> Frame:
         """Execute a command, and return its reply as it was written in either protocol."""
         self._socket.sendall(command(*args))
         return Frame.read(self._file)
 
-    def _reply(self) -> Any:
+    def read_reply(self) -> Any:
         line = self._file.readline()
         kind, rest = line[:1], line[1:-2]
         match kind:
@@ -61,7 +61,7 @@ class Connection:
             case b"$":
                 return None if rest == b"-1" else self._file.read(int(rest) + 2)[:-2]
             case b"*":
-                return None if rest == b"-1" else [self._reply() for _ in range(int(rest))]
+                return None if rest == b"-1" else [self.read_reply() for _ in range(int(rest))]
         raise ValueError(f"not a reply: {line!r}")
 
 

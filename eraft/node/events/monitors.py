@@ -1,0 +1,162 @@
+"""MONITOR: a line for each command that this node admits, and for each call of its scripts.
+
+While there is a monitor, no connection takes the fast path. Commands only join a queue here, and a
+job makes their lines: a large value takes many turns to quote, and a script may run in a fiber.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Generator, Mapping
+from typing import Any, Final, NamedTuple
+
+from eraft import databases, limits
+from eraft.node.events.slow_subscribers import SlowSubscribers
+from eraft.node.session.connected_client import ConnectedClient
+from eraft.node.session.session import Session
+from eraft.node.turn import Job, Turn
+from eraft.shardkv.command_table import validation
+from eraft.shardkv.command_table.specs import CommandSpec
+from eraft.shardkv.errors import CommandError
+from eraft.shardkv.script_calls import ScriptCalls
+
+_REDACTED: Final = b"(redacted)"
+_ESCAPES: Final = dict(zip(b'\\"\n\r\t\a\b', '\\"nrtab', strict=True))
+_QUOTED: Final = [
+    "\\" + _ESCAPES[it] if it in _ESCAPES else chr(it) if 32 <= it < 127 else f"\\x{it:02x}"
+    for it in range(256)
+]
+"""By byte."""
+_DATABASES: Final = {b"%d" % number: number for number in range(databases.DATABASES)}
+_COMMAND_BYTES: Final = 256
+"""The memory of a queued command besides its arguments."""
+_ARGUMENT_BYTES: Final = 48
+"""The same for an argument besides its bytes."""
+
+
+class _Command(NamedTuple):
+    head: bytes
+    """The time, the database and the client."""
+    args: list[bytes]
+    monitors: tuple[ConnectedClient, ...]
+    """Those that there were at that time."""
+
+
+class Monitors:
+    """The connections of a node that have sent MONITOR, and the commands still to be shown."""
+
+    def __init__(
+        self, turn: Turn, clients: Mapping[int, ConnectedClient], slow: SlowSubscribers
+    ) -> None:
+        self.active: tuple[ConnectedClient, ...] = ()
+        self._turn = turn
+        self._clients = clients
+        self._slow = slow
+        self._queue: deque[_Command] = deque()
+        self._queued_bytes = 0
+        """Above 0 while the job runs. Beyond the limit it counts commands that were dropped."""
+        self._left_bytes = 0
+        """The work that this slice may still do."""
+
+    def update(self) -> None:
+        """Called when a connection has become a monitor, or is none any longer."""
+        was_active = bool(self.active)
+        self.active = tuple(it for it in self._clients.values() if it.session.monitor)
+        if bool(self.active) != was_active:
+            for client in self._clients.values():
+                client.sync_session()
+
+    def on_command(self, session: Session, spec: CommandSpec, args: list[bytes]) -> None:
+        """Called with an authorized command. Those for administrators may have secrets."""
+        if "admin" in spec.flags:
+            return
+        database = session.database
+        if spec.name == b"SELECT" and session.standalone:  # Redis shows it in the new database
+            database = _DATABASES.get(args[1], database)
+        self._add(database, session.addr.encode(), _without_passwords(spec, args))
+
+    def on_script(self, recorded: RecordedCalls) -> None:
+        """Called when a script has run to its end. One that was stopped may run again."""
+        database = databases.TAGS.index(recorded.tag) if recorded.tag else 0
+        for args in recorded.commands:
+            self._add(database, b"lua", args)
+
+    def _add(self, database: int, source: bytes, args: list[bytes]) -> None:
+        if not self._queued_bytes:
+            self._turn.start(Job(self._show_all(), bool))
+        self._queued_bytes += _size_bytes(args)
+        if self._queued_bytes <= limits.MONITOR_QUEUE_BYTES:
+            head = b"+%d.%03d000 [%d %b]" % (*divmod(self._turn.wall_ms, 1000), database, source)
+            self._queue.append(_Command(head, args, self.active))
+
+    def _show_all(self) -> Generator[None, None, None]:
+        self._left_bytes = limits.DELIVERY_WORK_BYTES
+        while self._queue and self._queued_bytes <= limits.MONITOR_QUEUE_BYTES:
+            head, args, monitors = self._queue.popleft()
+            line = yield from self._quote(head, args)
+            for client in monitors:
+                if client.session.monitor and not client.closed:
+                    client.replies.push(line)
+                    self._slow.watch(client)
+                    self._left_bytes -= limits.COMMAND_WORK_BYTES + len(line)
+            if self._queued_bytes <= limits.MONITOR_QUEUE_BYTES:
+                self._queued_bytes -= _size_bytes(args)
+        if self._queued_bytes:
+            self._queue.clear()
+            self._queued_bytes = 0
+            for client in self.active:
+                client.evict("commands come faster than MONITOR can show them", at_once=True)
+
+    def _quote(self, head: bytes, args: list[bytes]) -> Generator[None, None, bytes]:
+        line, step = bytearray(head), limits.MONITOR_PIECE_BYTES
+        for arg in args:
+            line += b' "'
+            for start in range(0, len(arg) or 1, step):
+                if self._left_bytes <= 0:
+                    yield
+                    self._left_bytes = limits.DELIVERY_WORK_BYTES
+                piece = arg[start : start + step].decode("latin-1")
+                line += piece.translate(_QUOTED).encode()
+                self._left_bytes -= (len(piece) + _ARGUMENT_BYTES) * limits.MONITOR_WORK_PER_BYTE
+            line += b'"'
+        line += b"\r\n"
+        return bytes(line)
+
+
+class RecordedCalls:
+    """The calls of a script, with a list of the commands that monitors are to see."""
+
+    def __init__(self, calls: ScriptCalls) -> None:
+        self.tag = calls.tag
+        self.commands: list[list[bytes]] = []
+        """It ends with the first one that would overflow the queue."""
+        self._call: Callable[[list[bytes]], Any] = calls
+        self._size_bytes = 0
+
+    def __call__(self, args: list[bytes]) -> Any:
+        """Return the reply to a command."""
+        if self._size_bytes <= limits.MONITOR_QUEUE_BYTES and _is_shown_in_scripts(args):
+            self._size_bytes += _size_bytes(args)
+            self.commands.append(args.copy())
+        return self._call(args)
+
+
+def _is_shown_in_scripts(args: list[bytes]) -> bool:
+    try:
+        return {"admin", "noscript"}.isdisjoint(validation.lookup(args).flags)
+    except CommandError:
+        return False
+
+
+def _without_passwords(spec: CommandSpec, args: list[bytes]) -> list[bytes]:
+    """Return a copy of a command; its handler may change the original."""
+    if spec.name == b"AUTH":
+        return [args[0], *[_REDACTED] * (len(args) - 1)]
+    if spec.name == b"HELLO":
+        logins = {index for index, arg in enumerate(args) if arg.upper() == b"AUTH"}
+        return [_REDACTED if logins & {at - 1, at - 2} else arg for at, arg in enumerate(args)]
+    return args.copy()
+
+
+def _size_bytes(args: list[bytes]) -> int:
+    return _COMMAND_BYTES + _ARGUMENT_BYTES * len(args) + sum(map(len, args))

@@ -1,0 +1,187 @@
+"""Keyspace notifications of the state machine, compared with those of a real redis-server."""
+
+import os
+import random
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from io import BytesIO
+
+import pytest
+
+from eraft import limits
+from eraft._impl import resp
+from eraft.shardkv import notifications
+from eraft.shardkv.command_table.specs import ALL_COMMANDS, Kind
+from eraft.shardkv.notifications import Notifier
+from eraft.shardkv.shard_state_machine import ShardStateMachine
+from eraft.storage.replica_rows import ReplicaRows
+from tests.hot.parsing import command
+from tests.shardkv import random_commands
+from tests.shardkv.commands.frames import Frame
+from tests.shardkv.commands.redis_server import Connection
+from tests.shardkv.group import Group
+from tests.shardkv.random_types import KEYS, TYPES, mixed, sets
+
+COMMANDS = int(os.environ.get("ERAFT_NOTIFIED_COMMANDS", "1000"))
+"""Of each type."""
+RARE = """
+    RPUSH k a b c d e | BLPOP {k}x k 1 | BRPOP k 1 | BLMOVE k {k}a LEFT RIGHT 1 | BRPOPLPUSH k k 1
+    BLMPOP 1 1 k LEFT COUNT 9 | ZADD k 1 a 2 b 3 c | ZINCRBY k 0 a | BZPOPMIN k 1 | BZPOPMAX k 1
+    BZMPOP 1 1 k MIN | SET k 1 | SET k 2 EX 99 | SET k 3 KEEPTTL | GETEX k PERSIST | GETEX k EX 99
+    PERSIST k | PEXPIRE k 99999 | SETEX k 99 v | RPOPLPUSH {k}a {k}b | XADD s MAXLEN ~ 9 * f v
+    XADD t MAXLEN 0 * f v | ZADD z 0 a 0 b | ZREMRANGEBYLEX z - + | SET k v PXAT 1 | SET k v PXAT 1
+    PSETEX k 99999 v | SET k w PXAT 1 GET | SET k v | GETEX k EXAT 1 | XADD u 1 f v
+    XGROUP CREATE u g 0 | XREADGROUP GROUP g a STREAMS u > | XCLAIM u g b 0 1 | XAUTOCLAIM u g c 0 0
+"""
+"""Commands that the generators lack, or seldom make with an effect."""
+
+
+def notifying(flags: str = "EAn") -> Group:
+    group = Group(wall_ms=2_000_000_000_000)
+    group.rows.notifier = Notifier(group.rows, flags)
+    return group
+
+
+def taken(group: Group) -> list[bytes]:
+    """Return the notifications since the last call, as `name key`."""
+    events = [event for entry in group.rows.events.values() for event in entry]
+    group.rows.events.clear()
+    return [b"%b %b" % it for event in events for it in notifications.read_records(event[2])]
+
+
+@pytest.fixture
+def compare(redis: Connection) -> Iterator[Callable[[list[bytes]], list[bytes]]]:
+    """Return a function that executes a command here and there, and returns its notifications."""
+    group = notifying()
+
+    def execute(args: list[bytes]) -> list[bytes]:
+        ours = Frame.read(BytesIO(resp.encode([group.execute(*args)], 0, 1, 2)))
+        theirs = redis.frame(*args)
+        name, expected = args[0].upper(), heard()
+        if name == b"SPOP" and ours.mark != b"-":
+            redis.pipeline(sets.repair([name, args[1]], ours, theirs))
+            heard()
+        assert taken(group) == expected, args
+        return expected
+
+    def heard() -> list[bytes]:
+        redis.pipeline([[b"EXISTS", key] for key in KEYS])  # expires those that are due
+        found, message = [], subscriber.execute(b"PING")
+        while message[0] != b"pong":
+            found.append(b"%b %b" % (message[2].partition(b":")[2], message[3]))
+            message = subscriber.read_reply()
+        return found
+
+    redis.pipeline([[b"FLUSHALL"], [b"CONFIG", b"SET", b"notify-keyspace-events", b"EAn"]])
+    with closing(Connection(redis.port)) as subscriber:
+        subscriber.execute(b"PSUBSCRIBE", b"*")
+        yield execute
+    redis.execute(b"CONFIG", b"SET", b"notify-keyspace-events", b"")
+
+
+@pytest.mark.slow
+def test_each_write_notifies_as_in_redis(compare) -> None:
+    rng, names, writes = random.Random(1), set(), set()
+    commands = [it.encode().split() for it in RARE.strip().replace("\n", "|").split("|")]
+    commands += (
+        [b"DEL", *KEYS],
+        *(random_commands.command(rng, keys=KEYS) for _ in range(COMMANDS)),
+    )
+    for type_name in TYPES:
+        commands += ([b"DEL", *KEYS], *(mixed(rng, type_name) for _ in range(COMMANDS)))
+    for args in commands:
+        for notification in compare(args):
+            names.add(notification.split()[0])
+            writes |= {args[0].upper(), b"|".join(args[:2]).upper()}
+    assert notifications.names_of("EAn") - names <= {b"restore"}  # the next test has that
+    silent = {name for name, spec in ALL_COMMANDS.items() if spec.kind is Kind.WRITE} - writes
+    assert silent - {b"RESTORE"} == {b"XACK", b"ERAFT.FILL", b"ERAFT.RESTORE"}
+
+
+@pytest.mark.parametrize("make", ["SET k v", "RPUSH k a", "XGROUP CREATE k g $ MKSTREAM"])
+def test_restore_notifies_as_in_redis(compare, redis: Connection, make: str) -> None:
+    for line in (make, "XGROUP CREATECONSUMER k g c"):
+        compare(line.encode().split())
+    payload = redis.execute(b"DUMP", b"k")
+    for line in ("0", "99999 REPLACE", "1 REPLACE ABSTTL", "1 ABSTTL", "0"):
+        ttl, *options = line.encode().split()
+        compare([b"RESTORE", b"k", ttl, payload, *options])
+
+
+def test_notifications_change_neither_replies_nor_rows_nor_the_digest() -> None:
+    rng, on = random.Random(2), notifying()
+    off = Group(wall_ms=on.wall_ms)
+    for _ in range(150):
+        entry, step_ms = random_commands.entry(rng), rng.choice((0, 30, 3000))
+        others = [mixed(rng, type_name) for type_name in TYPES]
+        found = []
+        for group in (on, off):
+            group.wall_ms += step_ms
+            replies = group.entry(*entry, *group.state_machine.due(group.wall_ms, 1))
+            for args in others:
+                group.execute(*args)
+            found.append((replies, group.rows.digest))
+        assert found[0] == found[1]
+    assert on.dump() == off.dump()
+    assert len(taken(on)) > 300
+    assert not off.rows.events
+
+
+@pytest.mark.parametrize("flags", ["EAn", "Ex"])
+@pytest.mark.parametrize("index", ["filled", "empty"])
+@pytest.mark.parametrize(
+    ("line", "names"),
+    [
+        ("GET k", ""),
+        ("DEL k", ""),
+        ("LPOP k", ""),
+        ("SET k w", "new set"),
+        ("INCR k", "new incrby"),
+        ("HSET k f v", "new hset"),
+        ("XADD k MAXLEN 0 * f v", "new xadd xtrim"),
+        ("COPY {k}other k", "new copy_to"),
+    ],
+)
+def test_a_key_expires_once_whichever_command_finds_it(
+    monkeypatch: pytest.MonkeyPatch, line: str, names: str, index: str, flags: str
+) -> None:
+    group = Group()
+    group.entry(b"SET k v PX 5".split(), b"SET {k}other v".split())
+    if index == "empty":  # as after a restart
+        group.rows.write()
+        monkeypatch.setattr(ReplicaRows, "load_keys", lambda *_: None)
+        group.rows = ReplicaRows(group.rows.store, 1)
+        group.state_machine = ShardStateMachine(group.rows)
+    group.rows.notifier = Notifier(group.rows, flags)
+    group.wall_ms += 5000
+    group.execute(*line.split())
+    group.expire_due()
+    expected = ["expired", *names.split() * (flags != "Ex")]
+    assert taken(group) == [f"{name} k".encode() for name in expected]
+
+
+def test_a_command_that_begins_anew_in_a_fiber_notifies_once(monkeypatch) -> None:
+    monkeypatch.setattr(limits, "APPLY_WORK_BYTES", 10_000)
+    group, keys = notifying("EA"), [b"{k}%d" % number for number in range(300)]
+    group.execute("SADD", "k", *keys)
+    group.execute("MSET", *(it for key in keys for it in (key, b"v")))
+    group.execute("DEL", *keys)
+    assert taken(group) == [b"sadd k", *(name + key for name in (b"set ", b"del ") for key in keys)]
+
+
+def test_the_notifications_of_an_entry_take_bounded_memory(monkeypatch) -> None:
+    monkeypatch.setattr(limits, "ENTRY_NOTIFICATION_BYTES", 20_000)
+    group = notifying()
+    group.entry([b"_EXEC", b"k", b"", command(b"INCR", b"k") * 3000])
+    *events, last = group.rows.events.pop(group.index)
+    assert len(events) <= 20
+    assert 19_000 < sum(len(event[2]) for event in events) <= 20_000
+    assert last == [notifications.KEYS_LOST]
+    group.execute("DEL", "k")
+    assert taken(group) == [b"del k"]
+
+
+@pytest.mark.parametrize("size", range(1, 9))
+def test_a_record_that_is_cut_off_is_refused(size: int) -> None:
+    with pytest.raises(ValueError, match="cut off"):
+        next(notifications.read_records(b"\3\0\0\0\1delk"[:size]))
