@@ -32,7 +32,7 @@ def _returns(spec: CommandSpec) -> bool:
 @cache
 def _is_fast(spec: CommandSpec) -> bool:
     syntax = spec.syntax
-    if "blocking" in spec.flags or spec.key_patterns is not None:
+    if "blocking" in spec.flags:
         return False
     if spec.first_key != 1 or not syntax.regular or not all(it.code for it in syntax.arguments):
         return False

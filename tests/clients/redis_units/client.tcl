@@ -18,3 +18,10 @@ rename assert_encoding redis_assert_encoding
 proc assert_encoding {encoding key} {
     if {$encoding in {int embstr raw}} {redis_assert_encoding $encoding $key}
 }
+
+# Redis runs this unit only against its own servers, but only the test that makes a replica needs one.
+rename tags_acceptable redis_tags_acceptable
+proc tags_acceptable {tags why} {
+    if {"pubsubshard" in $tags} {set tags [lsearch -all -inline -not $tags external:skip]}
+    uplevel 1 [list redis_tags_acceptable $tags $why]
+}
