@@ -8,16 +8,20 @@ from functools import partial
 from itertools import count
 from typing import Any
 
+from eraft.databases import BUCKET_OF
 from tests.sim.check_messages import Inbox, Message
 from tests.sim.check_state import Violation
 from tests.sim.clients import NOT_EXECUTED, Histories
 from tests.sim.commands import Refusal, parse
+from tests.sim.event_faults import lose_events
 from tests.sim.portable_random import PortableRandom
 from tests.sim.world import World
 
 DATABASE = 2
 PAUSE_US = (2_000, 300_000)
-FINISH_TICKS = 100
+LOSS_SHARE = 0.08
+LOSS_US = (500_000, 4_000_000)
+FINISH_TICKS = 160
 LIMITS: tuple[dict[str, object], ...] = (
     {},
     {"EVENTS_FRAME_BYTES": 1, "DELIVERY_WORK_BYTES": 1},
@@ -92,6 +96,9 @@ class PubSubClients:
         if node_id in world.nodes and node_id not in world.checks.destroyed:
             if not self._is_open(self._subscribers.get(node_id)):
                 self._subscribe(node_id)
+            elif rng.random() < LOSS_SHARE:
+                gid = world.table.owner(BUCKET_OF[DATABASE])
+                world.later(rng.within(LOSS_US), 0, lose_events(world, node_id, gid))
             if not self._is_open(self._publishers.get(node_id)):
                 self._publishers[node_id] = _Client(world, node_id, f"p{next(self._numbers)}")
                 self._publishers[node_id].ask(f"SELECT {DATABASE}", bool)

@@ -45,7 +45,7 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
         pubsub.check_names(scope, now)
         obstacle = _follow(connection, scope, now)
         if isinstance(obstacle, router.Hold):
-            connection.hold_for_route(spec, args, since_s, obstacle)
+            _hold(connection, spec, args, since_s, obstacle)
             return
         if obstacle is not None:
             raise CommandError(obstacle.reply)
@@ -59,6 +59,18 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
     elif session.reply_mode is ReplyMode.SKIP:  # pushes are never skipped
         session.reply_mode = ReplyMode.ON
     connection.sync_session()
+
+
+def _hold(
+    connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float, why: router.Hold
+) -> None:
+    """Wait for leaders; in standalone mode for as long as a relayed command does."""
+    now_s = connection.turn.now_s
+    if connection.session.standalone and now_s - since_s < limits.HOLD_LONGEST_S:
+        connection.hold(spec, args, min(since_s, now_s))
+        connection.service.waiting.hold(connection)
+    else:
+        connection.hold_for_route(spec, args, since_s, why)
 
 
 def _follow(

@@ -7,7 +7,7 @@ from math import inf
 
 from eraft import limits
 from eraft.node.session.connected_client import ConnectedClient
-from eraft.node.session.reply_queue import ClientMemory
+from eraft.node.session.reply_queue import EVICTED_DIVISOR, ClientMemory
 from eraft.node.turn import Turn
 
 
@@ -25,6 +25,8 @@ class SlowSubscribers:
         self._read_limits = read_limits
         self._behind: dict[ConnectedClient, float] = {}
         """Since when each is above the soft limit, inf if it is not."""
+        self._search_bytes = 0.0
+        """Client memory up to which the slowest are not looked for again in this tick."""
 
     def watch(self, client: ConnectedClient) -> None:
         """Apply the limits to a connection that has got a push."""
@@ -34,6 +36,7 @@ class SlowSubscribers:
 
     def tick(self) -> None:
         """Apply the soft limit, and forget the connections that have caught up."""
+        self._search_bytes = 0
         for client in list(self._behind):
             self._check(client)
 
@@ -52,7 +55,7 @@ class SlowSubscribers:
         """End the slowest subscribers before the commands of others have to wait for memory."""
         memory = self._memory
         limit_bytes = memory.limit_bytes * limits.SUBSCRIBER_MEMORY_SHARE
-        if memory.held_bytes <= limit_bytes:
+        if memory.held_bytes <= max(limit_bytes, self._search_bytes):
             return
         waiting = {client: self._waiting_bytes(client) for client in self._behind}
         excess_bytes = sum(waiting.values()) - limit_bytes / 2
@@ -60,6 +63,7 @@ class SlowSubscribers:
             if excess_bytes > 0 and not client.replies.spared:
                 excess_bytes -= waiting[client]
                 client.evict("it reads too slowly, and memory is scarce", at_once=True)
+        self._search_bytes = memory.held_bytes + limit_bytes / EVICTED_DIVISOR
 
     def _waiting_bytes(self, client: ConnectedClient) -> int:
         held_bytes = self._memory.held_by(client.replies)

@@ -20,6 +20,7 @@ from tests.node.relay.fronts import (
     replies,
 )
 from tests.sim.conversation import encoded
+from tests.sim.event_faults import lose_events
 from tests.sim.opening import opened
 from tests.sim.world import World
 
@@ -28,21 +29,6 @@ def publish(world: World, *texts: object, node_id: int = FRONT) -> None:
     client = world.connect(node_id)
     for text in texts:
         assert answer(world, client, f"PUBLISH news {text}").startswith(b":")
-
-
-def keep_events(world: World, gid: int) -> list[bytes]:
-    """Keep a group's answers from the front until the list gets a None."""
-    handlers, kept = world.inbounds[FRONT]._handlers, []
-    handler = handlers[frames.EVENTS]
-
-    def keep(node_id: int, body: bytes) -> None:
-        if None in kept or event_frames.decode_events(body)[0].gid != gid:
-            handler(node_id, body)
-        else:
-            kept.append(body)
-
-    handlers[frames.EVENTS] = keep
-    return kept
 
 
 @pytest.mark.parametrize("mode", MODES)
@@ -86,12 +72,12 @@ def test_an_answer_that_comes_twice_is_handed_out_once() -> None:
 def test_the_target_of_a_move_waits_for_the_last_messages_of_the_source() -> None:
     world = cluster()
     client = subscribed(world, FRONT)
-    kept = keep_events(world, gid_of(world))
+    repair = lose_events(world, FRONT, gid_of(world))
     publish(world, 1)
     move(world)
     publish(world, 2)
     assert not client.received
-    kept.append(None)
+    repair()
     world.until(lambda: messages(client) == [b"1", b"2"])
 
 
@@ -101,7 +87,7 @@ def test_a_group_that_leaves_is_a_gap_only_if_its_messages_were_not_fetched(fetc
     world = cluster()
     client, gid = subscribed(world, FRONT), gid_of(world)
     if not fetched:
-        keep_events(world, gid)
+        lose_events(world, FRONT, gid)
     publish(world, 1)
     assert world.meta(1, "LEAVE", str(gid)).startswith(b"$")
     world.until(lambda: gid in world.nodes[FRONT].table.removed_groups, 2000)
@@ -149,11 +135,29 @@ def test_the_first_subscriber_needs_a_leader_of_each_group() -> None:
     earlier = subscribed(world, 4)
     world.crash(1)
     world.crash(2)
-    assert answer(world, world.connect(FRONT), "SUBSCRIBE news").startswith(b"-CLUSTERDOWN")
+    first = world.connect(FRONT)
+    first.send("SUBSCRIBE news")
+    world.tick(70)
+    assert not first.received
+    world.until(lambda: first.received.startswith(b"-CLUSTERDOWN"), 10)
     world.start(1)
     world.until(lambda: bool(world.leader(1)))
     publish(world, 1)
     world.until(lambda: messages(earlier) == [b"1"])
+
+
+def test_the_recovery_of_a_group_is_a_gap() -> None:
+    world = cluster()
+    client = subscribed(world, FRONT)
+    world.crash(1)
+    world.crash(2)
+    world.tick(100)
+    assert not client.closed
+    assert world.admin(3, "RECOVER", "1", "ACCEPT-DATA-LOSS").startswith(b"$")
+    world.until(lambda: "recovered" in client.closed)
+    client = subscribed(world, FRONT)
+    publish(world, 1)
+    assert messages(client) == [b"1"]
 
 
 def test_replies_wait_for_the_messages_before_them() -> None:
