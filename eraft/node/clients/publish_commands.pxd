@@ -8,6 +8,7 @@ from eraft.node.clients.connection cimport Connection
 @cython.locals(parser=Parser, calls=Calls)
 cpdef admit_or(dispatch, Connection connection, list args)
 
+
 @cython.locals(parser=Parser)
 cdef _find_queue(Connection connection, list args)
 

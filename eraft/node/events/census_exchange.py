@@ -14,6 +14,7 @@ from eraft.node.events.census import Census, NodeCounts, name_bytes
 from eraft.node.events.event_frames import Count, decode_channels, encode_channels
 from eraft.node.peers.known import Peers
 from eraft.node.routing.router import Router
+from eraft.node.session.reply_queue import do_nothing
 from eraft.node.turn import Job, Turn
 from eraft.shardkv.pubsub import Scope
 
@@ -114,7 +115,7 @@ class CensusExchange:
     def _send_soon(self) -> None:
         if self._streams and not self._sending:
             self._sending = True
-            self._turn.start(Job(self._send_all(), bool))
+            self._turn.start(Job(self._send_all(), do_nothing))
 
     def _send_all(self) -> Generator[None, None, None]:
         """Send a frame to each node in each turn, until all is told."""

@@ -13,6 +13,7 @@ from eraft import limits
 from eraft._impl import hashing
 from eraft.node.events.slow_subscribers import SlowSubscribers
 from eraft.node.events.subscriptions import Subscriber, Subscriptions
+from eraft.node.session.reply_queue import do_nothing
 from eraft.node.session.session import Session
 from eraft.node.turn import Job, Turn
 from eraft.shardkv.pubsub import Scope
@@ -93,7 +94,7 @@ class Delivery:
             yield from self.flush()
 
         if audiences:
-            self._turn.start(Job(slices(), bool))
+            self._turn.start(Job(slices(), do_nothing))
 
     def end_shard_channels(self, buckets: range) -> Slices:
         """Unsubscribe cluster clients from the channels of buckets that leave their group."""

@@ -19,6 +19,7 @@ from eraft.node.events.delivery import Delivery
 from eraft.node.events.event_frames import GAP, NOW, Follow, decode_events, encode_follow
 from eraft.node.events.subscriptions import Subscriptions
 from eraft.node.routing.router import Router
+from eraft.node.session.reply_queue import do_nothing
 from eraft.node.turn import Job, Turn
 from eraft.shardkv import events
 from eraft.shardkv.events import Event
@@ -246,7 +247,7 @@ class Following:
         self._unblock()
         if self._arrived and not self._busy:
             self._busy = True
-            job = Job(self._deliver_all(), bool)
+            job = Job(self._deliver_all(), do_nothing)
             if job.advance():
                 self._turn.start(job)
 

@@ -13,6 +13,7 @@ from typing import Any, Final, NamedTuple
 from eraft import databases, limits
 from eraft.node.events.slow_subscribers import SlowSubscribers
 from eraft.node.session.connected_client import ConnectedClient
+from eraft.node.session.reply_queue import do_nothing
 from eraft.node.session.session import Session
 from eraft.node.turn import Job, Turn
 from eraft.shardkv.command_table import validation
@@ -83,7 +84,7 @@ class Monitors:
 
     def _add(self, database: int, source: bytes, args: list[bytes]) -> None:
         if not self._queued_bytes:
-            self._turn.start(Job(self._show_all(), bool))
+            self._turn.start(Job(self._show_all(), do_nothing))
         self._queued_bytes += _size_bytes(args)
         if self._queued_bytes <= limits.MONITOR_QUEUE_BYTES:
             head = b"+%d.%03d000 [%d %b]" % (*divmod(self._turn.wall_ms, 1000), database, source)

@@ -9,6 +9,7 @@ from eraft import limits
 from eraft._impl import resp
 from eraft.node.events.census import NodeCounts, name_bytes
 from eraft.node.session.connected_client import ConnectedClient
+from eraft.node.session.reply_queue import do_nothing
 from eraft.node.turn import Job, Turn
 from eraft.shardkv.errors import CommandError, limit_error
 from eraft.shardkv.pubsub import Scope
@@ -106,7 +107,7 @@ class Subscriptions:
         if subscriber is not None:
             subscriber.flush()
             client.session.subscriptions = ()
-            job = Job(self._remove_all(subscriber), bool)
+            job = Job(self._remove_all(subscriber), do_nothing)
             if job.advance():
                 self._turn.start(job)
 
