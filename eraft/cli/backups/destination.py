@@ -12,6 +12,7 @@ from eraft.cli.backups.command_sender import CommandSender
 from eraft.cli.backups.left_behind import TOO_LARGE, LeftBehind, Reason, Unsupported
 from eraft.databases import DATABASES, STANDALONE, TAGS
 from eraft.errors import ConfigError
+from eraft.shardkv.types import row_commands
 from eraft.shardkv.types.elements import Element
 from eraft.shardkv.types.pieces import Cutter, Piece
 
@@ -28,6 +29,7 @@ class Destination:
         self, sender: CommandSender, mode: str, only: int | None = None, into: int | None = None
     ) -> None:
         self.only = only
+        self.max_value_bytes = sender.max_value_bytes()
         self.left = LeftBehind()
         self.keys = self.libraries = 0
         """How many the cluster has acknowledged."""
@@ -76,6 +78,13 @@ class Destination:
             self._send_piece(command)
             self.keys += command.ends_key
 
+    def add_string(self, key: bytes, value: bytes, *expiry: bytes) -> None:
+        """Take a string; `expiry` has the options of SET."""
+        if len(value) > self.max_value_bytes:
+            self.leave(key, TOO_LARGE)
+        else:
+            self.add(Command(key, row_commands.encode([b"SET", key, value, *expiry])))
+
     def add_collection(
         self, cutter: Cutter, elements: Iterable[Element], last: Callable[[], Piece | None]
     ) -> None:
@@ -89,6 +98,8 @@ class Destination:
                 raise Unsupported(TOO_LARGE)
             for element in elements:
                 is_empty = False
+                if max(map(len, element)) > self.max_value_bytes:
+                    raise Unsupported(TOO_LARGE)
                 if piece := cutter.add(element):  # a scan may return an element twice
                     cutter.offset = self._send_piece(command_of(piece))
             if not is_empty and (piece := last()):

@@ -21,11 +21,11 @@ from eraft.errors import ConfigError, EraftError
 from eraft.shardkv.types import row_commands
 
 
-def load(name: str, destination: Destination, value_bytes: int) -> Meter:
+def load(name: str, destination: Destination) -> Meter:
     """Load a file, "-" for standard input. Errors say how many keys are loaded."""
     try:
         with open(0 if name == "-" else name, "rb", closefd=name != "-") as file:
-            return _load(file, name, destination, value_bytes)
+            return _load(file, name, destination)
     except FileNotFoundError:
         hint = "; a running Redis is redis://HOST:PORT" if ":" in name else ""
         raise ConfigError(f"{name}: there is no such file{hint}") from None
@@ -46,12 +46,12 @@ def load(name: str, destination: Destination, value_bytes: int) -> Meter:
         ) from None
 
 
-def _load(file: io.BufferedReader, name: str, destination: Destination, value_bytes: int) -> Meter:
+def _load(file: io.BufferedReader, name: str, destination: Destination) -> Meter:
     head = file.peek()  # of a pipe, possibly a single byte
     if not (head and any(it.startswith(head[: len(it)]) for it in records.MAGIC_WORDS)):
-        return load_export(file, name, destination, Meter("import", _size_of(file)))
+        return _load_export(file, name, destination)
     if file.seekable():
-        return loading.load(file, name, destination, value_bytes)
+        return loading.load(file, name, destination)
     with tempfile.TemporaryFile() as copy:
         try:
             shutil.copyfileobj(file, copy)
@@ -59,7 +59,7 @@ def _load(file: io.BufferedReader, name: str, destination: Destination, value_by
         except OSError as error:
             where = f"a piped RDB file is first copied to {tempfile.gettempdir()} (TMPDIR)"
             raise OSError(error.errno, f"{where}: {error.strerror}") from error
-        return loading.load(copy, name, destination, value_bytes)
+        return loading.load(copy, name, destination)
 
 
 def _size_of(file: BinaryIO) -> int:
@@ -67,8 +67,9 @@ def _size_of(file: BinaryIO) -> int:
     return status.st_size if stat.S_ISREG(status.st_mode) else 0
 
 
-def load_export(file: BinaryIO, name: str, destination: Destination, meter: Meter) -> Meter:
+def _load_export(file: BinaryIO, name: str, destination: Destination) -> Meter:
     """Load the commands of an export as they are read."""
+    meter = Meter("import", _size_of(file))
     marks, is_empty = command_reader.Marks(), True
     batches = command_reader.commands(file, name, lambda it: meter.add(len(it)), marks)
     for commands in collection_pieces.assembled(batches, name):

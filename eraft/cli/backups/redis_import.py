@@ -12,7 +12,7 @@ from urllib.parse import parse_qsl, unquote, urlsplit
 
 from eraft.cli import address, admin
 from eraft.cli.arguments import CommandFailed
-from eraft.cli.backups.command_reader import Command, shown
+from eraft.cli.backups.command_reader import shown
 from eraft.cli.backups.destination import Destination
 from eraft.cli.backups.left_behind import PRODUCER_IDS, LeftBehind, of_type
 from eraft.cli.backups.redis_collections import SOURCES, Ask, has_producer_ids, without_field_ttls
@@ -244,7 +244,7 @@ class _Copier:
                 others.append(name)
             elif _unless_refused(value) is not None:
                 expiry = (b"PX", b"%d" % max(left_ms, 1)) if left_ms >= 0 else ()
-                self._destination.add(Command(name, admin.encode(b"SET", name, value, *expiry)))
+                self._destination.add_string(name, value, *expiry)
         return others
 
     def _read_collection(self, cutter: Cutter, first: Any, left_ms: int) -> None:

@@ -178,8 +178,8 @@ def run_import(args: argparse.Namespace) -> int:
             outcome = f"copied, {meter.rate()}; what was written meanwhile may be missing"
         else:
             sender.offsets_ms = clock_offsets.by_bucket(nodes)
-            name, value_bytes = text_files.path(args.source), sender.max_value_bytes()
-            outcome = f"loaded, {file_import.load(name, destination, value_bytes).rate()}"
+            meter = file_import.load(text_files.path(args.source), destination)
+            outcome = f"loaded, {meter.rate()}"
     _report(destination, outcome)
     return 0
 

@@ -11,11 +11,16 @@ from eraft.cli.backups.command_reader import Command
 from eraft.shardkv.types import row_commands
 from tests.shardkv.group import Group
 
+VALUE_BYTES = 20_000
+
 
 class Target(Group):
     """A group that takes what would go to a cluster."""
 
     libraries: tuple[bytes, ...] = ()
+
+    def max_value_bytes(self) -> int:
+        return VALUE_BYTES
 
     def load_library(self, code: bytes) -> None:
         self.libraries += (code,)

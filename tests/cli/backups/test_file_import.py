@@ -16,10 +16,9 @@ from eraft.databases import CLUSTER, STANDALONE
 from eraft.errors import ConfigError
 from eraft.shardkv.types.dump_format import encode, encode_length
 from tests.cli.backups.rdb_files import rdb, string
-from tests.cli.backups.target import Target
+from tests.cli.backups.target import VALUE_BYTES, Target
 from tests.shardkv.types.payloads import packed
 
-VALUE_BYTES = 2000
 SOUND = rdb(string(b"a"), b"\xfe\3", string(b"b"), b"\xfe\x14", string(b"c"))
 
 
@@ -36,7 +35,7 @@ class Importing:
         """Import a file; return what stays behind."""
         self.path.write_bytes(data)
         destination = Destination(self.target, mode, *databases)
-        file_import.load(str(self.path), destination, VALUE_BYTES)
+        file_import.load(str(self.path), destination)
         return "\n".join(destination.left.lines())
 
     def keys(self) -> str:
@@ -66,6 +65,7 @@ def test_a_dump_that_is_cut_or_changed_anywhere_has_no_effect(importing: Importi
         (SOUND[:-12] + bytes(12), "cut off or damaged: copy it again"),
         (SOUND * 2 + b"\n", "cut off or damaged"),
         (b"REDIS_URL=redis://localhost\n", "this is no RDB file"),
+        (b"REDIS0003\xff", "of a Redis before 2.6"),
         (gzip.compress(SOUND, mtime=0), "zcat FILE"),
         (rdb(string(b"a"), b"\x63"), "byte 15: .* records of type 99: let a redis-server load"),
         (rdb(string(b"a"), b"\x18", header=b"VALKEY080"), "records of type 24"),
@@ -121,7 +121,7 @@ def test_memory_does_not_grow_with_a_collection(importing: Importing) -> None:
             return self.pieces
 
     importing.target = Counting()
-    data = rdb(b"\2\1k", encode_length(200), encode(bytes(VALUE_BYTES)) * 200)
+    data = rdb(b"\2\1k", encode_length(200), encode(bytes(2000)) * 200)
     tracemalloc.start()
     try:
         importing.load(data)

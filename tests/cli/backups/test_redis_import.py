@@ -1,15 +1,15 @@
 """Nodes of a Redis Cluster that do not tell where they can be reached."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from typing import Any
 
 import pytest
 
 from eraft.cli.arguments import CommandFailed
 from eraft.cli.backups import redis_import
-from eraft.cli.backups.command_reader import Command
 from eraft.cli.backups.destination import Destination
 from eraft.cli.credentials import Credentials
+from tests.cli.backups.target import Target
 from tests.shardkv.commands.redis_server import SERVER, Connection, redis_server
 
 NOWHERE = b"127.0.0.99"
@@ -25,22 +25,12 @@ def source(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Connection]:
         yield server
 
 
-class Kept:
-    """Keeps the commands that would go to a cluster."""
-
-    def __init__(self) -> None:
-        self.keys: list[bytes] = []
-
-    def send(self, commands: Sequence[Command]) -> None:
-        self.keys += [command.key for command in commands]
-
-
 def copied(source: Connection) -> list[bytes]:
-    kept: Any = Kept()
+    kept: Any = Target()
     redis_import.copy(
         redis_import.parse(f"redis://127.0.0.1:{source.port}"), Destination(kept, "cluster")
     )
-    keys: list[bytes] = kept.keys
+    keys: list[bytes] = list(kept.execute("KEYS", "*"))
     return keys
 
 

@@ -17,7 +17,7 @@ from eraft.shardkv.types import row_commands
 from tests.cli.backups import make_dumps
 from tests.cli.backups.make_dumps import DUMPS, LIBRARY
 from tests.cli.backups.parts import copy_of
-from tests.cli.backups.target import Target
+from tests.cli.backups.target import VALUE_BYTES, Target
 from tests.shardkv.commands.redis_server import SERVER, Connection, ErrorReply, redis_server
 from tests.shardkv.group import Group
 from tests.shardkv.types.samples import contents
@@ -77,7 +77,7 @@ def expected() -> dict[bytes, Any]:
 def load(path, target: Any) -> Destination:
     destination = Destination(target, STANDALONE)
     with path.open("rb") as file:
-        loading.load(file, "f", destination, limits.VALUE_SIZE_BYTES)
+        loading.load(file, "f", destination)
     return destination
 
 
@@ -116,6 +116,16 @@ def test_a_running_server_is_imported_and_the_rest_is_named(server: Connection) 
     destination = Destination(target, STANDALONE)
     redis_import.copy(redis_import.parse(f"redis://127.0.0.1:{server.port}"), destination)
     check(make_dumps.name_of(server), target, destination)
+
+
+def test_large_values_of_a_server_do_not_end_the_import(server: Connection) -> None:
+    server.execute(b"MSET", b"large", bytes(VALUE_BYTES + 1), b"fits", bytes(VALUE_BYTES))
+    server.execute(b"RPUSH", b"list", b"a", bytes(VALUE_BYTES + 1))
+    target: Any = Target()
+    destination = Destination(target, STANDALONE)
+    redis_import.copy(redis_import.parse(f"redis://127.0.0.1:{server.port}"), destination)
+    assert list(target.execute("KEYS", "*")) == [b"{db0}fits"]
+    assert destination.left.lines()[0].startswith("2 keys with a name, value or element beyond")
 
 
 def test_a_dump_brings_all_times_and_counts_of_streams(server: Connection, tmp_path) -> None:

@@ -69,10 +69,7 @@ class FileReader(dump_format.Reader):
     def block(self, read: Callable[[bytes], Iterator[bytes]]) -> Iterator[bytes]:
         block = self.string(limits.RDB_BLOCK_BYTES)
         if block or not self.unsupported:
-            for item in read(block):
-                if len(item) > self._value_bytes:
-                    self.unsupported = TOO_LARGE
-                yield item
+            yield from read(block)
 
     def _fill(self, size_bytes: int) -> None:
         """Move the window so that it has so many bytes, or all that are left."""

@@ -5,26 +5,26 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import BinaryIO
 
-from eraft.cli.backups.command_reader import Command, Damaged
+from eraft.cli.backups.command_reader import Damaged
 from eraft.cli.backups.destination import Destination
 from eraft.cli.backups.left_behind import Unsupported
 from eraft.cli.backups.meter import Meter
 from eraft.cli.backups.rdb import records
 from eraft.cli.backups.rdb.file_reader import FileReader
 from eraft.errors import ProtocolError
-from eraft.shardkv.types import row_commands
 from eraft.shardkv.types.pieces import Cutter
 
 
-def load(file: BinaryIO, name: str, destination: Destination, value_bytes: int) -> Meter:
-    """Load a file that can seek; Damaged if it cannot be read. Larger values stay behind."""
+def load(file: BinaryIO, name: str, destination: Destination) -> Meter:
+    """Load a file that can seek; Damaged if it cannot be read."""
     try:
         layout = records.verify(file)
     except ProtocolError as error:
         raise Damaged(f"{name}: {error}") from None
 
     def read(step: str, on_record: Callable[[records.Key | bytes], None]) -> Meter:
-        reader, meter = FileReader(file, layout.span, value_bytes), Meter(step, len(layout.span))
+        reader = FileReader(file, layout.span, destination.max_value_bytes)
+        meter = Meter(step, len(layout.span))
         reader.on_progress, reader.notes = meter.add, destination.left.notes
         try:
             for record in records.read(reader, layout.magic):
@@ -63,4 +63,4 @@ def _add_string(key: records.Key, destination: Destination) -> None:
         destination.leave(key.name, error.reason)
         return
     expiry = (b"PXAT", b"%d" % key.expiry_ms) if key.expiry_ms else ()
-    destination.add(Command(key.name, row_commands.encode([b"SET", key.name, value, *expiry])))
+    destination.add_string(key.name, value, *expiry)

@@ -3,7 +3,7 @@
     file      magic word and version in 9 characters, records, u8 255, u64 CRC-64 of all before it
     record    u8 opcode and its data, or: u8 type, key, value
 
-The version is ignored, as a type or an opcode never changes its meaning, and unknown ones are
+Later versions are read, as a type or an opcode never changes its meaning, and unknown ones are
 refused. All functions raise ProtocolError for a file that cannot be read.
 """
 
@@ -28,7 +28,9 @@ from eraft.shardkv.types.elements import Element
 from eraft.shardkv.types.value_types import TreeType
 
 MAGIC_WORDS: Final = tuple(values.ENCODINGS)
-HEADER_BYTES: Final = 9
+_HEADER_BYTES: Final = 9
+_OLDEST_VERSION: Final = 5
+"""Earlier ones end without a checksum."""
 _CRC_BYTES: Final = 8
 _FIELDS_BYTES: Final = 256
 """The fields that describe a file end before this offset."""
@@ -76,9 +78,11 @@ def verify(file: BinaryIO) -> Layout:
     end -= _CRC_BYTES + (_SYNC_MARK_BYTES if _SYNC_MARK.fullmatch(file.read()) else 0)
     file.seek(0)
     head = file.read(_FIELDS_BYTES)
-    magic = head[:HEADER_BYTES].rstrip(b"0123456789")
+    magic = head[:_HEADER_BYTES].rstrip(b"0123456789")
     if magic not in MAGIC_WORDS:
-        raise ProtocolError(f"this is no RDB file: it begins with {head[:HEADER_BYTES]!r}")
+        raise ProtocolError(f"this is no RDB file: it begins with {head[:_HEADER_BYTES]!r}")
+    if len(head) > _HEADER_BYTES and int(head[len(magic) : _HEADER_BYTES]) < _OLDEST_VERSION:
+        raise ProtocolError(f"this file is of a Redis before 2.6: {LOAD_IT}")
     if _OF_APPEND_ONLY.search(head):
         raise ProtocolError(APPEND_ONLY)
     file.seek(0)
@@ -87,12 +91,12 @@ def verify(file: BinaryIO) -> Layout:
         chunk = file.read(min(limits.RDB_WINDOW_BYTES, end - start))
         crc = bulk_ops.crc64(chunk, crc)
     written = int.from_bytes(file.read(_CRC_BYTES), "little")  # 0 with `rdbchecksum no`
-    if end <= HEADER_BYTES or chunk[-1:] != bytes((_END,)) or written not in (crc, 0):
+    if end <= _HEADER_BYTES or chunk[-1:] != bytes((_END,)) or written not in (crc, 0):
         raise ProtocolError(
             "its checksum is wrong, so it is cut off or damaged: copy it again, or make a new one"
             " with `redis-cli --rdb FILE`"
         )
-    return Layout(magic, range(HEADER_BYTES, end), bool(written))
+    return Layout(magic, range(_HEADER_BYTES, end), bool(written))
 
 
 def read(reader: FileReader, magic: bytes) -> Iterator[Key | bytes]:
