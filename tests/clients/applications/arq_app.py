@@ -3,12 +3,19 @@
 import asyncio
 from functools import cache
 
+import redis
 from arq import ArqRedis, create_pool
 from arq.connections import RedisSettings
 from common import MASTER, NODES, URL, work
+from redis.asyncio.retry import Retry
+from redis.backoff import ConstantBackoff
 
 if MASTER:
     settings = RedisSettings(host=NODES, sentinel=True, sentinel_master=MASTER)
+    settings.retry, settings.retry_on_error = (
+        Retry(ConstantBackoff(0.1), 10),
+        [redis.ConnectionError],
+    )
 else:
     settings = RedisSettings.from_dsn(URL)
 
@@ -26,6 +33,6 @@ def pool() -> asyncio.Task[ArqRedis]:
 
 
 async def run(numbers: list[int]) -> list[int]:
-    redis = await pool()
-    jobs = [await redis.enqueue_job("square", number) for number in numbers]
+    queue = await pool()
+    jobs = [await queue.enqueue_job("square", number) for number in numbers]
     return [await job.result() for job in jobs]

@@ -9,8 +9,10 @@ from common import MASTER, NODES, URL, work
 
 GROUP = "room"
 hosts = [{"sentinels": NODES, "master_name": MASTER} if MASTER else URL]
+# The layer on pub/sub misses messages while it connects to another node.
+kinds = [RedisChannelLayer] if MASTER else [RedisChannelLayer, RedisPubSubChannelLayer]
 # Each member has a layer of its own, as if it were in another process.
-groups = [(kind(hosts), kind(hosts)) for kind in (RedisChannelLayer, RedisPubSubChannelLayer)]
+groups = [(kind(hosts), kind(hosts)) for kind in kinds]
 channels: dict[BaseChannelLayer, str] = {}
 
 

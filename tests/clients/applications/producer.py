@@ -8,7 +8,8 @@ from importlib import import_module
 
 run = import_module(sys.argv[1]).run
 with asyncio.Runner() as runner:
-    for line in sys.stdin:
+    # The event loop runs between batches too, as in a server.
+    while line := runner.run(asyncio.to_thread(sys.stdin.readline)):
         results = run(json.loads(line))
         if inspect.iscoroutine(results):
             results = runner.run(results)

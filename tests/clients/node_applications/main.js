@@ -40,28 +40,39 @@ const APPLICATIONS = {
     return async (number) => (await queue.add("square", { number })).waitUntilFinished(events);
   },
 
-  // A job is a broadcast, which the browser at each server has to acknowledge.
+  // A job is a broadcast, which the browser at each server has to get once.
   async "socket.io"() {
     const { createAdapter } = require("@socket.io/redis-adapter");
     const { Server } = require("socket.io");
     const { io } = require("socket.io-client");
-    const servers = [];
+    const [servers, browsers] = [[], []];
     for (let index = 0; index < SERVERS; index++) {
       const http = createServer().listen(0, "127.0.0.1");
       await once(http, "listening");
-      const redis = new Redis(connection(index));
-      servers.push(new Server(http, { adapter: createAdapter(redis, redis.duplicate()) }));
+      const [publisher, subscriber] = [new Redis(connection(index)), new Redis(connection(index))];
+      subscriber.on("close", () => console.error(`error: server ${index} has lost its subscriptions`));
+      servers.push(new Server(http, { adapter: createAdapter(publisher, subscriber) }));
       const browser = io(`http://127.0.0.1:${http.address().port}`);
-      browser.on("square", (number, acknowledge) => acknowledge(index ? 0 : work(number)));
+      const seen = new Set();
+      browser.onAny((event) => {
+        assert(!seen.has(event), `${event} has arrived twice`);
+        seen.add(event);
+      });
+      browsers.push(browser);
       await once(browser, "connect");
     }
-    for (const server of servers) {
-      while ((await server.sockets.adapter.serverCount()) !== SERVERS) await sleep(POLL_MS);
+    async function subscribed() {
+      for (const server of servers) {
+        while ((await server.sockets.adapter.serverCount()) !== SERVERS) await sleep(POLL_MS);
+      }
     }
+    await subscribed();
     return async (number) => {
-      const answers = await servers[number % SERVERS].timeout(60_000).emitWithAck("square", number);
-      assert.equal(answers.length, SERVERS);
-      return Math.max(...answers);
+      // A server misses broadcasts while it connects to another node.
+      if (process.env.MASTER) await subscribed();
+      servers[number % SERVERS].emit(`job ${number}`);
+      await Promise.all(browsers.map((browser) => once(browser, `job ${number}`)));
+      return work(number);
     };
   },
 };
