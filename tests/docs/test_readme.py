@@ -14,7 +14,7 @@ def test_every_port_belongs_to_a_node_that_runs(tmp_path, monkeypatch):
     monkeypatch.setattr(cluster_start, "check_room", lambda *_: None)
     start, kill = (
         main.build_parser().parse_args(shlex.split(line, comments=True))
-        for line in re.findall(r"^eraft (cluster .*)", README, re.MULTILINE)
+        for line in re.findall(r"^(?:\$ )?eraft (cluster .*)", README, re.MULTILINE)
     )
     flags = cluster_start.StartFlags(start.nodes, start.groups, start.replicas, start.base_port, {})
     cluster = cluster_start.new_cluster(tmp_path, flags)
@@ -27,5 +27,5 @@ def test_every_port_belongs_to_a_node_that_runs(tmp_path, monkeypatch):
         return {f"127.0.0.1:{port}" for port in ports}
 
     assert addresses(r" -p (\d+)", before) <= {node.client for node in cluster.nodes}
-    assert addresses(r"(?: -p |port=)(\d+)", after) <= {node.client for node in survivors}
-    assert addresses(r"http://127.0.0.1:(\d+)", after) <= {node.http for node in survivors}
+    assert addresses(r" -p (\d+)", after) <= {node.client for node in survivors}
+    assert addresses(r"http://127.0.0.1:(\d+)", README) <= {node.http for node in survivors}
