@@ -42,7 +42,7 @@ SCRIPTS = 0.2
 """The share of declared commands that a script calls."""
 WRITES = frozenset(("SET", "SETNX", "SETXX", "SETPX", "APPEND", "GETSET"))
 """Commands that write a value."""
-BY_MODE = (b"COPY", b"MEMORY", b"MOVE", b"SORT", b"SORT_RO")
+BY_MODE = (b"COPY", b"MEMORY", b"SORT", b"SORT_RO")
 """Commands with other replies in standalone mode than in the model, which has no databases."""
 MOMENTS_PER_US = 1000
 LIFETIMES_MS = (50, 500, 500, 3000)

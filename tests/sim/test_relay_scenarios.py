@@ -53,6 +53,17 @@ def test_the_refusal_of_an_old_attempt_does_not_count() -> None:
     assert answer(world, client) == replies(1)
 
 
+def test_a_first_attempt_that_has_only_read_is_not_played_again() -> None:
+    world = standalone()
+    client, attempts = world.connect(FRONT), intercept(world, FRONT, frames.RELAY)
+    client.ask(IF_FLAG)
+    deliver(world, FRONT, frames.RELAY, *attempts[0])
+    assert answer(world, client) == replies(None)
+    ask_leader(world, "SET flag 1")
+    deliver(world, FRONT, frames.RELAY, *attempts[0])
+    assert ask_leader(world, "GET n") == replies(None)
+
+
 def overtake(world: World, *commands: str) -> tuple[bytes, Callable[[], None]]:
     """Let another leader answer commands, while the first attempt at the first one is delayed.
 
