@@ -20,14 +20,14 @@ pytestmark = pytest.mark.downloads
 
 SOURCE = os.environ.get("ERAFT_REDIS_PY_SOURCE")
 SUBJECTS = (
-    *("commands", "connection_pool", "encoding", "hash", "lock", "monitor", "pipeline", "pubsub"),
+    *("commands", "connection_pool", "encoding", "lock", "monitor", "pipeline", "pubsub"),
     "scripting",
 )
 FILES = (
     *(f"{folder}test_{subject}" for folder in ("", "test_asyncio/") for subject in SUBJECTS),
     *("test_command_parser", "test_function", "test_multiprocessing"),
 )
-"""The others test modules, clusters, TLS, caching in clients, or the library against mocks."""
+"""The others need a later Redis, modules, a cluster, TLS or client-side caching, or use mocks."""
 REASONS = tomllib.loads((redis_py_suite.HERE / "left_out.toml").read_text())
 
 

@@ -73,6 +73,7 @@ def test_a_unit_of_redis_passes(mode: str, address: str, unit: str) -> None:
     left_out = LEFT_OUT[mode][unit]
     options = () if mode == STANDALONE else ("--cluster-mode",)
     tests = redis_units.failures(Path(SOURCE or ""), address, f"unit/{unit}", TAGS, *options)
+    assert tests
     failed = [f"{name}: {why}" for name, why in tests.items() if why and name not in left_out]
     assert not failed, "\n".join([f"{len(failed)} of {len(tests)} tests failed:", *failed])
     passed = {name for name, always in left_out.items() if always and tests.get(name) == []}

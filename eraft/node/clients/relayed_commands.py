@@ -79,8 +79,8 @@ def run_script(
     connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float
 ) -> None:
     """Relay a script or function that this node knows."""
+    script_commands.Invocation(connection, spec, args)
     command = admit_script(connection, spec, args)
-    script_commands.Invocation(connection, spec, command)
     if (queue := enter(connection, WRITES, spec, args, since_s)) is not None:
         send_to_play(connection, queue, command, [command], since_s)
 

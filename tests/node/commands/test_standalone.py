@@ -24,7 +24,7 @@ SORT l BY w* BY none | SORT l GET | SORT missing BY w* GET n* | SORT l GET h*->f
 LRANGE h1 0 -1 | COPY w1 copy DB 3 | COPY w1 copy DB 16 | GET copy
 XADD s 1 a b | XREAD STREAMS s 0 | XPENDING s g | XGROUP SETID s g 0 | XINFO CONSUMERS s g
 XREADGROUP GROUP g c STREAMS s > | LMPOP 1 l LEFT | BLPOP l 0 | ZADD z 1 a 2 b | ZMPOP 1 z MIN
-BZPOPMIN z 0 | SELECT 4 | RPUSH l 1 | SORT l GET w*
+BZPOPMIN z 0 | SELECT 4 | RPUSH l 1 | SORT l GET w* | FCALL missing x
 """
 
 
