@@ -100,6 +100,7 @@ RELAY_REPLIES_BYTES = 35 * MIB  # that they can have: they fit a frame, a chunk 
 RELAY_BUSY_S = 0.3  # after which a leader tells that it is still at work on a batch
 RELAY_SILENT_S = 1.0  # without any answer, after which a batch is sent again
 RELAY_BYTES_PER_S = 8 * MIB  # a large batch may take so much longer
+WATCH_SEARCH_BYTES = 16 * MIB  # of entries, in which a new leader looks for a watched key
 WAIT_RENEW_S = 2.0  # after which a node tells the leader again that a client waits
 WAIT_LEASE_S = 7.0  # without that, after which the leader drops the wait
 WAIT_MESSAGES = 128  # in a frame: take 4 ms

@@ -90,6 +90,21 @@ class ChunkHead:
     frozen: bool
     rows: int
 
+    @classmethod
+    def read(cls, args: list[bytes]) -> "ChunkHead | None":
+        """Return the head that `command` was called on, None if there is none."""
+        numbers = _parse([*args[1:3], *args[5:]])
+        if numbers is None or len(numbers) != 8:
+            return None
+        _, number, start, index, flushed, last, frozen, rows = numbers
+        return cls(number, args[3], args[4], start, index, flushed, bool(last), bool(frozen), rows)
+
+    @classmethod
+    def of_entry(cls, payload: bytes, epoch: int) -> "ChunkHead | None":
+        """Return the head of an entry, if that is a chunk of this move."""
+        args, _ = apply.read_command(payload, apply.COMMANDS_OFFSET)
+        return cls.read(args) if args[:2] == [b"_CHUNK", b"%d" % epoch] else None
+
     def command(self, epoch: int) -> list[bytes]:
         """Return the command for the log."""
         numbers = (self.pass_start, self.index, self.flushed, self.last, self.frozen, self.rows)
@@ -174,20 +189,17 @@ class Moves:
         `_TOKEN`, `_BATCH_ROW`. The last entry of a move ends with `_ACTIVATE`. Return the buckets
         to which the rows belong.
         """
-        numbers = _parse([*args[1:3], *args[5:]])
-        if numbers is None or len(numbers) != 8:
+        head = ChunkHead.read(args)
+        if head is None:
             return _MALFORMED
-        epoch, number, pass_start, index, flushed, last, frozen, rows = numbers
+        epoch = int(args[1])
         record, run = self.imports.get(epoch), self._ownership.find(epoch)
         if record is None or run is None:
             return _REFUSED
-        head = ChunkHead(
-            number, args[3], args[4], pass_start, index, flushed, bool(last), bool(frozen), rows
-        )
         following = after_chunk(record, head, size_bytes)
         if following is None:
             return _NOT_NEXT
-        if flushed > record.flushed:
+        if head.flushed > record.flushed:
             self._delete_keys(run)
         self._record(epoch, following)
         return run
@@ -246,7 +258,7 @@ class Moves:
             return resp.OK
         if not _all_older(known, epoch, State.OWNED):
             return _REFUSED
-        self._ownership.set(run)
+        self._ownership.export(run)
         return resp.OK
 
     def _freeze(self, epoch: int) -> bytes:

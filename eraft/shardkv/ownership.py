@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from enum import IntEnum
 from typing import Final, NamedTuple
 
+from eraft import databases
 from eraft._impl import resp, shared_state
 from eraft.shardkv.errors import parse_int
 from eraft.storage import rows as layout
@@ -66,6 +67,8 @@ class Ownership(shared_state.OwnershipBase):
 
     def __init__(self, rows: ReplicaRows) -> None:
         super().__init__()
+        self._before_export: dict[int, int] = {}
+        """By the bucket of a database: its epoch before its last export. No row has that."""
         self._rows = rows
         self.runs = _load(rows)
         """All buckets, in order; neighbours that are alike are one run."""
@@ -113,6 +116,18 @@ class Ownership(shared_state.OwnershipBase):
         """
         run = self.runs[self._pos(bucket)]
         return -run.epoch if run.state is State.EXPORTING else run.epoch
+
+    def has_served_since(self, bucket: int, epoch: int) -> bool:
+        """Return whether a database that is served here has certainly been so since `epoch_of`."""
+        present = self.epoch_of(bucket)
+        return epoch == present or (present < 0 and epoch == self._before_export.get(bucket))
+
+    def export(self, run: Run) -> None:
+        """Do the same as `set` for buckets that begin to be exported."""
+        for bucket in databases.BUCKET_OF:
+            if run.start <= bucket <= run.end:
+                self._before_export[bucket] = self.epoch_of(bucket)
+        self.set(run)
 
     def find(self, epoch: int) -> Run | None:
         """Return the first run whose last move was that of `epoch`."""

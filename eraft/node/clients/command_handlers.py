@@ -53,7 +53,7 @@ _NEED_NEWEST_USERS = frozenset(
     (b"ACL", b"AUTH", b"FCALL", b"FCALL_RO", b"FUNCTION", b"HELLO", b"RESET")
 )
 """The commands, with their subcommands, that wait while this node's copy of the users is old."""
-_LEAVE_DATABASE: Final = (b"ERAFT.STORED", b"RESET", b"SELECT")
+_AFTER_RELAYED: Final = (b"CLIENT|PAUSE", b"ERAFT.STORED", b"RESET", b"SELECT")
 _ABORTED_BY = b"EXECABORT Transaction discarded because of: "
 
 
@@ -204,7 +204,7 @@ def _server_command(
         transaction_commands.execute(connection, session.transaction, spec, args, since_s)
         return
     is_relaying = connection.replies.writing >= resp.RELAYED_WRITES
-    if is_relaying and spec.name in _LEAVE_DATABASE:
+    if is_relaying and spec.name in _AFTER_RELAYED:
         connection.hold_for_replies(spec, args)
         return
     value = dispatch.execute(connection.service.context, session, args)

@@ -72,7 +72,7 @@ def run_request(
     if args[0] != EXEC:
         if args[0] not in KEYLESS and (spec := spec_of(args)).kind is Kind.SCRIPT:
             return script_commands.Invocation(connection, spec, args)(calls)
-        return _run_part(connection, args, calls)
+        return _AdmittedCalls(connection, calls)(args)
     # Only now: its token may be known.
     if calls.protocol < LONG_PROTOCOL and cost_bytes > limits.TRANSACTION_WORK_BYTES:
         raise Aborted(TOO_MUCH_WORK)

@@ -11,9 +11,8 @@ from eraft.node.clients.blocking_commands import Blocked
 from eraft.node.clients.connection import Connection
 from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import READS, WRITES
-from eraft.node.relay.relay_queue import RelayQueue
+from eraft.node.relay.relay_queue import Patient, RelayQueue
 from eraft.node.relay.remote_waits import RemoteWait
-from eraft.node.replica.proposals import NEVER
 from eraft.shardkv.command_table import tags
 from eraft.shardkv.command_table.specs import CommandSpec, Kind
 from eraft.shardkv.waits import WANTED_BY
@@ -69,12 +68,11 @@ class _RelayedBlocked(Blocked):
     def _try(self, queue: RelayQueue) -> None:
         if self._has_room(queue):
             attempt = self._attempt = _RelayedAttempt(self._pending, self._on_reply, self._on_moved)
-            # With "outcome unknown" an element may be lost.
-            attempt.relay, attempt.deadline_s = queue, NEVER
+            attempt.relay, attempt.deadline_s = queue, self._turn.now_s + self._turn.answer_s
             queue.add(self._wanted.args, attempt)
 
 
-class _RelayedAttempt(Attempt):
+class _RelayedAttempt(Attempt, Patient):
     """One execution of a blocking command, in a batch."""
 
     relay: RelayQueue

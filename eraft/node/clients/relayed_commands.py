@@ -78,8 +78,9 @@ class _PendingWatch(PendingReply):
 def run_script(
     connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float
 ) -> None:
-    """Relay a script or function that this node knows."""
-    script_commands.Invocation(connection, spec, args)
+    """Relay a script or function. This node caches a text too, for the next leader."""
+    if spec.name not in _BY_SHA1:
+        script_commands.Invocation(connection, spec, args)
     command = admit_script(connection, spec, args)
     if (queue := enter(connection, WRITES, spec, args, since_s)) is not None:
         send_to_play(connection, queue, command, [command], since_s)
@@ -143,9 +144,9 @@ def send_to_play(
     since_s: float,
 ) -> None:
     """Do the same with a command that needs a write set, and may run these scripts."""
-    cache = connection.service.context.scripts.cache
+    known = connection.service.context.scripts
     named = (it[1].lower() for it in scripts if it[0] in _BY_SHA1)
-    texts = {sha1: cache[sha1].source for sha1 in named if sha1 in cache}
+    texts = {sha1: known.find(sha1).source for sha1 in named if sha1 in known.cache}
     wrapper = [relay_frames.AS, connection.session.user, b"".join(texts)]
     wrapper.append(relay_frames.encode_command(command))
     send(connection, queue, wrapper, since_s, PendingScripts).texts = list(texts.values())

@@ -60,6 +60,8 @@ class Readiness:
         node, now_s = self._node, self._node.turn.now_s
         voting = {gid: it for gid, it in node.replicas.items() if it.raft.conf.votes(it.replica_id)}
         found = [why for gid in sorted(voting) if voting[gid].following and (why := self._lag(gid))]
+        if node.router.standalone and not node.relays.start.number:
+            found.append("this node relays no writes until its store is flushed")
         members = {it for replica in voting.values() for it in replica.members.nodes.values()}
         return found + [
             f"this node is cut off from node {it}, which others reach"

@@ -25,7 +25,7 @@ from eraft.node.relay import backlog, relay_frames
 from eraft.node.relay.backlog import Run, Sender
 from eraft.node.relay.leader_route import LeaderRoute
 from eraft.node.relay.relay_frames import LONG_READS, WRITES, Answer
-from eraft.node.replica.proposals import CLUSTER_DOWN, NOT_APPLIED, OUTCOME_UNKNOWN
+from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, NOT_APPLIED, OUTCOME_UNKNOWN
 from eraft.node.session.reply_queue import PendingReply
 from eraft.node.turn import Turn
 from eraft.shardkv.errors import parse_int
@@ -54,6 +54,10 @@ class PendingScripts(PendingReply):
 
     __slots__ = ("texts",)
     texts: list[bytes]
+
+
+class Patient:
+    """A waiter that gets no "outcome unknown": with that, a pop would lose its element."""
 
 
 class _Flight:
@@ -96,16 +100,20 @@ class RelayQueue:
         self._kind = kind
         self._start = self._number = 0
         self._flight: _Flight | None = None
+        self._delay_s = 0.0
+        """For how long faults of the last batch have delayed the next one."""
         self._backlog: list[Run] = []
         """Commands that come before those of `batch`."""
+        self._served: object = None
+        """The connection that was first in a short list. It comes last now, so all take turns."""
         self._dropped: set[Sender] = set()
         """Waiters whose commands go into no further batch."""
 
     @property
     def is_stuck(self) -> bool:
-        """Whether its batch has had no answer for long: only then can commands time out."""
+        """Whether its batch has had no answer for as long as clients wait."""
         flight = self._flight
-        return flight is not None and self._turn.now_s - flight.alive_s >= limits.RELAY_SILENT_S
+        return flight is not None and self._turn.now_s - flight.alive_s >= limits.HOLD_LONGEST_S
 
     def add(self, args: list[bytes], waiter: Sender) -> None:
         """Add a command. Only a short one may be added while the batch is full."""
@@ -145,6 +153,9 @@ class RelayQueue:
         if self._flight is None and not self._front.is_paused(self._kind == WRITES):
             self._flight = self._take()
             self._number += 1
+            if self._flight is not None:
+                self._flight.alive_s -= self._delay_s
+        self._delay_s = 0.0
         flight = self._flight
         if flight is not None:
             leader = self._route.find()
@@ -158,6 +169,8 @@ class RelayQueue:
             return _Flight(waiters, commands, count, now_s) if count else None
         self._spill()
         self._dropped.clear()
+        served, self._served = self._served, None
+        self._backlog.sort(key=lambda run: run.waiter.queue is served)
         runs, left_bytes = backlog.next_batch(self._backlog, self._front.is_stalled)
         self.batch.charge(left_bytes)
         if not runs:
@@ -176,8 +189,13 @@ class RelayQueue:
     def _spill(self) -> None:
         """Move the batch to the backlog, and take the commands out that nobody wants."""
         runs, self._backlog = [*self._backlog, *backlog.runs_of(*self._take_batch())], []
+        ended = set()
         for run in runs:
-            if run.waiter in self._dropped or (self._kind != WRITES and run.waiter.queue.closed):
+            # The writes of a client that is gone take effect, but not from a script on.
+            queue = run.waiter.queue
+            if queue.closed and (self._kind != WRITES or isinstance(run.waiter, PendingScripts)):
+                ended.add(queue)
+            if run.waiter in self._dropped or queue in ended:
                 self._dropped.discard(run.waiter)
                 run.waiter.fail(NOT_APPLIED)
             else:
@@ -190,9 +208,9 @@ class RelayQueue:
             return
         flight.attempts += 1
         attempt = self._kind, self._route.database, self._start, self._number, flight.attempts
-        commands = b"" if flight.is_emptied else flight.commands
+        commands, scripts = (b"", []) if flight.is_emptied else (flight.commands, flight.scripts)
         users = front.authenticator.revision
-        body = relay_frames.encode_request(attempt, users, commands, flight.scripts)
+        body = relay_frames.encode_request(attempt, users, commands, scripts)
         silent_s = limits.RELAY_SILENT_S + len(body) / limits.RELAY_BYTES_PER_S
         flight.leader, flight.resend_s = leader, self._turn.now_s + silent_s
         front.channel.send(leader, frames.RELAY, body)
@@ -219,18 +237,24 @@ class RelayQueue:
     def _expire(self, flight: _Flight, deadline_s: float) -> None:
         is_unknown = self._kind == WRITES and flight.attempts > 0
         for waiter in flight.waiters:
+            if is_unknown and isinstance(waiter, Patient):
+                continue
             if waiter.deadline_s <= deadline_s and waiter not in self._dropped:
                 flight.is_emptied = True
                 self._dropped.add(waiter)
                 waiter.fail(OUTCOME_UNKNOWN if is_unknown else CLUSTER_DOWN)
+        self._refuse_queued(CLUSTER_DOWN, deadline_s)
+
+    def _refuse_queued(self, error: resp.ReplyError, deadline_s: float) -> None:
+        """Refuse the commands behind the batch under way, up to those with this deadline."""
         if not self._backlog and self.batch.deadline_s > deadline_s:
             return
         self._spill()
         for waiter, commands in self._backlog:
             self.batch.charge(sum(map(len, commands)) + limits.RELAY_COMMAND_BYTES * len(commands))
-            if waiter.deadline_s <= deadline_s:
+            if waiter.deadline_s <= deadline_s and not self._front.is_stalled(waiter.queue):
                 self._dropped.add(waiter)
-                waiter.fail(CLUSTER_DOWN)
+                waiter.fail(error)
 
     # Answers
 
@@ -273,6 +297,8 @@ class RelayQueue:
             flight.leader = 0
             if answer is Answer.AGAIN:
                 self._route.redirect(parse_int(data) or 0)
+            elif answer is Answer.REFUSED:
+                self._refuse_queued(resp.ReplyError(data), NEVER)
             elif answer is Answer.NO_SCRIPT and not flight.scripts:
                 running = [it for it in flight.waiters if isinstance(it, PendingScripts)]
                 flight.scripts = list({text: None for it in running for text in it.texts})
@@ -282,6 +308,9 @@ class RelayQueue:
         if flight is not self._flight:  # two answers have waited for the same events
             return
         self._flight = None
+        if flight.attempts > 1:
+            longest_s = limits.HOLD_LONGEST_S - limits.RELAY_SILENT_S
+            self._delay_s = min(self._turn.now_s - flight.alive_s, longest_s)
         duration_s = self._turn.now_s - flight.began_s
         if duration_s >= self._turn.slow_s and replies:
             self._front.on_slow(flight.waiters[0], flight.commands, duration_s)
@@ -290,6 +319,7 @@ class RelayQueue:
         else:
             runs = flight.runs or backlog.runs_of(flight.waiters, flight.commands)
             self._backlog[:0] = list(backlog.resolve_first(runs, replies))
+            self._served = flight.waiters[0].queue if replies else None
         self.wake()
 
     def _pass_on(self, replies: Any) -> None:

@@ -55,7 +55,7 @@ class Relays:
         self.queues: dict[tuple[int, int], RelayQueue] = {}
         """By database and kind."""
         self._router = router
-        self._start = start
+        self.start = start
         self._random = random
         channel.handlers[frames.RELAYED] = self._on_answer
 
@@ -80,8 +80,8 @@ class Relays:
         """Return the start that batches of this kind name, 0 while it is not durable."""
         if kind != WRITES:
             return self.nonce
-        self._start.count(self.route_again)
-        return self._start.number
+        self.start.count(self.route_again)
+        return self.start.number
 
     def tick(self) -> None:
         """Repeat batches and waits, and end the commands that have waited for too long."""

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from eraft import databases
 from eraft._impl import frames
 from eraft.errors import ProtocolError
@@ -12,7 +14,7 @@ from eraft.node.relay_leader.admission import Admission
 from eraft.node.relay_leader.callers import Callers
 from eraft.node.relay_leader.logged_batch import LoggedBatch
 from eraft.node.relay_leader.played_batch import PlayedBatch
-from eraft.node.relay_leader.read_batch import ReadBatch
+from eraft.node.relay_leader.read_batch import ReadBatch, RefusedBatch
 from eraft.node.relay_leader.request import Request
 from eraft.node.routing.router import Router
 
@@ -48,6 +50,10 @@ class BatchServer:
             leader = self._router.server_of(bucket, self._service.turn.now_s)
             answer = relay_frames.encode_answer(attempt, Answer.AGAIN, b"%d" % leader)
             self._service.relays.channel.send(front, frames.RELAYED, answer)
+        elif kind == WRITES and shard.refusal is not None:
+            refused = RefusedBatch(self._service, shard, front, attempt, commands)
+            self._requests[key] = refused
+            refused.refuse(shard.refusal)
         elif kind == WRITES:
             batch = LoggedBatch(self._service, shard, front, attempt, commands)
             self._requests[key] = batch
@@ -81,14 +87,14 @@ class BatchServer:
 
     def _write(self, batch: LoggedBatch, users: int, texts: list[bytes]) -> None:
         shard = batch.shard
-        if shard.refusal is not None:
-            batch.answer(Answer.REFUSED, shard.refusal)
+        if shard.batch.full:  # an estimate would be outdated by then
+            batch.wait_for_room(partial(self._write, batch, users, texts))
             return
         admission = Admission(shard, batch.tag, batch.commands)
         shard.loads.add(batch.bucket, admission.count, batch.turn.now_s)
         shard.proposing.proposed += admission.count
         if not admission.needs_write_set:
-            batch.submit(admission)
+            shard.add(batch.command(admission.commands), batch, admission.cost_bytes)
         elif users > self._service.authenticator.revision:
             batch.answer(Answer.AGAIN)
         elif (played := PlayedBatch(batch, admission.commands, self.callers, texts)).lacks_scripts:

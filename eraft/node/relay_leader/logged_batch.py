@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any
 
 from eraft._impl import resp
 from eraft.node.relay.relay_frames import Answer
-from eraft.node.relay_leader.admission import Admission
 from eraft.node.relay_leader.request import Request
 from eraft.node.shards.shard_replica import Unforwarded
 from eraft.shardkv import batches
@@ -16,7 +16,6 @@ class LoggedBatch(Request, Unforwarded):
     """The waiter for `_BATCH`, and the client of its script if it needs a write set."""
 
     count = 1
-    _admission: Admission
 
     @property
     def id(self) -> bytes:
@@ -32,20 +31,17 @@ class LoggedBatch(Request, Unforwarded):
         """Return its command for the log."""
         return [batches.BATCH, self.tag, self.id, replies, commands]
 
-    def submit(self, admission: Admission) -> None:
-        """Add the admitted commands to the group's write batch, once that has room."""
-        self._admission = admission
-        self.resume()
+    def wait_for_room(self, admit: Callable[[], None]) -> None:
+        """Call back when the group's write batch has been proposed."""
+        self._admit = admit
+        self.service.waiting.wait_for_batch(self, light=False)
 
     def resume(self) -> None:
-        """Go on with `submit`."""
-        shard, admission = self.shard, self._admission
+        """End `wait_for_room`."""
         if self.closed or not self.is_led:
             self.answer(Answer.AGAIN)
-        elif shard.batch.full:
-            self.service.waiting.wait_for_batch(self, light=False)
         else:
-            shard.add(self.command(admission.commands), self, admission.cost_bytes)
+            self._admit()
 
     def tick(self) -> None:
         self.deadline_s = self.turn.now_s + self.turn.answer_s  # a slow disk has to finish one

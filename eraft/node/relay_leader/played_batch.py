@@ -15,6 +15,7 @@ from eraft.node.clients import leader_execution
 from eraft.node.clients.authorization import check_permissions
 from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import SHA1_CHARS, Answer
+from eraft.node.relay_leader import absent_keys
 from eraft.node.relay_leader.callers import Callers
 from eraft.node.relay_leader.checks import Checker
 from eraft.node.relay_leader.logged_batch import LoggedBatch
@@ -28,6 +29,7 @@ from eraft.shardkv.errors import REPLY_TOO_LARGE, Aborted, CommandError
 from eraft.shardkv.permissions import Denied
 from eraft.shardkv.script_calls import ScriptCalls, TooLong
 from eraft.shardkv.types.keyspace import TurnOver
+from eraft.shardkv.watching import Watched, has_absent_key
 from eraft.shardkv.write_set import WriteSet
 
 _KINDS: Final = (Kind.READ, Kind.WRITE, Kind.SCRIPT, Kind.KEYSPACE, Kind.PUBLISH)
@@ -54,7 +56,7 @@ class PlayedBatch(Script):
         self._caller = callers.of(None)
         self._scripts = batch.service.context.scripts
         self._texts = {LuaScript.sha1_of(text): text for text in texts}
-        self.rehearsed = True  # a second run would find its own deletions of watched keys
+        self.slack_bytes = limits.CACHED_ROW_BYTES  # the replies to a batch have to fit a frame
 
     @property
     def lacks_scripts(self) -> bool:
@@ -83,6 +85,7 @@ class PlayedBatch(Script):
     def _play_all(self, total: ScriptCalls, data: WriteSet) -> tuple[list[bytes], bytes, bool]:
         """Return the replies, the writes, and whether the write set has further ones."""
         replies, writes, size_bytes = [], [], 0
+        turn, budget = self._batch.turn, self._batch.turn.answer_budget
         epoch_of = self._batch.shard.state_machine.ownership.epoch_of
         calls, stop_bytes = total, data.work_bytes + limits.APPLY_WORK_BYTES
         for args in self._commands:
@@ -98,11 +101,12 @@ class PlayedBatch(Script):
                 if calls is not total:
                     total.writes += calls.writes
                     total.work_bytes += calls.work_bytes
+            budget.left_bytes -= limits.PART_WORK_BYTES
             replies.append(reply)
             writes.append(logged)
             size_bytes += len(reply) + len(logged)
             is_enough = size_bytes >= limits.RELAY_BATCH_BYTES or data.work_bytes >= stop_bytes
-            if is_dropped or is_enough or self.is_long or self._batch.turn.scripts_wait:
+            if is_dropped or is_enough or self.is_long or turn.scripts_wait or budget.spent:
                 break
             calls = ScriptCalls(data, self.bucket, epoch_of, self.judge)
         return replies, b"".join(writes), is_dropped
@@ -120,6 +124,8 @@ class PlayedBatch(Script):
             once, args = idempotency.Request(*args[1:4]), relay_frames.decode_command(args[-1])
             if (known := self._known_reply(once, data)) is not None:
                 return known, b"", False
+        if args[0] == transactions.EXEC and self._is_only_forgotten(args[2], calls, data):
+            args = transactions.command(transactions.EXEC, args[1], args[3], None)
         calls.key = calls.tag = data.tag
         try:
             reply = leader_execution.run_request(self._caller, args, 0, calls)
@@ -133,6 +139,13 @@ class PlayedBatch(Script):
         except CommandError as refusal:  # there is no such script, so its token stays new
             return reply_codec.encode(refusal.reply), b"", False
         return kept, logged, False
+
+    def _is_only_forgotten(self, watched: bytes, calls: ScriptCalls, data: WriteSet) -> bool:
+        """Return whether watched keys would count as changed, though they have not."""
+        if not (has_absent_key(watched) and calls.changed(watched)):
+            return False
+        keys = Watched.decode(watched)
+        return absent_keys.are_unchanged(self._batch.shard, data, self.bucket, keys)
 
     def _unwrap(self, args: list[bytes], data: WriteSet) -> list[bytes]:
         """Return the command in an `_AS`, once its user and its scripts are ready."""

@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any, Final
 
 from eraft import limits
-from eraft._impl import relayed, reply_codec
+from eraft._impl import relayed, reply_codec, resp
 from eraft._impl import row_codec as codec
 from eraft.node.prefetches import Prefetch, cold_keys
 from eraft.node.relay import relay_frames
@@ -17,8 +17,9 @@ from eraft.node.relay_leader.request import Request
 from eraft.node.shards import wait_queue
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv import scan
-from eraft.shardkv.command_table.specs import INTERNAL, Kind
+from eraft.shardkv.command_table.specs import Kind
 from eraft.shardkv.errors import REPLY_TOO_LARGE, CommandError
+from eraft.shardkv.handlers import READS
 from eraft.shardkv.keys_read import keys_read
 from eraft.shardkv.shard_state_machine import ClockBehind, EntryUnfinished, Steps, TurnOver
 from eraft.shardkv.watching import Watched
@@ -28,6 +29,8 @@ _KINDS: Final = (Kind.READ, Kind.KEYSPACE)
 
 class ReadBatch(Request):
     """A `Read` that is its own client. Its commands may see later and later states."""
+
+    _DONE = Answer.DONE
 
     def begin(self) -> None:
         """Ask for the read index."""
@@ -64,7 +67,10 @@ class ReadBatch(Request):
         try:
             is_done = self._read()
         except ClockBehind:
-            return False
+            if not (shard.reserved and self.attempt[0] == relay_frames.READS):
+                return False
+            self._on_long()  # the next entry is that of a long script
+            return True
         except EntryUnfinished:
             is_done = False
         except TurnOver:
@@ -139,7 +145,7 @@ class ReadBatch(Request):
     def _finish(self) -> None:
         count, parts, self._parts = self._scanner.count, self._parts, []
         self.shard.loads.add(self.bucket, count, self.turn.now_s)
-        self.answer(Answer.DONE, b"".join([b"*%d\r\n" % count, *parts]))
+        self.answer(self._DONE, b"".join([b"*%d\r\n" % count, *parts]))
 
     def _on_long(self) -> None:
         """Called when the next command needs several turns."""
@@ -188,10 +194,7 @@ class ReadBatch(Request):
         """Park the batch until its rows are prefetched; return False if they are in memory."""
         shard, scanner, keys = self.shard, self._scanner, []
         while scanner.offset < len(self.commands):
-            args = checks.read_next(scanner, self.commands)
-            if args[0] in INTERNAL:
-                checks.Checker(self.tag, _KINDS).check(args)
-            keys += keys_read(args, answers=True)
+            keys += keys_read(checks.read_next(scanner, self.commands), answers=True)
         scanner.offset, rows, backlog = 0, shard.rows, shard.reads.backlog
         cold = cold_keys(rows, [codec.data_key(rows.data_prefix, key) for key in keys])
         if cold:
@@ -214,3 +217,20 @@ class ReadBatch(Request):
     def expire(self) -> None:
         """Do the same: the front knows how long its clients wait."""
         self.reroute()
+
+
+class RefusedBatch(ReadBatch):
+    """A batch of writes while the disks are full. The reads that ride in it are answered."""
+
+    _DONE = Answer.UNLOGGED
+
+    def refuse(self, refusal: resp.ReplyError) -> None:
+        """Answer its writes with this error, unless an earlier attempt may have executed them."""
+        self._refusal = refusal
+        if self.attempt[4] == 1:
+            self.begin()
+        else:
+            self.answer(Answer.REFUSED, refusal)
+
+    def _execute(self, args: list[bytes]) -> Any:
+        return super()._execute(args) if args[0] in READS else self._refusal

@@ -13,7 +13,9 @@ from eraft.shardkv.script_calls cimport ScriptCalls
 cdef class Script:
     cdef readonly object client, judge, bucket, once
     cdef readonly double deadline_s
-    cdef public bint is_long, rehearsed
+    cdef public object slack_bytes
+    cdef public bint is_long
+    cdef bint rehearsed
 
     cpdef tuple play(self, ScriptCalls calls, data)
     cpdef logged(self, bytes reply)

@@ -79,6 +79,8 @@ class Script:
         """Whether it has proved too much for a turn."""
         self.rehearsed = False
         """Whether it has run once only to show how large it makes values."""
+        self.slack_bytes = limits.CHEAP_WRITE_BYTES
+        """By how much it may enlarge a value that admitted commands return."""
 
     def play(self, calls: ScriptCalls, data: WriteSet) -> Outcome:
         """Run it; TooLong if it has to run again as a long one."""
@@ -222,7 +224,7 @@ class ScriptQueue:
         reply, command, is_dropped = outcome
         work_bytes = calls.work_bytes + len(calls.writes) * limits.COMMAND_WORK_BYTES
         shard.turn.answer_budget.left_bytes -= limits.SCRIPT_WORK_BYTES + work_bytes + len(reply)
-        if data.large and calls.writes and not is_dropped:
+        if data.large and calls.writes and (not is_dropped or (command and not script.once)):
             if self._overtakes_replies(script, data, index):
                 self.run_again(script, data)
                 return False
@@ -250,7 +252,7 @@ class ScriptQueue:
             return False
         for row_key in data.large:
             size_bytes = data.size_of(row_key)
-            if size_bytes > self._expensive.size_of_row(row_key) + limits.CHEAP_WRITE_BYTES:
+            if size_bytes > self._expensive.size_of_row(row_key) + script.slack_bytes:
                 self._expensive.expect(row_key, size_bytes, index + 1)
                 script.rehearsed = True
         return script.rehearsed

@@ -2,13 +2,14 @@
 
 import pytest
 
-from eraft import limits
+from eraft import databases, limits
 from eraft._impl import frames
 from tests.node.relay.fronts import (
     FRONT,
     OK,
     answer,
     deliver,
+    gid_of,
     intercept,
     leader_of,
     move,
@@ -133,3 +134,36 @@ def test_full_disks_refuse_writes_and_no_reads(world, ask):
             node.on_free_disk(0)
     assert ask("SET k v").startswith(b"-MISCONF")
     assert ask("GET k") == replies(None)
+
+
+@pytest.mark.parametrize("changes", [["SET ww 1"], ["SET w 1", "DEL w"], ["SET w 1", "FLUSHDB"]])
+@pytest.mark.parametrize("fault", ["death", "export", "move"])
+def test_only_a_change_of_an_absent_key_fails_its_transaction(
+    world, ask, fault, changes, monkeypatch
+):
+    ask("SET k v")
+    source, target = shard_of(world), 3 - gid_of(world)
+    importer = world.nodes[world.leader(target)].replicas[target].state_machine
+    if fault != "move":
+        ask("WATCH w")
+    if fault != "death":
+        handlers = world.inbounds[source.host.node_id]._handlers
+        pull = handlers[frames.MOVE_PULL]
+
+        def is_copied():
+            return any(it.copied for it in importer.imports.values())
+
+        monkeypatch.setattr(limits, "MOVE_FREEZE_BYTES", -1)
+        monkeypatch.setitem(handlers, frames.MOVE_PULL, lambda *it: is_copied() or pull(*it))
+        world.meta(1, "MOVE", str(target), str(databases.BUCKET_OF[0]))
+        world.until(is_copied)
+    if fault == "move":
+        ask("WATCH w")
+    answer(world, world.connect(1), *changes)
+    if fault == "death":
+        world.crash(source.host.node_id)
+    elif fault == "move":
+        monkeypatch.undo()
+        world.until(lambda: gid_of(world) == target)
+    expected = replies([1]) if len(changes) == 1 else b"*-1\r\n"
+    assert ask("MULTI", "INCR n", "EXEC").endswith(expected)
