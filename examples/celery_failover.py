@@ -10,7 +10,6 @@ only the URL of that node, and notices nothing but a slow reply.
 import json
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 from celery import Celery
@@ -50,11 +49,10 @@ def send_tasks(directory: Path, leader: str) -> None:
     square.delay(0).get()  # waits until the worker has started
     results = [square.delay(number) for number in range(TASKS // 2)]
     cluster(directory, "kill", leader)
-    killed_s = time.monotonic()
     print(f"sent {len(results)} tasks, and killed the leader {leader}")
     results += [square.delay(number) for number in range(TASKS // 2, TASKS)]
     assert [result.get() for result in results] == [number * number for number in range(TASKS)]
-    print(f"all {TASKS} results are right, {time.monotonic() - killed_s:.1f} s after the kill")
+    print(f"all {TASKS} results are right")
 
 
 def main(directory: Path) -> None:
