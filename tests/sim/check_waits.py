@@ -77,7 +77,7 @@ class WaitChecks:
                     and world.leader(replica.gid) == node_id
                     and replica.applied == replica.entries.last_index
                     and not replica.batching
-                    and (not world.standalone or node.relays._start.number)  # or it relays no pop
+                    and (not world.standalone or node.relays.start.number)  # or it relays no pop
                 ):
                     return replica
         return None

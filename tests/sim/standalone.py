@@ -95,7 +95,7 @@ class StandaloneSimulation(Simulation):
     def _fronts_ready(self) -> bool:
         """Whether no node is cut off, and each has counted its start, which takes a flush."""
         nodes = map(self.world.nodes.__getitem__, self.nemesis.good())
-        return all(it.relays._start.number and not it.availability.refuses_clients for it in nodes)
+        return all(it.relays.start.number and not it.availability.refuses_clients for it in nodes)
 
     def _check_availability(self) -> None:
         """Let a leader fail again: clients of the other nodes may get no error."""
