@@ -143,9 +143,10 @@ def read(directory: Path) -> Cluster:
     try:
         values = orjson.loads(text_files.as_utf8(path.read_bytes()))
     except FileNotFoundError:
-        raise ConfigError(
-            f"{directory} has no {FILE}; `eraft cluster start --dir {directory}` makes a cluster"
-        ) from None
+        advice = f"`eraft cluster start --dir {directory}` makes a cluster"
+        if (directory / "identity.json").exists():
+            advice = "it is that of one node, as of `eraft dev`: give its admin address as --node"
+        raise ConfigError(f"{directory} has no {FILE}; {advice}") from None
     except OSError as error:
         raise ConfigError(f"{path}: {error.strerror}") from error
     except orjson.JSONDecodeError as error:

@@ -265,3 +265,9 @@ def test_a_wrong_setting_is_refused_before_a_node_starts(cli, tmp_path):
     assert result.status == 2
     assert "--cache-bytes: 1 is less than" in result.err
     assert not (tmp_path / "n1").exists()
+
+
+def test_the_directory_of_one_node_is_not_taken_for_a_missing_cluster(tmp_path):
+    (tmp_path / "identity.json").touch()
+    with pytest.raises(ConfigError, match="admin address as --node"):
+        cluster_file.read(tmp_path)
