@@ -85,8 +85,16 @@ class ReplyQueue(pending_replies.Queue):
             self.on_watch_failed()
 
     def push(self, data: bytes) -> None:
-        """Queue output that answers no command, behind the replies to the commands so far."""
-        self.open(0, 2, 0.0).fill(data)
+        """Queue output that answers no command, behind the replies to the commands so far.
+
+        It overtakes a blocked command, which is the only unanswered one and may wait for ever.
+        """
+        pending, head = PendingReply(self, 0, 2, 0.0), self.head
+        if head is not None and self.session is not None and self.session.blocked is not None:
+            self.add_before(head, pending)
+        else:
+            self.add(pending)
+        pending.fill(data)
 
     def resume_reading(self) -> None:
         """Tell the shell that it may resume reading from the connection."""

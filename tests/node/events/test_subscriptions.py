@@ -7,7 +7,7 @@ from eraft._impl import frames, hashing
 from eraft.node.commands.context import Usage
 from eraft.shardkv import pubsub
 from eraft.types import BUCKETS
-from tests.node.events.subscribers import messages, subscribed
+from tests.node.events.subscribers import MODES, messages, subscribed
 from tests.node.relay.fronts import OK, answer, intercept, release, replies
 from tests.sim.conversation import Conversation, encoded
 from tests.sim.opening import opened
@@ -198,3 +198,16 @@ def test_subscribers_are_listed_and_never_idle(world: World) -> None:
     assert other.closed
     assert not client.closed
     assert ask(world, "CLIENT KILL TYPE pubsub") == replies(1)
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_messages_do_not_wait_for_a_blocking_command(mode: str) -> None:
+    world = opened(mode=mode)
+    client = subscribed(world, world.leader(1), "HELLO 3", "SUBSCRIBE news")
+    client.ask("BLPOP l 0")
+    other = world.connect(world.leader(1))
+    answer(world, other, "PUBLISH news 1")
+    push = b">" + replies([b"message", b"news", b"1"])[1:]
+    assert client.received == push
+    answer(world, other, "RPUSH l a")
+    assert answer(world, client) == push + replies([b"l", b"a"])
