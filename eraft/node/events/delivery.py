@@ -148,7 +148,7 @@ class Delivery:
         """End the subscriber whose patterns delay all others most, before a gap ends them all."""
         costs: Counter[Subscriber] = Counter()
         for text, work_bytes in self._wasted.items():
-            subscribers = self._patterns.get(text, {})
+            subscribers = [it for it in self._patterns.get(text, ()) if it.is_current]
             for subscriber in subscribers:
                 costs[subscriber] += work_bytes // len(subscribers)
         for subscriber, _ in costs.most_common(1):

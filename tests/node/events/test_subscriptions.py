@@ -211,3 +211,12 @@ def test_messages_do_not_wait_for_a_blocking_command(mode: str) -> None:
     assert client.received == push
     answer(world, other, "RPUSH l a")
     assert answer(world, client) == push + replies([b"l", b"a"])
+
+
+def test_a_connection_does_not_end_for_patterns_that_it_has_left(world, monkeypatch) -> None:
+    former = subscribed(world, 1, encoded(b"PSUBSCRIBE", *(b"*%d" % it for it in range(500))))
+    monkeypatch.setattr(limits, "DELIVERY_LATE_S", -1)
+    monkeypatch.setattr(limits, "WASTED_MATCH_BYTES", limits.DELIVERY_WORK_BYTES)
+    monkeypatch.setattr(limits, "SUBSCRIBED_AT_ONCE", 1)
+    assert answer(world, former, "RESET", "PUBLISH news 1").startswith(b"+RESET\r\n:0")
+    assert not former.closed
