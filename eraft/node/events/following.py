@@ -44,6 +44,8 @@ class _Cursor:
     """The events between the two."""
     waiters: list[tuple[int, float, Callable[[], None]]] = field(default_factory=list)
     """Callbacks for when `delivered` has reached an index, or at a time."""
+    overdue: int = 0
+    """The highest index whose waiter was called. Nobody waits while `delivered` is below it."""
     frozen: set[int] = field(default_factory=set)
     """The epochs of the moves from this group whose last events here are handed out."""
     freeze_index: int = 0
@@ -60,6 +62,7 @@ class _Cursor:
         waiters, self.waiters = self.waiters, []
         for index, until_s, callback in waiters:
             if index <= self.delivered or until_s <= now_s:
+                self.overdue = max(self.overdue, index)
                 callback()
             else:
                 self.waiters.append((index, until_s, callback))
@@ -128,10 +131,11 @@ class Following:
     def after(self, gid: int, index: int, callback: Callable[[], None]) -> None:
         """Call back once no event of a group up to `index` is still to be handed out here.
 
-        Faults and expensive subscribers delay that by no more than limits.EVENTS_WAIT_S.
+        Faults and expensive subscribers delay that by no more than limits.EVENTS_WAIT_S, and only
+        once until these events are handed out: all writes of a database queue behind the callback.
         """
         cursor = self._cursors.get(gid)
-        if cursor is None or not NOW < cursor.delivered < index:
+        if cursor is None or not cursor.overdue <= cursor.delivered < index:
             callback()
         else:
             cursor.waiters.append((index, self._turn.now_s + limits.EVENTS_WAIT_S, callback))

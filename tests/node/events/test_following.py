@@ -262,3 +262,18 @@ def test_a_malformed_event_is_a_gap(event: bytes) -> None:
     body = event_frames.encode_events(request, request.after + 1, encoded(*event.split()))
     deliver(world, leader, frames.EVENTS, FRONT, body)
     assert "malformed" in client.closed
+
+
+def test_writes_wait_only_once_for_a_delivery_that_is_behind() -> None:
+    world = cluster()
+    subscriber, client = subscribed(world, FRONT), world.connect(FRONT)
+    for count in (1, 2):
+        repair = lose_events(world, FRONT, gid_of(world))
+        assert client.ask("PUBLISH news 1") == b""
+        assert answer(world, client) == replies(1)
+        assert client.ask("INCR n") == replies(count)
+        assert client.ask("PUBLISH other 1") == replies(0)
+        client.received = b""
+        repair()
+        world.until(lambda: messages(subscriber) == [b"1"])
+        subscriber.received = b""
