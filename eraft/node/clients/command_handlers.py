@@ -121,6 +121,9 @@ def _retry(connection: Connection, held: Held) -> None:
         _on_command(connection, args, since_s)
         return
     try:
+        protocol = connection.service.router.protocol
+        if spec.protocol > protocol:  # it was not known yet: refuse the command as a new one
+            validation.lookup(args, protocol)
         if account is not connection.session.account or not connection.service.authenticator.admits(
             account
         ):

@@ -49,7 +49,7 @@ def _find_queue(connection: Connection, args: list[bytes]) -> RelayQueue | None:
     ):
         return None
     if not parser.tag and (
-        service.router.protocol < databases.PROTOCOL or _has_unrelayed(connection)
+        service.context.router.table.protocol < databases.PROTOCOL or _has_unrelayed(connection)
     ):
         return None
     queue: RelayQueue = service.relays.queue(connection.session.database, WRITES)
@@ -62,7 +62,9 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
     There SPUBLISH is a write to the bucket of its channel instead, so it scales with the groups.
     """
     session, count = connection.session, connection.service.count_receivers
-    if not session.standalone and spec.sharded:
+    if not connection.service.context.router.table.opened:  # older nodes may know no relay
+        connection.hold_for_route(spec, args, since_s, router.HOLD)
+    elif not session.standalone and spec.sharded:
         logged = pubsub.logged(spec, args, args[1], count)
         _write_to_shard(connection, spec, args, min(since_s, connection.turn.now_s), logged)
     elif not session.standalone and _has_unrelayed(connection):

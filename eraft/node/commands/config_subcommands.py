@@ -76,6 +76,8 @@ def _config_set(context: ServerContext, _session: Session, args: Args) -> Any:
 
     if flags is None or _is_in_effect(context, flags.decode()):
         return change_own()
+    if not context.router.table.opened:
+        return resp.ReplyError(b"LOADING this node does not know the version of the cluster yet")
     if context.router.protocol < PROTOCOL:
         return resp.ReplyError(b"ERR there are no keyspace events before `eraft upgrade finish`")
     return Later(partial(_set_notifications, context, flags.decode(), change_own))
