@@ -26,10 +26,12 @@ _FULL: Final = b"the subscriptions of this node are limited to %b: unsubscribe, 
 class Subscriber:
     """A connection in its role as a subscriber."""
 
-    __slots__ = ("client", "names", "unsent")
+    __slots__ = ("account", "client", "names", "unsent")
 
     def __init__(self, client: ConnectedClient) -> None:
         self.client = client
+        self.account = client.session.account
+        """The user for which its names were authorized; that takes seconds for very many."""
         self.names: tuple[dict[bytes, None], ...] = ({}, {}, {})
         """By scope."""
         self.unsent: list[bytes] = []
@@ -123,6 +125,9 @@ class Subscriptions:
         """Close the connections with a subscription that their user may no longer have."""
         for subscriber in list(self.subscribers.values()):
             client, account = subscriber.client, subscriber.client.session.account
+            if account is subscriber.account:
+                continue
+            subscriber.account = account
             if account is None or any(
                 account.permissions.authorize_names(it, subscriber.names[it]) for it in Scope
             ):

@@ -220,3 +220,13 @@ def test_a_connection_does_not_end_for_patterns_that_it_has_left(world, monkeypa
     monkeypatch.setattr(limits, "SUBSCRIBED_AT_ONCE", 1)
     assert answer(world, former, "RESET", "PUBLISH news 1").startswith(b"+RESET\r\n:0")
     assert not former.closed
+
+
+def test_subscriptions_are_authorized_again_only_if_their_user_changes(world, monkeypatch) -> None:
+    assert ask(world, "ACL SETUSER u on nopass +@all &a*") == OK
+    session, checked = subscribed(world, 1, "AUTH u x", "SUBSCRIBE a").client.session, []
+    monkeypatch.setattr(
+        session.account.permissions, "authorize_names", lambda *it: checked.append(it)
+    )
+    assert ask(world, "ACL SETUSER other on") == OK
+    assert not checked
