@@ -173,8 +173,9 @@ class PipeliningClients:
         connection = self._connection(client, node_id)
         if len(connection.recorder.pending) > MAX_PENDING:
             return
-        for request in requests:  # version n of the library is revision n
-            request.min_version = world.nodes[node_id].authenticator._newest
+        revision = world.nodes[node_id].authenticator._newest
+        for request in requests:  # each other revision is a version of the library
+            request.min_version = revision - world.setting_revisions
         if world.trace_lines is not None:
             asked = ", ".join(map(_shown, requests))
             world.trace(f"pipelining client {client} asks node {node_id}: {asked}")

@@ -36,6 +36,9 @@ REQUESTS = (
     " 1 {key} {number} {text}",
     ABORTED,
 )
+NOTIFYING = ("SETBIT {text} 0 1", "MULTI; SET {key} {number}; SETBIT {text} 0 1; EXEC")
+"""Requests whose message is a keyspace notification."""
+NOTIFIED = f"__keyevent@{DATABASE}__:setbit"
 
 
 class _Client:
@@ -77,6 +80,8 @@ class PubSubClients:
 
     def __init__(self, histories: Histories, rng: PortableRandom) -> None:
         self.limits = rng.choice(LIMITS)
+        self._notifies = not self.limits
+        """Whether this seed turns keyspace notifications on."""
         self._world = histories.world
         self._rng = rng
         self._numbers = count(1)
@@ -103,8 +108,7 @@ class PubSubClients:
                 self._publishers[node_id] = _Client(world, node_id, f"p{next(self._numbers)}")
                 self._publishers[node_id].ask(f"SELECT {DATABASE}", bool)
             elif self._publishers[node_id].is_ready and not self._publishers[node_id].callbacks:
-                for _ in range(rng.choice((1, 1, 3))):
-                    self._publish(self._publishers[node_id], rng.choice(REQUESTS))
+                self._send_some(self._publishers[node_id])
         world.later(rng.within(PAUSE_US), 0, self.start)
 
     def stop(self) -> None:
@@ -141,7 +145,22 @@ class PubSubClients:
             inbox = Inbox(f"{client.name} at node {node_id}", self._world.now_us)
             self._inboxes[client], client.on_push = inbox, partial(self._on_message, inbox)
 
-        client.ask(self._rng.choice(("SUBSCRIBE news", "PSUBSCRIBE n?w*")), on_subscribed)
+        request = self._rng.choice(("SUBSCRIBE news", "PSUBSCRIBE n?w*"))
+        if self._notifies:
+            request += f" {NOTIFIED}"
+            client.callbacks.append(bool)  # each name is confirmed
+        client.ask(request, on_subscribed)
+
+    def _send_some(self, client: _Client) -> None:
+        requests, nodes = REQUESTS, self._world.nodes
+        if all(node.authenticator.copy.notifications for node in nodes.values()):
+            requests += NOTIFYING
+        elif self._notifies and not nodes[client.node_id].authenticator.copy.notifications:
+            self._world.setting_revisions = 1  # all ask for the same value
+            client.ask("CONFIG SET notify-keyspace-events E$", bool)
+            return
+        for _ in range(self._rng.choice((1, 1, 3))):
+            self._publish(client, self._rng.choice(requests))
 
     def _publish(self, client: _Client, request: str) -> None:
         message = Message(client.name.encode(), next(self._numbers), self._world.now_us)

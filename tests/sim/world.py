@@ -93,6 +93,8 @@ class World(Timeline):
         """Called with each node that sends bytes to a client, and these."""
         self.standalone = False
         """Whether the cluster is opened in standalone mode."""
+        self.setting_revisions = 0
+        """How many revisions of the accounts may come from CONFIG SET."""
         self.trace_lines: list[str] | None = None
         self.actor = 0
         """The node that acts at the moment, for the trace."""

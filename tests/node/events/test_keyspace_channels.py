@@ -1,5 +1,7 @@
 """Keyspace notifications and their setting in a simulated cluster."""
 
+from dataclasses import replace
+
 import pytest
 
 from eraft import limits
@@ -65,6 +67,15 @@ def test_the_flags_count_from_the_next_command_on() -> None:
         answer(world, client, SET_FLAGS + flags, "SET k v", "LPUSH l a")
         assert heard(world, subscriber) == expected
     assert fronts.shard_of(world).rows.notifier is None
+
+
+def test_the_flags_are_refused_until_the_upgrade_is_finished() -> None:
+    world = cluster("cluster")
+    router = world.nodes[1].router
+    router.set_table(replace(router.table, protocol=2))
+    client = world.connect(1)
+    assert client.ask(SET_FLAGS + '""') == OK
+    assert b"eraft upgrade finish" in client.ask(SET_FLAGS + "EA")
 
 
 def test_config_set_waits_for_a_slow_node_but_not_for_ever() -> None:
