@@ -176,6 +176,7 @@ HOLD_NO_LEADER_S = 1.5
 HOLD_LONGEST_S = 3.75  # with slow elections: the answer comes within the 5 s that clients wait
 ANSWER_DEADLINE_S = 2.5
 LEAD_STALE_S = 3.0
+CUT_OFF_LEADER_S = 15.0  # without any leader, after which even a node with a majority is cut off
 CUT_OFF_TICKS = 5  # of further silence: a node that was paused first reads what has arrived
 SENTINEL_NAMES = 64  # of the master, under which a switch is published
 PAUSE_S = 2 * 3600  # max duration of CLIENT PAUSE

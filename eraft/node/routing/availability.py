@@ -20,7 +20,8 @@ class Availability:
         self.cut_off = False
         """Whether this node hears neither the leader nor a majority of any data group.
 
-        An election alone cuts no node off, however slow it is: no other node could serve either."""
+        An election alone cuts no node off: no other node could serve either. But if it seems to
+        take very long, only the link to the leader may be broken."""
         self.stopping = False
         """Whether this node has been told to stop."""
         self._turn = turn
@@ -28,6 +29,8 @@ class Availability:
         self._peers = peers
         self._started_s = turn.now_s
         self._silent_ticks = 0
+        self._led_s = turn.now_s
+        """When a leader of a data group was last known, or none was needed."""
 
     @property
     def refuses_clients(self) -> bool:
@@ -43,9 +46,13 @@ class Availability:
 
     def tick(self) -> None:
         """Find out whether this node is cut off."""
-        table = self._router.table
-        gids = (gid for gid in table.groups if gid != METASERVER_GID)
-        is_silent = table.opened and not any(map(self._reaches, gids))
+        table, now_s = self._router.table, self._turn.now_s
+        gids = [gid for gid in table.groups if gid != METASERVER_GID]
+        is_silent = table.opened and not any(self._router.leader(gid, now_s) for gid in gids)
+        if not is_silent:
+            self._led_s = now_s
+        elif now_s - self._led_s < limits.CUT_OFF_LEADER_S:
+            is_silent = not any(map(self._hears_majority, gids))
         self._silent_ticks = self._silent_ticks + 1 if is_silent else 0
         refused, self.cut_off = self.refuses_clients, self._silent_ticks >= limits.CUT_OFF_TICKS
         if self.refuses_clients and not refused:
@@ -53,9 +60,7 @@ class Availability:
         elif refused and not self.refuses_clients:
             logger.info("this node takes clients again")
 
-    def _reaches(self, gid: int) -> bool:
-        if self._router.leader(gid, self._turn.now_s):
-            return True
+    def _hears_majority(self, gid: int) -> bool:
         node_ids = self._router.table.groups[gid].node_ids
         return 2 * sum(map(self._hears, node_ids)) > len(node_ids)
 
