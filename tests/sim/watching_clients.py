@@ -127,7 +127,9 @@ class WatchingClient:
             number = int(reply[1])  # type: ignore[arg-type]
             if reply[0] not in (b"OK", number):
                 raise Violation(f"answers: a transaction on {self._key!r} is answered {reply!r}")
-            if self._world.checks.moves.arrived(self._key, self._watched_us, self._sent_us):
+            moved = self._world.checks.moves.arrived(self._key, self._watched_us, self._sent_us)
+            was_absent = self._watched != self._key or number == 1
+            if moved and not (was_absent and self._world.standalone):  # see `absent_keys.py`
                 raise Violation(f"watch: {self._key!r} is with another group since it was watched")
             operation.result = number
             operation.returned = self._histories.now()
