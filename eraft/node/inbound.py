@@ -19,7 +19,11 @@ from eraft.types import Message
 
 logger = logging.getLogger("eraft.node")
 
-_FREQUENT = frozenset((frames.RAFT, frames.LEADS, frames.RELAY, frames.RELAYED, frames.WAITS))
+FOR_CLIENTS = frozenset(
+    (frames.RELAY, frames.RELAYED, frames.WAITS, frames.FOLLOW, frames.EVENTS, frames.CHANNELS)
+)
+"""Frame kinds that come with the commands of clients, and need no turn either."""
+_FREQUENT = FOR_CLIENTS | {frames.RAFT, frames.LEADS}
 """Frame kinds whose handlers wake the node only if there is work. All other kinds always do."""
 
 

@@ -622,6 +622,8 @@ class Node:
         self.router.set_table(table)
         if table.mode != before.mode:
             for client in self.service.clients.values():
+                if client.session.transaction is not None:  # its keys have no tag
+                    client.session.transaction.refused = True
                 client.sync_session()
         self.relays.route_again()
         self.authenticator.use_protocol(table.protocol)

@@ -105,7 +105,7 @@ class Turn(shared_state.TurnBase):
         """By group: replicas that have something to do in the first half of a turn."""
         self.to_apply: dict[int, LocalReplica] = {}
         """By group: replicas that have entries to apply, or reads to serve, in the second half."""
-        self.lingering: dict[int, LocalReplica] = {}
+        self.lingering: dict[int, Drainable] = {}
         """By group: replicas whose next entry or read index lingers for more commands."""
         self._lingers_until_s: dict[int, float] = {}
         """By group: when that ends."""
@@ -120,7 +120,7 @@ class Turn(shared_state.TurnBase):
         """Let the replica apply and serve reads in the second half of this turn."""
         self.to_apply[replica.gid] = replica
 
-    def linger(self, replica: LocalReplica, until_s: float) -> None:
+    def linger(self, replica: Drainable, until_s: float) -> None:
         """Drain the replica at that time, unless something else drains it before."""
         gid = replica.gid
         if gid not in self.lingering or until_s < self._lingers_until_s[gid]:

@@ -17,13 +17,11 @@ from eraft.net.ports.wrong_protocol import SHOWN_BYTES, in_http
 from eraft.net.shell import Shell
 from eraft.net.tls.remote_certificate import check_certificate
 from eraft.node.faults import Code, Fault
-from eraft.node.inbound import Inbound
+from eraft.node.inbound import FOR_CLIENTS, Inbound
 from eraft.node.peers import handshake
 from eraft.node.replica.fast_path import FastPath
 
 logger = logging.getLogger("eraft.peers")
-
-_RELAYED = (frames.RELAY, frames.RELAYED)
 
 
 class PeerReceivers:
@@ -126,9 +124,9 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
             self.close_on_error(error)
 
     def _take_relayed(self, fast_path: FastPath, arrived: list[tuple[int, bytes]]) -> None:
-        """Take batches and their answers without a turn, as the requests of clients are."""
+        """Take the frames of the relay and of events without a turn, as the requests of clients."""
         if self._hello is not None and len(arrived) <= limits.PEER_REQUESTS:
-            while arrived and arrived[0][0] in _RELAYED:
+            while arrived and arrived[0][0] in FOR_CLIENTS:
                 self.shell.set_time()
                 self._receivers.inbound.take(self._hello.node_id, *arrived[0])
                 arrived = fast_path.take(arrived[1:])

@@ -175,6 +175,8 @@ def _count_call(connection: Connection, name: bytes) -> None:
 
 def _refuse(connection: Connection, args: list[bytes], reply: resp.ReplyError) -> None:
     """Answer a command that is not executed; nor is the transaction that it belongs to."""
+    if reply is validation.CROSSSLOT and not connection.service.context.router.table.opened:
+        reply = router.NOT_SERVED  # the cluster may turn out to be in standalone mode
     if args[0].upper() == b"EXEC":
         connection.end_transaction()
         reply = resp.ReplyError(_ABORTED_BY + reply.removeprefix(b"ERR "))

@@ -81,6 +81,7 @@ def _select(context: ServerContext, session: Session, args: Args) -> Any:
     if database not in _DATABASES:
         return _OUT_OF_RANGE
     if database and not context.router.table.opened:
+        session.closing = True  # or the commands behind it could reach database 0
         return resp.ReplyError(b"LOADING this node does not know the mode of the cluster yet")
     if database and not session.standalone:
         return NO_SELECT

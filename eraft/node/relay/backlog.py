@@ -59,6 +59,11 @@ def _resolve_part(pending: Sender, replies: list[Any], start: int, count: int) -
         first.resolve(replies, start)
 
 
+def put_last(backlog: list[Run], replies: object) -> None:
+    """Move the commands of one connection behind all others."""
+    backlog.sort(key=lambda run: run.waiter.queue is replies)
+
+
 def next_batch(backlog: list[Run], is_stalled: Callable[[Any], bool]) -> tuple[list[Run], int]:
     """Take the next batch out of a backlog, but nothing of connections that have to wait.
 

@@ -100,6 +100,8 @@ class RelayQueue:
         self._kind = kind
         self._start = self._number = 0
         self._flight: _Flight | None = None
+        self._share = self._linger_until_s = 0.0
+        """For how many waiters the next batch lingers, and until when."""
         self._delay_s = 0.0
         """For how long faults of the last batch have delayed the next one."""
         self._backlog: list[Run] = []
@@ -150,6 +152,8 @@ class RelayQueue:
 
     def drain(self) -> None:
         """Begin the next batch, or repeat the present one if that is due."""
+        if self._flight is None and self._lingers():
+            return
         if self._flight is None and not self._front.is_paused(self._kind == WRITES):
             self._flight = self._take()
             self._number += 1
@@ -162,6 +166,19 @@ class RelayQueue:
             if leader and (leader != flight.leader or self._turn.now_s >= flight.resend_s):
                 self._send(flight, leader)
 
+    def _lingers(self) -> bool:
+        """Return whether the next batch waits for the clients that the last one has answered.
+
+        Otherwise the first of them would leave alone, and all others wait for a whole round.
+        """
+        batch = self.batch
+        is_enough = len(batch.waiters) >= self._share or batch.full or bool(self._backlog)
+        if is_enough or self._turn.now_s >= self._linger_until_s:
+            return False
+        batch.rearm(0)
+        self._turn.linger(self, self._linger_until_s)
+        return True
+
     def _take(self) -> _Flight | None:
         now_s, count = self._turn.now_s, self.batch.count
         if not (self._backlog or self._dropped):
@@ -170,7 +187,7 @@ class RelayQueue:
         self._spill()
         self._dropped.clear()
         served, self._served = self._served, None
-        self._backlog.sort(key=lambda run: run.waiter.queue is served)
+        backlog.put_last(self._backlog, served)
         runs, left_bytes = backlog.next_batch(self._backlog, self._front.is_stalled)
         self.batch.charge(left_bytes)
         if not runs:
@@ -217,6 +234,7 @@ class RelayQueue:
 
     def route_again(self, reconnected: int = 0) -> None:
         """Called when another node may lead, or with a node to which frames may have been lost."""
+        self._route.forget()
         if self._flight is None:
             self.wake()
             return
@@ -308,6 +326,9 @@ class RelayQueue:
         if flight is not self._flight:  # two answers have waited for the same events
             return
         self._flight = None
+        clients = len(flight.waiters) + len(self.batch.waiters)
+        self._share = (clients - limits.RELAY_FEW_CLIENTS) * limits.RELAY_SHARE
+        self._linger_until_s = self._turn.now_s + limits.RELAY_LINGER_S
         if flight.attempts > 1:
             longest_s = limits.HOLD_LONGEST_S - limits.RELAY_SILENT_S
             self._delay_s = min(self._turn.now_s - flight.alive_s, longest_s)

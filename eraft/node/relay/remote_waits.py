@@ -86,6 +86,7 @@ class RemoteWaits:
     def route_again(self, reconnected: int = 0) -> None:
         """Tell each new leader of its waits, and a node to which frames may have been lost."""
         for route, known in self._leaders.items():
+            route.forget()
             leader = self._leaders[route] = route.find()
             if leader and (leader != known or leader == reconnected):
                 own = [it for it in self._sleeping.values() if it.route is route]

@@ -1,9 +1,12 @@
 """Every node of a standalone cluster serves all keys of 16 databases."""
 
+import pytest
+
 from eraft import limits
 from eraft._impl import resp
 from tests.node.relay.fronts import FRONT, OK, answer, replies, shard_of
 from tests.sim.conversation import encoded
+from tests.sim.world import World
 
 QUEUED = b"+QUEUED\r\n"
 
@@ -167,3 +170,24 @@ def test_reads_of_all_shapes_share_a_batch(ask):
     assert got == replies(
         b"1", large, b"22", [b"1", b"22"], [None], 2, 1, b"v", 2, [b"f"], *40 * [-1]
     )
+
+
+def test_a_node_that_does_not_know_the_mode_takes_nothing_for_database_0():
+    world = World(1, 1)
+    world.until(lambda: bool(world.nodes[1].authenticator.accounts))
+    client = world.connect(1)
+    assert client.ask("MGET a b").startswith(b"-CLUSTERDOWN")
+    assert client.ask("SELECT 1").startswith(b"-LOADING")
+    assert client.closed
+
+
+@pytest.mark.parametrize(("count", "lingers"), [(5, False), (20, True)])
+def test_a_batch_lingers_only_for_many_clients(world, count, lingers):
+    clients = [world.connect(FRONT) for _ in range(count)]
+    for client in clients:
+        client.send("INCR n")
+    world.settle()
+    assert all(client.received for client in clients)
+    assert bool(clients[0].ask("INCR n")) != lingers
+    world.run_for(round(2e6 * limits.RELAY_LINGER_S))
+    assert clients[0].received.endswith(replies(count + 1))

@@ -1,0 +1,44 @@
+cimport cython
+from libc.stdint cimport int64_t
+
+from eraft._core.client.write_batch cimport WriteBatch
+from eraft.node.turn cimport Turn
+
+
+@cython.final
+cdef class _Flight:
+    cdef public list waiters, runs, scripts
+    cdef readonly bytes commands
+    cdef readonly Py_ssize_t count
+    cdef public double began_s, alive_s, resend_s
+    cdef public int64_t attempts, leader
+    cdef public bint is_emptied
+
+
+@cython.final
+cdef class RelayQueue:
+    cdef readonly object gid, mark
+    cdef readonly WriteBatch batch
+    cdef object _front, _route, _kind, _start, _number, _served
+    cdef double _delay_s, _share, _linger_until_s
+    cdef Turn _turn
+    cdef _Flight _flight
+    cdef list _backlog
+    cdef set _dropped
+
+    cpdef wake(self)
+
+    @cython.locals(batch=WriteBatch)
+    cdef bint _lingers(self) except -1
+
+    @cython.locals(flight=_Flight)
+    cdef _Flight _take(self)
+
+    @cython.locals(flight=_Flight)
+    cpdef drain(self)
+
+    cdef tuple _take_batch(self)
+    cdef _send(self, _Flight flight, leader)
+    cdef _expire(self, _Flight flight, double deadline_s)
+    cdef _on_newest(self, _Flight flight, answer, data)
+    cpdef _finish(self, _Flight flight, list replies)

@@ -1,0 +1,15 @@
+from eraft.node.turn cimport Turn
+
+
+cdef class Request:
+    cdef readonly object service, shard, front, bucket
+    cdef readonly Turn turn
+    cdef public tuple attempt, newest
+    cdef readonly bytes commands, tag
+    cdef public bint closed
+    cdef public double deadline_s
+    cdef object _term
+    cdef double _told_s
+
+    cpdef answer(self, answer, data=*)
+    cdef _send(self, answer, data)
