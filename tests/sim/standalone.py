@@ -9,7 +9,7 @@ from dataclasses import replace
 from unittest.mock import patch
 
 from eraft import databases, limits
-from eraft.node.relay_leader.request import Request
+from eraft.node.relay_leader import request
 from tests.sim.applications import Application
 from tests.sim.availability import FailoverCheck
 from tests.sim.check_databases import check_output, check_tags
@@ -34,10 +34,6 @@ SMALL_BATCHES = {
 """A third of the seeds has each of these limits: batches are full, or their lists are short."""
 
 
-def _raise(request: Request, error: Exception) -> None:
-    raise error
-
-
 class StandaloneSimulation(Simulation):
     """Runs one seed on five nodes, of which two lack a replica of each group."""
 
@@ -56,7 +52,7 @@ class StandaloneSimulation(Simulation):
         ]
 
     def run(self) -> Outcome:
-        with patch.object(Request, "close_on_error", _raise):  # a real leader logs it and goes on
+        with patch.object(request, "stops_node", bool):  # a real leader logs errors, and goes on
             return super().run()
 
     @property
