@@ -100,13 +100,19 @@ def max_name_bytes(scope: Scope) -> int:
     return limits.PATTERN_SIZE_BYTES if scope is Scope.PATTERN else limits.KEY_SIZE_BYTES
 
 
+_TOO_LONG: Final = {
+    scope: limit_error(
+        b"%b exceeds maximum allowed size (%d)"
+        % (b"pattern" if scope is Scope.PATTERN else b"channel", max_name_bytes(scope))
+    )
+    for scope in Scope
+}
+
+
 def check_names(scope: Scope, names: list[bytes]) -> None:
     """Raise CommandError if a channel or a pattern is too long."""
-    limit_bytes = max_name_bytes(scope)
-    if max(map(len, names)) > limit_bytes:
-        what = b"pattern" if scope is Scope.PATTERN else b"channel"
-        text = b"%b exceeds maximum allowed size (%d)" % (what, limit_bytes)
-        raise CommandError(limit_error(text))
+    if max(map(len, names)) > max_name_bytes(scope):
+        raise CommandError(_TOO_LONG[scope])
 
 
 def logged(spec: CommandSpec, args: list[bytes], key: bytes, count: CountReceivers) -> list[bytes]:

@@ -57,10 +57,10 @@ class SlowSubscribers:
         limit_bytes = memory.limit_bytes * limits.SUBSCRIBER_MEMORY_SHARE
         if memory.held_bytes <= max(limit_bytes, self._search_bytes):
             return
-        waiting = {client: self._waiting_bytes(client) for client in self._behind}
+        waiting = {it: self._waiting_bytes(it) for it in self._behind if not it.replies.spared}
         excess_bytes = sum(waiting.values()) - limit_bytes / 2
         for client in sorted(waiting, key=waiting.__getitem__, reverse=True):
-            if excess_bytes > 0 and not client.replies.spared:
+            if excess_bytes > 0:
                 excess_bytes -= waiting[client]
                 client.evict("it reads too slowly, and memory is scarce", at_once=True)
         self._search_bytes = memory.held_bytes + limit_bytes / EVICTED_DIVISOR

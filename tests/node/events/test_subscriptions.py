@@ -5,7 +5,7 @@ import pytest
 from eraft import limits
 from eraft._impl import frames, hashing
 from eraft.node.commands.context import Usage
-from eraft.shardkv import pubsub
+from eraft.shardkv import errors, pubsub
 from eraft.types import BUCKETS
 from tests.node.events.subscribers import MODES, messages, subscribed
 from tests.node.relay.fronts import OK, answer, intercept, release, replies
@@ -156,6 +156,27 @@ def test_slow_subscribers_end_before_a_publisher_waits_for_memory(world: World) 
         assert memory.held_bytes < memory.limit_bytes / 2
     assert all("memory is scarce" in it.closed for it in slow)
     assert len(messages(other)) == 15
+
+
+def test_a_subscriber_does_not_end_for_the_backlog_of_a_spared_one(world: World) -> None:
+    memory = world.nodes[1].service.memory
+    memory.limit_bytes = limits.MIB
+    spared = subscribed(
+        world, 1, encoded(b"CLIENT", b"NO-EVICT", b"ON") + encoded(b"SUBSCRIBE", b"news")
+    )
+    other = subscribed(world, 1, "SUBSCRIBE rare")
+    world.conversations[1].clear()
+    ask(world, LARGE.replace(b"news", b"rare"))
+    while memory.held_bytes <= memory.limit_bytes * limits.SUBSCRIBER_MEMORY_SHARE:
+        assert ask(world, LARGE) == replies(1)
+    assert ask(world, LARGE) == replies(1)
+    assert (spared.closed, other.closed) == ("", "")
+
+
+def test_refusals_of_long_names_keep_no_memory(world: World) -> None:
+    count = len(errors._LIMIT_ERRORS)
+    assert b"exceeds maximum" in ask(world, f"PSUBSCRIBE {'*' * (limits.PATTERN_SIZE_BYTES + 1)}")
+    assert len(errors._LIMIT_ERRORS) == count
 
 
 def test_the_subscriber_whose_patterns_delay_the_others_ends(world: World, monkeypatch) -> None:
