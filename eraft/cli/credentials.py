@@ -64,10 +64,12 @@ mine = Credentials()
 """The credentials of this process."""
 
 
-def add_flags(parser: argparse.ArgumentParser, *, again: bool = False) -> None:
+def add_flags(parser: argparse.ArgumentParser, *, again: bool = False, tls: bool = True) -> None:
     """Add the flags. With `again`, a subcommand's flags override the global ones if given."""
     group = parser.add_argument_group("who asks the nodes", TEXT)
     for name, (metavar, text) in _FLAGS.items():
+        if name.startswith("tls_") and not tls:
+            continue
         default = argparse.SUPPRESS if again else environment.text(name)
         flag = "--" + name.replace("_", "-")
         group.add_argument(

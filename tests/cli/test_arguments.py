@@ -26,3 +26,10 @@ def test_a_url_is_refused(command: str, capsys, tmp_path, monkeypatch) -> None:
     assert main.main([*command.split(), "s3://bucket/x", "--node", "127.0.0.1:1"]) == 2
     assert "this is a URL" in capsys.readouterr().err
     assert not [*tmp_path.iterdir()]
+
+
+@pytest.mark.parametrize(
+    "line", ["cluster start --password-file p", "--password-file p cluster start"]
+)
+def test_a_local_cluster_takes_a_password_before_and_after_the_command(line) -> None:
+    assert main.build_parser().parse_args([*line.split(), "--dir", "d"]).my_password_file == "p"

@@ -119,3 +119,12 @@ def test_a_library_that_is_refused_is_named(standalone, tmp_path, capsys) -> Non
     (tmp_path / "f").write_bytes(BEGIN_MARK + library_command(b"#!js name=x\n1") + END_MARK)
     assert run(standalone, "import", tmp_path / "f") == 1
     assert "b'#!js name=x', as FUNCTION LOAD answers: Engine" in capsys.readouterr().err
+
+
+@pytest.mark.skipif(SERVER is None, reason="redis-server is not installed")
+def test_the_password_of_a_source_goes_into_its_url(standalone, tmp_path, capsys) -> None:
+    with redis_server(tmp_path, cluster=False) as redis, Redis(port=redis.port) as client:
+        client.config_set("requirepass", "secret")
+        assert run(standalone, "import", f"redis://127.0.0.1:{redis.port}") == 1
+        assert "the source wants a password" in capsys.readouterr().err
+        assert run(standalone, "import", f"redis://:secret@127.0.0.1:{redis.port}") == 0

@@ -132,7 +132,8 @@ def _why(rest: bytes, is_wrong: bool) -> str:
     if is_command or BEGIN_MARK.startswith(rest) or END_MARK.startswith(rest):
         return "this command is not complete: the end is missing"
     return (
-        f"this is no SET, nor another command that `eraft export` writes: {rest[:_SHOWN_BYTES]!r}"
+        "this is no SET, nor another command that `eraft export` writes, nor an RDB file:"
+        f" {rest[:_SHOWN_BYTES]!r}"
     )
 
 

@@ -145,8 +145,12 @@ def _masters(connection: admin.Connection, where: str) -> list[_Master]:
     """Return all masters of a Redis Cluster, or the standalone Redis."""
     try:
         slots: Any = connection.call("CLUSTER", "SLOTS")
-    except admin.Refused:  # standalone
-        return [_Master("", (where,))]
+    except admin.Refused as error:
+        if str(error).startswith("NOAUTH"):
+            raise CommandFailed(
+                f"the source wants a password: name it as redis://[USER]:PASSWORD@{where}"
+            ) from error
+        return [_Master("", (where,))]  # standalone
     asked = where.rpartition(":")[0]
     found = []
     for _first, _last, (endpoint, port, name, *more), *_replicas in slots:

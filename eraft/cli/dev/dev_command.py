@@ -27,7 +27,7 @@ can use it as a single Redis. The port opens when the node serves. Ctrl-C or SIG
 stops the node, and removes its data unless --dir is given.
 
 The command prints the admin address, which `eraft status` and `eraft import` take as
---node. Its port is 20000 above that for clients if possible.
+--node. Its port is 20000 above that for clients, if that is free and below 32768.
 """
 EXAMPLES = """
   eraft dev                            redis://127.0.0.1:6379

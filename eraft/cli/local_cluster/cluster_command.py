@@ -10,7 +10,7 @@ import shlex
 import signal
 from pathlib import Path
 
-from eraft.cli import node_settings
+from eraft.cli import credentials, node_settings
 from eraft.cli.arguments import Commands, add_command, add_mode, positive, seconds
 from eraft.cli.files import text_files
 from eraft.cli.local_cluster import (
@@ -102,6 +102,7 @@ def add_parser(commands: Commands) -> None:
             metavar="DIR",
             help="the cluster's directory",
         )
+        credentials.add_flags(operation, again=True, tls=False)  # here --tls-* are the nodes' files
 
 
 def directory(args: argparse.Namespace) -> Path:
