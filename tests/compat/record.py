@@ -28,6 +28,7 @@ from eraft.metaserver.operations import (
     Join,
     Leave,
     LoadLibraries,
+    Mode,
     Move,
     Open,
     Pause,
@@ -39,6 +40,7 @@ from eraft.metaserver.operations import (
     Replicas,
     Reserve,
     Resume,
+    SetNotifications,
     Settle,
     SetUser,
     Upgrade,
@@ -148,16 +150,33 @@ def node(node_id: int, store_id: str = "", port: int = 7000) -> Register:
     return Register(NodeAddress(node_id, store_id or f"s{node_id}", *addresses))
 
 
-def metaserver() -> list[Entry]:
+def cluster_mode(table: Callable[[], ConfigTable]) -> Iterator[Operation]:
+    return chain(requests(), later_requests(table), upgrade(table), accounts())
+
+
+def standalone_mode(table: Callable[[], ConfigTable]) -> Iterator[Operation]:
+    yield from (*map(node, (1, 2, 3)), Mode("standalone"))
+    yield from upgrade(table)
+    yield from (Mode("standalone"), Join(1, (1, 2, 3)), Join(2, (3, 2, 1)), Open(), Mode("cluster"))
+    assert table().mode == "standalone"
+    yield from (SetNotifications("AKE"), Join(3, (1,)), Rebalance(), Leave(1), SetNotifications(""))
+
+
+def metaservers() -> list[Entry]:
+    return metaserver("metaserver", cluster_mode) + metaserver(
+        "standalone metaserver", standalone_mode
+    )
+
+
+def metaserver(name: str, operations: Callable[..., Iterator[Operation]]) -> list[Entry]:
     """One request after the other, some of them twice."""
     machine, rows = MetaStateMachine(BOOTSTRAP_TABLE), new_rows()
     entries: list[Entry] = []
-    table = partial(machine.table, rows)
-    for operation in chain(requests(), later_requests(table), upgrade(table), accounts()):
+    for operation in operations(partial(machine.table, rows)):
         payload = encode(f"id-{len(entries)}", operation, START_MS + len(entries))
         for _ in range(2 if len(entries) % 7 == 0 else 1):
             machine.apply(rows, len(entries) + 1, 1, payload, None)
-            entries.append(Entry("metaserver", 0, [[payload]], rows.digest))
+            entries.append(Entry(name, 0, [[payload]], rows.digest))
     return entries
 
 
@@ -307,5 +326,5 @@ def moves() -> list[Entry]:
 
 if __name__ == "__main__":
     parts = (commands, dumps, watches, idempotent_requests, moved_tokens, ownership, moves)
-    every = (*parts, *record_collections.PARTS, record_batches.relayed, metaserver)
+    every = (*parts, *record_collections.PARTS, *record_batches.PARTS, metaservers)
     entries.write(Path(sys.argv[1]), [it for part in every for it in part()])

@@ -1,7 +1,7 @@
 """The entries of relayed batches, for `record.py`."""
 
 from eraft import databases
-from eraft._impl import resp
+from eraft._impl import reply_codec, resp
 from eraft.shardkv import batches
 from tests.compat.entries import Entry
 from tests.compat.recorded import Recorded
@@ -47,3 +47,23 @@ def relayed() -> list[Entry]:
         move.release()
         getting.entry(last, batch(2, start, 256, mixed), batch(1, start, 259, incr))
     return source.entries + target.entries
+
+
+def messages_and_patterns() -> list[Entry]:
+    """The other commands of standalone mode, whose replies a batch keeps in its row."""
+    group = Recorded("messages and patterns")
+    lines = (
+        "_PUBLISH # news 1 2 | _SPUBLISH # news 1 0 | _PUBLISH # news",
+        "RPUSH #l a b c | MSET #wa 3 #wb 1 | HSET #ha f x | SORT #l BY w* GET h*->f STORE #s",
+        "SORT #l BY w* ALPHA DESC GET w*",
+    )
+    inner = encoded("_PUBLISH # news 1 2") + resp.encode(
+        [[b"_REPLY", reply_codec.encode([1, b"a"])]], 0, 1, 2
+    )
+    transaction = resp.encode([[b"_EXEC", TAG, b"", inner]], 0, 1, 2)
+    for number, commands in enumerate([*map(encoded, lines), transaction], start=1):
+        group.entry(batch(1, 1, number, commands))
+    return group.entries
+
+
+PARTS = (relayed, messages_and_patterns)
