@@ -185,3 +185,11 @@ def test_the_notifications_of_an_entry_take_bounded_memory(monkeypatch) -> None:
 def test_a_record_that_is_cut_off_is_refused(size: int) -> None:
     with pytest.raises(ValueError, match="cut off"):
         next(notifications.read_records(b"\3\0\0\0\1delk"[:size]))
+
+
+def test_a_key_that_is_set_in_the_millisecond_of_its_expiry_has_expired() -> None:
+    group = notifying("Ex")
+    group.execute("SET", "k", "v", "PX", "5")
+    group.wall_ms += 5
+    group.execute("SET", "k", "w")
+    assert taken(group) == [b"expired k"]

@@ -4,6 +4,8 @@ import pytest
 
 from eraft import databases, limits
 from eraft._impl import frames
+from eraft.node.disk.flushing import Flushing
+from eraft.node.relay.relay_frames import WRITES, Answer
 from tests.node.relay.fronts import (
     FRONT,
     OK,
@@ -167,3 +169,46 @@ def test_only_a_change_of_an_absent_key_fails_its_transaction(
         world.until(lambda: gid_of(world) == target)
     expected = replies([1]) if len(changes) == 1 else b"*-1\r\n"
     assert ask("MULTI", "INCR n", "EXEC").endswith(expected)
+
+
+def test_a_later_watch_hides_no_change_of_an_absent_key_from_a_new_leader(world, ask):
+    ask("SET k v", "WATCH early")
+    answer(world, world.connect(1), "SET early 1", "DEL early")
+    ask("WATCH late")
+    world.crash(leader_of(world))
+    assert ask("MULTI", "INCR n", "EXEC").endswith(b"*-1\r\n")
+
+
+def test_a_write_that_took_effect_is_not_refused_for_its_second_attempt(world, ask):
+    ask("INCR n")
+    leader, client = leader_of(world), world.connect(FRONT)
+    intercept(world, leader, frames.RELAYED)
+    client.ask("INCR n")
+    with world.acting(FRONT) as node:
+        queue = node.relays.queue(0, WRITES)
+    world.until(lambda: queue._flight.attempts == 2)
+    with world.acting(FRONT):
+        queue.on_answer(queue._start, queue._number, 2, Answer.REFUSED, b"MISCONF", 0, 0)
+    release(world, leader)
+    assert answer(world, client) == replies(2)
+
+
+def test_no_write_leaves_a_front_before_its_start_is_durable(world, monkeypatch):
+    world.crash(FRONT)
+    monkeypatch.setattr(Flushing, "call_flushed", lambda *_: None)
+    world.start(FRONT)
+    world.tick(30)
+    assert answer(world, world.connect(FRONT), "GET n") == replies(None)
+    assert answer(world, world.connect(FRONT), "INCR n").startswith(b"-CLUSTERDOWN")
+
+
+def test_a_queued_write_of_a_client_that_has_hung_up_takes_effect(world, ask):
+    ask("RPUSH l a")
+    intercept(world, FRONT, frames.RELAY)
+    for command in ("BLPOP l 0", "SET k v"):  # the withdrawn pop begins a backlog
+        client = world.connect(FRONT)
+        client.ask(command)
+        client.hang_up()
+        world.settle()
+    release(world, FRONT)
+    assert ask("GETDEL k") == replies(b"v")

@@ -138,3 +138,9 @@ def test_an_answer_with_too_many_replies_answers_nobody(world):
     with pytest.raises(ProtocolError):
         deliver(world, sent[0][0], frames.RELAYED, FRONT, body)
     assert not client.received
+
+
+def test_no_key_of_a_wait_that_has_ended_counts_for_the_limit(ask, monkeypatch):
+    monkeypatch.setattr(limits, "WAITED_KEYS", 2)
+    for _ in range(2):
+        assert ask("BLPOP a b 0.2") == b"*-1\r\n"
