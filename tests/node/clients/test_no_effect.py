@@ -59,7 +59,7 @@ REFUSALS = {
     "redis.call('flushall')": b"not allowed from script: 'flushall'",
     "redis.call('PFADD', 'k', 'f')": b"from script: 'pfadd', which eraft does not have",
     "redis.call('memory', 'doctor')": b"'memory|doctor'",
-    "return redis.pcall('publish', 'a', 'b')": b"'publish'",
+    "return redis.pcall('pfmerge', 'a', 'b')": b"'pfmerge'",
     "error('oh: ' .. redis.pcall('select', 0).err)": b"'select'",
 }
 
@@ -81,7 +81,7 @@ def test_a_script_that_ends_at_a_refusal_has_no_effect(client: Conversation, bod
 
 
 def test_a_script_may_go_on_without_a_command(client: Conversation) -> None:
-    body = "redis.pcall('delex', 'k') return redis.acl_check_cmd('publish', 'a', 'b') and 1 or 2"
+    body = "redis.pcall('delex', 'k') return redis.acl_check_cmd('pfmerge', 'a', 'b') and 1 or 2"
     assert client.ask(script(body), "GET {k}a") == b":2\r\n$3\r\nnew\r\n"
 
 

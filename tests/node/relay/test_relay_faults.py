@@ -5,7 +5,7 @@ import pytest
 from eraft import databases, limits
 from eraft._impl import frames
 from eraft.node.disk.flushing import Flushing
-from eraft.node.relay.relay_frames import WRITES, Answer
+from eraft.node.relay.relay_frames import Answer, decode_answer, encode_answer
 from tests.node.relay.fronts import (
     FRONT,
     OK,
@@ -182,13 +182,14 @@ def test_a_later_watch_hides_no_change_of_an_absent_key_from_a_new_leader(world,
 def test_a_write_that_took_effect_is_not_refused_for_its_second_attempt(world, ask):
     ask("INCR n")
     leader, client = leader_of(world), world.connect(FRONT)
-    intercept(world, leader, frames.RELAYED)
+    answers = intercept(world, leader, frames.RELAYED)
     client.ask("INCR n")
-    with world.acting(FRONT) as node:
-        queue = node.relays.queue(0, WRITES)
-    world.until(lambda: queue._flight.attempts == 2)
-    with world.acting(FRONT):
-        queue.on_answer(queue._start, queue._number, 2, Answer.REFUSED, b"MISCONF", 0, 0)
+    world.until(lambda: len(answers) == 2)
+    attempt = decode_answer(answers[1][1])[0]
+    assert attempt[-1] == 2
+    deliver(
+        world, leader, frames.RELAYED, FRONT, encode_answer(attempt, Answer.REFUSED, b"MISCONF")
+    )
     release(world, leader)
     assert answer(world, client) == replies(2)
 
