@@ -1,6 +1,8 @@
 """Backups of clusters that are in use, and what becomes of them."""
 
 import itertools
+import os
+import signal
 import socket
 import subprocess
 import threading
@@ -16,7 +18,8 @@ from eraft._impl import hashing
 from eraft.cli import admin
 from eraft.cli.backups import archive
 from eraft.cli.backups.command_reader import BEGIN_MARK, END_MARK
-from eraft.cli.backups.group_copies import moves_held
+from eraft.cli.backups.group_copies import copy_group, leaders, moves_held
+from eraft.cli.backups.meter import Meter
 from eraft.cli.local_cluster.free_ports import choose_base_port
 from eraft.cli.nodes import Nodes
 from tests.cli.local import ERAFT, WAIT_S, eraft, wait_until
@@ -326,3 +329,11 @@ def test_an_import_brings_functions_and_names_the_databases_that_it_leaves(
     with cluster.client() as client:
         assert client.fcall("left", 1, "third") == "3"
         client.execute_command("FUNCTION DELETE", "lefting", target_nodes=client.get_random_node())
+
+
+def test_a_copy_waits_for_the_election_of_a_leader(cluster: Cluster) -> None:
+    nodes = Nodes({node["id"]: node["admin"] for node in cluster.file()["nodes"]})
+    for read in (leaders, lambda nodes: copy_group(nodes, 1, len, Meter("copy"))):
+        cluster.repair()
+        os.kill(cluster.node(cluster.wait_for_leader(1))["pid"], signal.SIGKILL)
+        assert read(nodes)

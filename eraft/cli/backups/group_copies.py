@@ -9,8 +9,9 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed
@@ -25,7 +26,9 @@ HOLD_S: Final = 60
 """The lease on the hold of moves. If this program dies, moves resume when the lease expires."""
 _RETRIES: Final = 5
 _AT_ONCE: Final = 8
+_ELECTION_S: Final = 10.0
 
+T = TypeVar("T")
 Write = Callable[[bytes], object]
 
 
@@ -55,8 +58,22 @@ def moves_held(nodes: Nodes) -> Iterator[None]:
         hold(0)
 
 
+def _through_elections(attempt: Callable[[], T]) -> T:
+    """Repeat an attempt that has no effect while leaders change, also in a healthy cluster."""
+    deadline_s = time.monotonic() + _ELECTION_S
+    while time.monotonic() < deadline_s:
+        with suppress(EraftError):
+            return attempt()
+        time.sleep(0.1)
+    return attempt()
+
+
 def leaders(nodes: Nodes) -> dict[int, str]:
-    """Return the admin address of the leader of each group that has buckets."""
+    """Return the admin address of the leader of each group that has buckets, once all have one."""
+    return _through_elections(partial(_find_leaders, nodes))
+
+
+def _find_leaders(nodes: Nodes) -> dict[int, str]:
     report = status_report.gather(dict(nodes.addresses))
     where = {node["node_id"]: node.get("asked", "") for node in report["nodes"]}
     found = {}
@@ -70,10 +87,20 @@ def leaders(nodes: Nodes) -> dict[int, str]:
     return found
 
 
+def _begin_copy(nodes: Nodes, gid: int) -> tuple[admin.Connection, dict[str, Any]]:
+    """Return a connection with a copy, and its header. The node need not lead from then on."""
+    connection = admin.Connection(_find_leaders(nodes)[gid], answer_s=status_report.COUNT_S)
+    try:
+        return connection, connection.json("COPY", gid)
+    except BaseException:
+        connection.close()
+        raise
+
+
 def copy_group(nodes: Nodes, gid: int, write: Write, meter: Meter) -> dict[str, Any]:
     """Write the commands of a group; return the copy's header, with the count as `keys`."""
-    with admin.Connection(leaders(nodes)[gid], answer_s=status_report.COUNT_S) as connection:
-        head: dict[str, Any] = connection.json("COPY", gid)
+    connection, head = _through_elections(partial(_begin_copy, nodes, gid))
+    with connection:
         while isinstance(data := connection.call("COPY"), bytes):
             write(data)
             meter.add(len(data))
