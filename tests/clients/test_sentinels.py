@@ -6,14 +6,19 @@ import os
 import socket
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from pathlib import Path
 from signal import SIGKILL, SIGTERM
 from threading import Event
 
 import pytest
 import redis
+from redis.backoff import NoBackoff
+from redis.retry import Retry
 
+from eraft.cli.certificates import ca
 from eraft.cli.lifecycle.processes import state
+from eraft.cli.local_cluster import cluster_file
 from eraft.types import split_address
 from tests.cli.local import wait_until
 from tests.clients.library import Library, Missing, build
@@ -97,3 +102,30 @@ def test_a_node_that_is_cut_off_refuses_connections_until_it_is_back(cluster: Cl
     wait_until(accepts, "the node accepts connections")
     with redis.Redis(*address) as client:
         assert client.ping()
+
+
+def test_a_client_with_tls_and_a_password_finds_another_node(tmp_path: Path) -> None:
+    ca.make(tmp_path, "shop").issue("local", ["127.0.0.1"], 30)
+    flags = ("--nodes", 3, "--groups", 1, "--mode", "standalone", "--tls-ca", tmp_path / "ca.crt")
+    identity = ("--tls-cert", tmp_path / "local.crt", "--tls-key", tmp_path / "local.key")
+    tls = {"ssl": True, "ssl_ca_certs": tmp_path / "ca.crt", "retry": Retry(NoBackoff(), 0)}
+    login = {**tls, "password": "secret"}
+
+    def has_value() -> bool:
+        with suppress(redis.ConnectionError):
+            return client.get("k") == b"v"
+        return False
+
+    with running(tmp_path / "cluster", *flags, *identity) as cluster:
+        nodes = cluster_file.read(tmp_path / "cluster").nodes
+        names = {split_address(it.setting("client_tls")): it.name for it in nodes}
+        with redis.Redis(*min(names), **tls) as first:
+            first.set("k", "v")
+            first.execute_command("ACL SETUSER default >secret")
+        with redis.Redis(*min(names), **tls) as stranger, pytest.raises(redis.AuthenticationError):
+            stranger.sentinel_masters()
+        sentinels = redis.Sentinel(names, sentinel_kwargs=login, **login)
+        with sentinels.master_for("mymaster") as client:
+            wait_until(has_value, "the client reads")
+            cluster.do("kill", names[sentinels.discover_master("mymaster")])
+            wait_until(has_value, "the client reads at another node")

@@ -60,7 +60,7 @@ def _masters(context: ServerContext, session: Session, _args: Args) -> Any:
 @_sentinel.local("SENTINEL SENTINELS master-name", "2.8.4", "Describes the other nodes")
 def _sentinels(context: ServerContext, session: Session, _args: Args) -> Any:
     _check_mode(session)
-    return [_describe(context, session, node, b"sentinel") for node in _others(context)]
+    return [_describe(context, session, node, b"sentinel") for node in _others(context, session)]
 
 
 @_sentinel.local("SENTINEL SLAVES master-name", "2.8.0", "Returns nothing: each node is a master")
@@ -84,18 +84,26 @@ def _find(context: ServerContext, session: Session, name: bytes) -> NodeAddress 
     names[name] = names.pop(name, None)
     if len(names) > limits.SENTINEL_NAMES:
         del names[next(iter(names))]
-    return context.master.find()
+    master, router = context.master.find(), context.router
+    if master is None or _has_port(master, session):
+        return master
+    return router.table.nodes.get(router.node_id)
 
 
-def _others(context: ServerContext) -> list[NodeAddress]:
+def _has_port(node: NodeAddress, session: Session) -> bool:
+    """Return whether a node takes this kind of client: nodes get TLS one after the other."""
+    return bool(node.client_tls if session.encrypted else node.client)
+
+
+def _others(context: ServerContext, session: Session) -> list[NodeAddress]:
     router = context.router
     nodes = (node for it, node in sorted(router.table.nodes.items()) if it != router.node_id)
-    return [node for node in nodes if node.client or node.client_tls]
+    return [node for node in nodes if _has_port(node, session)]
 
 
 def _describe_master(context: ServerContext, session: Session, name: bytes) -> dict[bytes, bytes]:
     """Return the fields of the master, none if no node is up."""
-    master, others = _find(context, session, name), len(_others(context))
+    master, others = _find(context, session, name), len(_others(context, session))
     if master is None:
         return {}
     return _describe(context, session, master, b"master") | {

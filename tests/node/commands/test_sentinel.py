@@ -1,5 +1,7 @@
 """Sentinel's discovery commands, and +switch-master."""
 
+from dataclasses import replace
+
 from eraft import limits
 from tests.node.commands.decoding import decoded
 from tests.sim.conversation import Conversation
@@ -68,3 +70,13 @@ def test_names_take_bounded_memory() -> None:
 
 def test_cluster_mode_says_what_to_do() -> None:
     assert b"use a client for Redis Cluster" in opened(nodes=1).connect(1).ask("SENTINEL MASTERS")
+
+
+def test_a_client_without_tls_is_not_told_of_a_node_that_requires_it() -> None:
+    world = opened(mode="standalone")
+    leader = world.leader(1)
+    client = world.connect(world.others(leader)[0])
+    nodes = world.nodes[client.node_id].service.context.router.table.nodes
+    nodes[leader] = replace(nodes[leader], client="", client_tls="10.0.0.9:7379")
+    assert master(client) == client.node_id
+    assert [it[b"port"] for it in described(client, "SENTINEL SENTINELS jobs")] == [b"6379"]
