@@ -23,6 +23,9 @@ _DATABASES: Final = range(-(2**31), 2**31)
 _OUT_OF_RANGE: Final = resp.ReplyError(
     b"ERR value is out of range, value must between -2147483648 and 2147483647"
 )
+_NO_DATABASE: Final = resp.ReplyError(
+    b"ERR DB index is out of range: choose a database from 0 to %d" % (databases.DATABASES - 1)
+)
 
 
 @_connection.local(
@@ -86,7 +89,7 @@ def _select(context: ServerContext, session: Session, args: Args) -> Any:
     if database and not session.standalone:
         return NO_SELECT
     if not 0 <= database < databases.DATABASES:
-        return resp.ReplyError(b"ERR DB index is out of range")
+        return _NO_DATABASE
     if session.transaction is not None and database != session.database:
         raise CommandError(TWO_DATABASES)
     session.database = database

@@ -27,6 +27,7 @@ _ADVICE: Final = {
     NO_SELECT: _USE_STANDALONE,
     CROSSSLOT: f"give the keys a common {{tag}}; {_USE_STANDALONE}",
 }
+_MOVED: Final = b"-MOVED "
 
 
 class Advice:
@@ -34,8 +35,9 @@ class Advice:
 
     def __init__(self) -> None:
         self._left = {b"-%b\r\n" % reply: text for reply, text in _ADVICE.items()}
+        self._left[_MOVED] = f"this is normal for a cluster client; {_USE_STANDALONE}"
 
     def on_error(self, encoded: bytes) -> None:
         """Called with each error that a client gets."""
-        if text := self._left.pop(encoded, ""):
+        if text := self._left.pop(_MOVED if encoded.startswith(_MOVED) else encoded, ""):
             logger.info('a client got "%s": %s', encoded[1:-2].decode(), text)

@@ -92,13 +92,15 @@ def test_patterns_of_sort_need_the_right_to_read_all_keys(client: Conversation) 
     [
         ("standalone", "CLUSTER SLOTS", "use a client for a single Redis"),
         ("cluster", "SELECT 1", "--mode standalone"),
+        ("cluster", "GET a", "--mode standalone"),
         ("cluster", "MGET a b", "--mode standalone"),
     ],
 )
 def test_the_log_says_once_what_to_do_about_a_client_of_the_other_mode(
     caplog: pytest.LogCaptureFixture, mode: str, line: str, advice: str
 ) -> None:
-    client = opened(nodes=1, mode=mode).connect(1)
+    world = opened(mode=mode)
+    client = world.connect(world.others(world.leader(1))[0])
     with caplog.at_level(logging.INFO, "eraft.node"):
         client.ask(line, line)
     assert caplog.text.count(advice) == 1

@@ -21,7 +21,8 @@ def test_databases_have_their_own_keys(ask):
     assert ask("SET k 0", "SELECT 15", "GET k", "SET k 15", "SET l 1", "DBSIZE") == (
         2 * OK + replies(None) + 2 * OK + replies(2)
     )
-    assert ask("SELECT 16", "GET k") == b"-ERR DB index is out of range\r\n" + replies(b"15")
+    refusal = b"-ERR DB index is out of range: choose a database from 0 to 15\r\n"
+    assert ask("SELECT 16", "GET k") == refusal + replies(b"15")
     assert ask("FLUSHDB", "DBSIZE", "RESET", "KEYS k*", "SCAN 0", "RANDOMKEY") == (
         OK + b":0\r\n+RESET\r\n" + replies([b"k"], [b"0", [b"k"]], b"k")
     )
