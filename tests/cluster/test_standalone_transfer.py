@@ -128,3 +128,27 @@ def test_the_password_of_a_source_goes_into_its_url(standalone, tmp_path, capsys
         assert run(standalone, "import", f"redis://127.0.0.1:{redis.port}") == 1
         assert "the source wants a password" in capsys.readouterr().err
         assert run(standalone, "import", f"redis://:secret@127.0.0.1:{redis.port}") == 0
+
+
+@pytest.mark.skipif(SERVER is None, reason="redis-server is not installed")
+def test_an_import_warns_of_hyperloglogs(standalone, front, tmp_path, capsys) -> None:
+    with redis_server(tmp_path, cluster=False) as redis, Redis(port=redis.port) as client:
+        client.pfadd("sparse", 1)
+        client.pfadd("dense", *range(5000))
+        client.set("word", "HYLLA")
+        client.save()
+        for source in (f"redis://127.0.0.1:{redis.port}", tmp_path / "dump.rdb"):
+            assert run(standalone, "import", source) == 0
+            assert "2 keys with a HyperLogLog, such as" in capsys.readouterr().err
+
+
+def test_a_restore_turns_notifications_on_again(standalone, front, tmp_path) -> None:
+    name = "notify-keyspace-events"
+    with Redis.from_url(f"redis://{front}") as client:
+        client.config_set(name, "xE")
+        assert run(standalone, "backup", "create", tmp_path / "b") == 0
+        client.config_set(name, "")
+    assert run(standalone, "backup", "restore", tmp_path / "b") == 0
+    with Redis.from_url(f"redis://{front}") as client:
+        assert client.config_get(name) == {name: "xE"}
+        client.config_set(name, "")

@@ -1,6 +1,7 @@
 """The backup format: a directory with a command file per group, the users, and a manifest.
 
-The users' file also holds the function libraries. The manifest is written last.
+The users' file also holds the function libraries and `notify-keyspace-events`. The manifest is
+written last.
 """
 
 from __future__ import annotations

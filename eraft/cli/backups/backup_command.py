@@ -63,7 +63,7 @@ def add_parser(commands: Commands) -> None:
     )
     inner = parser.add_subparsers(title="operations", metavar="OPERATION", required=True)
     create = add_command(inner, "create", run_create, "make a backup", CREATE_TEXT)
-    create.add_argument("--without-users", action="store_true", help="no users, no functions")
+    create.add_argument("--without-users", action="store_true", help="only the keys")
     verify = add_command(inner, "verify", run_verify, "check that a backup is complete and sound")
     restore = add_command(
         inner, "restore", run_restore, "bring a backup into an empty cluster", RESTORE_TEXT

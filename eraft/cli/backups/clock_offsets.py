@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from eraft.cli.nodes import Nodes
-from eraft.cli.status import status_report
+from eraft.cli.status import redundancy, status_report
 from eraft.types import BUCKETS
 
 
 def by_bucket(nodes: Nodes) -> list[int]:
     """Return by how many ms each bucket's clock is ahead of the wall clocks, [] if none is off."""
-    report = status_report.gather(dict(nodes.addresses))
+    # Followers know the offset too, but after a start only once their group has had a leader.
+    report = redundancy.settled(lambda: status_report.gather(dict(nodes.addresses)))
     by_group = {group["gid"]: group["clock_offset_ms"] or 0 for group in report["groups"]}
     if not any(by_group.values()):
         return []

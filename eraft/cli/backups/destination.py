@@ -3,18 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from typing import Final
 
 from eraft import limits
 from eraft.cli import admin
 from eraft.cli.backups.collection_pieces import command_of
 from eraft.cli.backups.command_reader import Command, shown
 from eraft.cli.backups.command_sender import CommandSender
-from eraft.cli.backups.left_behind import TOO_LARGE, LeftBehind, Reason, Unsupported
+from eraft.cli.backups.left_behind import HYPERLOGLOG, TOO_LARGE, LeftBehind, Reason, Unsupported
 from eraft.databases import DATABASES, STANDALONE, TAGS
 from eraft.errors import ConfigError
 from eraft.shardkv.types import row_commands
 from eraft.shardkv.types.elements import Element
 from eraft.shardkv.types.pieces import Cutter, Piece
+
+_HYPERLOGLOG: Final = (b"HYLL\0\0\0\0", b"HYLL\1\0\0\0")
+"""How the strings begin in which Redis keeps a dense and a sparse HyperLogLog."""
 
 
 class Destination:
@@ -33,6 +37,8 @@ class Destination:
         self.left = LeftBehind()
         self.keys = self.libraries = 0
         """How many the cluster has acknowledged."""
+        self.unusable = LeftBehind()
+        """The keys that are imported, but whose commands eraft lacks."""
         self.on_send: Callable[[int], None] = lambda _size_bytes: None
         self._sender = sender
         self._mode = mode
@@ -82,8 +88,10 @@ class Destination:
         """Take a string; `expiry` has the options of SET."""
         if len(value) > self.max_value_bytes:
             self.leave(key, TOO_LARGE)
-        else:
-            self.add(Command(key, row_commands.encode([b"SET", key, value, *expiry])))
+            return
+        if value.startswith(_HYPERLOGLOG):
+            self.unusable.add_key(HYPERLOGLOG, self._database, key)
+        self.add(Command(key, row_commands.encode([b"SET", key, value, *expiry])))
 
     def add_collection(
         self, cutter: Cutter, elements: Iterable[Element], last: Callable[[], Piece | None]

@@ -11,12 +11,13 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed
 from eraft.cli.backups.archive import Part, private
 from eraft.cli.backups.meter import Meter
+from eraft.cli.elections import through_elections
 from eraft.cli.nodes import Nodes
 from eraft.cli.status import status_report
 from eraft.errors import EraftError
@@ -26,9 +27,7 @@ HOLD_S: Final = 60
 """The lease on the hold of moves. If this program dies, moves resume when the lease expires."""
 _RETRIES: Final = 5
 _AT_ONCE: Final = 8
-_ELECTION_S: Final = 10.0
 
-T = TypeVar("T")
 Write = Callable[[bytes], object]
 
 
@@ -58,19 +57,9 @@ def moves_held(nodes: Nodes) -> Iterator[None]:
         hold(0)
 
 
-def _through_elections(attempt: Callable[[], T]) -> T:
-    """Repeat an attempt that has no effect while leaders change, also in a healthy cluster."""
-    deadline_s = time.monotonic() + _ELECTION_S
-    while time.monotonic() < deadline_s:
-        with suppress(EraftError):
-            return attempt()
-        time.sleep(0.1)
-    return attempt()
-
-
 def leaders(nodes: Nodes) -> dict[int, str]:
     """Return the admin address of the leader of each group that has buckets, once all have one."""
-    return _through_elections(partial(_find_leaders, nodes))
+    return through_elections(partial(_find_leaders, nodes))
 
 
 def _find_leaders(nodes: Nodes) -> dict[int, str]:
@@ -99,7 +88,7 @@ def _begin_copy(nodes: Nodes, gid: int) -> tuple[admin.Connection, dict[str, Any
 
 def copy_group(nodes: Nodes, gid: int, write: Write, meter: Meter) -> dict[str, Any]:
     """Write the commands of a group; return the copy's header, with the count as `keys`."""
-    connection, head = _through_elections(partial(_begin_copy, nodes, gid))
+    connection, head = through_elections(partial(_begin_copy, nodes, gid))
     with connection:
         while isinstance(data := connection.call("COPY"), bytes):
             write(data)

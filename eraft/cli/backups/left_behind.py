@@ -9,7 +9,7 @@ from eraft.cli.backups.command_reader import shown
 
 
 class Reason(NamedTuple):
-    """Why keys stay behind."""
+    """Why keys stay behind, or cannot be used."""
 
     keys: str
     """Follows their number, as in "3 keys of type array"."""
@@ -23,6 +23,11 @@ FIELD_TTLS: Final = Reason(
 TOO_LARGE: Final = Reason(
     "with a name, value or element beyond eraft's limits",
     "split them in the source, or see `value_size_bytes`",
+)
+HYPERLOGLOG: Final = Reason(
+    "with a HyperLogLog",
+    "they are imported as strings, but eraft lacks PFADD, PFCOUNT and PFMERGE, so count with sets"
+    " or keep them in Redis",
 )
 PRODUCER_IDS: Final = (
     "the ids of XADD IDMP: their streams are imported, but producers need ERAFT.ONCE here"

@@ -15,6 +15,7 @@ from eraft.cli.backups import archive, clock_offsets
 from eraft.cli.backups.command_reader import Command
 from eraft.cli.backups.command_sender import CommandSender
 from eraft.cli.credentials import Credentials, mine
+from eraft.cli.elections import through_elections
 from eraft.cli.nodes import Nodes
 from eraft.cli.status import status_report
 from eraft.metaserver.users import DEFAULT, Accounts, User
@@ -77,7 +78,7 @@ def reserved(nodes: Nodes) -> Iterator[tuple[CommandSender, admin.Connection]]:
         _reserve(nodes, operator, user)
         with closing(CommandSender(addresses, mode, user, password)) as sender:
             while keys:  # those of an interrupted restore
-                _delete_keys(nodes, sender)
+                through_elections(lambda: _delete_keys(nodes, sender))
                 keys = _count_keys(nodes)
             yield sender, operator
             operator.call("META", "DELUSER", checker, user)
@@ -147,15 +148,22 @@ def restore(
         sender.offsets_ms = clock_offsets.by_bucket(nodes)
         for commands in batches:
             sender.send(commands)
-        accounts = users()
-        if accounts is not None and accounts.libraries:
-            sender.call("FUNCTION", "FLUSH")
-            for library in accounts.libraries:
-                sender.load_library(library.code.encode("latin-1"))
-        if accounts is not None:
-            # The password of `default` comes last: the operator may need it for a rerun.
-            for name, user in sorted(accounts.users.items(), key=lambda it: it[0] == DEFAULT):
-                operator.call("META", "SETUSER", name.encode("latin-1"), *_rules(user))
+        if (accounts := users()) is not None:
+            _restore_accounts(accounts, sender, operator)
+
+
+def _restore_accounts(
+    accounts: Accounts, sender: CommandSender, operator: admin.Connection
+) -> None:
+    if accounts.libraries:
+        through_elections(lambda: sender.call("FUNCTION", "FLUSH"))
+        for library in accounts.libraries:
+            sender.load_library(library.code.encode("latin-1"))
+    if flags := accounts.notifications:
+        through_elections(lambda: sender.call("CONFIG", "SET", "notify-keyspace-events", flags))
+    # The password of `default` comes last: the operator may need it for a rerun.
+    for name, user in sorted(accounts.users.items(), key=lambda it: it[0] == DEFAULT):
+        operator.call("META", "SETUSER", name.encode("latin-1"), *_rules(user))
 
 
 def _rules(user: User) -> list[bytes]:

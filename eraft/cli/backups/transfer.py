@@ -190,6 +190,8 @@ def _report(destination: Destination, outcome: str) -> None:
     print(f"{destination.keys} keys are {outcome}", flush=True)
     if destination.libraries:
         print(f"{destination.libraries} libraries of functions are loaded", flush=True)
+    for line in destination.unusable.lines():
+        print(f"eraft: {line}", file=sys.stderr)
     if lines := destination.left.lines():
         raise CommandFailed("\n  ".join(("not imported:", *lines)))
 

@@ -28,7 +28,7 @@ from eraft.cli.benchmark.reports import Report
 from eraft.cli.files import text_files
 from eraft.cli.files.replacing import replace_file
 from eraft.cli.nodes import add_nodes
-from eraft.cli.status import status_report
+from eraft.cli.status import redundancy, status_report
 from eraft.databases import STANDALONE
 from eraft.errors import ConfigError
 
@@ -198,7 +198,7 @@ def run(args: argparse.Namespace) -> int:
         measured, picture = list(figures.values()), reports.draw_comparison(figures)
         print("\n".join(reports.describe_comparison(figures)))
     else:
-        figures = measure(status_report.find(args), load, args.impl)
+        figures = measure(redundancy.settled(lambda: status_report.find(args)), load, args.impl)
         measured, picture = [figures], reports.draw(figures)
         print("\n".join(reports.describe(figures)))
     if args.json:

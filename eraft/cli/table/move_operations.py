@@ -11,6 +11,7 @@ import orjson
 from eraft import limits
 from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed, Commands, add_command, if_interrupted, positive
+from eraft.cli.elections import through_elections
 from eraft.cli.lifecycle import move_progress
 from eraft.cli.nodes import Nodes, named_nodes
 from eraft.cli.status import move_status, status_report
@@ -212,22 +213,30 @@ def run_rate(args: argparse.Namespace) -> int:
 
 def measured(known: Nodes, by: str) -> list[int]:
     """Return the bytes or the load of ranges of buckets, as the groups' leaders report them."""
-    report = status_report.gather(known.addresses)
-    nodes = {node["node_id"]: node for node in report["nodes"]}
+    answers = through_elections(lambda: _measurements(known, by))
     sums = [0] * limits.LOAD_RANGES
-    groups = [group for group in report["groups"] if group["buckets"]]
-    missing = {group["gid"] for group in groups}
-    for leader in sorted({group["leader"] for group in groups if group["leader"]}):
-        answer = admin.ask(nodes[leader]["admin"], "STATUS", by, answer_s=status_report.COUNT_S)
-        missing -= {*answer["gids"]}
+    for leader, answer in answers.items():
         if by == "load" and answer["measured_s"] < LOAD_S:
             raise CommandFailed(
                 f"node {leader} has led a group for only {answer['measured_s']:.0f} s, which says"
                 f" little about its load: try again after {LOAD_S:.0f} s"
             )
         sums = [total + value for total, value in zip(sums, answer["figures"], strict=True)]
-    if missing:
-        raise CommandFailed(
-            f"the {by} of group {min(missing)} cannot be measured: it has no leader that answers"
-        )
     return sums
+
+
+def _measurements(known: Nodes, by: str) -> dict[int, status_report.Status]:
+    """Return the answer of each leading node; CommandFailed unless they count each group once."""
+    report = status_report.gather(known.addresses)
+    nodes = {node["node_id"]: node for node in report["nodes"]}
+    leaders = {group["gid"]: group["leader"] for group in report["groups"] if group["buckets"]}
+    answers = {
+        leader: admin.ask(nodes[leader]["admin"], "STATUS", by, answer_s=status_report.COUNT_S)
+        for leader in sorted({*leaders.values()} - {None})
+    }
+    for gid in leaders:
+        count = sum(gid in answer["gids"] for answer in answers.values())
+        if count != 1:
+            why = "its leader has changed: try again" if count else "it has no leader that answers"
+            raise CommandFailed(f"the {by} of group {gid} cannot be measured: {why}")
+    return answers

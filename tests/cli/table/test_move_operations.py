@@ -206,6 +206,12 @@ def test_measurements_come_from_the_leaders(monkeypatch: pytest.MonkeyPatch) -> 
     assert move_operations.measured(NODES, "bytes")
     with pytest.raises(CommandFailed, match="node 2 has led a group for only 3 s"):
         move_operations.measured(NODES, "load")
+    for gids in ([], [1, 2]):  # during a hand-over, no node or two report a group
+        answers["h:2"] |= {"gids": gids, "figures": [9] * 1024}
+        handed_over = {"gids": [2], "figures": [2] * 1024}
+        monkeypatch.setattr("time.sleep", lambda _, it=handed_over: answers["h:2"].update(it))
+        assert move_operations.measured(NODES, "bytes") == [3] * 1024
+    monkeypatch.setattr("eraft.cli.elections.ELECTION_S", 0)
     answers["h:2"]["gids"] = []
     with pytest.raises(CommandFailed, match="the bytes of group 2 cannot be measured"):
         move_operations.measured(NODES, "bytes")
