@@ -1,5 +1,7 @@
 """The state machine of a data group: buckets and their keys."""
 
+from __future__ import annotations
+
 from collections.abc import Callable, Generator
 from dataclasses import dataclass
 from functools import partial
@@ -83,12 +85,17 @@ class _Entry:
     cached_bytes: int = limits.TOKEN_REPLIES_BYTES
     """Space left for values in replies that are kept with their tokens. Only entries of release
     fe358ae keep such replies from here, and all replicas have to make the same rows of those."""
-    begun_bytes: int = 0
-    """How much of a transaction compiled code has executed; the rest follows at once."""
-    begun_replies: list[Any] | None = None
-    """The replies to that part."""
+    tag: bytes = b""
+    """`View.tag`, for compiled code."""
+    begun: tuple[int, list[Any] | None, Any] | None = None
+    """How much of a transaction or batch compiled code has executed; the rest follows at once."""
     steps: Steps | None = None
     """The command before `offset`, while it is not done."""
+
+    def enter(self, commands: bytes) -> tuple[_Entry, list[Any] | None]:
+        """Return the rest of the commands in an argument, and the replies to those before."""
+        (offset, replies, begun), self.begun = self.begun or (0, None, None), None
+        return _Entry(self.index, commands, self.served, offset, begun=begun), replies
 
 
 class ShardStateMachine:
@@ -187,7 +194,7 @@ class ShardStateMachine:
         if entry.index == index:
             self._data.begin(index, self.clock_ms)
             self.rows.partial = True
-            if entry.begun_bytes:
+            if entry.begun:
                 self._execute_next(replies)
                 self.rows.torn = entry.steps is not None
         return index, size_bytes, self.clock_ms
@@ -232,7 +239,7 @@ class ShardStateMachine:
             if entry.offset == end:
                 break
             # Compiled code may have read a large row in vain. The next turn could do the same.
-            if rows.work_bytes >= stop_bytes and entry.offset > start and not entry.begun_bytes:
+            if rows.work_bytes >= stop_bytes and entry.offset > start and not entry.begun:
                 break
             if not self._execute_next(replies):
                 return False
@@ -368,19 +375,16 @@ class ShardStateMachine:
             return self.not_owned
         if changed(self._data, args[2], self.ownership.epoch_of(bucket)):
             return resp.NO_ARRAY
-        begun_bytes, replies = entry.begun_bytes, entry.begun_replies
-        entry.begun_bytes, entry.begun_replies = 0, None
+        inner, replies = entry.enter(args[3])
+        inner.left_bytes, inner.too_large = entry.left_bytes, entry.too_large
         if replies is None and self._answers:
             replies = []
-        inner = _Entry(
-            entry.index, args[3], entry.served, begun_bytes, entry.left_bytes, entry.too_large
-        )
         entry.left_bytes = yield from self._execute_within(inner, replies)
         return replies
 
     def _execute_within(self, inner: _Entry, replies: list[Any] | None) -> Steps:
         """Execute the commands in an argument; return the space that is left for replies."""
-        outer = self._entry
+        outer, inner.tag = self._entry, self._data.tag
         while True:
             self._entry = inner
             done = self._advance(replies, limits.APPLY_WORK_BYTES)
@@ -415,9 +419,8 @@ class ShardStateMachine:
         """`_BATCH`: execute relayed commands unless that was done before; return their replies."""
         _, tag, batch_id, given, commands = args
         entry, bucket = self._entry, hashing.bucket_of(tag)
-        inner = _Entry(entry.index, commands, entry.served, entry.begun_bytes)
-        replies = entry.begun_replies or []
-        entry.begun_bytes, entry.begun_replies = 0, None
+        inner, replies = entry.enter(commands)
+        replies = replies or []
         if not entry.served[bucket]:
             self.not_owned = NotOwned(bucket, args)
             return self.not_owned

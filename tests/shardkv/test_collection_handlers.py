@@ -65,6 +65,9 @@ def draw(rng: random.Random) -> list[bytes]:
         return [name, key, start, rng.choice((b"-1", b"-1", b"-2", b"-90", b"9", b"90", b"x"))]
     if name == b"LREM":
         return [name, key, rng.choice((b"1", b"-1", b"-1", b"0", b"2")), text(rng, 10)]
+    if name in (b"BLPOP", b"BRPOP"):
+        keys = rng.sample((key, other, b"{k}none", b"{k}s"), rng.randint(1, 3))
+        return [name, *keys, rng.choice((b"0", b"1", b"1", b"-1", b"0.5", b"9" * 18))]
     if name == b"HINCRBY":
         return [name, key, text(rng, 3), rng.choice((b"1", b"-7", b"9" * 18, b"9" * 19))]
     arguments = spec.syntax.arguments[1:]
@@ -117,6 +120,7 @@ def test_ordinary_commands_need_no_declared_function(monkeypatch: pytest.MonkeyP
         LPUSH {k}l a b | RPUSH {k}l c d | LLEN {k}l | LPOP {k}l | RPOP {k}l | RPOPLPUSH {k}l {k}m
         ZADD z 1.5 a | ZSCORE z a | ZCARD z | ZREM z a | XADD x MAXLEN ~ 10 * f v | DEL h
         LREM {k}l -1 c | LTRIM {k}m 0 9 | ZRANGEBYSCORE z 0 9 LIMIT 0 5 | XTRIM x MAXLEN ~ 10
+        RPUSH {k}l e f | BLPOP {k}l 0 | BRPOP {k}none {k}l 5
     """
     commands = [it.encode().split() for it in lines.replace("\n", "|").split("|") if it.strip()]
     replies: list[Any] = group.entry(*commands)

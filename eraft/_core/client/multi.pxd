@@ -1,8 +1,13 @@
 """Transactions and idempotent requests on the fast path."""
 
-from eraft._core.client.fast_commands cimport CommandTable
+from eraft._core.client.fast_commands cimport Call, CommandTable
 from eraft._core.client.write_batch cimport WriteBatch
 from eraft._core.client.request_scanner cimport Measure
+
+
+cdef int append_tagged(
+    WriteBatch batch, bytes tag, const Call *call, Measure measure, const unsigned char *data
+) except -1
 
 
 cdef class Multi:
@@ -15,6 +20,7 @@ cdef class Multi:
     # Whether a command may make a value larger than its arguments.
     cdef bint appends
 
+    cdef bytes _tag
     cdef Measure _measure
     # The client's commands in canonical form.
     cdef WriteBatch _inner
@@ -25,7 +31,8 @@ cdef class Multi:
     cdef list _args
 
     cdef Py_ssize_t read(
-        self, CommandTable table, Measure measure, const unsigned char *data, Py_ssize_t size
+        self, CommandTable table, bytes tag, Measure measure, const unsigned char *data,
+        Py_ssize_t size,
     ) except -1
     cdef bint cheap(self, WriteBatch batch) except -1
     cdef int write(self, WriteBatch batch) except -1

@@ -2,11 +2,13 @@
 
 That is a whole transaction from MULTI to EXEC, as most clients send it, or a command with an
 idempotency token. The parser admits a transaction of fast-path writes, which may also have reads of
-the kinds that ride, and a token with a fast-path write that returns no value.
+the kinds that ride, and a token with a fast-path write that returns no value. In standalone mode it
+admits only transactions, whose keys get the tag of their database.
 `eraft.shardkv.transactions` and `idempotency` say what the log has.
 """
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
+from libc.string cimport memcpy
 
 from eraft._core.wire.checksum_h cimport (
     eraft_bucket, eraft_checksum_init, eraft_crc32,
@@ -31,23 +33,51 @@ cdef Py_ssize_t _max_token_bytes = limits.TOKEN_BYTES
 cdef Py_ssize_t _max_values = limits.TRANSACTION_VALUES
 
 
+cdef int append_tagged(
+    WriteBatch batch, bytes tag, const Call *call, Measure measure, const unsigned char *data
+) except -1:
+    """Append a measured command in canonical form, with the tag before each of its keys."""
+    cdef size_t size = <size_t>measure.size, tag_size = <size_t>len(tag), own
+    cdef unsigned char *pos
+    cdef int i, keys = 0
+    for i in call.key_at[:call.keys]:
+        own = <size_t>measure.sizes[i]
+        size += eraft_bulk_bytes(tag_size + own) - eraft_bulk_bytes(own)
+    pos = eraft_write_length(batch.room(<Py_ssize_t>size), b"*", <size_t>measure.args)
+    pos = eraft_write_bulk(pos, call.command.name.data, <size_t>call.command.name.size)
+    for i in range(1, <int>measure.args):
+        own = <size_t>measure.sizes[i]
+        if keys < call.keys and call.key_at[keys] == i:
+            keys += 1
+            pos = eraft_write_length(pos, b"$", tag_size + own)
+            memcpy(pos, PyBytes_AS_STRING(tag), tag_size)
+            pos += tag_size
+        else:
+            pos = eraft_write_length(pos, b"$", own)
+        memcpy(pos, data + measure.offsets[i], own)
+        memcpy(pos + own, b"\r\n", 2)
+        pos += own + 2
+    return 0
+
+
 cdef class Multi:
     def __cinit__(self):
         self._measure = Measure(_max_bytes, _max_bytes, FAST_ARGS, _max_bytes)
         self._inner = WriteBatch(b"", _max_bytes)
 
     cdef Py_ssize_t read(
-        self, CommandTable table, Measure measure, const unsigned char *data, Py_ssize_t size
+        self, CommandTable table, bytes tag, Measure measure, const unsigned char *data,
+        Py_ssize_t size,
     ) except -1:
         """Read what begins with a measured command; return its size, 0 for the slow path."""
         cdef bint found = False
         if measure.args == 1:
             found = table.transactions and is_named(measure, data, b"MULTI")
-        elif measure.args > TOKEN_ARGS:
+        elif measure.args > TOKEN_ARGS and not tag:
             found = table.tokens and is_named(measure, data, b"ERAFT.ONCE")
         if not found:
             return 0
-        self.bucket = -1
+        self._tag, self.bucket = tag, -1
         self.values = 0
         self.appends = self._writes = False
         self.names = []
@@ -136,10 +166,12 @@ cdef class Multi:
         if (
             measure.args > FAST_ARGS or not table.find(measure, data, &call)
             or not may_be_logged(&call)
-            or self._inner.size_bytes + measure.size > _max_bytes
         ):
             return False
-        bucket = table.bucket_of(&call, measure, data)
+        if self._tag:
+            bucket = 0 if table.allows(&call, measure, data) else -1
+        else:
+            bucket = table.bucket_of(&call, measure, data)
         if bucket < 0 or self.bucket not in (-1, bucket):
             return False
         self.bucket = bucket
@@ -154,10 +186,13 @@ cdef class Multi:
             if call.copies or returns:
                 self._copied.append(key)
             if self._inner.count == 0:
-                self._args.append(key)
-        measure.copy(data, call.command.name.data, self._inner.room(measure.size))
+                self._args.append(self._tag + key)
+        if self._tag:
+            append_tagged(self._inner, self._tag, &call, measure, data)
+        else:
+            measure.copy(data, call.command.name.data, self._inner.room(measure.size))
         self.names.append(<object>call.command.text)
-        return True
+        return self._inner.size_bytes <= _max_bytes
 
     cdef bint cheap(self, WriteBatch batch) except -1:
         """Whether the commands copy only values that are small."""

@@ -3,7 +3,7 @@
 cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING
 from libc.stdint cimport int64_t, uint64_t
-from libc.string cimport memcmp
+from libc.string cimport memchr, memcmp
 
 from eraft._core.client.fast_commands cimport Call, CommandTable, may_be_logged, returns_value
 from eraft._core.client.fast_reads cimport count_replies, encode as encode_rows
@@ -59,7 +59,7 @@ cdef class Scanner:
                 if values >= max_values or _may_be_large(batch, &_args[1]):
                     break
                 values += 1
-            elif _call.copies:
+            elif _call.copies and (_has_value(&_call) or _may_be_large(batch, &_args[1])):
                 break
             self.offset += _measure.size
             self.count += 1
@@ -159,6 +159,10 @@ cdef class Scanner:
             if key.size < tag_size or memcmp(key.data, <char *>self._tag, <size_t>tag_size) != 0:
                 return False
         return memcmp(_args[0].data, _call.command.name.data, <size_t>_args[0].size) == 0
+
+
+cdef bint _has_value(const Call *call) noexcept:
+    return memchr(call.command.kinds.data, ord("v"), <size_t>call.command.kinds.size) != NULL
 
 
 cdef bint _may_be_large(WriteBatch batch, const Bulk *key) except -1:

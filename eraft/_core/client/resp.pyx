@@ -19,8 +19,7 @@ from eraft._core.wire.checksum_h cimport eraft_checksum_init
 from eraft._core.client.fast_commands cimport (
     Call, CommandTable as CTable, FastCommand, may_be_logged, returns_value,
 )
-from eraft._core.wire.resp_h cimport eraft_bulk_bytes, eraft_write_bulk, eraft_write_length
-from eraft._core.client.multi cimport Multi
+from eraft._core.client.multi cimport Multi, append_tagged
 from eraft._core.kv.row_codec cimport write_big_endian
 from eraft._core.client.write_batch cimport WriteBatch as CBatch, row_key
 from eraft._core.client.request_scanner cimport ARRAY, INCOMPLETE, LINE, FAST_ARGS, Measure
@@ -116,33 +115,6 @@ cdef bytes _as_call(
     write_big_endian(pos + _call_offset - 2, <uint64_t>bucket, 2)
     measure.copy(data, call.command.name.data, pos + _call_offset)
     return made
-
-
-cdef int _append_tagged(
-    CBatch batch, bytes tag, const Call *call, Measure measure, const unsigned char *data
-) except -1:
-    """Append a measured command in canonical form, with the tag before each of its keys."""
-    cdef size_t size = <size_t>measure.size, tag_size = <size_t>len(tag), own
-    cdef unsigned char *pos
-    cdef int i, keys = 0
-    for i in call.key_at[:call.keys]:
-        own = <size_t>measure.sizes[i]
-        size += eraft_bulk_bytes(tag_size + own) - eraft_bulk_bytes(own)
-    pos = eraft_write_length(batch.room(<Py_ssize_t>size), b"*", <size_t>measure.args)
-    pos = eraft_write_bulk(pos, call.command.name.data, <size_t>call.command.name.size)
-    for i in range(1, <int>measure.args):
-        own = <size_t>measure.sizes[i]
-        if keys < call.keys and call.key_at[keys] == i:
-            keys += 1
-            pos = eraft_write_length(pos, b"$", tag_size + own)
-            memcpy(pos, PyBytes_AS_STRING(tag), tag_size)
-            pos += tag_size
-        else:
-            pos = eraft_write_length(pos, b"$", own)
-        memcpy(pos, data + measure.offsets[i], own)
-        memcpy(pos + own, b"\r\n", 2)
-        pos += own + 2
-    return 0
 
 
 @cython.no_gc_clear  # the collector would drop the view of `admit` without releasing it
@@ -390,7 +362,7 @@ cdef class Parser:
             self._count(call)
         elif batch.is_full() or batch.count >= _max_queued:
             return GENERAL
-        _append_tagged(batch, self.tag, call, measure, data)
+        append_tagged(batch, self.tag, call, measure, data)
         self._written(k, <object>call.command.text)
         return ADMITTED
 
@@ -402,20 +374,29 @@ cdef class Parser:
         cdef Calls calls
         cdef CBatch batch
         cdef Py_ssize_t k, size_bytes
-        size = command.read(self.table, measure, data, size)
-        k = self._admit[command.bucket] if size else 0
-        batch = self._batches[k] if k < len(self._batches) else None
-        if batch is None or not command.cheap(batch):
+        size = command.read(self.table, self.tag, measure, data, size)
+        if size == 0:
             return GENERAL
-        if command.values and self.reserved_bytes >= _max_reserved_bytes:
-            return GENERAL
+        if self.tag:
+            k, batch = _RELAYED_WRITES, <CBatch?>self.relayed[0]
+            self._reads_first = self._writing != 0 and self._writing != k
+        else:
+            k = self._admit[command.bucket]
+            batch = self._batches[k] if k < len(self._batches) else None
+            if batch is None or not command.cheap(batch):
+                return GENERAL
+            if command.values and self.reserved_bytes >= _max_reserved_bytes:
+                return GENERAL
         if self._waits(k, batch):
             return HELD
         size_bytes = batch.size_bytes
         command.write(batch)
-        self._reserve(batch, command.values)
-        if command.appends:
-            self._may_append(batch, batch.size_bytes - size_bytes)
+        if self.tag:
+            batch._charged_bytes += _relayed_bytes * len(command.names)
+        else:
+            self._reserve(batch, command.values)
+            if command.appends:
+                self._may_append(batch, batch.size_bytes - size_bytes)
         self._count_calls()
         for name in command.names:
             calls = self._calls_of(name)

@@ -66,7 +66,7 @@ def apply_fast_path(rows, entry, uint64_t clock_ms, list replies, Py_ssize_t wor
     key.begin(entry.index, clock_ms)
     key.answers = replies is not None
     key.reply_bytes = entry.left_bytes
-    key.begun_bytes, key.begun_replies = entry.begun_bytes, entry.begun_replies
+    key.begun, key.tag = entry.begun, entry.tag
     PyObject_GetBuffer(entry.payload, &view, PyBUF_SIMPLE)
     try:
         if not 0 <= offset <= view.len:
@@ -78,7 +78,7 @@ def apply_fast_path(rows, entry, uint64_t clock_ms, list replies, Py_ssize_t wor
     key.save()
     entry.offset = stop - start
     entry.left_bytes = key.reply_bytes
-    entry.begun_bytes, entry.begun_replies = key.begun_bytes, key.begun_replies
+    entry.begun = key.begun
     return key.earliest_ms
 
 
@@ -96,7 +96,7 @@ def apply_entries(
     cdef Header header
     cdef Key key = Key(rows, entry.served)
     key.answers = replies is not None
-    key.reply_bytes = entry.left_bytes
+    key.reply_bytes, key.tag = entry.left_bytes, entry.tag
     while end - pos >= <Py_ssize_t>sizeof(Header) and work_bytes > 0 and not key.fetched:
         memcpy(&header, pos, sizeof(Header))
         payload = pos + sizeof(Header)
@@ -117,7 +117,7 @@ def apply_entries(
             entry.payload = PyBytes_FromStringAndSize(<const char *>payload, header.size)
             entry.offset = stop - payload
             entry.left_bytes = key.reply_bytes
-            entry.begun_bytes, entry.begun_replies = key.begun_bytes, key.begun_replies
+            entry.begun = key.begun
             break
         work_bytes -= key.work_bytes - done_bytes + <Py_ssize_t>header.size
         pos = stop

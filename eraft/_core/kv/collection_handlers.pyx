@@ -5,7 +5,7 @@ its changes until `Key.store`, so a handler may leave a command to Python at any
 """
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
-from libc.stdint cimport UINT64_MAX, int64_t, uint64_t
+from libc.stdint cimport INT32_MAX, UINT64_MAX, int64_t, uint64_t
 from libc.string cimport memcmp, memcpy
 
 from eraft._core.kv.fast_writes cimport MAX_ARGS, read_integer, register
@@ -295,6 +295,30 @@ cdef object _rpop(Key key, const Bulk *args, int count):
     return _pop(key, False)
 
 register(b"RPOP", 2, 2, _rpop)
+
+
+cdef list _pop_first(Key key, const Bulk *args, int count, bint left):
+    """Only with whole seconds, and if one of the keys exists."""
+    cdef int i
+    if key.tag is None or not 0 <= read_integer(&args[count - 1]) <= INT32_MAX:
+        raise SlowPath
+    for i in range(1, count - 1):
+        key.move(&args[i])
+        if key.find():
+            return [args[i].data[:args[i].size][len(key.tag):], _pop(key, left)]
+    raise SlowPath
+
+
+cdef object _blpop(Key key, const Bulk *args, int count):
+    return _pop_first(key, args, count, True)
+
+register(b"BLPOP", 3, MAX_ARGS, _blpop)
+
+
+cdef object _brpop(Key key, const Bulk *args, int count):
+    return _pop_first(key, args, count, False)
+
+register(b"BRPOP", 3, MAX_ARGS, _brpop)
 
 
 cdef object _rpoplpush(Key key, const Bulk *args, int count):

@@ -582,7 +582,7 @@ cdef object _once(Key key, const Bulk *args, int count):
 register(b"_ONCE", 6, 6, _once)
 
 
-cdef list _execute_all(Key key, const Bulk *commands):
+cdef list _execute_all(Key key, const Bulk *commands, bint is_batch):
     """Execute the commands in an argument, and return their replies if somebody wants them.
 
     Python goes on behind the last command that was executed here.
@@ -590,18 +590,25 @@ cdef list _execute_all(Key key, const Bulk *commands):
     cdef Bulk[MAX_ARGS] inner
     cdef int inner_count = 0
     cdef const unsigned char *end = commands.data + commands.size
-    cdef const unsigned char *pos = commands.data + key.begun_bytes
+    cdef const unsigned char *pos = commands.data
     cdef const unsigned char *next_pos
     cdef const Command *found
-    cdef list replies = key.begun_replies
+    cdef list replies = None
+    cdef Py_ssize_t offset
     cdef object reply
+    if key.begun is not None:
+        offset, replies, key.begun = key.begun
+        pos += offset
     if replies is None and key.answers:
         replies = []
     try:
         while pos < end:
             next_pos = read_args(pos, end, inner, &inner_count)
             found = find_command(inner, inner_count) if next_pos != NULL else NULL
-            if found == NULL or (inner[0].data[0] == b"_" and found.function != _publish):
+            if found == NULL or not (
+                inner[0].data[0] != b"_" or found.function == _publish
+                or (is_batch and found.function == _exec)
+            ):
                 raise SlowPath
             key.move(&inner[1])
             if not key.owned:
@@ -611,16 +618,17 @@ cdef list _execute_all(Key key, const Bulk *commands):
                 replies.append(reply)
             pos = next_pos
     except SlowPath:
-        key.begun_bytes, key.begun_replies = pos - commands.data, replies
+        if pos > commands.data or key.begun is not None:
+            key.begun = pos - commands.data, replies, key.begun
         raise
-    key.begun_bytes, key.begun_replies = 0, None
     return replies
+
 
 cdef object _exec(Key key, const Bulk *args, int count):
     """`_EXEC key watched commands` without watched keys: see `eraft.shardkv.transactions`."""
     if args[2].size:
         raise SlowPath
-    return _execute_all(key, &args[3])
+    return _execute_all(key, &args[3], is_batch=False)
 
 
 register(b"_EXEC", 4, 4, _exec)
@@ -640,10 +648,11 @@ cdef object _batch(Key key, const Bulk *args, int count):
     if row is None or row >= sequence:
         raise SlowPath
     key.answers, key.reply_bytes = args[3].size == 0, _batch_reply_bytes
+    key.tag = args[1].data[:args[1].size]
     try:
-        replies = _execute_all(key, &args[4])
+        replies = _execute_all(key, &args[4], is_batch=True)
     finally:
-        key.answers, key.reply_bytes = answers, reply_bytes
+        key.answers, key.reply_bytes, key.tag = answers, reply_bytes, b""
     kept = args[3].data[:args[3].size] if args[3].size else encode_kept(replies)
     digest = digest_row(key._digest, row_key, sequence)
     key._change(row_key, sequence + kept)

@@ -33,9 +33,10 @@ cdef class Key:
     cdef Py_ssize_t reply_bytes
     # Whether a row was read from the store, which counts work of its own.
     cdef bint fetched
-    # How far a transaction has come that is left to Python, and its replies so far.
-    cdef Py_ssize_t begun_bytes
-    cdef list begun_replies
+    # See `eraft._pure.kv.apply.Entry`.
+    cdef tuple begun
+    # The same; None outside of entries.
+    cdef bytes tag
     cdef KeyIndex index
 
     # Of the present key:

@@ -64,6 +64,12 @@ class Call(NamedTuple):
             self.copies and self.command.returns
         )
 
+    def tagged(self, tag: bytes, args: Sequence[bytes]) -> list[bytes]:
+        """Return the command with its canonical name, and with a tag before each of its keys."""
+        name, kinds, repeats = self.command.name, self.command.kinds, self.command.repeats
+        kinds += (kinds[-repeats:] if repeats else b"v") * len(args)
+        return [name, *(tag * (it == _KEY) + arg for it, arg in zip(kinds, args[1:], strict=False))]
+
 
 class CommandTable:
     """The fast-path commands, on the keys that a prefix or a pattern allows; without any, on all.

@@ -2,7 +2,8 @@
 
 That is a whole transaction from MULTI to EXEC, as most clients send it, or a command with an
 idempotency token. The parser admits a transaction of fast-path writes, which may also have reads of
-the kinds that ride, and a token with a fast-path write that returns no value.
+the kinds that ride, and a token with a fast-path write that returns no value. In standalone mode it
+admits only transactions, whose keys get the tag of their database.
 `eraft.shardkv.transactions` and `idempotency` say what the log has.
 """
 
@@ -50,13 +51,18 @@ class Multi(NamedTuple):
 
 
 def read(
-    table: CommandTable, args: Sequence[bytes], data: bytes | bytearray, pos: int, limit: Limits
+    table: CommandTable,
+    tag: bytes,
+    args: Sequence[bytes],
+    data: bytes | bytearray,
+    pos: int,
+    limit: Limits,
 ) -> Multi | None:
     """Return what begins with a command, None for the slow path; `data` goes on at `pos`."""
     name = args[0].upper()
     if name == b"MULTI" and len(args) == 1 and table.transactions:
-        return _transaction(table, commands_from(data, pos, limit))
-    if name == b"ERAFT.ONCE" and len(args) > _TOKEN_ARGS and table.tokens:
+        return _transaction(table, tag, commands_from(data, pos, limit))
+    if name == b"ERAFT.ONCE" and len(args) > _TOKEN_ARGS and table.tokens and not tag:
         return _once(table, args, pos)
     return None
 
@@ -79,17 +85,19 @@ def commands_from(
         yield args, offset
 
 
-def _transaction(table: CommandTable, sent: Iterator[tuple[list[bytes], int]]) -> Multi | None:
+def _transaction(
+    table: CommandTable, tag: bytes, sent: Iterator[tuple[list[bytes], int]]
+) -> Multi | None:
     calls: list[Call] = []
     commands = b""
     args, end = next(sent, _NO_COMMAND)
     while call := table.find(args):
         calls.append(call)
-        commands += encode([[call.command.name, *args[1:]]], 0, 1, 2)
+        commands += encode([call.tagged(tag, args)], 0, 1, 2)
         if len(commands) > limits.CACHED_ROW_BYTES:
             return None
         args, end = next(sent, _NO_COMMAND)
-    bucket = _bucket_of(table, calls)
+    bucket = _bucket_of(table, calls, tag)
     if bucket < 0 or args[0].upper() != b"EXEC" or len(args) > 1:
         return None
     shapes = {call.shape for call in calls}
@@ -99,7 +107,7 @@ def _transaction(table: CommandTable, sent: Iterator[tuple[list[bytes], int]]) -
         return None
     return Multi(
         [b"MULTI", *(call.command.name for call in calls), b"EXEC"],
-        [b"_EXEC", calls[0].keys[0], b"", commands],
+        [b"_EXEC", tag + calls[0].keys[0], b"", commands],
         bucket,
         calls,
         b"+OK\r\n" + b"+QUEUED\r\n" * len(calls),
@@ -122,9 +130,9 @@ def _once(table: CommandTable, args: Sequence[bytes], end: int) -> Multi | None:
     return Multi([b"ERAFT.ONCE"], logged, bucket, [call], b"", end)
 
 
-def _bucket_of(table: CommandTable, calls: list[Call]) -> int:
+def _bucket_of(table: CommandTable, calls: list[Call], tag: bytes = b"") -> int:
     """Return the bucket of all keys; -1 if they have several, or if one is not covered."""
     keys = [key for call in calls for key in call.keys]
-    buckets = {bucket_of(key) for key in keys}
+    buckets = {bucket_of(tag or key) for key in keys}
     fast = all(map(table.allows, calls))
     return buckets.pop() if fast and len(buckets) == 1 else -1

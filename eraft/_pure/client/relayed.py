@@ -32,19 +32,18 @@ class Scanner:
     def skip_cheap(self, batch: WriteBatch, max_values: int) -> int:
         """Pass over the commands that may be logged without an estimate of their cost.
 
-        They are small, and neither copy nor return a value that may be large, as far as the group's
-        write batch knows. Return how many of them return a value: at most `max_values`.
+        They are small, append nothing, and neither copy nor return a value that may be large, as
+        far as the group's write batch knows. Return how many return a value: at most `max_values`.
         """
         values = 0
         for call, end in self._calls():
             if call.shape and call.shape not in MISSING_KEY_REPLIES:
                 break
             if call.returns_value:
-                large, row_key = batch.large_rows, data_key(batch.prefix, call.keys[0])
-                if values >= max_values or large is None or row_key in large:
+                if values >= max_values or _may_be_large(batch, call.keys[0]):
                     break
                 values += 1
-            elif call.copies:
+            elif call.copies and (b"v" in call.command.kinds or _may_be_large(batch, call.keys[0])):
                 break
             self.offset = end
             self.count += 1
@@ -80,3 +79,7 @@ class Scanner:
                 ):
                     return
                 yield call, end
+
+
+def _may_be_large(batch: WriteBatch, key: bytes) -> bool:
+    return batch.large_rows is None or data_key(batch.prefix, key) in batch.large_rows

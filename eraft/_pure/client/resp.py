@@ -120,7 +120,6 @@ _INT64_MIN = -(2**63)
 _ASTERISK = ord("*")
 _TLS = 0x16
 """The first byte of a TLS connection, and of no command that anybody types."""
-_KEY = ord("k")
 _DOLLAR = ord("$")
 
 
@@ -385,18 +384,21 @@ class Parser:
             is_logged = not call.shape or self._rides_relayed(call, following)
             k = RELAYED_WRITES if is_logged else RELAYED_READS
             batch = self.relayed[k - RELAYED_WRITES]
-            if self._writing not in (0, k) or batch.full:
-                self.stopped = BATCH_FULL if self._writing in (0, k) else READS_FIRST
+            if not self._enter_relay(k, 1):
                 return False
-            batch.charge(limits.RELAY_COMMAND_BYTES)
-            self._writing = k
             self._count(call)
-        name, *args = read_command(encoded, 0)[0]
-        kinds, repeats = call.command.kinds, call.command.repeats
-        kinds += (kinds[-repeats:] if repeats else b"v") * len(args)
-        tagged = (self.tag * (kind == _KEY) + arg for kind, arg in zip(kinds, args, strict=False))
-        batch.add([name, *tagged])
-        self._names(k).append(name)
+        batch.add(call.tagged(self.tag, read_command(encoded, 0)[0]))
+        self._names(k).append(call.command.name)
+        return True
+
+    def _enter_relay(self, k: int, count: int) -> bool:
+        """Charge a batch of the relay for so many commands, unless they have to wait."""
+        batch = self.relayed[k - RELAYED_WRITES]
+        if self._writing not in (0, k) or batch.full:
+            self.stopped = BATCH_FULL if self._writing in (0, k) else READS_FIRST
+            return False
+        batch.charge(count * limits.RELAY_COMMAND_BYTES)
+        self._writing = k
         return True
 
     def _rides_relayed(self, call: Call, following: _Following) -> bool:
@@ -418,15 +420,12 @@ class Parser:
         """
         found = None
         if self.fast and self.queue is None and not self._is_inline:
-            found = multi.read(self.table, self._args, data, pos, self._limits)
-        k = self._admit[found.bucket] if found else 0
-        batch = self._batches[k] if k < len(self._batches) else None
-        if found is None or batch is None:
+            found = multi.read(self.table, self.tag, self._args, data, pos, self._limits)
+        if found is None:
             return None
-        encoded = encode([found.args], 0, 1, 2)
         if found.replies:
             self._items.append((ANSWERED, found.replies, 0))
-        if not self._write(k, batch, found.bucket, encoded, found.calls, found.names[-1]):
+        if not (self._relay_multi(found) if self.tag else self._write_multi(found)):
             if found.replies:
                 self._items.pop()
             return None
@@ -435,6 +434,20 @@ class Parser:
         self.last_fast_command = found.names[-1]
         self._reset()
         return found.end
+
+    def _write_multi(self, found: multi.Multi) -> bool:
+        k, encoded = self._admit[found.bucket], encode([found.args], 0, 1, 2)
+        batch = self._batches[k] if k < len(self._batches) else None
+        if batch is None:
+            return False
+        return self._write(k, batch, found.bucket, encoded, found.calls, found.names[-1])
+
+    def _relay_multi(self, found: multi.Multi) -> bool:
+        if not self._enter_relay(RELAYED_WRITES, len(found.names)):
+            return False
+        self.relayed[0].add(found.args)
+        self._names(RELAYED_WRITES).append(found.names[-1])
+        return True
 
     @staticmethod
     def _row_keys(batch: WriteBatch, bucket: int, call: Call) -> list[bytes]:

@@ -21,7 +21,7 @@ knows no such commands. Their arguments are described where they are executed:
 
 import re
 import struct
-from typing import Final, Protocol
+from typing import Final, Protocol, TypeAlias
 
 from eraft._pure.kv.key_index import KeyIndex
 from eraft._pure.kv.row_codec import data_key, encode_row
@@ -73,6 +73,11 @@ class Rows(Protocol):
         """Set the row at the full key."""
 
 
+Begun: TypeAlias = tuple[int, list[Reply] | None, "Begun | None"]
+"""Of a transaction or batch: the offset of its next command, the replies so far, and the same for
+that command."""
+
+
 class Entry(Protocol):
     """An entry that is being applied."""
 
@@ -84,10 +89,10 @@ class Entry(Protocol):
     """Where the next command is in the payload."""
     left_bytes: int
     """Space left for values in replies."""
-    begun_bytes: int
-    """How much of the next command, a transaction, is executed. Nobody may read before the rest."""
-    begun_replies: list[Reply] | None
-    """The replies to that part."""
+    tag: bytes
+    """Within a batch, that of its database. Replies name keys without it."""
+    begun: Begun | None
+    """Set if a part of the next command is executed. Nobody may read before the rest."""
 
 
 def apply_fast_path(

@@ -191,7 +191,7 @@ class Connection(connection_input.ConnectionInput):
                 queue(database, relay_frames.READS),
             )
             parser.relayed = writes.batch, reads.batch
-            parser.admits_multi, parser.queue_bucket = False, databases.BUCKET_OF[database]
+            parser.queue_bucket = databases.BUCKET_OF[database]
 
     def sync_redirects(self) -> None:
         """Let the parser redirect commands, unless this node may serve them as a follower."""

@@ -65,6 +65,8 @@ class Admission:
         if args[0] == relay_frames.AS or args == [b"FLUSHDB"]:
             return self._play()  # it may be long, so it is checked then
         checker.check(args)
+        if args[0] == transactions.EXEC and has_absent_key(args[2]):
+            return self._play()
         if args[0] in _WITHOUT_ROWS or self._is_cheap_transaction(args):
             return True
         expensive = self._shard.expensive
@@ -83,7 +85,7 @@ class Admission:
         return True
 
     def _is_cheap_transaction(self, args: list[bytes]) -> bool:
-        if args[0] != transactions.EXEC or has_absent_key(args[2]):
+        if args[0] != transactions.EXEC:
             return False
         scanner = relayed.Scanner(checks.all_commands(), self._tag, args[3])
         values = scanner.skip_cheap(self._shard.batch, limits.TRANSACTION_VALUES)

@@ -26,8 +26,8 @@ class Entry:
     index: int = 5
     offset: int = 8
     left_bytes: int = limits.REPLY_SIZE_BYTES
-    begun_bytes: int = 0
-    begun_replies: list[Any] | None = None
+    begun: Any = None
+    tag: bytes = b""
 
 
 def test_the_commands_follow_the_timestamp(twin: Any) -> None:

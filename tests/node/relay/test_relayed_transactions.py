@@ -1,0 +1,91 @@
+"""A transaction that arrives whole takes the fast path, with the effects of the slow one."""
+
+import pytest
+
+from eraft import limits
+from eraft._impl import frames
+from eraft.node.relay import relay_frames
+from eraft.node.relay_leader.admission import Admission
+from eraft.shardkv import transactions
+from tests.node.relay.fronts import FRONT, OK, answer, intercept, release, replies, shard_of
+from tests.sim.conversation import encoded
+
+pytestmark = pytest.mark.slow
+
+QUEUED = b"+QUEUED\r\n"
+
+
+def whole(*commands):
+    return b"".join(encoded(*it.encode().split()) for it in commands)
+
+
+def test_both_paths_relay_the_same_command(world):
+    client, relayed = world.connect(FRONT), []
+    answer(world, client, "SELECT 12")
+    commands = "multi", "mset a 1 b 2", "GET b", "EXPIRE a 5", "exec"
+    for pieces in ([whole(*commands)], commands):
+        sent = intercept(world, FRONT, frames.RELAY)
+        for piece in pieces:
+            client.send(piece)
+            world.settle()
+        assert (not client.received) == (len(pieces) == 1)
+        relayed.append(relay_frames.decode_request(sent[0][1])[2])
+        release(world, FRONT)
+        assert answer(world, client) == OK + 3 * QUEUED + b"*3\r\n" + OK + replies(b"2", 1)
+    assert relayed[0] == relayed[1]
+
+
+def test_its_replies_come_first_if_the_batch_is_cut_behind_it(ask):
+    value = bytes(8 * limits.MIB)
+    ask(encoded(b"SET", b"large", value))
+    received = ask(whole("MULTI", "INCR n", "EXEC", *["GET large"] * 3))
+    assert received.replace(replies(value), b"v") == OK + QUEUED + replies([1]) + b"vvv"
+
+
+def test_it_waits_for_the_reads_before_it(ask):
+    ask("HSET h f 1")
+    received = ask(whole("HGETALL h", "MULTI", "HSET h f 2", "EXEC"))
+    assert received == replies([b"f", b"1"]) + OK + QUEUED + replies([0])
+
+
+def test_it_depends_on_a_watch_in_the_same_pipeline(ask):
+    received = ask(whole("WATCH n", "INCR n", "MULTI", "INCR n", "EXEC", "GET n"))
+    assert received == OK + replies(1) + OK + QUEUED + b"*-1\r\n" + replies(b"1")
+
+
+def test_its_keys_are_authorized_without_the_tag(ask):
+    ask("ACL SETUSER app on >secret ~own* +@all", "AUTH app secret")
+    assert ask(whole("MULTI", "INCR own", "EXEC")) == OK + QUEUED + replies([1])
+    assert b"EXECABORT" in ask(whole("MULTI", "INCR own", "INCR other", "EXEC"))
+
+
+@pytest.mark.parametrize("before", [0, 1])
+def test_python_goes_on_where_compiled_code_stops_within_it(ask, before):
+    ask("SET n 0", "SET text x")
+    transaction = "MULTI", "INCR n", "INCR text", "INCR n", "EXEC"
+    received = ask(whole(*["INCR n"] * before, *transaction, *transaction, "INCR n"))
+    counted = [int(line[1:]) for line in received.split() if line.startswith(b":")]
+    assert counted == list(range(1, before + 6))
+    assert received.count(b"*3\r\n") == received.count(b"-ERR") == 2
+
+
+@pytest.mark.parametrize(
+    ("command", "is_estimated"),
+    [
+        (b"EXPIRE {db0}small 5", False),
+        (b"EXPIRE {db0}large 5", True),
+        (b"APPEND {db0}small x", True),
+    ],
+)
+def test_the_leader_estimates_only_copies_that_may_be_large(world, ask, command, is_estimated):
+    ask("SET small x", encoded(b"SET", b"large", bytes(2 * limits.CACHED_ROW_BYTES)))
+    alone = encoded(*command.split())
+    for commands in (alone, encoded(transactions.EXEC, b"{db0}", b"", alone)):
+        assert bool(Admission(shard_of(world), b"{db0}", commands).cost_bytes) == is_estimated
+
+
+@pytest.mark.parametrize("before", ["INCR n", "INCRBYFLOAT n 1"])
+def test_a_pop_in_it_names_its_key_without_the_tag(ask, before):
+    ask("RPUSH jobs a b c")
+    received = ask("MULTI", before, "BRPOP none jobs 1", "BLPOP jobs 0", "EXEC")
+    assert received.endswith(replies([b"jobs", b"c"], [b"jobs", b"a"]))
