@@ -229,7 +229,10 @@ register(b"SET", 3, MAX_ARGS, _set)
 
 
 cdef object _get(Key key, const Bulk *args, int count):
-    return key.reply() if key.answers and key.find() else None
+    if not key.answers:
+        return None
+    key.prefetch_row()
+    return key.reply() if key.find() else None
 
 register(b"GET", 2, 2, _get)
 

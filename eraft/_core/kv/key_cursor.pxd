@@ -72,6 +72,7 @@ cdef class Key:
     cdef void begin(self, uint64_t version, uint64_t clock_ms) noexcept
     cdef int move(self, const Bulk *key) except -1
     cdef int move_to_row(self, const Bulk *row_tail) except -1
+    cdef int prefetch_row(self) except -1
     cdef int look(self) except -1
     cdef bint find(self) except -1
     cdef int read_row(self) except -1

@@ -116,6 +116,12 @@ cdef class Key:
         eraft_keytable_prefetch(self._pos.table, self._pos.number)
         return 0
 
+    cdef int prefetch_row(self) except -1:
+        """Let the processor's cache miss for the row overlap with that for the key index."""
+        if type(self._cached) is RowCache:
+            (<RowCache>self._cached).prefetch_cell(self._row_key)
+        return 0
+
     cdef int look(self) except -1:
         """Look up the expiry time, even if it has passed."""
         if not self._known:
@@ -246,8 +252,7 @@ cdef class Key:
         changed without storing it.
         """
         cdef Tree tree
-        if type(self._cached) is RowCache:  # so that this miss overlaps with that of the key index
-            (<RowCache>self._cached).prefetch_cell(self._row_key)
+        self.prefetch_row()
         tree = Tree.__new__(Tree)
         if is_first:
             if self.work_bytes > _turn_bytes:  # within a transaction, which only Python can pause
