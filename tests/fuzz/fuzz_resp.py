@@ -5,7 +5,7 @@ from functools import partial
 from types import ModuleType
 from typing import Any, Final
 
-from eraft import limits
+from eraft import databases, limits
 from eraft._core.client import pending_replies as compiled_replies
 from eraft._core.client import resp as compiled
 from eraft._pure.client import pending_replies as pure_replies
@@ -20,6 +20,7 @@ from tests.hot.parsing import PREFIXES
 _LIMITS: Final = 200, 420, 36, 64
 """Bytes of a value and of a command, arguments, and bytes of a line: small enough to be reached."""
 _BATCH_BYTES: Final = 300
+_RELAYED_BYTES: Final = 6 * limits.RELAY_COMMAND_BYTES
 _REDIRECTS: Final = dict.fromkeys(range(0, BUCKETS, 3), b"-MOVED 1 a:1\r\n")
 
 
@@ -36,6 +37,8 @@ class _Connection:
         self._parser = resp.Parser(
             command_table(resp), self._admit, [None, *self._batches], *_LIMITS
         )
+        self._parser.relayed = tuple(resp.WriteBatch(b"", _RELAYED_BYTES) for _ in range(2))
+        self._batches += self._parser.relayed
         self._parser.admits_multi = True
         self._parser.replies = replies.Queue(print, print, print, print)
 
@@ -86,11 +89,19 @@ class _Connection:
         replies = self._parser.replies
         replies.writing, replies.riding = number(argument) // 10 % 3, number(argument) % 10 % 3
 
+    def select(self, argument: bytes) -> None:
+        """Relay commands to a database from now on."""
+        self._parser.tag = databases.TAGS[number(argument) % databases.DATABASES]
+
+    def change_relayed(self, argument: bytes) -> None:
+        """Choose the queue of the unanswered relayed commands."""
+        self._parser.replies.writing = self._resp.RELAYED_WRITES + number(argument) % 3
+
     def change_reserved(self, argument: bytes) -> None:
         self._parser.reserved_bytes = max(0, limits.RESERVED_REPLY_BYTES - number(argument))
 
     def change_moves(self, argument: bytes) -> None:
-        for batch in self._batches:
+        for batch in self._batches[: len(PREFIXES)]:
             batch.bucket_states[:] = bytes([1, number(argument) % 4]) * (BUCKETS // 2)
 
     def raise_limits(self, _: bytes) -> None:
@@ -118,6 +129,8 @@ _ACTIONS: Final[dict[bytes, Callable[[_Connection, bytes], Any]]] = {
     b"k": _Connection.change_prefixes,
     b"g": _Connection.change_patterns,
     b"u": _Connection.change_unanswered,
+    b"d": _Connection.select,
+    b"q": _Connection.change_relayed,
     b"v": _Connection.change_reserved,
     b"b": _Connection.change_moves,
     b"l": _Connection.raise_limits,
@@ -154,5 +167,12 @@ TARGET: Final = Target(
         b"|~cMULTI;GET b;SET b 1 GET;TTL b;EXEC;GET b|~t|~sGET b;GET b;GET b;INCR b",
         b"|~g~*ey:* %R~b?[a-c]* %W~c[^x]\\*|~cGET key:1;SET b1a 1;GET b1a;SET cy* 1 GET|~p|~p",
         b"|~l|~g~x*x ~{a}*?|~cGET *255;MGET {a}x {a};SET  1|~p|~cMULTI;GET xx;DEL xx;EXEC",
+        *(b"|~d9|~c" + b";".join(EXAMPLES[at : at + 4]) for at in range(0, len(EXAMPLES), 4)),
+        b"|~d0|~cGET a;TTL b;MSET *95 1 b 2;GET b;MGET a b|~p|~q1|~sGET c;DEL c|~q0|~rGET b\n",
+        b"|~d15|~cMULTI;SET a 1;GET b;MSET *4 1 c 2;APPEND a x;EXEC|~q1|~cmulti;get b;exec",
+        b"|~d1|~k1|~cMULTI;DEL a ab;EXEC;ERAFT.ONCE a t INCR a|~p|~cMULTI;DEL a b;EXEC",
+        b"|~d1|~r" + canonical(b"GET a;MULTI;SET b 1;EXEC;MULTI;EXEC"),
+        b"|~d10|~m|~cSET a 1;GET b;APPEND c *200;DEL a|~m|~p",
+        b"|~d2|~l|~cSET *65500 1|~t|~cMULTI;DEL *65530;EXEC|~t|~cMULTI;SET a *16350;EXEC",
     ],
 )

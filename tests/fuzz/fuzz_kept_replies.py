@@ -1,0 +1,48 @@
+"""Fuzz target for replies in the form in which they are relayed and cached."""
+
+import re
+from types import ModuleType
+from typing import Any, Final
+
+from tests.fuzz.inputs import Target
+from tests.fuzz.oracle import same
+from tests.fuzz.twins import both
+
+_TWINS: Final = list(zip(both("eraft._impl"), both("eraft.errors"), strict=True))
+_MAX_LINES: Final = 200
+"""The twins give up at different depths, both beyond this one."""
+_ODD_LENGTH: Final = re.compile(rb"(?m)^(?!\*-1\r\n)[$=*~&@%](?!(0|[1-9]\d*)\r\n)")
+"""No encoder writes such a length. Python's `int` takes some, and compiled code none."""
+
+
+def _recode(twin: tuple[ModuleType, ModuleType], kept: bytes) -> Any:
+    """Return a reply as it is kept and in both protocols, None if it is malformed."""
+    impl, errors = twin
+    try:
+        reply = impl.reply_codec.decode(kept)
+    except errors.ProtocolError:  # each twin has its own words
+        return None
+    return impl.reply_codec.encode(reply), [impl.resp.encode([reply], 0, 1, it) for it in (2, 3)]
+
+
+def check(data: bytes) -> None:
+    kept = data.replace(b" ", b"\r\n")
+    if kept.count(b"\r\n") > _MAX_LINES or _ODD_LENGTH.search(kept):
+        _recode(_TWINS[0], kept)
+    else:
+        same(_TWINS, _recode, kept)
+
+
+TARGET: Final = Target(
+    check,
+    [
+        b"*4 +OK +QUEUED -ERR _ ",
+        b"*3 :1 :-9223372036854775808 :18446744073709551616 ",
+        b"*5 ,1.5 ,-inf ,1e300 #t #f ",
+        b"*3 $5 value $0  =6 txt:ab ",
+        b"*2 *-1 *1 *0 ",
+        b"%2 $1 a :1 +b ~1 $1 c ",
+        b"&1 *2 $1 a ,2 ",
+        b"@1 *2 $1 a *-1 ",
+    ],
+)
