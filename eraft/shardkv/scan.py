@@ -1,6 +1,6 @@
 """Commands on all keys of a node: SCAN, KEYS, DBSIZE, RANDOMKEY and the keys of one slot.
 
-Each is a generator that yields after a few dozen rows, so that the host can do other work, and
+Each is a generator that yields after a slice of rows, so that the host can do other work, and
 returns the reply. It reads the buckets that the given groups serve, in the order of the buckets,
 whichever group serves them. Inside a bucket keys are in the order of their hashes.
 
@@ -171,6 +171,8 @@ def _lives_in(shard: ShardStateMachine, expiry_ms: int) -> bool:
 class Space:
     """The keys of several groups in the order of their positions."""
 
+    slice_rows = ROWS_PER_SLICE
+
     def __init__(self, shards: Sequence[ShardStateMachine], random_u64: int = 0) -> None:
         self.shards = shards
         self.random_u64 = random_u64
@@ -215,7 +217,7 @@ class Space:
             verify=verify,
         )
         try:
-            rows_left = ROWS_PER_SLICE
+            rows_left = self.slice_rows
             for row_key, row in scan:
                 if row is None:
                     self.store_pauses += 1
@@ -229,7 +231,7 @@ class Space:
                 rows_left -= 1 + size_bytes // _ROW_BYTES
                 while rows_left <= 0:
                     yield None
-                    rows_left += ROWS_PER_SLICE
+                    rows_left += self.slice_rows
         finally:
             scan.close()
         yield None
@@ -237,6 +239,9 @@ class Space:
 
 class _Database(Space):
     """The keys of one database."""
+
+    slice_rows = 8 * ROWS_PER_SLICE
+    """Takes 1 ms. Only limits.LONG_READS such scans of a group share a turn."""
 
     def __init__(self, shard: ShardStateMachine, database: int, random_u64: int) -> None:
         super().__init__((), random_u64)
