@@ -1,5 +1,6 @@
 """Relayed commands that cannot leave as the parser has batched them, such as a batch's rest."""
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, NamedTuple, Protocol
 
@@ -67,10 +68,12 @@ def put_last(backlog: list[Run], replies: object) -> None:
 def next_batch(backlog: list[Run], is_stalled: Callable[[Any], bool]) -> tuple[list[Run], int]:
     """Take the next batch out of a backlog, but nothing of connections that have to wait.
 
-    Also return the size of the commands that are left only because the batch is full.
+    Also return the size of the commands that are left only because the batch is full. The others
+    must not fill the next batch, so they count as the memory of their connections.
     """
     taken, left, stalled = [], [], {}
     taken_bytes = left_bytes = 0
+    stalled_bytes = Counter[Any]()
     for run in backlog:
         queue = run.waiter.queue
         if queue not in stalled:
@@ -78,6 +81,7 @@ def next_batch(backlog: list[Run], is_stalled: Callable[[Any], bool]) -> tuple[l
         size_bytes = sum(map(len, run.commands)) + limits.RELAY_COMMAND_BYTES * len(run.commands)
         if stalled[queue]:
             left.append(run)
+            stalled_bytes[queue] += size_bytes
         elif taken_bytes < limits.RELAY_BATCH_BYTES:
             taken.append(run)
             taken_bytes += size_bytes
@@ -85,4 +89,6 @@ def next_batch(backlog: list[Run], is_stalled: Callable[[Any], bool]) -> tuple[l
             left.append(run)
             left_bytes += size_bytes
     backlog[:] = left
+    for queue in stalled:
+        queue.count_stalled(stalled_bytes[queue])
     return taken, left_bytes

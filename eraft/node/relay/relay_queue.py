@@ -215,6 +215,7 @@ class RelayQueue:
             if run.waiter in self._dropped or queue in ended:
                 self._dropped.discard(run.waiter)
                 run.waiter.fail(NOT_APPLIED)
+                queue.count_stalled(0)  # the next batch counts what is left
             else:
                 self._backlog.append(run)
 

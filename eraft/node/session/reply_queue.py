@@ -49,6 +49,7 @@ class ReplyQueue(pending_replies.Queue):
         "_count_error",
         "_memory",
         "_on_aborted",
+        "_stalled_bytes",
         "on_watch_failed",
         "other_bytes",
         "session",
@@ -66,6 +67,7 @@ class ReplyQueue(pending_replies.Queue):
         self._memory = memory
         self._on_aborted = on_aborted
         self._count_error = count_error
+        self._stalled_bytes = 0
         self.on_watch_failed: Callable[[], None] = do_nothing
         """Called when no group has served a WATCH."""
         self.recount_above_bytes = limits.UNCOUNTED_BYTES
@@ -100,13 +102,19 @@ class ReplyQueue(pending_replies.Queue):
         """Tell the shell that it may resume reading from the connection."""
         self.on_output()
 
+    def count_stalled(self, size_bytes: int) -> None:
+        """Update the size of its relayed commands that wait until there is room for replies."""
+        if size_bytes != self._stalled_bytes:
+            self._stalled_bytes = size_bytes
+            self.count_memory(self.other_bytes)
+
     def count_memory(self, other_bytes: int) -> None:
         """Update how much memory the connection takes: its replies and `other_bytes`."""
         if self.closed:
             return
         self.other_bytes = other_bytes
         self.recount_above_bytes = self.size_bytes + limits.UNCOUNTED_BYTES
-        pending_bytes = len(self) * PENDING_REPLY_BYTES
+        pending_bytes = len(self) * PENDING_REPLY_BYTES + self._stalled_bytes
         self.counted = self._memory.count_memory(
             self, self.size_bytes + pending_bytes + other_bytes
         )
