@@ -4,11 +4,15 @@ import re
 from types import ModuleType
 from typing import Any, Final
 
+from eraft._core.wire import reply as compiled_reply
+from eraft._core.wire import reply_codec as compiled
+from eraft._pure.wire import reply as pure_reply
+from eraft._pure.wire import reply_codec as pure
+from eraft.errors import ProtocolError
 from tests.fuzz.inputs import Target
 from tests.fuzz.oracle import same
-from tests.fuzz.twins import both
 
-_TWINS: Final = list(zip(both("eraft._impl"), both("eraft.errors"), strict=True))
+_TWINS: Final = (compiled, compiled_reply), (pure, pure_reply)
 _MAX_LINES: Final = 200
 """The twins give up at different depths, both beyond this one."""
 _ODD_LENGTH: Final = re.compile(rb"(?m)^(?!\*-1\r\n)[$=*~&@%](?!(0|[1-9]\d*)\r\n)")
@@ -17,12 +21,12 @@ _ODD_LENGTH: Final = re.compile(rb"(?m)^(?!\*-1\r\n)[$=*~&@%](?!(0|[1-9]\d*)\r\n
 
 def _recode(twin: tuple[ModuleType, ModuleType], kept: bytes) -> Any:
     """Return a reply as it is kept and in both protocols, None if it is malformed."""
-    impl, errors = twin
+    codec, resp = twin
     try:
-        reply = impl.reply_codec.decode(kept)
-    except errors.ProtocolError:  # each twin has its own words
+        reply = codec.decode(kept)
+    except ProtocolError:  # each twin has its own words
         return None
-    return impl.reply_codec.encode(reply), [impl.resp.encode([reply], 0, 1, it) for it in (2, 3)]
+    return codec.encode(reply), [resp.encode([reply], 0, 1, it) for it in (2, 3)]
 
 
 def check(data: bytes) -> None:
