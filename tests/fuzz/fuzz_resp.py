@@ -45,6 +45,8 @@ class _Connection:
     def observe(self, action: Callable[..., Any], argument: bytes) -> Any:
         """Take a step, and return its result and the state after it."""
         result, parser = action(self, argument), self._parser
+        if parser.tag:  # only the reads of cluster mode are counted as riding or pending
+            parser.replies.riding = 0
         batches = [(it.size_bytes, it.growth_bytes, it.full, it.large_rows) for it in self._batches]
         sizes = parser.buffered_bytes, parser.reserved_bytes
         return result, parser.stopped, sizes, parser.last_fast_command, batches
@@ -57,7 +59,7 @@ class _Connection:
         return self._parser.feed_and_parse(data, False)
 
     def receive_commands(self, text: bytes, reads_pending: bool = False) -> Any:
-        return self._parser.feed_and_parse(canonical(text), reads_pending)
+        return self._parser.feed_and_parse(canonical(text), reads_pending and not self._parser.tag)
 
     def receive_in_pieces(self, text: bytes) -> Any:
         data = canonical(text)
