@@ -9,8 +9,10 @@ from eraft.cli.backups import restoring
 
 
 def test_a_cluster_that_still_elects_is_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:
-    group = {"gid": 1, "empty": False, "leader": None, "keys": None}
-    reports = iter([{"groups": [group]}, {"groups": [{**group, "leader": 1, "keys": 7}]}])
+    electing = {"gid": 1, "empty": False, "leader": None, "serving": False, "keys": None}
+    elected = electing | {"leader": 1, "keys": 0}
+    serving = elected | {"serving": True, "keys": 7}
+    reports = ({"groups": [group]} for group in (electing, elected, serving))
     monkeypatch.setattr(restoring.status_report, "gather", lambda *_, **__: next(reports))
     nodes: Any = SimpleNamespace(addresses={})
     assert restoring._count_keys(nodes) == 7

@@ -149,6 +149,7 @@ def test_a_restore_turns_notifications_on_again(standalone, front, tmp_path) -> 
         assert run(standalone, "backup", "create", tmp_path / "b") == 0
         client.config_set(name, "")
     assert run(standalone, "backup", "restore", tmp_path / "b") == 0
+    assert not any(standalone.node_status(it)["reserved_for"] for it in standalone.names())
     with Redis.from_url(f"redis://{front}") as client:
         assert client.config_get(name) == {name: "xE"}
         client.config_set(name, "")

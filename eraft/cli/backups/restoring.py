@@ -6,7 +6,7 @@ import hashlib
 import secrets
 import time
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
 from typing import Final
 
 from eraft.cli import admin
@@ -18,6 +18,7 @@ from eraft.cli.credentials import Credentials, mine
 from eraft.cli.elections import through_elections
 from eraft.cli.nodes import Nodes
 from eraft.cli.status import status_report
+from eraft.errors import EraftError
 from eraft.metaserver.users import DEFAULT, Accounts, User
 from eraft.types import METASERVER_GID
 
@@ -81,7 +82,8 @@ def reserved(nodes: Nodes) -> Iterator[tuple[CommandSender, admin.Connection]]:
                 through_elections(lambda: _delete_keys(nodes, sender))
                 keys = _count_keys(nodes)
             yield sender, operator
-            operator.call("META", "DELUSER", checker, user)
+            with _awaiting_release(nodes, user, password):
+                operator.call("META", "DELUSER", checker, user)
 
 
 def _refuse_keys(keys: int) -> None:
@@ -103,6 +105,26 @@ def _reserve(nodes: Nodes, operator: admin.Connection, user: str) -> None:
         time.sleep(0.05)
 
 
+@contextmanager
+def _awaiting_release(nodes: Nodes, user: str, password: bytes) -> Iterator[None]:
+    """After the block has deleted the user, wait until the reachable nodes serve all clients.
+
+    Only that user's password is sure to be valid, so the connections are made before.
+    """
+    with ExitStack() as stack:
+        login, connections = Credentials(user, password, mine.context), []
+        for where in nodes.addresses.values():
+            with suppress(EraftError):
+                connection = admin.Connection(where, answer_s=status_report.STATUS_S, login=login)
+                connections.append(stack.enter_context(connection))
+        yield
+        deadline_s = time.monotonic() + _KNOWN_S
+        for connection in connections:
+            with suppress(EraftError):  # a node that refuses the user knows of the deletion
+                while connection.json("STATUS")["reserved_for"] and time.monotonic() < deadline_s:
+                    time.sleep(0.01)
+
+
 def logged_in(where: str, user: str, password: bytes) -> admin.Connection:
     """Return a connection to a node, once it knows the new user."""
     deadline_s = time.monotonic() + _KNOWN_S
@@ -121,7 +143,8 @@ def _count_keys(nodes: Nodes) -> int:
     while True:
         report = status_report.gather(dict(nodes.addresses), count_keys=True)
         groups = [it for it in report["groups"] if it["gid"] != METASERVER_GID and not it["empty"]]
-        silent = [it["gid"] for it in groups if it["leader"] is None or it["keys"] is None]
+        # A new leader may not have applied all writes before it serves.
+        silent = [it["gid"] for it in groups if not it["serving"] or it["keys"] is None]
         if not silent:
             return sum(it["keys"] for it in groups)
         if time.monotonic() > deadline_s:
