@@ -54,6 +54,7 @@ def _resolve_part(pending: Sender, replies: list[Any], start: int, count: int) -
     assert isinstance(pending, PendingReply), "only the parser makes runs of several commands"
     first, names = PendingReply(pending.queue, count, pending.protocol, 0.0), pending.names or []
     first.names, pending.names = names[:count], names[count:]
+    first.prefix, pending.prefix = pending.prefix, b""
     pending.count -= count
     if pending.data is None and not pending.queue.closed:
         pending.queue.add_before(pending, first)
