@@ -1,6 +1,5 @@
 """Fuzz target for replies in the form in which they are relayed and cached."""
 
-import re
 from types import ModuleType
 from typing import Any, Final
 
@@ -15,8 +14,6 @@ from tests.fuzz.oracle import same
 _TWINS: Final = (compiled, compiled_reply), (pure, pure_reply)
 _MAX_LINES: Final = 200
 """The twins give up at different depths, both beyond this one."""
-_ODD_LENGTH: Final = re.compile(rb"(?m)^(?!\*-1\r\n)[$=*~&@%](?!(0|[1-9]\d*)\r\n)")
-"""No encoder writes such a length. Python's `int` takes some, and compiled code none."""
 
 
 def _recode(twin: tuple[ModuleType, ModuleType], kept: bytes) -> Any:
@@ -31,7 +28,7 @@ def _recode(twin: tuple[ModuleType, ModuleType], kept: bytes) -> Any:
 
 def check(data: bytes) -> None:
     kept = data.replace(b" ", b"\r\n")
-    if kept.count(b"\r\n") > _MAX_LINES or _ODD_LENGTH.search(kept):
+    if kept.count(b"\r\n") > _MAX_LINES:
         _recode(_TWINS[0], kept)
     else:
         same(_TWINS, _recode, kept)
@@ -45,6 +42,7 @@ TARGET: Final = Target(
         b"*5 ,1.5 ,-inf ,1e300 #t #f ",
         b"*3 $5 value $0  =6 txt:ab ",
         b"*2 *-1 *1 *0 ",
+        b"*2 *-17 $01 a ",
         b"%2 $1 a :1 +b ~1 $1 c ",
         b"&1 *2 $1 a ,2 ",
         b"@1 *2 $1 a *-1 ",

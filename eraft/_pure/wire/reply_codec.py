@@ -65,9 +65,11 @@ def _read(kept: bytes, start: int) -> tuple[resp.Reply, int]:
     if kept.startswith(_NO_ARRAY, start):
         return resp.NO_ARRAY, pos
     count = int(line)
+    if line != b"%d" % abs(count):
+        raise ValueError(f"no length is {line[:20]!r}")
     if mark == b"$" or mark == b"=":
         end = pos + count
-        if count < 0 or kept[end : end + 2] != b"\r\n":
+        if kept[end : end + 2] != b"\r\n":
             raise ValueError(f"no text of {count} bytes is at byte {pos}")
         text = kept[pos:end]
         return (text if mark == b"$" else resp.Verbatim(text.removeprefix(b"txt:"))), end + 2
