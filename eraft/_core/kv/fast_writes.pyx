@@ -44,6 +44,7 @@ eraft_checksum_init()
 
 cdef uint64_t CLOCK_LIMIT_MS = 1ULL << 62
 cdef Py_ssize_t _large_row = limits.CACHED_ROW_BYTES
+cdef Py_ssize_t _turn_bytes = limits.APPLY_WORK_BYTES
 cdef object _ok = OK
 cdef Py_ssize_t _batch_reply_bytes = limits.RELAY_RESERVED_BYTES
 cdef Py_ssize_t _token_size = limits.TOKEN_BYTES
@@ -614,7 +615,7 @@ cdef list _execute_all(Key key, const Bulk *commands, bint is_batch):
             ):
                 raise SlowPath
             key.move(&inner[1])
-            if not key.owned:
+            if not key.owned or key.work_bytes > _turn_bytes:  # only Python can pause
                 raise SlowPath
             reply = found.function(key, inner, inner_count)
             if replies is not None:

@@ -71,7 +71,7 @@ def test_random_pipelines() -> None:
 def relayed_steps(twins: Any, seed: int, pieces: list[bytes]) -> list[Any]:
     rng, connection, found = random.Random(seed), connected(*twins), []
     parser, batches = connection.parser, [twins[0].WriteBatch(b"", 1500) for _ in range(3)]
-    parser.tag, parser.relayed, parser.admits_multi = b"{db12}", tuple(batches[:2]), False
+    parser.tag, parser.relayed, parser.admits_multi = b"{db12}", tuple(batches[:2]), True
     parser.queue = rng.choice((None, None, batches[2]))
     for piece in pieces:
         parser.replies.writing = rng.choice((0, 0, pure.RELAYED_WRITES, pure.RELAYED_READS))

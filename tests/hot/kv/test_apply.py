@@ -223,6 +223,14 @@ def test_a_run_ends_with_the_work_of_its_turn(rows: ReplicaRows) -> None:
     assert replies == [1 + 100 * count for count in range(1, 101)]
 
 
+def test_a_transaction_is_left_to_python_after_the_work_of_a_turn(rows: ReplicaRows) -> None:
+    applied(rows, command(b"SET", b"n", bytes(16_000)))
+    entry = Entry(STAMP + command(b"_EXEC", b"n", b"", command(b"EXPIRE", b"n", b"5") * 2000))
+    compiled.apply_fast_path(rows, entry, 0, None, limits.APPLY_WORK_BYTES)
+    assert entry.begun
+    assert rows.work_bytes < 2 * limits.APPLY_WORK_BYTES
+
+
 def test_values_that_are_only_read_are_work_too(rows: ReplicaRows) -> None:
     applied(rows, command(b"SET", b"n", bytes(1000)))
     entry = Entry(STAMP + command(b"GETEX", b"n") * 100)
