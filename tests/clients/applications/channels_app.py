@@ -8,7 +8,9 @@ from channels_redis.pubsub import RedisPubSubChannelLayer
 from common import MASTER, NODES, URL, work
 
 GROUP = "room"
-hosts = [{"sentinels": NODES, "master_name": MASTER} if MASTER else URL]
+# While the sender retries a dead sentinel, an idle receiver would meet the default time-out.
+discovery = {"sentinels": NODES, "master_name": MASTER, "socket_timeout": 10}
+hosts = [discovery if MASTER else URL]
 # The layer on pub/sub misses messages while it connects to another node.
 kinds = [RedisChannelLayer] if MASTER else [RedisChannelLayer, RedisPubSubChannelLayer]
 # Each member has a layer of its own, as if it were in another process.
