@@ -1,6 +1,8 @@
-"""SCRIPT LOAD and SCRIPT FLUSH on all nodes, as a standalone client may use any of them next.
+"""SCRIPT LOAD and SCRIPT FLUSH on all nodes, as the next EVALSHA may come to any of them.
 
     SCRIPTS   u8 action, u64 request id, the text of a script to load
+
+Cluster clients load a script only at the leaders that they know, and then try EVALSHA only once.
 
 The sender waits for DONE from the nodes that are up. A node that misses a script answers NOSCRIPT,
 as Redis does after a restart.
@@ -21,6 +23,8 @@ from eraft.node.peers.outbox import Outbox
 from eraft.node.turn import Turn
 from eraft.shardkv.errors import CommandError
 
+PROTOCOL: Final = 3
+"""Nodes of earlier versions do not know the frame."""
 LOAD, FLUSH, DONE = range(3)
 _HEADER: Final = struct.Struct(">BQ")
 

@@ -5,9 +5,6 @@ from contextlib import closing
 
 import pytest
 
-from eraft._impl import frames
-from eraft.errors import ProtocolError
-from eraft.node.inbound import Inbound
 from tests.node.commands.conftest import RealRedis
 from tests.node.commands.decoding import decoded
 from tests.sim.conversation import Conversation
@@ -114,26 +111,3 @@ def test_a_transaction_may_ask_about_the_server(client: Conversation) -> None:
         assert client.ask("MULTI", *lines, more).count(b"+QUEUED") == 6
         assert client.ask("EXEC") == b"*6\r\n" + replies
     assert b"EXECABORT" in client.ask("MULTI", "CONFIG SET timeout 1", "EXEC")
-
-
-def test_all_nodes_have_loaded_or_flushed_before_the_reply(
-    world: World, client: Conversation
-) -> None:
-    caches = [node.service.context.scripts.cache for node in world.nodes.values()]
-    seen = []
-    client.on_data = lambda: seen.append([len(cache) for cache in caches])
-    client.ask("SCRIPT LOAD return")
-    client.ask("SCRIPT FLUSH")
-    assert seen == [[1, 1, 1], [0, 0, 0]]
-
-
-def test_a_silent_node_only_delays_script_load(world: World, client: Conversation) -> None:
-    world.network.block(client.node_id, world.others(client.node_id, world.leader(1))[0])
-    assert client.ask("SCRIPT LOAD return") == b""
-    world.until(lambda: client.received.startswith(b"$40"), ticks=15)
-
-
-def test_a_malformed_frame_about_scripts_is_refused(world: World) -> None:
-    for body in (b"", b"\0", b"\3" + bytes(8)):
-        with pytest.raises(ProtocolError):
-            Inbound(world.nodes[1]).take(2, frames.SCRIPTS, body)

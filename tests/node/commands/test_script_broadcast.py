@@ -1,0 +1,60 @@
+"""SCRIPT LOAD and SCRIPT FLUSH reach the other nodes."""
+
+from dataclasses import replace
+
+import pytest
+
+from eraft._impl import frames
+from eraft.errors import ProtocolError
+from eraft.node.inbound import Inbound
+from tests.sim.conversation import Conversation
+from tests.sim.opening import opened
+from tests.sim.world import World
+
+
+@pytest.fixture(params=["cluster", "standalone"])
+def world(request: pytest.FixtureRequest) -> World:
+    return opened(mode=request.param)
+
+
+@pytest.fixture
+def client(world: World) -> Conversation:
+    return world.connect(world.others(world.leader(1))[0])
+
+
+def test_the_leader_runs_a_script_that_another_node_has_loaded(
+    world: World, client: Conversation
+) -> None:
+    sha1 = client.ask("SCRIPT LOAD 'return 7'").split()[1].decode()
+    assert world.connect(world.leader(1)).ask(f"EVALSHA {sha1} 1 a") == b":7\r\n"
+
+
+def test_nothing_is_sent_before_an_upgrade_is_finished() -> None:
+    world = opened()
+    router = world.nodes[1].router
+    router.set_table(replace(router.table, protocol=2))
+    assert world.connect(1).ask("SCRIPT LOAD return").startswith(b"$40")
+    assert [len(it.service.context.scripts.cache) for it in world.nodes.values()] == [1, 0, 0]
+
+
+def test_all_nodes_have_loaded_or_flushed_before_the_reply(
+    world: World, client: Conversation
+) -> None:
+    caches = [node.service.context.scripts.cache for node in world.nodes.values()]
+    seen = []
+    client.on_data = lambda: seen.append([len(cache) for cache in caches])
+    client.ask("SCRIPT LOAD return")
+    client.ask("SCRIPT FLUSH")
+    assert seen == [[1, 1, 1], [0, 0, 0]]
+
+
+def test_a_silent_node_only_delays_script_load(world: World, client: Conversation) -> None:
+    world.network.block(client.node_id, world.others(client.node_id, world.leader(1))[0])
+    assert client.ask("SCRIPT LOAD return") == b""
+    world.until(lambda: client.received.startswith(b"$40"), ticks=15)
+
+
+def test_a_malformed_frame_about_scripts_is_refused(world: World) -> None:
+    for body in (b"", b"\0", b"\3" + bytes(8)):
+        with pytest.raises(ProtocolError):
+            Inbound(world.nodes[1]).take(2, frames.SCRIPTS, body)
