@@ -23,6 +23,7 @@ NAMES = [name for name in fast_writes.NAMES if name in ALL_COMMANDS]
 NAMES = [name for name in NAMES if ALL_COMMANDS[name].on_collections]
 SCORES = [b"0", b"-0", b"-0.0", b"1", b"-1.5", b"007", b"0.1", b"9" * 32, b"1700000000000.25"]
 ODD = [b"1.", b".5", b"1e3", b"-", b"", b"inf", b"nan", b"1.2.3", b"9" * 400, b"--1", b"NX", b"1_0"]
+TIMEOUTS = [b"0", b"1", b"1", b"-1", b"0.5", b"9" * 18]
 GENERIC = [
     "DEL $", "SET $ v", "SETEX $ 1 v", "SETNX $ v", "MSET {k}s v $ v", "GETSET $ v", "INCR $",
     *["PEXPIRE $ 900", "PERSIST $", "EXISTS $", "PTTL $", "EXPIRE $ 100"] * 2,
@@ -67,7 +68,10 @@ def draw(rng: random.Random) -> list[bytes]:
         return [name, key, rng.choice((b"1", b"-1", b"-1", b"0", b"2")), text(rng, 10)]
     if name in (b"BLPOP", b"BRPOP"):
         keys = rng.sample((key, other, b"{k}none", b"{k}s"), rng.randint(1, 3))
-        return [name, *keys, rng.choice((b"0", b"1", b"1", b"-1", b"0.5", b"9" * 18))]
+        return [name, *keys, rng.choice(TIMEOUTS)]
+    if name in (b"LMOVE", b"BLMOVE", b"BRPOPLPUSH"):
+        ends = rng.choices((b"LEFT", b"RIGHT", b"left", b"Right", b"UP"), k=2 * (b"MOVE" in name))
+        return [name, key, other, *ends, *rng.choices(TIMEOUTS, k=name != b"LMOVE")]
     if name == b"HINCRBY":
         return [name, key, text(rng, 3), rng.choice((b"1", b"-7", b"9" * 18, b"9" * 19))]
     arguments = spec.syntax.arguments[1:]
@@ -120,7 +124,8 @@ def test_ordinary_commands_need_no_declared_function(monkeypatch: pytest.MonkeyP
         LPUSH {k}l a b | RPUSH {k}l c d | LLEN {k}l | LPOP {k}l | RPOP {k}l | RPOPLPUSH {k}l {k}m
         ZADD z 1.5 a | ZSCORE z a | ZCARD z | ZREM z a | XADD x MAXLEN ~ 10 * f v | DEL h
         LREM {k}l -1 c | LTRIM {k}m 0 9 | ZRANGEBYSCORE z 0 9 LIMIT 0 5 | XTRIM x MAXLEN ~ 10
-        RPUSH {k}l e f | BLPOP {k}l 0 | BRPOP {k}none {k}l 5
+        RPUSH {k}l e f | BLPOP {k}l 0 | BRPOP {k}none {k}l 5 | LMOVE {k}m {k}l left RIGHT
+        BLMOVE {k}l {k}m RIGHT RIGHT 1 | BRPOPLPUSH {k}m {k}l 0
     """
     commands = [it.encode().split() for it in lines.replace("\n", "|").split("|") if it.strip()]
     replies: list[Any] = group.entry(*commands)

@@ -297,10 +297,18 @@ cdef object _rpop(Key key, const Bulk *args, int count):
 register(b"RPOP", 2, 2, _rpop)
 
 
+cdef int _check_timeout(const Bulk *text) except -1:
+    """Only whole seconds."""
+    if not 0 <= read_integer(text) <= INT32_MAX:
+        raise SlowPath
+    return 0
+
+
 cdef list _pop_first(Key key, const Bulk *args, int count, bint left):
-    """Only with whole seconds, and if one of the keys exists."""
+    """Only if one of the keys exists."""
     cdef int i
-    if key.tag is None or not 0 <= read_integer(&args[count - 1]) <= INT32_MAX:
+    _check_timeout(&args[count - 1])
+    if key.tag is None:
         raise SlowPath
     for i in range(1, count - 1):
         key.move(&args[i])
@@ -321,10 +329,10 @@ cdef object _brpop(Key key, const Bulk *args, int count):
 register(b"BRPOP", 3, MAX_ARGS, _brpop)
 
 
-cdef object _rpoplpush(Key key, const Bulk *args, int count):
+cdef object _move(Key key, const Bulk *args, bint from_left, bint to_left):
     """Only between two lists."""
     cdef Tree source = key.open(LIST), destination
-    cdef bytes element = _take(key, source, False)
+    cdef bytes element = _take(key, source, from_left)
     cdef Bulk value
     if element is None:
         return None
@@ -335,21 +343,44 @@ cdef object _rpoplpush(Key key, const Bulk *args, int count):
     key.move(&args[2])
     destination = key.open(LIST, is_first=False)
     value = bulk_of(element)
-    destination.change_at(0, &value, False)
+    destination.change_at(0 if to_left else <int64_t>destination.count(), &value, False)
     key.move(&args[1])
     key.find()
     key.store(source, LIST, None)
     key.move(&args[2])
     key.find()
-    key.store(destination, LIST, b"lpush")
+    key.store(destination, LIST, b"lpush" if to_left else b"rpush")
     if key._notifier is not None:  # Redis reports the push first
         key.move(&args[1])
-        key.notify(b"rpop")
+        key.notify(b"lpop" if from_left else b"rpop")
         if source.count() == 0:
             key.notify(b"del")
     return element
 
+
+cdef object _rpoplpush(Key key, const Bulk *args, int count):
+    if count == 4:
+        _check_timeout(&args[3])
+    return _move(key, args, False, True)
+
 register(b"RPOPLPUSH", 3, 3, _rpoplpush)
+register(b"BRPOPLPUSH", 4, 4, _rpoplpush)
+
+
+cdef bint _is_left(const Bulk *end) except -1:
+    cdef bytes word = end.data[:end.size].upper()
+    if word not in (b"LEFT", b"RIGHT"):
+        raise SlowPath
+    return word == b"LEFT"
+
+
+cdef object _lmove(Key key, const Bulk *args, int count):
+    if count == 6:
+        _check_timeout(&args[5])
+    return _move(key, args, _is_left(&args[3]), _is_left(&args[4]))
+
+register(b"LMOVE", 5, 5, _lmove)
+register(b"BLMOVE", 6, 6, _lmove)
 
 
 cdef object _lrem(Key key, const Bulk *args, int count):
