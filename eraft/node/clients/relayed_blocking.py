@@ -31,6 +31,8 @@ class _RelayedBlocked(Blocked):
     """A blocked command that stays so while leaders change."""
 
     _wait: RemoteWait | None
+    _has_tried = False
+    """A read takes nothing from others, so it waits only after its first attempt."""
 
     def _queue(self, kind: int) -> RelayQueue:
         return self._service.relays.queue(self._connection.session.database, kind)
@@ -38,7 +40,7 @@ class _RelayedBlocked(Blocked):
     def _step(self) -> None:
         if self._wanted.pin is not None:
             self._look()
-        elif self._wait is None:
+        elif self._wait is None and (self._has_tried or self._spec.kind is Kind.WRITE):
             self._enter()
         elif self._is_authorized() and self._has_reply_room():
             self._try(self._queue(WRITES if self._spec.kind is Kind.WRITE else READS))
@@ -48,9 +50,7 @@ class _RelayedBlocked(Blocked):
         wait_id = b"%x:%x" % (relays.nonce, int(self.number))
         route = relays.routes[self._connection.session.database]
         self._wait = relays.waits.enter(self, wait_id, route, self._wanted.args)
-        if self._spec.kind is Kind.READ:  # it takes nothing from others, so it needs no wake
-            self.on_woken()
-        elif self._is_due:
+        if self._is_due or self._connection.session.input_ended:
             self._resume_later()
 
     def _has_room(self, queue: RelayQueue) -> bool:
@@ -67,6 +67,7 @@ class _RelayedBlocked(Blocked):
 
     def _try(self, queue: RelayQueue) -> None:
         if self._has_room(queue):
+            self._has_tried = True
             attempt = self._attempt = _RelayedAttempt(self._pending, self._on_reply, self._on_moved)
             attempt.relay, attempt.deadline_s = queue, self._turn.now_s + self._turn.answer_s
             queue.add(self._wanted.args, attempt)

@@ -67,3 +67,10 @@ def test_a_late_batch_does_not_get_the_replies_of_a_later_one():
     commands = encoded(b"INCR", tag + b"n")
     sent = [[batches.BATCH, tag, batches.ID.pack(1, 1, it), b"", commands] for it in (2, 1, 2)]
     assert group.entry(*sent) == [replies([1]), batches.LATE, replies([1])]
+
+
+def test_a_blocking_read_that_finds_entries_does_not_wait(world, ask):
+    ask("XADD s 1 f v")
+    sent = intercept(world, FRONT, frames.WAITS)
+    assert ask("XREAD BLOCK 0 STREAMS s 0") == ask("XREAD STREAMS s 0")
+    assert not sent
