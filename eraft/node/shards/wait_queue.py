@@ -200,6 +200,8 @@ class WaitQueue:
         rows.signalled.clear()
         for row_key in row_keys:
             for condition, line in list(self._lines.get(row_key, {}).items()):
+                if all(it.woken_tick for it in line):
+                    continue
                 try:
                     self._wake_line(row_key, line, _supply(self._shard, row_key, condition))
                 except Unblocked as end:
