@@ -12,7 +12,7 @@ from eraft import limits
 from eraft.shardkv.command_table.fast_commands import has_short_reply
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, INTERNAL, CommandSpec, Kind
 from eraft.shardkv.command_table.validation import keys_of, keys_with_use
-from eraft.shardkv.transactions import KEYLESS, parts
+from eraft.shardkv.transactions import WITHOUT_ROWS, parts
 
 SizeOf: TypeAlias = Callable[[bytes], int]
 """Returns the size of a key's value, or the most that an element of it can have. It is called only
@@ -52,7 +52,7 @@ def estimate(args: list[bytes], size_of: SizeOf, count_of: CountOf = _one) -> in
 def count_values(args: list[bytes]) -> int:
     """Return how many values the reply to an admitted write or transaction can have."""
     if args[0] in INTERNAL:
-        return sum(count_values(part) for part in parts(args) if part[0] not in KEYLESS)
+        return sum(count_values(part) for part in parts(args) if part[0] not in WITHOUT_ROWS)
     spec = ALL_COMMANDS[args[0]]
     if spec.kind is Kind.READ:
         return len(keys_of(spec, args))
@@ -69,7 +69,7 @@ def sizes_of_all(args: list[bytes], size_of: SizeOf) -> Iterable[tuple[bytes, in
 def filled_keys(args: list[bytes]) -> Iterator[tuple[bytes, list[bytes]]]:
     """Yield each key that a write or a transaction fills from others, as RENAME does, and those."""
     for part in parts(args) if args[0] in INTERNAL else [args]:
-        if part[0] not in KEYLESS:
+        if part[0] not in WITHOUT_ROWS:
             uses = list(keys_with_use(ALL_COMMANDS[part[0]], part))
             if sources := [key for key, use in uses if "OW" not in use]:
                 yield from ((key, sources) for key, use in uses if "OW" in use)
@@ -95,7 +95,7 @@ def _play(
 
     work_bytes = elements_bytes = 0
     for part in parts(args):
-        if part[0] in KEYLESS:
+        if part[0] in WITHOUT_ROWS:
             continue
         spec = ALL_COMMANDS[part[0]]
         if spec.on_collections:

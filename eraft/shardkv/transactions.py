@@ -13,6 +13,7 @@ from typing import Final
 
 from eraft import limits
 from eraft._impl import apply, reply_codec, resp
+from eraft.shardkv import pubsub
 from eraft.shardkv.command_table.grammar import Syntax
 from eraft.shardkv.command_table.specs import INTERNAL, CommandSpec, Kind
 from eraft.shardkv.errors import REPLY_TOO_LARGE, wrong_arity
@@ -83,6 +84,8 @@ KEYLESS: Final[Mapping[bytes, Callable[[list[bytes], int], Reply]]] = {
     b"UNWATCH": lambda _, __: resp.OK,
 }
 """Commands without keys that a transaction may have, from their arguments and the time."""
+WITHOUT_ROWS: Final = frozenset((*KEYLESS, *pubsub.LOGGED))
+"""The commands of a transaction that neither read nor write a row."""
 
 
 def read(view: View, args: list[bytes], epoch: int) -> resp.Reply:

@@ -17,7 +17,7 @@ from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind, spec_of
 from eraft.shardkv.errors import REPLY_TOO_LARGE, Aborted
 from eraft.shardkv.script_calls import LONG_PROTOCOL, ScriptCalls, TooLong
-from eraft.shardkv.transactions import EXEC, KEYLESS, parts, split
+from eraft.shardkv.transactions import EXEC, KEYLESS, WITHOUT_ROWS, parts, split
 from eraft.shardkv.watching import has_absent_key
 
 TOO_MUCH_WORK = (
@@ -48,7 +48,7 @@ def is_needed(request: list[bytes], cost_bytes: int, values: int) -> bool:
     return (
         cost_bytes > limits.CHEAP_WRITE_BYTES
         or values > limits.TRANSACTION_VALUES
-        or any(it[0] not in KEYLESS and spec_of(it).work is not None for it in commands)
+        or any(it[0] not in WITHOUT_ROWS and spec_of(it).work is not None for it in commands)
     )
 
 
@@ -122,6 +122,8 @@ def _run_part(connection: Connection, part: list[bytes], calls: ScriptCalls) -> 
     """Execute a command of a transaction that no compiled handler takes; return its reply."""
     if part[0] in KEYLESS:
         return KEYLESS[part[0]](part, calls.now_ms)
+    if part[0] in pubsub.LOGGED:
+        return calls.add_message(part)
     spec = spec_of(part)
     if spec.kind is not Kind.SCRIPT:
         return calls.execute(spec, part)

@@ -131,6 +131,9 @@ def execute(
         return
     if watch_failed:
         connection.reply(resp.NO_ARRAY)
+    elif relay is not None and transaction.has_few_messages:
+        request = transaction.with_receivers(tag, watched, connection.service.count_receivers)
+        relayed_commands.send(connection, relay, request, since_s)
     elif relay is not None and transaction.needs_write_set:
         request = transaction.wrap(transactions.EXEC, tag, watched)
         relayed_commands.send_to_play(connection, relay, request, transaction.scripts, since_s)

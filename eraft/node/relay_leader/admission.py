@@ -10,18 +10,20 @@ from typing import Final
 
 from eraft import limits
 from eraft._impl import relayed
+from eraft._impl import row_codec as codec
 from eraft.errors import ProtocolError
 from eraft.node.clients import leader_execution
 from eraft.node.relay import relay_frames
 from eraft.node.relay_leader import checks
 from eraft.node.shards.shard_replica import ShardReplica
-from eraft.shardkv import cost, pubsub, transactions
+from eraft.shardkv import cost, transactions
 from eraft.shardkv.command_table.specs import INTERNAL, Kind, spec_of
 from eraft.shardkv.watching import has_absent_key
 
 _KINDS: Final = (Kind.READ, Kind.WRITE)
 _AS_ARGS: Final = 4
-_WITHOUT_ROWS: Final = frozenset((*transactions.KEYLESS, *pubsub.LOGGED))
+_EXEC_ARGS: Final = 4
+_LIST_POPS: Final = frozenset((b"BLPOP", b"BRPOP", b"BLMOVE", b"BRPOPLPUSH"))
 
 
 class Admission:
@@ -64,10 +66,13 @@ class Admission:
             raise ProtocolError(f"relay: {args[0]!r} with {len(args)} arguments")
         if args[0] == relay_frames.AS or args == [b"FLUSHDB"]:
             return self._play()  # it may be long, so it is checked then
+        is_cheap = self._is_cheap_transaction(args)
+        if (is_cheap and not args[2]) or self._is_cheap_pop(args, checker):
+            return True
         checker.check(args)
         if args[0] == transactions.EXEC and has_absent_key(args[2]):
             return self._play()
-        if args[0] in _WITHOUT_ROWS or self._is_cheap_transaction(args):
+        if is_cheap or args[0] in transactions.WITHOUT_ROWS:
             return True
         expensive = self._shard.expensive
         cost_bytes, values = expensive.estimate_cost(args), cost.count_values(args)
@@ -85,12 +90,26 @@ class Admission:
         return True
 
     def _is_cheap_transaction(self, args: list[bytes]) -> bool:
-        if args[0] != transactions.EXEC:
+        """Return whether it needs no estimate, and no check but that of its watched keys."""
+        is_transaction = args[0] == transactions.EXEC and len(args) == _EXEC_ARGS
+        if not (is_transaction and args[1].startswith(self._tag)):
             return False
-        scanner = relayed.Scanner(checks.all_commands(), self._tag, args[3])
+        scanner = relayed.Scanner(checks.batch_commands(), self._tag, args[3])
         values = scanner.skip_cheap(self._shard.batch, limits.TRANSACTION_VALUES)
         self._left_bytes -= values * self._value_bytes
         return scanner.offset == len(args[3])
+
+    def _is_cheap_pop(self, args: list[bytes], checker: checks.Checker) -> bool:
+        """Return whether it is a valid blocking pop that is cheap by the rule of RPOP."""
+        batch = self._shard.batch
+        if args[0] not in _LIST_POPS or batch.large_rows is None:
+            return False
+        checker.arguments += len(args)
+        for key, _ in checks.read_blocking(relay_frames.encode_command(args), self._tag).conditions:
+            if codec.data_key(batch.prefix, key) in batch.large_rows:
+                return False
+        self._left_bytes -= self._value_bytes
+        return True
 
     def _note_growth(self, args: list[bytes], cost_bytes: int) -> None:
         """Let the estimates for later commands, also of other fronts, know what a write makes."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import cache
+from functools import cache, lru_cache
 
 from eraft import limits
 from eraft._impl import apply, relayed, reply_codec, resp
@@ -30,7 +30,7 @@ def all_commands() -> resp.CommandTable:
 
 @cache
 def batch_commands() -> resp.CommandTable:
-    """Return the same table with messages, which a batch may have outside of transactions."""
+    """Return the same table with messages, which only batches of writes have."""
     messages = (FastSyntax(name, b"kvvi") for name in pubsub.LOGGED)
     return resp.CommandTable((*fast_path_commands(), *messages))
 
@@ -46,6 +46,12 @@ def read_next(scanner: relayed.Scanner, commands: bytes) -> list[bytes]:
 
 def read_blocking(command: bytes, tag: bytes) -> Wanted:
     """Return what an encoded command waits for; ProtocolError unless it blocks."""
+    is_small = len(command) <= limits.RELAY_CACHED_WAIT_BYTES
+    return (_read_blocking if is_small else _read_blocking.__wrapped__)(command, tag)
+
+
+@lru_cache(limits.RELAY_CACHED_WAITS)  # a worker sends the same one for each job
+def _read_blocking(command: bytes, tag: bytes) -> Wanted:
     args = decode_command(command)
     Checker(tag, (Kind.READ, Kind.WRITE)).check(args)
     try:
@@ -80,8 +86,6 @@ class Checker:
 
     def _is_request(self, args: list[bytes]) -> bool:
         writes = Kind.WRITE in self._kinds
-        if args[0] in pubsub.LOGGED and writes:
-            return pubsub.receivers_of(args) is not None and self._are_tagged(args[1:2])
         if args[0] == idempotency.ONCE and writes:
             _, key, token, digest, given, command = args
             idempotency.check_length(token)
@@ -94,7 +98,7 @@ class Checker:
 
     def _is_transaction(self, args: list[bytes]) -> bool:
         _, key, watched, commands = args
-        scanner = relayed.Scanner(all_commands(), self._tag, commands)
+        scanner = relayed.Scanner(batch_commands(), self._tag, commands)
         while True:
             if Kind.WRITE in self._kinds:
                 scanner.skip_cheap(_SMALL_VALUES, len(commands))
@@ -107,6 +111,8 @@ class Checker:
     def _is_command(self, args: list[bytes]) -> bool:
         self.arguments += len(args)
         self._on_work(limits.PART_WORK_BYTES)
+        if args[0] in pubsub.LOGGED and Kind.WRITE in self._kinds:
+            return pubsub.receivers_of(args) is not None and self._are_tagged(args[1:2])
         if args[0] == transactions.ERROR:
             return len(args) == 2
         if args[0] == transactions.REPLY and len(args) == 2:

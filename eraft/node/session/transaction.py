@@ -20,6 +20,7 @@ _TOO_EARLY = resp.ReplyError(
     b"EXECABORT Transaction discarded: there are none before the upgrade of the cluster is finished"
 )
 _ONCE = b"ERAFT.ONCE"
+_PUBLISHING = (b"PUBLISH", b"SPUBLISH")
 _TOKEN_ARGS = 3
 _NOT_FIRST = error(b"ERAFT.ONCE key token, without a command, begins a transaction")
 _TOO_MANY = error(b"a transaction has at most %d commands" % limits.TRANSACTION_COMMANDS)
@@ -44,7 +45,8 @@ class Transaction:
         """The name and the first argument of each command that runs a script."""
         self.cheap = True
         """Whether all of them only write their own arguments."""
-        self._writes = self._scans = self._publishes = False
+        self._writes = self._scans = False
+        self._messages = 0
         self._key: bytes | None = None
         """The first key that `add` has seen."""
         self._buckets: set[int] = set()
@@ -53,12 +55,16 @@ class Transaction:
     @property
     def needs_write_set(self) -> bool:
         """Whether only the leader can execute it, or it is too large to be estimated in a turn."""
-        return (
-            bool(self.scripts)
-            or self._scans
-            or self._publishes
-            or len(self.commands) > limits.CHEAP_WRITE_BYTES
-        )
+        return self._messages > 0 or self._is_unbounded
+
+    @property
+    def has_few_messages(self) -> bool:
+        """Whether only a few messages keep it from being logged as it is; see `with_receivers`."""
+        return 0 < self._messages <= limits.RELAY_COUNTED_MESSAGES and not self._is_unbounded
+
+    @property
+    def _is_unbounded(self) -> bool:
+        return bool(self.scripts) or self._scans or len(self.commands) > limits.CHEAP_WRITE_BYTES
 
     def on_queued(self, names: list[bytes], bucket: int) -> None:
         """Called when the parser has appended fast-path commands with these names."""
@@ -86,7 +92,7 @@ class Transaction:
             idempotency.check_length(args[2])
         if spec.kind is Kind.PUBLISH:
             pubsub.check_names(*spec.function(args))
-            self._publishes = True
+            self._messages += 1
         if spec.sharded:
             self._buckets.add(hashing.bucket_of(tag + args[1]))
         self._make_room(args)
@@ -173,5 +179,18 @@ class Transaction:
 
     def wrap(self, name: bytes, key: bytes, watched: Watched | None) -> list[bytes]:
         """Return all commands in an `_EXEC` or `_EXEC_RO`, with their token if they have one."""
-        request = transactions.command(name, key, self.commands, watched)
+        return self._with_token(transactions.command(name, key, self.commands, watched))
+
+    def with_receivers(
+        self, tag: bytes, watched: Watched | None, count: pubsub.CountReceivers
+    ) -> list[bytes]:
+        """Return an `_EXEC` whose messages have their replies, so that it needs no write set."""
+        parts = [
+            pubsub.logged(ALL_COMMANDS[it[0]], it, tag, count) if it[0] in _PUBLISHING else it
+            for it in transactions.split(self.commands)
+        ]
+        commands = resp.encode(parts, 0, len(parts), 2)
+        return self._with_token(transactions.command(transactions.EXEC, tag, commands, watched))
+
+    def _with_token(self, request: list[bytes]) -> list[bytes]:
         return request if self.once is None else self.once.command(request)

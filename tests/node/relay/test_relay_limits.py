@@ -93,6 +93,11 @@ def test_malformed_and_foreign_writes_are_not_logged(world, ask):
         encoded(b"_EXEC", b"{db0}", b"", FOREIGN),
         encoded(b"_EXEC", b"{db0}", b"junk", good),
         encoded(b"_EXEC", b"{db1}", b"", good),
+        encoded(b"_EXEC", b"{db0}", b"", good, b""),
+        encoded(b"_EXEC", b"{db0}", b"", encoded(b"_PUBLISH", b"{db1}", b"c", b"m", b"0")),
+        encoded(b"_EXEC", b"{db0}", b"", encoded(b"_PUBLISH", b"{db0}", b"c", b"m", b"x")),
+        encoded(b"BRPOP", b"{db0}k", b"{db1}k", b"0"),
+        encoded(b"BLMOVE", b"{db0}k", b"{db1}k", b"LEFT", b"LEFT", b"0"),
         encoded(b"_ONCE", b"{db0}", b"t", b"1", b"junk", good),
     ]
     before = shard_of(world).entries.last_index

@@ -89,3 +89,39 @@ def test_a_pop_in_it_names_its_key_without_the_tag(ask, before):
     ask("RPUSH jobs a b c")
     received = ask("MULTI", before, "BRPOP none jobs 1", "BLPOP jobs 0", "EXEC")
     assert received.endswith(replies([b"jobs", b"c"], [b"jobs", b"a"]))
+
+
+def test_the_leader_estimates_only_pops_that_may_be_large(world, ask):
+    ask("RPUSH small x", encoded(b"RPUSH", b"large", bytes(2 * limits.CACHED_ROW_BYTES)))
+    for key, is_estimated in ((b"{db0}small", False), (b"{db0}large", True)):
+        pop = encoded(b"BRPOP", b"{db0}none", key, b"0")
+        assert bool(Admission(shard_of(world), b"{db0}", pop).cost_bytes) == is_estimated
+
+
+@pytest.mark.parametrize(
+    "count", [limits.RELAY_COUNTED_MESSAGES, limits.RELAY_COUNTED_MESSAGES + 1]
+)
+def test_a_few_messages_need_no_write_set(world, count):
+    sent = intercept(world, FRONT, frames.RELAY)
+    world.connect(FRONT).ask("MULTI", "SET k v", *["PUBLISH news m"] * count, "EXEC")
+    admission = Admission(shard_of(world), b"{db0}", relay_frames.decode_request(sent[0][1])[2])
+    assert admission.needs_write_set == (count > limits.RELAY_COUNTED_MESSAGES)
+
+
+@pytest.mark.parametrize("other", ["PING", "SET k v", "APPEND k v", "INCRBYFLOAT n 1"])
+def test_its_message_counts_the_receivers_at_exec(world, other):
+    subscriber = world.connect(FRONT)
+    client = world.connect(FRONT)
+    client.ask("MULTI", other, "PUBLISH news m")
+    assert b"subscribe" in subscriber.ask("SUBSCRIBE news")
+    assert answer(world, client, "EXEC").endswith(replies(1))
+    assert subscriber.received == replies([b"subscribe", b"news", 1], [b"message", b"news", b"m"])
+
+
+def test_its_token_does_not_depend_on_the_receivers(world, ask):
+    request = "MULTI", "ERAFT.ONCE n token", "INCR n", "PUBLISH news m", "EXEC"
+    first, subscriber = ask(*request), world.connect(FRONT)
+    assert b"subscribe" in subscriber.ask("SUBSCRIBE news")
+    assert first.endswith(replies(1, 0))
+    assert ask(*request) == first
+    assert b"message" not in subscriber.received
