@@ -56,6 +56,10 @@ class Refused(EraftError):
     """The node answered with an error, whose text this is."""
 
 
+class Unsupported(Refused):
+    """The node runs a release that lacks the command."""
+
+
 class Connection:
     """A connection to a node. Every call waits at most `answer_s` for its reply."""
 
@@ -153,7 +157,7 @@ class Connection:
             if _OTHER_COMMANDS in str(error):
                 if str(command[0]) in str(error).partition(_OTHER_COMMANDS)[2]:
                     raise  # only the arguments are wrong
-                raise Refused(f"{self.where}: {EARLIER}") from error
+                raise Unsupported(f"{self.where}: {EARLIER}") from error
             raise self._port_of("Redis clients") from error
         try:
             return orjson.loads(reply if isinstance(reply, bytes) else b"")

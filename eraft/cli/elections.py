@@ -4,21 +4,42 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from contextlib import suppress
 from typing import Final, TypeVar
 
+from eraft.cli import admin
 from eraft.errors import EraftError
 
 ELECTION_S: Final = 10.0
+_POLL_S: Final = 0.05
+_FORBIDDEN: Final = ("NOAUTH", "NOPERM", "DENIED")
+"""WRONGPASS is not among these codes: a node may not yet know the user of a restore."""
 
 T = TypeVar("T")
 
 
-def through_elections(attempt: Callable[[], T]) -> T:
-    """Repeat an idempotent attempt that fails, for as long as an election may take."""
-    deadline_s = time.monotonic() + ELECTION_S
+def through_elections(
+    attempt: Callable[[], T],
+    until: Callable[[T], bool] = lambda _: True,
+    timeout_s: float | None = None,
+) -> T:
+    """Repeat an idempotent attempt until it has an acceptable result or a permanent error.
+
+    After the timeout, ELECTION_S by default, the outcome of one last attempt stands.
+    """
+    deadline_s = time.monotonic() + (ELECTION_S if timeout_s is None else timeout_s)
     while time.monotonic() < deadline_s:
-        with suppress(EraftError):
-            return attempt()
-        time.sleep(0.1)
+        try:
+            if until(result := attempt()):
+                return result
+        except EraftError as error:
+            if _is_permanent(error):
+                raise
+        time.sleep(_POLL_S)
     return attempt()
+
+
+def _is_permanent(error: EraftError) -> bool:
+    """Return whether waiting is sure to be useless. A deposed leader's refusals have no code."""
+    return isinstance(error, admin.WrongPort | admin.Unsupported) or (
+        isinstance(error, admin.Refused) and str(error).startswith(_FORBIDDEN)
+    )

@@ -31,6 +31,10 @@ _AT_ONCE: Final = 8
 Write = Callable[[bytes], object]
 
 
+class _Interrupted(CommandFailed):
+    """A copy has broken off after it began, and a new one may succeed."""
+
+
 @contextmanager
 def moves_held(nodes: Nodes) -> Iterator[None]:
     """Hold new moves, and wait until the open ones are done."""
@@ -86,11 +90,21 @@ def _begin_copy(nodes: Nodes, gid: int) -> tuple[admin.Connection, dict[str, Any
         raise
 
 
+def _read_copy(connection: admin.Connection) -> admin.Reply:
+    """Return the next commands of a copy, and at its end the number of keys."""
+    try:
+        return connection.call("COPY")
+    except EraftError as error:
+        if isinstance(error, admin.Unreachable) or str(error).startswith("LOADING"):
+            raise _Interrupted(str(error)) from error
+        raise
+
+
 def copy_group(nodes: Nodes, gid: int, write: Write, meter: Meter) -> dict[str, Any]:
     """Write the commands of a group; return the copy's header, with the count as `keys`."""
     connection, head = through_elections(partial(_begin_copy, nodes, gid))
     with connection:
-        while isinstance(data := connection.call("COPY"), bytes):
+        while isinstance(data := _read_copy(connection), bytes):
             write(data)
             meter.add(len(data))
         return {**head, "keys": data}
@@ -110,18 +124,17 @@ def copy_all(nodes: Nodes, directory: Path, meter: Meter) -> tuple[Part, ...]:
 
 
 def _copy_part(nodes: Nodes, directory: Path, gid: int, meter: Meter) -> Part:
-    """Write the part of a group; restart if the leader fails."""
+    """Write the part of a group; restart if the copy breaks off."""
     path = directory / f"group-{gid}.resp"
     for attempt in range(_RETRIES):
         try:
             return _write_part(nodes, path, gid, meter)
         except OSError as error:
             raise CommandFailed(f"{path}: {error.strerror}; the backup is not complete") from error
-        except EraftError as error:
+        except _Interrupted as error:
             if attempt == _RETRIES - 1 or meter.stopped:
                 raise
             meter.say(f"group {gid} begins again: {error}")
-            time.sleep(1)
     raise AssertionError("the last attempt returns or raises")
 
 

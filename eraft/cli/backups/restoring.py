@@ -139,19 +139,18 @@ def logged_in(where: str, user: str, password: bytes) -> admin.Connection:
 
 def _count_keys(nodes: Nodes) -> int:
     """Return how many keys there are; CommandFailed if a group cannot tell, even after a while."""
-    deadline_s = time.monotonic() + _KNOWN_S
-    while True:
+
+    def count() -> int:
         report = status_report.gather(dict(nodes.addresses), count_keys=True)
         groups = [it for it in report["groups"] if it["gid"] != METASERVER_GID and not it["empty"]]
         # A new leader may not have applied all writes before it serves.
-        silent = [it["gid"] for it in groups if not it["serving"] or it["keys"] is None]
-        if not silent:
-            return sum(it["keys"] for it in groups)
-        if time.monotonic() > deadline_s:
+        if silent := [it["gid"] for it in groups if not it["serving"] or it["keys"] is None]:
             raise CommandFailed(
                 f"group {silent[0]} has no leader: whether the cluster is empty is unknown"
             )
-        time.sleep(0.05)  # a cluster that has just been started is still electing
+        return sum(it["keys"] for it in groups)
+
+    return through_elections(count)
 
 
 def _delete_keys(nodes: Nodes, sender: CommandSender) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterator
 
+from eraft.cli.elections import through_elections
 from eraft.cli.status import silent
 from eraft.cli.status.silent import Status
 from eraft.node.monitoring.advice import listed
@@ -13,7 +14,6 @@ PATIENCE_S = 3.0
 """For which the nodes are asked again: they may be connecting, electing, or a moment behind."""
 LAG_S = 1.0
 """A replica is not behind if it has applied what was committed so long before."""
-_POLL_S = 0.05
 
 
 def settled(gather: Callable[[], Status]) -> Status:
@@ -22,18 +22,27 @@ def settled(gather: Callable[[], Status]) -> Status:
     With either of them it does not count as `served`. Under load some replica always lacks the
     last entries, so a single report cannot tell.
     """
-    report = earlier = gather()
-    began_s = earlier_s = time.monotonic()
-    is_sound = mark(report, earlier)
-    while not is_sound or any(map(_is_electing, report["groups"])):
-        time.sleep(_POLL_S)
+    history: list[tuple[float, Status]] = []
+
+    def look() -> Status:
         asked_s, report = time.monotonic(), gather()
-        is_sound = mark(report, earlier)
-        if asked_s - earlier_s >= LAG_S:
-            if asked_s - began_s >= PATIENCE_S:
-                break
-            earlier, earlier_s = report, time.monotonic()
-    return report | {"served": report["served"] and is_sound}
+        old = [it for answered_s, it in history if asked_s - answered_s >= LAG_S]
+        history.append((time.monotonic(), report))
+        is_sound = mark(report, old[-1] if old else history[0][1])
+        return report | {"served": report["served"] and is_sound}
+
+    first = look()  # fails at once if no node answers
+    return first if _is_settled(first) else through_elections(look, _is_settled, PATIENCE_S)
+
+
+def _is_settled(report: Status) -> bool:
+    return not any(map(_is_marked, report["nodes"])) and not any(
+        map(_is_electing, report["groups"])
+    )
+
+
+def _is_marked(node: Status) -> bool:
+    return bool(node["behind"] or node["cut_from"])
 
 
 def _is_electing(group: Status) -> bool:
@@ -60,7 +69,7 @@ def mark(report: Status, earlier: Status) -> bool:
             lags = replica["applied"] < commits.get(group["gid"], 0)
             if votes and lags and replica["node_id"] in running and not replica.get("quarantined"):
                 running[replica["node_id"]]["behind"].append(group["gid"])
-    return not any(node["behind"] or node["cut_from"] for node in running.values())
+    return not any(map(_is_marked, running.values()))
 
 
 def alarms(node: Status) -> Iterator[str]:
