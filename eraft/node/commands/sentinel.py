@@ -8,7 +8,7 @@ from eraft import limits
 from eraft._impl import resp
 from eraft.node.commands import cluster_subcommands
 from eraft.node.commands.context import Args, ServerContext
-from eraft.node.routing.sentinel_master import client_address
+from eraft.node.routing.sentinel_master import client_address, has_port
 from eraft.node.session.session import Session
 from eraft.shardkv.command_table.specs import CommandGroup
 from eraft.shardkv.errors import CommandError, error
@@ -84,21 +84,14 @@ def _find(context: ServerContext, session: Session, name: bytes) -> NodeAddress 
     names[name] = names.pop(name, None)
     if len(names) > limits.SENTINEL_NAMES:
         del names[next(iter(names))]
-    master, router = context.master.find(), context.router
-    if master is None or _has_port(master, session):
-        return master
-    return router.table.nodes.get(router.node_id)
-
-
-def _has_port(node: NodeAddress, session: Session) -> bool:
-    """Return whether a node takes this kind of client: nodes get TLS one after the other."""
-    return bool(node.client_tls if session.encrypted else node.client)
+    master = context.master.find()
+    return None if master is None else context.master.for_client(master, session)
 
 
 def _others(context: ServerContext, session: Session) -> list[NodeAddress]:
     router = context.router
     nodes = (node for it, node in sorted(router.table.nodes.items()) if it != router.node_id)
-    return [node for node in nodes if _has_port(node, session)]
+    return [node for node in nodes if has_port(node, session)]
 
 
 def _describe_master(context: ServerContext, session: Session, name: bytes) -> dict[bytes, bytes]:

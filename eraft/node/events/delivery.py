@@ -83,10 +83,11 @@ class Delivery:
             yield from self._end_slice()
 
     def announce(self, channel: bytes, message_for: Callable[[Session], bytes]) -> None:
-        """Publish a message of this node to its own subscribers, without a log."""
+        """Publish a message of this node to its own subscribers, without a log; none if empty."""
         audiences: dict[bytes, set[Subscriber]] = {}
         for subscriber in self._subscriptions.subscribers.values():
-            audiences.setdefault(message_for(subscriber.client.session), set()).add(subscriber)
+            if message := message_for(subscriber.client.session):
+                audiences.setdefault(message, set()).add(subscriber)
 
         def slices() -> Slices:
             for message, audience in audiences.items():

@@ -41,7 +41,8 @@ class SentinelMaster:
                 self._chosen = nodes[node_id]
                 if old is not None and old.node_id != node_id:
                     for name in self.names:
-                        self.announce(b"+switch-master", partial(_switch, name, old, self._chosen))
+                        switch = partial(self._switch, name, old, self._chosen)
+                        self.announce(b"+switch-master", switch)
                 return self._chosen
         return None
 
@@ -50,10 +51,23 @@ class SentinelMaster:
         if self._chosen is not None:
             self.find()
 
+    def for_client(self, master: NodeAddress, session: Session) -> NodeAddress | None:
+        """Return the master, or this node if only it has the client's kind of port."""
+        own = self._router.table.nodes.get(self._router.node_id)
+        return next((it for it in (master, own) if it and has_port(it, session)), None)
 
-def _switch(name: bytes, old: NodeAddress, new: NodeAddress, subscriber: Session) -> bytes:
-    encrypted = subscriber.encrypted
-    return b" ".join((name, *client_address(old, encrypted), *client_address(new, encrypted)))
+    def _switch(self, name: bytes, old: NodeAddress, new: NodeAddress, session: Session) -> bytes:
+        """Return the message for a subscriber, empty if it has no other master to go to."""
+        before, after = self.for_client(old, session), self.for_client(new, session)
+        if before is None or after is None or before == after:
+            return b""
+        tls = session.encrypted
+        return b" ".join((name, *client_address(before, tls), *client_address(after, tls)))
+
+
+def has_port(node: NodeAddress, session: Session) -> bool:
+    """Return whether a node takes this kind of client: nodes get TLS one after the other."""
+    return bool(node.client_tls if session.encrypted else node.client)
 
 
 def client_address(node: NodeAddress, encrypted: bool) -> tuple[bytes, bytes]:

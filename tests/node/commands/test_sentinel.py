@@ -2,6 +2,8 @@
 
 from dataclasses import replace
 
+import pytest
+
 from eraft import limits
 from tests.node.commands.decoding import decoded
 from tests.sim.conversation import Conversation
@@ -80,3 +82,23 @@ def test_a_client_without_tls_is_not_told_of_a_node_that_requires_it() -> None:
     nodes[leader] = replace(nodes[leader], client="", client_tls="10.0.0.9:7379")
     assert master(client) == client.node_id
     assert [it[b"port"] for it in described(client, "SENTINEL SENTINELS jobs")] == [b"6379"]
+
+
+@pytest.mark.parametrize("old_is_plain", [True, False])
+def test_a_switch_names_only_nodes_with_the_port_of_the_subscriber(old_is_plain: bool) -> None:
+    world = opened(mode="standalone")
+    old = world.leader(1)
+    new, own = world.others(old)
+    nodes = world.nodes[own].service.context.router.table.nodes
+    for it in [new] if old_is_plain else [new, old]:
+        nodes[it] = replace(nodes[it], client="", client_tls=f"10.0.0.{it}:7379")
+    subscriber = world.connect(own)
+    assert master(subscriber) == (old if old_is_plain else own)
+    subscriber.ask("SUBSCRIBE +switch-master")
+    subscriber.received = b""
+    world.crash(old)
+    world.until(lambda: bool(world.leader(1)))
+    if old_is_plain:
+        assert decoded(subscriber.received)[2] == b"jobs 10.0.0.%d 6379 10.0.0.%d 6379" % (old, own)
+    else:
+        assert not subscriber.received
