@@ -287,7 +287,7 @@ class _Bucket(Space):
     categories="keyspace",
     tips=f"{_ALL_SHARDS} response_policy:agg_sum",
     differs="is exact and costs next to nothing. After a start it waits until the node has read its"
-    " keys, a million in about a second",
+    " keys, which takes several seconds for a million",
 )
 def dbsize(space: Space) -> Slices:
     return (yield from space.count())
@@ -329,7 +329,8 @@ def get_keys_in_slot(space: Space, slot: int, count: int) -> Slices:
     categories="dangerous",
     tips=f"{_ALL_SHARDS} nondeterministic_output_order",
     differs="runs in slices, so that other clients are served. A long run does not show the state"
-    " at a single moment",
+    " at a single moment. A million keys take several seconds, which may exceed a client's timeout:"
+    " use SCAN",
 )
 def keys(space: Space, pattern: bytes) -> Slices:
     return (yield from _collect(space.keys(), Pattern(pattern), None))
