@@ -8,6 +8,7 @@ import signal
 import subprocess
 import sys
 from collections import deque
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -107,5 +108,14 @@ def answers(address: str) -> bool:
         return False
 
 
-def wait_until(condition: Any, what: str) -> None:
-    assert processes.wait_until(condition, WAIT_S), f"not true after {WAIT_S} s: {what}; {_results}"
+def wait_until(condition: Callable[[], Any], what: str) -> Any:
+    """Return the first true value of a condition. Another look might no longer find it."""
+    value = None
+
+    def holds() -> bool:
+        nonlocal value
+        value = condition()
+        return bool(value)
+
+    assert processes.wait_until(holds, WAIT_S), f"not true after {WAIT_S} s: {what}; {_results}"
+    return value

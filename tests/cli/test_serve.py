@@ -232,7 +232,7 @@ def test_a_wiped_node_is_refused_under_its_old_id(tmp_path, local):
         lambda: "node 3 comes with another store" in (tmp_path / "again.log").read_text(),
         "its peers refuse the node, and it says so",
     )
-    assert "node 3 comes with another store" in local.log("n1")
+    wait_until(lambda: "node 3 comes with another store" in local.log("n1"), "n1 says so, too")
     table = ask("query", "--node", local.node("n1")["admin"])
     assert table["nodes"]["3"]["store_id"] == store_id
     shown = eraft("status", "--dir", tmp_path, "--no-keys")

@@ -76,8 +76,7 @@ class Cluster(Local):
         return ""
 
     def wait_for_leader(self, gid: int) -> str:
-        wait_until(lambda: self.leader(gid) != "", f"group {gid} has a leader")
-        return self.leader(gid)
+        return str(wait_until(lambda: self.leader(gid), f"group {gid} has a leader"))
 
     def do(self, operation: str, *words: object, **environment: str) -> None:
         """Run a command of `eraft cluster`, which must succeed."""

@@ -39,7 +39,7 @@ def homes(cluster: Cluster, name: str) -> dict[int, set[int]]:
 
 
 def test_a_killed_and_wiped_node_is_replaced_under_load(cluster: Cluster) -> None:
-    victim = cluster.leader(1)
+    victim = cluster.wait_for_leader(1)
     victim_id = int(victim[1:])
     asked = next(name for name in cluster.names() if name != victim)
     with ClusterWriter(cluster, asked) as writer:

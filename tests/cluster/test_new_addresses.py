@@ -48,5 +48,8 @@ def test_a_copy_that_runs_beside_its_original_is_named(
         copy = moved(cluster, name, make_node)
         cluster.do("resume", name)
         copy.spawn()
-        wait_until(lambda: cluster.node_status(name)["warnings"], "the original warns")
-        assert f"a copy of its directory runs at {copy.peer}" in cluster.log(name)
+        warning = f"a copy of its directory runs at {copy.peer}"
+        wait_until(
+            lambda: warning in str(cluster.node_status(name)["warnings"]), "the original warns"
+        )
+        assert warning in cluster.log(name)

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 from redis.cluster import RedisCluster
 
+from eraft.cli import admin
 from eraft.types import PROTOCOL
 from tests.cli.local import ERAFT, eraft, wait_until
 from tests.cluster.nodes import Node
@@ -72,8 +73,8 @@ def test_nodes_can_go_back_until_the_upgrade_is_finished(nodes: list[Versioned])
     )
     wait_until(lambda: client.exists("next version") == 1, "the new version is used")
     assert [client.get(key) for key in keys] == keys
-    newest = nodes[0].status()["table_version"]
-    wait_until(lambda: nodes[2].status()["table_version"] == newest, "it has the config table")
+    newest = admin.ask(nodes[0].admin, "META", "QUERY")["version"]
+    wait_until(lambda: nodes[2].status()["table_version"] >= newest, "it has the config table")
     nodes[2].stop(signal.SIGTERM)
     nodes[2].is_next = False
     assert f"the cluster uses version {PROTOCOL + 1}" in nodes[2].refused()

@@ -41,7 +41,7 @@ class Example:
             )
             self.spawn(node_id)
         wait_until(self._joined, "the metaserver adds the group")
-        wait_until(lambda: self.leader() != 0, "the group has a leader")
+        self.leader()
 
     def directory(self, node_id: int) -> str:
         return str(self.path / f"n{node_id}")
@@ -71,12 +71,14 @@ class Example:
         return found.get(GID, {"serving": False})
 
     def leader(self) -> int:
-        """Return the node that leads the group, 0 if no node reports that."""
-        return next((node_id for node_id in IDS if self.group(node_id)["serving"]), 0)
+        """Wait until a node leads the group, and return it."""
+        return self.another_leader(0)
 
     def another_leader(self, before: int) -> int:
-        wait_until(lambda: self.leader() not in (0, before), "another node leads")
-        return self.leader()
+        def serving() -> int:
+            return next((it for it in IDS if it != before and self.group(it)["serving"]), 0)
+
+        return int(wait_until(serving, "a node leads"))
 
     def ask(self, node_id: int, line: bytes) -> bytes:
         """Send a line to a node. Return its answer, b"" without one."""
