@@ -58,3 +58,11 @@ def test_a_malformed_frame_about_scripts_is_refused(world: World) -> None:
     for body in (b"", b"\0", b"\3" + bytes(8)):
         with pytest.raises(ProtocolError):
             Inbound(world.nodes[1]).take(2, frames.SCRIPTS, body)
+
+
+def test_a_node_that_is_down_does_not_delay_script_load(world: World, client: Conversation) -> None:
+    [down] = world.others(client.node_id, world.leader(1))
+    availability = world.nodes[client.node_id].service.context.availability
+    world.crash(down)
+    world.until(lambda: not availability.is_up(down))
+    assert client.ask("SCRIPT LOAD return").startswith(b"$40")

@@ -6,7 +6,16 @@ from eraft import databases, limits
 from eraft._impl import frames
 from eraft.node.relay import relay_frames
 from eraft.shardkv import batches
-from tests.node.relay.fronts import FRONT, OK, answer, intercept, release, replies, shard_of
+from tests.node.relay.fronts import (
+    FRONT,
+    OK,
+    answer,
+    deliver,
+    intercept,
+    release,
+    replies,
+    shard_of,
+)
 from tests.shardkv.group import Group
 from tests.sim.conversation import encoded
 
@@ -74,3 +83,21 @@ def test_a_blocking_read_that_finds_entries_does_not_wait(world, ask):
     sent = intercept(world, FRONT, frames.WAITS)
     assert ask("XREAD BLOCK 0 STREAMS s 0") == ask("XREAD STREAMS s 0")
     assert not sent
+
+
+def test_a_blocking_read_does_not_wait_for_a_client_that_has_hung_up(world):
+    reader = world.connect(FRONT)
+    reader.send("XREAD BLOCK 0 STREAMS s 0")
+    with world.acting(FRONT):
+        reader.client.on_input_ended()
+    world.settle()
+    assert reader.closed
+    assert not len(shard_of(world).waits)
+
+
+def test_a_blocking_read_gets_an_entry_from_between_its_attempt_and_its_wait(world, ask):
+    sent, reader = intercept(world, FRONT, frames.WAITS), world.connect(FRONT)
+    assert reader.ask("XREAD BLOCK 0 STREAMS s $") == b""
+    ask("XADD s 1 f v")
+    deliver(world, FRONT, frames.WAITS, *sent[0])
+    assert reader.received == replies([[b"s", [[b"1-0", [b"f", b"v"]]]]])

@@ -125,3 +125,22 @@ def test_its_token_does_not_depend_on_the_receivers(world, ask):
     assert first.endswith(replies(1, 0))
     assert ask(*request) == first
     assert b"message" not in subscriber.received
+
+
+def test_it_publishes_to_a_shard_channel(world, ask):
+    subscriber = world.connect(FRONT)
+    subscriber.ask("SSUBSCRIBE news")
+    assert ask("MULTI", "SPUBLISH news m", "EXEC").endswith(replies([1]))
+    assert subscriber.received.endswith(replies([b"smessage", b"news", b"m"]))
+
+
+def test_it_publishes_nothing_if_a_watched_key_has_changed(world, ask):
+    subscriber = world.connect(FRONT)
+    subscriber.ask("SUBSCRIBE news")
+    ask("SET k old", "WATCH k", "SET k new")
+    assert ask("MULTI", "PUBLISH news m", "EXEC").endswith(b"*-1\r\n")
+    assert subscriber.received == replies([b"subscribe", b"news", 1])
+
+
+def test_it_has_both_a_message_and_a_script(ask):
+    assert ask("MULTI", "PUBLISH news m", "EVAL 'return 7' 0", "EXEC").endswith(replies([0, 7]))
