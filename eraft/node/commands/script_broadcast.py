@@ -3,6 +3,7 @@
     SCRIPTS   u8 action, u64 request id, the text of a script to load
 
 Cluster clients load a script only at the leaders that they know, and then try EVALSHA only once.
+For them the other nodes CACHE it, and evict it before their own. Their flush stays on its node.
 
 The sender waits for DONE from the nodes that are up. A node that misses a script answers NOSCRIPT,
 as Redis does after a restart.
@@ -25,7 +26,7 @@ from eraft.shardkv.errors import CommandError
 
 PROTOCOL: Final = 3
 """Nodes of earlier versions do not know the frame."""
-LOAD, FLUSH, DONE = range(3)
+LOAD, CACHE, FLUSH, DONE = range(4)
 _HEADER: Final = struct.Struct(">BQ")
 
 
@@ -71,7 +72,7 @@ class ScriptBroadcast:
             self._scripts.clear()
         else:
             with suppress(CommandError):  # a slower machine may run out of time to compile it
-                self._scripts.add(body[_HEADER.size :], loaded=True)
+                self._scripts.add(body[_HEADER.size :], loaded=action == LOAD)
         self._outbox.send_frame(node_id, _encode(DONE, request_id))
 
     def _on_done(self, node_id: int, request_id: int) -> None:

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from eraft._impl import resp
 from eraft.node.commands.context import Args, Later, ServerContext
-from eraft.node.commands.script_broadcast import FLUSH, LOAD, PROTOCOL
+from eraft.node.commands.script_broadcast import CACHE, FLUSH, LOAD, PROTOCOL
 from eraft.node.commands.script_cache import Scripts
 from eraft.node.session.session import Session
 from eraft.scripting import Script
@@ -56,9 +56,9 @@ def _evalsha(scripts: Scripts, args: Args) -> Script:
     flags="noscript stale",
     tips=_ALL_NODES,
 )
-def _load(context: ServerContext, _session: Session, args: Args) -> Any:
+def _load(context: ServerContext, session: Session, args: Args) -> Any:
     sha1 = context.scripts.add(args[2], loaded=True).sha1
-    return _broadcast(context, LOAD, args[2], sha1)
+    return _broadcast(context, LOAD if session.standalone else CACHE, args[2], sha1)
 
 
 def _broadcast(context: ServerContext, action: int, source: bytes, reply: Any) -> Any:
@@ -93,11 +93,11 @@ def _exists(context: ServerContext, _session: Session, args: Args) -> Any:
     flags="noscript",
     tips=_ALL_NODES,
 )
-def _flush(context: ServerContext, _session: Session, args: Args) -> Any:
+def _flush(context: ServerContext, session: Session, args: Args) -> Any:
     if len(args) > 3 or (len(args) == 3 and args[2].upper() not in (b"ASYNC", b"SYNC")):
         return resp.ReplyError(b"ERR SCRIPT FLUSH only support SYNC|ASYNC option")
     context.scripts.clear()
-    return _broadcast(context, FLUSH, b"", resp.OK)
+    return _broadcast(context, FLUSH, b"", resp.OK) if session.standalone else resp.OK
 
 
 @_scripting.local(

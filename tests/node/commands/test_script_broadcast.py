@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from eraft import limits
 from eraft._impl import frames
 from eraft.errors import ProtocolError
 from eraft.node.inbound import Inbound
@@ -37,7 +38,7 @@ def test_nothing_is_sent_before_an_upgrade_is_finished() -> None:
     assert [len(it.service.context.scripts.cache) for it in world.nodes.values()] == [1, 0, 0]
 
 
-def test_all_nodes_have_loaded_or_flushed_before_the_reply(
+def test_all_nodes_load_before_the_reply_and_in_standalone_mode_flush(
     world: World, client: Conversation
 ) -> None:
     caches = [node.service.context.scripts.cache for node in world.nodes.values()]
@@ -45,7 +46,16 @@ def test_all_nodes_have_loaded_or_flushed_before_the_reply(
     client.on_data = lambda: seen.append([len(cache) for cache in caches])
     client.ask("SCRIPT LOAD return")
     client.ask("SCRIPT FLUSH")
-    assert seen == [[1, 1, 1], [0, 0, 0]]
+    left = [int(not world.standalone and it != client.node_id) for it in world.nodes]
+    assert seen == [[1, 1, 1], left]
+
+
+def test_a_node_of_a_cluster_keeps_its_own_scripts_longest(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(limits, "SCRIPTS", 2)
+    world = opened()
+    sha1 = world.connect(1).ask("SCRIPT LOAD return").split()[1]
+    world.connect(2).ask("SCRIPT LOAD 'return 1'", "SCRIPT LOAD 'return 2'")
+    assert sha1 in world.nodes[1].service.context.scripts.cache
 
 
 def test_a_silent_node_only_delays_script_load(world: World, client: Conversation) -> None:
@@ -55,7 +65,7 @@ def test_a_silent_node_only_delays_script_load(world: World, client: Conversatio
 
 
 def test_a_malformed_frame_about_scripts_is_refused(world: World) -> None:
-    for body in (b"", b"\0", b"\3" + bytes(8)):
+    for body in (b"", b"\0", b"\4" + bytes(8)):
         with pytest.raises(ProtocolError):
             Inbound(world.nodes[1]).take(2, frames.SCRIPTS, body)
 
