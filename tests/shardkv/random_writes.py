@@ -3,7 +3,7 @@
 import random
 
 from eraft import limits
-from eraft._core.kv import fast_writes
+from eraft._core.kv import apply, handler_table  # noqa: F401  registers the handlers
 from eraft.shardkv import handlers  # noqa: F401  declares the commands
 from eraft.shardkv.command_table.grammar import Argument, Syntax
 from eraft.shardkv.command_table.specs import ALL_COMMANDS
@@ -16,7 +16,7 @@ TIMES = [b"1", b"2", b"40", b"1000", b"9999999999", b"10000000000", b"0", b"-1",
 STRANGE_OPTIONS = [b"PERSIST", b"KEEPTTL", b"EX", b"NY", b""]
 COMPILED = [
     name
-    for name in fast_writes.NAMES
+    for name in handler_table.NAMES
     if name not in (b"_BATCH", b"_EXPIRE", b"_ROW", b"_PUBLISH", b"_SPUBLISH")
     and not (name in ALL_COMMANDS and ALL_COMMANDS[name].on_collections)
 ]

@@ -8,7 +8,7 @@ import pytest
 
 from eraft import limits
 from eraft._core.kv import apply as compiled
-from eraft._core.kv import fast_writes
+from eraft._core.kv import handler_table
 from eraft._impl import apply, resp
 from eraft._pure.kv import apply as pure
 from eraft.shardkv import shard_state_machine
@@ -19,7 +19,7 @@ from tests.hot.parsing import command
 from tests.shardkv.group import Group
 from tests.shardkv.types.trees import check_trees, make_tiny
 
-NAMES = [name for name in fast_writes.NAMES if name in ALL_COMMANDS]
+NAMES = [name for name in handler_table.NAMES if name in ALL_COMMANDS]
 NAMES = [name for name in NAMES if ALL_COMMANDS[name].on_collections]
 SCORES = [b"0", b"-0", b"-0.0", b"1", b"-1.5", b"007", b"0.1", b"9" * 32, b"1700000000000.25"]
 ODD = [b"1.", b".5", b"1e3", b"-", b"", b"inf", b"nan", b"1.2.3", b"9" * 400, b"--1", b"NX", b"1_0"]

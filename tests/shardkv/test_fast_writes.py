@@ -8,7 +8,7 @@ import pytest
 
 from eraft import limits
 from eraft._core.kv import apply as compiled
-from eraft._core.kv import fast_writes
+from eraft._core.kv import handler_table
 from eraft._impl import apply, resp
 from eraft._impl import row_codec as codec
 from eraft._pure.kv import apply as pure
@@ -94,11 +94,11 @@ def test_there_are_handlers_for_many_commands_with_long_names() -> None:
     group = Group()
     names = [b"_TEST.WITH.A.LONG.NAME.%d" % number for number in range(300)]
     for number, name in enumerate(names):
-        fast_writes.alias(name, b"INCR" if number % 2 else b"DECR")
+        handler_table.alias(name, b"INCR" if number % 2 else b"DECR")
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(apply, "apply_fast_path", compiled.apply_fast_path)
         assert group.entry(*([name, b"k"] for name in names)) == [-1, 0] * 150
         for name in (b"_TEST.WITH.A.LONG.NAME.", b"_TEST.WITH.A.LONG.NAME.300", b"INCR\0", b""):
             assert group.entry([name, b"k"]) == [b"ERR unknown command in the log"]
     with pytest.raises(ValueError, match="has a handler already"):
-        fast_writes.alias(b"SET", b"INCR")
+        handler_table.alias(b"SET", b"INCR")

@@ -14,7 +14,7 @@ from eraft._core.client.resp cimport (
 )
 from eraft._core.client.pending_replies cimport Counts, Queue, PendingReply
 from eraft._core.client.row_finder cimport RowFinder
-from eraft._core.kv.fast_writes cimport MAX_ARGS, Command, find_command, read_args
+from eraft._core.kv.handler_table cimport MAX_ARGS, Command, find_command, read_args
 from eraft._core.kv.key_cursor cimport Key
 from eraft._core.kv.row_codec cimport Bulk, bulk_of
 from eraft._core.wire.reply cimport encode as encode_replies

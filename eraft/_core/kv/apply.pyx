@@ -6,11 +6,13 @@ from libc.stdint cimport int64_t, uint32_t, uint64_t
 from libc.string cimport memcmp, memcpy
 
 from eraft._core.wire.resp_h cimport eraft_read_length
-from eraft._core.kv.fast_writes cimport MAX_ARGS, Command, find_command, read_args
+from eraft._core.kv.handler_table cimport MAX_ARGS, Command, find_command, read_args
 from eraft._core.kv.key_cursor cimport Key
 from eraft._core.kv.row_codec cimport Bulk
 
 from eraft._core.kv import collection_handlers  # no-cython-lint: registers them
+from eraft._core.kv import request_handlers  # no-cython-lint: registers them
+from eraft._core.kv import string_handlers  # no-cython-lint: registers them
 from eraft._core.kv.key_cursor import SlowPath
 from eraft.errors import InvariantViolation
 

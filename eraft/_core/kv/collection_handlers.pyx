@@ -1,4 +1,4 @@
-"""Compiled handlers of the hot commands on collections; `fast_writes` has the rules.
+"""Compiled handlers of the hot commands on collections; `handler_table` has the rules.
 
 Names and values in trees are as the classes in `eraft.shardkv.types` describe them. A tree keeps
 its changes until `Key.store`, so a handler may leave a command to Python at any time before that.
@@ -8,7 +8,7 @@ from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes
 from libc.stdint cimport INT32_MAX, UINT64_MAX, int64_t, uint64_t
 from libc.string cimport memcmp, memcpy
 
-from eraft._core.kv.fast_writes cimport MAX_ARGS, read_integer, register
+from eraft._core.kv.handler_table cimport MAX_ARGS, read_integer, register
 from eraft._core.kv.key_cursor cimport HASH, LIST, SET, SORTED_SET, STREAM, Key
 from eraft._core.kv.row_codec cimport Bulk, bulk_of, read_big_endian, write_big_endian
 from eraft._core.kv.tree cimport Tree

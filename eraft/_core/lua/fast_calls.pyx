@@ -9,7 +9,7 @@ from eraft._core.kv.key_table_h cimport (
 )
 from eraft._core.client.write_batch cimport WriteBatch
 from eraft._core.client.request_scanner cimport ARRAY, FAST_ARGS, Measure
-from eraft._core.kv.fast_writes cimport Command, find_command, read_args
+from eraft._core.kv.handler_table cimport Command, find_command, read_args
 from eraft._core.kv.key_cursor cimport Key
 from eraft._core.kv.row_codec cimport Bulk
 from eraft._core.wire.checksum_h cimport eraft_bucket, eraft_checksum_init

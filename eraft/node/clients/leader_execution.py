@@ -67,10 +67,8 @@ def run_request(
 ) -> Any:
     """Execute a command or an `_EXEC` on a write set; return its reply."""
     calls.protocol = connection.service.router.protocol
-    if args[0] in pubsub.LOGGED:
-        return calls.add_message(args)
     if args[0] != EXEC:
-        if args[0] not in KEYLESS and (spec := spec_of(args)).kind is Kind.SCRIPT:
+        if args[0] not in WITHOUT_ROWS and (spec := spec_of(args)).kind is Kind.SCRIPT:
             return script_commands.Invocation(connection, spec, args)(calls)
         return _AdmittedCalls(connection, calls)(args)
     # Only now: its token may be known.

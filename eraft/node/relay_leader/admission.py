@@ -10,7 +10,6 @@ from typing import Final
 
 from eraft import limits
 from eraft._impl import relayed
-from eraft._impl import row_codec as codec
 from eraft.errors import ProtocolError
 from eraft.node.clients import leader_execution
 from eraft.node.relay import relay_frames
@@ -54,7 +53,13 @@ class Admission:
         checker = checks.Checker(self._tag, _KINDS)
         while (end := scanner.offset) < len(commands):
             is_full = self._left_bytes <= 0 or checker.arguments >= limits.RELAY_CHECKED_ARGS
-            if is_full or not self._add(checks.read_next(scanner, commands), checker, end == 0):
+            if is_full:
+                break
+            args = checks.read_next(scanner, commands)
+            if args[0] in _LIST_POPS and self._is_cheap_pop(commands[end : scanner.offset]):
+                checker.arguments += len(args)
+                self._left_bytes -= self._value_bytes
+            elif not self._add(args, checker, end == 0):
                 break
             self.count += 1
             self._skip_cheap(scanner)
@@ -67,7 +72,7 @@ class Admission:
         if args[0] == relay_frames.AS or args == [b"FLUSHDB"]:
             return self._play()  # it may be long, so it is checked then
         is_cheap = self._is_cheap_transaction(args)
-        if (is_cheap and not args[2]) or self._is_cheap_pop(args, checker):
+        if is_cheap and not args[2]:
             return True
         checker.check(args)
         if args[0] == transactions.EXEC and has_absent_key(args[2]):
@@ -99,16 +104,11 @@ class Admission:
         self._left_bytes -= values * self._value_bytes
         return scanner.offset == len(args[3])
 
-    def _is_cheap_pop(self, args: list[bytes], checker: checks.Checker) -> bool:
-        """Return whether it is a valid blocking pop that is cheap by the rule of RPOP."""
-        batch = self._shard.batch
-        if args[0] not in _LIST_POPS or batch.large_rows is None:
-            return False
-        checker.arguments += len(args)
-        for key, _ in checks.read_blocking(relay_frames.encode_command(args), self._tag).conditions:
-            if codec.data_key(batch.prefix, key) in batch.large_rows:
+    def _is_cheap_pop(self, command: bytes) -> bool:
+        """Return whether a blocking pop is cheap by the rule of RPOP."""
+        for key, _ in checks.read_blocking(command, self._tag).conditions:
+            if relayed.may_be_large(self._shard.batch, key):
                 return False
-        self._left_bytes -= self._value_bytes
         return True
 
     def _note_growth(self, args: list[bytes], cost_bytes: int) -> None:

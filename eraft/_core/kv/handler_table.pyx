@@ -1,0 +1,110 @@
+"""The table of compiled handlers, and the readers of their arguments.
+
+A handler does what the command's declared function does, in the same order, because the digest
+covers all changes. Whatever is rare it leaves to that function, before it changes anything.
+"""
+
+from cpython.mem cimport PyMem_Malloc
+from libc.stdint cimport INT64_MAX, int64_t, uint64_t
+from libc.string cimport memcmp, memcpy
+
+from eraft._core.kv.row_codec cimport Bulk
+
+from eraft._core.kv.key_cursor import SlowPath
+
+cdef enum:
+    CHAIN_BITS = 10
+    CHAINS = 1 << CHAIN_BITS
+    WORD_BYTES = 8
+    ZERO = 48
+    INTEGER_DIGITS = 18
+
+cdef const Command *_chains[CHAINS]
+cdef dict _names = {}  # keeps the bytes that the table points to
+NAMES = _names.keys()
+
+
+cdef inline uint64_t _head(const unsigned char *name, Py_ssize_t size) noexcept:
+    """Return the first 8 bytes of a name as one number. 8 bytes must be readable at `name`."""
+    cdef uint64_t head
+    memcpy(&head, name, WORD_BYTES)
+    return head if size >= WORD_BYTES else head & ((1ULL << 8 * size) - 1)
+
+
+cdef inline const Command **_chain(uint64_t head) noexcept:
+    return &_chains[head * 0x9E3779B97F4A7C15ULL >> 64 - CHAIN_BITS]
+
+
+cdef inline const Command *_named(const unsigned char *name, Py_ssize_t size) noexcept:
+    cdef uint64_t head = _head(name, size)
+    cdef const Command *command = _chain(head)[0]
+    while command != NULL and not (
+        command.head == head and command.name.size == size
+        and (size <= WORD_BYTES or memcmp(command.name.data, name, <size_t>size) == 0)
+    ):
+        command = command.next
+    return command
+
+
+cdef const Command *find_command(const Bulk *args, int count) noexcept:
+    """Return the command that has a handler for these arguments, NULL if there is none.
+
+    The arguments are those of `read_args`: the second one puts 8 more bytes behind the name.
+    """
+    cdef const Command *command = _named(args[0].data, args[0].size)
+    return command if command != NULL and command.min_args <= count <= command.max_args else NULL
+
+
+cdef int register(
+    bytes name, int min_args, int max_args, Handler function, bint keyed=True
+) except -1:
+    """Add a handler, with the numbers of arguments that it takes, the name included."""
+    cdef bytes padded = name + bytes(WORD_BYTES)
+    cdef Command *command
+    if name in _names:
+        raise ValueError(f"{name} has a handler already")
+    command = <Command *>PyMem_Malloc(sizeof(Command))
+    if command == NULL:
+        raise MemoryError
+    _names[name] = padded
+    command.name.data, command.name.size = padded, len(name)
+    command.head = _head(padded, len(name))
+    command.min_args, command.max_args = min_args, max_args
+    command.function, command.keyed = function, keyed
+    command.next = _chain(command.head)[0]
+    _chain(command.head)[0] = command
+    return 0
+
+
+def alias(bytes name not None, bytes original not None):
+    """Give a command the handler of another one."""
+    cdef const Command *command = _named(_names[original], len(original))
+    register(name, command.min_args, command.max_args, command.function, command.keyed)
+
+
+cdef uint64_t read_positive(const Bulk *text, Py_ssize_t digits) except 0:
+    """Return a positive number of at most so many digits, up to 2**63-1."""
+    cdef uint64_t number = 0
+    cdef Py_ssize_t i
+    if not 0 < text.size <= digits or text.data[0] == ZERO:
+        raise SlowPath
+    for i in range(text.size):
+        if not ZERO <= text.data[i] <= ZERO + 9:
+            raise SlowPath
+        number = number * 10 + (text.data[i] - ZERO)
+    if number > <uint64_t>INT64_MAX:
+        raise SlowPath
+    return number
+
+
+cdef int64_t read_integer(const Bulk *text) except? -1:
+    """Return an integer of at most 18 digits."""
+    cdef Bulk digits = text[0]
+    cdef bint negative = text.size > 1 and text.data[0] == b"-"
+    if text.size == 1 and text.data[0] == ZERO:
+        return 0
+    if negative:
+        digits.data += 1
+        digits.size -= 1
+    cdef int64_t number = <int64_t>read_positive(&digits, INTEGER_DIGITS)
+    return -number if negative else number

@@ -1,0 +1,219 @@
+"""Compiled handlers of the log's requests: messages, tokens, transactions and batches."""
+
+from cpython.bytearray cimport PyByteArray_AS_STRING, PyByteArray_GET_SIZE
+from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
+from libc.stdint cimport int64_t, uint32_t, uint64_t
+from libc.string cimport memcpy
+
+from eraft._core.wire.checksum_h cimport eraft_checksum_init, eraft_crc32
+from eraft._core.wire.reply cimport encode
+from eraft._core.wire.reply_codec cimport encode as encode_kept
+from eraft._core.kv.handler_table cimport (
+    MAX_ARGS, Command, find_command, read_args, read_integer, register,
+)
+from eraft._core.kv.key_cursor cimport Key
+from eraft._core.kv.row_codec cimport Bulk, digest_row
+
+from eraft import limits
+from eraft._core.kv.handler_table import alias
+from eraft._core.kv.key_cursor import SlowPath
+
+cdef extern from * nogil:
+    uint64_t __builtin_bswap64(uint64_t number)
+
+cdef enum:
+    BUCKET_BYTES = 2
+    PREFIX_BYTES = 5  # generation and kind
+    BATCHES = 16  # `eraft.storage.rows.BATCHES`
+    NODE_BYTES = 8
+    SEQUENCE_BYTES = 16
+
+eraft_checksum_init()
+
+cdef Py_ssize_t _turn_bytes = limits.APPLY_WORK_BYTES
+cdef Py_ssize_t _batch_reply_bytes = limits.RELAY_RESERVED_BYTES
+cdef Py_ssize_t _token_size = limits.TOKEN_BYTES
+cdef const char *_token_kinds = b"\x08\x09"  # `eraft.storage.rows.TOKENS`
+
+
+cdef object _publish(Key key, const Bulk *args, int count):
+    """`_PUBLISH key channel message receivers` and `_SPUBLISH`: see `eraft.shardkv.pubsub`."""
+    cdef int64_t receivers = read_integer(&args[4])
+    cdef bytes kind = b"smessage" if args[0].data[1] == b"S" else b"message"
+    cdef list events = key._rows.events[key._version]
+    events.append([kind, args[2].data[:args[2].size], args[3].data[:args[3].size]])
+    key.work_bytes += args[3].size
+    return receivers
+
+register(b"_PUBLISH", 5, 5, _publish)
+alias(b"_SPUBLISH", b"_PUBLISH")
+
+
+cdef bint _bit(bytearray bits, uint32_t hashed, bint mark) except -1:
+    """Return whether the bit of a hash is set; with `mark`, set it."""
+    cdef unsigned char *positions = <unsigned char *>PyByteArray_AS_STRING(bits)
+    cdef uint64_t bit = hashed % (8 * <uint64_t>PyByteArray_GET_SIZE(bits))
+    cdef unsigned char mask = <unsigned char>(1 << (bit & 7))
+    cdef bint known = positions[bit >> 3] & mask != 0
+    if mark:
+        positions[bit >> 3] |= mask
+    return known
+
+
+cdef object _execute_within(Key key, const Bulk *command):
+    """Execute the command in an argument; one whose reply has a value is left to Python."""
+    cdef Bulk[MAX_ARGS] args
+    cdef int count = 0
+    cdef const unsigned char *end = command.data + command.size
+    cdef const Command *found = NULL
+    cdef bint answers = key.answers
+    cdef Py_ssize_t reply_bytes = key.reply_bytes
+    if read_args(command.data, end, args, &count) == end and args[0].data[0] != b"_":
+        found = find_command(args, count)
+    if found == NULL:
+        raise SlowPath
+    key.move(&args[1])
+    if not key.owned:
+        raise SlowPath
+    key.answers, key.reply_bytes = True, -1
+    try:
+        return found.function(key, args, count)
+    finally:
+        key.answers, key.reply_bytes = answers, reply_bytes
+
+
+cdef bytes _named_key(Key key, char kind, const Bulk *token):
+    """Return the key of the row of a token or a batch, in the bucket of the present key."""
+    cdef Py_ssize_t start = PREFIX_BYTES + BUCKET_BYTES
+    cdef bytes row_key = PyBytes_FromStringAndSize(NULL, start + token.size)
+    cdef char *name = PyBytes_AS_STRING(row_key)
+    memcpy(name, PyBytes_AS_STRING(key._row_key), <size_t>start)
+    name[PREFIX_BYTES - 1] = kind
+    memcpy(name + start, token.data, <size_t>token.size)
+    return row_key
+
+
+cdef bytes _token_row(uint64_t expiry_ms, const Bulk *digest, bytes reply):
+    cdef Py_ssize_t reply_size = PyBytes_GET_SIZE(reply)
+    cdef uint64_t expiry = __builtin_bswap64(expiry_ms)
+    cdef bytes row = PyBytes_FromStringAndSize(
+        NULL, <Py_ssize_t>sizeof(expiry) + digest.size + 1 + reply_size
+    )
+    cdef char *pos = PyBytes_AS_STRING(row)
+    memcpy(pos, &expiry, sizeof(expiry))
+    pos += sizeof(expiry)
+    memcpy(pos, digest.data, <size_t>digest.size)
+    pos[digest.size] = b" "
+    memcpy(pos + digest.size + 1, PyBytes_AS_STRING(reply), <size_t>reply_size)
+    return row
+
+
+cdef object _once(Key key, const Bulk *args, int count):
+    """`_ONCE key token digest reply command` with a new token: see `eraft.shardkv.idempotency`."""
+    cdef object rows = key._rows
+    cdef uint64_t token_ms = limits.TOKEN_MS
+    cdef uint64_t expiry_ms = key.clock_ms + token_ms
+    cdef uint64_t period = expiry_ms // token_ms
+    cdef int newest = period % 2, pos
+    cdef bytes row_key
+    cdef uint32_t hashed
+    cdef object reply
+    if args[4].size or args[2].size > _token_size or rows.token_period != period:
+        raise SlowPath
+    row_key = _named_key(key, _token_kinds[newest], &args[2])
+    hashed = eraft_crc32(
+        0, <const unsigned char *>PyBytes_AS_STRING(row_key) + PREFIX_BYTES,
+        <size_t>(BUCKET_BYTES + args[2].size),
+    )
+    for pos in range(2):
+        if _bit(rows.token_filters[pos], hashed, False) and (
+            rows.get(_named_key(key, _token_kinds[pos], &args[2])) is not None
+        ):
+            raise SlowPath
+    reply = _execute_within(key, &args[5])
+    key._change(row_key, _token_row(expiry_ms, &args[3], encode([reply], 0, 1, 3)))
+    _bit(rows.token_filters[newest], hashed, True)
+    return reply
+
+register(b"_ONCE", 6, 6, _once)
+
+
+cdef list _execute_all(Key key, const Bulk *commands, bint is_batch):
+    """Execute the commands in an argument, and return their replies if somebody wants them.
+
+    Python goes on behind the last command that was executed here.
+    """
+    cdef Bulk[MAX_ARGS] inner
+    cdef int inner_count = 0
+    cdef const unsigned char *end = commands.data + commands.size
+    cdef const unsigned char *pos = commands.data
+    cdef const unsigned char *next_pos
+    cdef const Command *found
+    cdef list replies = None
+    cdef Py_ssize_t offset
+    cdef object reply
+    if key.begun is not None:
+        offset, replies, key.begun = key.begun
+        pos += offset
+    if replies is None and key.answers:
+        replies = []
+    try:
+        while pos < end:
+            next_pos = read_args(pos, end, inner, &inner_count)
+            found = find_command(inner, inner_count) if next_pos != NULL else NULL
+            if found == NULL or not (
+                inner[0].data[0] != b"_" or found.function == _publish
+                or (is_batch and found.function == _exec)
+            ):
+                raise SlowPath
+            key.move(&inner[1])
+            if not key.owned or key.work_bytes > _turn_bytes:  # only Python can pause
+                raise SlowPath
+            reply = found.function(key, inner, inner_count)
+            if replies is not None:
+                replies.append(reply)
+            pos = next_pos
+    except SlowPath:
+        if pos > commands.data or key.begun is not None:
+            key.begun = pos - commands.data, replies, key.begun
+        raise
+    return replies
+
+
+cdef object _exec(Key key, const Bulk *args, int count):
+    """`_EXEC key watched commands` without watched keys: see `eraft.shardkv.transactions`."""
+    if args[2].size:
+        raise SlowPath
+    return _execute_all(key, &args[3], is_batch=False)
+
+
+register(b"_EXEC", 4, 4, _exec)
+
+
+cdef object _batch(Key key, const Bulk *args, int count):
+    """`_BATCH tag id replies commands` that is new, but no node's first: see `shardkv.batches`."""
+    cdef Bulk node = Bulk(args[2].data, NODE_BYTES)
+    cdef Py_ssize_t reply_bytes = key.reply_bytes
+    cdef bint answers = key.answers
+    cdef bytes row_key, sequence, kept
+    cdef uint32_t digest
+    if args[2].size != NODE_BYTES + SEQUENCE_BYTES:
+        raise SlowPath
+    row_key, sequence = _named_key(key, BATCHES, &node), args[2].data[NODE_BYTES:args[2].size]
+    row = key._unwritten.get(row_key) or key._rows.get(row_key)
+    if row is None or row >= sequence:
+        raise SlowPath
+    key.answers, key.reply_bytes = args[3].size == 0, _batch_reply_bytes
+    key.tag = args[1].data[:args[1].size]
+    try:
+        replies = _execute_all(key, &args[4], is_batch=True)
+    finally:
+        key.answers, key.reply_bytes, key.tag = answers, reply_bytes, b""
+    kept = args[3].data[:args[3].size] if args[3].size else encode_kept(replies)
+    digest = digest_row(key._digest, row_key, sequence)
+    key._change(row_key, sequence + kept)
+    key._digest = digest
+    return kept
+
+
+register(b"_BATCH", 5, 5, _batch)
