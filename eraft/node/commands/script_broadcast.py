@@ -3,7 +3,8 @@
     SCRIPTS   u8 action, u64 request id, the text of a script to load
 
 Cluster clients load a script only at the leaders that they know, and then try EVALSHA only once.
-For them the other nodes CACHE it, and evict it before their own. Their flush stays on its node.
+For them the other nodes CACHE a copy, and evict it before their own scripts. A flush has them
+UNCACHE only the copies from its node.
 
 The sender waits for DONE from the nodes that are up. A node that misses a script answers NOSCRIPT,
 as Redis does after a restart.
@@ -26,7 +27,7 @@ from eraft.shardkv.errors import CommandError
 
 PROTOCOL: Final = 3
 """Nodes of earlier versions do not know the frame."""
-LOAD, CACHE, FLUSH, DONE = range(4)
+LOAD, CACHE, FLUSH, UNCACHE, DONE = range(5)
 _HEADER: Final = struct.Struct(">BQ")
 
 
@@ -68,11 +69,15 @@ class ScriptBroadcast:
         if action == DONE:
             self._on_done(node_id, request_id)
             return
-        if action == FLUSH:
-            self._scripts.clear()
-        else:
-            with suppress(CommandError):  # a slower machine may run out of time to compile it
-                self._scripts.add(body[_HEADER.size :], loaded=action == LOAD)
+        with suppress(CommandError):  # a slower machine may run out of time to compile a script
+            if action == LOAD:
+                self._scripts.add(body[_HEADER.size :], loaded=True)
+            elif action == CACHE:
+                self._scripts.add_copy(body[_HEADER.size :], node_id)
+            elif action == FLUSH:
+                self._scripts.clear()
+            else:
+                self._scripts.remove_copies(node_id)
         self._outbox.send_frame(node_id, _encode(DONE, request_id))
 
     def _on_done(self, node_id: int, request_id: int) -> None:

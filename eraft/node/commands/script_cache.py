@@ -40,6 +40,8 @@ class Scripts:
         self._by_source: dict[bytes, Script] = {}
         self._loaded: set[bytes] = set()
         """The SHA1 of the scripts from SCRIPT LOAD: clients count on them."""
+        self._senders: dict[bytes, set[int]] = {}
+        """By SHA1, the nodes that a copy came from. A script that a client sent here is none."""
         self._size_bytes = 0
 
     def add(self, source: bytes, *, loaded: bool = False) -> Script:
@@ -57,7 +59,23 @@ class Scripts:
         self.cache[script.sha1] = self.cache.pop(script.sha1, script)
         if loaded:
             self._loaded.add(script.sha1)
+        self._senders.pop(script.sha1, None)
         return script
+
+    def add_copy(self, source: bytes, node_id: int) -> None:
+        """Cache a script that another node has loaded; raises as `add`."""
+        known = self._by_source.get(source)
+        senders = set() if known is None else self._senders.get(known.sha1)
+        script = self.add(source)
+        if senders is not None:
+            self._senders[script.sha1] = senders | {node_id}
+
+    def remove_copies(self, node_id: int) -> None:
+        """Remove the scripts that are cached only for the sake of that node."""
+        for sha1, senders in list(self._senders.items()):
+            senders.discard(node_id)
+            if not senders:
+                self._remove(sha1)
 
     def _compile(self, source: bytes) -> Script:
         try:
@@ -76,10 +94,14 @@ class Scripts:
             cache and self._size_bytes + size_bytes > limits.SCRIPTS_BYTES
         ):
             sha1 = next((it for it in cache if it not in self._loaded), None) or next(iter(cache))
-            source = cache.pop(sha1).source
-            self._loaded.discard(sha1)
-            del self._by_source[source]
-            self._size_bytes -= len(source)
+            self._remove(sha1)
+
+    def _remove(self, sha1: bytes) -> None:
+        source = self.cache.pop(sha1).source
+        self._loaded.discard(sha1)
+        self._senders.pop(sha1, None)
+        del self._by_source[source]
+        self._size_bytes -= len(source)
 
     def has(self, source: bytes) -> bool:
         """Return whether the script of this text is cached, and need not be compiled."""
@@ -103,6 +125,7 @@ class Scripts:
         self.cache.clear()
         self._by_source.clear()
         self._loaded.clear()
+        self._senders.clear()
         self._size_bytes = 0
 
     def load(self, source: bytes) -> LibraryRecord:

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from eraft._impl import resp
 from eraft.node.commands.context import Args, Later, ServerContext
-from eraft.node.commands.script_broadcast import CACHE, FLUSH, LOAD, PROTOCOL
+from eraft.node.commands.script_broadcast import CACHE, FLUSH, LOAD, PROTOCOL, UNCACHE
 from eraft.node.commands.script_cache import Scripts
 from eraft.node.session.session import Session
 from eraft.scripting import Script
@@ -97,7 +97,7 @@ def _flush(context: ServerContext, session: Session, args: Args) -> Any:
     if len(args) > 3 or (len(args) == 3 and args[2].upper() not in (b"ASYNC", b"SYNC")):
         return resp.ReplyError(b"ERR SCRIPT FLUSH only support SYNC|ASYNC option")
     context.scripts.clear()
-    return _broadcast(context, FLUSH, b"", resp.OK) if session.standalone else resp.OK
+    return _broadcast(context, FLUSH if session.standalone else UNCACHE, b"", resp.OK)
 
 
 @_scripting.local(

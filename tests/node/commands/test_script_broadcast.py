@@ -38,7 +38,7 @@ def test_nothing_is_sent_before_an_upgrade_is_finished() -> None:
     assert [len(it.service.context.scripts.cache) for it in world.nodes.values()] == [1, 0, 0]
 
 
-def test_all_nodes_load_before_the_reply_and_in_standalone_mode_flush(
+def test_all_nodes_have_loaded_or_flushed_before_the_reply(
     world: World, client: Conversation
 ) -> None:
     caches = [node.service.context.scripts.cache for node in world.nodes.values()]
@@ -46,8 +46,28 @@ def test_all_nodes_load_before_the_reply_and_in_standalone_mode_flush(
     client.on_data = lambda: seen.append([len(cache) for cache in caches])
     client.ask("SCRIPT LOAD return")
     client.ask("SCRIPT FLUSH")
-    left = [int(not world.standalone and it != client.node_id) for it in world.nodes]
-    assert seen == [[1, 1, 1], left]
+    assert seen == [[1, 1, 1], [0, 0, 0]]
+
+
+@pytest.mark.parametrize("own", ["SCRIPT LOAD return", "EVAL return 0"])
+@pytest.mark.parametrize("order", [1, -1])
+def test_a_node_of_a_cluster_keeps_its_own_script_when_another_flushes(
+    own: str, order: int
+) -> None:
+    world = opened()
+    for node_id, command in [(1, "SCRIPT LOAD return"), (2, own)][::order]:
+        world.connect(node_id).ask(command)
+    world.connect(1).ask("SCRIPT FLUSH")
+    assert world.nodes[2].service.context.scripts.cache
+
+
+def test_a_copy_stays_until_all_its_senders_have_flushed() -> None:
+    world = opened()
+    for node_id in (1, 2):
+        world.connect(node_id).ask("SCRIPT LOAD return")
+    for node_id, left in ((1, 1), (2, 0)):
+        world.connect(node_id).ask("SCRIPT FLUSH")
+        assert len(world.nodes[3].service.context.scripts.cache) == left
 
 
 def test_a_node_of_a_cluster_keeps_its_own_scripts_longest(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -65,7 +85,7 @@ def test_a_silent_node_only_delays_script_load(world: World, client: Conversatio
 
 
 def test_a_malformed_frame_about_scripts_is_refused(world: World) -> None:
-    for body in (b"", b"\0", b"\4" + bytes(8)):
+    for body in (b"", b"\0", b"\5" + bytes(8)):
         with pytest.raises(ProtocolError):
             Inbound(world.nodes[1]).take(2, frames.SCRIPTS, body)
 
