@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator
+from typing import NamedTuple
 
 from eraft.cli.elections import through_elections
 from eraft.cli.status import silent
@@ -16,6 +17,11 @@ LAG_S = 1.0
 """A replica is not behind if it has applied what was committed so long before."""
 
 
+class _Look(NamedTuple):
+    report: Status
+    is_settled: bool
+
+
 def settled(gather: Callable[[], Status]) -> Status:
     """Return a report whose nodes have `behind` (gids) and `cut_from` (node ids).
 
@@ -24,25 +30,18 @@ def settled(gather: Callable[[], Status]) -> Status:
     """
     history: list[tuple[float, Status]] = []
 
-    def look() -> Status:
+    def look() -> _Look:
         asked_s, report = time.monotonic(), gather()
         old = [it for answered_s, it in history if asked_s - answered_s >= LAG_S]
         history.append((time.monotonic(), report))
         is_sound = mark(report, old[-1] if old else history[0][1])
-        return report | {"served": report["served"] and is_sound}
+        is_settled = is_sound and not any(map(_is_electing, report["groups"]))
+        return _Look(report | {"served": report["served"] and is_sound}, is_settled)
 
     first = look()  # fails at once if no node answers
-    return first if _is_settled(first) else through_elections(look, _is_settled, PATIENCE_S)
-
-
-def _is_settled(report: Status) -> bool:
-    return not any(map(_is_marked, report["nodes"])) and not any(
-        map(_is_electing, report["groups"])
-    )
-
-
-def _is_marked(node: Status) -> bool:
-    return bool(node["behind"] or node["cut_from"])
+    if first.is_settled:
+        return first.report
+    return through_elections(look, lambda it: it.is_settled, PATIENCE_S).report
 
 
 def _is_electing(group: Status) -> bool:
@@ -69,7 +68,7 @@ def mark(report: Status, earlier: Status) -> bool:
             lags = replica["applied"] < commits.get(group["gid"], 0)
             if votes and lags and replica["node_id"] in running and not replica.get("quarantined"):
                 running[replica["node_id"]]["behind"].append(group["gid"])
-    return not any(map(_is_marked, running.values()))
+    return not any(node["behind"] or node["cut_from"] for node in running.values())
 
 
 def alarms(node: Status) -> Iterator[str]:
