@@ -24,6 +24,10 @@ class CommandFailed(EraftError):
     """A valid command has failed: exit status 1."""
 
 
+class Cancelled(CommandFailed):
+    """A thread gives up its part of a command that has failed or was interrupted."""
+
+
 @contextlib.contextmanager
 def if_interrupted(hint: str) -> Iterator[None]:
     """After Ctrl-C, print a hint: which work continues, or how to resume the command."""

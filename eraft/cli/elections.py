@@ -7,6 +7,7 @@ from collections.abc import Callable
 from typing import Final, TypeVar
 
 from eraft.cli import admin
+from eraft.cli.arguments import Cancelled
 from eraft.errors import EraftError
 
 ELECTION_S: Final = 10.0
@@ -40,6 +41,6 @@ def through_elections(
 
 def _is_permanent(error: EraftError) -> bool:
     """Return whether waiting is sure to be useless. A deposed leader's refusals have no code."""
-    return isinstance(error, admin.WrongPort | admin.Unsupported) or (
+    return isinstance(error, admin.WrongPort | admin.Unsupported | Cancelled) or (
         isinstance(error, admin.Refused) and str(error).startswith(_FORBIDDEN)
     )

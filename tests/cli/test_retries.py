@@ -1,47 +1,72 @@
 """The failures that the commands wait out, and those that end them at once."""
 
+import socket
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from unittest.mock import MagicMock, Mock
 
 import pytest
 
 from eraft.cli import admin, elections
-from eraft.cli.arguments import CommandFailed
+from eraft.cli.arguments import Cancelled, CommandFailed
 from eraft.cli.backups import group_copies
 from eraft.cli.backups.meter import Meter
 from eraft.cli.nodes import Nodes
 
-CUT = admin.Unreachable("connection reset")
-LOADING = admin.Refused("LOADING the users have changed")
+CUT = b"$5\r\nab"
+LOADING = b"-LOADING the users have changed\r\n"
+SEVEN = b"$1\r\n7\r\n"
+
+
+def ask_in_turn(*addresses: str) -> object:
+    """Make each attempt at the next server."""
+    left = iter(addresses)
+    return elections.through_elections(lambda: admin.ask(next(left), "COPY", 1))
+
+
+@pytest.mark.parametrize("answer", [CUT, LOADING, b"-ERR this node does not lead\r\n"])
+def test_a_transient_error_is_waited_out(answering, answer: bytes) -> None:
+    assert ask_in_turn(answering(answer), answering(SEVEN)) == 7
 
 
 @pytest.mark.parametrize(
-    "error", [CUT, LOADING, admin.Refused("this node does not lead"), CommandFailed("no leader")]
+    ("answer", "error"),
+    [
+        (b"-NOPERM no operator\r\n", admin.Refused),
+        (b"-ERR unknown command: try STATUS, META or PING\r\n", admin.Unsupported),
+        (b"-ERR unknown command 'COPY'\r\n", admin.WrongPort),
+    ],
 )
-def test_a_transient_error_is_waited_out(error: Exception) -> None:
-    assert elections.through_elections(Mock(side_effect=[error, 7])) == 7
+def test_a_permanent_error_is_not_retried(answering, answer: bytes, error: type[Exception]) -> None:
+    with pytest.raises(error):
+        ask_in_turn(answering(answer), answering(SEVEN))
 
 
-@pytest.mark.parametrize(
-    "error", [admin.Refused("NOPERM no operator"), admin.Unsupported(), admin.WrongPort("")]
-)
-def test_a_permanent_error_is_not_retried(error: Exception) -> None:
-    with pytest.raises(type(error)):
-        elections.through_elections(Mock(side_effect=[error, 7]))
+def test_a_backup_waits_only_once(answering, monkeypatch, capsys, tmp_path: Path) -> None:
+    monkeypatch.setattr(group_copies, "LEADER_S", 0)
+    with pytest.raises(CommandFailed, match="no node answers"):
+        group_copies._copy_part(Nodes({1: answering(CUT)}), tmp_path, 1, Meter("backup"))
+    assert "begins again" not in capsys.readouterr().err
 
 
-def test_a_backup_waits_only_once_for_a_lost_group(monkeypatch, tmp_path: Path) -> None:
-    find = Mock(side_effect=CommandFailed("no leader"))
+def test_a_backup_outwaits_other_commands_until_it_is_cancelled(monkeypatch) -> None:
     monkeypatch.setattr(elections, "ELECTION_S", 0)
-    monkeypatch.setattr(group_copies, "_find_leaders", find)
-    with pytest.raises(CommandFailed, match="no leader"):
-        group_copies._copy_part(Nodes({}), tmp_path, 1, Meter("backup"))
-    assert find.call_count == 1
+    meter = Meter("backup")
+    with ThreadPoolExecutor() as pool, socket.create_server(("127.0.0.1", 0)) as listener:
+        nodes = Nodes({1: f"127.0.0.1:{listener.getsockname()[1]}"})
+        copy = pool.submit(group_copies.copy_group, nodes, 1, len, meter)
+        with listener.accept()[0]:  # the first attempt, which fails
+            meter.stopped = True
+    assert isinstance(copy.exception(), Cancelled)
 
 
-def test_a_copy_begins_again_unless_a_key_is_damaged(monkeypatch, tmp_path: Path) -> None:
-    connection = MagicMock()
-    connection.call.side_effect = [CUT, LOADING, admin.Refused("the key has lost elements")]
-    monkeypatch.setattr(group_copies, "_begin_copy", lambda *_: (connection, {}))
-    with pytest.raises(admin.Refused, match="lost elements"):
-        group_copies._copy_part(Nodes({}), tmp_path, 1, Meter("backup"))
+@pytest.mark.parametrize(
+    ("answer", "error"),
+    [
+        (CUT, group_copies._Interrupted),
+        (LOADING, group_copies._Interrupted),
+        (b"-ERR the key has lost elements\r\n", admin.Refused),
+    ],
+)
+def test_a_damaged_key_is_no_interruption(answering, answer: bytes, error: type[Exception]) -> None:
+    with admin.Connection(answering(answer)) as connection, pytest.raises(error):
+        group_copies._read_copy(connection)

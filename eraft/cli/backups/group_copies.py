@@ -25,6 +25,8 @@ from eraft.types import METASERVER_GID
 
 HOLD_S: Final = 60
 """The lease on the hold of moves. If this program dies, moves resume when the lease expires."""
+LEADER_S: Final = 60.0
+"""The wait for a leader. With slow disks, each round of an election takes several syncs."""
 _RETRIES: Final = 5
 _AT_ONCE: Final = 8
 
@@ -48,11 +50,15 @@ def moves_held(nodes: Nodes) -> Iterator[None]:
             with suppress(EraftError):  # the next renewal is still in time
                 hold(HOLD_S)
 
+    def query() -> Any:
+        return through_elections(partial(nodes.ask, "META", "QUERY"), timeout_s=LEADER_S)
+
+    query()  # waits for the metaserver's leader, while a refusal of the hold is final
     hold(HOLD_S)
     thread = threading.Thread(target=prolong, daemon=True)
     thread.start()
     try:
-        while nodes.ask("META", "QUERY")["moves"]:
+        while query()["moves"]:
             time.sleep(0.2)
         yield
     finally:
@@ -63,7 +69,7 @@ def moves_held(nodes: Nodes) -> Iterator[None]:
 
 def leaders(nodes: Nodes) -> dict[int, str]:
     """Return the admin address of the leader of each group that has buckets, once all have one."""
-    return through_elections(partial(_find_leaders, nodes))
+    return through_elections(partial(_find_leaders, nodes), timeout_s=LEADER_S)
 
 
 def _find_leaders(nodes: Nodes) -> dict[int, str]:
@@ -80,8 +86,9 @@ def _find_leaders(nodes: Nodes) -> dict[int, str]:
     return found
 
 
-def _begin_copy(nodes: Nodes, gid: int) -> tuple[admin.Connection, dict[str, Any]]:
+def _begin_copy(nodes: Nodes, gid: int, meter: Meter) -> tuple[admin.Connection, dict[str, Any]]:
     """Return a connection with a copy, and its header. The node need not lead from then on."""
+    meter.check()
     connection = admin.Connection(_find_leaders(nodes)[gid], answer_s=status_report.COUNT_S)
     try:
         return connection, connection.json("COPY", gid)
@@ -102,7 +109,9 @@ def _read_copy(connection: admin.Connection) -> admin.Reply:
 
 def copy_group(nodes: Nodes, gid: int, write: Write, meter: Meter) -> dict[str, Any]:
     """Write the commands of a group; return the copy's header, with the count as `keys`."""
-    connection, head = through_elections(partial(_begin_copy, nodes, gid))
+    connection, head = through_elections(
+        partial(_begin_copy, nodes, gid, meter), timeout_s=LEADER_S
+    )
     with connection:
         while isinstance(data := _read_copy(connection), bytes):
             write(data)

@@ -7,7 +7,7 @@ import threading
 import time
 
 from eraft.cli import progress_line
-from eraft.cli.arguments import CommandFailed
+from eraft.cli.arguments import Cancelled
 from eraft.cli.status.status_report import size
 
 _SHOW_S = 0.2
@@ -34,10 +34,14 @@ class Meter:
         """Time since the beginning."""
         return time.monotonic() - self._began_s
 
-    def add(self, size_bytes: int) -> None:
-        """Count data; wait if it came too fast. CommandFailed once another thread has failed."""
+    def check(self) -> None:
+        """Raise Cancelled once another thread has failed."""
         if self.stopped:
-            raise CommandFailed("stopped, as another part has failed")
+            raise Cancelled("stopped, as another part has failed")
+
+    def add(self, size_bytes: int) -> None:
+        """Count data; wait if it came too fast. Raises as `check`."""
+        self.check()
         with self._lock:
             self.done_bytes += size_bytes
             self._show()

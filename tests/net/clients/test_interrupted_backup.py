@@ -1,0 +1,34 @@
+"""A backup whose admin connection is cut."""
+
+import asyncio
+from pathlib import Path
+
+import pytest
+
+from eraft.cli.backups import group_copies
+from eraft.cli.backups.meter import Meter
+from eraft.cli.nodes import Nodes
+from tests.net.serving import Stream, serving_tls
+
+
+@pytest.mark.slow
+async def test_a_copy_that_breaks_off_begins_again(capsys, tmp_path: Path) -> None:
+    async def disconnect() -> None:
+        for operator in list(server.shell.traffic.operators):
+            operator.abort()
+
+    class Cutting(Meter):
+        def add(self, size_bytes: int) -> None:
+            if size_bytes and not self.done_bytes:
+                asyncio.run_coroutine_threadsafe(disconnect(), loop).result()
+            super().add(size_bytes)
+
+    loop = asyncio.get_running_loop()
+    async with serving_tls(tmp_path) as server:
+        stream = await Stream.to(server.options.client)
+        await stream.ask("SET", "k", "v")
+        stream.writer.close()
+        nodes = Nodes({1: server.options.admin})
+        [part] = await asyncio.to_thread(group_copies.copy_all, nodes, tmp_path, Cutting("backup"))
+    assert "group 1 begins again" in capsys.readouterr().err
+    assert (part.keys, part.size_bytes) == (1, (tmp_path / "group-1.resp").stat().st_size)
