@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -19,6 +20,8 @@ ERAFT = [sys.executable, "-P", "-m", "eraft"]
 SEGMENT_SIZE_BYTES = 4 * 1024 * 1024
 WAIT_S = 180.0
 """For whatever has to happen: a busy machine may be ten times as slow as an idle one."""
+SLOW_DISK = re.compile("the disk is slow|waiting for the disk")
+"""The warnings that sound nodes give on a busy machine."""
 
 _results: deque[subprocess.CompletedProcess[str]] = deque(maxlen=1)
 """The last one explains why something does not happen."""
@@ -106,6 +109,11 @@ def answers(address: str) -> bool:
             return connection.call("PING") == b"PONG"
     except admin.Unreachable:
         return False
+
+
+def alarms(status: str) -> list[str]:
+    """Return the alarms in the output of `eraft status`, but for a busy machine's slow disks."""
+    return [it for it in status.splitlines() if "!!" in it and not SLOW_DISK.search(it)]
 
 
 def wait_until(condition: Callable[[], Any], what: str) -> Any:

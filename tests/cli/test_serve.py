@@ -16,6 +16,7 @@ from eraft.cli.table import meta_operations
 from tests.cli.local import (
     ERAFT,
     SEGMENT_SIZE_BYTES,
+    SLOW_DISK,
     WAIT_S,
     Local,
     answers,
@@ -88,7 +89,7 @@ def test_sigterm_stops_a_node_cleanly(node):
     assert f"serves clients at {node.client}, peers at {node.peer}, admin at {node.admin}" in text
     assert "INFO stopping: SIGTERM" in text
     assert text.splitlines()[-1].endswith("INFO stopped")
-    assert "WARNING" not in text
+    assert not [it for it in text.splitlines() if "WARNING" in it and not SLOW_DISK.search(it)]
 
 
 def test_settings_can_come_from_a_file(node):

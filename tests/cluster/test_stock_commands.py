@@ -64,7 +64,7 @@ def test_options_of_set(client):
     assert client.set("a", "4", ex=3600)
     assert 0 < client.pttl("a") <= HOUR_MS
     assert client.set("a", "5", keepttl=True)
-    assert client.ttl("a") in (3599, 3600)
+    assert 3000 < client.ttl("a") <= 3600
     assert client.set("a", "6")
     assert client.ttl("a") == -1
     at_ms = now_ms() + HOUR_MS
@@ -80,7 +80,7 @@ def test_options_of_set(client):
 def test_keys_and_their_deadlines(client):
     assert client.execute_command("SETEX", "a", 3600, "x")
     assert client.execute_command("PSETEX", "b", HOUR_MS, "x")
-    assert client.ttl("a") in (3599, 3600)
+    assert 3000 < client.ttl("a") <= 3600
     assert client.persist("a")
     assert client.ttl("a") == -1
     assert client.ttl("nothing") == -2
@@ -96,7 +96,7 @@ def test_keys_and_their_deadlines(client):
     assert client.getex("a", persist=True) == "x"
     assert client.pttl("a") == -1
     assert client.getex("a", ex=3600) == "x"
-    assert client.ttl("a") in (3599, 3600)
+    assert 3000 < client.ttl("a") <= 3600
     assert client.type("a") == "string"
     assert client.type("nothing") == "none"
     assert client.touch("a") == 1

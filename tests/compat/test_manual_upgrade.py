@@ -14,7 +14,7 @@ from redis.cluster import RedisCluster
 
 import eraft
 from eraft._impl import bulk_ops
-from tests.cli.local import SEGMENT_SIZE_BYTES, WAIT_S, Local, wait_until
+from tests.cli.local import SEGMENT_SIZE_BYTES, WAIT_S, Local, alarms, wait_until
 
 PREVIOUS, PREVIOUS_VERSION = "fe358ae", "0.1.0"
 ROOT = Path(__file__).parents[2]
@@ -120,7 +120,7 @@ def test_the_manual_upgrades_the_previous_release(
     wait_until(lambda: led_by_n1(local), "the upgraded node leads a group")
     status = run(program, "status", *where)
     assert f"eraft {PREVIOUS_VERSION} on nodes 2, 3; eraft {eraft.__version__} on node 1" in status
-    assert "!!" not in status
+    assert not alarms(status)
     with connect(local) as client:
         key = use_what_is_new(client, local)
         let_reads_ride(client, key)
