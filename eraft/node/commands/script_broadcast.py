@@ -27,7 +27,7 @@ from eraft.shardkv.errors import CommandError
 
 PROTOCOL: Final = 3
 """Nodes of earlier versions do not know the frame."""
-LOAD, CACHE, FLUSH, UNCACHE, DONE = range(5)
+LOAD, CACHE, FLUSH, DONE, UNCACHE = range(5)
 _HEADER: Final = struct.Struct(">BQ")
 
 
@@ -63,7 +63,7 @@ class ScriptBroadcast:
 
     def on_frame(self, node_id: int, body: bytes) -> None:
         """Called with the body of a SCRIPTS frame; ProtocolError if it is malformed."""
-        if len(body) < _HEADER.size or body[0] > DONE:
+        if len(body) < _HEADER.size or body[0] > UNCACHE:
             raise ProtocolError("a frame about scripts is malformed")
         action, request_id = _HEADER.unpack_from(body)
         if action == DONE:
