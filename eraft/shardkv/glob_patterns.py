@@ -11,6 +11,7 @@ from operator import xor
 from typing import Final, NamedTuple
 
 from eraft import limits
+from eraft._impl import row_slices
 
 _ANY: Final = (1 << 256) - 1
 """The set of all bytes. A set has bit n if it contains byte n."""
@@ -37,6 +38,7 @@ class Pattern:
     """A pattern, and the work of matching it since the last pause."""
 
     def __init__(self, pattern: bytes) -> None:
+        self._pattern = pattern
         self._texts: list[bytes] | None = None
         """The texts before, between and after the stars, if the pattern has nothing else."""
         self._work_bytes = 0
@@ -57,6 +59,24 @@ class Pattern:
                 next(search)
             except StopIteration as stop:
                 return bool(stop.value)
+
+    def select(self, keys: list[bytes]) -> Generator[None, None, list[bytes]]:
+        """Return those of a slice of keys that match; pause as `search` does.
+
+        Keys that lack the pattern's prefix, or a piece of its other text, need no search.
+        """
+        plain = self._pattern.partition(b"[")[0].partition(b"\\")[0]
+        prefix, *texts = plain.replace(b"?", b"*").split(b"*")
+        keys = row_slices.with_prefix(keys, prefix)
+        if self._pattern == prefix + b"*":
+            return keys
+        if piece := max(texts, key=len, default=b"")[-_PIECE_BYTES:]:
+            keys = [key for key in keys if key.find(piece) >= 0]
+        found = []
+        for key in keys:
+            if (yield from self.search(key)):
+                found.append(key)  # noqa: PERF401 (a comprehension cannot yield)
+        return found
 
     def search(self, key: bytes) -> Generator[None, None, bool]:
         """Return whether a key matches; pause after every limits.MATCH_WORK_BYTES of all keys."""
@@ -86,6 +106,8 @@ class Pattern:
 
 _STEP_COST: Final = 8
 """Time that the automaton takes for a byte, compared with a search for text."""
+_PIECE_BYTES: Final = 8
+"""Of the text that `select` looks for without a pause. A longer one has a slower worst case."""
 
 
 def _has_texts(key: bytes, texts: list[bytes]) -> bool:

@@ -10,13 +10,15 @@ which therefore means the same on every node. Keys that are due by the log's clo
 In a script or a transaction, the same functions read one bucket of a write set.
 """
 
-from collections.abc import Callable, Generator, Iterator, Sequence
+from bisect import bisect_right
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing
 from functools import partial
+from itertools import compress
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from eraft import databases, limits
-from eraft._impl import row_codec as codec
+from eraft._impl import row_slices
 from eraft.shardkv.command_table.arguments import scan_count, scan_cursor, scan_pattern
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, CommandGroup, CommandSpec
 from eraft.shardkv.errors import (
@@ -32,22 +34,24 @@ from eraft.shardkv.types.value_types import type_of
 from eraft.shardkv.write_set import WriteSet
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows
+from eraft.storage.sliced_scan import Step
 from eraft.types import BUCKETS
 
 Slices: TypeAlias = Generator[Any, None, Reply]
-Item: TypeAlias = tuple[int, bytes, int, int]
-"""The position and the name of a key, its size in bytes, and the flags of its row."""
+Slice: TypeAlias = tuple[list[bytes], list[bytes]]
+"""The full keys of some DATA rows, and the rows."""
 
 _HASH_BITS: Final = 32
 _LAST_POS: Final = BUCKETS << _HASH_BITS
 _POS = slice(layout.PREFIX_BYTES, layout.PREFIX_BYTES + 6)
 _POS_BYTES = 6
-ROWS_PER_SLICE = 64
+ROWS_PER_SLICE = 128
 SCAN_PAUSES = 50
 """After so many pauses of the store, SCAN answers with fewer keys than its COUNT."""
 _ALL_SHARDS = "request_policy:all_shards"
-_ROW_BYTES = 1 * limits.KIB
-"""A row of n times this size counts as n rows."""
+_ROW_BYTES = 512
+"""If rows are larger than this on average, a slice has fewer of them."""
+_SLICE_WORK_BYTES = 64 * limits.ELEMENT_WORK_BYTES
 _OVERLAY_ROW_WORK_BYTES = 128
 """Of each unwritten row: a scan begins with a look at all of them."""
 OF_BUCKET: Final = frozenset((b"DBSIZE", b"KEYS", b"RANDOMKEY", b"SCAN"))
@@ -95,7 +99,7 @@ def execute_in_bucket(data: WriteSet, bucket: int, args: list[bytes]) -> Reply:
             except StopIteration as end:
                 reply: Reply = end.value
                 return reply
-            data.work(ROWS_PER_SLICE * limits.ELEMENT_WORK_BYTES)
+            data.work(_SLICE_WORK_BYTES)
 
 
 def _begin(space: "Space", args: list[bytes]) -> Slices:
@@ -146,12 +150,15 @@ def sizes(shards: Sequence[ShardStateMachine]) -> Generator[None, None, list[int
     """Sum the sizes of keys and values over runs of buckets, limits.LOAD_RANGES of equal length."""
     shift = _HASH_BITS + (BUCKETS // limits.LOAD_RANGES).bit_length() - 1
     found = [0] * limits.LOAD_RANGES
-    for item in Space(shards).keys(verify=False):
-        if item is None:
-            yield
-        else:
-            found[item[0] >> shift] += item[2]
+    for row_keys, rows in Space(shards).keys(verify=False):
+        for row_key, row in zip(row_keys, rows, strict=True):
+            found[_position(row_key) >> shift] += len(row_key) + len(row)
+        yield
     return found
+
+
+def _position(row_key: bytes) -> int:
+    return int.from_bytes(row_key[_POS], "big")
 
 
 class _Run(NamedTuple):
@@ -195,53 +202,61 @@ class Space:
         """Count the keys."""
         return count_all(self.shards)
 
-    def keys(
-        self, start: int = 0, end: int = _LAST_POS, *, verify: bool = True
-    ) -> Iterator[Item | None]:
-        """Yield each key with start <= position < end.
+    def names(self, row_keys: list[bytes]) -> list[bytes]:
+        """Return the keys of these rows as clients know them."""
+        return row_slices.tails(row_keys, layout.NAME_OFFSET + len(self.tag))
 
-        None is a chance to pause.
+    def keys(
+        self, start: int = 0, end: int = _LAST_POS, *, needed: int = 0, verify: bool = True
+    ) -> Iterator[Slice]:
+        """Yield the keys with start <= position < end in slices, which may be empty.
+
+        The caller pauses after each slice. If it expects to stop after `needed` keys, few others
+        are read ahead.
         """
         for run in self.runs:
             if run.start < end and run.end > start:
-                yield from self._scan(run, max(run.start, start), min(run.end, end), verify)
+                while run.rows.torn:
+                    yield [], []
+                span = (
+                    run.rows.data_prefix + pos.to_bytes(_POS_BYTES, "big")
+                    for pos in (max(run.start, start), min(run.end, end))
+                )
+                with closing(run.rows.sliced_scan(*span, verify=verify)) as steps:
+                    needed = yield from self._scan(run, steps, needed)
 
-    def _scan(self, run: _Run, start: int, end: int, verify: bool) -> Iterator[Item | None]:
-        rows = run.rows
-        while rows.torn:
-            yield None
-        prefix, name = rows.data_prefix, slice(layout.NAME_OFFSET + len(self.tag), None)
-        scan = rows.sliced_scan(
-            prefix + start.to_bytes(_POS_BYTES, "big"),
-            prefix + end.to_bytes(_POS_BYTES, "big"),
-            verify=verify,
-        )
-        try:
-            rows_left = self.slice_rows
-            for row_key, row in scan:
-                if row is None:
-                    self.store_pauses += 1
-                    self.reached = int.from_bytes(row_key[_POS], "big")
-                    yield None
-                    continue
-                flags, _, expiry_ms = codec.decode_header(row)
-                size_bytes = len(row_key) + len(row)
-                if not expiry_ms or run.lives(expiry_ms):
-                    yield int.from_bytes(row_key[_POS], "big"), row_key[name], size_bytes, flags
-                rows_left -= 1 + size_bytes // _ROW_BYTES
-                while rows_left <= 0:
-                    yield None
-                    rows_left += self.slice_rows
-        finally:
-            scan.close()
-        yield None
+    def _scan(self, run: _Run, steps: Iterable[Step], needed: int) -> Generator[Slice, None, int]:
+        """Yield the slices of a run; return how many keys are still needed."""
+        max_bytes = self.slice_rows * _ROW_BYTES
+        expired = excess_bytes = 0
+        while True:
+            # Among expired keys the slices grow, or each of those could take a turn.
+            max_rows = min(needed + expired, self.slice_rows) if needed > 0 else self.slice_rows
+            row_keys, rows, size_bytes, pause = row_slices.take(steps, max_rows, max_bytes)
+            has_ended = pause is None and len(rows) < max_rows and size_bytes < max_bytes
+            if pause is not None:
+                self.store_pauses += 1
+                self.reached = _position(pause)
+            expiries_ms = row_slices.headers(rows)[1]
+            if any(expiries_ms) and not run.lives(min(filter(None, expiries_ms))):
+                alive = [not expiry_ms or run.lives(expiry_ms) for expiry_ms in expiries_ms]
+                row_keys, rows = [*compress(row_keys, alive)], [*compress(rows, alive)]
+                expired += alive.count(False)
+            needed -= len(rows)
+            yield row_keys, rows
+            if has_ended:
+                return needed
+            excess_bytes += max(size_bytes - max_bytes, 0)
+            while excess_bytes >= max_bytes:  # a huge row counts as several slices
+                excess_bytes -= max_bytes
+                yield [], []
 
 
 class _Database(Space):
     """The keys of one database."""
 
     slice_rows = 8 * ROWS_PER_SLICE
-    """Takes 1 ms. Only limits.LONG_READS such scans of a group share a turn."""
+    """Takes 1 to 2 ms. Only limits.LONG_READS such scans of a group share a turn."""
 
     def __init__(self, shard: ShardStateMachine, database: int, random_u64: int) -> None:
         super().__init__((), random_u64)
@@ -268,11 +283,9 @@ class _Bucket(Space):
         if self._data.replica_index.cursor is None:
             return count_keys(self._data, self._bucket)
         found = 0
-        for item in self.keys(verify=False):
-            if item is None:
-                yield
-            else:
-                found += 1
+        for row_keys, _ in self.keys(verify=False):
+            found += len(row_keys)
+            yield
         return found
 
 
@@ -287,7 +300,7 @@ class _Bucket(Space):
     categories="keyspace",
     tips=f"{_ALL_SHARDS} response_policy:agg_sum",
     differs="is exact and costs next to nothing. After a start it waits until the node has read its"
-    " keys, which takes several seconds for a million",
+    " keys, which takes about two seconds for a million",
 )
 def dbsize(space: Space) -> Slices:
     return (yield from space.count())
@@ -317,8 +330,8 @@ def count_keys_in_slot(space: Space, slot: int) -> Slices:
 def get_keys_in_slot(space: Space, slot: int, count: int) -> Slices:
     if not 0 <= slot < BUCKETS or count < 0:
         return error(b"Invalid slot or number of keys")
-    keys = space.keys(slot << _HASH_BITS, (slot + 1) << _HASH_BITS)
-    return (yield from _collect(keys, Pattern(b"*"), count))
+    keys = space.keys(slot << _HASH_BITS, (slot + 1) << _HASH_BITS, needed=count)
+    return (yield from _collect(space, keys, Pattern(b"*"), count))
 
 
 @generic.keyspace(
@@ -329,30 +342,27 @@ def get_keys_in_slot(space: Space, slot: int, count: int) -> Slices:
     categories="dangerous",
     tips=f"{_ALL_SHARDS} nondeterministic_output_order",
     differs="runs in slices, so that other clients are served. A long run does not show the state"
-    " at a single moment. A million keys take several seconds, which may exceed a client's timeout:"
-    " use SCAN",
+    " at a single moment. A million keys take two to three seconds. Several million may exceed a"
+    " client's timeout: use SCAN",
 )
 def keys(space: Space, pattern: bytes) -> Slices:
-    return (yield from _collect(space.keys(), Pattern(pattern), None))
+    return (yield from _collect(space, space.keys(), Pattern(pattern), None))
 
 
-def _collect(
-    keys: Iterator[Item | None],
-    pattern: Pattern,
-    limit: int | None,
-) -> Slices:
+def _collect(space: Space, keys: Iterator[Slice], pattern: Pattern, limit: int | None) -> Slices:
     found: list[Reply] = []
     size_bytes = 0
-    for item in keys:
-        if limit is not None and len(found) >= limit:
+    for row_keys, _ in keys:
+        names = yield from pattern.select(space.names(row_keys))
+        if limit is not None:
+            del names[limit - len(found) :]
+        found += names
+        size_bytes += sum(map(len, names))
+        if size_bytes > limits.REPLY_SIZE_BYTES:
+            return REPLY_TOO_LARGE
+        if len(found) == limit:
             break
-        if item is None:
-            yield
-        elif pattern.matches_all or (yield from pattern.search(item[1])):
-            found.append(item[1])
-            size_bytes += len(item[1])
-            if size_bytes > limits.REPLY_SIZE_BYTES:
-                return REPLY_TOO_LARGE
+        yield
     return found
 
 
@@ -377,24 +387,25 @@ def scan(
     wanted = Pattern(pattern)
     found: list[Reply] = []
     seen = size_bytes = last_pos = 0
-    for item in space.keys(cursor):
-        if item is None:
-            if space.store_pauses >= SCAN_PAUSES and space.reached > max(cursor, last_pos):
-                return [b"%d" % space.reached, found]
-            yield
-            continue
-        pos, key, _, flags = item
-        if seen >= count and pos != last_pos:
-            return [b"%d" % pos, found]
-        seen += 1
-        last_pos = pos
-        if kind is not None and type_of(flags).name != kind.lower():
-            continue
-        if wanted.matches_all or (yield from wanted.search(key)):
-            found.append(key)
-            size_bytes += len(key)
-            if size_bytes > limits.REPLY_SIZE_BYTES:
-                return REPLY_TOO_LARGE
+    for row_keys, rows in space.keys(cursor, needed=count + 1):
+        if counted := row_keys[: max(count - seen, 0)]:
+            last_pos = _position(counted[-1])
+        taken = bisect_right(row_keys, last_pos, len(counted), key=_position)
+        seen += taken
+        names = space.names(row_keys[:taken])
+        if kind is not None:
+            flags = row_slices.headers(rows)[0]
+            names = [*compress(names, (type_of(each).name == kind.lower() for each in flags))]
+        names = yield from wanted.select(names)
+        found += names
+        size_bytes += sum(map(len, names))
+        if size_bytes > limits.REPLY_SIZE_BYTES:
+            return REPLY_TOO_LARGE
+        if taken < len(row_keys):
+            return [b"%d" % _position(row_keys[taken]), found]
+        if space.store_pauses >= SCAN_PAUSES and space.reached > max(cursor, last_pos):
+            return [b"%d" % space.reached, found]
+        yield
     return [b"0", found]
 
 
@@ -419,10 +430,10 @@ def randomkey(space: Space) -> Slices:
             start = run.start + (bucket_number << _HASH_BITS) + pos_hash
             break
         bucket_number -= buckets
-    for keys in (space.keys(start), space.keys(0, start)):
-        for item in keys:
-            if item is not None:
-                return item[1]
+    for keys in (space.keys(start, needed=1), space.keys(0, start, needed=1)):
+        for row_keys, _ in keys:
+            if row_keys:
+                return space.names(row_keys)[0]
             yield
     return None
 

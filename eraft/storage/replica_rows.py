@@ -1,13 +1,13 @@
 """The rows of a state machine: an overlay of unwritten rows above the state store."""
 
 from bisect import bisect_left
-from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections import defaultdict, deque
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from typing import Generic, Protocol, TypeAlias, TypeVar, cast
 
 from eraft import limits
-from eraft._impl import key_index, shared_state, tree
+from eraft._impl import key_index, row_slices, shared_state, tree
 from eraft._impl import row_codec as codec
 from eraft.errors import StoreStalled
 from eraft.storage import rows as layout
@@ -326,33 +326,42 @@ class ReplicaRows(shared_state.RowsBase):
         start = index.cursor
         if start is None:
             return
-        cursor = None
-        found: dict[bytes, bytes | None] = {}
-        size_bytes = pauses = 0
         end = layout.prefix_end(self.data_prefix)
-        scan = self.store.sliced_scan(start, end, verify=False)
-        for looked, (key, row) in enumerate(scan, 1):
-            if row is None:
-                pauses += 1
-                if pauses < _PAUSES_PER_LOAD:
-                    continue
-                cursor = key
-                break
-            if not self._ranges or not self._deleted(key):
-                found[key] = row
-            size_bytes += len(row)
-            if looked >= limit or size_bytes >= limits.ROWS_FETCHED_BYTES:
-                cursor = key + b"\0"
-                break
-        scan.close()
-        found.update(zip(*codec.sorted_rows(self.rows, start, cursor or end), strict=True))
-        index.cursor = cursor
-        for key, present in found.items():
-            if present is not None:
-                if len(present) > limits.CACHED_ROW_BYTES:
+        keys, rows, index.cursor = self._first_stored(start, end, limit)
+        overlay = self._overlay(start, index.cursor or end)
+        if any(overlay):
+            merged = dict(_merge(zip(keys, rows, strict=True), *overlay))
+            keys, rows = [*merged], [*merged.values()]
+        flags, expiries_ms = row_slices.headers(rows)
+        has_paged = any(each & layout.PAGED for each in set(flags))
+        if has_paged or max(map(len, rows), default=0) > limits.CACHED_ROW_BYTES:
+            for key, row, expiry_ms in zip(keys, rows, expiries_ms, strict=True):
+                if len(row) > limits.CACHED_ROW_BYTES:
                     self.large.add(key)
-                self.index_key(key, present, codec.decode_header(present)[2])
+                self.index_key(key, row, expiry_ms)
+        else:
+            deque(map(index.put, keys, expiries_ms), 0)
         self._check_large()
+
+    def _first_stored(
+        self, start: bytes, end: bytes, limit: int
+    ) -> tuple[list[bytes], list[bytes], bytes | None]:
+        """Return the store's first keys of a range, their rows, and where the rest begins."""
+        keys: list[bytes] = []
+        rows: list[bytes] = []
+        left_bytes = limits.ROWS_FETCHED_BYTES
+        with closing(self.store.sliced_scan(start, end, verify=False)) as scan:
+            for _ in range(_PAUSES_PER_LOAD):
+                new_keys, new_rows, size_bytes, pause = row_slices.take(
+                    scan, limit - len(keys), left_bytes
+                )
+                keys += new_keys
+                rows += new_rows
+                left_bytes -= size_bytes
+                if pause is None:
+                    is_full = keys and (len(keys) >= limit or left_bytes <= 0)
+                    return keys, rows, keys[-1] + b"\0" if is_full else None
+        return keys, rows, pause
 
     def index_key(self, key: bytes, row: bytes, expiry_ms: int) -> None:
         """Add the row of a client's key to `key_index`, and to `large` if it has large elements."""
@@ -467,11 +476,11 @@ class _MergedScan(Generic[_Row]):
         own_rows: list[bytes | None],
         ranges: tuple[Range, ...],
     ) -> None:
-        self._stored, self._close = stored, close
-        self._merged = self._merge(own_keys, own_rows, ranges)
+        self._close = close
+        self._merged = _merge(stored, own_keys, own_rows, ranges)
 
     def __iter__(self) -> Iterator[tuple[bytes, _Row | bytes]]:
-        return self
+        return self._merged
 
     def __next__(self) -> tuple[bytes, _Row | bytes]:
         return next(self._merged)
@@ -479,22 +488,27 @@ class _MergedScan(Generic[_Row]):
     def close(self) -> None:
         """Release the store's scan; this one is exhausted afterwards."""
         self._close()
-        self._merged = iter(())
+        self._merged.close()
 
-    def _merge(
-        self, own_keys: list[bytes], own_rows: list[bytes | None], ranges: tuple[Range, ...]
-    ) -> Iterator[tuple[bytes, _Row | bytes]]:
-        index, count = 0, len(own_keys)
-        for key, row in self._stored:
-            while index < count and own_keys[index] < key:
-                own_row = own_rows[index]
-                index += 1
-                if own_row is not None:
-                    yield own_keys[index - 1], own_row
-            # If ours replaces it, that is yielded before the store's next key.
-            is_replaced = index < count and own_keys[index] == key
-            if row is None or not (is_replaced or covers(ranges, key)):
-                yield key, row
-        for own_key, own_row in zip(own_keys[index:], own_rows[index:], strict=True):
+
+def _merge(
+    stored: Iterable[tuple[bytes, _Row]],
+    own_keys: list[bytes],
+    own_rows: list[bytes | None],
+    ranges: tuple[Range, ...],
+) -> Generator[tuple[bytes, _Row | bytes], None, None]:
+    """Yield the stored rows and pauses, as an overlay changes them."""
+    index, count = 0, len(own_keys)
+    for key, row in stored:
+        while index < count and own_keys[index] < key:
+            own_row = own_rows[index]
+            index += 1
             if own_row is not None:
-                yield own_key, own_row
+                yield own_keys[index - 1], own_row
+        # If ours replaces it, that is yielded before the store's next key.
+        is_replaced = index < count and own_keys[index] == key
+        if row is None or not (is_replaced or (ranges and covers(ranges, key))):
+            yield key, row
+    for own_key, own_row in zip(own_keys[index:], own_rows[index:], strict=True):
+        if own_row is not None:
+            yield own_key, own_row

@@ -93,20 +93,9 @@ class SlicedScan:
 
     def _walk(self, start: bytes) -> Generator[Step, None, None]:
         """Yield the rows, and a pause after each limits.SCAN_SLICE_S that was spent on them."""
-        clock, spent_s = self._clock, 0.0
-        began_s = clock()
-        for step in self._cross(start):
-            spent_s += clock() - began_s
-            # A pause always comes with progress, so callers may begin a new scan at its key.
-            if spent_s >= limits.SCAN_SLICE_S and step[0] > start:
-                start, spent_s = step[0], 0.0
-                yield start, None
-            if step[1] is not None:
-                yield step
-            began_s = clock()
-
-    def _cross(self, start: bytes) -> Iterator[Step]:
-        """Yield the rows, and the ends of windows."""
+        clock, slice_s = self._clock, limits.SCAN_SLICE_S
+        # A pause always comes with progress, so callers may begin a new scan at its key.
+        paused, deadline_s = start, clock() + slice_s
         window, end = _Window(), self._end
         last = min(_number(end) + 1, (1 << _BITS) - 1)
         while start < end:
@@ -118,10 +107,16 @@ class SlicedScan:
             key = None
             try:
                 rows.seek(start)
-                while rows.valid():
-                    if (key := rows.key()) >= end:
+                while (found := rows.key()) is not None:
+                    if (key := found) >= end:
                         return
-                    yield key, rows.value()
+                    row = rows.value()
+                    left_s = deadline_s - clock()
+                    if left_s <= 0.0 and key > paused:
+                        paused, left_s = key, slice_s
+                        yield key, None
+                    yield key, row
+                    deadline_s = clock() + left_s
                     rows.next()
                 rows.status()
             except Exception as error:
@@ -133,8 +128,9 @@ class SlicedScan:
             if number == last:
                 return
             start = bound
-            if start < end and (window.is_settled or not window.bits):
+            if start < end and (window.is_settled or not window.bits) and clock() >= deadline_s:
                 yield start, None
+                paused, deadline_s = start, clock() + slice_s
             window.change(1)
 
 

@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 
 from eraft import limits
 from eraft.shardkv.glob_patterns import Pattern
+from tests.shardkv.group import finish
 
 
 @pytest.mark.parametrize(
@@ -45,6 +46,7 @@ def test_patterns(pattern: bytes, matching: list[bytes], others: list[bytes]) ->
     matches = Pattern(pattern).matches
     assert [key for key in matching if not matches(key)] == []
     assert [key for key in others if matches(key)] == []
+    assert finish(Pattern(pattern).select(matching + others)) == matching
 
 
 def naive(pattern: bytes, key: bytes) -> bool:
@@ -62,6 +64,7 @@ def naive(pattern: bytes, key: bytes) -> bool:
 )
 def test_a_star_matches_whatever_it_can(pattern: bytes, key: bytes) -> None:
     assert Pattern(pattern).matches(key) is naive(pattern, key)
+    assert finish(Pattern(pattern).select([key])) == [key] * naive(pattern, key)
 
 
 @given(st.binary(max_size=30), st.binary(max_size=30))

@@ -1,5 +1,6 @@
 """SCAN, KEYS, DBSIZE, RANDOMKEY and the keys of a slot, over one group and several."""
 
+import cProfile
 import itertools
 import random
 from collections import Counter
@@ -9,7 +10,7 @@ from zlib import crc32
 import pytest
 
 from eraft import limits
-from eraft._impl import hashing, resp
+from eraft._impl import IMPL, hashing, resp
 from eraft.shardkv import scan
 from eraft.shardkv.ownership import Run, State
 from eraft.storage.replica_rows import MemoryStore, RocksStore
@@ -180,7 +181,7 @@ def test_scans_pause(group: Group) -> None:
     group.entry([b"_TICK"])
     for args in ([b"KEYS", b"none"], [b"SCAN", b"0", b"COUNT", b"1000"]):
         slices = sum(1 for _ in scan.execute(args, [group.state_machine], 0))
-        assert slices >= 900 // 64
+        assert slices >= 900 // scan.ROWS_PER_SLICE
 
 
 def test_a_scan_over_long_keys_pauses_more_often(group: Group) -> None:
@@ -188,11 +189,22 @@ def test_a_scan_over_long_keys_pauses_more_often(group: Group) -> None:
     group.entry(*([b"SET", b"%d" % n + b"a" * 60_000, b"v"] for n in range(20)))
     slices = [
         sum(1 for _ in scan.execute(args, [group.state_machine], 0))
-        for args in ([b"SCAN", b"0", b"COUNT", b"99"], [b"KEYS", b"*b*"], [b"KEYS", b"*?b*"])
+        for args in ([b"SCAN", b"0", b"COUNT", b"99"], [b"KEYS", b"*aa*b*"], [b"KEYS", b"*[b]*"])
     ]
     assert slices[0] >= 15
     assert slices[1] >= slices[0] + 15
     assert slices[2] >= slices[1] * 3
+
+
+@pytest.mark.skipif(IMPL == "python", reason="the twins make calls for each row")
+@pytest.mark.parametrize("command", ["KEYS *", "KEYS 1*", "DBSIZE"])
+def test_the_interpreter_makes_no_call_for_each_key(group: Group, command: str) -> None:
+    group.entry(*([b"SET", b"%d" % n, b"v"] for n in range(2000)))
+    group.rows.write()
+    started = Group(group.rows.store, own=None)
+    with cProfile.Profile() as profile:
+        execute([started], *command.encode().split())
+    assert sum(entry.callcount for entry in profile.getstats()) < 1000
 
 
 def test_a_scan_may_be_given_up(group: Group) -> None:
