@@ -5,6 +5,7 @@ automaton (Shift-And: Baeza-Yates and Gonnet, 1992). In both cases a key is read
 back, so a hostile pattern cannot make matching quadratic.
 """
 
+import re
 from collections.abc import Generator
 from itertools import accumulate
 from operator import xor
@@ -15,6 +16,8 @@ from eraft._impl import row_slices
 
 _ANY: Final = (1 << 256) - 1
 """The set of all bytes. A set has bit n if it contains byte n."""
+_STARS: Final = re.compile(rb"\*+")
+"""Adjacent stars count as one, so that the length of a key bounds the work of matching it."""
 
 
 class Automaton(NamedTuple):
@@ -47,7 +50,7 @@ class Pattern:
         """Whether an empty key matches. Redis does not read the pattern then, so `**` does not
         match."""
         if not any(char in pattern for char in (b"?", b"[", b"\\")):
-            self._texts = pattern.split(b"*")
+            self._texts = _STARS.split(pattern)
             return
         self._automaton = automaton_of(pattern)
 

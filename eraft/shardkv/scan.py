@@ -384,7 +384,7 @@ def scan(
     kind: bytes | None = None,
 ) -> Slices:
     """The cursor is the position of the next key. Keys of equal hashes go out together."""
-    wanted = Pattern(pattern)
+    wanted, kind = Pattern(pattern), kind and kind.lower()
     found: list[Reply] = []
     seen = size_bytes = last_pos = 0
     for row_keys, rows in space.keys(cursor, needed=count + 1):
@@ -395,7 +395,7 @@ def scan(
         names = space.names(row_keys[:taken])
         if kind is not None:
             flags = row_slices.headers(rows)[0]
-            names = [*compress(names, (type_of(each).name == kind.lower() for each in flags))]
+            names = [*compress(names, (type_of(each).name == kind for each in flags))]
         names = yield from wanted.select(names)
         found += names
         size_bytes += sum(map(len, names))
