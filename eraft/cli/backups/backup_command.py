@@ -119,7 +119,7 @@ def _copy(nodes: Nodes, began_ms: int, copy_parts: CopyParts, *, with_users: boo
     with group_copies.moves_held(nodes):
         parts = copy_parts()
     archive.check_buckets({part.gid: part.buckets for part in parts})
-    accounts = Accounts.from_dict(nodes.ask("META", "USERS")) if with_users else None
+    accounts = group_copies.copy_accounts(nodes) if with_users else None
     cluster_id = nodes.ask("STATUS")["cluster_id"]
     version, mode = archive.format_of(nodes), archive.mode_of(nodes)
     return Manifest(cluster_id, began_ms, parts, format=version, mode=mode), accounts

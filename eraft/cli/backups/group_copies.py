@@ -21,6 +21,7 @@ from eraft.cli.elections import through_elections
 from eraft.cli.nodes import Nodes
 from eraft.cli.status import status_report
 from eraft.errors import EraftError
+from eraft.metaserver.users import Accounts
 from eraft.types import METASERVER_GID
 
 HOLD_S: Final = 60
@@ -37,6 +38,11 @@ class _Interrupted(CommandFailed):
     """A copy has broken off after it began, and a new one may succeed."""
 
 
+def _ask_metaserver(nodes: Nodes, *words: str | int) -> Any:
+    """Send an idempotent META command; wait for the metaserver's leader."""
+    return through_elections(partial(nodes.ask, "META", *words), timeout_s=LEADER_S)
+
+
 @contextmanager
 def moves_held(nodes: Nodes) -> Iterator[None]:
     """Hold new moves, and wait until the open ones are done."""
@@ -50,21 +56,26 @@ def moves_held(nodes: Nodes) -> Iterator[None]:
             with suppress(EraftError):  # the next renewal is still in time
                 hold(HOLD_S)
 
-    def query() -> Any:
-        return through_elections(partial(nodes.ask, "META", "QUERY"), timeout_s=LEADER_S)
-
-    query()  # waits for the metaserver's leader, while a refusal of the hold is final
+    _ask_metaserver(nodes, "QUERY")  # waits for a leader, while a refusal of the hold is final
     hold(HOLD_S)
     thread = threading.Thread(target=prolong, daemon=True)
     thread.start()
+    patience_s = 0.0  # a failure or Ctrl-C waits for no election
     try:
-        while query()["moves"]:
+        while _ask_metaserver(nodes, "QUERY")["moves"]:
             time.sleep(0.2)
         yield
+        patience_s = LEADER_S
     finally:
         done.set()
         thread.join()
-        hold(0)
+        with suppress(EraftError):  # the lease expires anyway
+            through_elections(partial(hold, 0), timeout_s=patience_s)
+
+
+def copy_accounts(nodes: Nodes) -> Accounts:
+    """Return the users and function libraries, which the metaserver stores."""
+    return Accounts.from_dict(_ask_metaserver(nodes, "USERS"))
 
 
 def leaders(nodes: Nodes) -> dict[int, str]:

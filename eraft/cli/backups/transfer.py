@@ -33,7 +33,6 @@ from eraft.cli.files.replacing import replaced
 from eraft.cli.nodes import Nodes, add_nodes, all_nodes
 from eraft.databases import STANDALONE
 from eraft.errors import ConfigError, EraftError, ProtocolError
-from eraft.metaserver.users import Accounts
 
 EXPORT_TEXT = """
 Writes all keys and functions as commands, for `eraft import FILE` into a cluster of either
@@ -129,7 +128,7 @@ def run_export(args: argparse.Namespace) -> int:
 
 
 def _libraries(nodes: Nodes) -> list[bytes]:
-    accounts = Accounts.from_dict(nodes.ask("META", "USERS"))
+    accounts = group_copies.copy_accounts(nodes)
     return [library.code.encode("latin-1") for library in accounts.libraries]
 
 
