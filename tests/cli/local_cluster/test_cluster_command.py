@@ -153,6 +153,8 @@ def test_a_node_that_the_others_refuse_is_named_with_the_reason(local):
     identity = Path(local.node("n3")["data_dir"], "identity.json")
     before = identity.read_text()
     peer = local.node("n1")["peer"]
+    # A clean stop stores the first config table. Made anew from the wrong list, it would diverge.
+    assert local.cluster("restart", "n3").returncode == 0
     local.cluster("kill", "n3")
     try:
         identity.write_text(before.replace(peer, "127.0.0.1:1"))
