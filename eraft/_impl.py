@@ -89,6 +89,8 @@ if not TYPE_CHECKING:
 
     @cache
     def __getattr__(name: str) -> ModuleType:
+        if name == "__path__":  # each import from here asks for it, and no error is cached
+            raise AttributeError(name)
         return load_twin(name, IMPL)
 
 

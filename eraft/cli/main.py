@@ -4,6 +4,8 @@ import argparse
 import sys
 import warnings
 from collections.abc import Sequence
+from importlib import import_module
+from typing import Final
 
 import eraft
 from eraft.cli import arguments, output
@@ -27,19 +29,36 @@ How Raft works:              eraft learn
 2 wrong usage or configuration, 130 interrupted.
 """
 
+MODULES: Final = {
+    "dev": "dev.dev_command",
+    "up": "machines.up_command",
+    "ready": "machines.ready_command",
+    "machine": "machines.machine_command",
+    "init": "init",
+    "serve": "serve",
+    "certs": "certificates.certs_command",
+    "cluster": "local_cluster.cluster_command",
+    "status": "status.status_command",
+    "meta": "table.meta_operations",
+    "upgrade": "upgrade",
+    "backup": "backups.backup_command",
+    "export": "backups.transfer",
+    "import": "backups.transfer",
+    "compact": "compact",
+    "recover": "table.recover_groups",
+    "bench": "benchmark.bench_command",
+    "demo": "demo.demo_command",
+    "learn": "learn.learn_command",
+}
+"""By command, the module of this package that has its `add_parser`."""
 
-def build_parser() -> argparse.ArgumentParser:
-    # Each module defers its expensive imports until its command runs.
-    from eraft.cli import compact, credentials, init, serve, upgrade
-    from eraft.cli.benchmark import bench_command
-    from eraft.cli.certificates import certs_command
-    from eraft.cli.demo import demo_command
-    from eraft.cli.dev import dev_command
-    from eraft.cli.learn import learn_command
-    from eraft.cli.local_cluster import cluster_command
-    from eraft.cli.machines import ready_command, up_command
-    from eraft.cli.status import status_command
-    from eraft.cli.table import meta_operations, recover_groups
+
+def build_parser(first_word: str = "") -> argparse.ArgumentParser:
+    """Return the parser of the command with this name, or else that of all commands.
+
+    To import them all takes longer than most commands do.
+    """
+    from eraft.cli import credentials
 
     parser = arguments.Parser(
         prog="eraft",
@@ -50,32 +69,10 @@ def build_parser() -> argparse.ArgumentParser:
         "--version", action="version", version=f"eraft {eraft.__version__} ({eraft.IMPL})"
     )
     credentials.add_flags(parser)
-    from eraft.cli.backups import backup_command as backups
-    from eraft.cli.backups import transfer
-    from eraft.cli.machines import machine_command as machines
-
     commands = parser.add_subparsers(title="commands", metavar="COMMAND", required=True)
-    for module in (
-        dev_command,
-        up_command,
-        ready_command,
-        machines,
-        init,
-        serve,
-        certs_command,
-        cluster_command,
-        status_command,
-        meta_operations,
-        upgrade,
-        backups,
-        transfer,
-        compact,
-        recover_groups,
-        bench_command,
-        demo_command,
-        learn_command,
-    ):
-        module.add_parser(commands)
+    modules = [MODULES[first_word]] if first_word in MODULES else dict.fromkeys(MODULES.values())
+    for module in modules:
+        import_module(f"eraft.cli.{module}").add_parser(commands)
     return parser
 
 
@@ -84,7 +81,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     warnings.formatwarning = _plain_warning
     with output.unread_messages():
         try:
-            status = _run(argv)
+            status = _run(sys.argv[1:] if argv is None else argv)
         except SystemExit as end:  # argparse, after help or wrong usage
             status = int(end.code or 0)
         return output.finish(status)
@@ -95,12 +92,12 @@ def _plain_warning(message: Warning | str, *_: object, **__: object) -> str:
     return f"eraft: {message}\n"
 
 
-def _run_command(argv: Sequence[str] | None) -> int:
+def _run_command(argv: Sequence[str]) -> int:
     """Import and run a command. If an import fails for a dependency, say what to install."""
     try:
         from eraft.cli import credentials
 
-        args = build_parser().parse_args(argv)
+        args = build_parser(*argv[:1]).parse_args(argv)
         credentials.take(args)
         run: arguments.Run = args.run
         return run(args)
@@ -111,7 +108,7 @@ def _run_command(argv: Sequence[str] | None) -> int:
         raise
 
 
-def _run(argv: Sequence[str] | None) -> int:
+def _run(argv: Sequence[str]) -> int:
     try:
         return _run_command(argv)
     except BrokenPipeError:

@@ -1,11 +1,14 @@
 """Help, versions and wrong usage: exit status 0 and 2."""
 
 import os
+import re
 import subprocess
+import sys
 
 import pytest
 
 import eraft
+from eraft.cli.main import MODULES
 from tests.cli import local
 from tests.cli.local import ERAFT
 
@@ -109,8 +112,16 @@ def test_a_full_disk_for_output_and_messages_is_status_1(buffered, full):
 def test_help_lists_the_commands(cli):
     result = cli("--help")
     assert result.status == 0
-    for command in {words[0] for words in COMMANDS}:
-        assert f"\n    {command} " in result.out
+    assert re.findall(r"^    (\w+) ", result.out, re.MULTILINE) == list(MODULES)
+    for command in MODULES:
+        assert f"usage: eraft {command} " in cli(command, "--help").out
+
+
+@pytest.mark.slow
+def test_a_command_does_not_import_the_others():
+    program = "import sys, eraft.cli.main as cli; cli.main(['serve', '-h']); print(*sys.modules)"
+    imported = subprocess.check_output([sys.executable, "-c", program], text=True).split()
+    assert [it for it in MODULES.values() if f"eraft.cli.{it}" in imported] == ["serve"]
 
 
 @pytest.mark.slow
