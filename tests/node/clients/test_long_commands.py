@@ -77,6 +77,19 @@ def test_a_collection_that_was_seen_expired_stays_so(world: World, filled: Conve
     assert shard.clock_ms >= expiry_ms
 
 
+def test_a_read_with_an_earlier_read_index_sees_no_part_of_a_transaction(
+    world: World, filled: Conversation
+) -> None:
+    """The read arrives before the commit, and is confirmed while the transaction is applied."""
+    world.conditions.network_us, world.conditions.turn_us = (5000, 5000), (1000, 1000)
+    reader = world.connect(filled.node_id)
+    filled.send("MULTI", "INCR {k}n", "COPY {k}set {k}copy", "INCR {k}n", "EXEC")
+    world.run_for(5000)  # half a round trip
+    reader.send("GET {k}n")
+    world.until(lambda: bool(reader.received))
+    assert reader.received == replies(b"2")
+
+
 def test_nobody_times_out_behind_a_command_that_takes_longer_than_the_deadline(
     world: World, filled: Conversation
 ) -> None:
