@@ -86,7 +86,7 @@ def test_keys_of_equal_hashes_go_out_together() -> None:
     while True:
         cursor, keys = group.execute("SCAN", cursor, "COUNT", 1)
         assert len(set(keys) & pair) in (0, 2)
-        together += pair <= set(keys)
+        together += pair == set(keys)
         if cursor == b"0":
             break
     assert together == 1
@@ -104,6 +104,22 @@ def test_a_count_is_bounded(group: Group) -> None:
     cursor, keys = group.execute("SCAN", 0, "COUNT", 10**9)
     assert cursor != b"0"
     assert len(keys) == limits.SCAN_COUNT
+
+
+def test_the_count_of_a_slots_keys_holds_across_slices(group: Group) -> None:
+    """Expired keys make a slice read more keys than are needed."""
+    names = sorted((b"{t}%d" % n for n in range(4)), key=place)
+    group.entry(*([b"SET", name, b"v"] for name in names), [b"PEXPIRE", names[0], b"1"])
+    group.wall_ms += 10
+    group.entry([b"_TICK"])
+    assert group.execute("CLUSTER", "GETKEYSINSLOT", hashing.bucket_of(b"t"), 2) == names[1:3]
+
+
+def test_expired_keys_do_not_take_a_slice_each(group: Group) -> None:
+    group.entry(*([b"SET", b"%d" % n, b"v", b"PX", b"1"] for n in range(50)))
+    group.wall_ms += 10
+    group.entry([b"_TICK"])
+    assert sum(1 for _ in scan.execute([b"RANDOMKEY"], [group.state_machine], 0)) < 10
 
 
 def test_expired_keys_do_not_count(group: Group) -> None:
@@ -240,6 +256,15 @@ def test_a_count_after_a_start_reads_the_keys_first(
     group.entry([b"_TICK"])
     slices = scan.execute([word.encode() for word in counted], [group.state_machine], 0)
     assert finish(slices) == len(group.execute("KEYS", "*")) > 50
+
+
+def test_keys_behind_large_rows_count_after_a_start(
+    group: Group, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    group.execute("MSET", "{t}a", "v", "{t}b", "v")
+    group.rows.write()
+    monkeypatch.setattr(limits, "ROWS_FETCHED_BYTES", 1)
+    assert Group(group.rows.store, own=None).execute("DBSIZE") == 2
 
 
 def test_keys_that_were_flushed_before_they_were_read_do_not_count(

@@ -99,6 +99,12 @@ def test_a_snapshot_crosses_tombstones_although_its_sink_asks_again_and_again(
     assert sink.cursor.number > 5, "no empty chunks have kept the sink waiting"
 
 
+def test_the_times_of_quick_rows_add_up_to_a_pause(rocks: RocksStore) -> None:
+    rocks.write({b"%d" % n: b"row" for n in range(10)})
+    rocks.read_times.clock = count(step=0.3 * limits.SCAN_SLICE_S).__next__
+    assert sum(row is None for _, row in rocks.sliced_scan(b"", END)) == 2
+
+
 def test_a_scan_pauses_in_a_range_whose_deletion_is_not_written_yet(rocks: RocksStore) -> None:
     rows = ReplicaRows(rocks, 1)
     start, key, end = (rows.data_prefix + it for it in (b"a", b"b", b"c"))

@@ -70,6 +70,13 @@ def test_a_copy_stays_until_all_its_senders_have_flushed() -> None:
         assert len(world.nodes[3].service.context.scripts.cache) == left
 
 
+def test_a_node_may_flush_a_copy_before_its_sender_does() -> None:
+    world = opened()
+    world.connect(1).ask("SCRIPT LOAD return")
+    for node_id in (2, 1):
+        assert world.connect(node_id).ask("SCRIPT FLUSH") == b"+OK\r\n"
+
+
 def test_a_node_of_a_cluster_keeps_its_own_scripts_longest(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "SCRIPTS", 2)
     world = opened()
