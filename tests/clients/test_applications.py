@@ -114,6 +114,19 @@ def depose(cluster: Cluster, name: str) -> None:
     os.kill(pid, signal.SIGCONT)
 
 
+def pause_until_asked(cluster: Cluster, name: str) -> None:
+    """Pause a node, and wait until a client's command lies unread in one of its sockets."""
+    node = cluster.node(name)
+    port = f":{int(node['client'].rpartition(':')[2]):04X}"
+
+    def is_asked() -> bool:
+        sockets = map(str.split, Path("/proc/net/tcp").read_text().splitlines()[1:])
+        return any(it[1].endswith(port) and int(it[4].partition(":")[2], 16) for it in sockets)
+
+    os.kill(node["pid"], signal.SIGSTOP)
+    wait_until(is_asked, "a command is under way")
+
+
 @pytest.mark.parametrize("name", APPLICATIONS)
 def test_each_job_runs_once_without_an_error_while_leaders_die(
     cluster: Cluster, tmp_path: Path, name: str
@@ -152,7 +165,10 @@ def test_sentinels_lead_to_a_living_node(cluster: Cluster, tmp_path: Path, name:
             cluster.repair()
             while app.done < stage:
                 app.run(BATCH)
-            cluster.do("kill", busiest(cluster))
+            victim = busiest(cluster)
+            if name == "arq":  # its idle worker polls
+                pause_until_asked(cluster, victim)
+            cluster.do("kill", victim)
             app.run(BATCH)
         while app.done < JOBS:
             app.run(BATCH)
