@@ -10,7 +10,7 @@ from tests.clients.library import Missing, install_packages
 from tests.cluster.nodes import Cluster
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     cluster = Cluster(tmp_path_factory.mktemp("clients") / "cluster")
     try:

@@ -11,7 +11,7 @@ import pytest
 from tests.cluster.nodes import Cluster, Node, running
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     with running(
         tmp_path_factory.mktemp("shared") / "c", "--nodes", 3, "--groups", 2, "--replicas", 3
@@ -27,7 +27,7 @@ def cluster(shared: Cluster) -> Iterator[Cluster]:
     shared.repair()
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def shared_standalone(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     with running(tmp_path_factory.mktemp("standalone") / "c", "--mode", "standalone") as cluster:
         yield cluster
