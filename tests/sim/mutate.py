@@ -8,10 +8,11 @@ only rarely, names a test instead, which has to fail.
     python -m tests.sim.mutate              all bugs, which takes long; records the results
     python -m tests.sim.mutate --list       each bug, the rule that it breaks, and what finds it
     python -m tests.sim.mutate --check      begin with the recorded seeds; for CI
+    python -m tests.sim.mutate --check --record    the same, and record the seeds that have drifted
     python -m tests.sim.mutate NAME ...     only these bugs, also with --list or --check
 
 When the simulator changes, the recorded seeds drift: a bug that the first seed found may then need
-the third. Run such a bug by its name to record it again. If a bug is no longer found, the simulator
+the third, which costs CI its time until it is recorded. If a bug is no longer found, the simulator
 lacks a fault or a check.
 """
 
@@ -27,7 +28,7 @@ import sys
 import tempfile
 import tomllib
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -79,7 +80,7 @@ class Mutation:
 
 @dataclass(slots=True, frozen=True)
 class Found:
-    """The first seed that fails with a mutation, the number of seeds until then, and the check."""
+    """A seed that fails with a mutation, how many a search from seed 1 took, and the check."""
 
     seed: int
     seeds: int
@@ -177,6 +178,7 @@ def main() -> int:
     parser.add_argument("names", nargs="*")
     parser.add_argument("--list", action="store_true")
     parser.add_argument("--check", action="store_true")
+    parser.add_argument("--record", action="store_true")
     parser.add_argument("--seeds", type=int, default=SEEDS_LIMIT)
     parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1)
     args = parser.parse_args()
@@ -201,7 +203,9 @@ def main() -> int:
         if mutation.test:
             return mutation.test if fails_its_test(mutation) else None
         if args.check:
-            return hunt(mutation, known[mutation.name].seed, CHECK_LIMIT)
+            before = known[mutation.name]
+            found = hunt(mutation, before.seed, CHECK_LIMIT)
+            return found and replace(found, seeds=before.seeds)  # so it stays among the checked
         return hunt(mutation, 1, args.seeds)
 
     for part in SIMULATED:  # once, not in each copy
@@ -212,7 +216,7 @@ def main() -> int:
             failed += found is None
             result = f"seed {found.seed}, {found.check}" if isinstance(found, Found) else found
             print(f"{mutation.name}: {result or 'NOT FOUND'}", flush=True)
-            if not args.check:
+            if not args.check or (args.record and found):
                 known.pop(mutation.name, None)
                 if isinstance(found, Found):
                     known[mutation.name] = found
