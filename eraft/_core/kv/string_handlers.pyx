@@ -142,24 +142,22 @@ cdef object _ttl(Key key, const Bulk *args, int count):
 register(b"TTL", 2, 2, _ttl)
 
 
-cdef object _setex(Key key, const Bulk *args, int count):
-    cdef uint64_t expiry_ms = _expiry(key, &args[2], 1000)
+cdef object _set_expiring(Key key, const Bulk *value, uint64_t expiry_ms):
     key.find()
-    key.set(&args[3], expiry_ms)
+    key.set(value, expiry_ms)
     key.notify(b"set")
     key.notify(b"expire")
     return _ok
+
+
+cdef object _setex(Key key, const Bulk *args, int count):
+    return _set_expiring(key, &args[3], _expiry(key, &args[2], 1000))
 
 register(b"SETEX", 4, 4, _setex)
 
 
 cdef object _psetex(Key key, const Bulk *args, int count):
-    cdef uint64_t expiry_ms = _expiry(key, &args[2], 1)
-    key.find()
-    key.set(&args[3], expiry_ms)
-    key.notify(b"set")
-    key.notify(b"expire")
-    return _ok
+    return _set_expiring(key, &args[3], _expiry(key, &args[2], 1))
 
 register(b"PSETEX", 4, 4, _psetex)
 
