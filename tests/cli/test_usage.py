@@ -112,6 +112,8 @@ def test_a_full_disk_for_output_and_messages_is_status_1(buffered, full):
 def test_help_lists_the_commands(cli):
     result = cli("--help")
     assert result.status == 0
+    for command in {words[0] for words in COMMANDS}:
+        assert f"\n    {command} " in result.out
     assert re.findall(r"^    (\w+) ", result.out, re.MULTILINE) == list(MODULES)
     for command in MODULES:
         assert f"usage: eraft {command} " in cli(command, "--help").out
