@@ -10,6 +10,7 @@ from eraft import limits
 from eraft.cli import address
 from eraft.cli.files import text_files, toml_file
 from eraft.errors import ConfigError
+from eraft.node import skipped_commands
 from eraft.node.options import PORTS, NodeOptions
 
 HELP: Final = {
@@ -49,6 +50,8 @@ HELP: Final = {
     "insecure": "let other machines in without a password as long as there is none",
     "cache_bytes": "most memory for cached rows and blocks; 0 for a share of the machine's",
     "script_time_s": "seconds of CPU time after which a script ends without any effect",
+    "command_memory_bytes": "most memory that one command may take; 0 for a share of the machine's",
+    "skip_commands": "logged commands that stop their group and are not to be executed",
 }
 _HINTS: Final = get_type_hints(NodeOptions)
 KINDS: Final[dict[str, type]] = {name: _HINTS[name] for name in HELP}
@@ -72,6 +75,7 @@ BOUNDS: Final[dict[str, tuple[float, float]]] = {
     "value_size_bytes": (limits.KIB, limits.LARGEST_VALUE_BYTES),
     "cache_bytes": (0, limits.MAX_CACHE_BYTES),
     "script_time_s": (0.1, 600),
+    "command_memory_bytes": (0, 1024 * 1024 * limits.MIB),
 }
 """The minimum and the maximum of each numeric setting."""
 
@@ -95,6 +99,8 @@ def add_flags(parser: argparse.ArgumentParser, without: tuple[str, ...] = ()) ->
             metavar = "FILE"
         if name == "peers_at":
             metavar = "ID=H:P,..."
+        if name == "skip_commands":
+            metavar = "GROUP:INDEX:NUMBER,..."
         default = f" (default {defaults[name]})" if defaults[name] not in ("",) else ""
         if name == "data_dir":
             default, metavar = "", "DIR"
@@ -161,11 +167,11 @@ def read_file(path: str, kinds: Mapping[str, type] = KINDS) -> dict[str, Any]:
 def _typed(path: str, name: str, value: Any, kind: type) -> Any:
     if kind is float and type(value) is int:
         return float(value)
-    if name == "machines":  # a list and a table say the same as the text
-        if isinstance(value, dict):
-            value = [f"{machine}={where}" for machine, where in value.items()]
-        if isinstance(value, list):
-            value = ",".join(map(str, value))
+    # A list and a table say the same as the text.
+    if name == "machines" and isinstance(value, dict):
+        value = [f"{machine}={where}" for machine, where in value.items()]
+    if name in ("machines", "skip_commands") and isinstance(value, list):
+        value = ",".join(map(str, value))
     if type(value) is not kind:
         raise ConfigError(f"{path}: {name} = {value!r} is not {toml_file.EXPECTED[kind]}")
     return value
@@ -184,6 +190,7 @@ def check(options: NodeOptions, named: Mapping[str, str]) -> None:
             address.parse(where, what)
             if name in dict(listed[:index]):
                 raise ConfigError(f"{what}: {name} is listed twice")
+    skipped_commands.parse(options.skip_commands, named.get("skip_commands", "skip_commands"))
     for name, choices in CHOICES.items():
         text = getattr(options, name)
         if text not in choices:

@@ -29,6 +29,7 @@ auth/              authentication of users, and the ACL log
 turn.py            the clock, the work budgets of a turn, and the replicas that have work
 outputs.py         the record and the frames that a turn gives the shell
 options.py         the settings of a node
+skipped_commands.py  the logged commands that an operator has set aside
 faults.py          the codes of faults, by which status and console choose their advice
 timings.py         latency histograms and the SLOWLOG
 tls_expiry.py      expiry of the node's certificates

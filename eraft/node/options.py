@@ -17,10 +17,12 @@ class NodeOptions:
     no such port. `advertise_*` is the address that others are told, by default the bound address.
     With `tls_cert`, `tls_key` and `tls_ca` a node speaks TLS as well as plain; with `tls_only`,
     only TLS. With `insecure` other machines need neither a password nor TLS.
-    For a `cache_bytes` of 0, `eraft serve` takes a share of the memory, and a node in a program of
-    your own takes the minimum. `peers_at` is a list like `2=HOST:PORT,m3=HOST:PORT`: where nodes or
-    machines are dialled if they do not answer at their addresses in the config table. With
-    `loopback`, all ports but that for peers are also open at 127.0.0.1.
+    For a `cache_bytes` or `command_memory_bytes` of 0, `eraft serve` takes a share of the memory,
+    and a node in a program of your own takes a fixed size. `skip_commands` is a list like
+    `1:5012:3,2:77:1`: logged commands that are not executed, by group, index and number.
+    `peers_at` is a list like `2=HOST:PORT,m3=HOST:PORT`: where nodes or machines are dialled if
+    they do not answer at their addresses in the config table. With `loopback`, all ports but that
+    for peers are also open at 127.0.0.1.
     """
 
     data_dir: str
@@ -61,6 +63,8 @@ class NodeOptions:
     peers_at: str = ""
     loopback: bool = False
     script_time_s: float = limits.LONG_SCRIPT_S
+    command_memory_bytes: int = 0
+    skip_commands: str = ""
 
     @property
     def election_s(self) -> float:
