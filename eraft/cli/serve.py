@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import logging
-from dataclasses import replace
 
 from eraft.cli import logs, node_settings
 from eraft.cli.arguments import Commands, add_command
@@ -52,9 +51,7 @@ def run(args: argparse.Namespace) -> int:
     options = node_settings.load(args.config, node_settings.given_flags(args))
     heap.ask_for_huge_pages()  # the first time this runs the command again and does not return
     dependencies.check()
-    if not options.cache_bytes:
-        share_bytes = capacity.measure().cache_bytes(1, options.client_memory_bytes)
-        options = replace(options, cache_bytes=share_bytes)
+    options = capacity.with_shares(options)
     start_logging(options.log_format)
     from eraft.net import server
 

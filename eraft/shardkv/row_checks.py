@@ -1,7 +1,7 @@
 """Validation of the rows of a data group that come from another node, as in a snapshot."""
 
 from eraft.errors import ProtocolError
-from eraft.shardkv import batches, bucket_transfer, idempotency, ownership
+from eraft.shardkv import batches, bucket_transfer, group_config, idempotency, ownership
 from eraft.shardkv.types import pages, value_types
 from eraft.storage import rows as layout
 from eraft.types import BUCKETS
@@ -15,7 +15,7 @@ def check_row(key: bytes, row: bytes) -> None:
     kind, bucket = key[0], int.from_bytes(key[1:3], "big")
     good = True
     if kind == layout.META:
-        good = bucket_transfer.readable(key[1:], row) and idempotency.readable(key[1:], row)
+        good = all(it.readable(key[1:], row) for it in (bucket_transfer, group_config, idempotency))
     elif kind == layout.BUCKET:
         good = len(key) == 3 and bucket < BUCKETS and ownership.readable(row)
     elif kind == layout.DATA:

@@ -12,7 +12,15 @@ from typing import Any, TypeAlias
 from eraft import limits
 from eraft._impl import apply, hashing, pending_replies, reply_codec, resp
 from eraft._impl import row_codec as codec
-from eraft.shardkv import batches, bucket_transfer, idempotency, ownership, pubsub, transactions
+from eraft.shardkv import (
+    batches,
+    bucket_transfer,
+    group_config,
+    idempotency,
+    ownership,
+    pubsub,
+    transactions,
+)
 from eraft.shardkv.bucket_transfer import Import, Moves
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, spec_of
 from eraft.shardkv.errors import REPLY_TOO_LARGE, parse_int
@@ -110,6 +118,7 @@ class ShardStateMachine:
     def __init__(self, rows: ReplicaRows) -> None:
         self.rows = rows
         rows.load_keys(limits.KEYS_LOADED)  # of an empty or a small group these are all
+        group_config.load(rows)
         self.ownership = Ownership(rows)
         """The buckets that are served."""
         self.sweeper = Sweeper(rows, self.ownership)
@@ -139,6 +148,7 @@ class ShardStateMachine:
             b"_EXPIRE": self._expire,
             pages.SWEEP: self.garbage.sweep,
             pages.COPY: self._copy_page,
+            group_config.CONFIG: partial(group_config.execute, rows),
             b"_OWN": self._own,
             b"_TICK": self._tick,
             b"_CHUNK": self._chunk,

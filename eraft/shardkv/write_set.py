@@ -119,6 +119,7 @@ def new_write_set(rows: ReplicaRows, index: int, clock_ms: int) -> WriteSet:
     """
     above = ReplicaRows(cast(StateStore, _Beneath(rows)), rows.generation)
     above.late_expiries = rows.late_expiries
+    above.protocol, above.budget_bytes = rows.protocol, rows.budget_bytes
     above.has_pages = True
     above.key_index.cursor = None  # `fast` lets it know the keys that it uses
     above.key_index.absent = rows.key_index.absent  # a deletion on the write set counts at once

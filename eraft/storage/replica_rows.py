@@ -25,6 +25,8 @@ __all__ = ["MemoryStore", "ReplicaRows", "RocksStore", "StateStore"]
 
 NO_TOKENS = -1
 """The token period of a group that has never had an idempotency token."""
+_UNLOGGED_PROTOCOL = 3
+"""The last version that groups did not log. It stands for the earlier ones too."""
 _PAUSES_PER_LOAD = 4
 """Of the scan in `load_keys`. A new scan seeks in every file, and loses the readahead."""
 _UP_TO = b"deleted up to "
@@ -83,6 +85,11 @@ class ReplicaRows(shared_state.RowsBase):
         The entry then finds the row alive, and is replaced by a later one. Release 040397c would
         forget the row instead, so this is only for clusters that cannot go back to it.
         """
+        self.protocol = _UNLOGGED_PROTOCOL
+        """The version of formats and protocols by the group's own log, as of these rows.
+        `shardkv.group_config` keeps this and the next one up to date."""
+        self.budget_bytes = limits.GATHERED_BYTES
+        """The memory budget of commands."""
         self.partial = False
         """Whether an entry is partly applied: the rows then belong to no applied index."""
         self.torn = False
@@ -377,6 +384,7 @@ class ReplicaRows(shared_state.RowsBase):
             rows = ReplicaRows(cast(StateStore, store), self.generation)
             rows.rows, rows._ranges = self.rows.copy(), self._ranges.copy()
             rows.key_index.absent = self.key_index.absent
+            rows.protocol, rows.budget_bytes = self.protocol, self.budget_bytes
             yield rows
 
     def recover(self) -> None:

@@ -12,6 +12,7 @@ knows no such commands. Their arguments are described where they are executed:
     _ONCE, _TOKEN, _FORGET                `eraft.shardkv.idempotency`
     _SWEEP, _ROW                          `eraft.shardkv.types.pages`
     _PUBLISH, _SPUBLISH                   `eraft.shardkv.pubsub`
+    _CONFIG                               `eraft.shardkv.group_config`
     _OWN                                  `eraft.shardkv.ownership`
     _EXPORT, _FREEZE, _RELEASE, _RESUME   `eraft.shardkv.bucket_transfer`: the source of a move
     _IMPORT, _CHUNK, _PUT, _DROP,         there: the target of a move

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import logging
 from contextlib import nullcontext
+from dataclasses import replace
 from tempfile import TemporaryDirectory
 from typing import Final
 
@@ -15,6 +16,7 @@ from eraft.cli.arguments import Commands, add_command, add_json, interruptible
 from eraft.cli.files import text_files
 from eraft.cli.local_cluster.cluster_file import HOST
 from eraft.cli.local_cluster.free_ports import PORTS_BELOW, is_free
+from eraft.cli.machines import capacity
 from eraft.cli.machines.up_settings import OFFSETS, PORT
 from eraft.cli.serve import start_logging
 from eraft.errors import ConfigError
@@ -83,7 +85,7 @@ def run(args: argparse.Namespace) -> int:
 def _options(path: str, port: int) -> NodeOptions:
     admin = port + OFFSETS["admin"]
     is_usual = port and admin < PORTS_BELOW and is_free(admin)
-    return NodeOptions(
+    options = NodeOptions(
         path,
         client=f"{HOST}:{port}",
         peer=f"{HOST}:0",
@@ -93,6 +95,8 @@ def _options(path: str, port: int) -> NodeOptions:
         heartbeat_ticks=1,
         segment_size_bytes=limits.DEV_SEGMENT_BYTES,
     )
+    # The caches stay small: the machine is its user's.
+    return replace(capacity.with_shares(options), cache_bytes=0)
 
 
 def _announce(args: argparse.Namespace, path: str, address: NodeAddress) -> None:

@@ -58,10 +58,10 @@ def spawn(cluster: Cluster, node: NodeEntry) -> None:
     """Start the node's process, also if another release has made the cluster."""
     node.command = [*processes.SERVE, *node.command[node.command.index("serve") + 1 :]]
     command = list(node.command)
-    if not int(node.setting("cache_bytes") or 0):  # not stored: memory and nodes change
-        memory_bytes = int(node.setting("client_memory_bytes") or limits.CLIENT_MEMORY_BYTES)
-        share_bytes = capacity.measure().cache_bytes(len(cluster.nodes), memory_bytes)
-        command += node_settings.flag_words("cache_bytes", share_bytes)
+    memory_bytes = int(node.setting("client_memory_bytes") or limits.CLIENT_MEMORY_BYTES)
+    for name, share_bytes in capacity.measure().shares(len(cluster.nodes), memory_bytes).items():
+        if not int(node.setting(name) or 0):  # not stored: memory and nodes change
+            command += node_settings.flag_words(name, share_bytes)
     node.pid = processes.spawn(command, Path(node.log))
 
 

@@ -1,15 +1,17 @@
-"""The nodes and caches that fit the CPU and memory limits of a machine or container."""
+"""The nodes, caches and budgets that fit the CPU and memory limits of a machine or container."""
 
 from __future__ import annotations
 
 import os
 from collections.abc import Iterator
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import Any
 
 from eraft import limits
 from eraft.cli.machines import cgroups
+from eraft.node.options import NodeOptions
 
 
 @dataclass(slots=True, frozen=True)
@@ -34,6 +36,15 @@ class Capacity:
         size_bytes = limits.MIN_CACHE_BYTES + int(spare_bytes * limits.CACHE_SHARE)
         return min(size_bytes, limits.MAX_CACHE_BYTES)
 
+    def shares(self, nodes: int, client_memory_bytes: int) -> dict[str, int]:
+        """Return the settings that are shares of the memory by default, for each of the nodes."""
+        is_known = self.memory_bytes < limits.COUNT_LIMIT
+        budget_bytes = int(self.memory_bytes // nodes * limits.BUDGET_SHARE) if is_known else 0
+        return {
+            "cache_bytes": self.cache_bytes(nodes, client_memory_bytes),
+            "command_memory_bytes": min(budget_bytes, limits.MAX_CACHE_BYTES),
+        }
+
     def shortage(self, nodes: int, client_memory_bytes: int, cache_bytes: int = 0) -> str:
         """Return why so many nodes can run out of memory, "" if there is enough."""
         needed_bytes = nodes * node_bytes(client_memory_bytes, cache_bytes)
@@ -56,6 +67,13 @@ def node_bytes(client_memory_bytes: int, cache_bytes: int = 0) -> int:
     """Return how much memory a node takes under high load, by default with the smallest caches."""
     more_cache_bytes = max(0, cache_bytes - limits.MIN_CACHE_BYTES)
     return limits.NODE_BYTES + max(0, client_memory_bytes) + more_cache_bytes
+
+
+def with_shares(options: NodeOptions) -> NodeOptions:
+    """Return the settings of the only node here, with its shares of the memory in place of 0."""
+    shares = measure().shares(1, options.client_memory_bytes)
+    unset: dict[str, Any] = {name: it for name, it in shares.items() if not getattr(options, name)}
+    return replace(options, **unset)
 
 
 def measure(machine: Path = cgroups.MACHINE) -> Capacity:

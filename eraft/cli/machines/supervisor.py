@@ -193,12 +193,13 @@ class Supervisor:
             await self._remember(replace(known, formatted=True))
         room, given = capacity.measure(), self._settings.node_settings
         memory_bytes = given.get("client_memory_bytes", limits.CLIENT_MEMORY_BYTES)
-        cache_bytes = given.get("cache_bytes") or room.cache_bytes(len(node_ids), memory_bytes)
+        shares = room.shares(len(node_ids), memory_bytes)
+        shares = {name: given.get(name) or share_bytes for name, share_bytes in shares.items()}
         self._waiting.close()
         for index, node_id in enumerate(node_ids):
             if (self._directory(node_id) / "identity.json").exists():
                 settings = self._settings.node(node_id, index)
-                keeper.keep(node_id, settings | {"cache_bytes": cache_bytes})
+                keeper.keep(node_id, settings | shares)
             else:
                 path = self._directory(node_id)
                 logger.error("node %d does not start: %s has lost its data", node_id, path)
@@ -208,7 +209,7 @@ class Supervisor:
                 "%d nodes stay, not %d: their number counts when a machine joins",
                 *(len(node_ids), wanted),
             )
-        if shortage := room.shortage(len(node_ids), memory_bytes, cache_bytes):
+        if shortage := room.shortage(len(node_ids), memory_bytes, shares["cache_bytes"]):
             logger.warning("%s", shortage)
         logger.info("%s runs the nodes %s of cluster %s", self._name, numbers, plan.cluster_id)
         await self._open(plan)

@@ -8,6 +8,7 @@ from typing import Any
 from eraft import limits
 from eraft._impl import apply, resp
 from eraft.node.replica.proposals import PROPOSED_S
+from eraft.node.shards import memory_budget
 from eraft.node.shards.expensive_writes import ExpensiveWrites
 from eraft.node.shards.group_clock import GroupClock
 from eraft.node.shards.long_scripts import LongScript
@@ -15,7 +16,7 @@ from eraft.node.shards.pacing import Pacing
 from eraft.node.shards.script_queue import ScriptQueue
 from eraft.node.shards.shard_base import ShardBase, Unattended
 from eraft.node.turn import Turn
-from eraft.shardkv import idempotency
+from eraft.shardkv import group_config, idempotency
 
 
 class Proposing:
@@ -207,7 +208,7 @@ class Proposing:
     # Maintenance
 
     def maintain(self) -> None:
-        """At a tick, claim buckets, and remove expired keys and garbage.
+        """At a tick, log the settings, claim buckets, and remove expired keys and garbage.
 
         If more keys are written than EXPIRE_BATCH allows, as many may be removed. Otherwise
         expired ones would pile up.
@@ -218,8 +219,12 @@ class Proposing:
         self._sweeps = shard.state_machine.garbage.allowance(self._sweeps)
         if not self.maintenance.waiting:
             claim = shard.host.claim(shard.gid, shard.state_machine.ownership)
+            protocol, budget_bytes = shard.host.table.protocol, memory_budget.wanted_bytes(shard)
+            config = group_config.due(shard.rows, protocol, budget_bytes)
             if claim is not None:
-                self._add([claim])
+                self._add([*config, claim])
+            elif config:
+                self._add(config)
             elif shard.state_machine.tokens.outlived(shard.now_ms):
                 self._add([[idempotency.FORGET]])
             else:

@@ -96,6 +96,11 @@ class View:
         return self._string(row)
 
     @property
+    def protocol(self) -> int:
+        """The version that decides the effects of commands: at least 3, alike on all replicas."""
+        return self._rows.protocol
+
+    @property
     def work_bytes(self) -> int:
         """The work done so far on these rows."""
         return self._rows.work_bytes

@@ -1,0 +1,20 @@
+"""The memory budget that a leader wants for its group: see `eraft.shardkv.types.budget`."""
+
+from eraft import limits
+from eraft.node.shards.shard_base import ShardBase
+
+
+def wanted_bytes(shard: ShardBase) -> int:
+    """Return the leader's setting, or less if the disk of a member could not take such a write.
+
+    The share of the disk is rounded down to a power of two, so that it seldom changes.
+    """
+    host = shard.host
+    memory_bytes = host.options.command_memory_bytes or limits.GATHERED_BYTES
+    peers = [host.peers[it] for it in shard.members.nodes.values() if it != host.node_id]
+    measured = [host.disk_space.free_bytes, *(it.stats.free_bytes for it in peers if it.connected)]
+    free_bytes = min(filter(None, measured), default=None)
+    if free_bytes is None:
+        return memory_bytes
+    share_bytes = int((free_bytes - host.options.free_disk_bytes) * limits.BUDGET_SHARE)
+    return min(memory_bytes, 1 << max(share_bytes, limits.MIN_BUDGET_BYTES).bit_length() - 1)
