@@ -14,10 +14,15 @@ from eraft.cli.local_cluster.free_ports import PORT_KINDS
 from eraft.cli.machines import capacity
 
 
-@pytest.mark.parametrize(("settings", "cache_mib"), [({}, 400), ({"cache_bytes": 64 << 20}, 64)])
-def test_nodes_share_the_memory_unless_the_size_of_their_caches_is_given(
-    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, settings: dict[str, Any], cache_mib: int
+@pytest.mark.parametrize("given_bytes", [0, 64 << 20])
+@pytest.mark.parametrize(
+    ("name", "share_bytes"),
+    [("cache_bytes", 400 * limits.MIB), ("command_memory_bytes", (2 << 30) // 3)],
+)
+def test_nodes_share_the_memory_unless_their_sizes_are_given(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, name: str, share_bytes: int, given_bytes: int
 ) -> None:
+    settings: dict[str, Any] = {name: given_bytes} if given_bytes else {}
     commands: list[list[str]] = []
     monkeypatch.setattr(capacity, "measure", lambda: capacity.Capacity(2, "", 4 << 30, ""))
     monkeypatch.setattr(processes, "spawn", lambda command, _: commands.append(command))
@@ -27,6 +32,6 @@ def test_nodes_share_the_memory_unless_the_size_of_their_caches_is_given(
     ]
     cluster = Cluster(cluster_id="c", metaserver=[], nodes=nodes, groups=[], opened=False)
     cluster_nodes.start_stopped(cluster)
-    flag = node_settings.flag("cache_bytes")
-    assert [command[-2:] for command in commands] == [[flag, str(cache_mib * limits.MIB)]] * 2
+    flag = node_settings.flag(name)
+    assert [int(it[it.index(flag) + 1]) for it in commands] == [given_bytes or share_bytes] * 2
     assert (flag in nodes[0].command) == bool(settings)
