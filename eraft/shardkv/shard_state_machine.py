@@ -136,6 +136,9 @@ class ShardStateMachine:
         self._entry = _Entry(0, b"", self.ownership.served)
         self._answers = False
         """Whether somebody waits for the replies to the present entry."""
+        self.failed_at: list[int] = []
+        """After an exception: the offset behind the command that has raised it, in the commands
+        that contain it, and then the same for each command around it."""
         self._others: dict[bytes, Callable[[list[bytes]], resp.Reply]] = {
             b"FLUSHALL": self._flush,
             b"FLUSHDB": self._flush_database,
@@ -160,6 +163,11 @@ class ShardStateMachine:
     def imports(self) -> dict[int, Import]:
         """Progress of the copies of buckets from other groups, by the epoch of the move."""
         return self._moves.imports
+
+    @property
+    def index(self) -> int:
+        """The index of the entry that has begun last."""
+        return self._entry.index
 
     def flushed(self, epoch: int) -> int:
         """Return the index of the last FLUSHALL while buckets were exported, 0 without one."""
@@ -265,7 +273,11 @@ class ShardStateMachine:
         """Execute the next command by its declared function; False if that takes another turn."""
         entry, self._answers = self._entry, replies is not None
         args, entry.offset = apply.read_command(entry.payload, entry.offset)
-        reply = self._execute(args)
+        try:
+            reply = self._execute(args)
+        except Exception:
+            self.failed_at.append(entry.offset)
+            raise
         if type(reply) is GeneratorType:
             return self._resume(reply, replies)
         self._add_reply(reply, replies)
@@ -280,6 +292,9 @@ class ShardStateMachine:
             entry.steps = None
             self._add_reply(end.value, replies)
             return True
+        except Exception:
+            self.failed_at.append(entry.offset)
+            raise
         entry.steps = steps
         return False
 

@@ -105,6 +105,11 @@ class View:
         """The work done so far on these rows."""
         return self._rows.work_bytes
 
+    @property
+    def digest(self) -> int:
+        """The checksum of all changes to these rows so far."""
+        return self._rows.digest
+
     def add_work(self, work_bytes: int) -> None:
         """Count work that is not the reading or writing of a row."""
         self._rows.add_work(work_bytes)
