@@ -8,16 +8,21 @@ import tarfile
 from pathlib import Path
 from typing import Any
 
+from eraft import databases
 from eraft._impl import hashing
 from eraft.storage.directory import open_directory
 from eraft.storage.rocks import RocksStore
+from eraft.storage.rows import GARBAGE, kind_range
+from eraft.types import PROTOCOL
+from tests.sim.commands import parse
 from tests.sim.conditions import Conditions
-from tests.sim.conversation import encoded
+from tests.sim.conversation import Conversation, encoded
 from tests.sim.disk import Disk, FaultyFiles
 from tests.sim.replica_rows import rows_of
 from tests.sim.world import World
 
 from .entries import RELEASES
+from .store import as_json, command
 
 
 def unpacked(release: str, name: str, path: Path) -> Path:
@@ -51,10 +56,12 @@ class StoredCluster:
 
     def __init__(self, home: Path) -> None:
         self.expected: dict[str, list[Any]] = json.loads((home / "expected.json").read_text())
+        """By stored key: its value and expiry time. Releases with collections add its type."""
         conditions = Conditions()
         nodes = sorted(home.glob("n*"))
         disks = dict(enumerate((disk_of(node, conditions) for node in nodes), start=1))
         self.world = World(len(nodes), members=3, conditions=conditions, disks=disks)
+        self.world.standalone = home.name.startswith(databases.STANDALONE)
         self.world.checks.moves.begin()
 
     def settle(self) -> None:
@@ -67,19 +74,39 @@ class StoredCluster:
         noted = {it.checks.noted.index for it in found if it is not None}
         return self.world.ready(gid) and None not in found and len(noted) == 1 and 0 not in noted
 
+    def finish_upgrade(self) -> None:
+        """Let all nodes use the newest protocol."""
+        world = self.world
+        world.until(lambda: world.meta(1, "UPGRADE", str(PROTOCOL)).startswith(b"$"))
+        world.until(lambda: all(it.table.protocol == PROTOCOL for it in world.nodes.values()))
+
     def call(self, *args: bytes, auth: tuple[bytes, ...] = (), key: bytes = b"") -> bytes:
         """Send a command to the leader for `key` or its first argument; log in if asked to."""
-        owner = self.world.table.owner(hashing.bucket_of(key or args[1]))
+        owner = self.world.table.owner(hashing.bucket_of(self.world.stored(key or args[1])))
         conversation = self.world.connect(self.world.leader(owner))
-        if auth:
-            conversation.send(encoded(b"AUTH", *auth))
-            self.world.until(lambda: bool(conversation.received))
-            if conversation.received != b"+OK\r\n":
-                return conversation.received
-        before = conversation.received
+        login = self._ask(conversation, b"AUTH", *auth) if auth else b""
+        return login if login.startswith(b"-") else login + self._ask(conversation, *args)
+
+    def on_key(self, line: str, stored: str) -> Any:
+        """Return the reply, as JSON has it, to a command in which `#` stands for a stored key."""
+        key = stored.encode("latin-1")
+        owner = self.world.table.owner(hashing.bucket_of(key))
+        conversation = self.world.connect(self.world.leader(owner))
+        if self.world.standalone:
+            database, key = databases.split_key(key)
+            self._ask(conversation, b"SELECT", b"%d" % database)
+        return as_json(parse(self._ask(conversation, *command(line, key)), 0)[0])
+
+    def _ask(self, conversation: Conversation, *args: bytes) -> bytes:
+        start = len(conversation.received)
         conversation.send(encoded(*args))
-        self.world.until(lambda: conversation.received != before)
-        return conversation.received
+        self.world.until(lambda: parse(conversation.received, start) is not None)
+        return conversation.received[start:]
+
+    def has_garbage(self) -> bool:
+        """Return whether a replica has pages that are not swept yet."""
+        every = (it.rows for node in self.world.nodes.values() for it in node.replicas.values())
+        return any(any(it.scan(*kind_range(it.generation, GARBAGE))) for it in every)
 
     def rows(self, gid: int) -> list[list[tuple[bytes, bytes]]]:
         """Return the rows of each replica of a group."""

@@ -29,11 +29,19 @@ def write(path: Path, entries: Iterable[Entry]) -> None:
 
 def read(path: Path) -> dict[str, list[Entry]]:
     """Return the entries of each group."""
+    return by_group(map(_parse, path.read_bytes().splitlines()))
+
+
+def _parse(line: bytes) -> Entry:
+    entry = Entry(*orjson.loads(line))
+    commands = [[arg.encode("latin-1") for arg in args] for args in entry.commands]
+    return entry._replace(commands=commands)
+
+
+def by_group(entries: Iterable[Entry]) -> dict[str, list[Entry]]:
     groups: dict[str, list[Entry]] = {}
-    for line in path.read_bytes().splitlines():
-        entry = Entry(*orjson.loads(line))
-        commands = [[arg.encode("latin-1") for arg in args] for args in entry.commands]
-        groups.setdefault(entry.group, []).append(entry._replace(commands=commands))
+    for entry in entries:
+        groups.setdefault(entry.group, []).append(entry)
     return groups
 
 

@@ -1,6 +1,10 @@
-"""Record what the entries of a release do, with its own code: see README.md.
+"""Entries of the log with the digests that this tree computes: see README.md.
 
-Usage, in the tree of the release: python -m tests.compat.record OUT.jsonl
+Usage: python -m tests.compat.record            after a change of the tree
+       python -m tests.compat.record COMMIT     for a release, in its tree
+
+The first writes the groups that no release has yet to releases/next.jsonl. The second writes all
+groups to releases/COMMIT.jsonl.
 """
 
 import random
@@ -8,6 +12,7 @@ import sys
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import partial
+from importlib import import_module
 from itertools import chain, product
 from pathlib import Path
 
@@ -51,8 +56,8 @@ from eraft.metaserver.table import ConfigTable
 from eraft.shardkv import idempotency, transactions
 from eraft.shardkv.types import dump_format
 from eraft.types import PROTOCOL, NodeAddress
-from tests.compat import entries, record_batches, record_collections
-from tests.compat.entries import Entry
+from tests.compat import entries
+from tests.compat.entries import RELEASES, Entry
 from tests.compat.recorded import Recorded, admitted, once, transaction
 from tests.metaserver.conftest import BOOTSTRAP_TABLE, new_rows
 from tests.shardkv.group import START_MS
@@ -60,6 +65,7 @@ from tests.shardkv.mover import Mover
 from tests.shardkv.random_commands import ROWS
 from tests.shardkv.random_commands import entry as random_entry
 
+NEXT = RELEASES / "next.jsonl"
 FAR = START_MS + 10**9
 CLIENTS = f"""
 SET k v | SET k w | SET k w NX | SET k x XX | SET k y GET | SET new z NX | SET gone v XX
@@ -324,7 +330,28 @@ def moves() -> list[Entry]:
     return source.entries + target.entries
 
 
+PARTS = (commands, dumps, watches, idempotent_requests, moved_tokens, ownership, moves, metaservers)
+
+
+def recorded() -> dict[str, list[Entry]]:
+    """Return the entries of each group, by the `PARTS` of this file and of each `record_*.py`."""
+    names = sorted(path.stem for path in Path(__file__).parent.glob("record_*.py"))
+    others = (import_module(f"tests.compat.{name}").PARTS for name in names)
+    return entries.by_group(entry for part in chain(PARTS, *others) for entry in part())
+
+
+def released() -> list[list[Entry]]:
+    """Return the entries of each group of each release."""
+    files = {*RELEASES.glob("*.jsonl")} - {NEXT}
+    return [group for path in files for group in entries.read(path).values()]
+
+
 if __name__ == "__main__":
-    parts = (commands, dumps, watches, idempotent_requests, moved_tokens, ownership, moves)
-    every = (*parts, *record_collections.PARTS, *record_batches.PARTS, metaservers)
-    entries.write(Path(sys.argv[1]), [it for part in every for it in part()])
+    match sys.argv[1:]:
+        case []:
+            path, known = NEXT, released()
+        case [commit]:
+            path, known = RELEASES / f"{commit}.jsonl", []
+        case _:
+            sys.exit(__doc__)
+    entries.write(path, chain(*(group for group in recorded().values() if group not in known)))

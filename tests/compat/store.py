@@ -2,9 +2,9 @@
 
 Usage: python -m tests.compat.store ERAFT OUT.tar.xz
 
-ERAFT is the executable of the release. There are two clusters, and in both n3 lacks what came last:
-one was killed, with everything still in the logs, the other was stopped. Of each node's directory
-there is only what it needs to start.
+ERAFT is the executable of the release. There are two clusters of each mode, and in all n3 lacks
+what came last: one was killed, with everything still in the logs, the other was stopped. Of each
+node's directory there is only what it needs to start.
 """
 
 import json
@@ -15,14 +15,25 @@ import sys
 import tarfile
 import tempfile
 import time
+from contextlib import AbstractContextManager, nullcontext
+from itertools import product
 from pathlib import Path
 from typing import Any
 
+from redis import Redis
 from redis.cluster import RedisCluster
+
+from eraft import databases
+from eraft.cli import admin
+from tests.shardkv.types import samples
 
 FAR_MS = 4_102_444_800_000
 MOVED_KEY = "{k596}once"
-"""A key of bucket 0, which moves between the early writes and the late ones."""
+"""A key of bucket 0 or database 0, which moves between the early writes and the late ones."""
+MOVED_BUCKETS = {databases.CLUSTER: "0-199", databases.STANDALONE: str(databases.BUCKET_OF[0])}
+COLLECTIONS_DATABASE = 3
+NOTIFICATIONS = "Kl"
+"""The flags of keyspace notifications."""
 SETTINGS = [
     "--segment-size-bytes",
     "131072",
@@ -37,6 +48,26 @@ redis.register_function('%s_add', function(keys, args)
 end)"""
 COMPARED_S = 4
 """Some comparisons of the replicas."""
+ON_SAMPLES = """
+LPOP list:large 30 | LSET list:large 100 late | LREM list:long 1 01 | HDEL hash:long 01
+HINCRBY hash:large late 5 | SPOP set:large 50 | SADD set:numbers late | ZPOPMIN zset:large 20
+ZINCRBY zset:small 0.5 late | XADD stream:large 900-0 field late | XACK stream:large b 5-1 6-2
+XREADGROUP GROUP a late COUNT 2 STREAMS stream:large > | DEL set:small
+"""
+"""The late writes on collections."""
+DISCARDED = [f"{{discarded}}{number}" for number in range(400)]
+"""Lists with pages, so many that their sweep takes seconds."""
+READS = {
+    "string": "GET #",
+    "hash": "HGETALL #",
+    "list": "LRANGE # 0 -1",
+    "set": "SMEMBERS #",
+    "zset": "ZRANGE # 0 -1 WITHSCORES",
+    "stream": "XINFO STREAM # FULL COUNT 0",
+}
+"""By type: the command that reads all of the key `#`."""
+
+Client = Redis | RedisCluster
 
 
 def run(*words: str | Path) -> None:
@@ -47,20 +78,34 @@ def nodes(home: Path) -> list[dict[str, Any]]:
     return list(json.loads((home / "cluster.json").read_text())["nodes"])
 
 
-def kill(home: Path, *names: str) -> None:
-    for node in nodes(home):
-        if node["name"] in names and node["pid"]:
-            os.kill(node["pid"], signal.SIGKILL)
-            while Path(f"/proc/{node['pid']}/exe").exists():
-                time.sleep(0.01)
+def end(home: Path, how: signal.Signals, *names: str) -> None:
+    """Send a signal to these nodes or to all, and wait for their end."""
+    pids = [it["pid"] for it in nodes(home) if it["name"] in names or not names]
+    for pid in filter(is_running, pids):
+        os.kill(pid, how)
+    while any(map(is_running, pids)):
+        time.sleep(0.01)
 
 
-def client(home: Path) -> RedisCluster:
-    host, port = nodes(home)[0]["client"].rsplit(":", 1)
+def is_running(pid: int) -> bool:
+    return Path(f"/proc/{pid}/exe").exists()
+
+
+def client(home: Path, mode: str, database: int = 0, node: int = 0) -> Client:
+    host, port = nodes(home)[node]["client"].rsplit(":", 1)
+    if mode == databases.STANDALONE:
+        return Redis(host=host, port=int(port), db=database)
     return RedisCluster(host=host, port=int(port))
 
 
-def write(redis: RedisCluster, name: str) -> None:
+def server_of(redis: Client, key: str | bytes) -> AbstractContextManager[Redis]:
+    """Return a client of a single node that serves the key."""
+    if isinstance(redis, Redis):
+        return nullcontext(redis)
+    return redis.get_redis_connection(redis.get_node_from_key(key))
+
+
+def write(redis: Client, name: str) -> None:
     for number in range(20):
         redis.set(f"{name}:{number}", number * 7919)
         redis.set(f"{name}:until:{number}", number, pxat=FAR_MS + number)
@@ -74,53 +119,107 @@ def write(redis: RedisCluster, name: str) -> None:
     redis.restore(f"{name}:restored", FAR_MS, redis.dump(f"{name}:1"), absttl=True)
     redis.function_load(LIBRARY % (name, name))
     key = f"{name}:5"
-    with redis.get_redis_connection(redis.get_node_from_key(key)) as leader:
+    with server_of(redis, key) as leader:
         leader.copy(key, f"{{{key}}}copy")
         leader.fcall(f"{name}_add", 1, key, 3)
         leader.eval("redis.call('APPEND', KEYS[1], '0')", 1, key)
         leader.pipeline().incr(key).rename(f"{{{key}}}copy", f"{{{key}}}renamed").execute()
         leader.transaction(lambda watching: (watching.multi(), watching.incr(key)), key)
-    for key in (f"{name}:once", MOVED_KEY):
-        with redis.get_redis_connection(redis.get_node_from_key(key)) as leader:
-            leader.execute_command("ERAFT.ONCE", key, name, "INCR", key)
+    for key, token in ((f"{name}:once", f"{name}:token"), (MOVED_KEY, name)):
+        with server_of(redis, key) as leader:
+            leader.execute_command("ERAFT.ONCE", key, token, "INCR", key)
 
 
-def state(redis: RedisCluster) -> dict[str, Any]:
-    """Return the value and the deadline of every key."""
-    keys = sorted(redis.keys(target_nodes=RedisCluster.PRIMARIES))
-    return {
-        key.decode("latin-1"): [redis.get(key).decode("latin-1"), redis.pexpiretime(key)]
-        for key in keys
-    }
+def execute(redis: Client, name: bytes, *args: bytes) -> None:
+    """Execute a command on a sample, whose key begins with its type."""
+    key = next(it for it in args if as_json(it).partition(":")[0] in READS)
+    with server_of(redis, key) as leader:
+        leader.execute_command(name.decode(), *args)
 
 
-def store(eraft: str, home: Path) -> dict[str, Any]:
-    """Fill a cluster that is left running, without n3."""
-    run(eraft, "cluster", "start", "--dir", home, *SETTINGS)
-    redis = client(home)
+def write_collections(redis: Client) -> None:
+    for args in samples.commands(300):
+        execute(redis, *args)
+    redis.rpush("list:tall", *(f"{number:0500}" for number in range(600)))
+    for key in DISCARDED:
+        redis.rpush(key, *[bytes(500)] * 5)
+
+
+def change_collections(redis: Client) -> None:
+    for line in ON_SAMPLES.strip().splitlines():
+        for words in line.split(" | "):
+            execute(redis, *words.encode().split())
+    redis.ltrim("list:tall", 500, -1)
+
+
+def command(line: str, key: bytes) -> list[bytes]:
+    """Return the arguments of a command in which `#` stands for the key."""
+    return [key if word == "#" else word.encode() for word in line.split()]
+
+
+def as_json(reply: Any) -> Any:
+    """Return a parsed reply with texts in place of bytes."""
+    if isinstance(reply, list):
+        return [as_json(it) for it in reply]
+    return reply.decode("latin-1") if isinstance(reply, bytes) else reply
+
+
+def describe(connection: admin.Connection, key: bytes) -> list[Any]:
+    """Return the value, the expiry time and the type of a key."""
+    kind = as_json(connection.call("TYPE", key))
+    value = as_json(connection.call(*command(READS[kind], key)))
+    return [value, connection.call("PEXPIRETIME", key), kind]
+
+
+def state(home: Path, mode: str) -> dict[str, Any]:
+    """Return the description of each key that stays, by its stored name."""
+    if mode == databases.STANDALONE:
+        places = [(nodes(home)[0]["client"], *it) for it in enumerate(databases.TAGS)]
+    else:
+        places = [(it.name, 0, b"") for it in client(home, mode).get_primaries()]
+    found = {}
+    for address, database, tag in places:
+        with admin.Connection(address) as connection:
+            connection.call("SELECT", database)
+            for key in {*connection.call("KEYS", "*")} - {*map(str.encode, DISCARDED)}:
+                found[as_json(tag + key)] = describe(connection, key)
+    return dict(sorted(found.items()))
+
+
+def store(eraft: str, home: Path, mode: str) -> dict[str, Any]:
+    """Fill a cluster that is left running, without n3, and with garbage that is not swept yet."""
+    run(eraft, "cluster", "start", "--dir", home, "--mode", mode, *SETTINGS)
+    redis = client(home, mode)
+    redis.config_set("notify-keyspace-events", NOTIFICATIONS)
     write(redis, "early")
+    write_collections(client(home, mode, COLLECTIONS_DATABASE))
+    for node in range(3):  # each is a front, and has its last batch in a row
+        client(home, mode, databases.DATABASES - 1, node).incr("early:6")
     time.sleep(COMPARED_S)
-    kill(home, "n3")
+    end(home, signal.SIGKILL, "n3")
     run(eraft, "cluster", "add-node", "--dir", home, "--group", "1")
     redis.execute_command("ACL SETUSER", "bob", "on", ">builder", "~early:*", "+get")
     redis.execute_command("ACL SETUSER", "ann", "on", ">a", "%R~early:*", "%W~late:*", "+@all")
     redis.execute_command("ACL SETUSER", "ann", "%R~both", "%W~both", "-@scripting", "+fcall")
-    run(eraft, "meta", "move", "2", "0-199", "--dir", home)
+    run(eraft, "meta", "move", "2", MOVED_BUCKETS[mode], "--dir", home)
     time.sleep(COMPARED_S)
     run(eraft, "meta", "join", "3", "1", "2", "4", "--node", nodes(home)[0]["admin"])
-    redis = client(home)
-    write(redis, "late")
-    return state(redis)
+    write(client(home, mode), "late")
+    redis = client(home, mode, COLLECTIONS_DATABASE)
+    change_collections(redis)
+    expected = state(home, mode)
+    redis.delete(*DISCARDED)
+    return expected
 
 
 def main(eraft: str, out: str) -> None:
+    endings = {"killed": signal.SIGKILL, "stopped": signal.SIGTERM}
     with tempfile.TemporaryDirectory() as root, tarfile.open(out, "w:xz", preset=9) as archive:
-        for name in ("killed", "stopped"):
-            home = Path(root, name)
+        for mode, ending in product(databases.MODES, endings):
+            home = Path(root, ending if mode == databases.CLUSTER else f"{mode}-{ending}")
             try:
-                expected = store(eraft, home)
-                if name == "killed":
-                    kill(home, *(node["name"] for node in nodes(home)))
+                expected = store(eraft, home, mode)
+                end(home, endings[ending])
             finally:
                 run(eraft, "cluster", "stop", "--dir", home)
             (home / "expected.json").write_text(json.dumps(expected))

@@ -4,46 +4,76 @@ from pathlib import Path
 
 import pytest
 
+from eraft import databases
+
 from .directories import StoredCluster, unpacked
-from .store import MOVED_KEY
+from .store import COLLECTIONS_DATABASE, MOVED_KEY, NOTIFICATIONS, READS
+
+WITH_COLLECTIONS = [
+    "35ac6e2f killed",
+    "35ac6e2f stopped",
+    "35ac6e2f standalone-killed",
+    "35ac6e2f standalone-stopped",
+]
+WITH_FUNCTIONS = ["fe358ae killed", "fe358ae stopped", *WITH_COLLECTIONS]
+ALL = [
+    "b6acc8a killed",
+    "b6acc8a stopped",
+    "b6acc8a-040397c quarantined",
+    "040397c killed",
+    "040397c stopped",
+    *WITH_FUNCTIONS,
+]
 
 
-@pytest.fixture(
-    params=[
-        "b6acc8a killed",
-        "b6acc8a stopped",
-        "b6acc8a-040397c quarantined",
-        "040397c killed",
-        "040397c stopped",
-        "fe358ae killed",
-        "fe358ae stopped",
-    ]
-)
+@pytest.fixture
 def cluster(request: pytest.FixtureRequest, tmp_path: Path) -> StoredCluster:
     release, name = request.param.split()
     return StoredCluster(unpacked(release, name, tmp_path))
 
 
-def test_everything_is_there_and_can_be_changed(cluster: StoredCluster) -> None:
-    world = cluster.world
+def check_replicas(cluster: StoredCluster) -> None:
     cluster.settle()
-    for key, (value, expiry_ms) in cluster.expected.items():
-        name, stored = key.encode("latin-1"), value.encode("latin-1")
-        assert cluster.call(b"GET", name) == b"$%d\r\n%b\r\n" % (len(stored), stored), key
-        assert cluster.call(b"PEXPIRETIME", name) == b":%d\r\n" % expiry_ms
-        assert cluster.call(b"SET", name, b"new") == b"+OK\r\n"
-    assert b'"version"' in world.meta(1, "JOIN", "9", "1", "2", "3")
-    cluster.settle()
-    for gid in world.table.groups:
+    for gid in cluster.world.table.groups:
         first, *others = cluster.rows(gid)
         assert others, f"group {gid} has one replica"
         assert all(rows == first for rows in others), f"the replicas of group {gid} differ"
-    assert not any(node.quarantines for node in world.nodes.values())
+    assert not any(node.quarantines for node in cluster.world.nodes.values())
 
 
-@pytest.mark.parametrize("name", ["killed", "stopped"])
-def test_users_come_in_with_their_passwords(name: str, tmp_path: Path) -> None:
-    cluster = StoredCluster(unpacked("040397c", name, tmp_path))
+@pytest.mark.parametrize("cluster", ALL, indirect=True)
+def test_everything_is_there_and_can_be_changed(cluster: StoredCluster) -> None:
+    cluster.settle()
+    for key, (value, expiry_ms, *kind) in cluster.expected.items():
+        assert cluster.on_key(READS[kind[0] if kind else "string"], key) == value, key
+        assert cluster.on_key("PEXPIRETIME #", key) == expiry_ms
+        assert cluster.on_key("SET # new", key) == "OK"
+    assert b'"version"' in cluster.world.meta(1, "JOIN", "9", "1", "2", "3")
+    cluster.world.until(lambda: not cluster.has_garbage())
+    check_replicas(cluster)
+
+
+@pytest.mark.parametrize("cluster", WITH_COLLECTIONS, indirect=True)
+def test_queues_and_sweeps_go_on_across_the_end_of_the_upgrade(cluster: StoredCluster) -> None:
+    world = cluster.world
+    world.until(cluster.has_garbage)
+    cluster.finish_upgrade()
+    cluster.settle()
+    tag = databases.TAGS[COLLECTIONS_DATABASE].decode() if world.standalone else ""
+    queue, stream = f"{tag}list:tall", f"{tag}stream:large"
+    jobs, new = cluster.expected[queue][0], [letter * 700 for letter in "abc"]
+    assert cluster.on_key(f"RPUSH # {' '.join(new)}", queue) == len(jobs) + len(new)
+    assert cluster.on_key("LPOP # 1000", queue) == jobs + new
+    ((_, (entry,)),) = cluster.on_key("XREADGROUP GROUP a new COUNT 1 STREAMS # >", stream)
+    assert entry == ["6-2", ["field", "element 5", "other", "element 5"]]
+    assert cluster.on_key("XACK # b 5-1 7-3", stream) == 1
+    assert "".join(sorted(cluster.on_key("CONFIG GET notify-*", queue)[1])) == NOTIFICATIONS
+    world.until(lambda: not cluster.has_garbage())
+    check_replicas(cluster)
+
+
+@pytest.mark.parametrize("cluster", ["040397c killed", "040397c stopped"], indirect=True)
+def test_users_come_in_with_their_passwords(cluster: StoredCluster) -> None:
     cluster.settle()
     refused = b"-WRONGPASS invalid username-password pair or user is disabled.\r\n"
     assert cluster.call(b"GET", b"early:0", auth=(b"bob", b"wrong")) == refused
@@ -51,9 +81,8 @@ def test_users_come_in_with_their_passwords(name: str, tmp_path: Path) -> None:
     assert b"NOPERM" in cluster.call(b"GET", b"late:0", auth=(b"bob", b"builder"))
 
 
-@pytest.mark.parametrize("name", ["killed", "stopped"])
-def test_tokens_functions_and_key_rules_still_count(name: str, tmp_path: Path) -> None:
-    cluster = StoredCluster(unpacked("fe358ae", name, tmp_path))
+@pytest.mark.parametrize("cluster", WITH_FUNCTIONS, indirect=True)
+def test_tokens_functions_and_key_rules_still_count(cluster: StoredCluster) -> None:
     cluster.settle()
     moved = MOVED_KEY.encode()
     for token, reply in ((b"early", b":1\r\n"), (b"late", b":2\r\n"), (b"new", b":3\r\n")):
