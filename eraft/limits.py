@@ -233,7 +233,14 @@ COMPACTION_SLICE_GROUPS = 256  # examined for each record, to free old segments
 COMPACTION_SLICE_BYTES = 256 * KIB  # of entries that are read for that
 COMPACTION_SLICE_ROWS = 8  # of the log's index; the entries of one row can be spread over 1 MiB
 COPIED_DIVISOR = 4  # at most 1/4 of the retained log is copies of entries that groups still need
+UNRETAINED_SEGMENTS = 4  # a spare one, one in preparation, and two that wait to be reused
+
+# Full disks; node/disk/disk_budget.py has the marks
 FREE_DISK_BYTES = 256 * MIB
+LARGE_DISK_BYTES = 8192 * MIB  # on a smaller one, log, write buffers and reserve are smaller too
+SMALL_DISK_BYTES = 512 * MIB  # on a smaller one, a few large writes can pass all marks at once
+SMALL_WRITE_BYTES = 1 * KIB  # of a command that is refused later than pushes are
+STORE_STALL_S = 10.0  # for which the store takes no rows, until that is an ailment
 
 # Slow disks
 SLOW_SYNC_S = 0.1  # from here on, a sync of the log counts as slow

@@ -7,8 +7,10 @@ from typing import Any
 
 from eraft._impl import pending_replies, resp
 from eraft.learn.metaserver import Metaserver
+from eraft.node.disk.disk_budget import DiskBudget
 from eraft.node.disk.writing import Writing
 from eraft.node.moves.mover import Mover
+from eraft.node.options import NodeOptions
 from eraft.node.peers.known import Peers
 from eraft.node.replica.disk_space import DiskSpace
 from eraft.node.routing.router import Router
@@ -27,7 +29,7 @@ class Shard:
     Its clients wait nowhere else, its disk is never full, and its store never behind.
     """
 
-    refusal = None
+    refusal = refusal_of_all = None
     saturated = overlay_full = has_outdated_writes = False
 
     def __init__(
@@ -37,7 +39,7 @@ class Shard:
         self.host = self.outbox = self
         self.send_frame = self.send_bulk = send
         self.turn = Turn(0, 0.0)
-        self.disk_space = DiskSpace(node_id, 0, Peers())
+        self.disk_space = DiskSpace(node_id, DiskBudget.of(NodeOptions("")), Peers())
         self.writing = Writing(self.turn, {}, lambda: None)
         self.loads = Loads(0.0)
         self.rows = ReplicaRows(MemoryStore(), 1)

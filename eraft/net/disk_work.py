@@ -8,6 +8,7 @@ import os
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from math import inf
 from typing import NamedTuple
 
@@ -15,6 +16,7 @@ from eraft import limits
 from eraft.errors import LogCorrupt, StorageError, StoreStalled
 from eraft.net.prefetch_threads import PrefetchThreads
 from eraft.net.shell import Shell
+from eraft.node.disk.disk_budget import DiskBudget
 from eraft.node.options import NodeOptions
 from eraft.node.prefetches import PrefetchBatch
 from eraft.storage.directory import DataDirectory
@@ -37,21 +39,38 @@ class Disk(NamedTuple):
     corrupt: str
     """Why the log is corrupt, "" if it is not."""
     store: RocksStore
+    budget: DiskBudget
 
 
 def open_disk(directory: DataDirectory, options: NodeOptions) -> Disk:
     """Open the log and the store of a node."""
+    budget = _fit_budget(directory, options)
     files = DiskFiles(directory.log_path)
     log_options = LogOptions(
         directory.identity.store_id,
-        segment_size_bytes=options.segment_size_bytes,
-        retention_bytes=options.log_retention_bytes,
+        segment_size_bytes=budget.segment_bytes,
+        retention_bytes=budget.retention_bytes,
     )
     log, corrupt = _recover_log(files, log_options)
     cache_bytes = max(options.cache_bytes, limits.MIN_CACHE_BYTES)
     # Only now: it begins with the compactions that the last stop left, on all CPUs.
-    store = RocksStore(directory.state_path, cache_bytes=cache_bytes)
-    return Disk(directory, files, log, corrupt, store)
+    store = RocksStore(directory.state_path, budget.unit_bytes, cache_bytes)
+    return Disk(directory, files, log, corrupt, store, budget)
+
+
+def _fit_budget(directory: DataDirectory, options: NodeOptions) -> DiskBudget:
+    """Return the budget for the size of the disk, and warn if that is too small for it."""
+    size_bytes = directory.size_bytes()
+    budget = DiskBudget.of(options, size_bytes)
+    if size_bytes < budget.needed_bytes:
+        logger.warning(
+            "the disk of %s is too small: it has %d MiB, and a node with these settings needs %d: "
+            "see docs/operations.md, Disk use",
+            directory.path,
+            size_bytes >> 20,
+            budget.needed_bytes >> 20,
+        )
+    return budget
 
 
 def _recover_log(files: DiskFiles, options: LogOptions) -> tuple[WriteAheadLog | None, str]:
@@ -89,6 +108,10 @@ class DiskWork:
         """When the next compaction may begin."""
         self._plan_s = 0.0
         """When the store next looks whether all rows are to be compacted."""
+        self._logged_bytes = 0
+        """How much had been logged when the free space was last measured."""
+        self._share_bytes = 0
+        """The free space, the log and the store together, when no compaction was last running."""
         self._loop.add_reader(shell.log_writer, shell.poll_log_writer)
 
     def prepare_segments(self) -> None:
@@ -132,10 +155,31 @@ class DiskWork:
         """Read rows ahead of the event loop, and tell the node when that is done."""
         self._prefetcher.submit(batches)
 
+    def tick(self) -> None:
+        """Measure the free space if much was logged: writes could pass a mark within a second."""
+        if (
+            self._shell.node.journal.logged_bytes - self._logged_bytes
+            >= self._disk.budget.unit_bytes
+        ):
+            self._measure_space()
+
+    def _measure_space(self) -> int:
+        """Tell the node how much space is free, and return that."""
+        node, store, disk = self._shell.node, self._store, self._disk
+        self._logged_bytes = node.journal.logged_bytes
+        was_compacting = store.is_compacting
+        free_bytes = disk.directory.free_bytes()
+        share_bytes = free_bytes + store.files_bytes + (disk.log.size_bytes if disk.log else 0)
+        if not (was_compacting or store.is_compacting):
+            self._share_bytes = share_bytes
+        # RocksDB does not tell the size of unfinished files: it is what the share lacks.
+        borrowed_bytes = max(self._share_bytes - share_bytes, 0)
+        node.on_free_disk(free_bytes, min(borrowed_bytes, disk.budget.compaction_bytes))
+        return free_bytes
+
     def measure(self) -> None:
         """Tell the node how much space is free, and do what waits for space or time."""
-        free_bytes = self._disk.directory.free_bytes()
-        self._shell.node.on_free_disk(free_bytes)
+        free_bytes = self._measure_space()
         if self._disk.log is not None and not self._shell.node.quarantined:
             self._disk.log.retry_preparation()
             self.prepare_segments()
@@ -167,7 +211,8 @@ class DiskWork:
             now_s = self._loop.time()
             # Between two pieces, clients have the disk and the CPU for as long as a piece took.
             goes_on = self._store.garbage.pieces and error is None
-            interval_s = 0 if goes_on else limits.COMPACT_INTERVAL_S
+            is_short = self._shell.node.disk_space.shortage is not None and error is None
+            interval_s = 0 if goes_on or is_short else limits.COMPACT_INTERVAL_S
             self._compact_s = now_s + max(now_s - began_s, interval_s)
 
         began_s = self._loop.time()
@@ -177,9 +222,8 @@ class DiskWork:
 
     async def close(self, *, clean: bool) -> None:
         """Finish the work, after a `clean` stop with all state flushed, and close the files."""
-        # The log writer cannot be interrupted, and the end of the process must not wait for ever.
-        # The final flush of a clean stop may take as long as a slow disk needs. To kill the process
-        # meanwhile would lose nothing.
+        # Neither the log writer nor a flush that waits for a stalled store can be interrupted. To
+        # end the process meanwhile loses nothing.
         watchdog = threading.Timer(limits.SHUT_DOWN_S, _give_up)
         watchdog.daemon = True
         watchdog.start()
@@ -188,8 +232,9 @@ class DiskWork:
         await self._loop.run_in_executor(None, self._prefetcher.close)
         try:
             if clean:
-                watchdog.cancel()
                 self._shell.node.writing.write_all()
+            # `close` flushes too, but holds the GIL meanwhile, which the watchdog needs.
+            with suppress(StorageError):  # `close` reports it
                 await self._loop.run_in_executor(self._flusher, self._store.flush)
             self._flusher.shutdown()
             self._preparer.shutdown()

@@ -85,6 +85,7 @@ class Server:
             os.getpid(),
             *clock.read(),
             self._state_machine,
+            disk.budget,
         )
         traffic = Traffic()
         shell = self.shell = Shell(self.node, clock, traffic)

@@ -61,6 +61,7 @@ class Ticker:
         shell.set_time()
         try:
             node.disk_speed.measure()
+            self._disk_work.tick()
             node.tick()
             self._listeners.refuse_clients(node.availability.refuses_clients)
         except Exception as error:

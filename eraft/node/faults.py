@@ -29,6 +29,7 @@ class Code(StrEnum):
     QUARANTINED = "quarantined"
     DISK_FULL = "disk-full"
     DISK_STALLED = "disk-stalled"
+    STORE_STALLED = "store-stalled"
     OTHER = "other"
 
     @classmethod

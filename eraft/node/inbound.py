@@ -114,9 +114,10 @@ class Inbound:
 
     def _announcement(self, node_id: int, body: bytes) -> None:
         node = self._node
-        was_full = node.peers[node_id].full
+        peer = node.peers[node_id]
+        before = peer.full, peer.refused_rank
         told = node.gossip.on_announcement(node_id, body)
-        if node.peers[node_id].full != was_full:
+        if (peer.full, peer.refused_rank) != before:
             node.on_disk_space_changed()
         node.catalog.on_version(node_id, told.version)
         node.authenticator.on_revision(node_id, told.users)

@@ -24,10 +24,12 @@ from eraft.node.clients import command_handlers
 from eraft.node.clients.connection import Connection
 from eraft.node.clients.rejected_writes import Rejected
 from eraft.node.clients.service import Service
+from eraft.node.disk.disk_budget import DiskBudget
 from eraft.node.disk.disk_speed import DiskSpeed
 from eraft.node.disk.flushing import Flushing
 from eraft.node.disk.generations import Generations
 from eraft.node.disk.journal import Journal
+from eraft.node.disk.log_space import LogSpace
 from eraft.node.disk.prefetching import Prefetching
 from eraft.node.disk.writing import Writing
 from eraft.node.leading.leadership import Leadership
@@ -37,7 +39,7 @@ from eraft.node.moves.mover import Mover
 from eraft.node.options import NodeOptions
 from eraft.node.outputs import Outputs
 from eraft.node.peers.channel import Channel
-from eraft.node.peers.gossip import Announcement, Gossip, Lead
+from eraft.node.peers.gossip import RANKS_PROTOCOL, Announcement, Gossip, Lead
 from eraft.node.peers.handshake import Handshakes
 from eraft.node.peers.known import Peer, Peers
 from eraft.node.peers.node_load import LoadMeter
@@ -65,6 +67,7 @@ from eraft.node.tls_expiry import Expiry
 from eraft.node.turn import Turn, hold_of
 from eraft.raft import SnapshotOffer, fast_path
 from eraft.shardkv.ownership import Ownership
+from eraft.shardkv.write_ranks import Rank
 from eraft.storage.directory import Identity
 from eraft.storage.replica_rows import ReplicaRows, StateStore
 from eraft.storage.rows import NODE_GENERATION
@@ -91,7 +94,9 @@ class Node:
         wall_ms: int,
         now_s: float,
         state_machine: StateMachineFactory | None = None,
+        disk_budget: DiskBudget | None = None,
     ) -> None:
+        disk_budget = disk_budget or DiskBudget.of(options)
         self.options = options
         self.identity = identity
         self.node_id = identity.node_id
@@ -124,7 +129,7 @@ class Node:
         self.handshakes = Handshakes()
         self.expiry = Expiry()
         """Of this node's certificate."""
-        self.disk_space = DiskSpace(identity.node_id, options.free_disk_bytes, self.peers)
+        self.disk_space = DiskSpace(identity.node_id, disk_budget, self.peers)
 
         self.journal = Journal(log, corrupt, turn, self.outbox)
         self.disk_speed = DiskSpeed(identity.node_id, turn, self.journal, self.peers, self.gossip)
@@ -135,8 +140,9 @@ class Node:
             self.writing,
             self.replicas,
             self.quarantines,
-            options.log_retention_bytes,
+            disk_budget.retention_bytes,
         )
+        self._log_space = LogSpace(disk_budget, self.journal, self.flushing)
         self.generations = Generations(store)
         self.prefetching = Prefetching(turn, store)
 
@@ -342,9 +348,10 @@ class Node:
         else:
             self.flushing.on_stalled()
 
-    def on_free_disk(self, free_bytes: int) -> None:
-        """Called with the free space of the data directory's file system."""
-        if self.disk_space.measure(free_bytes):
+    def on_free_disk(self, free_bytes: int, compacting_bytes: int = 0) -> None:
+        """Called with the free space of the disk, and with what a compaction has borrowed of it."""
+        self._log_space.fit(free_bytes + compacting_bytes)
+        if self.disk_space.measure(free_bytes, compacting_bytes):
             self.on_disk_space_changed()
 
     def connect(
@@ -483,6 +490,7 @@ class Node:
         figures = self.load.measure(memory_bytes, self.disk_space.free_bytes)
         if slow_us := int(self.disk_speed.own_s * 1e6):
             figures = figures._replace(sync_us=slow_us)
+        tells_ranks = self.table.protocol >= RANKS_PROTOCOL
         self.gossip.announce(
             Announcement(
                 leads=tuple(leads),
@@ -494,6 +502,7 @@ class Node:
                 full=bool(self.disk_space.full),
                 leaving=self.leadership.leaving,
                 sizes=self.service.context.sizes.count(),
+                refused_rank=self.disk_space.refused_rank if tells_ranks else -1,
             )
         )
         self.on_leads(self.node_id, leads)
@@ -506,8 +515,9 @@ class Node:
     def claim(self, gid: int, ownership: Ownership) -> list[bytes] | None:
         return self.router.claim(gid, ownership)
 
-    def write_refusal(self, gid: int) -> resp.ReplyError | None:
-        return self.disk_space.refusal(self.replicas[gid])
+    def write_refusal(self, gid: int, rank: Rank) -> resp.ReplyError | None:
+        refusal = self.disk_space.refusal(self.replicas[gid])
+        return refusal.reply if refusal and rank <= refusal.rank else None
 
     def on_leader_tick(self, gid: int) -> None:
         replica = self.replicas[gid]
@@ -590,7 +600,7 @@ class Node:
         self.relays.route_again()
 
     def on_disk_space_changed(self) -> None:
-        """Called when the disk of this node or of a peer is full now, or no longer."""
+        """Called when the disk of this node or of a peer has passed a mark."""
         for gid, replica in self.replicas.items():
             self.on_ownership_changed(gid)
             if self.disk_space.full:

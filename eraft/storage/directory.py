@@ -78,6 +78,10 @@ class DataDirectory:
         with _config_errors(self.path, "cannot write the pid file"):
             _write_atomically(self.path, _PID, b"%d\n" % os.getpid())
 
+    def size_bytes(self) -> int:
+        """Return the size of the disk, or of this process's quota on it."""
+        return self._file_system.size_bytes()
+
     def free_bytes(self) -> int:
         """Return how much this process may still write, without the space reserved for root."""
         return self._file_system.free_bytes()

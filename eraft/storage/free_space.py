@@ -14,6 +14,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from fcntl import ioctl
 from pathlib import Path
+from typing import NamedTuple
 from uuid import UUID
 
 _QUOTACTL_FD = 443
@@ -33,6 +34,11 @@ _BTRFS_LIMITS = {1: ("max_referenced", "referenced"), 2: ("max_exclusive", "excl
 _libc = ctypes.CDLL(None)
 
 
+class _Space(NamedTuple):
+    size_bytes: int
+    free_bytes: int
+
+
 class FileSystem:
     """The file system of an open file or directory, as far as this process may fill it."""
 
@@ -42,12 +48,19 @@ class FileSystem:
 
     def free_bytes(self) -> int:
         """Return how much may still be written, without what is reserved for root."""
-        stats = os.statvfs(self._descriptor)
-        free_bytes = stats.f_bavail * stats.f_frsize
-        return max(0, min([free_bytes, *self._of_owner(), *self._of_subvolume()]))
+        return max(0, min(it.free_bytes for it in self._spaces()))
 
-    def _of_owner(self) -> Iterator[int]:
-        """Yield the free bytes within the quotas of the user and the group.
+    def size_bytes(self) -> int:
+        """Return the size of the file system, or of the smallest quota."""
+        return min(it.size_bytes for it in self._spaces())
+
+    def _spaces(self) -> list[_Space]:
+        stats = os.statvfs(self._descriptor)
+        whole = _Space(stats.f_blocks * stats.f_frsize, stats.f_bavail * stats.f_frsize)
+        return [whole, *self._of_owner(), *self._of_subvolume()]
+
+    def _of_owner(self) -> Iterator[_Space]:
+        """Yield the quotas of the user and the group.
 
         Soft limits count as well: after some days they are hard ones.
         """
@@ -56,16 +69,17 @@ class FileSystem:
             command = ctypes.c_uint(_GET_QUOTA | kind)
             if _libc.syscall(_QUOTACTL_FD, self._descriptor, command, owner, found) == 0:
                 hard, soft, used_bytes = _DQBLK.unpack(found.raw)
-                yield from (it * _BLOCK_BYTES - used_bytes for it in (hard, soft) if it)
+                sizes = (it * _BLOCK_BYTES for it in (hard, soft) if it)
+                yield from (_Space(it, it - used_bytes) for it in sizes)
 
-    def _of_subvolume(self) -> Iterator[int]:
+    def _of_subvolume(self) -> Iterator[_Space]:
         if self._subvolume is None:
             return
         with suppress(OSError):  # quotas are off
             stats = {it.name: int(it.read_text()) for it in self._subvolume.iterdir()}
             for flag, (limit, used) in _BTRFS_LIMITS.items():
                 if stats["limit_flags"] & flag:
-                    yield stats[limit] - stats[used] - stats["rsv_data"]
+                    yield _Space(stats[limit], stats[limit] - stats[used] - stats["rsv_data"])
 
 
 def _subvolume(descriptor: int) -> Path | None:

@@ -291,7 +291,7 @@ class RocksStore:
         """
         if self._database.property_int_value(_PROPERTIES["write_stopped"]):
             # RocksDB would certainly refuse the batch, and a large one takes long to make.
-            self._refuse("Write stall")
+            self._refuse(self._stall_cause())
         ranges = [(start, end) for start, end in ranges if start < end]
         changes = WriteBatch(raw_mode=True)
         for start, end in ranges:
@@ -323,6 +323,15 @@ class RocksStore:
         if ranges or any(key in rows for key in self._last_large):
             self._last_large = {}
 
+    def _stall_cause(self) -> str:
+        """Return why RocksDB has stopped writes."""
+        value = self._database.property_int_value
+        if any(map(value, _RUNNING)):
+            return "Write stall: flushes and compactions are behind, as the disk is too slow"
+        if value("rocksdb.background-errors"):
+            return "Write stall: a flush or compaction has failed, as on a full disk"
+        return "Write stall: no compaction runs, as when the disk has no room for one"
+
     def _refuse(self, why: str) -> NoReturn:
         """Refuse a batch, as RocksDB takes none now.
 
@@ -353,6 +362,17 @@ class RocksStore:
             if any(text in str(error) for text in _WAIT):
                 raise StoreStalled(f"{self.path}: cannot flush: {error}") from error
             raise StorageError(f"{self.path}: cannot flush: {error}") from error
+
+    @property
+    def files_bytes(self) -> int:
+        """The size of the files with rows, without those that are being written."""
+        value = self._database.property_int_value
+        return sum(value(_PROPERTIES[it]) or 0 for it in ("files_bytes", "blob_files_bytes"))
+
+    @property
+    def is_compacting(self) -> bool:
+        """Whether a compaction writes new files, beside those that they will replace."""
+        return bool(self._database.property_int_value("rocksdb.num-running-compactions"))
 
     @property
     def wants_compaction(self) -> bool:

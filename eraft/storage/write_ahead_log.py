@@ -110,6 +110,10 @@ class WriteAheadLog:
         self._retires = False
         """Whether segments are retired once everything is durable."""
         self.options = options
+        self.retention_bytes = options.retention_bytes
+        """The present retention, which is less than that of `options` while the disk is short."""
+        self._ends_segment = False
+        """Whether the next record begins a new segment, even if it fits into the current one."""
         self.segments_awaited = 0
         """How often a segment had to be made on the spot because none was ready."""
         self._files = files
@@ -167,6 +171,12 @@ class WriteAheadLog:
         if self._spare:
             segments.append(self._spare)
         return sum(segment.size_bytes for segment in segments)
+
+    @property
+    def is_oversized(self) -> bool:
+        """Whether it takes more than its retention explains."""
+        unretained_bytes = limits.UNRETAINED_SEGMENTS * self.options.segment_size_bytes
+        return self.size_bytes > self.retention_bytes + unretained_bytes
 
     @property
     def tombstones(self) -> Mapping[int, int]:
@@ -240,7 +250,9 @@ class WriteAheadLog:
         compaction = self._next_compaction()
         if compaction is not None:
             items = [*compaction.step(self.read), *items]
-        if self._current.end + codec.record_size(items) > self._current.size_bytes:
+        fits = self._current.end + codec.record_size(items) <= self._current.size_bytes
+        if self._ends_segment or not fits:
+            self._ends_segment = False
             items = [*self._index.checkpoint(), *items]
             self._next_segment(codec.record_size(items))
             self._compaction_due = True
@@ -274,6 +286,15 @@ class WriteAheadLog:
                 )
             group.released = max(index, group.released or 0)
         self._compaction_due = self._copy_due = self._upkeep_due = True
+
+    def hurry(self) -> None:
+        """Let the next record begin a new segment, if that brings retired ones nearer to their end.
+
+        Their files go only when the header of the current segment says that they are not needed.
+        """
+        retired_bytes = sum(segment.size_bytes for segment in self._retired)
+        if self._spare and retired_bytes > 2 * self.options.segment_size_bytes:
+            self._ends_segment = self._upkeep_due = True
 
     def read(
         self, gid: int, first_index: int, last_index: int, limit_bytes: int
@@ -407,7 +428,7 @@ class WriteAheadLog:
         if self._compaction is None and self._compaction_due:
             self._compaction = Compaction(
                 self._index,
-                first_retained(self._segments, self.options.retention_bytes),
+                first_retained(self._segments, self.retention_bytes),
                 self._current.sequence,
                 self.options.retention_bytes // limits.COPIED_DIVISOR,
                 copy=self._copy_due,

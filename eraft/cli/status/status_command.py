@@ -188,6 +188,9 @@ def _alarms_of_node(node: Status, report: Status) -> list[str]:
         )
     if node.get("refuses_writes"):
         lines.append(f"{name} REFUSES WRITES: {node['refuses_writes']}")
+    if node.get("store_stalled"):
+        lines.append(f"{name} IS STALLED: {node['store_stalled']}")
+        lines.append(f"   {NEXT_STEPS[Code.STORE_STALLED]}")
     return [*lines, *redundancy.alarms(node)]
 
 

@@ -301,10 +301,11 @@ class _LocalBlocked(Blocked):
 
     def _has_room(self, shard: ShardReplica) -> bool:
         """Return whether there is room for the command; if not, hold or answer it."""
-        if self._spec.kind is Kind.READ or (shard.refusal is None and not shard.batch.full):
+        refusal = shard.refusal_of(self._wanted.args)
+        if self._spec.kind is Kind.READ or not (refusal or shard.batch.full):
             return True
-        if shard.refusal is not None or self._is_late():
-            self._answer(shard.refusal or CLUSTER_DOWN)
+        if refusal or self._is_late():
+            self._answer(refusal or CLUSTER_DOWN)
         else:
             self._service.waiting.wait_for_batch(self, True)
         return False

@@ -76,8 +76,8 @@ def _write(
     copies = spec.name in INTERNAL or spec.copies_value(args)
     if values or copies:
         reply_bytes += cost_bytes
-    if shard.refusal is not None:
-        connection.reply(shard.refusal)
+    if refusal := shard.refusal_of(args):
+        connection.reply(refusal)
     elif reply_bytes and connection.hold_for_room(spec, args):
         return
     elif cost_bytes > limits.CHEAP_WRITE_BYTES:

@@ -56,8 +56,7 @@ def _flush(service: Service, pending: PendingReply, args: list[bytes]) -> None:
     if not led:
         pending.fail(READ_ONLY)
         return
-    refusal = next((shard.refusal for shard in led if shard.refusal is not None), None)
-    if refusal is not None:
+    if refusal := next(filter(None, (shard.refusal_of(args) for shard in led)), None):
         pending.fail(refusal)
         return
     flushes = Flushes(pending, len(led))

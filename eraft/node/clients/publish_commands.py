@@ -95,8 +95,8 @@ def _write_to_shard(
         connection.hold_for_route(spec, args, since_s, decision)
     elif not isinstance(decision, router.Serve):
         connection.reply(decision.reply)
-    elif (shard := connection.service.batches.shard(decision.gid)).refusal is not None:
-        connection.reply(shard.refusal)
+    elif refusal := (shard := connection.service.batches.shard(decision.gid)).refusal_of(logged):
+        connection.reply(refusal)
     elif not shard.batch.full:
         shard.add(logged, connection.open_reply(since_s))
     else:

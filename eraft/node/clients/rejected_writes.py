@@ -56,8 +56,8 @@ class Rejected:
 
     def _add(self, shard: ShardReplica, index: int, args: list[bytes]) -> None:
         """Put a command into the write batch of the group that serves its bucket, full or not."""
-        if shard.refusal is not None:
-            self.fill(index, shard.refusal)
+        if refusal := shard.refusal_of(args):
+            self.fill(index, refusal)
         elif (
             shard.batch.size_bytes + len(resp.encode([args], 0, 1, 2)) > limits.ENTRY_COMMAND_BYTES
         ):

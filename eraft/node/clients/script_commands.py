@@ -260,7 +260,7 @@ def _route(
         connection.hold_for_route(spec, args, since_s, decision)
     elif isinstance(decision, router.Serve):
         shard = service.batches.shard(decision.gid)
-        refusal = shard.refusal or (CLUSTER_DOWN if connection.is_late(since_s) else None)
+        refusal = shard.refusal_of_all or (CLUSTER_DOWN if connection.is_late(since_s) else None)
         if refusal is None:
             return shard
         connection.reply(refusal)

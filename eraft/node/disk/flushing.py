@@ -33,7 +33,7 @@ class Flushing:
         self._writing = writing
         self._replicas = replicas
         self._quarantines = quarantines
-        self._limit_bytes = min(limits.FLUSH_LOG_BYTES, log_retention_bytes // 4)
+        self.fit(log_retention_bytes)
         self._wanted = False
         self._running = False
         self._calls: list[Callable[[], None]] = []
@@ -46,6 +46,10 @@ class Flushing:
         self._flushed_s = turn.now_s
         self._retry_s = 0.0
         """The earliest time for the next flush, after one has failed."""
+
+    def fit(self, log_retention_bytes: int) -> None:
+        """Flush so often that the log can keep to this retention."""
+        self._limit_bytes = min(limits.FLUSH_LOG_BYTES, log_retention_bytes // 4)
 
     def call_flushed(self, call: Callable[[], None]) -> None:
         """Flush soon, and call back when the store's current rows are durable."""

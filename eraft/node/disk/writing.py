@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable, Generator, Mapping
 
 from eraft import limits
 from eraft.errors import StoreStalled
 from eraft.node.turn import Job, LocalReplica, Turn
 from eraft.storage.replica_rows import ReplicaRows
+
+logger = logging.getLogger("eraft.node")
 
 
 class Writing:
@@ -27,6 +30,10 @@ class Writing:
     def __init__(
         self, turn: Turn, replicas: Mapping[int, LocalReplica], on_staged_end: Callable[[], None]
     ) -> None:
+        self.stall = ""
+        """Why the store has taken no rows for limits.STORE_STALL_S, "" if it has."""
+        self._refused_s: float | None = None
+        """When the store began to refuse rows, None if it has taken the last ones."""
         self._turn = turn
         self._replicas = replicas
         self._on_staged_end = on_staged_end
@@ -43,6 +50,8 @@ class Writing:
             waited = (gid + self._ticks) % limits.WRITE_BEHIND_TICKS == 0
             if self._stalled or waited or _fills_batch(replica.rows) or replica.rows.needs_steps:
                 self._due[gid] = replica
+        if not self._stalled:  # the rows that were refused may be gone with their replica
+            self._end_stall()
         self._stalled = False
         self.write_some(self._due)
 
@@ -66,13 +75,30 @@ class Writing:
         """Write the rows of one replica, unless the store stalls or an entry is partly applied."""
         if self._stalled or rows.partial:
             return
+        has_rows = rows.pending
         try:
             if rows.needs_steps:
                 self._write_step(rows)
             else:
                 rows.write()
-        except StoreStalled:
-            self._stalled = True
+        except StoreStalled as error:
+            self._on_refused(error)
+        else:
+            if has_rows:
+                self._end_stall()
+
+    def _on_refused(self, error: StoreStalled) -> None:
+        self._stalled, now_s = True, self._turn.now_s
+        if self._refused_s is None:
+            self._refused_s = now_s
+        elif not self.stall and now_s - self._refused_s >= limits.STORE_STALL_S:
+            self.stall = f"the store is stalled, so no entries are applied: {error}"
+            logger.error("%s", self.stall)
+
+    def _end_stall(self) -> None:
+        if self.stall:
+            logger.warning("the store takes rows again")
+        self.stall, self._refused_s = "", None
 
     def _write_step(self, rows: ReplicaRows) -> None:
         """Advance a staged write, and see to it that the next turn goes on."""

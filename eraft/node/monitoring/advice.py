@@ -24,6 +24,7 @@ NEXT_STEPS = {
     Code.QUARANTINED: _QUARANTINE,
     Code.DISK_FULL: "free disk space there; then writes go on by themselves",
     Code.DISK_STALLED: "look at the disk, or replace the node",
+    Code.STORE_STALLED: "free disk space there, or look at the disk; then it goes on by itself",
     Code.OTHER: "its log says more",
 }
 

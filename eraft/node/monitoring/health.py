@@ -19,6 +19,8 @@ def faults(node: Node) -> list[Fault]:
     ]
     if node.disk_space.full:
         found.append(Fault(f"no writes are taken: {node.disk_space.full}", Code.DISK_FULL))
+    if node.writing.stall:
+        found.append(Fault(node.writing.stall, Code.STORE_STALLED))
     busy_s = node.journal.busy_s
     if busy_s > max(node.options.election_s, limits.DISK_BUSY_S, node.disk_speed.overdue_s):
         found.append(Fault(f"the disk has not answered for {busy_s:.1f} s", Code.DISK_STALLED))
@@ -30,7 +32,8 @@ def warnings(node: Node) -> list[str]:
 
     A node whose certificate has expired keeps the connections that it has until it is restarted.
     """
-    found = (node.disk_speed.warning, clock_warning(node), node.catalog.copy_warning)
+    of_disk = node.disk_space.warning, node.disk_speed.warning
+    found = (*of_disk, clock_warning(node), node.catalog.copy_warning)
     return [*node.expiry.warnings, *filter(None, found)]
 
 

@@ -73,6 +73,7 @@ def of_node(node: Node, keys: Mapping[int, int]) -> dict[str, Any]:
         "reserved_for": node.authenticator.only.decode() or None,
         "quarantined": node.quarantined or None,
         "refuses_writes": node.disk_space.full or None,
+        "store_stalled": node.writing.stall or None,
         "warnings": health.warnings(node),
         "unregistered": _unregistered(node),
         "unconnected": _unconnected(node),

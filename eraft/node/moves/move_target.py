@@ -255,8 +255,8 @@ class Importer:
         freeze = not record.pass_start and may_freeze(record, self._proposals.commit_s)
         if not leader:
             self.waits[epoch] = f"group {move.src} has no leader that can be reached"
-        elif shard.host.disk_space.low and not record.frozen:
-            self.waits[epoch] = shard.host.disk_space.low
+        elif not record.frozen and (why := self._lack_of_space):
+            self.waits[epoch] = why
         elif self._takes_rows(epoch) and (freeze or self._allowed(record, epoch)):
             size_bytes = record.last_bytes if freeze else limits.MOVE_PAGE_BYTES
             urgent = freeze or record.frozen  # nobody serves the buckets meanwhile
@@ -279,6 +279,12 @@ class Importer:
             again_s = shard.turn.now_s + limits.MOVE_ASK_AGAIN_S
             self._asked[epoch] = _Asked(pull, leader, again_s, size_bytes)
             self._send(leader, pull)
+
+    @property
+    def _lack_of_space(self) -> str:
+        """Why the remaining disk space is for the writes of clients, "" if there is enough."""
+        shard = self._shard
+        return shard.host.disk_space.low or (shard.refusal.why if shard.refusal else "")
 
     @property
     def _asked_bytes(self) -> int:
@@ -304,8 +310,8 @@ class Importer:
     def _takes_rows(self, epoch: int) -> bool:
         """Whether the group can take more rows now."""
         shard = self._shard
-        if shard.refusal is not None:
-            self.waits[epoch] = shard.refusal.decode()
+        if refusal := shard.refusal_of_all:
+            self.waits[epoch] = refusal.decode()
             return False
         if shard.overlay_full:
             self.waits[epoch] = f"the store of node {shard.host.node_id} is behind"

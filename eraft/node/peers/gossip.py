@@ -6,7 +6,7 @@ An `Announcement` goes to every node on each change, and every limits.LEADS_INTE
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Annotated, NamedTuple
+from typing import Annotated, Final, NamedTuple
 
 from eraft import limits, schema
 from eraft._impl import frames
@@ -16,6 +16,9 @@ from eraft.node.peers.node_load import UNKNOWN, LoadStats
 from eraft.node.peers.outbox import Outbox
 from eraft.node.turn import Turn
 from eraft.schema import U32, U63, Since, array, whole
+
+RANKS_PROTOCOL: Final = 4
+"""The version from which nodes tell for which writes their disks have room."""
 
 _Gid = Annotated[int, whole(0, U32)]
 
@@ -75,6 +78,8 @@ class Announcement:
     """Whether it is about to stop."""
     sizes: Annotated[tuple[DatabaseSize, ...], array(_SIZE.read_array, DATABASES), Since(3)] = ()
     """Of the databases that it leads."""
+    refused_rank: Annotated[int, whole(-1, U32), Since(RANKS_PROTOCOL)] = -1
+    """The highest rank of writes for which its disk has no room; -1 before RANKS_PROTOCOL."""
 
 
 _ANNOUNCEMENT = schema.Codec(Announcement)
@@ -116,4 +121,5 @@ class Gossip:
         peer = self._peers[node_id]
         peer.wall_ms, peer.heard_s = told.clock, self._turn.now_s
         peer.stats, peer.full, peer.leaving = told.figures, told.full, told.leaving
+        peer.refused_rank = None if told.refused_rank < 0 else told.refused_rank
         return told

@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 
 from eraft import databases
-from eraft._impl import frames
+from eraft._impl import frames, resp
 from eraft.errors import ProtocolError
 from eraft.node.clients.service import Service
 from eraft.node.relay import relay_frames
@@ -17,6 +17,8 @@ from eraft.node.relay_leader.played_batch import PlayedBatch
 from eraft.node.relay_leader.read_batch import ReadBatch, RefusedBatch
 from eraft.node.relay_leader.request import Request
 from eraft.node.routing.router import Router
+from eraft.node.shards.shard_replica import ShardReplica
+from eraft.shardkv import transactions
 
 
 class BatchServer:
@@ -50,10 +52,10 @@ class BatchServer:
             leader = self._router.server_of(bucket, self._service.turn.now_s)
             answer = relay_frames.encode_answer(attempt, Answer.AGAIN, b"%d" % leader)
             self._service.relays.channel.send(front, frames.RELAYED, answer)
-        elif kind == WRITES and shard.refusal is not None:
+        elif kind == WRITES and (refusal := shard.refusal_of_all):
             refused = RefusedBatch(self._service, shard, front, attempt, commands)
             self._requests[key] = refused
-            refused.refuse(shard.refusal)
+            refused.refuse(refusal)
         elif kind == WRITES:
             batch = LoggedBatch(self._service, shard, front, attempt, commands)
             self._requests[key] = batch
@@ -93,11 +95,23 @@ class BatchServer:
         admission = Admission(shard, batch.tag, batch.commands)
         shard.loads.add(batch.bucket, admission.count, batch.turn.now_s)
         shard.proposing.proposed += admission.count
+        commands = _without_refused(shard, admission.commands)
         if not admission.needs_write_set:
-            shard.add(batch.command(admission.commands), batch, admission.cost_bytes)
+            shard.add(batch.command(commands), batch, admission.cost_bytes)
         elif users > self._service.authenticator.revision:
             batch.answer(Answer.AGAIN)
-        elif (played := PlayedBatch(batch, admission.commands, self.callers, texts)).lacks_scripts:
+        elif (played := PlayedBatch(batch, commands, self.callers, texts)).lacks_scripts:
             batch.answer(Answer.NO_SCRIPT)
         else:
             shard.scripts.add(played)
+
+
+def _without_refused(shard: ShardReplica, commands: bytes) -> bytes:
+    """Return the commands, with its error in place of each for which the disks are too full."""
+    if shard.refusal is None:
+        return commands
+    kept = [
+        [transactions.ERROR, bytes(refusal)] if (refusal := shard.refusal_of(args)) else args
+        for args in transactions.split(commands)
+    ]
+    return resp.encode(kept, 0, len(kept), 2)

@@ -138,6 +138,9 @@ class PlayedBatch(Script):
             return *_encode(end.reply, [], once), True
         except CommandError as refusal:  # there is no such script, so its token stays new
             return reply_codec.encode(refusal.reply), b"", False
+        shard = self._batch.shard
+        if shard.refusal and (full := shard.refusal_of([transactions.EXEC, b"", b"", logged])):
+            return reply_codec.encode(full), b"", True  # its token stays new
         return kept, logged, False
 
     def _is_only_forgotten(self, watched: bytes, calls: ScriptCalls, data: WriteSet) -> bool:

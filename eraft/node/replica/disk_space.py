@@ -1,80 +1,150 @@
-"""Space on the disks: a group takes writes while its leader and a quorum have some left."""
+"""Space on the disks: which writes a group takes, by the free space of its nodes."""
 
 from __future__ import annotations
 
 import logging
+from typing import Final, NamedTuple
 
 from eraft._impl import resp
+from eraft.node.disk.disk_budget import DiskBudget
 from eraft.node.peers.known import Peers
 from eraft.node.replica.replica import Replica
 from eraft.raft.quorum import VoteResult, vote_result
+from eraft.shardkv.write_ranks import Rank
 
 logger = logging.getLogger("eraft.node")
 
-MOVE_MARK_FACTOR = 2
-"""Below so many times its minimum of free disk space a node takes no buckets of other groups."""
+_REFUSED: Final = {
+    Rank.PUSH: "pushes and large values",
+    Rank.COMMAND: "pushes and all single commands that add data",
+    Rank.TRANSACTION: "writes that only add data",
+    Rank.EXCHANGE: "writes that add any data",
+}
+_RESUME_UNITS: Final = 4
+"""So far above a mark its writes resume. Otherwise they would with every measurement."""
+
+
+class Refusal(NamedTuple):
+    """The writes that a group refuses: those up to a rank."""
+
+    rank: Rank
+    why: str
+
+    @property
+    def reply(self) -> resp.ReplyError:
+        """The error for them."""
+        return resp.ReplyError(b"MISCONF eraft refuses writes: " + self.why.encode())
 
 
 class DiskSpace:
-    """Decides by the free disk space of all nodes which groups take writes.
+    """Compares the free space with the marks of the budget; the nodes tell each other the result.
 
-    A node below its minimum of free disk space takes no entries, and tells all others so.
+    A group takes a write while a quorum has room for its rank, and the leader is not full.
     """
 
-    def __init__(self, node_id: int, min_free_bytes: int, peers: Peers) -> None:
+    def __init__(self, node_id: int, budget: DiskBudget, peers: Peers) -> None:
+        self.budget = budget
+        self.shortage: Refusal | None = None
+        """The writes for which this node has no room, None if it has room for all."""
         self.full = ""
         """Why this node takes no entries, "" while it does."""
         self.low = ""
-        """Why groups that are led here take no buckets, "" while they do.
-
-        The remaining space is for the writes of clients.
-        """
+        """Why groups that are led here take no buckets, "" while they do."""
         self.free_bytes = 0
         """The free space when it was last measured."""
         self._node_id = node_id
-        self._min_free_bytes = min_free_bytes
         self._peers = peers
 
-    def measure(self, free_bytes: int) -> bool:
-        """Note how much free space there is; return whether `full` has begun or ended."""
+    def measure(self, free_bytes: int, compacting_bytes: int = 0) -> bool:
+        """Note how much free space there is; return whether `shortage` has changed.
+
+        A compaction has borrowed `compacting_bytes`. They count as free, except for the reserve.
+        """
         self.free_bytes = free_bytes
-        self.low = self._below(free_bytes, MOVE_MARK_FACTOR * self._min_free_bytes)
-        full = self._below(free_bytes, self._min_free_bytes)
-        if bool(full) == bool(self.full):
+        settled_bytes, before = free_bytes + compacting_bytes, self.refused_rank
+        mark_bytes = self.budget.move_mark_bytes
+        self.low = self._below(settled_bytes, mark_bytes) if settled_bytes < mark_bytes else ""
+        shortage = self._find_shortage(free_bytes, settled_bytes)
+        if (shortage.rank if shortage else 0) == before:
             return False
-        self.full = full
-        logger.warning("%s", self.full or "there is room on the disk again")
+        self.shortage = shortage
+        self.full = shortage.why if shortage and shortage.rank is Rank.DRAIN else ""
+        logger.warning("%s", self.full or self.warning or "there is room on the disk again")
         return True
 
-    def _below(self, free_bytes: int, min_free_bytes: int) -> str:
-        """Return the error text if there is less space than that, "" if there is enough."""
-        if free_bytes >= min_free_bytes:
-            return ""
+    def _find_shortage(self, free_bytes: int, settled_bytes: int) -> Refusal | None:
+        budget = self.budget
+        if free_bytes < budget.reserve_bytes:
+            return Refusal(Rank.DRAIN, self._below(free_bytes, budget.reserve_bytes))
+        for rank in reversed(_REFUSED):
+            mark_bytes = budget.mark_bytes(rank)
+            if rank <= self.refused_rank:
+                mark_bytes += _RESUME_UNITS * budget.unit_bytes
+            if settled_bytes < mark_bytes:
+                return Refusal(rank, self._below(settled_bytes, mark_bytes))
+        return None
+
+    def _below(self, free_bytes: int, mark_bytes: int) -> str:
         return (
-            f"free disk space {free_bytes >> 20} MiB is below {min_free_bytes >> 20} MiB "
+            f"free disk space {free_bytes >> 20} MiB is below {mark_bytes >> 20} MiB "
             f"on node {self._node_id}"
         )
 
+    @property
+    def refused_rank(self) -> int:
+        """The highest rank for which this node has no room, 0 if there is none."""
+        return self.shortage.rank if self.shortage else 0
+
+    @property
+    def warning(self) -> str:
+        """The writes for which this node has no room, "" if it has room for all or for none."""
+        if self.shortage is None or self.full:
+            return ""
+        return (
+            f"{self.shortage.why}: it has no room for {_REFUSED[self.shortage.rank]}, while pops "
+            "and deletions go on: see docs/operations.md, A full disk"
+        )
+
+    def spare_bytes(self, free_bytes: int) -> int:
+        """Return how much of a node's free space a command may fill, by the marks of this node."""
+        return max(free_bytes - self.budget.mark_bytes(Rank.EXCHANGE), 0)
+
     def rejection_reason(self, replica: Replica) -> str:
-        """Return why the group that this replica leads takes no writes now, "" if it does."""
-        return self.full or self._full_quorum(replica)
+        """Return why the group that this replica leads takes no writes at all, "" if it does."""
+        return self.full or self._short_quorum(replica, Rank.DRAIN)
 
-    def refusal(self, replica: Replica) -> resp.ReplyError | None:
-        """Return the error for writes to the group led here, None if it takes them."""
-        why = self.rejection_reason(replica)
-        return resp.ReplyError(b"MISCONF eraft refuses writes: " + why.encode()) if why else None
+    def refusal(self, replica: Replica) -> Refusal | None:
+        """Return the writes that the group led here refuses, None if it takes all."""
+        if self.full:
+            return self.shortage
+        for rank in reversed(Rank):
+            if why := self._short_quorum(replica, rank):
+                if self.shortage and rank <= self.shortage.rank:
+                    why = self.shortage.why
+                return Refusal(rank, why if rank is Rank.DRAIN else f"{why}; pops and DEL go on")
+        return None
 
-    def _full_quorum(self, replica: Replica) -> str:
-        """Return which full disks prevent a quorum; nodes that cannot be reached do not count."""
-        nodes = {r: node for r, node in replica.members.nodes.items() if r != replica.replica_id}
-        peers = {r: self._peers[node] for r, node in nodes.items()}
-        full = sorted(node for r, node in nodes.items() if peers[r].full)
-        if not full:
+    def _short_quorum(self, replica: Replica, rank: Rank) -> str:
+        """Return which disks leave no quorum with room for a rank; unreachable nodes have none."""
+        nodes = replica.members.nodes
+        short = sorted(it for it in nodes.values() if self._refused_by(it) >= rank)
+        if not short:
             return ""
-        has_space = {r: peer.connected and not peer.full for r, peer in peers.items()}
-        has_space[replica.replica_id] = True
+        has_room = {
+            replica_id: it not in short and (it == self._node_id or self._peers[it].connected)
+            for replica_id, it in nodes.items()
+        }
         conf = replica.raft.conf
-        if vote_result(conf.voters, has_space, conf.outgoing) is VoteResult.WON:
+        if vote_result(conf.voters, has_room, conf.outgoing) is VoteResult.WON:
             return ""
-        names = ", ".join(map(str, full))
+        names = ", ".join(map(str, short))
         return f"group {replica.gid} has no quorum with free disk space (too little: nodes {names})"
+
+    def _refused_by(self, node_id: int) -> int:
+        """Return a node's `refused_rank`. One that tells only if it is full counts as this one."""
+        if node_id == self._node_id:
+            return self.refused_rank
+        peer = self._peers[node_id]
+        if peer.full:
+            return Rank.DRAIN
+        return self.refused_rank if peer.refused_rank is None else peer.refused_rank

@@ -11,6 +11,7 @@ from eraft.node.replica.proposals import OneReply, Proposal
 from eraft.node.replica.read_request import LoneRead
 from eraft.node.replica.replica import Replica
 from eraft.node.replica.replica_host import ReplicaHost
+from eraft.shardkv.write_ranks import Rank
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.storage.state_machine import StateMachineFactory
 from eraft.types import GroupState, HardState
@@ -59,7 +60,7 @@ class HostedReplica(Replica):
             raise not_leader(self.host, self.gid)
         if self.saturated:
             raise Overloaded(f"group {self.gid}: too much is not applied yet")
-        refusal = self.host.write_refusal(self.gid)
+        refusal = self.host.write_refusal(self.gid, Rank.EXCHANGE)  # any payload may grow
         if refusal is not None:
             raise NotApplied(refusal.decode())
         self.propose(payload, [OneReply(on_reply, on_error, self.turn.now_s)])

@@ -86,6 +86,10 @@ class Script:
         """Run it; TooLong if it has to run again as a long one."""
         raise NotImplementedError
 
+    def unless_refused(self, shard: ShardBase, outcome: Outcome) -> Outcome:
+        """Return the outcome of `play`, or an error if the disks are too full for its writes."""
+        return outcome
+
     def logged(self, reply: bytes) -> Waiter:
         """Return the waiter for its command in the log."""
         raise NotImplementedError
@@ -114,6 +118,12 @@ class ClientScript(Script):
         except CommandError as refusal:  # the node lacks the script, so its token stays new
             reply = refusal.reply
         return self.encode(reply), command, is_dropped
+
+    def unless_refused(self, shard: ShardBase, outcome: Outcome) -> Outcome:
+        command = outcome[1]
+        if command and (refusal := shard.refusal_of(command, of_script=True)):
+            return self.encode(refusal), None, True  # its token stays new
+        return outcome
 
     def encode(self, reply: Any) -> bytes:
         """Return a reply in the client's protocol."""
@@ -221,6 +231,8 @@ class ScriptQueue:
     ) -> bool:
         """Put the writes of a script that has run into `batch`; return as `_run` does."""
         shard, client = self._shard, script.client
+        if shard.refusal is not None:
+            outcome = script.unless_refused(shard, outcome)
         reply, command, is_dropped = outcome
         work_bytes = calls.work_bytes + len(calls.writes) * limits.COMMAND_WORK_BYTES
         shard.turn.answer_budget.left_bytes -= limits.SCRIPT_WORK_BYTES + work_bytes + len(reply)

@@ -12,7 +12,7 @@ from eraft.node.auth.authenticator import Authenticator
 from eraft.node.disk.prefetching import Prefetching
 from eraft.node.peers.clocks import Span, agreed_by
 from eraft.node.peers.gossip import GroupTime
-from eraft.node.replica.disk_space import DiskSpace
+from eraft.node.replica.disk_space import DiskSpace, Refusal
 from eraft.node.replica.proposals import Waiter
 from eraft.node.replica.replica import Replica
 from eraft.node.replica.replica_host import ReplicaHost
@@ -26,6 +26,7 @@ from eraft.shardkv.notifications import Notifier, names_of
 from eraft.shardkv.ownership import Ownership
 from eraft.shardkv.row_checks import check_row
 from eraft.shardkv.shard_state_machine import ShardStateMachine
+from eraft.shardkv.write_ranks import Rank, rank_of
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.types import GroupState, HardState
 
@@ -77,10 +78,25 @@ class ShardBase(Replica):
         self.read_times = rows.store.read_times
         self.long_reads = LongReads(self.turn)
         self.ring = EventRing(rows)
+        self.refusal: Refusal | None = None
+        """The writes for which the disks are too full, None if there is room for all."""
         self._notify_flags = ""
         self.sync_notifier()
         self._equip_applying()
         self._load_keys()
+
+    def refusal_of(self, args: list[bytes], *, of_script: bool = False) -> resp.ReplyError | None:
+        """Return the error if the disks are too full for a command for the log, otherwise None."""
+        refusal = self.refusal
+        if refusal is None or rank_of(args, of_script=of_script) > refusal.rank:
+            return None
+        return refusal.reply
+
+    @property
+    def refusal_of_all(self) -> resp.ReplyError | None:
+        """The error if the disks are too full for any entry, otherwise None."""
+        refusal = self.refusal
+        return refusal.reply if refusal and refusal.rank is Rank.DRAIN else None
 
     def check_row(self, key: bytes, row: bytes) -> None:
         check_row(key, row)

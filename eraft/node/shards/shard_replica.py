@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from eraft._impl import apply, connection_input, entry_log, resp
+from eraft._impl import apply, connection_input, entry_log
 from eraft.node.peers.clocks import UNKNOWN
 from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, NOT_APPLIED, Proposal
 from eraft.node.replica.read_request import Read
@@ -47,8 +47,6 @@ class ShardReplica(ShardBase):
         self.proposing = Proposing(self, self._clock)
         self.expensive, self.scripts = self.proposing.expensive, self.proposing.scripts
         self.waits = WaitQueue(self)
-        self.refusal: resp.ReplyError | None = None
-        """The error for writes while the disks are too full for them, None otherwise."""
         self._ownership = -1
         self.wake_at = NEVER
         """The applied index at which a move can resume."""

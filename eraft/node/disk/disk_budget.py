@@ -1,0 +1,89 @@
+"""The disk budget: the sizes of log, compactions and reserve, which follow from that of the disk.
+
+All are multiples of one unit, RocksDB's write buffer. From the last free byte upwards:
+
+    the reserve          nothing is logged; `free_disk_bytes`
+    room to compact      only writes that do not grow are logged, so deleted rows can be freed
+    room for workers     each rank of writes has a mark here, and the pushes have the highest
+    room for clients     no buckets move here
+    room for the log     its retention shrinks, and is at its minimum where this room ends
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final
+
+from eraft import limits
+from eraft.node.options import NodeOptions
+from eraft.shardkv.write_ranks import Rank
+from eraft.storage.rocks_options import LEVEL0_STALL, LEVEL1, WRITE_BUFFER_BYTES
+
+_COMPACTION: Final = LEVEL0_STALL + LEVEL1
+"""The largest compaction copies the first two levels."""
+_MARKS: Final = {
+    Rank.DRAIN: 0,
+    Rank.EXCHANGE: _COMPACTION,
+    Rank.TRANSACTION: _COMPACTION + 24,
+    Rank.COMMAND: _COMPACTION + 56,
+    Rank.PUSH: _COMPACTION + 104,
+}
+"""In units above the reserve. Between two there is room for the garbage of a full first level."""
+_MOVES: Final = _MARKS[Rank.PUSH] + 32
+_MIN_UNIT_BYTES: Final = 64 * limits.KIB
+"""RocksDB has no smaller write buffers."""
+_MIN_RETAINED_SEGMENTS: Final = 2
+
+
+@dataclass(slots=True, frozen=True)
+class DiskBudget:
+    """The use of one node's disk."""
+
+    unit_bytes: int
+    segment_bytes: int
+    retention_bytes: int
+    """While there is room for it."""
+    reserve_bytes: int
+
+    @classmethod
+    def of(cls, options: NodeOptions, disk_bytes: int = limits.LARGE_DISK_BYTES) -> DiskBudget:
+        """Return the budget for a disk. The settings at their defaults shrink with a small one."""
+        share = min(disk_bytes / limits.LARGE_DISK_BYTES, 1)
+        unit_bytes = max(int(share * WRITE_BUFFER_BYTES / _MIN_UNIT_BYTES), 1) * _MIN_UNIT_BYTES
+
+        def fitted(value: int, default: int) -> int:
+            return value * unit_bytes // WRITE_BUFFER_BYTES if value == default else value
+
+        return cls(
+            unit_bytes,
+            fitted(options.segment_size_bytes, limits.SEGMENT_SIZE_BYTES),
+            fitted(options.log_retention_bytes, limits.LOG_RETENTION_BYTES),
+            fitted(options.free_disk_bytes, limits.FREE_DISK_BYTES),
+        )
+
+    def mark_bytes(self, rank: Rank) -> int:
+        """Return the free space that writes of this rank need."""
+        return self.reserve_bytes + _MARKS[rank] * self.unit_bytes
+
+    @property
+    def compaction_bytes(self) -> int:
+        """The most that a compaction takes until it ends."""
+        return _COMPACTION * self.unit_bytes
+
+    @property
+    def move_mark_bytes(self) -> int:
+        """The free space that moves of buckets to this node need."""
+        return self.reserve_bytes + _MOVES * self.unit_bytes
+
+    def retained_bytes(self, available_bytes: int) -> int:
+        """Return the log's retention, if the log and the free space have so much together."""
+        room_bytes = available_bytes - self.move_mark_bytes
+        room_bytes -= limits.UNRETAINED_SEGMENTS * self.segment_bytes
+        min_bytes = _MIN_RETAINED_SEGMENTS * self.segment_bytes
+        return min(max(room_bytes, min_bytes), self.retention_bytes)
+
+    @property
+    def needed_bytes(self) -> int:
+        """The size of the smallest disk that works with this budget."""
+        segments = _MIN_RETAINED_SEGMENTS + limits.UNRETAINED_SEGMENTS
+        return max(self.move_mark_bytes + segments * self.segment_bytes, limits.SMALL_DISK_BYTES)

@@ -1,0 +1,69 @@
+"""Ranks of writes: the order in which a group refuses them as its disks fill.
+
+Redis at `maxmemory` refuses all that grows at once. But workers write too: Celery pops a job, and
+only then notes it in a hash. If that were refused, the job would be lost. So producers are refused
+first, and the space that they leave is for the workers.
+"""
+
+from collections.abc import Iterator
+from enum import IntEnum
+from typing import Final
+
+from eraft import limits
+from eraft.shardkv.command_table.specs import ALL_COMMANDS, INTERNAL, Kind
+from eraft.shardkv.transactions import split
+
+
+class Rank(IntEnum):
+    """The lower its rank, the earlier a write is refused. Nodes send these values."""
+
+    PUSH = 1
+    """A push to a list or stream with no removal before it, or a large command that grows."""
+    COMMAND = 2
+    """A small command that grows, such as the SET of a lock."""
+    TRANSACTION = 3
+    """A transaction or script that grows and removes nothing."""
+    EXCHANGE = 4
+    """A transaction or script that grows and removes, such as one that finishes a job."""
+    DRAIN = 5
+    """A write that does not grow."""
+
+
+_PUSHES: Final = frozenset((b"LPUSH", b"RPUSH", b"LPUSHX", b"RPUSHX", b"LINSERT", b"XADD"))
+_MOVES: Final = frozenset((b"LMOVE", b"BLMOVE", b"RPOPLPUSH", b"BRPOPLPUSH"))
+"""They take jobs, though Redis flags them as `denyoom`."""
+_NEUTRAL: Final = frozenset(
+    b"EXPIRE PEXPIRE EXPIREAT PEXPIREAT PERSIST GETEX RENAME RENAMENX XGROUP|SETID".split()
+)
+"""They neither grow nor remove, so they do not tell a worker from a producer."""
+
+
+def rank_of(args: list[bytes], *, of_script: bool = False) -> Rank:
+    """Return the rank of a command for the log, which may stand for the writes `of_script`."""
+    grows = removes = False
+    for part in _commands(args):
+        name, spec = part[0], ALL_COMMANDS.get(part[0])
+        if spec is None or spec.kind is not Kind.WRITE or name in _NEUTRAL:
+            continue
+        if name in _PUSHES and not removes:
+            return Rank.PUSH
+        if "denyoom" in spec.flags and name not in _MOVES:
+            grows = True
+        else:
+            removes = True
+        if grows and removes:
+            return Rank.EXCHANGE
+    if not grows:
+        return Rank.DRAIN
+    if of_script or args[0] in INTERNAL:
+        return Rank.TRANSACTION
+    return Rank.COMMAND if sum(map(len, args)) <= limits.SMALL_WRITE_BYTES else Rank.PUSH
+
+
+def _commands(args: list[bytes]) -> Iterator[list[bytes]]:
+    """Yield a command, or those in it if it is a transaction or has an idempotency token."""
+    if args[0] in INTERNAL:
+        for part in split(args[-1]):
+            yield from _commands(part)
+    else:
+        yield args
