@@ -157,10 +157,8 @@ class DiskWork:
 
     def tick(self) -> None:
         """Measure the free space if much was logged: writes could pass a mark within a second."""
-        if (
-            self._shell.node.journal.logged_bytes - self._logged_bytes
-            >= self._disk.budget.unit_bytes
-        ):
+        new_bytes = self._shell.node.journal.logged_bytes - self._logged_bytes
+        if new_bytes >= self._disk.budget.unit_bytes:
             self._measure_space()
 
     def _measure_space(self) -> int:

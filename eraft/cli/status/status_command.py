@@ -22,7 +22,16 @@ from eraft.cli.status.status_report import (
     size,
     trouble,
 )
-from eraft.node.monitoring.advice import NodeState, has_three, listed, name_of, next_step, warned
+from eraft.node.faults import Code
+from eraft.node.monitoring.advice import (
+    NEXT_STEPS,
+    NodeState,
+    has_three,
+    listed,
+    name_of,
+    next_step,
+    warned,
+)
 from eraft.types import BUCKETS, METASERVER_GID
 
 TEXT = """
