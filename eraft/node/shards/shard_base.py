@@ -75,11 +75,11 @@ class ShardBase(Replica):
         self.reads.ownership = self.state_machine.ownership
         self.batch = self._new_batch()
         self._clock = GroupClock(self.turn.now_s)
+        self.refusal: Refusal | None = None
+        """The writes for which the disks are too full, None if there is room for all."""
         self.read_times = rows.store.read_times
         self.long_reads = LongReads(self.turn)
         self.ring = EventRing(rows)
-        self.refusal: Refusal | None = None
-        """The writes for which the disks are too full, None if there is room for all."""
         self._notify_flags = ""
         self.sync_notifier()
         self._equip_applying()
