@@ -7,6 +7,9 @@ reply shape.
 from enum import IntEnum
 from typing import Final, NamedTuple
 
+DELETIONS: Final = frozenset((b"DEL", b"UNLINK"))
+"""The commands that a write set logs with only those keys that existed."""
+
 
 class ReplyShape(IntEnum):
     """How the rows of a fast-path read become its reply."""

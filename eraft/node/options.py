@@ -43,7 +43,7 @@ class NodeOptions:
     log_retention_bytes: int = limits.LOG_RETENTION_BYTES
     free_disk_bytes: int = limits.FREE_DISK_BYTES
     connections: int = limits.CLIENT_CONNECTIONS
-    value_size_bytes: int = limits.VALUE_SIZE_BYTES
+    value_size_bytes: int = limits.LARGEST_VALUE_BYTES
     _: KW_ONLY
     client_tls: str = ""
     http: str = ""

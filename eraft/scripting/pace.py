@@ -14,13 +14,19 @@ class Pace:
     """Lets the thread that makes it give way to the event loop, and stops it after `limit_s`.
 
     Commands in Python take many times as long as in Redis, for which scripts are written. So only
-    limits.COMMAND_TIME_SHARE of their time counts.
+    limits.COMMAND_TIME_SHARE of their time counts. Each of the writes, which `count_writes`
+    returns, adds limits.WRITE_TIME_S: so a script can remove a backlog, while a mere loop ends.
 
     `renew` and `end_slice` raise `Stopped` at the limit, and whatever `give_way` raises.
     """
 
-    def __init__(self, give_way: Callable[[], None], limit_s: float) -> None:
+    def __init__(
+        self, give_way: Callable[[], None], limit_s: float, count_writes: Callable[[], int] = int
+    ) -> None:
+        self.is_killed = False
+        """Set between two slices, to stop it."""
         self._give_way = give_way
+        self._count_writes = count_writes
         self._limit_s = self._left_s = limit_s
         self._counted_s = self._slice_began_s = thread_time()
         self._share = 1.0
@@ -36,10 +42,12 @@ class Pace:
     def end_slice(self) -> None:
         """Give way."""
         self._count(self._share)
-        if self._left_s <= 0:
+        if self._left_s + self._count_writes() * limits.WRITE_TIME_S <= 0:
             raise Stopped(f"it takes more than {self._limit_s:g} s of CPU time (script_time_s)")
         self._slice_began_s = self._counted_s
         self._give_way()
+        if self.is_killed:
+            raise Stopped("Script killed by user with SCRIPT KILL")
 
     def begin_command(self) -> None:
         """Called before the declared function of a command."""

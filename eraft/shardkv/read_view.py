@@ -5,8 +5,9 @@ from typing import Any
 
 from eraft._impl import pending_replies
 from eraft.shardkv import transactions
+from eraft.shardkv.errors import REPLY_TOO_LARGE
 from eraft.shardkv.handlers import READS
-from eraft.shardkv.types.keyspace import Found, Head, View
+from eraft.shardkv.types.keyspace import Found, Head, TurnOver, View
 from eraft.storage.replica_rows import ReplicaRows
 
 
@@ -23,8 +24,11 @@ class ReadView(View):
         """Return the reply to a read or a read-only transaction, and add to `counts`."""
         if args[0] == transactions.READ:
             reply = transactions.read(self, args, epoch)
+            is_cut = type(reply) is list and any(it is REPLY_TOO_LARGE for it in reply)
         else:
-            reply = READS[args[0]](self, args)
+            reply, is_cut = READS[args[0]](self, args), False
+        if (is_cut or reply is REPLY_TOO_LARGE) and self._give_way is None:
+            raise TurnOver("a long read may have a larger reply")
         counts.hits += self.hits
         counts.misses += self.misses
         return reply

@@ -27,6 +27,7 @@ from eraft.shardkv.errors import (
 )
 from eraft.shardkv.glob_patterns import Pattern
 from eraft.shardkv.key_count import count_keys
+from eraft.shardkv.reply_encoder import Container, ReplyEncoder
 from eraft.shardkv.shard_state_machine import ShardStateMachine
 from eraft.shardkv.types.chance import Chance
 from eraft.shardkv.types.keyspace import Reply
@@ -66,22 +67,32 @@ cluster = CommandGroup("cluster")
 cluster.container("CLUSTER", "3.0.0", "the cluster")
 
 
-def execute(args: list[bytes], shards: Sequence[ShardStateMachine], random_u64: int) -> Slices:
+def execute(
+    args: list[bytes],
+    shards: Sequence[ShardStateMachine],
+    random_u64: int,
+    encoder: ReplyEncoder | None = None,
+) -> Slices:
     """Begin a command that admission returned; each step of the generator is one slice of work.
 
     Args:
         args: The command, of `Kind.KEYSPACE` and without the flag `write`.
         shards: The groups whose keys are the node's; no bucket is owned by two of them.
         random_u64: A random number below 2**64; only RANDOMKEY uses it.
+        encoder: Takes a list of all keys as they come; its CommandError ends the command.
     """
-    return _begin(Space(shards, random_u64), args)
+    return _begin(Space(shards, random_u64), args, encoder)
 
 
 def execute_in_database(
-    args: list[bytes], shard: ShardStateMachine, database: int, random_u64: int
+    args: list[bytes],
+    shard: ShardStateMachine,
+    database: int,
+    random_u64: int,
+    encoder: ReplyEncoder | None = None,
 ) -> Slices:
     """Do the same as `execute` with a command of OF_BUCKET, on the keys of one database."""
-    return _begin(_Database(shard, database, random_u64), args)
+    return _begin(_Database(shard, database, random_u64), args, encoder)
 
 
 def is_in_bucket(spec: CommandSpec, tag: bytes) -> bool:
@@ -102,8 +113,8 @@ def execute_in_bucket(data: WriteSet, bucket: int, args: list[bytes]) -> Reply:
             data.work(_SLICE_WORK_BYTES)
 
 
-def _begin(space: "Space", args: list[bytes]) -> Slices:
-    spec = ALL_COMMANDS[args[0]]
+def _begin(space: "Space", args: list[bytes], encoder: ReplyEncoder | None = None) -> Slices:
+    spec, space.encoder = ALL_COMMANDS[args[0]], encoder
     values, options = spec.syntax.read(args)
     slices: Slices = spec.function(space, *values, **options)
     return slices
@@ -179,6 +190,7 @@ class Space:
     """The keys of several groups in the order of their positions."""
 
     slice_rows = ROWS_PER_SLICE
+    encoder: ReplyEncoder | None = None
 
     def __init__(self, shards: Sequence[ShardStateMachine], random_u64: int = 0) -> None:
         self.shards = shards
@@ -350,20 +362,25 @@ def keys(space: Space, pattern: bytes) -> Slices:
 
 
 def _collect(space: Space, keys: Iterator[Slice], pattern: Pattern, limit: int | None) -> Slices:
+    container = None if space.encoder is None else Container(space.encoder)
     found: list[Reply] = []
-    size_bytes = 0
+    count = size_bytes = 0
     for row_keys, _ in keys:
         names = yield from pattern.select(space.names(row_keys))
         if limit is not None:
-            del names[limit - len(found) :]
-        found += names
-        size_bytes += sum(map(len, names))
+            del names[limit - count :]
+        count += len(names)
+        if container is not None:
+            yield from container.extend(names)
+        else:
+            found += names
+            size_bytes += sum(map(len, names))
         if size_bytes > limits.REPLY_SIZE_BYTES:
             return REPLY_TOO_LARGE
-        if len(found) == limit:
+        if count == limit:
             break
         yield
-    return found
+    return found if container is None else container.end()
 
 
 @generic.keyspace(

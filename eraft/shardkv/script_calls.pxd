@@ -6,14 +6,13 @@ cimport eraft._core.lua.fast_calls as fast_calls
 cdef class ScriptCalls(fast_calls.CallsBase):
     cdef public object now_ms, protocol, work_limit_bytes, count_receivers
     cdef public double left_s
-    cdef public int64_t work_bytes
+    cdef public int64_t work_bytes, later_writes
     cdef public list refusals
     cdef object _authorize, _data, _epoch_of
-    cdef int64_t _size_bytes
-    cdef Py_ssize_t _counted
 
     cdef _call(self, list args)
     cdef _find(self, list args)
     cpdef execute(self, spec, list args)
     cdef _execute(self, data, spec, list args)
+    cdef _add_write(self, list args)
     cdef _check_writes(self)

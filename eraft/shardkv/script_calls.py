@@ -6,9 +6,12 @@ from typing import Any, Final, TypeAlias
 from eraft import limits
 from eraft._impl import fast_calls, hashing, resp
 from eraft._impl import row_codec as codec
+from eraft.errors import Overloaded
+from eraft.fast_syntax import DELETIONS
 from eraft.shardkv import pubsub, scan
 from eraft.shardkv.command_table import redis_names, tags, validation
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, COMMANDS, CommandSpec, Kind
+from eraft.shardkv.commands.many_keys import to_read
 from eraft.shardkv.errors import (
     TWO_DATABASES,
     Aborted,
@@ -84,7 +87,9 @@ class ScriptCalls(fast_calls.CallsBase):
         self.now_ms = now_ms if data is None else data.now_ms
         self.bucket = bucket
         self.key = self.tag = b""
-        self.writes = []
+        self.writes = resp.WriteBatch(b"", 0)
+        self.later_writes = 0
+        """How many writes the commands behind this one in a relayed batch have made."""
         self.left_s = limits.TRANSACTION_SCRIPTS_S
         """CPU time that all scripts with these calls may still take."""
         self.work_limit_bytes = limits.TRANSACTION_WORK_BYTES
@@ -101,9 +106,6 @@ class ScriptCalls(fast_calls.CallsBase):
         self.refusals: list[bytes] = []
         """The texts of the errors that the present script would not have got from Redis."""
         self._epoch_of = epoch_of
-        self._size_bytes = 0
-        self._counted = 0
-        """How many of the writes are in `_size_bytes`."""
         self.fast = None
         if data is not None:
             self.fast = data.fast
@@ -206,7 +208,8 @@ class ScriptCalls(fast_calls.CallsBase):
         """Execute a command on keys that was admitted and is allowed; TooLong beyond a turn."""
         data = self._data
         if data is None and spec.kind is Kind.PUBLISH and self.bucket < 0:
-            self.writes[:] = [args]  # a key may still follow, and decide on the bucket
+            if not self.writes.count:  # a key may still follow, and decide on the bucket
+                self._add_write(args)
             return self.count_receivers(pubsub.Scope.CHANNEL, args[1])
         if data is None:
             raise Aborted(_FOUND if self.bucket >= 0 else _NO_BUCKET % spec.name)
@@ -230,16 +233,20 @@ class ScriptCalls(fast_calls.CallsBase):
             if "write" not in spec.flags:
                 return scan.execute_in_bucket(data, self.bucket, args)
             data.clear(self.bucket)
-            self.writes.append(args)
+            self._add_write(args)
             return resp.OK
         if spec.kind is Kind.PUBLISH:
             return self._publish(spec, args)
         self.key = spec.key_of(args)
         if spec.kind is Kind.READ:
             return READS[spec.name](data, args)
+        if spec.name in DELETIONS:
+            args = [spec.name, *_existing(data, args[1:])]
+            if len(args) == 1:
+                return 0
         reply = WRITES[spec.name](data, args, codec.data_key(data.prefix, self.key))
         if not isinstance(reply, resp.ReplyError):
-            self.writes.append(args)
+            self._add_write(args)
         return reply
 
     def _publish(self, spec: CommandSpec, args: list[bytes]) -> int:
@@ -249,20 +256,28 @@ class ScriptCalls(fast_calls.CallsBase):
 
     def add_message(self, logged: list[bytes]) -> int:
         """Add a `_PUBLISH` to the writes, so that it takes effect with them; return its reply."""
-        self.writes.append(logged)
+        self._add_write(logged)
+        self._check_writes()
         return int(logged[-1])
+
+    def _add_write(self, args: list[bytes]) -> None:
+        try:
+            self.writes.add(args)
+        except Overloaded:
+            raise Aborted(_TOO_MUCH % limits.TRANSACTION_BYTES) from None
 
     def _check_writes(self) -> None:
         """Raise Aborted if the writes so far, also those of compiled handlers, are too many."""
-        for args in self.writes[self._counted :]:
-            self._size_bytes += sum(map(len, args))
-        self._counted = len(self.writes)
-        if self._size_bytes > limits.TRANSACTION_BYTES:
+        if self.writes.size_bytes > limits.TRANSACTION_BYTES:
             raise Aborted(_TOO_MUCH % limits.TRANSACTION_BYTES)
-        in_turns = self.protocol >= LONG_PROTOCOL
-        max_count = limits.TRANSACTION_COMMANDS if in_turns else limits.ONE_TURN_COMMANDS
-        if self._counted > max_count:
-            raise Aborted(_TOO_MANY % max_count)
+        if self.protocol < LONG_PROTOCOL and self.writes.count > limits.ONE_TURN_COMMANDS:
+            raise Aborted(_TOO_MANY % limits.ONE_TURN_COMMANDS)
+
+
+def _existing(data: WriteSet, keys: list[bytes]) -> list[bytes]:
+    """Return the keys that exist. The others would only fill the entry: five of BullMQ's six."""
+    prefix = data.prefix
+    return [key for key in to_read(data, keys) if data.head(codec.data_key(prefix, key))]
 
 
 def _unless_limit(reply: Any) -> Any:

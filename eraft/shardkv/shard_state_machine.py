@@ -28,6 +28,7 @@ from eraft.shardkv.fiber import GiveWay, in_slices
 from eraft.shardkv.handlers import READS, WRITES
 from eraft.shardkv.ownership import Ownership, Run, State
 from eraft.shardkv.read_view import ReadView
+from eraft.shardkv.reply_encoder import ReplyEncoder
 from eraft.shardkv.row_checks import DATA_KEY_BYTES
 from eraft.shardkv.sweeping import Sweeper
 from eraft.shardkv.types import pages
@@ -341,13 +342,18 @@ class ShardStateMachine:
         return reply
 
     def read_in_slices(
-        self, args: list[bytes], now_ms: int, counts: pending_replies.Counts, tag: bytes = b""
+        self,
+        args: list[bytes],
+        now_ms: int,
+        counts: pending_replies.Counts,
+        encoder: ReplyEncoder | None = None,
+        tag: bytes = b"",
     ) -> Steps:
         """Answer a read from the rows as they are at the first step; may raise ClockBehind."""
         epoch = self._epoch_for(args)
         with self.rows.frozen() as rows:
             view = ReadView(rows, self.clock_ms, now_ms, inf)
-            view.tag = tag
+            view.tag, view.encoder = tag, encoder
 
             def read(give_way: GiveWay) -> Any:
                 view.limit_work(limits.READ_WORK_BYTES, give_way)

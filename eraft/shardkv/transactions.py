@@ -42,9 +42,9 @@ def command(name: bytes, key: bytes, commands: bytes, watched: Watched | None) -
     return [name, key, b"" if watched is None else watched.encode(), commands]
 
 
-def of_script(writes: list[list[bytes]], key: bytes) -> list[bytes]:
+def of_script(writes: bytes, key: bytes) -> list[bytes]:
     """Return `_EXEC` with what a script has written; `key` is one of its bucket."""
-    return command(EXEC, key, resp.encode(writes, 0, len(writes), 2), None)
+    return command(EXEC, key, writes, None)
 
 
 def split(commands: bytes) -> Iterator[list[bytes]]:
@@ -92,12 +92,20 @@ def read(view: View, args: list[bytes], epoch: int) -> resp.Reply:
     """Answer a transaction that only reads, see `changed` for the epoch."""
     if changed(view, args[2], epoch):
         return resp.NO_ARRAY
+    if view.encoder is not None:
+        return view.encode(list, _replies(view, args))
     replies: list[Reply] = []
     left_bytes = limits.REPLY_SIZE_BYTES
-    for part in parts(args):
-        if left_bytes >= 0:
-            keyless = KEYLESS.get(part[0])
-            reply = keyless(part, view.now_ms) if keyless else READS[part[0]](view, part)
-            left_bytes -= len(resp.encode([reply], 0, 1, 2))
-        replies.append(reply if left_bytes >= 0 else REPLY_TOO_LARGE)
+    for reply in _replies(view, args):
+        left_bytes -= len(resp.encode([reply], 0, 1, 2))
+        if left_bytes < 0:
+            return REPLY_TOO_LARGE
+        replies.append(reply)
     return replies
+
+
+def _replies(view: View, args: list[bytes]) -> Iterator[Reply]:
+    for part in parts(args):
+        view.pause()
+        keyless = KEYLESS.get(part[0])
+        yield keyless(part, view.now_ms) if keyless else READS[part[0]](view, part)

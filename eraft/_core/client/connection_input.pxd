@@ -9,6 +9,7 @@ from eraft._core.client.pending_replies cimport Counts, Queue, PendingReply
 
 cdef class Callbacks:
     cdef object on_command
+    cdef object on_oversized
     cdef object on_protocol_error
     cdef object on_redirected
     cdef object on_queued

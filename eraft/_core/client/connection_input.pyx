@@ -10,7 +10,7 @@ from eraft._core.client.shared_state cimport Budget, MemoryBase, ReadsBase, Sess
 from eraft._core.client.fast_reads cimport count_replies, encode
 from eraft._core.client.write_batch cimport WriteBatch
 from eraft._core.client.resp cimport (
-    _ANSWERED, _COMMAND, _MIXED, _MOVED, _READS, _RELAYED_WRITES, _WRITES, Parser,
+    _ANSWERED, _COMMAND, _MIXED, _MOVED, _OVERSIZED, _READS, _RELAYED_WRITES, _WRITES, Parser,
 )
 from eraft._core.client.pending_replies cimport Counts, Queue, PendingReply
 from eraft._core.client.row_finder cimport RowFinder
@@ -32,10 +32,11 @@ cdef int64_t _max_reserved_bytes = limits.RESERVED_REPLY_BYTES
 
 cdef class Callbacks:
     def __init__(
-        self, *, on_command, on_protocol_error, on_redirected, on_queued, buffer_input,
-        count_unanswered, parse_input, wait_for_turn, resume_later,
+        self, *, on_command, on_oversized, on_protocol_error, on_redirected, on_queued,
+        buffer_input, count_unanswered, parse_input, wait_for_turn, resume_later,
     ):
         self.on_command = on_command
+        self.on_oversized = on_oversized
         self.on_protocol_error = on_protocol_error
         self.on_redirected = on_redirected
         self.on_queued = on_queued
@@ -163,6 +164,8 @@ cdef class ConnectionInput:
                 self._callbacks.on_redirected(self, item[1])
             elif kind == _COMMAND:
                 self._callbacks.on_command(self, item[1])
+            elif kind == _OVERSIZED:
+                self._callbacks.on_oversized(self, item[1], item[2])
             else:
                 self._callbacks.on_protocol_error(self, item[1], item[2])
         return 0

@@ -28,7 +28,9 @@ cdef class Measure:
     cdef Py_ssize_t[FAST_ARGS] offsets
     cdef Py_ssize_t[FAST_ARGS] sizes
     cdef bytes error
-    cdef Py_ssize_t _complete_args
+    # With the error: the `Limit` of a command that may be discarded from `size` on, or None.
+    cdef object exceeded
+    cdef Py_ssize_t complete_args
     cdef Py_ssize_t _value_limit_bytes
     cdef Py_ssize_t _command_limit_bytes
     cdef Py_ssize_t _args_limit
@@ -51,4 +53,4 @@ cdef class Measure:
     cdef Py_ssize_t _line_end(
         self, const unsigned char *data, Py_ssize_t size, unsigned char mark, bytes too_big
     ) except -2
-    cdef int _fail(self, bytes what) except -1
+    cdef int _fail(self, bytes what, object exceeded=*) except -1

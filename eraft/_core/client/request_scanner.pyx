@@ -10,6 +10,8 @@ from libc.string cimport memchr, memcpy
 
 from eraft._core.wire.resp_h cimport eraft_read_length
 
+from eraft import limits
+from eraft._pure.client.oversized import Limit
 from eraft.errors import InvariantViolation
 
 
@@ -51,7 +53,7 @@ cdef class Measure:
 
     cdef void clear(self) noexcept:
         """Forget the command: the next one follows."""
-        self.size = self.args = self._complete_args = 0
+        self.size = self.args = self.complete_args = 0
 
     cdef list arguments(self, const unsigned char *data):
         """Return the arguments of a measured command."""
@@ -117,13 +119,15 @@ cdef class Measure:
             if not read_number(data + 1, end - 1, &count):
                 return self._fail(b"invalid multibulk length")
             pos = data + end + 2
-        if count > self._args_limit:
-            return self._fail(b"invalid multibulk length")
         self.size = pos - data
         if count <= 0:
             return NOTHING
         self.args = count
-        self._complete_args = 0
+        self.complete_args = 0
+        if count > self._args_limit:
+            return self._fail(
+                b"invalid multibulk length", Limit.ARGS if count <= limits.DISCARDED_ARGS else None
+            )
         return self._arguments(data, size)
 
     cdef int _arguments(self, const unsigned char *data, Py_ssize_t size) except -1:
@@ -131,7 +135,7 @@ cdef class Measure:
         cdef const unsigned char *pos
         cdef int64_t length = 0
         cdef Py_ssize_t end
-        while self._complete_args < self.args:
+        while self.complete_args < self.args:
             pos = data + self.size
             if pos < limit and pos[0] == b"$":
                 pos = eraft_read_length(pos + 1, limit, &length)
@@ -143,19 +147,22 @@ cdef class Measure:
                     return INCOMPLETE
                 pos = data + self.size + end
             if length > self._value_limit_bytes:
-                return self._fail(b"invalid bulk length")
+                return self._fail(
+                    b"invalid bulk length",
+                    Limit.VALUE if length <= limits.DISCARDED_VALUE_BYTES else None,
+                )
             end = pos - data + length + 2
             if end > self._command_limit_bytes:
                 return self._fail(
-                    b"command too large (limit %d bytes)" % self._command_limit_bytes
+                    b"command too large (limit %d bytes)" % self._command_limit_bytes, Limit.COMMAND
                 )
             if end > size:
                 self.needed = end
                 return INCOMPLETE
-            if self._complete_args < FAST_ARGS:
-                self.offsets[self._complete_args] = pos - data
-                self.sizes[self._complete_args] = length
-            self._complete_args += 1
+            if self.complete_args < FAST_ARGS:
+                self.offsets[self.complete_args] = pos - data
+                self.sizes[self.complete_args] = length
+            self.complete_args += 1
             self.size = end
         return ARRAY
 
@@ -190,6 +197,6 @@ cdef class Measure:
             self._fail(too_big)
         return -1
 
-    cdef int _fail(self, bytes what) except -1:
-        self.error = what
+    cdef int _fail(self, bytes what, object exceeded=None) except -1:
+        self.error, self.exceeded = what, exceeded
         return INCOMPLETE

@@ -19,12 +19,14 @@ cdef enum:
     _MOVED = 8
     _ANSWERED = 9
     _MIXED = 10
+    _OVERSIZED = 11
     _RELAYED_WRITES = 256
     _RELAYED_READS = 257
 
 cdef class Parser:
     cdef public bint fast
     cdef public bint admits_multi
+    cdef public bint discards
     cdef readonly int stopped
     cdef public CTable table
     cdef public dict redirects
@@ -46,6 +48,8 @@ cdef class Parser:
     cdef Py_ssize_t _capacity
     # The first command in these bytes.
     cdef Measure _measure
+    # In its place, one that is being discarded.
+    cdef object _oversized
     # The items of this call, and the run that the next command may belong to.
     cdef list _items
     cdef list _names
@@ -71,6 +75,8 @@ cdef class Parser:
     cdef Py_ssize_t _parse(
         self, const unsigned char *data, Py_ssize_t size, bint reads_pending, list items
     ) except -1
+    cdef Py_ssize_t _give_up(self, Measure measure, const unsigned char *data) except -1
+    cdef Py_ssize_t _discard(self, bytes data) except -1
     cdef int _array(
         self, Measure measure, const unsigned char *data, Py_ssize_t size
     ) except -1

@@ -31,12 +31,13 @@ from eraft._core.wire.reply import (
 )
 from eraft._pure.client.fast_commands import MISSING_KEY_REPLIES
 from eraft._pure.client.inline_commands import HTTP_REFUSAL, is_http
+from eraft._pure.client.oversized import Limit, Oversized
 from eraft.fast_syntax import CALL_OFFSET, ReplyShape
 from eraft.types import BUCKETS
 
 __all__ = [
-    "NO_ARRAY", "OK", "CommandTable", "NamedPairs", "Pairs", "Reply", "Set", "Simple", "Verbatim",
-    "WriteBatch", "encode",
+    "NO_ARRAY", "OK", "CommandTable", "Limit", "NamedPairs", "Pairs", "Reply", "Set", "Simple",
+    "Verbatim", "WriteBatch", "encode",
 ]
 """Names of other modules that `resp` offers beside its own."""
 
@@ -72,6 +73,7 @@ ERROR = _ERROR
 MOVED = _MOVED
 ANSWERED = _ANSWERED
 MIXED = _MIXED
+OVERSIZED = _OVERSIZED
 RELAYED_WRITES = _RELAYED_WRITES
 RELAYED_READS = _RELAYED_READS
 
@@ -259,11 +261,18 @@ cdef class Parser:
         self._called = NULL
         self.stopped = _NEED_DATA
         while pos < size:
+            if self._oversized is not None:
+                pos += self._discard((<const char *>data)[pos:size])
+                break
             measured = measure.measure(data + pos, size - pos)
             if measured == INCOMPLETE:
-                if measure.error is not None:
+                if measure.error is None:
+                    break
+                if measure.exceeded is None or not self.discards:
                     self._fail(measure.error)
-                break
+                    break
+                pos += self._give_up(measure, data + pos)
+                continue
             outcome = ADMITTED
             if measured == ARRAY:
                 outcome = self._array(measure, data + pos, size - pos)
@@ -280,6 +289,30 @@ cdef class Parser:
         self._count_calls()
         self._items = None
         return pos
+
+    cdef Py_ssize_t _give_up(self, Measure measure, const unsigned char *data) except -1:
+        """Begin to discard a command; return the size of its part that is measured."""
+        cdef Py_ssize_t size = measure.size
+        name = None
+        if measure.complete_args:
+            name = (<const char *>data + measure.offsets[0])[:measure.sizes[0]]
+        self._oversized = Oversized(measure.exceeded, measure.args - measure.complete_args, name)
+        measure.error = None
+        measure.clear()
+        return size
+
+    cdef Py_ssize_t _discard(self, bytes data) except -1:
+        """Pass over more of that command, and make it an item at its end."""
+        oversized = self._oversized
+        cdef Py_ssize_t size = oversized.discard(data, 0)
+        if oversized.is_malformed:
+            self._fail(b"invalid bulk length")
+        elif oversized.is_complete:
+            self._end_run()
+            self._count_calls()
+            self._items.append((_OVERSIZED, oversized.name, oversized.limit))
+            self.last_fast_command, self.stopped, self._oversized = b"", _COMMAND, None
+        return size
 
     cdef int _array(
         self, Measure measure, const unsigned char *data, Py_ssize_t size

@@ -67,6 +67,10 @@ cdef class WriteBatch:
     def full(self):
         return self.is_full()
 
+    @property
+    def commands(self):
+        return PyBytes_FromStringAndSize(<const char *>self._data, self.size_bytes)
+
     cdef bint is_full(self) noexcept:
         return self.size_bytes + self._charged_bytes >= self._limit_bytes
 

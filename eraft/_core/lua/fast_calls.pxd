@@ -18,7 +18,8 @@ cdef class FastCalls:
     cdef Measure _measure
 
     cdef object _execute(
-        self, CommandTable table, frozenset allowed, list args, int bucket, bytes tag, list writes
+        self, CommandTable table, frozenset allowed, list args, int bucket, bytes tag,
+        WriteBatch writes,
     )
     cdef bint _known(self, int bucket) except -1
 
@@ -30,4 +31,4 @@ cdef class CallsBase:
     cdef public int bucket
     cdef public bytes key, tag
     cdef public bint reads_only
-    cdef public list writes
+    cdef public WriteBatch writes

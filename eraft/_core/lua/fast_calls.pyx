@@ -16,6 +16,7 @@ from eraft._core.wire.checksum_h cimport eraft_bucket, eraft_checksum_init
 
 from eraft import limits
 from eraft._core.kv.key_cursor import SlowPath
+from eraft.fast_syntax import DELETIONS
 from eraft.types import BUCKETS
 
 eraft_checksum_init()
@@ -25,6 +26,7 @@ eraft_checksum_init()
 cdef dict _self_checking = {
     b"RPOPLPUSH": (2, True), b"XADD": (1, True), b"XTRIM": (1, True), b"ZRANGEBYSCORE": (1, False),
 }
+cdef frozenset _deletions = DELETIONS
 cdef object _left = object()  # in place of a reply: the declared function has to execute it
 cdef bytes _served = b"\1" * BUCKETS  # the caller looks at the bucket
 cdef Py_ssize_t _max_bytes = limits.CACHED_ROW_BYTES
@@ -42,7 +44,8 @@ cdef class FastCalls:
         self._measure = Measure(_max_bytes, _max_bytes, FAST_ARGS, _max_bytes)
 
     cdef object _execute(
-        self, CommandTable table, frozenset allowed, list args, int bucket, bytes tag, list writes
+        self, CommandTable table, frozenset allowed, list args, int bucket, bytes tag,
+        WriteBatch writes,
     ):
         """Return the reply to a command, or `_left` without a change.
 
@@ -57,6 +60,7 @@ cdef class FastCalls:
         cdef int count = 0, keys, at
         cdef bint is_write
         cdef object name, reply
+        cdef list existing = None
         if self.left_bytes <= 0 or len(args) > FAST_ARGS:
             return _left
         encoded.clear()
@@ -88,12 +92,18 @@ cdef class FastCalls:
         command = find_command(bulks, count)
         if command == NULL:
             return _left
+        if is_write and name in _deletions:
+            existing = []
         for at in range(keys, 0, -1):  # a handler begins at the first key
             if eraft_bucket(bulks[at].data, <size_t>bulks[at].size) != bucket:
                 return _left
             key.move(&bulks[at])
             if not self._known(bucket):
                 return _left
+            if existing is not None and key.find():
+                existing.append(args[at])
+        if existing is not None:
+            key.move(&bulks[1])
         key.reply_bytes = _max_bytes
         try:
             reply = command.function(key, bulks, count)
@@ -102,10 +112,10 @@ cdef class FastCalls:
         self.left_bytes -= encoded.size_bytes + key.work_bytes
         key.work_bytes = 0
         self.size_bytes = key._size_bytes
-        if is_write:
-            args = args[:]
-            args[0] = name
-            writes.append(args)
+        if existing:
+            writes.add([name, *reversed(existing)])
+        elif is_write and existing is None:
+            writes.add(args)
         return reply
 
     cdef bint _known(self, int bucket) except -1:

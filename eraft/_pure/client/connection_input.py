@@ -17,10 +17,12 @@ from eraft._pure.client.resp import (
     COMMAND,
     MIXED,
     MOVED,
+    OVERSIZED,
     READS,
     RELAYED_WRITES,
     WRITES,
     Item,
+    Limit,
     Parser,
 )
 from eraft._pure.client.shared_state import Budget, MemoryBase, ReadsBase, SessionBase, TurnBase
@@ -43,6 +45,8 @@ class Callbacks(Generic[_C]):
 
     on_command: Callable[[_C, list[bytes]], None]
     """Gets a command that the parser has not admitted."""
+    on_oversized: Callable[[_C, bytes, Limit], None]
+    """Gets the name of a command that the parser has discarded, and the limit that it exceeds."""
     on_protocol_error: Callable[[_C, bytes, bytes | Literal[0]], None]
     """Gets the error, and either 0 or the bytes that a client of another protocol gets instead."""
     on_redirected: Callable[[_C, list[bytes]], None]
@@ -226,6 +230,8 @@ class ConnectionInput:
                 self._callbacks.on_redirected(self, subject)
             elif kind == COMMAND:
                 self._callbacks.on_command(self, subject)
+            elif kind == OVERSIZED:
+                self._callbacks.on_oversized(self, subject, detail)
             else:
                 self._callbacks.on_protocol_error(self, subject, detail)
 

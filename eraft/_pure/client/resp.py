@@ -32,6 +32,7 @@ from zlib import crc32
 from eraft import limits
 from eraft._pure.client import inline_commands, multi
 from eraft._pure.client.fast_commands import MISSING_KEY_REPLIES, Call, CommandTable
+from eraft._pure.client.oversized import Limit, Oversized
 from eraft._pure.client.pending_replies import Calls, Queue
 from eraft._pure.client.write_batch import WriteBatch
 from eraft._pure.kv.apply import read_command
@@ -62,12 +63,14 @@ __all__ = [
     "NEED_DATA",
     "NO_ARRAY",
     "OK",
+    "OVERSIZED",
     "READS",
     "READS_FIRST",
     "RELAYED_READS",
     "RELAYED_WRITES",
     "WRITES",
     "CommandTable",
+    "Limit",
     "NamedPairs",
     "Pairs",
     "Parser",
@@ -101,6 +104,7 @@ ERROR: Final = 7
 MOVED: Final = 8
 ANSWERED: Final = 9
 MIXED: Final = 10
+OVERSIZED: Final = 11
 
 Item: TypeAlias = tuple[int, Any, Any]
 _Following: TypeAlias = Iterable[tuple[list[bytes], int]]
@@ -168,6 +172,8 @@ class Parser:
         self.admits_multi = False
         """Whether transactions and commands with a token are admitted, as far as the table allows:
         the cluster has them, and the client watches no keys."""
+        self.discards = False
+        """Whether a command beyond the limits is discarded. Otherwise it counts as malformed."""
         self.queue: WriteBatch | None = None
         """The connection's transaction, which takes fast-path commands instead of `batches`."""
         self.tag = b""
@@ -202,6 +208,7 @@ class Parser:
         self._missing = 0
         self._bulk = -1
         self._taken_bytes = 0
+        self._oversized: Oversized | None = None
 
     def limit(self, value_limit_bytes: int, command_limit_bytes: int, args_limit: int) -> None:
         """Set other limits, from the next command on."""
@@ -244,6 +251,7 @@ class Parser:
                 with the name EXEC follows.
             (MOVED, replies, 0): the encoded replies to fast-path commands that other nodes serve.
             (COMMAND, args, 0): any other command, as sent; always the last item.
+            (OVERSIZED, name, limit): a command beyond a `Limit` was discarded; the last item too.
             (ERROR, ReplyError, told): malformed input; always the last item. The
                 connection has to end. Unless `told` is 0, it is what to send instead of the error.
 
@@ -272,7 +280,7 @@ class Parser:
         self.stopped = NEED_DATA
         pos = 0
         while True:
-            if not self._args and not self._missing:
+            if not self._args and not self._missing and self._oversized is None:
                 if self.fast:
                     pos = self._fast_run(data, pos)
                 if self.stopped or pos == len(data):
@@ -283,8 +291,11 @@ class Parser:
                 pos = begun
             if self._missing:
                 pos = self._arguments(data, pos)
-                if self._missing:
+                if self._missing and self._oversized is None:
                     break
+            if self._oversized is not None:
+                pos = self._discard(self._oversized, data, pos)
+                break
             if self._args:
                 end = self._read_multi(data, pos) if self.admits_multi else None
                 if end is not None:
@@ -617,9 +628,11 @@ class Parser:
             return -1
         match = _COUNT.fullmatch(data, pos, end)
         count = int(match[1]) if match else _INT64_MIN - 1
-        if not _INT64_MIN <= count <= self._limits.args:
+        if self.discards and self._limits.args < count <= limits.DISCARDED_ARGS:
+            self._oversized = Oversized(Limit.ARGS, count, None)
+        elif not _INT64_MIN <= count <= self._limits.args:
             return self._fail(b"invalid multibulk length")
-        if count > 0:
+        elif count > 0:
             self._missing = count
             self._taken_bytes = end + 2 - pos
         return end + 2
@@ -653,11 +666,12 @@ class Parser:
                 if size < 0:
                     break
                 if size > self._limits.value_bytes:
-                    self._fail(b"invalid bulk length")
-                    break
+                    self._exceed(Limit.VALUE, size, b"invalid bulk length")
+                    return pos
                 if self._taken_bytes + end - start + size + 2 > self._limits.command_bytes:
-                    self._fail(b"command too large (limit %d bytes)" % self._limits.command_bytes)
-                    break
+                    text = b"command too large (limit %d bytes)" % self._limits.command_bytes
+                    self._exceed(Limit.COMMAND, size, text)
+                    return pos
                 pos = end
             end = pos + size
             if end + 2 > len(data):
@@ -668,6 +682,25 @@ class Parser:
             pos = end + 2
         self._bulk = size
         self._taken_bytes += pos - start
+        return pos
+
+    def _exceed(self, limit: Limit, size: int, what: bytes) -> None:
+        """Give up the command at an argument of this size."""
+        if not self.discards or size > limits.DISCARDED_VALUE_BYTES:
+            self._fail(what)
+            return
+        oversized = Oversized(limit, self._missing, self._args[0] if self._args else None)
+        self._reset()
+        self._oversized = oversized
+
+    def _discard(self, oversized: Oversized, data: bytes | bytearray, pos: int) -> int:
+        """Pass over a command that is given up, and make it an item at its end."""
+        pos = oversized.discard(data, pos)
+        if oversized.is_malformed:
+            self._fail(b"invalid bulk length")
+        elif oversized.is_complete:
+            self._items.append((OVERSIZED, oversized.name, oversized.limit))
+            self.last_fast_command, self.stopped, self._oversized = b"", COMMAND, None
         return pos
 
     def _odd_length(self, data: bytes | bytearray, pos: int) -> tuple[int, int]:

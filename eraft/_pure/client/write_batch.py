@@ -56,6 +56,11 @@ class WriteBatch:
         """Whether fast-path writes have to wait for the next `take`."""
         return self.size_bytes + self._charged_bytes >= self._limit_bytes
 
+    @property
+    def commands(self) -> bytes:
+        """The commands so far, as in the payload of an entry."""
+        return b"".join(self._parts)
+
     def charge(self, size_bytes: int) -> None:
         """Make the batch full earlier, as its commands are more work than their size suggests."""
         self._charged_bytes += size_bytes

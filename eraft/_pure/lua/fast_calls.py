@@ -9,6 +9,7 @@ from abc import abstractmethod
 from typing import Any
 
 from eraft._pure.client.fast_commands import CommandTable
+from eraft._pure.client.write_batch import WriteBatch
 from eraft._pure.kv.apply import Rows
 
 __all__ = ["CallsBase", "FastCalls"]
@@ -60,8 +61,8 @@ class CallsBase:
     """That of the script's database, which its keys still need; otherwise empty."""
     reads_only: bool
     """Whether the present script may not write."""
-    writes: list[list[bytes]]
-    """The commands that have written, as they are logged."""
+    writes: WriteBatch
+    """The commands that have written, as they are logged: DEL has only the keys that existed."""
 
     def __call__(self, args: list[bytes]) -> Any:
         """Return the reply to a command."""

@@ -74,6 +74,8 @@ CHANNELS: Final = 20
 """The numbers of a node's subscribers, see there."""
 SCRIPTS: Final = 21
 """A change of the script cache, or its confirmation: `eraft.node.commands.script_broadcast`."""
+NEXT_PIECE: Final = 22
+"""A front asks for more of a large reply: `eraft.node.relay.relay_frames`."""
 
 FRAME_HEADER_BYTES: Final = 8
 """Length and checksum; the kind is the first byte after this header."""

@@ -104,7 +104,7 @@ class CommandSender:
             (reply,) = self._execute([ask], _RETRY_TIMEOUT_S)
         except _KeyRefused:
             reply = []
-        return int(reply[1]) if reply else limits.VALUE_SIZE_BYTES
+        return int(reply[1]) if reply else limits.LARGEST_VALUE_BYTES
 
     def load_library(self, code: bytes) -> None:
         """Load or replace a library of functions; Refused if the cluster does not take it."""

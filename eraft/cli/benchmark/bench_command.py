@@ -214,7 +214,7 @@ def given_load(args: argparse.Namespace) -> Load:
     maxima = {
         "clients": MAX_CLIENTS,
         "keys": MAX_KEYS,
-        "value_bytes": limits.VALUE_SIZE_BYTES,
+        "value_bytes": limits.LARGEST_VALUE_BYTES,
         "rate": MAX_RATE,
     }
     for name, maximum in maxima.items():

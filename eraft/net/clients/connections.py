@@ -367,7 +367,7 @@ class Traffic:
         self.full_buffers += 1
         if self.full_buffers < limits.FULL_BUFFERS:
             return False
-        if connection.full_buffers * limits.RECEIVE_BUFFER_BYTES <= limits.VALUE_SIZE_BYTES:
+        if connection.full_buffers * limits.RECEIVE_BUFFER_BYTES <= limits.LARGEST_VALUE_BYTES:
             self.waiting_to_read.appendleft(connection)
         else:
             connection.full_buffers = 0

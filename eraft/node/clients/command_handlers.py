@@ -43,7 +43,7 @@ from eraft.node.routing import router
 from eraft.node.session.session import Session
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind
-from eraft.shardkv.errors import is_limit_error
+from eraft.shardkv.errors import error, is_limit_error
 from eraft.shardkv.waits import WANTED_BY
 
 Handler: TypeAlias = Callable[[Connection, CommandSpec, list[bytes], float], None]
@@ -108,10 +108,10 @@ def _on_command(connection: Connection, args: list[bytes], since_s: float = NEVE
         if spec.kind is Kind.LOCAL:
             reply_bytes = connection.replies.size_bytes - before_bytes
             turn.answer_budget.left_bytes -= reply_bytes * limits.REQUEST_WORK_PER_BYTE
-    except validation.CommandError as error:
-        if error.command:
-            _count_call(connection, error.command)
-        _refuse(connection, args, error.reply)
+    except validation.CommandError as refusal:
+        if refusal.command:
+            _count_call(connection, refusal.command)
+        _refuse(connection, args, refusal.reply)
 
 
 def _retry(connection: Connection, held: Held) -> None:
@@ -187,10 +187,23 @@ def _refuse(connection: Connection, args: list[bytes], reply: resp.ReplyError) -
     connection.reply(reply)
 
 
-def _on_protocol_error(connection: Connection, error: bytes, encoded: bytes | Literal[0]) -> None:
+def _on_oversized(connection: Connection, name: bytes, limit: resp.Limit) -> None:
+    texts = {
+        resp.Limit.VALUE: b"an argument exceeds %d bytes (value_size_bytes)"
+        % connection.service.value_size_bytes,
+        resp.Limit.COMMAND: b"the command exceeds %d bytes" % limits.COMMAND_SIZE_BYTES,
+        resp.Limit.ARGS: b"the command has more than %d arguments" % limits.COMMAND_ARGS,
+    }
     connection.session.last_command = NO_COMMAND
-    connection.open_reply(connection.turn.now_s).fill(encoded or resp.encode([error], 0, 1, 2))
-    connection.close("protocol error: " + error.decode("ascii", "backslashreplace"))
+    if name.upper() == b"WATCH" and connection.session.transaction is None:
+        connection.on_watch_failed()
+    _refuse(connection, [name], error(texts[limit]))
+
+
+def _on_protocol_error(connection: Connection, reply: bytes, encoded: bytes | Literal[0]) -> None:
+    connection.session.last_command = NO_COMMAND
+    connection.open_reply(connection.turn.now_s).fill(encoded or resp.encode([reply], 0, 1, 2))
+    connection.close("protocol error: " + reply.decode("ascii", "backslashreplace"))
 
 
 def _on_redirected(connection: Connection, replies: list[bytes]) -> None:
@@ -278,6 +291,7 @@ _STANDALONE: Final[tuple[dict[bytes, Handler], dict[Kind, Handler]]] = (
 
 _CALLBACKS: Final = connection_input.Callbacks(
     on_command=partial(script_commands.admit_or, partial(publish_commands.admit_or, _on_command)),
+    on_oversized=_on_oversized,
     on_protocol_error=_on_protocol_error,
     on_redirected=_on_redirected,
     on_queued=transaction_commands.on_queued,

@@ -210,7 +210,8 @@ class Connection(connection_input.ConnectionInput):
             permissions = account.permissions
             parser.table = permissions.fast_commands
             self.allowed = permissions.unrestricted
-        if account is None and authenticator.accounts:
+        parser.discards = account is not None or not authenticator.accounts
+        if not parser.discards:
             parser.limit(
                 limits.ANONYMOUS_VALUE_BYTES,
                 2 * limits.ANONYMOUS_VALUE_BYTES,

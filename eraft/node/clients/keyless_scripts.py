@@ -14,7 +14,7 @@ from eraft.node.shards.long_scripts import LongCalls, while_wanted
 from eraft.shardkv.command_table.specs import CommandSpec
 from eraft.shardkv.errors import Aborted
 from eraft.shardkv.fiber import GiveWay
-from eraft.shardkv.script_calls import ScriptCalls, TooLong
+from eraft.shardkv.script_calls import Judge, ScriptCalls, TooLong
 
 Run: TypeAlias = Callable[[ScriptCalls], Any]
 """Runs a script or a transaction on a write set, and returns its reply."""
@@ -43,10 +43,9 @@ def execute(
             connection.hold(spec, args)
         else:
             connection.hold_for_group(spec, args, since_s)
-            calls = LongCalls(None, -1, int, judge, connection.turn.wall_ms)
             held_s = since_s if since_s < connection.turn.now_s else NEVER
-            slices = _slices(connection, run, calls, submit, held_s)
-            connection.service.context.scripts.dry_runs.add(slices)
+            begin = partial(_slices, connection, run, judge, submit, held_s)
+            connection.service.context.scripts.dry_runs.add(begin)
         return
     except Aborted as end:
         reply = end.reply
@@ -60,15 +59,16 @@ def execute(
 
 def _place_messages(connection: Connection, calls: ScriptCalls) -> None:
     """Give a script that has only published a bucket: if possible one that is served here."""
-    if calls.writes:
+    if calls.writes.count:
         served = (it.state_machine.ownership.served for it in connection.service.batches.led)
         calls.bucket = next((it.index(1) for it in served if 1 in it), 0)
 
 
 def _slices(
-    connection: Connection, run: Run, calls: LongCalls, submit: Submit, held_s: float
+    connection: Connection, run: Run, judge: Judge, submit: Submit, held_s: float
 ) -> Generator[None, None, None]:
     """`held_s` is since when it waits for a leader, NEVER before its first dry run has ended."""
+    calls = LongCalls(None, -1, int, judge, connection.turn.wall_ms)
 
     def run_long(give_way: GiveWay) -> Any:
         with calls.paced(None, give_way, connection.service.context.scripts.script_time_s):

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Generator
 from contextlib import closing
+from functools import partial
 from typing import Any
 
 from eraft._impl import resp
@@ -16,6 +17,7 @@ from eraft.node.clients.paused_router import Paused
 from eraft.node.clients.service import Service
 from eraft.node.replica.proposals import CLUSTER_DOWN, OUTCOME_UNKNOWN
 from eraft.node.routing.router import FROZEN
+from eraft.node.session.large_reply import LargeReply
 from eraft.node.session.reply_queue import PendingReply
 from eraft.node.shards.shard_reads import ScanRead
 from eraft.node.turn import Job
@@ -74,6 +76,7 @@ class _KeyspaceRead:
         self._led = client.service.batches.led
         self._waiting = len(self._led)
         self._ended = False
+        self._large = LargeReply(client.replies)
 
     def begin(self) -> None:
         """Ask each group for a read index."""
@@ -96,7 +99,8 @@ class _KeyspaceRead:
         """Go through the keys, a slice in each turn."""
         service, client = self._client.service, self._client
         state_machines = [shard.state_machine for shard in self._led]
-        steps = scan.execute(self._args, state_machines, service.random.getrandbits(64))
+        begin = partial(scan.execute, self._args, state_machines, service.random.getrandbits(64))
+        steps = self._large.read(begin, self._pending.protocol)
         service.turn.start(Job(self._guarded(steps), self._answer, lambda: client.gone))
 
     def _guarded(self, steps: Generator[object, None, Any]) -> Generator[object, None, Any]:
@@ -124,8 +128,16 @@ class _KeyspaceRead:
                 turn.timings.slow.add(
                     turn.wall_ms, duration_s, self._args, session.addr, session.name
                 )
-            self._pending.resolve([reply], 0)
-            self._client.on_read_done()
+            if reply is self._large:
+                send = partial(self._client.replies.send_before, self._pending)
+                self._large.send(turn, send, self._fill)
+            else:
+                self._large.close()
+                self._fill(resp.encode([reply], 0, 1, self._pending.protocol))
+
+    def _fill(self, data: bytes) -> None:
+        self._pending.fill(data)
+        self._client.on_read_done()
 
 
 class Flushes:

@@ -15,7 +15,7 @@ from eraft.node.clients import script_commands
 from eraft.node.clients.connection import Connection
 from eraft.node.clients.keyspace_scans import Flushes
 from eraft.node.relay import relay_frames
-from eraft.node.relay.relay_frames import LONG_READS, READS, WRITES
+from eraft.node.relay.relay_frames import KINDS, LONG_READS, READS, WRITES
 from eraft.node.relay.relay_queue import PendingScripts, RelayQueue
 from eraft.node.replica.proposals import CLUSTER_DOWN
 from eraft.node.session.reply_queue import PendingReply
@@ -23,7 +23,7 @@ from eraft.shardkv.command_table import tags, validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind
 from eraft.shardkv.watching import Watched
 
-_ALL_QUEUES: Final = resp.RELAYED_WRITES + LONG_READS + 1
+_ALL_QUEUES: Final = resp.RELAYED_WRITES + KINDS
 """`Queue.writing` during FLUSHALL, for which any command waits."""
 _BY_SHA1: Final = (b"EVALSHA", b"EVALSHA_RO")
 
@@ -108,8 +108,13 @@ def enter(
     connection: Connection, kind: int, spec: CommandSpec, args: list[bytes], since_s: float
 ) -> RelayQueue | None:
     """Return the queue that takes a command now. Otherwise hold the command, or refuse it."""
-    service = connection.service
-    queue = service.relays.queue(connection.session.database, kind)
+    service, database = connection.service, connection.session.database
+    if kind != LONG_READS:
+        queue = service.relays.queue(database, kind)
+    elif LONG_READS <= (own := connection.replies.writing - resp.RELAYED_WRITES) < KINDS:
+        queue = service.relays.queue(database, own)
+    else:
+        queue = service.relays.for_long_reads(database)
     if connection.replies.writing not in (0, queue.mark):
         connection.hold_for_replies(spec, args)
     elif not queue.batch.full:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import chain
 from typing import Any
 
 from eraft import limits
@@ -78,8 +79,13 @@ class ReroutedReads:
 class _PartRead(CommandRead):
     """The read of one command; `on_read_done` is called only after the last one's reply."""
 
+    slot: _Part
+
     def answer(self, data: bytes) -> None:
         self.slot.fill(data)
+
+    def _send_piece(self, piece: bytes) -> None:
+        self.slot.add_piece(piece)
 
 
 class _Replies:
@@ -88,14 +94,20 @@ class _Replies:
     def __init__(self, client: ShardClient, pending: PendingReply, count: int) -> None:
         self.pending = pending
         self._client = client
-        self._parts: list[bytes] = [b""] * count
+        self._parts: list[list[bytes]] = [[] for _ in range(count)]
         self._missing = count
 
+    def add_piece(self, number: int, piece: bytes) -> None:
+        if number:
+            self._parts[number].append(piece)
+        else:  # nothing has to come before it
+            self._client.replies.send_before(self.pending, piece)
+
     def fill(self, number: int, data: bytes) -> None:
-        self._parts[number] = data
+        self._parts[number].append(data)
         self._missing -= 1
         if not self._missing:
-            self.pending.fill(b"".join(self._parts))
+            self.pending.fill(b"".join(chain.from_iterable(self._parts)))
             self._client.on_read_done()
 
 
@@ -113,6 +125,10 @@ class _Part(PendingReply):
     def whole(self) -> PendingReply:
         """The pending reply that is shared."""
         return self._replies.pending
+
+    def add_piece(self, piece: bytes) -> None:
+        """Take the next piece of a large reply, which `fill` ends."""
+        self._replies.add_piece(self._number, piece)
 
     def fail(self, error: resp.ReplyError) -> None:
         replies: list[Any] = [error]

@@ -61,7 +61,10 @@ class Invocation:
 
     def __call__(self, calls: ScriptCalls) -> Any:
         """Return the reply; Aborted if the script has to be stopped."""
-        return self._run(calls)  # a special method cannot have C types
+        if type(calls) is not LongCalls:
+            return self._run(calls)  # a special method cannot have C types
+        with self._scripts.killable(calls.pace):
+            return self._run(calls)
 
     def _run(self, calls: ScriptCalls) -> Any:
         connection, script, keys = self._connection, self._script, self.keys

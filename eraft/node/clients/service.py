@@ -23,7 +23,7 @@ from eraft.node.relay.relays import Relays
 from eraft.node.routing.availability import Availability
 from eraft.node.routing.router import Router
 from eraft.node.session.connected_client import ConnectedClient
-from eraft.node.session.reply_queue import ClientMemory, ReplyQueue
+from eraft.node.session.reply_queue import ClientMemory, ReplyQueue, do_nothing
 from eraft.node.turn import Turn
 from eraft.shardkv import scan
 
@@ -63,6 +63,9 @@ class Service:
         self.memory = ClientMemory(
             options.client_memory_bytes, lambda: counters.update(evicted_clients=1)
         )
+        self.relayed_replies = ReplyQueue(do_nothing, do_nothing, self.memory)
+        """Stands for the clients of all fronts while this node holds large replies for them."""
+        self.relayed_replies.spared = True
         self.clients: dict[int, ConnectedClient] = {}
         """By id, oldest first."""
         self.context = ServerContext(

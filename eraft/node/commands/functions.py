@@ -19,7 +19,7 @@ from eraft.node.commands.context import Args, Later, ServerContext
 from eraft.node.commands.error_texts import error, misused
 from eraft.node.commands.function_cache import CachedFunction
 from eraft.node.commands.script_cache import Scripts
-from eraft.node.commands.scripting import NOT_BUSY
+from eraft.node.commands.scripting import KILLS, kill
 from eraft.node.session.session import Session
 from eraft.node.turn import Job
 from eraft.shardkv.command_table.specs import CommandGroup
@@ -242,11 +242,11 @@ def _stats(context: ServerContext, _session: Session, _args: Args) -> Any:
 @_scripting.local(
     "FUNCTION KILL",
     "7.0.0",
-    "Refused: functions end by themselves",
+    "Stops the long functions that run",
     flags="noscript allow_busy",
     tips="request_policy:all_shards response_policy:one_succeeded",
     protocol=_PROTOCOL,
-    differs="a function ends without any effect after `script_time_s`, or with its client",
+    differs=KILLS,
 )
-def _kill(_context: ServerContext, _session: Session, _args: Args) -> Any:
-    return NOT_BUSY
+def _kill(context: ServerContext, session: Session, args: Args) -> Any:
+    return kill(context, session, args)

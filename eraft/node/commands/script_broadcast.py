@@ -1,4 +1,4 @@
-"""SCRIPT LOAD and SCRIPT FLUSH on all nodes, as the next EVALSHA may come to any of them.
+"""SCRIPT LOAD, FLUSH and KILL on all nodes, as a script may run on any of them.
 
     SCRIPTS   u8 action, u64 request id, the text of a script to load
 
@@ -6,8 +6,8 @@ Cluster clients load a script only at the leaders that they know, and then try E
 For them the other nodes CACHE a copy, and evict it before their own scripts. A flush has them
 UNCACHE only the copies from its node.
 
-The sender waits for DONE from the nodes that are up. A node that misses a script answers NOSCRIPT,
-as Redis does after a restart.
+The sender waits for DONE from the nodes that are up, or for KILLED from those that had a script to
+stop. A node that misses a script answers NOSCRIPT, as Redis does after a restart.
 """
 
 from __future__ import annotations
@@ -15,7 +15,8 @@ from __future__ import annotations
 import struct
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Final, NamedTuple
+from dataclasses import dataclass
+from typing import Final
 
 from eraft import limits
 from eraft._impl import frames
@@ -27,14 +28,18 @@ from eraft.shardkv.errors import CommandError
 
 PROTOCOL: Final = 3
 """Nodes of earlier versions do not know the frame."""
-LOAD, CACHE, FLUSH, DONE, UNCACHE = range(5)
+KILL_PROTOCOL: Final = 4
+"""The same for the last two actions."""
+LOAD, CACHE, FLUSH, DONE, UNCACHE, KILL, KILLED = range(7)
 _HEADER: Final = struct.Struct(">BQ")
 
 
-class _Request(NamedTuple):
+@dataclass(slots=True)
+class _Request:
     awaited: set[int]
     deadline_s: float
-    on_done: Callable[[], None]
+    on_done: Callable[[bool], None]
+    has_killed: bool = False
 
 
 class ScriptBroadcast:
@@ -48,11 +53,14 @@ class ScriptBroadcast:
         self._requests: dict[int, _Request] = {}
 
     def send(
-        self, node_ids: set[int], action: int, source: bytes, on_done: Callable[[], None]
+        self, node_ids: set[int], action: int, source: bytes, on_done: Callable[[bool], None]
     ) -> None:
-        """Have these nodes load a script, or flush; `on_done` is called even if some are silent."""
+        """Have these nodes take an action; `on_done` is called even if some are silent.
+
+        Its argument is whether one of them has stopped a script.
+        """
         if not node_ids:
-            on_done()
+            on_done(False)
             return
         self._last_id += 1
         deadline_s = self._turn.now_s + limits.SCRIPT_BROADCAST_S
@@ -63,12 +71,13 @@ class ScriptBroadcast:
 
     def on_frame(self, node_id: int, body: bytes) -> None:
         """Called with the body of a SCRIPTS frame; ProtocolError if it is malformed."""
-        if len(body) < _HEADER.size or body[0] > UNCACHE:
+        if len(body) < _HEADER.size or body[0] > KILLED:
             raise ProtocolError("a frame about scripts is malformed")
         action, request_id = _HEADER.unpack_from(body)
-        if action == DONE:
-            self._on_done(node_id, request_id)
+        if action in (DONE, KILLED):
+            self._on_done(node_id, request_id, action == KILLED)
             return
+        answer = DONE
         with suppress(CommandError):  # a slower machine may run out of time to compile a script
             if action == LOAD:
                 self._scripts.add(body[_HEADER.size :], loaded=True)
@@ -76,22 +85,25 @@ class ScriptBroadcast:
                 self._scripts.add_copy(body[_HEADER.size :], node_id)
             elif action == FLUSH:
                 self._scripts.clear()
-            else:
+            elif action == UNCACHE:
                 self._scripts.remove_copies(node_id)
-        self._outbox.send_frame(node_id, _encode(DONE, request_id))
+            elif self._scripts.kill():
+                answer = KILLED
+        self._outbox.send_frame(node_id, _encode(answer, request_id))
 
-    def _on_done(self, node_id: int, request_id: int) -> None:
+    def _on_done(self, node_id: int, request_id: int, has_killed: bool) -> None:
         request = self._requests.get(request_id)
         if request is not None:
             request.awaited.discard(node_id)
+            request.has_killed |= has_killed
             if not request.awaited:
-                self._requests.pop(request_id).on_done()
+                self._requests.pop(request_id).on_done(request.has_killed)
 
     def tick(self) -> None:
         """Stop waiting for nodes that do not answer."""
         for request_id, request in list(self._requests.items()):
             if request.deadline_s <= self._turn.now_s:
-                self._requests.pop(request_id).on_done()
+                self._requests.pop(request_id).on_done(request.has_killed)
 
 
 def _encode(action: int, request_id: int, source: bytes = b"") -> bytes:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Final
 
 from eraft import limits
@@ -11,7 +13,7 @@ from eraft.node.auth.authenticator import Authenticator
 from eraft.node.commands.function_cache import Functions
 from eraft.node.shards.long_reads import LongReads
 from eraft.node.turn import Turn
-from eraft.scripting import Library, Lua, Script, ScriptError, Stopped
+from eraft.scripting import Library, Lua, Pace, Script, ScriptError, Stopped
 from eraft.shardkv.errors import Aborted, CommandError
 
 _NO_SCRIPT: Final = resp.ReplyError(b"NOSCRIPT No matching script. Please use EVAL.")
@@ -43,6 +45,22 @@ class Scripts:
         self._senders: dict[bytes, set[int]] = {}
         """By SHA1, the nodes that a copy came from. A script that a client sent here is none."""
         self._size_bytes = 0
+        self._long: set[Pace] = set()
+
+    @contextmanager
+    def killable(self, pace: Pace) -> Iterator[None]:
+        """Let SCRIPT KILL stop the long script of this block."""
+        self._long.add(pace)
+        try:
+            yield
+        finally:
+            self._long.remove(pace)
+
+    def kill(self) -> bool:
+        """Stop all long scripts and functions on this node; return whether there are any."""
+        for pace in self._long:
+            pace.is_killed = True
+        return bool(self._long)
 
     def add(self, source: bytes, *, loaded: bool = False) -> Script:
         """Return the script of this text, and cache it; a `loaded` one is evicted last.

@@ -10,7 +10,15 @@ from typing import Any, Final
 
 from eraft._impl import resp
 from eraft.node.commands.context import Args, Later, ServerContext
-from eraft.node.commands.script_broadcast import CACHE, FLUSH, LOAD, PROTOCOL, UNCACHE
+from eraft.node.commands.script_broadcast import (
+    CACHE,
+    FLUSH,
+    KILL,
+    KILL_PROTOCOL,
+    LOAD,
+    PROTOCOL,
+    UNCACHE,
+)
 from eraft.node.commands.script_cache import Scripts
 from eraft.node.session.session import Session
 from eraft.scripting import Script
@@ -20,7 +28,8 @@ _scripting = CommandGroup("scripting", "scripting")
 _scripting.container("SCRIPT", "2.6.0", "scripts")
 
 _ALL_NODES: Final = "request_policy:all_nodes response_policy:all_succeeded"
-NOT_BUSY: Final = resp.ReplyError(b"NOTBUSY No scripts in execution right now.")
+KILLS: Final = "stops scripts and functions, also after they have written: they have no effect"
+_NOT_BUSY: Final = resp.ReplyError(b"NOTBUSY No scripts in execution right now.")
 
 
 @_scripting.script(
@@ -68,11 +77,14 @@ def _broadcast(context: ServerContext, action: int, source: bytes, reply: Any) -
         return reply
 
     def begin(answer: Callable[[Any], None]) -> None:
-        others = table.nodes.keys() - {context.router.node_id}
-        node_ids = set(filter(context.availability.is_up, others))
-        context.script_broadcast.send(node_ids, action, source, lambda: answer(reply))
+        context.script_broadcast.send(_others(context), action, source, lambda _: answer(reply))
 
     return Later(begin)
+
+
+def _others(context: ServerContext) -> set[int]:
+    others = context.router.table.nodes.keys() - {context.router.node_id}
+    return set(filter(context.availability.is_up, others))
 
 
 @_scripting.local(
@@ -103,10 +115,21 @@ def _flush(context: ServerContext, session: Session, args: Args) -> Any:
 @_scripting.local(
     "SCRIPT KILL",
     "2.6.0",
-    "Refused: scripts end by themselves",
+    "Stops the long scripts that run",
     flags="noscript allow_busy",
     tips="request_policy:all_shards response_policy:one_succeeded",
-    differs="a script ends without any effect after `script_time_s`, or when its client is killed",
+    differs=KILLS,
 )
-def _kill(_context: ServerContext, _session: Session, _args: Args) -> Any:
-    return NOT_BUSY
+def kill(context: ServerContext, session: Session, _args: Args) -> Any:
+    """Stop scripts and functions. In standalone mode they may run on any node."""
+    if not session.standalone or context.router.protocol < KILL_PROTOCOL:
+        return resp.OK if context.scripts.kill() else _NOT_BUSY
+
+    def begin(answer: Callable[[Any], None]) -> None:
+        def on_done(elsewhere: bool) -> None:
+            answer(resp.OK if here or elsewhere else _NOT_BUSY)
+
+        here = context.scripts.kill()
+        context.script_broadcast.send(_others(context), KILL, b"", on_done)
+
+    return Later(begin)

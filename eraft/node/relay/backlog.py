@@ -44,13 +44,23 @@ def resolve_first(runs: Iterable[Run], replies: list[Any]) -> Iterator[Run]:
             waiter.resolve(replies, start)
         else:
             if count:
-                _resolve_part(waiter, replies, start, count)
+                _split(waiter, count).resolve(replies, start)
             yield Run(waiter, commands[count:])
         start += count
 
 
-def _resolve_part(pending: Sender, replies: list[Any], start: int, count: int) -> None:
-    """Send the first replies of a run at once: all of them together could be huge."""
+def take_first(runs: list[Run]) -> PendingReply:
+    """Take the first command out of a batch, and return a pending reply for it alone."""
+    waiter, commands = runs.pop(0)
+    if len(commands) > 1:
+        runs.insert(0, Run(waiter, commands[1:]))
+        return _split(waiter, 1)
+    assert isinstance(waiter, PendingReply), "the caller has seen that"
+    return waiter
+
+
+def _split(pending: Sender, count: int) -> PendingReply:
+    """Return a pending reply for the first commands of a run: all replies could be huge."""
     assert isinstance(pending, PendingReply), "only the parser makes runs of several commands"
     first, names = PendingReply(pending.queue, count, pending.protocol, 0.0), pending.names or []
     first.names, pending.names = names[:count], names[count:]
@@ -58,7 +68,9 @@ def _resolve_part(pending: Sender, replies: list[Any], start: int, count: int) -
     pending.count -= count
     if pending.data is None and not pending.queue.closed:
         pending.queue.add_before(pending, first)
-        first.resolve(replies, start)
+    else:
+        first.data = b""
+    return first
 
 
 def put_last(backlog: list[Run], replies: object) -> None:

@@ -1,14 +1,16 @@
 """The frames of the relay. Integers are little-endian, and commands are as in an entry.
 
-    RELAY     attempt, u64 revision of the users, u32 size of the commands, commands, scripts
-    RELAYED   attempt, u8 answer, u32 gid, u64 index of that group's last events, the answer's data
-    WAITS     messages, in the form of commands
+    RELAY       attempt, u64 revision of the users, u32 size of the commands, commands, scripts
+    RELAYED     attempt, u8 answer, u32 gid, u64 index of that group's last events, data
+    NEXT_PIECE  attempt, u64 size of the pieces so far
+    WAITS       messages, in the form of commands
 
 An attempt is u8 kind, u8 database, u64 start, u64 number of the batch, u64 number of the attempt.
-`scripts` is empty, or an array of texts. A batch may have two commands that no log has:
+`scripts` is empty, or an array of texts. A batch may have three commands that no log has:
 
     _AS user sha1s command      execute it on a write set, as that user, with these cached scripts
     _LOOK command               whether a blocking command would get something, or its pinned form
+    _PIECES protocol            the reply to the next command may come in pieces, in RESP2 or RESP3
 """
 
 import struct
@@ -16,6 +18,7 @@ from collections.abc import Iterator
 from enum import IntEnum
 from typing import Final, TypeAlias
 
+from eraft import limits
 from eraft._impl import resp
 from eraft.databases import DATABASES
 from eraft.errors import InvariantViolation, ProtocolError
@@ -25,9 +28,15 @@ WRITES: Final = 0
 READS: Final = 1
 LONG_READS: Final = 2
 """The kinds of batches. Reads of several turns have their own, so that they delay no others."""
+KINDS: Final = LONG_READS + limits.RELAY_LONG_QUEUES
+"""The numbers behind LONG_READS are further queues of that kind."""
+PIECES_PROTOCOL: Final = 4
+"""The version from which leaders know these further queues, and send replies in pieces."""
 
 AS: Final = b"_AS"
 LOOK: Final = b"_LOOK"
+PIECES: Final = {it: resp.encode([[b"_PIECES", b"%d" % it]], 0, 1, 2) for it in (2, 3)}
+"""By protocol: the command with which a batch of long reads may begin. It has no reply."""
 SHA1_CHARS: Final = 40
 
 # Messages of a WAITS frame. Each has the id of its wait first.
@@ -45,6 +54,8 @@ Attempt: TypeAlias = tuple[int, int, int, int, int]
 
 _REQUEST: Final = struct.Struct("<BBQQQQI")
 _ANSWER: Final = struct.Struct("<BBQQQBIQ")
+_NEXT_PIECE: Final = struct.Struct("<BBQQQQ")
+_PIECE: Final = struct.Struct("<QQ")
 
 
 class Answer(IntEnum):
@@ -65,6 +76,8 @@ class Answer(IntEnum):
     """Another answer follows."""
     BUSY = 7
     """The same, and the cause is a long command: no client is to time out."""
+    PIECE = 8
+    """A piece of the reply to the first command: u64 its offset, u64 the size behind it, bytes."""
 
 
 _ANSWERS: Final = tuple(Answer)
@@ -103,8 +116,33 @@ def decode_answer(body: bytes) -> tuple[Attempt, Answer, bytes, int, int]:
     return head[:5], _ANSWERS[head[5]], body[_ANSWER.size :], head[6], head[7]
 
 
+def encode_piece(offset: int, left_bytes: int, piece: bytes) -> bytes:
+    """Return the data of `Answer.PIECE`."""
+    return _PIECE.pack(offset, left_bytes) + piece
+
+
+def decode_piece(data: bytes) -> tuple[int, int, bytes]:
+    """Return the arguments of `encode_piece`; ProtocolError if there are none."""
+    if len(data) <= _PIECE.size:
+        raise ProtocolError(f"relay: no piece has {len(data)} bytes")
+    offset, left_bytes = _PIECE.unpack_from(data)
+    return offset, left_bytes, data[_PIECE.size :]
+
+
+def encode_next_piece(attempt: Attempt, offset: int) -> bytes:
+    """Return the body of a NEXT_PIECE frame."""
+    return _NEXT_PIECE.pack(*attempt, offset)
+
+
+def decode_next_piece(body: bytes) -> tuple[Attempt, int]:
+    """Return the arguments of `encode_next_piece`; ProtocolError if there are none."""
+    _check_head(body, _NEXT_PIECE.size)
+    head = _NEXT_PIECE.unpack_from(body)
+    return head[:5], head[5]
+
+
 def _check_head(body: bytes, size_bytes: int) -> None:
-    if len(body) < size_bytes or body[0] > LONG_READS or body[1] >= DATABASES:
+    if len(body) < size_bytes or body[0] >= KINDS or body[1] >= DATABASES:
         raise ProtocolError(f"relay: no frame begins with {body[:size_bytes].hex()!r}")
 
 

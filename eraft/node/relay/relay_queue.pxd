@@ -12,7 +12,10 @@ cdef class _Flight:
     cdef readonly Py_ssize_t count
     cdef public double began_s, alive_s, resend_s
     cdef public int64_t attempts, leader
-    cdef public bint is_emptied
+    cdef public bint is_emptied, wants_piece
+    cdef public object pieces
+
+    cdef drop_pieces(self)
 
 
 @cython.final
@@ -38,6 +41,11 @@ cdef class RelayQueue:
     cpdef drain(self)
 
     cdef tuple _take_batch(self)
+    cdef tuple _attempt(self, _Flight flight)
+    cdef _note_slow(self, _Flight flight)
+    cdef _ask_for_piece(self, _Flight flight)
+    cdef _on_long(self, _Flight flight)
+    cdef _on_piece(self, _Flight flight, bytes data)
     cdef _send(self, _Flight flight, leader)
     cdef _expire(self, _Flight flight, double deadline_s)
     cdef _on_newest(self, _Flight flight, answer, data)

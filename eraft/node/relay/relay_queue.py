@@ -6,14 +6,18 @@
 - The list may be shorter than the batch. The other commands were not executed, and begin the next.
 - Once a command has timed out or is withdrawn, the batch is repeated without any commands. That
   finds the list of an earlier attempt, or shuts these attempts out.
+  It also ends a long script or read whose client has gone.
 - Only the answer to a first attempt proves that a batch of writes had no effect.
 - Replies come after the events before them: a later SUBSCRIBE here gets none of these messages.
+- The reply to a long read comes in pieces, each on request. The client gets none before the last
+  one is here, so another attempt can still begin anew.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
+from math import inf
 from typing import Any, Final, Protocol, cast
 
 from eraft import limits
@@ -24,8 +28,9 @@ from eraft.node.peers.channel import Channel
 from eraft.node.relay import backlog, relay_frames
 from eraft.node.relay.backlog import Run, Sender
 from eraft.node.relay.leader_route import LeaderRoute
-from eraft.node.relay.relay_frames import LONG_READS, WRITES, Answer
+from eraft.node.relay.relay_frames import KINDS, LONG_READS, WRITES, Answer, Attempt
 from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, NOT_APPLIED, OUTCOME_UNKNOWN
+from eraft.node.session.large_reply import LargeReply
 from eraft.node.session.reply_queue import PendingReply
 from eraft.node.turn import Turn
 from eraft.shardkv.errors import parse_int
@@ -45,7 +50,8 @@ class Front(Protocol):
     after_events: Callable[[int, int, Callable[[], None]], None]
 
     def start_of(self, kind: int) -> int: ...
-    def queue(self, database: int, kind: int) -> RelayQueue: ...
+    def gets_pieces(self) -> bool: ...
+    def for_long_reads(self, database: int) -> RelayQueue: ...
     def on_slow(self, waiter: Sender, commands: bytes, duration_s: float) -> None: ...
 
 
@@ -77,6 +83,16 @@ class _Flight:
         self.resend_s = now_s
         self.is_emptied = False
         self.scripts: list[bytes] = []
+        self.pieces: LargeReply | None = None
+        """Those of the first reply that the newest attempt has brought."""
+        self.wants_piece = False
+        """Whether the request for the next one is due."""
+
+    def drop_pieces(self) -> None:
+        """Forget the pieces of an attempt that is given up."""
+        if self.pieces is not None:
+            self.pieces.close()
+        self.pieces, self.wants_piece = None, False
 
     def decode(self, data: bytes) -> list[Any]:
         """Return the replies in an answer; ProtocolError if they are not for these commands."""
@@ -90,7 +106,7 @@ class RelayQueue:
     """The next batch, which parsers fill, and the one that is under way."""
 
     def __init__(self, front: Front, route: LeaderRoute, kind: int) -> None:
-        self.gid = -2 - (route.database * (LONG_READS + 1) + kind)
+        self.gid = -2 - (route.database * KINDS + kind)
         self.mark = resp.RELAYED_WRITES + kind
         """`Queue.writing` of a connection that has unanswered commands here."""
         self.batch = resp.WriteBatch(b"", limits.RELAY_BATCH_BYTES, self.wake)
@@ -116,6 +132,13 @@ class RelayQueue:
         """Whether its batch has had no answer for as long as clients wait."""
         flight = self._flight
         return flight is not None and self._turn.now_s - flight.alive_s >= limits.HOLD_LONGEST_S
+
+    @property
+    def busy_since_s(self) -> float:
+        """When the batch began behind which a further command would come; inf without any."""
+        if self._flight is not None:
+            return self._flight.began_s
+        return self._turn.now_s if self.batch.count or self._backlog else inf
 
     def add(self, args: list[bytes], waiter: Sender) -> None:
         """Add a command. Only a short one may be added while the batch is full."""
@@ -165,6 +188,8 @@ class RelayQueue:
             leader = self._route.find()
             if leader and (leader != flight.leader or self._turn.now_s >= flight.resend_s):
                 self._send(flight, leader)
+            elif flight.wants_piece:
+                self._ask_for_piece(flight)
 
     def _lingers(self) -> bool:
         """Return whether the next batch waits for the clients that the last one has answered.
@@ -208,9 +233,8 @@ class RelayQueue:
         runs, self._backlog = [*self._backlog, *backlog.runs_of(*self._take_batch())], []
         ended = set()
         for run in runs:
-            # The writes of a client that is gone take effect, but not from a script on.
             queue = run.waiter.queue
-            if queue.closed and (self._kind != WRITES or isinstance(run.waiter, PendingScripts)):
+            if self._is_abandoned(run.waiter):
                 ended.add(queue)
             if run.waiter in self._dropped or queue in ended:
                 self._dropped.discard(run.waiter)
@@ -219,19 +243,38 @@ class RelayQueue:
             else:
                 self._backlog.append(run)
 
+    def _is_abandoned(self, waiter: Sender) -> bool:
+        """The writes of a client that is gone take effect, but not from a script on."""
+        is_optional = self._kind != WRITES or isinstance(waiter, PendingScripts)
+        return is_optional and bool(waiter.queue.closed)
+
+    def _attempt(self, flight: _Flight) -> Attempt:
+        return self._kind, self._route.database, self._start, self._number, flight.attempts
+
     def _send(self, flight: _Flight, leader: int) -> None:
         front = self._front
         self._start = self._start or front.start_of(self._kind)
         if not self._start:
             return
         flight.attempts += 1
-        attempt = self._kind, self._route.database, self._start, self._number, flight.attempts
+        attempt, first = self._attempt(flight), flight.waiters[0]
         commands, scripts = (b"", []) if flight.is_emptied else (flight.commands, flight.scripts)
+        if self._kind >= LONG_READS:
+            flight.drop_pieces()
+            if commands and type(first) is PendingReply and front.gets_pieces():
+                commands = relay_frames.PIECES[first.protocol] + commands
         users = front.authenticator.revision
         body = relay_frames.encode_request(attempt, users, commands, scripts)
         silent_s = limits.RELAY_SILENT_S + len(body) / limits.RELAY_BYTES_PER_S
         flight.leader, flight.resend_s = leader, self._turn.now_s + silent_s
         front.channel.send(leader, frames.RELAY, body)
+
+    def _ask_for_piece(self, flight: _Flight) -> None:
+        assert flight.pieces is not None, "the first one comes unasked"
+        flight.wants_piece = False
+        if flight.leader:
+            body = relay_frames.encode_next_piece(self._attempt(flight), flight.pieces.size_bytes)
+            self._front.channel.send(flight.leader, frames.NEXT_PIECE, body)
 
     def route_again(self, reconnected: int = 0) -> None:
         """Called when another node may lead, or with a node to which frames may have been lost."""
@@ -311,7 +354,9 @@ class RelayQueue:
         elif answer is Answer.WORKING or answer is Answer.BUSY:
             flight.resend_s = self._turn.now_s + limits.RELAY_SILENT_S
             if answer is Answer.BUSY:
-                flight.alive_s = self._turn.now_s
+                self._on_long(flight)
+        elif answer is Answer.PIECE and self._kind >= LONG_READS:
+            self._on_piece(flight, data)
         else:
             flight.leader = 0
             if answer is Answer.AGAIN:
@@ -323,23 +368,59 @@ class RelayQueue:
                 flight.scripts = list({text: None for it in running for text in it.texts})
                 self._turn.touch(self)
 
+    def _on_long(self, flight: _Flight) -> None:
+        """Called when a long command is known to delay a batch. Only its first one can be long."""
+        flight.alive_s = self._turn.now_s
+        if not flight.is_emptied and self._is_abandoned(flight.waiters[0]):
+            flight.is_emptied, flight.leader = True, 0
+            self._turn.touch(self)
+
+    def _on_piece(self, flight: _Flight, data: bytes) -> None:
+        offset, left_bytes, piece = relay_frames.decode_piece(data)
+        replies = flight.waiters[0].queue
+        if type(flight.waiters[0]) is not PendingReply:
+            raise ProtocolError("relay: a piece of a reply that was not asked for")
+        pieces = flight.pieces = flight.pieces or LargeReply(replies)
+        if offset != pieces.size_bytes:  # it has come twice
+            return
+        pieces.add(piece)
+        if left_bytes:
+            silent_s = limits.RELAY_SILENT_S + len(piece) / limits.RELAY_BYTES_PER_S
+            flight.wants_piece, flight.resend_s = True, self._turn.now_s + silent_s
+            self._turn.touch(self)
+            self._on_long(flight)
+            return
+        self._note_slow(flight)
+        flight.runs = flight.runs or list(backlog.runs_of(flight.waiters, flight.commands))
+        pending, flight.pieces = backlog.take_first(flight.runs), None
+        self._finish(flight, [])
+        self._served = replies
+        pieces.send(self._turn, partial(replies.send_before, pending), pending.fill)
+
+    def _note_slow(self, flight: _Flight) -> None:
+        duration_s = self._turn.now_s - flight.began_s
+        if duration_s >= self._turn.slow_s:
+            self._front.on_slow(flight.waiters[0], flight.commands, duration_s)
+
     def _finish(self, flight: _Flight, replies: list[Any]) -> None:
         if flight is not self._flight:  # two answers have waited for the same events
             return
         self._flight = None
+        flight.drop_pieces()
         clients = len(flight.waiters) + len(self.batch.waiters)
         self._share = (clients - limits.RELAY_FEW_CLIENTS) * limits.RELAY_SHARE
         self._linger_until_s = self._turn.now_s + limits.RELAY_LINGER_S
         if flight.attempts > 1:
             longest_s = limits.HOLD_LONGEST_S - limits.RELAY_SILENT_S
             self._delay_s = min(self._turn.now_s - flight.alive_s, longest_s)
-        duration_s = self._turn.now_s - flight.began_s
-        if duration_s >= self._turn.slow_s and replies:
-            self._front.on_slow(flight.waiters[0], flight.commands, duration_s)
+        if replies:
+            self._note_slow(flight)
         if len(replies) == flight.count:
             pending_replies.resolve_all(flight.waiters, replies)
         else:
-            runs = flight.runs or backlog.runs_of(flight.waiters, flight.commands)
+            runs = flight.runs
+            if runs is None:
+                runs = list(backlog.runs_of(flight.waiters, flight.commands))
             self._backlog[:0] = list(backlog.resolve_first(runs, replies))
             self._served = flight.waiters[0].queue if replies else None
         self.wake()
@@ -350,4 +431,4 @@ class RelayQueue:
         own = [run for run in self._backlog if run.waiter.queue is replies]
         if own:
             self._backlog = [run for run in self._backlog if run.waiter.queue is not replies]
-            self._front.queue(self._route.database, LONG_READS).adopt(own)
+            self._front.for_long_reads(self._route.database).adopt(own)

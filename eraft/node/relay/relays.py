@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import cached_property
+from math import inf
 from random import Random
 from typing import Any
 
@@ -14,7 +15,7 @@ from eraft.node.peers.channel import Channel
 from eraft.node.relay import relay_frames
 from eraft.node.relay.backlog import Sender
 from eraft.node.relay.leader_route import LeaderRoute
-from eraft.node.relay.relay_frames import LONG_READS, READS, WRITES
+from eraft.node.relay.relay_frames import KINDS, LONG_READS, WRITES
 from eraft.node.relay.relay_queue import RelayQueue
 from eraft.node.relay.remote_waits import RemoteWaits
 from eraft.node.relay.starts import Start
@@ -54,6 +55,7 @@ class Relays:
         self.routes = [LeaderRoute(turn, router, it) for it in range(databases.DATABASES)]
         self.queues: dict[tuple[int, int], RelayQueue] = {}
         """By database and kind."""
+        self._by_database: list[list[RelayQueue]] = [[] for _ in self.routes]
         self._router = router
         self.start = start
         self._random = random
@@ -62,14 +64,27 @@ class Relays:
     def queue(self, database: int, kind: int) -> RelayQueue:
         """Return the queue for the commands of this kind."""
         if (database, kind) not in self.queues:
-            for each in (WRITES, READS, LONG_READS):
-                self.queues[database, each] = RelayQueue(self, self.routes[database], each)
+            self.queues[database, kind] = RelayQueue(self, self.routes[database], kind)
+            self._by_database[database].append(self.queues[database, kind])
         return self.queues[database, kind]
+
+    def gets_pieces(self) -> bool:
+        """Return whether all leaders send the replies to long reads in pieces."""
+        return self._router.protocol >= relay_frames.PIECES_PROTOCOL
+
+    def for_long_reads(self, database: int) -> RelayQueue:
+        """Return an idle queue for the long reads of a connection, or else the least stuck one."""
+        queues = []
+        for kind in range(LONG_READS, KINDS if self.gets_pieces() else LONG_READS + 1):
+            queues.append(self.queue(database, kind))
+            if queues[-1].busy_since_s == inf:
+                break
+        return max(queues, key=lambda queue: queue.busy_since_s)
 
     def wake(self, database: int) -> None:
         """Let the next batches of a database leave, if they can."""
-        for kind in (WRITES, READS, LONG_READS):
-            self.queue(database, kind).wake()
+        for queue in self._by_database[database]:
+            queue.wake()
 
     @cached_property
     def nonce(self) -> int:

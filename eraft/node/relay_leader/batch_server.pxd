@@ -11,7 +11,7 @@ cdef class BatchServer:
     cdef readonly dict _newest, _requests
 
     @cython.locals(before=Request, newest=tuple)
-    cdef bint _is_new(self, tuple key, tuple attempt) except -1
+    cdef bint _is_new(self, tuple key, tuple attempt, bytes commands) except -1
 
     @cython.locals(admission=Admission)
     cpdef _write(self, Request batch, users, list texts)

@@ -31,6 +31,7 @@ class BatchServer:
         self._newest: dict[tuple[int, int, int], Attempt] = {}
         self._requests: dict[tuple[int, int, int], Request] = {}
         service.relays.channel.handlers[frames.RELAY] = self._on_frame
+        service.relays.channel.handlers[frames.NEXT_PIECE] = self._on_next_piece
 
     def tick(self) -> None:
         """Forget the batches that are answered, and tell the fronts of the others."""
@@ -44,7 +45,7 @@ class BatchServer:
         attempt, users, commands, texts = relay_frames.decode_request(body)
         kind, database = attempt[0], attempt[1]
         key = front, kind, database
-        if not self._is_new(key, attempt):
+        if not self._is_new(key, attempt, commands):
             return
         bucket = databases.BUCKET_OF[database]
         shard = self._router.leader_here(bucket)
@@ -69,7 +70,13 @@ class BatchServer:
             reads = self._requests[key] = ReadBatch(self._service, shard, front, attempt, commands)
             reads.begin()
 
-    def _is_new(self, key: tuple[int, int, int], attempt: Attempt) -> bool:
+    def _on_next_piece(self, front: int, body: bytes) -> None:
+        attempt, offset = relay_frames.decode_next_piece(body)
+        reads = self._requests.get((front, attempt[0], attempt[1]))
+        if isinstance(reads, ReadBatch) and reads.newest == attempt:
+            reads.send_piece(offset)
+
+    def _is_new(self, key: tuple[int, int, int], attempt: Attempt, commands: bytes) -> bool:
         """Return whether to begin an attempt; it then replaces the one before.
 
         A first attempt that came twice could be refused once, and executed once.
@@ -81,10 +88,10 @@ class BatchServer:
         self._newest[key] = attempt
         before = self._requests.get(key)
         if before is not None and not before.closed:
-            if before.attempt[:4] == attempt[:4] and before.is_led:
+            if before.attempt[:4] == attempt[:4] and before.serves(commands):
                 before.newest = attempt
                 return False
-            before.closed = True
+            before.close()
         return True
 
     def _write(self, batch: LoggedBatch, users: int, texts: list[bytes]) -> None:

@@ -21,7 +21,7 @@ from eraft.node.relay_leader.checks import Checker
 from eraft.node.relay_leader.logged_batch import LoggedBatch
 from eraft.node.replica.proposals import Waiter
 from eraft.node.replica.read_request import LoneRead, Read
-from eraft.node.shards.script_queue import Outcome, Script, log_command
+from eraft.node.shards.script_queue import NO_WRITES, Outcome, Script, log_command
 from eraft.scripting import Script as LuaScript
 from eraft.shardkv import batches, idempotency, transactions
 from eraft.shardkv.command_table.specs import CommandSpec, Kind
@@ -99,7 +99,7 @@ class PlayedBatch(Script):
                 break
             finally:
                 if calls is not total:
-                    total.writes += calls.writes
+                    total.later_writes += calls.writes.count
                     total.work_bytes += calls.work_bytes
             budget.left_bytes -= limits.PART_WORK_BYTES
             replies.append(reply)
@@ -135,7 +135,7 @@ class PlayedBatch(Script):
         except Aborted as end:
             if before_bytes or (type(end) is TooLong and not self.is_long):
                 raise
-            return *_encode(end.reply, [], once), True
+            return *_encode(end.reply, NO_WRITES, once), True
         except CommandError as refusal:  # there is no such script, so its token stays new
             return reply_codec.encode(refusal.reply), b"", False
         shard = self._batch.shard
@@ -191,10 +191,12 @@ class PlayedBatch(Script):
 
 
 def _encode(
-    reply: Any, writes: list[list[bytes]], once: idempotency.Request | None
+    reply: Any, writes: resp.WriteBatch, once: idempotency.Request | None
 ) -> tuple[bytes, bytes]:
-    logged = writes if once is None else [log_command(writes, once.key, reply, once)]
-    return reply_codec.encode(reply), resp.encode(logged, 0, len(logged), 2)
+    if once is None:
+        return reply_codec.encode(reply), writes.commands
+    logged = log_command(writes, once.key, reply, once)
+    return reply_codec.encode(reply), resp.encode([logged], 0, 1, 2)
 
 
 class _Unlogged(LoneRead):

@@ -14,6 +14,7 @@ from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import Answer
 from eraft.node.relay_leader import checks
 from eraft.node.relay_leader.request import Request
+from eraft.node.session.large_reply import LargeReply
 from eraft.node.shards import wait_queue
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv import scan
@@ -21,6 +22,7 @@ from eraft.shardkv.command_table.specs import Kind
 from eraft.shardkv.errors import REPLY_TOO_LARGE, CommandError
 from eraft.shardkv.handlers import READS
 from eraft.shardkv.keys_read import keys_read
+from eraft.shardkv.reply_encoder import ReplyEncoder
 from eraft.shardkv.shard_state_machine import ClockBehind, EntryUnfinished, Steps, TurnOver
 from eraft.shardkv.watching import Watched
 
@@ -31,12 +33,22 @@ class ReadBatch(Request):
     """A `Read` that is its own client. Its commands may see later and later states."""
 
     _DONE = Answer.DONE
+    _protocol = 0
+    """That of the first command's client, if the front takes the reply in pieces."""
+    _pieces: LargeReply | None = None
+    """That reply once it is complete."""
+    _sent_bytes = 0
 
     def begin(self) -> None:
         """Ask for the read index."""
         self.after_writes = self.reads_large = self._is_sliced = False
         self.barrier = self._now_ms = self._size_bytes = 0
         self._scanner = relayed.Scanner(checks.all_commands(), self.tag, self.commands)
+        if self.attempt[0] >= relay_frames.LONG_READS:
+            for protocol, command in relay_frames.PIECES.items():
+                if self.commands.startswith(command):
+                    self._protocol, self._scanner.offset = protocol, len(command)
+        self._first_offset = self._scanner.offset
         self._parts: list[bytes] = []
         """The encoded replies so far."""
         self.shard.read(self)
@@ -155,47 +167,80 @@ class ReadBatch(Request):
             self.answer(Answer.TOO_LONG)
         else:
             self._is_sliced = True
-            self.shard.long_reads.add(self._slices())
+            self.shard.long_reads.add(self._slices)
 
     def _slices(self) -> Steps:
-        shard = self.shard
+        shard, large = self.shard, LargeReply(self.service.relayed_replies)
         try:
             while shard.rows.torn and self._is_served():
                 yield
-            with closing(self._begin_long()) as steps:
+            begin, protocol = self._begin_long, self._protocol
+            with closing(large.read(begin, protocol) if protocol else begin(None)) as steps:
                 while self._is_served():
                     yield next(steps)
             self.reroute()
         except StopIteration as end:
-            self._add(end.value)
-            self._finish()
+            if end.value is large:
+                self._pieces = large
+                shard.loads.add(self.bucket, 1, self.turn.now_s)
+                self.send_piece(0)
+            else:
+                self._add(end.value)
+                self._finish()
         except ClockBehind:
-            self._scanner.offset, self._is_sliced = 0, False
+            self._is_sliced = False
             self.deadline_s = self.turn.now_s + self.turn.answer_s
             shard.read_behind_clock(self)
         except Exception as error:
             self.close_on_error(error)
+        finally:
+            if self._pieces is None:
+                large.close()
+
+    def send_piece(self, offset: int) -> None:
+        """Send the piece of its reply that begins at an offset, unless that was done before."""
+        if self._pieces is not None and offset == self._sent_bytes and not self.closed:
+            piece = self._pieces.take()
+            self._sent_bytes += len(piece)
+            self.deadline_s = self.turn.now_s + limits.RELAY_PIECES_KEPT_S
+            left_bytes = self._pieces.size_bytes
+            self.closed = not left_bytes
+            self._send(Answer.PIECE, relay_frames.encode_piece(offset, left_bytes, piece))
+
+    def serves(self, commands: bytes) -> bool:
+        return self._pieces is None and super().serves(commands)  # else a piece may be lost
+
+    def tick(self) -> None:
+        """Once the reply is complete, the front has to ask, and other leaders do not matter."""
+        if self._pieces is None:
+            super().tick()
+        elif self.turn.now_s >= self.deadline_s:
+            self.close()
+
+    def close(self) -> None:
+        super().close()
+        if self._pieces is not None:
+            self._pieces.close()
 
     def _is_served(self) -> bool:
         served = self.shard.state_machine.ownership.served
         return not self.closed and self.is_led and bool(served[self.bucket])
 
-    def _begin_long(self) -> Steps:
-        args, state_machine = (
-            checks.read_next(self._scanner, self.commands),
-            self.shard.state_machine,
-        )
+    def _begin_long(self, encoder: ReplyEncoder | None) -> Steps:
+        args = checks.read_next(self._scanner, self.commands)
+        self._scanner.offset = self._first_offset  # it may have to begin anew
+        state_machine, counts = self.shard.state_machine, self.turn.counts
         if args[0] in scan.OF_BUCKET:
             chance = self.service.random.getrandbits(64)
-            return scan.execute_in_database(args, state_machine, self.attempt[1], chance)
-        return state_machine.read_in_slices(args, self._now_ms, self.turn.counts, self.tag)
+            return scan.execute_in_database(args, state_machine, self.attempt[1], chance, encoder)
+        return state_machine.read_in_slices(args, self._now_ms, counts, encoder, self.tag)
 
     def _park_for_rows(self) -> bool:
         """Park the batch until its rows are prefetched; return False if they are in memory."""
         shard, scanner, keys = self.shard, self._scanner, []
         while scanner.offset < len(self.commands):
             keys += keys_read(checks.read_next(scanner, self.commands), answers=True)
-        scanner.offset, rows, backlog = 0, shard.rows, shard.reads.backlog
+        scanner.offset, rows, backlog = self._first_offset, shard.rows, shard.reads.backlog
         cold = cold_keys(rows, [codec.data_key(rows.data_prefix, key) for key in keys])
         if cold:
             backlog.park(self)

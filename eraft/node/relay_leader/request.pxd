@@ -12,4 +12,4 @@ cdef class Request:
     cdef double _told_s
 
     cpdef answer(self, answer, data=*)
-    cdef _send(self, answer, data)
+    cpdef _send(self, answer, data)

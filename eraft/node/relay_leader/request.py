@@ -51,6 +51,14 @@ class Request:
         """Whether a long command delays it."""
         return self.shard.has_extended_deadlines
 
+    def serves(self, commands: bytes) -> bool:
+        """Return whether it stands for a newer attempt with these commands, which may be none."""
+        return self.is_led and bool(commands or not self.commands)
+
+    def close(self) -> None:
+        """End it without an answer."""
+        self.closed = True
+
     def answer(self, answer: Answer, data: bytes = b"") -> None:
         """Send the last answer. Another leader may have got an attempt before the newest one."""
         if not self.closed:
@@ -61,7 +69,8 @@ class Request:
 
     def tick(self) -> None:
         """Tell the front whether to wait."""
-        if not self.is_led:
+        is_reachable = self.service.context.availability.is_connected
+        if not self.is_led or (self.is_long and not is_reachable(self.front)):
             self.answer(Answer.AGAIN)
         elif self.turn.now_s - self._told_s >= limits.RELAY_BUSY_S:
             self._told_s = self.turn.now_s

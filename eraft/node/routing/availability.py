@@ -44,6 +44,11 @@ class Availability:
         peer = self._peers.get(node_id)
         return peer is not None and peer.connected and not peer.leaving and self._hears(node_id)
 
+    def is_connected(self, node_id: int) -> bool:
+        """Return whether this node can send to a node."""
+        peer = self._peers.get(node_id)
+        return node_id == self._router.node_id or (peer is not None and peer.connected)
+
     def tick(self) -> None:
         """Find out whether this node is cut off."""
         table, now_s = self._router.table, self._turn.now_s

@@ -46,12 +46,14 @@ class ReplyQueue(pending_replies.Queue):
     """
 
     __slots__ = (
+        "_coming_bytes",
         "_count_error",
         "_memory",
         "_on_aborted",
         "_stalled_bytes",
         "on_watch_failed",
         "other_bytes",
+        "senders",
         "session",
         "spared",
     )
@@ -67,12 +69,14 @@ class ReplyQueue(pending_replies.Queue):
         self._memory = memory
         self._on_aborted = on_aborted
         self._count_error = count_error
-        self._stalled_bytes = 0
+        self._stalled_bytes = self._coming_bytes = 0
         self.on_watch_failed: Callable[[], None] = do_nothing
         """Called when no group has served a WATCH."""
         self.recount_above_bytes = limits.UNCOUNTED_BYTES
         self.session: Session | None = None
         """The session of the client, None for an operator."""
+        self.senders: list[object] = []
+        """The large replies that leave piece by piece, in their order."""
         self.other_bytes = 0
         """How much memory the connection takes besides its replies."""
         self.spared = False
@@ -98,6 +102,22 @@ class ReplyQueue(pending_replies.Queue):
             self.add(pending)
         pending.fill(data)
 
+    def send_before(self, pending: PendingReply, piece: bytes) -> None:
+        """Queue the next piece of a pending reply that is not filled yet."""
+        if pending.data is None and not self.closed:
+            part = PendingReply(self, 0, 2, 0.0, pending.muted)
+            self.add_before(pending, part)
+            part.fill(piece)
+
+    def has_room(self, size_bytes: int) -> bool:
+        """Return whether a reply may grow by so much, without making other connections wait."""
+        return self._memory.held_bytes + size_bytes <= self._memory.limit_bytes // 2
+
+    def count_coming(self, more_bytes: int) -> None:
+        """Add to the size of its replies that are being made, or come from another node."""
+        self._coming_bytes += more_bytes
+        self.count_memory(self.other_bytes)
+
     def resume_reading(self) -> None:
         """Tell the shell that it may resume reading from the connection."""
         self.on_output()
@@ -114,7 +134,7 @@ class ReplyQueue(pending_replies.Queue):
             return
         self.other_bytes = other_bytes
         self.recount_above_bytes = self.size_bytes + limits.UNCOUNTED_BYTES
-        pending_bytes = len(self) * PENDING_REPLY_BYTES + self._stalled_bytes
+        pending_bytes = len(self) * PENDING_REPLY_BYTES + self._stalled_bytes + self._coming_bytes
         self.counted = self._memory.count_memory(
             self, self.size_bytes + pending_bytes + other_bytes
         )

@@ -33,12 +33,12 @@ class LongCalls(ScriptCalls):
     lua: Lua
     last_s = 0.0
     """The CPU time of the last script."""
-    _pace: Pace
+    pace: Pace
 
     @contextmanager
     def paced(self, data: WriteSet | None, give_way: GiveWay, script_s: float) -> Iterator[None]:
         """Let the scripts and commands of this block, on that write set, give way."""
-        pace = self._pace = Pace(give_way, script_s)
+        pace = self.pace = Pace(give_way, script_s, lambda: self.writes.count)
         self.lua, self.left_s = Lua(self._count_time, pace), inf
         if data is not None:
             data.limit_work(limits.APPLY_WORK_BYTES, pace.end_slice)
@@ -49,14 +49,14 @@ class LongCalls(ScriptCalls):
         self.last_s = used_s
 
     def execute(self, spec: CommandSpec, args: list[bytes]) -> Any:
-        self._pace.begin_command()
+        self.pace.begin_command()
         try:
-            self._pace.renew()
+            self.pace.renew()
             return super().execute(spec, args)
         except Stopped as stop:
             raise Aborted(stop.text) from None
         finally:
-            self._pace.end_command()
+            self.pace.end_command()
 
 
 class LongScript:

@@ -52,7 +52,7 @@ cdef class ScriptQueue:
     @cython.locals(calls=ScriptCalls, outcome=tuple)
     cdef bint _run(self, Script script, data, WriteBatch batch, index) except -1
 
-    @cython.locals(shard=Replica, reply=bytes, is_dropped=bint, work_bytes=int64_t)
+    @cython.locals(shard=Replica, reply=bytes, is_dropped=bint, writes=int64_t, work_bytes=int64_t)
     cpdef bint conclude(
         self, Script script, ScriptCalls calls, tuple outcome, data, WriteBatch batch, index
     ) except -1
@@ -62,7 +62,7 @@ cdef class ScriptQueue:
     cdef _settle(self, Script script, bytes reply, index)
 
 
-cpdef log_command(list writes, key, reply, once)
+cpdef log_command(WriteBatch writes, key, reply, once)
 
 
 @cython.final

@@ -12,10 +12,10 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
-from typing import Any, Protocol, TypeAlias
+from typing import Any, Final, Protocol, TypeAlias
 
 from eraft import limits
-from eraft._impl import reply_codec, resp
+from eraft._impl import apply, reply_codec, resp
 from eraft.node.replica.proposals import Waiter
 from eraft.node.replica.read_request import Read
 from eraft.node.session.reply_queue import PendingReply
@@ -30,6 +30,7 @@ from eraft.shardkv.write_set import WriteSet, new_write_set
 
 Outcome: TypeAlias = "tuple[bytes, list[bytes] | None, bool]"
 """The encoded reply of a script, its command for the log, and whether its writes are dropped."""
+NO_WRITES: Final = resp.WriteBatch(b"", 0)
 
 
 class ScriptOrigin(Protocol):
@@ -114,7 +115,7 @@ class ClientScript(Script):
         except Aborted as end:  # it uses its token: a late copy must have no effect either
             if type(end) is TooLong and not self.is_long:
                 raise
-            reply, command = end.reply, log_command([], calls.key, end.reply, self.once)
+            reply, command = end.reply, log_command(NO_WRITES, calls.key, end.reply, self.once)
         except CommandError as refusal:  # the node lacks the script, so its token stays new
             reply = refusal.reply
         return self.encode(reply), command, is_dropped
@@ -211,7 +212,7 @@ class ScriptQueue:
             return False
         except Exception as error:
             script.client.close_on_error(error)
-            return not calls.writes
+            return not calls.writes.count
         return self.conclude(script, calls, outcome, data, batch, index)
 
     def run_again(self, script: Script, data: WriteSet) -> None:
@@ -234,9 +235,10 @@ class ScriptQueue:
         if shard.refusal is not None:
             outcome = script.unless_refused(shard, outcome)
         reply, command, is_dropped = outcome
-        work_bytes = calls.work_bytes + len(calls.writes) * limits.COMMAND_WORK_BYTES
+        writes = calls.writes.count + calls.later_writes
+        work_bytes = calls.work_bytes + writes * limits.COMMAND_WORK_BYTES
         shard.turn.answer_budget.left_bytes -= limits.SCRIPT_WORK_BYTES + work_bytes + len(reply)
-        if data.large and calls.writes and (not is_dropped or (command and not script.once)):
+        if data.large and writes and (not is_dropped or (command and not script.once)):
             if self._overtakes_replies(script, data, index):
                 self.run_again(script, data)
                 return False
@@ -252,7 +254,7 @@ class ScriptQueue:
             # It may have seen the writes of others in this entry.
             self._settle(script, reply, index if batch.count else 0)
         client.on_script_run()
-        return not (is_dropped and calls.writes)
+        return not (is_dropped and writes)
 
     def _overtakes_replies(self, script: Script, data: WriteSet, index: int) -> bool:
         """Return whether a script has to run again for the next entry, behind the present batch.
@@ -301,7 +303,7 @@ class ScriptQueue:
 
 
 def log_command(
-    writes: list[list[bytes]], key: bytes, reply: Any, once: Request | None
+    writes: resp.WriteBatch, key: bytes, reply: Any, once: Request | None
 ) -> list[bytes] | None:
     """Return the command to log for a script that has run, None if there is none.
 
@@ -313,11 +315,11 @@ def log_command(
         if len(cached) > limits.TOKEN_REPLIES_BYTES:
             limit_bytes = limits.TOKEN_REPLIES_BYTES
             raise Aborted(b"the reply exceeds %d bytes, the limit with a token" % limit_bytes)
-        command = once.command(transactions.of_script(writes, once.key), cached)
-    elif len(writes) > 1:
-        command = transactions.of_script(writes, key)
+        command = once.command(transactions.of_script(writes.commands, once.key), cached)
+    elif writes.count > 1:
+        command = transactions.of_script(writes.commands, key)
     else:
-        return writes[0] if writes else None
+        return apply.read_command(writes.commands, 0)[0] if writes.count else None
     if sum([len(arg) for arg in command]) > limits.ENTRY_COMMAND_BYTES:
         limit_bytes = limits.ENTRY_COMMAND_BYTES
         raise Aborted(b"the writes and the reply to keep exceed %d bytes together" % limit_bytes)

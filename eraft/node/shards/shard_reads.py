@@ -14,6 +14,7 @@ from eraft.fast_syntax import CALL_OFFSET, ReplyShape, range_of
 from eraft.node.prefetches import Prefetch, cold_keys
 from eraft.node.replica.proposals import CLUSTER_DOWN, NOT_APPLIED
 from eraft.node.replica.read_request import ReadClient
+from eraft.node.session.large_reply import LargeReply
 from eraft.node.session.reply_queue import ClientMemory, PendingReply, ReplyQueue
 from eraft.node.session.session import Session
 from eraft.node.shards.shard_base import ShardBase
@@ -317,26 +318,39 @@ class CommandRead(ReadBase):
         """Read over several turns, from any later state: the connection's next reads wait."""
         self.is_long = True
         self.client.wait_for_reads()
-        shard.long_reads.add(self._slices(shard))
+        shard.long_reads.add(partial(self._slices, shard))
 
     def _slices(self, shard: ShardBase) -> Steps:
+        large, protocol = LargeReply(self.client.replies), self.slot.protocol
+        reply = None
         try:
             while shard.rows.torn and not shard.retired:
                 yield
             if shard.retired or not shard.state_machine.ownership.served[self.bucket]:
                 self.reroute()
                 return
-            steps = shard.state_machine.read_in_slices(self.args, self.now_ms, shard.turn.counts)
-            with closing(steps):
+            read, counts = shard.state_machine.read_in_slices, shard.turn.counts
+            begin = partial(read, self.args, self.now_ms, counts)
+            with closing(large.read(begin, protocol)) as steps:
                 while not self.client.gone:
                     yield next(steps)
         except StopIteration as end:
-            self.answer(resp.encode([end.value], 0, 1, self.slot.protocol))
+            reply = end.value
+            if reply is large:
+                large.send(shard.turn, self._send_piece, self.answer)
+            else:
+                self.answer(resp.encode([reply], 0, 1, protocol))
         except ClockBehind:
             self.deadline_s = shard.turn.now_s + shard.turn.answer_s
             shard.read_behind_clock(self)
         except Exception as error:
             self.close_on_error(error)
+        finally:
+            if reply is not large:
+                large.close()
+
+    def _send_piece(self, piece: bytes) -> None:
+        self.client.replies.send_before(self.slot, piece)
 
     def reroute(self) -> None:
         """Route the command again."""

@@ -21,7 +21,7 @@ from eraft.shardkv.commands.numbers import NOT_FINITE, OVERFLOW, text_of_number
 from eraft.shardkv.errors import INT64_MAX, INT64_MIN, error, parse_int
 from eraft.shardkv.types import longdouble
 from eraft.shardkv.types.chance import draw
-from eraft.shardkv.types.collection import for_reply, matching, within_reply
+from eraft.shardkv.types.collection import for_reply, matching, whole_reply
 from eraft.shardkv.types.hashes import Hash
 from eraft.shardkv.types.keyspace import Data, Reply, View
 
@@ -59,7 +59,7 @@ def hget(view: View, key: bytes, field: bytes) -> Reply:
     elements=len,
 )
 def hmget(view: View, key: bytes, fields: list[bytes]) -> Reply:
-    return for_reply(view, map(Hash.open(view, key).get, fields))
+    return whole_reply(view, map(Hash.open(view, key).get, fields))
 
 
 @hash_.read(
@@ -97,17 +97,17 @@ def hlen(view: View, key: bytes) -> Reply:
     differs=_ORDER,
 )
 def hgetall(view: View, key: bytes) -> Reply:
-    return dict(within_reply(view, Hash.open(view, key).items()))
+    return whole_reply(view, Hash.open(view, key).items(), dict)
 
 
 @hash_.read("HKEYS key", "2.0.0", "Returns all fields", tips=_ANY_ORDER, elements=all_elements)
 def hkeys(view: View, key: bytes) -> Reply:
-    return for_reply(view, (field for field, _ in Hash.open(view, key).items(values=False)))
+    return whole_reply(view, (field for field, _ in Hash.open(view, key).items(values=False)))
 
 
 @hash_.read("HVALS key", "2.0.0", "Returns all values", tips=_ANY_ORDER, elements=all_elements)
 def hvals(view: View, key: bytes) -> Reply:
-    return for_reply(view, (value for _, value in Hash.open(view, key).items()))
+    return whole_reply(view, (value for _, value in Hash.open(view, key).items()))
 
 
 @hash_.read(

@@ -26,7 +26,7 @@ from eraft.shardkv.errors import (
     to_int,
     wrong_arity,
 )
-from eraft.shardkv.types.collection import for_reply
+from eraft.shardkv.types.collection import for_reply, whole_reply
 from eraft.shardkv.types.keyspace import Data, Reply, View
 from eraft.shardkv.types.lists import List
 
@@ -85,7 +85,7 @@ def lindex(view: View, key: bytes, args: list[bytes]) -> Reply:
 )
 def lrange(view: View, key: bytes, start: int, stop: int) -> Reply:
     found = List.open(view, key)
-    return for_reply(view, found.elements(*ranks_between(start, stop, len(found))))
+    return whole_reply(view, found.elements(*ranks_between(start, stop, len(found))))
 
 
 @list_.read(
@@ -112,7 +112,7 @@ def lpos(view: View, key: bytes, args: list[bytes]) -> Reply:
     found = List.open(view, key)
     matches = _matches(found, args[2], min(max_length or INT64_MAX, len(found)), rank < 0)
     wanted = islice(matches, abs(rank) - 1, None)
-    return next(wanted, None) if count is None else for_reply(view, islice(wanted, count or None))
+    return next(wanted, None) if count is None else whole_reply(view, islice(wanted, count or None))
 
 
 # Pushes

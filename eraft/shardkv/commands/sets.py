@@ -1,7 +1,7 @@
 """Commands on sets."""
 
 from collections.abc import Callable, Iterable, Iterator
-from itertools import islice
+from itertools import chain, islice
 from typing import Final, TypeAlias
 
 from eraft import limits
@@ -21,7 +21,7 @@ from eraft.shardkv.command_table.arguments import (
 from eraft.shardkv.command_table.specs import CollectionCommands
 from eraft.shardkv.errors import SYNTAX_ERROR, parse_int
 from eraft.shardkv.types.chance import Chance, draw
-from eraft.shardkv.types.collection import for_reply, gather, matching
+from eraft.shardkv.types.collection import for_reply, gather, matching, whole_reply
 from eraft.shardkv.types.hashes import Set
 from eraft.shardkv.types.keyspace import Data, Reply, View
 
@@ -42,7 +42,12 @@ def _ordered(members: list[bytes]) -> list[bytes]:
 
 
 def _as_reply(view: View, members: Iterable[bytes]) -> Reply:
-    return resp.Set(_ordered(for_reply(view, members)))
+    rest, first = iter(members), []
+    for member in islice(rest, limits.SMALL_INTEGER_SET + 1):
+        first.append(member)
+        if parse_int(member) is None:
+            break
+    return whole_reply(view, chain(_ordered(first), rest), resp.Set)
 
 
 # One set

@@ -22,7 +22,7 @@ from eraft.shardkv.command_table.specs import CollectionCommands
 from eraft.shardkv.errors import NOT_A_FLOAT, SYNTAX_ERROR, CommandError, error
 from eraft.shardkv.types import doubles
 from eraft.shardkv.types.chance import draw
-from eraft.shardkv.types.collection import for_reply, gather, matching, paced
+from eraft.shardkv.types.collection import for_reply, gather, matching, paced, whole_reply
 from eraft.shardkv.types.keyspace import Data, Reply, View
 from eraft.shardkv.types.sorted_sets import SortedSet
 
@@ -49,11 +49,11 @@ def to_score(text: bytes, problem: resp.ReplyError = NOT_A_FLOAT) -> float:
     return number.value
 
 
-def as_reply(view: View, members: Iterable[Scored], *, with_scores: bool) -> list[resp.Reply]:
+def as_reply(view: View, members: Iterable[Scored], *, with_scores: bool) -> Reply:
     """Return members as a reply."""
     if with_scores:
-        return resp.Pairs(for_reply(view, members))
-    return for_reply(view, (member for member, _ in members))
+        return whole_reply(view, members, resp.Pairs)
+    return whole_reply(view, (member for member, _ in members))
 
 
 def store(data: Data, destination: bytes, members: Iterable[Scored], notification: bytes) -> int:

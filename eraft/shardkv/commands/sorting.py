@@ -12,7 +12,7 @@ from eraft.shardkv.command_table.arguments import all_elements
 from eraft.shardkv.command_table.specs import CollectionCommands
 from eraft.shardkv.errors import SYNTAX_ERROR, CommandError, error, to_int
 from eraft.shardkv.types import doubles
-from eraft.shardkv.types.collection import for_reply, gather, in_order, open_any, paced
+from eraft.shardkv.types.collection import for_reply, gather, in_order, open_any, paced, whole_reply
 from eraft.shardkv.types.hashes import Hash, Set
 from eraft.shardkv.types.keyspace import Data, Reply, View
 from eraft.shardkv.types.lists import List
@@ -199,7 +199,7 @@ _DIFFERS = (
     differs=_DIFFERS,
 )
 def sort_ro(view: View, key: bytes, args: list[bytes]) -> Reply:
-    return for_reply(view, _Order.read(view, args, may_store=False).results(view, key))
+    return whole_reply(view, _Order.read(view, args, may_store=False).results(view, key))
 
 
 @sorting.write(

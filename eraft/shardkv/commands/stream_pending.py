@@ -25,7 +25,7 @@ from eraft.shardkv.errors import (
     parse_int,
     to_int,
 )
-from eraft.shardkv.types.collection import for_reply, paced
+from eraft.shardkv.types.collection import for_reply, paced, whole_reply
 from eraft.shardkv.types.keyspace import Data, Reply, View
 from eraft.shardkv.types.stream_groups import ConsumerGroup, Pending
 from eraft.shardkv.types.streams import Entry, Stream, id_text
@@ -71,7 +71,7 @@ def xpending(view: View, key: bytes, args: list[bytes]) -> resp.Reply:
         for it in group.pending(first_id, last_id, consumer=rest[3] if rest[3:] else None)
         if idle_ms(view, it.delivered_ms) >= min_idle_ms
     )
-    return for_reply(view, islice(listed, count))
+    return whole_reply(view, islice(listed, count))
 
 
 def _summary(group: ConsumerGroup) -> resp.Reply:

@@ -9,7 +9,7 @@ from eraft.shardkv.command_table.arguments import all_elements, counted_by_optio
 from eraft.shardkv.command_table.specs import CollectionCommands
 from eraft.shardkv.commands.stream_ids import entry_reply, to_end, to_id, to_start
 from eraft.shardkv.errors import INT64_MAX, SYNTAX_ERROR, CommandError, error, to_int, wrong_arity
-from eraft.shardkv.types.collection import for_reply, paced
+from eraft.shardkv.types.collection import paced, whole_reply
 from eraft.shardkv.types.keyspace import Data, Reply, View
 from eraft.shardkv.types.streams import MAX_ID, SEQUENCES, Stream, id_text
 
@@ -41,7 +41,7 @@ def _range(view: View, key: bytes, args: list[bytes], *, backwards: bool) -> res
     if count <= 0:
         return resp.NO_ARRAY if found.exists else []
     entries = found.entries(first_id, last_id, count, backwards=backwards)
-    return for_reply(view, map(entry_reply, entries))
+    return whole_reply(view, map(entry_reply, entries))
 
 
 def _in_range(args: list[bytes]) -> int:

@@ -1,5 +1,7 @@
 """Commands on string values, except those on numbers."""
 
+from collections.abc import Iterator
+from itertools import chain
 from typing import Any
 
 from eraft import limits
@@ -51,14 +53,12 @@ def get(view: View, key: bytes) -> Reply:
     shape=ReplyShape.VALUES,
 )
 def mget(view: View, keys: list[bytes]) -> Reply:
+    if view.encoder is not None:
+        return view.encode(list, chain.from_iterable(_fetch(view, keys)))
     values: list[Reply] = []
     size_bytes = 0
     fits = False
-    while len(values) < len(keys):
-        view.pause()
-        start = len(values)
-        fetched = view.values(keys[start : start + _ROWS_PER_FETCH])
-        view.add_work(len(fetched) * limits.COMMAND_WORK_BYTES)
+    for fetched in _fetch(view, keys):
         size_bytes += sum(len(value) for value in fetched if value is not None)
         values += fetched
         if size_bytes > limits.ROWS_FETCHED_BYTES and not fits:  # before copying more in vain
@@ -71,6 +71,17 @@ def mget(view: View, keys: list[bytes]) -> Reply:
                     return REPLY_TOO_LARGE
             fits = True
     return values
+
+
+def _fetch(view: View, keys: list[bytes]) -> Iterator[list[bytes | None]]:
+    """Yield the values of keys, some at a time."""
+    start = 0
+    while start < len(keys):
+        view.pause()
+        fetched = view.values(keys[start : start + _ROWS_PER_FETCH])
+        view.add_work(len(fetched) * limits.COMMAND_WORK_BYTES)
+        start += len(fetched)
+        yield fetched
 
 
 def _size(view: View, key: bytes) -> int:

@@ -14,7 +14,7 @@ from zlib import crc32
 from eraft import limits
 from eraft.shardkv.errors import REPLY_TOO_LARGE, CommandError, limit_error
 from eraft.shardkv.glob_patterns import Pattern
-from eraft.shardkv.types.keyspace import Data, View
+from eraft.shardkv.types.keyspace import Data, Reply, View
 from eraft.shardkv.types.roots import Root
 from eraft.shardkv.types.value_types import HASHED_BYTES, TreeType
 
@@ -195,6 +195,18 @@ def within_reply(view: View, elements: Iterable[T]) -> Iterator[T]:
 def for_reply(view: View, elements: Iterable[T]) -> list[T]:
     """Return what `within_reply` yields."""
     return list(within_reply(view, elements))
+
+
+def whole_reply(view: View, elements: Iterable[Any], kind: type = list) -> Reply:
+    """Return elements as the reply of a read, which cannot look at them any more.
+
+    A long read encodes them as they come, and is bounded by the memory of clients. In a script or
+    a logged transaction this is the same as `within_reply`.
+    """
+    if view.encoder is not None:
+        return view.encode(kind, elements)
+    reply: Reply = kind(within_reply(view, elements))
+    return reply
 
 
 def check_reply_count(count: int) -> None:

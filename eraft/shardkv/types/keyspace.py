@@ -1,14 +1,15 @@
 """The keys of one replica as commands see them: without expired keys."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import islice
-from typing import TypeAlias
+from typing import Any, TypeAlias
 
 from eraft import limits
 from eraft._impl import row_codec as codec
 from eraft._impl import tree
 from eraft.errors import EraftError
 from eraft.shardkv.errors import CommandError
+from eraft.shardkv.reply_encoder import Encoded, ReplyEncoder
 from eraft.shardkv.types import pages
 from eraft.shardkv.types.expiry_index import ExpiryIndex
 from eraft.shardkv.types.roots import Root, Roots
@@ -16,7 +17,7 @@ from eraft.shardkv.types.value_types import WRONG_TYPE, TreeType, ValueType, is_
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import KeyObserver, ReplicaRows
 
-Reply: TypeAlias = bytes | float | Sequence["Reply"] | Mapping[bytes, "Reply"] | None
+Reply: TypeAlias = bytes | float | Sequence["Reply"] | Mapping[bytes, "Reply"] | Encoded | None
 """The answer to a command: a `resp` reply value."""
 Found: TypeAlias = tuple[int, int, bytes] | None
 """Version, expiry time (0 for none) and value of a key, None if there is no such key."""
@@ -59,6 +60,7 @@ class View:
         "_slice_bytes",
         "_stop_bytes",
         "clock_ms",
+        "encoder",
         "now_ms",
         "prefix",
         "replied_bytes",
@@ -80,6 +82,8 @@ class View:
         """That of the database while a relayed command is executed, otherwise empty."""
         self.replied_bytes = 0
         """The size of the elements that commands have returned, since the owner has reset it."""
+        self.encoder: ReplyEncoder | None = None
+        """That of a long read whose reply is bounded only by the memory of clients."""
 
     def find(self, row_key: bytes) -> Found:
         """Return the string at `row_key`, None if it does not exist.
@@ -144,6 +148,18 @@ class View:
         """Count work, and `pause`."""
         self._rows.add_work(work_bytes)
         self.pause()
+
+    def encode(self, kind: type, items: Iterable[Any]) -> Encoded:
+        """Return a reply of this kind from `encoder`; CommandError if there is no room for it."""
+        assert self.encoder is not None, "the caller has seen it"
+        pieces = self.encoder.encode(kind, items)
+        try:
+            while True:
+                next(pieces)
+                self.work(limits.READ_WORK_BYTES)
+        except StopIteration as end:
+            encoded: Encoded = end.value
+            return encoded
 
     def await_entry(self) -> None:
         """Call this before `version_of`: the changes of an entry all have the same one.

@@ -4,6 +4,7 @@
 //
 //   faults  adds COUNT jobs a second, also delayed and failing ones, until the input ends
 //   clean   completes COUNT jobs, and removes them in one script
+//   backlog drains COUNT waiting jobs in one call, and finishes a job behind as many finished ones
 //   speed   adds and completes COUNT jobs on a single server, and prints how many in a second
 "use strict";
 
@@ -94,6 +95,36 @@ const TASKS = {
     assert.equal(new Set(removed).size, jobs);
     assert.equal(await queue.getCompletedCount(), 0);
     assert.equal(await queue.getJob(removed.at(-1)), undefined);
+    await queue.obliterate();
+  },
+
+  async backlog(jobs) {
+    const standalone = { connection: new Redis({ ...nodes[0], maxRetriesPerRequest: null }) };
+    const options = nodes.length > 1 ? clusterOptions() : standalone;
+    const queue = new Queue(NAME, options);
+    async function fill() {
+      for (let added = 0; added < jobs; added += BULK) {
+        await queue.addBulk(range(Math.min(BULK, jobs - added)).map((n) => ({ name: "usual", data: { n } })));
+      }
+    }
+    async function timed(what, action) {
+      const beganMs = performance.now();
+      await action();
+      console.log(`${jobs} jobs ${what} in ${Math.round(performance.now() - beganMs)} ms`);
+    }
+    await fill();
+    await timed("drained", () => queue.drain());
+    assert.equal(await queue.getWaitingCount(), 0);
+    assert.equal(await queue.getJob(`${jobs}`), undefined);
+
+    await fill();
+    const worker = new Worker(NAME, async () => {}, { ...options, concurrency: CONCURRENCY });
+    await until(async () => (await queue.getCompletedCount()) === jobs);
+    await queue.add("last", {}, { removeOnComplete: { count: 10 } });
+    await timed("removed", () => until(async () => (await queue.getCompletedCount()) === 10));
+    assert.equal(await queue.getActiveCount(), 0);
+    assert.equal(await queue.getJob(`${jobs + 1}`), undefined);
+    await worker.close();
     await queue.obliterate();
   },
 

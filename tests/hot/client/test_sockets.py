@@ -21,7 +21,7 @@ from tests.hot.tls_pair import close_notify, decrypted, tls_pair
 BUFFER_BYTES = 4096
 OTHER_CALLBACKS = (
     *("on_protocol_error", "on_redirected", "on_queued", "buffer_input"),
-    *("count_unanswered", "parse_input", "resume_later"),
+    *("count_unanswered", "parse_input", "resume_later", "on_oversized"),
 )
 
 

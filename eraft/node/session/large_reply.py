@@ -1,0 +1,89 @@
+"""The reply to a long read, which counts as memory of clients from its first piece on."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator
+from typing import Any
+
+from eraft import limits
+from eraft.node.session.reply_queue import ReplyQueue
+from eraft.node.turn import Job, Turn
+from eraft.shardkv.errors import CommandError
+from eraft.shardkv.reply_encoder import Encoded, ReplyEncoder
+
+Read = Callable[[ReplyEncoder], Generator[Any, None, Any]]
+"""Begins a long read, which may encode parts of its reply by itself."""
+
+
+class LargeReply:
+    """The pieces of one reply, as the memory of `holder`. It ends with `send` or `close`."""
+
+    def __init__(self, holder: ReplyQueue) -> None:
+        self._holder = holder
+        self._encoded = Encoded()
+        self._counted_bytes = 0
+
+    @property
+    def size_bytes(self) -> int:
+        """The size of the pieces that are not taken yet."""
+        return self._encoded.size_bytes
+
+    def read(self, begin: Read, protocol: int) -> Generator[Any, None, Any]:
+        """Do a read. Return this object if it has the reply, otherwise a reply of one item."""
+        encoder = ReplyEncoder(protocol, self._reserve)
+        try:
+            reply = yield from encoder.finish((yield from begin(encoder)))
+        except CommandError as refusal:
+            reply = refusal.reply
+        if type(reply) is not Encoded:
+            return reply
+        self._encoded = reply
+        self._count(reply.size_bytes)
+        return self
+
+    def _reserve(self, size_bytes: int) -> bool:
+        more_bytes = size_bytes - self._counted_bytes
+        fits = size_bytes <= limits.REPLY_SIZE_BYTES or self._holder.has_room(more_bytes)
+        if fits:
+            self._count(size_bytes)
+        return fits
+
+    def _count(self, size_bytes: int) -> None:
+        self._holder.count_coming(size_bytes - self._counted_bytes)
+        self._counted_bytes = size_bytes
+
+    def add(self, piece: bytes) -> None:
+        """Append a piece that another node has encoded."""
+        self._encoded.add(piece)
+        self._count(self.size_bytes)
+
+    def take(self) -> bytes:
+        """Remove and return the next piece."""
+        piece = self._encoded.take()
+        self._count(self.size_bytes)
+        return piece
+
+    def send(
+        self, turn: Turn, on_piece: Callable[[bytes], None], on_end: Callable[[bytes], None]
+    ) -> None:
+        """Pass on a piece in each turn. `on_end` gets a reply of one piece, otherwise nothing."""
+
+        def slices() -> Generator[None, None, bytes]:
+            senders = self._holder.senders
+            senders.append(self)
+            while self.size_bytes:
+                if senders[0] is self:  # pieces behind those of another reply would pile up
+                    on_piece(self.take())
+                yield
+            senders.remove(self)
+            return b""
+
+        if self.size_bytes <= limits.REPLY_SLICE_BYTES:
+            on_end(self.take())
+        else:
+            turn.start(Job(slices(), on_end, lambda: self._holder.closed))
+
+    def close(self) -> None:
+        """Drop the pieces that are left."""
+        self._encoded = Encoded()
+        self._count(0)
