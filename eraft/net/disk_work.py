@@ -19,6 +19,7 @@ from eraft.net.shell import Shell
 from eraft.node.disk.disk_budget import DiskBudget
 from eraft.node.options import NodeOptions
 from eraft.node.prefetches import PrefetchBatch
+from eraft.storage.borrowed_space import BorrowedSpace
 from eraft.storage.directory import DataDirectory
 from eraft.storage.log_files import DiskFiles
 from eraft.storage.replica_rows import RocksStore
@@ -110,8 +111,7 @@ class DiskWork:
         """When the store next looks whether all rows are to be compacted."""
         self._logged_bytes = 0
         """How much had been logged when the free space was last measured."""
-        self._share_bytes = 0
-        """The free space, the log and the store together, when no compaction was last running."""
+        self._borrowed = BorrowedSpace(disk.budget.compaction_bytes)
         self._loop.add_reader(shell.log_writer, shell.poll_log_writer)
 
     def prepare_segments(self) -> None:
@@ -169,10 +169,8 @@ class DiskWork:
         free_bytes = disk.directory.free_bytes()
         share_bytes = free_bytes + store.files_bytes + (disk.log.size_bytes if disk.log else 0)
         if not (was_compacting or store.is_compacting):
-            self._share_bytes = share_bytes
-        # RocksDB does not tell the size of unfinished files: it is what the share lacks.
-        borrowed_bytes = max(self._share_bytes - share_bytes, 0)
-        node.on_free_disk(free_bytes, min(borrowed_bytes, disk.budget.compaction_bytes))
+            self._borrowed.on_idle(share_bytes, self._loop.time())
+        node.on_free_disk(free_bytes, self._borrowed.estimate(share_bytes))
         return free_bytes
 
     def measure(self) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import itertools
 import os
 import shutil
 import signal
@@ -15,7 +16,8 @@ from typing import NoReturn
 
 from eraft import limits
 from tests import guard
-from tests.chaos import catch_up, costly, faults, measurements, moving
+from tests.chaos import catch_up, costly, draining, faults, measurements, moving
+from tests.chaos.disks import Disk, MemoryDisk
 from tests.chaos.run import Report, run
 
 Run = Callable[[Path, int, float, list[faults.Fault]], Report]
@@ -95,6 +97,12 @@ def parse() -> argparse.Namespace:
     disk.add_argument("--mib", type=int, default=DISK_MIB, help="data, in values of 1 KiB")
     disk.add_argument("--rounds", type=int, default=DISK_ROUNDS, help="how often it is overwritten")
     disk.set_defaults(function=show_disk_use)
+    drain = parts.add_parser("drain", help="workers empty the disks that producers have filled")
+    drain.add_argument("--tool", nargs="+", choices=draining.TOOLS, default=draining.TOOLS)
+    drain.add_argument("--mib", nargs="+", type=int, default=draining.DISKS_MIB, help="of a disk")
+    drain.add_argument("--job-bytes", nargs="+", type=int, default=draining.JOBS_BYTES)
+    drain.add_argument("--tmpfs", action="store_true", help="disks in memory, which are faster")
+    drain.set_defaults(function=show_drain)
     costly_parser = parts.add_parser(
         "costly", help="how long ordinary clients wait during costly requests"
     )
@@ -131,6 +139,7 @@ def show_all(_: argparse.Namespace, directory: Path) -> int:
         lambda place: measurements.show_restart(place, RESTART_MIB * limits.MIB),
         lambda place: catch_up.show_snapshot(place, SNAPSHOT_MIB * limits.MIB),
         lambda place: measurements.show_disk_use(place, DISK_MIB * limits.MIB, DISK_ROUNDS),
+        lambda place: not draining.show_drain(place, "bullmq", 1024 * limits.MIB, 4096),
         lambda place: not costly.show_costly(place, costly.LOADS, COSTLY_S),
     ]
     for number, part in enumerate(parts):
@@ -160,6 +169,17 @@ def show_snapshot(args: argparse.Namespace, directory: Path) -> int:
 
 def show_disk_use(args: argparse.Namespace, directory: Path) -> int:
     measurements.show_disk_use(directory, args.mib * limits.MIB, args.rounds)
+    return 0
+
+
+def show_drain(args: argparse.Namespace, directory: Path) -> int:
+    kind = MemoryDisk if args.tmpfs else Disk
+    for tool, mib, job_bytes in itertools.product(args.tool, args.mib, args.job_bytes):
+        place = directory / f"{tool}-{mib}-{job_bytes}"
+        place.mkdir()
+        if not draining.show_drain(place, tool, mib * limits.MIB, job_bytes, kind):
+            return 1
+        shutil.rmtree(place)
     return 0
 
 

@@ -60,6 +60,11 @@ class Disk:
             os.close(descriptor)
 
     @property
+    def free_bytes(self) -> int:
+        usage = os.statvfs(self.path)
+        return usage.f_bavail * usage.f_frsize
+
+    @property
     def used_bytes(self) -> int:
         """The space that files take, including deleted files that are still open."""
         usage = os.statvfs(self.path)
@@ -77,6 +82,19 @@ class Disk:
         """Remove the file of `fill` durably: a power cut must not bring it back."""
         self._filler.unlink(missing_ok=True)
         sync_directory(str(self.path))
+
+
+class MemoryDisk(Disk):
+    """A tmpfs, which is much faster. It cannot lose power."""
+
+    def __init__(self, image: Path, size_bytes: int) -> None:
+        self.path = image.with_suffix(".mnt")
+        self._size_bytes = size_bytes
+        self._filler = self.path / "filler"
+        self.path.mkdir()
+
+    def mount(self) -> None:
+        run("mount", "-t", "tmpfs", "-o", f"size={self._size_bytes}", "none", self.path)
 
 
 class Subvolume:

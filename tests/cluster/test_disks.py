@@ -235,6 +235,7 @@ def test_a_node_names_its_full_disk_at_start_or_refuses_writes(
 def test_a_node_refuses_writes_while_its_disk_is_full(small_disk: Path, small_node: Node) -> None:
     node = small_node
     node.start().open()
+    assert "is too small: it has 48 MiB, and a node with these settings needs 512" in node.text()
     with Wire(node.client) as wire:
         for n in range(50):
             assert wire.ask("SET", f"key{n}", n) == b"+OK\r\n"
@@ -393,18 +394,19 @@ def test_a_sync_that_never_returns_does_not_keep_the_process_from_stopping(node:
 
 
 @pytest.mark.skipif(not shutil.which("strace"), reason="strace makes the disk slow")
-def test_a_stop_waits_until_a_slow_disk_has_the_state(node: Node) -> None:
-    """The timeout of a stop is only for disks that do not answer. Here one sync takes longer."""
+def test_a_stop_does_not_wait_for_a_flush_that_hangs_and_loses_nothing(node: Node) -> None:
     node.start(IMPATIENT).open()
     assert node.process is not None
     with Wire(node.client) as wire:
         wire.ask("SET", "a", "1")
     with bad_syncs(node.process.pid, f"delay_enter={int(2e6 * SHUT_DOWN_S)}"):
         wait_until(lambda: traced(node.process), "it is traced")
-        began_s = time.monotonic()
-        assert node.stop(signal.SIGTERM) == 0
-    assert time.monotonic() - began_s > 2 * SHUT_DOWN_S
-    assert "stopped" in node.text()
+        node.process.send_signal(signal.SIGTERM)
+        node.wait_text("the node stops without its disk")
+    assert node.process.wait(10) == 1
+    node.start().wait_serves()
+    with Wire(node.client) as wire:
+        assert wire.ask("STRLEN", "a") == b":1\r\n"
 
 
 def traced(process: subprocess.Popen[bytes] | None) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from eraft.errors import StorageError
+from eraft.shardkv.write_ranks import Rank
 from eraft.storage.segments import HEADER_BYTES
 from tests.sim.checks import DocumentedLoss
 from tests.sim.crash_on_write import CrashOnWrite
@@ -436,13 +437,24 @@ class Nemesis:
         self._undo_later(self._repair_disk, node_id)
 
     def fill_disk(self) -> None:
-        """Fill a disk: the node is told so, or also gets ENOSPC."""
-        node_id = self._node()
+        """Fill a disk: the node is told so, or also gets ENOSPC. Or nearly fill all of them."""
+        node_id, chance = self._node(), self.rng.random()
+        if chance > 0.6:
+            self._shorten_disks()
+            return
         self._trace(f"the disk of node {node_id} is full")
         self.world.disks[node_id].free_bytes = 1
-        if self.rng.random() < 0.3:
+        if chance < 0.3:
             self.world.disks[node_id].files.full = True
         self._undo_later(self._repair_disk, node_id)
+
+    def _shorten_disks(self) -> None:
+        """Put each disk below the mark of some rank of writes, but leave it its reserve."""
+        for node_id, node in self.world.nodes.items():
+            rank = self.rng.choice([it for it in Rank if it is not Rank.DRAIN])
+            self._trace(f"the disk of node {node_id} has no room for rank {rank.name}")
+            self.world.disks[node_id].free_bytes = node.disk_space.budget.mark_bytes(rank) - 1
+            self._undo_later(self._repair_disk, node_id)
 
     def fail_sync(self) -> None:
         """Fail the next sync: the node stops."""

@@ -386,7 +386,7 @@ class Simulation:
 
     def _has_room(self) -> bool:
         """Whether all nodes have noticed that their disks have room; they check once a second."""
-        return not any(node.disk_space.full for node in self.world.nodes.values())
+        return not any(node.disk_space.shortage for node in self.world.nodes.values())
 
     def _until_executed(self, client: Client, commands: list[tuple[str, bytes]]) -> None:
         for _ in range(20):

@@ -66,6 +66,8 @@ class BatchServer:
                 batch.close_on_error(error)
                 if front != self._router.node_id:  # here it would stop the node
                     raise
+            except Exception as error:
+                batch.close_on_error(error)
         else:
             reads = self._requests[key] = ReadBatch(self._service, shard, front, attempt, commands)
             reads.begin()

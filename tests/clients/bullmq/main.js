@@ -6,9 +6,12 @@
 //   clean   completes COUNT jobs, and removes them in one script
 //   backlog drains COUNT waiting jobs in one call, and finishes a job behind as many finished ones
 //   speed   adds and completes COUNT jobs on a single server, and prints how many in a second
+//   produce adds jobs of COUNT bytes until the disks are full, and notes them in the file $JOURNAL
+//   work    completes and removes jobs until it is killed, and notes them in the same way
 "use strict";
 
 const assert = require("node:assert/strict");
+const { appendFileSync } = require("node:fs");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { Queue, QueueEvents, Worker } = require("bullmq");
 const { Cluster, Redis } = require("ioredis");
@@ -37,6 +40,14 @@ const nodes = addresses.map((address) => {
 function clusterOptions() {
   // Each attempt counts as a redirection, and the default of 16 lasts only 1.6 s without a leader.
   return { prefix: PREFIX, connection: new Cluster(nodes, { maxRedirections: 100 }) };
+}
+
+function singleOptions() {
+  return { prefix: PREFIX, connection: new Redis({ ...nodes[0], maxRetriesPerRequest: null }) };
+}
+
+function note(number) {
+  appendFileSync(process.env.JOURNAL, `${number}\n`);
 }
 
 async function until(condition) {
@@ -129,7 +140,7 @@ const TASKS = {
   },
 
   async speed(jobs) {
-    const options = { prefix: PREFIX, connection: new Redis({ ...nodes[0], maxRetriesPerRequest: null }) };
+    const options = singleOptions();
     const queue = new Queue(NAME, { ...options, defaultJobOptions: { removeOnComplete: true } });
     const worker = new Worker(NAME, async () => {}, { ...options, concurrency: CONCURRENCY });
     await Promise.all([queue.waitUntilReady(), worker.waitUntilReady()]);
@@ -141,6 +152,24 @@ const TASKS = {
     const beganMs = performance.now();
     await Promise.all([finished, ...range(CONCURRENCY).map(produce)]);
     console.log((1000 * jobs) / (performance.now() - beganMs));
+  },
+
+  async produce(jobBytes) {
+    const queue = new Queue(NAME, { ...singleOptions(), defaultJobOptions: { removeOnComplete: true } });
+    let added = 0;
+    async function produce() {
+      try {
+        for (;;) note((await queue.add("usual", { n: added++, text: "x".repeat(jobBytes) })).data.n);
+      } catch (error) {
+        assert.match(error.message, /MISCONF/);
+      }
+    }
+    await Promise.all(range(CONCURRENCY).map(produce));
+  },
+
+  async work() {
+    const options = { ...singleOptions(), concurrency: CONCURRENCY, autorun: false };
+    await new Worker(NAME, async (job) => note(job.data.n), options).on("error", console.error).run();
   },
 };
 

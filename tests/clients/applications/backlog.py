@@ -1,0 +1,91 @@
+"""Producers that fill the disks, and workers that empty them; see tests/chaos/draining.py.
+
+Usage: python -m backlog TOOL produce JOB_BYTES, or python -m backlog TOOL work. Both note the
+numbers of their jobs in the journal. A producer ends when the disks are too full for a job.
+"""
+
+import itertools
+import os
+import sys
+from collections.abc import Callable, Iterable
+from typing import Any
+
+import redis
+import rq
+from celery import Celery
+from common import URL
+
+BATCH = 200
+"""Entries that a stream's producer or consumer has in flight."""
+
+server = redis.Redis.from_url(URL)
+celery = Celery(broker=URL, backend=URL)
+celery.conf.worker_prefetch_multiplier = 16
+
+
+def note(numbers: Iterable[int]) -> None:
+    with open(os.environ["JOURNAL"], "a") as journal:
+        journal.write("".join(f"{it}\n" for it in numbers))
+
+
+def job(number: int, _: str) -> None:
+    note([number])
+
+
+task = celery.task(name="job")(job)
+
+
+def one_by_one(enqueue: Callable[[int, str], Any], job_bytes: int) -> None:
+    for number in itertools.count():
+        try:
+            enqueue(number, os.urandom(job_bytes // 2).hex())
+        except Exception as error:
+            if "MISCONF" in str(error):
+                return
+            raise
+        note([number])
+
+
+def produce_celery(job_bytes: int) -> None:
+    # Few jobs keep a result: for each of these, the producer subscribes to a channel.
+    one_by_one(lambda *args: task.apply_async(args, ignore_result=args[0] % 16 > 0), job_bytes)
+
+
+def produce_rq(job_bytes: int) -> None:
+    queue = rq.Queue(connection=server)
+    one_by_one(lambda *args: queue.enqueue("backlog.job", *args, result_ttl=1), job_bytes)
+
+
+def produce_stream(job_bytes: int) -> None:
+    for start in itertools.count(0, BATCH):
+        numbers, pipeline = range(start, start + BATCH), server.pipeline(transaction=False)
+        for number in numbers:
+            pipeline.xadd("jobs", {"number": number, "data": os.urandom(job_bytes)})
+        replies = dict(zip(numbers, pipeline.execute(raise_on_error=False), strict=True))
+        note(it for it in numbers if isinstance(replies[it], bytes))
+        if errors := [it for it in replies.values() if isinstance(it, Exception)]:
+            if "MISCONF" in str(errors[0]):
+                return
+            raise errors[0]
+
+
+def work_celery() -> None:
+    celery.worker_main(["worker", "--concurrency", "2"])
+
+
+def work_rq() -> None:
+    rq.SimpleWorker(["default"], connection=server).work(logging_level="WARNING")
+
+
+def work_stream() -> None:
+    server.xgroup_create("jobs", "workers", "0")
+    while True:
+        for _, entries in server.xreadgroup("workers", "one", {"jobs": ">"}, BATCH, 1000):
+            note(int(fields[b"number"]) for _, fields in entries)
+            ids = [it for it, _ in entries]
+            server.pipeline().xack("jobs", "workers", *ids).xdel("jobs", *ids).execute()
+
+
+if __name__ == "__main__":
+    tool, role, *sizes = sys.argv[1:]
+    globals()[f"{role}_{tool}"](*map(int, sizes))
