@@ -64,7 +64,7 @@ REQUESTS: dict[Rank, list[list[str | bytes]]] = {
         transaction("ZREM {q}index a", "HDEL {q}unacked a"),  # Celery acknowledges
         [script("RPOP {q}jobs")],
         ["DEL {q}active"],
-        ["FLUSHALL"],
+        ["FLUSHDB"],
     ],
 }
 
