@@ -212,7 +212,7 @@ class ScriptQueue:
             return False
         except Exception as error:
             script.client.close_on_error(error)
-            return not calls.writes.count
+            return False  # a command may have left a part of its changes
         return self.conclude(script, calls, outcome, data, batch, index)
 
     def run_again(self, script: Script, data: WriteSet) -> None:
