@@ -31,7 +31,7 @@ from eraft.shardkv.read_view import ReadView
 from eraft.shardkv.reply_encoder import ReplyEncoder
 from eraft.shardkv.row_checks import DATA_KEY_BYTES
 from eraft.shardkv.sweeping import Sweeper
-from eraft.shardkv.types import pages
+from eraft.shardkv.types import measuring, pages
 from eraft.shardkv.types.keyspace import ClockBehind, Data, EntryUnfinished, Reply, TurnOver
 from eraft.shardkv.watching import Watched, changed
 from eraft.storage import rows as layout
@@ -133,6 +133,9 @@ class ShardStateMachine:
         """Requests that take effect once."""
         self.garbage = pages.Garbage(rows, self.ownership.served)
         """The pages of deleted collections."""
+        self.unmeasured = self._data.unmeasured
+        """The collections whose largest element may have gone."""
+        self._long_reads: set[ReadView] = set()
         self._moves = Moves(rows, self.ownership, self.tokens)
         self._entry = _Entry(0, b"", self.ownership.served)
         self._answers = False
@@ -151,6 +154,7 @@ class ShardStateMachine:
             idempotency.FORGET: self._forget,
             b"_EXPIRE": self._expire,
             pages.SWEEP: self.garbage.sweep,
+            measuring.MEASURE: self._measure,
             pages.COPY: self._copy_page,
             group_config.CONFIG: partial(group_config.execute, rows),
             b"_OWN": self._own,
@@ -356,10 +360,15 @@ class ShardStateMachine:
             view.tag, view.encoder = tag, encoder
 
             def read(give_way: GiveWay) -> Any:
-                view.limit_work(limits.READ_WORK_BYTES, give_way)
+                view.limit_work(limits.READ_WORK_BYTES, partial(_share, view, reads, give_way))
                 return view.answer(args, epoch, counts)
 
-            return (yield from in_slices(read))
+            reads = self._long_reads
+            reads.add(view)
+            try:
+                return (yield from in_slices(read))
+            finally:
+                reads.remove(view)
 
     def _epoch_for(self, args: list[bytes]) -> int:
         """Return the epoch with which a read-only transaction compares its watched keys."""
@@ -392,11 +401,13 @@ class ShardStateMachine:
             return rejected
         if not self._answers and args[0] in READS:
             return None
-        data.limit_work(limits.APPLY_WORK_BYTES)
-        try:
-            return function(data, args, row_key)
-        except TurnOver:
-            return in_slices(partial(_execute_long, function, data, args, row_key))
+        return _execute_in_turns(function, data, args, row_key)
+
+    def _measure(self, args: list[bytes]) -> Any:
+        if len(args) != 2 or not self._entry.served[hashing.bucket_of(args[1])]:
+            return resp.OK
+        row_key = codec.data_key(self._data.prefix, args[1])
+        return _execute_in_turns(_measure, self._data, args, row_key)
 
     def _exec(self, args: list[bytes]) -> Steps:
         """`_EXEC`: execute the commands of a transaction, unless a watched key has changed."""
@@ -561,6 +572,28 @@ class ShardStateMachine:
     def _tick(self, args: list[bytes]) -> Reply:
         """`_TICK`: do nothing; the entry's time is what matters."""
         return resp.OK
+
+
+def _measure(data: Data, _args: list[bytes], row_key: bytes) -> Reply:
+    data.measure(row_key)
+    return resp.OK
+
+
+def _share(view: ReadView, reads: set[ReadView], give_way: GiveWay) -> None:
+    """End a slice of a long read. The reads that are under way share one memory budget."""
+    give_way()
+    view.budget.taken_bytes = sum(it.gathered_bytes for it in reads if it is not view)
+
+
+def _execute_in_turns(
+    function: Callable[..., Any], data: Data, args: list[bytes], row_key: bytes
+) -> Any:
+    """Return the reply to a command, or its `Steps` if it is too much work for one turn."""
+    data.limit_work(limits.APPLY_WORK_BYTES)
+    try:
+        return function(data, args, row_key)
+    except TurnOver:
+        return in_slices(partial(_execute_long, function, data, args, row_key))
 
 
 def _execute_long(

@@ -4,12 +4,14 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
+from eraft import limits
 from eraft._impl import pending_replies, resp
-from eraft.shardkv import scan
+from eraft.shardkv import group_config, scan
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind
 from eraft.shardkv.shard_state_machine import ClockBehind, ShardStateMachine, TurnOver
 from eraft.storage.replica_rows import MemoryStore, ReplicaRows, StateStore
+from eraft.types import PROTOCOL
 from tests.hot.parsing import command
 
 WHOLE_SPACE = [b"_OWN", b"1", b"0", b"16383"]
@@ -47,6 +49,11 @@ class Group:
         assert len(replies) == len(commands)
         return replies
 
+    def configure(self, budget_bytes: int = limits.GATHERED_BYTES) -> None:
+        """Log the present protocol and a memory budget, as a leader does."""
+        config = [group_config.CONFIG, b"%d" % PROTOCOL, b"%d" % budget_bytes]
+        assert self.entry(config) == [resp.OK]
+
     def execute(self, *args: bytes | str | int) -> Any:
         """Execute a client's command as a node does, except for local ones."""
         sent = [arg if isinstance(arg, bytes) else str(arg).encode() for arg in args]
@@ -75,8 +82,8 @@ class Group:
     def sweep(self) -> int:
         """Apply sweeps until no garbage is left; return their number."""
         count, garbage = 0, self.state_machine.garbage
-        while garbage.allowance(0):
-            due = garbage.due(10)
+        while garbage.pending:
+            due = garbage.due(limits.SWEPT_ROWS)
             self.entry(*due)
             count += len(due)
         return count

@@ -88,7 +88,7 @@ class TypesSimulation(Simulation):
             "SLICE_ROWS": SLICE_ROWS,
             "TRANSACTION_WORK_BYTES": SCRIPT_WORK_BYTES,
             "LONG_SLICE_S": limits.LONG_SCRIPT_S,  # so only work ends a slice, never CPU time
-            "SWEEPS": rng.choice((1, limits.SWEEPS)),
+            "SWEPT_ROWS": rng.choice((3, 12)),
             "WAIT_CHECKS": 0,  # as among very many keys: no tick makes up for a lost wake
         }
 
@@ -214,4 +214,4 @@ class MovingTypesSimulation(TypesSimulation, MovingSimulation):
         if self.seed % PILES_UP_EVERY == 0:
             runs = replica.state_machine.ownership.runs
             freezes = b"_FREEZE" in payload or any(run.state is State.FROZEN for run in runs)
-            limits.SWEEPS = int(freezes or self._over)  # the end of the run restores it
+            limits.SWEPT_ROWS = 3 * (freezes or self._over)  # the end of the run restores it

@@ -35,6 +35,7 @@ cdef class Pages:
     cdef readonly Py_ssize_t work_bytes
     cdef readonly uint64_t first_number, next_number
     cdef readonly bint has_garbage
+    cdef readonly uint64_t count
     # Whether a row was read from the store.
     cdef bint fetched
     # The exception for a damaged tree.
@@ -44,11 +45,11 @@ cdef class Pages:
     # limits.ITEM_NAME_BYTES, for the handlers.
     cdef Py_ssize_t name_bytes
 
-    cdef object _rows, _cached, _on_work
+    cdef object _rows, _cached, _on_work, _refuse
     cdef dict _unwritten
     cdef unsigned char[7] _prefix
     cdef Py_ssize_t _page_bytes, _item_bytes, _element_bytes, _told_bytes
-    cdef uint64_t _removed_at_once
+    cdef uint64_t _removed_at_once, _max_count
 
     cdef int begin(self, bytes row_key) except -1
     cpdef bytes read(self, uint64_t number)
@@ -87,6 +88,7 @@ cdef class Tree:
     cpdef remove_ranks(self, int64_t rank, int64_t count)
 
     cdef bytes _child(self, const Cursor *at, int height)
+    cdef int64_t _largest_below(self, bytes page) except -1
     cdef bytes _value(self, const Cursor *at)
     cdef bytes _leaf_of(self, int64_t rank, Py_ssize_t *index)
     cdef int _apply(self, Change *change) except -1

@@ -44,6 +44,8 @@ cdef enum:
     FIRST = -1
     NEITHER = 0
     LAST = 1
+    LONG_ROW = 255
+    ELEMENTS_PER_MEASURED_PAGE = 4
 
 eraft_checksum_init()
 
@@ -282,13 +284,16 @@ cdef class Pages:
             self._told_bytes = limits.TREE_WORK_BYTES
         self.begin(row_key)
 
+    def limit(self, uint64_t max_count, refuse):
+        self._max_count, self._refuse = max_count, refuse
+
     cdef int begin(self, bytes row_key) except -1:
         """Forget all changes, and begin the next command in the bucket of a key."""
         if PyBytes_GET_SIZE(row_key) < PREFIX:
             raise ValueError(f"{row_key!r} is not the key of a DATA row")
         memcpy(self._prefix, _data(row_key), PREFIX)
         self.changed = None
-        self.first_number = self.next_number = 0
+        self.first_number = self.next_number = self.count = 0
         self.work_bytes = 0
         self.has_garbage = self.fetched = False
         return 0
@@ -331,7 +336,12 @@ cdef class Pages:
         return number
 
     cpdef int write(self, uint64_t number, bytes row) except -1:
-        return self._set(self._key(PAGE_KIND, number), row)
+        cdef bytes key = self._key(PAGE_KIND, number)
+        if self._refuse is not None and (self.changed is None or key not in self.changed):
+            self.count += not row or _data(row)[0] != LONG_ROW
+            if self.count > self._max_count:
+                self._refuse()
+        return self._set(key, row)
 
     cpdef int discard(self, bytes page) except -1:
         cdef Cursor at
@@ -361,7 +371,7 @@ cdef class Pages:
         if self.next_number:
             counter = PyBytes_FromStringAndSize(NULL, 8)
             write_big_endian(_data(counter), self.next_number, 8)
-            self.write(0, counter)
+            self._set(self._key(PAGE_KIND, 0), counter)
         changed, self.changed = self.changed, None
         return {} if changed is None else changed
 
@@ -464,6 +474,23 @@ cdef class Tree:
         if PyBytes_GET_SIZE(page) < PAGE_HEAD or _data(page)[0] != height - 1:
             raise self._pages.damaged(f"page {_number(at)} has not the height {height - 1}")
         return page
+
+    def measure(self):
+        return self._largest_below(self.page)
+
+    cdef int64_t _largest_below(self, bytes page) except -1:
+        cdef Cursor at
+        cdef int64_t found = 0
+        self._pages.add_work(self._pages._element_bytes * ELEMENTS_PER_MEASURED_PAGE)
+        _begin(&at, page)
+        while _advance(&at):
+            if at.is_child:
+                found = max(found, self._largest_below(self._child(&at, _data(page)[0])))
+                if found == self.largest_bytes:
+                    break
+            elif at.is_long:
+                found = max(found, <int64_t>read_big_endian(at.value.data + 8, 4))
+        return found
 
     cdef bytes _value(self, const Cursor *at):
         if at.is_long:
@@ -671,7 +698,7 @@ cdef class Tree:
         is_long = value.size > 0 and ITEM_HEAD + name.size + value.size > pages._item_bytes
         if is_long:
             made = PyBytes_FromStringAndSize(NULL, 1 + value.size)
-            _data(made)[0] = 255
+            _data(made)[0] = LONG_ROW
             memcpy(_data(made) + 1, value.data, <size_t>value.size)
             number = number or pages._allocate()
             pages.write(number, made)

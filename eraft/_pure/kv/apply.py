@@ -11,6 +11,7 @@ knows no such commands. Their arguments are described where they are executed:
     _EXEC                                 `eraft.shardkv.transactions`
     _ONCE, _TOKEN, _FORGET                `eraft.shardkv.idempotency`
     _SWEEP, _ROW                          `eraft.shardkv.types.pages`
+    _MEASURE                              `eraft.shardkv.types.measuring`
     _PUBLISH, _SPUBLISH                   `eraft.shardkv.pubsub`
     _CONFIG                               `eraft.shardkv.group_config`
     _OWN                                  `eraft.shardkv.ownership`

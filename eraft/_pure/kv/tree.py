@@ -68,6 +68,8 @@ _NUMBER = struct.Struct(">Q")
 _IS_LONG = 0x8000
 _PAGE_KIND, _GARBAGE_KIND = b"\x04", b"\x0c"  # as in `eraft.storage.rows`
 _GENERATION, _BUCKET = slice(4), slice(5, 7)
+_ELEMENTS_PER_MEASURED_PAGE = 4
+"""To measure a page takes as long as to read so many elements."""
 _FIRST, _NEITHER, _LAST = -1, 0, 1
 """Which item of the whole tree has changed."""
 
@@ -162,11 +164,19 @@ class Pages:
         """The range of the new numbers, both 0 without any."""
         self.has_garbage = False
         """Whether the changes have a new row of garbage."""
+        self.count = 0
+        """How many rows have changed since `limit`, but for long values that were written."""
         self._rows = rows
         self._on_work = on_work
         self._prefix = row_key[_GENERATION] + _PAGE_KIND + row_key[_BUCKET]
         self._garbage_prefix = row_key[_GENERATION] + _GARBAGE_KIND + row_key[_BUCKET]
         self._changed: dict[bytes, bytes | None] = {}
+        self._max_count = 0
+        self._refuse: Callable[[], object] | None = None
+
+    def limit(self, max_count: int, refuse: Callable[[], object]) -> None:
+        """Have `refuse` called, which raises, once `count` exceeds a number."""
+        self._max_count, self._refuse = max_count, refuse
 
     def _key_of(self, number: int) -> bytes:
         """Return the full key of a PAGE row. Row 0 has the next number of the bucket."""
@@ -189,7 +199,12 @@ class Pages:
 
     def write(self, number: int, row: bytes | None) -> None:
         """Replace a row, or delete it with None."""
-        self._changed[self._key_of(number)] = row
+        key = self._key_of(number)
+        if self._refuse is not None and key not in self._changed:
+            self.count += not (row and row.startswith(LONG_MARK))
+            if self.count > self._max_count:
+                self._refuse()
+        self._changed[key] = row
 
     def discard(self, page: bytes) -> int:
         """Give up all rows below a page, and return how many of them that deletes.
@@ -219,7 +234,7 @@ class Pages:
     def take_changes(self) -> dict[bytes, bytes | None]:
         """Return the changed rows by full key, to be written in the order of their keys."""
         if self.next_number:
-            self.write(0, _NUMBER.pack(self.next_number))
+            self._changed[self._key_of(0)] = _NUMBER.pack(self.next_number)
         changed, self._changed = self._changed, {}
         return changed
 
@@ -314,6 +329,10 @@ class Tree:
                 count -= 1
         return -1
 
+    def measure(self) -> int:
+        """Return the size of the largest long value, 0 without any. This may read all pages."""
+        return self._largest_below(self.height, self._items)
+
     def put(self, name: bytes, value: bytes) -> bool:
         """Set the value of a name; return whether the name is new."""
         path, found = self._to_name(name)
@@ -364,6 +383,18 @@ class Tree:
         if page[0] != height - 1:
             raise DamagedTree(f"page {number} has the height {page[0]}, not {height - 1}")
         return number, decode_page(page)[1]
+
+    def _largest_below(self, height: int, items: list[Item]) -> int:
+        self._pages.add_work(limits.ELEMENT_WORK_BYTES * _ELEMENTS_PER_MEASURED_PAGE)
+        if not height:
+            return max((LONG.unpack(it.value)[1] for it in items if it.is_long), default=0)
+        largest_bytes = 0
+        for item in items:
+            below = self._child(item, height)[1]
+            largest_bytes = max(largest_bytes, self._largest_below(height - 1, below))
+            if largest_bytes == self.largest_bytes:
+                break
+        return largest_bytes
 
     def _value(self, item: Item) -> bytes:
         if not item.is_long:

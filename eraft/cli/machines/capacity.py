@@ -39,7 +39,7 @@ class Capacity:
     def shares(self, nodes: int, client_memory_bytes: int) -> dict[str, int]:
         """Return the settings that are shares of the memory by default, for each of the nodes."""
         is_known = self.memory_bytes < limits.COUNT_LIMIT
-        budget_bytes = self.memory_bytes // nodes // 3 if is_known else 0
+        budget_bytes = int(self.memory_bytes // nodes * limits.BUDGET_SHARE) if is_known else 0
         return {
             "cache_bytes": self.cache_bytes(nodes, client_memory_bytes),
             "command_memory_bytes": min(budget_bytes, limits.MAX_CACHE_BYTES),

@@ -14,7 +14,7 @@ cdef class Proposing:
     cdef public object expensive, scripts, maintenance
     cdef readonly Pacing pacing
     cdef public double commit_s
-    cdef public int64_t proposed, outdated_index, _removals, _sweeps
+    cdef public int64_t proposed, outdated_index, _removals
     cdef public bint next_is_outdated
     cdef object _growths
     cdef bint _expensive_first

@@ -43,8 +43,6 @@ class Proposing:
         self._linger_until_s = 0.0
         self._removals = 0
         """How many expired keys may still be removed before the next tick."""
-        self._sweeps = 0
-        """How many rows of garbage may still be swept before the next tick."""
         self._expensive_first = False
         """Whether scripts have left no room for expensive writes in their last entry."""
 
@@ -216,7 +214,8 @@ class Proposing:
         shard = self.replica
         self._removals = max(self.proposed, limits.EXPIRE_BATCH)
         self.proposed = 0
-        self._sweeps = shard.state_machine.garbage.allowance(self._sweeps)
+        shard.state_machine.garbage.tick()
+        shard.state_machine.unmeasured.tick()
         if not self.maintenance.waiting:
             claim = shard.host.claim(shard.gid, shard.state_machine.ownership)
             protocol, budget_bytes = shard.host.table.protocol, memory_budget.wanted_bytes(shard)
@@ -237,12 +236,13 @@ class Proposing:
             batch.applied_growth_bytes = growth_bytes
         if self.expensive.sizes:
             self.expensive.on_applied()
-        has_more = self._removals or self._sweeps
+        machine = self.replica.state_machine
+        has_more = self._removals or machine.garbage.allowance > 0 or machine.unmeasured.due
         if has_more and self.replica.serving and not self.maintenance.waiting:
             self._clean_up()
 
     def _clean_up(self) -> None:
-        """Propose to remove a few expired keys and some garbage; more follows when that is applied.
+        """Propose a few removals, sweeps and measures; more follow when those are applied.
 
         All at once would delay the commands of clients, while nobody waits for these.
         """
@@ -250,15 +250,16 @@ class Proposing:
         limit = min(self._removals, max(limits.EXPIRE_AT_ONCE, self._removals // 8))
         commands = shard.state_machine.due(shard.now_ms, limit) if limit else []
         self._removals = self._removals - len(commands) if commands else 0
-        sweeps = shard.state_machine.garbage.due(-(-self._sweeps // 4)) if self._sweeps else []
-        self._sweeps = self._sweeps - len(sweeps) if sweeps else 0
-        self._add(commands + sweeps)
+        commands += shard.state_machine.garbage.take()
+        if shard.state_machine.unmeasured.due and shard.rows.protocol >= group_config.PROTOCOL:
+            commands += shard.state_machine.unmeasured.take()
+        self._add(commands)
 
     def _add(self, commands: list[list[bytes]]) -> None:
         batch, turn = self.replica.batch, self.replica.turn
         count = 0
         for command in commands:
-            if batch.full:  # keys can be long: the rest at the next tick
+            if self.replica.batch_overfull:  # keys can be long: the rest at the next tick
                 break
             batch.add(command)
             count += 1

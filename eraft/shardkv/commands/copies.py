@@ -12,6 +12,9 @@ from eraft.shardkv.types.keyspace import Data, Reply
 
 generic = CommandGroup("generic", "keyspace")
 
+_PIECE_PAGES = 64 * 1024
+"""More than any piece of a backup changes: a restore works with every budget. Logs depend on it."""
+
 
 def _check_row(args: list[bytes]) -> None:
     try:
@@ -54,6 +57,7 @@ def fill(data: Data, key: bytes, args: list[bytes]) -> Reply:
         piece = pieces.Piece.read(args)
         form = FORMS[piece.type]
         found = form.kind.open(data, key) if piece.offset else form.kind.replace(data, key)
+        data.budget.limit(data.roots.pages, _PIECE_PAGES)
         if (count := form.count(found)) != piece.offset:
             return error(b"this piece follows %d elements, the key has %d" % (piece.offset, count))
         for element in piece.elements():

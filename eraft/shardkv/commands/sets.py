@@ -21,7 +21,16 @@ from eraft.shardkv.command_table.arguments import (
 from eraft.shardkv.command_table.specs import CollectionCommands
 from eraft.shardkv.errors import SYNTAX_ERROR, parse_int
 from eraft.shardkv.types.chance import Chance, draw
-from eraft.shardkv.types.collection import for_reply, gather, matching, whole_reply
+from eraft.shardkv.types.collection import (
+    count_steps,
+    expect_steps,
+    for_reply,
+    gather,
+    matching,
+    paced,
+    whole_reply,
+)
+from eraft.shardkv.types.combining import common, distinct, only_in
 from eraft.shardkv.types.hashes import Set
 from eraft.shardkv.types.keyspace import Data, Reply, View
 
@@ -188,28 +197,27 @@ def smove(data: Data, source: bytes, destination: bytes, member: bytes) -> Reply
 # Combinations
 
 
-def _intersection(sets: list[Set]) -> Iterator[bytes]:
-    smallest, *others = sorted(sets, key=len)
-    return (member for member in smallest if all(member in other for other in others))
-
-
 def _difference(sets: list[Set]) -> Iterator[bytes]:
     first, *others = sets
-    return (member for member in first if not any(member in other for other in others))
+    is_kept = only_in(first, others)
+    return (member for rank, member in enumerate(first) if is_kept(rank, member))
 
 
 def _union(sets: list[Set]) -> Iterator[bytes]:
     seen: set[bytes] = set()
+    view, sets = sets[0].view, distinct(sets)
+    expect_steps(view, sum(map(len, sets)))
     for found in sets:
         for member in found:
+            count_steps(view, 1, len(member))
             if member not in seen:
-                gather(found.view, len(member))
+                gather(view, len(member))
                 seen.add(member)
                 yield member
 
 
 def _combine(view: View, operation: Operation, keys: list[bytes]) -> Iterator[bytes]:
-    return operation([Set.open(view, key) for key in keys])
+    return operation([Set.open(view, key) for key in paced(view, keys)])
 
 
 def _store(data: Data, destination: bytes, members: Iterator[bytes], notification: bytes) -> Reply:
@@ -225,7 +233,7 @@ _STORE = {"flags": "denyoom", "use": "OW update, RO access", "elements": all_ele
 
 @set_.read("SINTER key [key ...]", "1.0.0", "Returns the members that all sets have", **_ANY_ORDER)
 def sinter(view: View, keys: list[bytes]) -> Reply:
-    return _as_reply(view, _combine(view, _intersection, keys))
+    return _as_reply(view, _combine(view, common, keys))
 
 
 @set_.read("SUNION key [key ...]", "1.0.0", "Returns the members that any set has", **_ANY_ORDER)
@@ -247,7 +255,7 @@ def sdiff(view: View, keys: list[bytes]) -> Reply:
     **_STORE | {"use": "RW update, RO access"},  # as Redis declares it
 )
 def sinterstore(data: Data, destination: bytes, keys: list[bytes]) -> Reply:
-    return _store(data, destination, _combine(data, _intersection, keys), b"sinterstore")
+    return _store(data, destination, _combine(data, common, keys), b"sinterstore")
 
 
 @set_.write(
@@ -274,4 +282,4 @@ def sintercard(view: View, keys: list[bytes], args: list[bytes]) -> Reply:
         if args[index].upper() != b"LIMIT" or index + 1 == len(args):
             return SYNTAX_ERROR
         limit = in_range(args[index + 1], 0, problem=b"LIMIT can't be negative")
-    return sum(1 for _ in islice(_combine(view, _intersection, keys), limit or None))
+    return sum(1 for _ in islice(_combine(view, common, keys), limit or None))

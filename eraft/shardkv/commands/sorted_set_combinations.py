@@ -3,14 +3,24 @@
 import math
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
-from itertools import islice
+from itertools import islice, takewhile
 from typing import Final
 
+from eraft import limits
 from eraft._impl import resp
 from eraft.shardkv.command_table.arguments import all_elements, in_range
 from eraft.shardkv.commands.sorted_sets import Scored, sorted_set, store, to_score
 from eraft.shardkv.errors import SYNTAX_ERROR, CommandError, error, to_int
-from eraft.shardkv.types.collection import gather, in_order, open_any, paced, within_reply
+from eraft.shardkv.types.collection import (
+    count_steps,
+    expect_steps,
+    gather,
+    in_order,
+    open_any,
+    paced,
+    within_reply,
+)
+from eraft.shardkv.types.combining import common, only_in
 from eraft.shardkv.types.hashes import Set
 from eraft.shardkv.types.keyspace import Data, Reply, View
 from eraft.shardkv.types.sorted_sets import SortedSet
@@ -86,8 +96,10 @@ class _Combination:
 
     def union(self) -> Iterator[Scored]:
         totals: dict[bytes, float] = {}
+        expect_steps(self._view, sum(len(source.found) for source in self._sources))
         for source in self._smallest_first():
             for member, score in source.members():
+                count_steps(self._view, 1, len(member))
                 if member in totals:
                     totals[member] = self._aggregate(totals[member], _number(score))
                 else:
@@ -97,9 +109,13 @@ class _Combination:
 
     def intersection(self) -> Iterator[Scored]:
         smallest, *others = self._smallest_first()
+        repeats = sum(1 for _ in takewhile(lambda it: it.found.root is smallest.found.root, others))
+        expect_steps(self._view, limits.LOOKUP_STEPS * repeats * len(smallest.found))
         for member, first in smallest.members():
+            count_steps(self._view, 1, len(member))
             total = _number(first)
             for other in others:
+                count_steps(self._view, limits.LOOKUP_STEPS, len(member))
                 score = other.score(member)
                 if score is None:
                     break
@@ -109,7 +125,13 @@ class _Combination:
 
     def difference(self) -> Iterator[Scored]:
         first, *others = self._sources
-        return (it for it in first.members() if all(o.score(it[0]) is None for o in others))
+        is_kept = only_in(first.found, [other.found for other in others])
+        return (it for rank, it in enumerate(first.members()) if is_kept(rank, it[0]))
+
+    def count_common(self) -> int:
+        """Return the size of the intersection, up to the limit. That needs no scores."""
+        members = common([source.found for source in self._sources])
+        return sum(1 for _ in islice(members, self.limit or None))
 
     def reply(self, members: Iterable[Scored]) -> Reply:
         """Return the result of an operation in its order."""
@@ -178,8 +200,7 @@ def zdiff(view: View, keys: list[bytes], args: list[bytes]) -> Reply:
     keys=lambda args: _keys_at(args, 1),
 )
 def zintercard(view: View, keys: list[bytes], args: list[bytes]) -> Reply:
-    combination = _Combination(view, keys, args[2 + len(keys) :], b"LIMIT")
-    return sum(1 for _ in islice(combination.intersection(), combination.limit or None))
+    return _Combination(view, keys, args[2 + len(keys) :], b"LIMIT").count_common()
 
 
 # Writes

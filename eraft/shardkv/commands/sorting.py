@@ -12,7 +12,16 @@ from eraft.shardkv.command_table.arguments import all_elements
 from eraft.shardkv.command_table.specs import CollectionCommands
 from eraft.shardkv.errors import SYNTAX_ERROR, CommandError, error, to_int
 from eraft.shardkv.types import doubles
-from eraft.shardkv.types.collection import for_reply, gather, in_order, open_any, paced, whole_reply
+from eraft.shardkv.types.collection import (
+    count_steps,
+    expect_steps,
+    for_reply,
+    gather,
+    in_order,
+    open_any,
+    paced,
+    whole_reply,
+)
 from eraft.shardkv.types.hashes import Hash, Set
 from eraft.shardkv.types.keyspace import Data, Reply, View
 from eraft.shardkv.types.lists import List
@@ -25,6 +34,8 @@ Weight: TypeAlias = float | tuple[Any, ...]
 """A number; with ALPHA the `_entry` of the value that BY finds."""
 
 _VALUE_COUNTS: Final = {b"LIMIT": 2, b"BY": 1, b"GET": 1, b"STORE": 1}
+_PATTERN_STEPS: Final = 2 * limits.LOOKUP_STEPS
+"""Of a pattern for one element: its key is looked up, and then its value."""
 _NO_BY: Final = error(b"BY option of SORT denied in Cluster mode.")
 _NO_GET: Final = error(b"GET option of SORT denied in Cluster mode.")
 _NO_NUMBER: Final = error(b"One or more scores can't be converted into double")
@@ -57,6 +68,12 @@ def _key_patterns(args: list[bytes]) -> list[bytes]:
 def _look_up(view: View, pattern: bytes, element: bytes) -> bytes | None:
     """Return what `#`, `key*` or `key*->field` stands for; None if that is missing."""
     view.work(limits.ELEMENT_WORK_BYTES + len(pattern))
+    value = _find(view, pattern, element)
+    count_steps(view, _PATTERN_STEPS, len(pattern) + len(element) + len(value or b""))
+    return value
+
+
+def _find(view: View, pattern: bytes, element: bytes) -> bytes | None:
     if not _has_star(pattern):
         return element if pattern == b"#" else None
     before, _, rest = pattern.partition(b"*")
@@ -122,6 +139,8 @@ class _Order:
         length = len(found)
         skipped = min(max(self.offset, 0), length)
         count = min(length if self.max_count < 0 else self.max_count, length - skipped)
+        lookups = count * len(self.gets) + (length if self.by and not self.unsorted else 0)
+        expect_steps(view, _PATTERN_STEPS * lookups)
         if self.unsorted and not isinstance(found, Set):
             rank = length - 1 - skipped if self.descending else skipped
             return _at_ranks(found, rank, count, backwards=self.descending)

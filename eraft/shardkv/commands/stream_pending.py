@@ -140,6 +140,12 @@ class _Claim:
         """Return whether an entry has been idle for long enough."""
         return idle_ms(data, pending.delivered_ms) >= self.min_idle_ms
 
+    def entry(self, group: ConsumerGroup, entry_id: int) -> Entry:
+        """Return an entry that exists, without its fields unless the reply has them."""
+        entry = Entry(entry_id, []) if self.only_ids else group.stream.get(entry_id)
+        assert entry is not None, "the caller has counted it"
+        return entry
+
     def take(self, group: ConsumerGroup, entry: Entry, deliveries: int) -> resp.Reply:
         """Claim an entry that was delivered so often; return its part of the reply."""
         deliveries = self.deliveries if self.deliveries >= 0 else deliveries + (not self.only_ids)
@@ -168,11 +174,12 @@ def xclaim(data: Data, key: bytes, args: list[bytes]) -> resp.Reply:
     claim.read_options(data, args[5 + len(ids) :])
     if claim.last_id > group.last_id:
         group.move_to(claim.last_id, group.entries_read)
-    for entry_id in ids:
-        entry, pending = group.stream.get(entry_id), group.find_pending(entry_id)
-        if entry is None:
+    for entry_id in ids:  # they may repeat, so an entry is read only for the reply
+        pending = group.find_pending(entry_id)
+        if not group.stream.count_between(entry_id, entry_id):
             group.acknowledge(entry_id)
         elif claim.forced if pending is None else claim.is_due(data, pending):
+            entry = claim.entry(group, entry_id)
             claimed.append(claim.take(group, entry, 1 if pending is None else pending.deliveries))
     if claimed:
         group.on_consumer_seen(claim.consumer, data.clock_ms)
@@ -225,8 +232,7 @@ def _claim_from(
             group.acknowledge(pending.id)
             deleted.append(id_text(pending.id))
         elif claim.is_due(data, pending):
-            entry = Entry(pending.id, []) if claim.only_ids else group.stream.get(pending.id)
-            assert entry is not None, "it was counted"
+            entry = claim.entry(group, pending.id)
             if not room.take(entry.fields):
                 break
             claimed.append(claim.take(group, entry, pending.deliveries))

@@ -57,7 +57,9 @@ class Room:
         return not self.exceeded
 
     def fitting(self, entries: Iterable[Entry]) -> list[Entry]:
-        """Return the first entries, as long as they fit."""
+        """Return the first entries, as long as they fit. Without room none is read."""
+        if self.exceeded:
+            return []
         return list(takewhile(lambda entry: self.take(entry.fields), entries))
 
     @property
@@ -223,6 +225,8 @@ def _deliver(group: ConsumerGroup, read: StreamRead, room: Room) -> list[Entry]:
 
 def _deliver_again(group: ConsumerGroup, read: StreamRead, room: Room, behind: int) -> list[Entry]:
     """Return the pending entries of a consumer; those that were deleted have no fields."""
+    if room.exceeded:
+        return []
     found, entries, renewed = group.stream, [], []
     for pending in group.pending(behind + 1, count=read.max_count, consumer=read.consumer):
         entry = found.get(pending.id) or Entry(pending.id, [])

@@ -21,11 +21,11 @@ from eraft.shardkv.types.value_types import HASHED_BYTES, TreeType
 T = TypeVar("T")
 
 _SIZE_BYTES = 4
+_SIZES_PROTOCOL = 4
 _REPLY_OVERHEAD_BYTES = 8
-_MEMORY_OVERHEAD_BYTES = 128
-"""Of an element that is gathered: the objects and the entry of a dict. Logs depend on both."""
-_TOO_MANY = limit_error(
-    b"one command combines, sorts or copies at most %d bytes of elements" % limits.GATHERED_BYTES
+"""Of an element in a reply. Logs depend on it."""
+TOO_LONG = limit_error(
+    b"the command would run for too long: use it on fewer keys, elements or patterns at a time"
 )
 
 
@@ -161,15 +161,26 @@ class Hashed(Collection):
         else:
             items = sorted(self._items(0, len(self), values=False))
             names = (name for name, _ in items if name >= start)
-        count = min(count, limits.REPLY_PIECE_BYTES // (self._tree.largest_bytes + 1) + 1)
         fields: list[bytes] = []
+        left_bytes = limits.REPLY_PIECE_BYTES
         for name in names:
             checksum = int.from_bytes(name[1:HASHED_BYTES], "big")
-            if len(fields) >= count and checksum != cursor:
+            if (len(fields) >= count or left_bytes < 0) and checksum != cursor:
                 return checksum, fields
             fields.append(name[HASHED_BYTES:])
+            left_bytes -= self._scanned_bytes(name, count)
             cursor = checksum
         return 0, fields
+
+    def _scanned_bytes(self, name: bytes, count: int) -> int:
+        """Return the size of one of `count` fields with its value; an upper bound if all fit.
+
+        Older replicas always take the bound, and the replies to relayed reads may be in rows.
+        """
+        bound_bytes = self._tree.largest_bytes + 1
+        if bound_bytes * count <= limits.REPLY_PIECE_BYTES or self.view.protocol < _SIZES_PROTOCOL:
+            return bound_bytes
+        return len(name) + len(self._get(name) or b"")
 
 
 def open_any(view: View, row_key: bytes, *kinds: type[Collection]) -> Any:
@@ -227,13 +238,30 @@ def gather(view: View, size_bytes: int) -> None:
     """Count an element that the command keeps in memory, or adds to a collection that it makes.
 
     Raises:
-        CommandError: they exceed limits.GATHERED_BYTES, which could take the memory of all
-            replicas.
+        CommandError: they exceed the memory budget, or as `count_steps`.
+    """
+    view.gather(size_bytes)
+    count_steps(view, limits.LOOKUP_STEPS, size_bytes)
+
+
+def count_steps(view: View, steps: int, size_bytes: int = 0) -> None:
+    """Count the work on an element of this size, in a command whose work nothing else bounds.
+
+    Unlike `View.work`, this count is the same on all replicas and in both twins.
+
+    Raises:
+        CommandError: the command has taken more than limits.COMMAND_STEPS.
     """
     roots = view.roots
-    roots.gathered_bytes -= size_bytes + _MEMORY_OVERHEAD_BYTES
-    if roots.gathered_bytes < 0:
-        raise CommandError(_TOO_MANY)
+    roots.steps += steps + size_bytes // limits.STEP_BYTES
+    if roots.steps > limits.COMMAND_STEPS and view.budget.is_logged:
+        raise CommandError(TOO_LONG)
+
+
+def expect_steps(view: View, steps: int) -> None:
+    """Raise at once what `count_steps` would raise in the end, if so many more are certain."""
+    if view.roots.steps + steps > limits.COMMAND_STEPS and view.budget.is_logged:
+        raise CommandError(TOO_LONG)
 
 
 def paced(view: View, elements: Iterable[T]) -> Iterator[T]:

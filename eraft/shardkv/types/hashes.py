@@ -4,7 +4,7 @@ While the root is a leaf, the fields are in the order of their insertion. Redis 
 so, and programs come to rely on it.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from eraft.shardkv.types.collection import Hashed
 from eraft.shardkv.types.value_types import HASH, SET
@@ -60,6 +60,12 @@ class Set(Hashed):
     def remove(self, member: bytes) -> bool:
         """Remove a member; return whether it was there."""
         return self._remove(self._name(member))
+
+    def ranking(self) -> Callable[[bytes], int | None]:
+        """Return the function that finds a member's rank in the iteration, None for others."""
+        if not self._tree.height:
+            return {member: rank for rank, member in enumerate(self)}.get
+        return lambda member: self._rank_of(self._name(member)) if member in self else None
 
     def at(self, rank: int) -> bytes:
         """Return the member at a rank of the iteration."""

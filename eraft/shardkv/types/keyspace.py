@@ -11,7 +11,9 @@ from eraft.errors import EraftError
 from eraft.shardkv.errors import CommandError
 from eraft.shardkv.reply_encoder import Encoded, ReplyEncoder
 from eraft.shardkv.types import pages
+from eraft.shardkv.types.budget import OVERHEAD_BYTES, Budget
 from eraft.shardkv.types.expiry_index import ExpiryIndex
+from eraft.shardkv.types.measuring import Unmeasured
 from eraft.shardkv.types.roots import Root, Roots
 from eraft.shardkv.types.value_types import WRONG_TYPE, TreeType, ValueType, is_string, type_of
 from eraft.storage import rows as layout
@@ -59,6 +61,7 @@ class View:
         "_rows",
         "_slice_bytes",
         "_stop_bytes",
+        "budget",
         "clock_ms",
         "encoder",
         "now_ms",
@@ -73,6 +76,7 @@ class View:
         self._rows = rows
         self._roots: Roots | None = None
         self.limit_work(work_bytes)
+        self.budget = Budget(rows)
         self.prefix = rows.data_prefix
         self.clock_ms = clock_ms
         """The time by the log's clock."""
@@ -188,6 +192,8 @@ class View:
             root = roots.opened[row_key] = Root(row_key, value_type, found, b"", None)
             if head is not None:
                 root.header, root.old_expiry_ms, root.expiry_ms = row[:value_at], head[0], head[0]
+                if len(roots.opened) > limits.SMALL_CHANGE_PAGES and self.budget.is_logged:
+                    self.gather(len(row))
             roots.pages.add_work(limits.ELEMENT_WORK_BYTES)
         elif root.type is not value_type:
             raise CommandError(WRONG_TYPE)
@@ -199,9 +205,22 @@ class View:
         assert self._roots is not None, "the caller has a collection"
         return self._roots
 
+    @property
+    def gathered_bytes(self) -> int:
+        """The size of the elements that the present command holds in memory."""
+        return 0 if self._roots is None else self._roots.gathered_bytes
+
+    def gather(self, size_bytes: int) -> None:
+        """Count something that the present command keeps in memory; CommandError without room."""
+        roots = self.roots
+        roots.gathered_bytes += size_bytes + OVERHEAD_BYTES
+        if roots.gathered_bytes > self.budget.room_bytes:
+            self.budget.refuse()
+
     def _roots_of(self, row_key: bytes) -> Roots:
         if self._roots is None:
             self._roots = Roots(self._rows, row_key, self.work)
+            self.budget.limit(self._roots.pages)
         return self._roots
 
     def end_command(self, succeeded: bool) -> None:
@@ -348,18 +367,20 @@ class View:
 class Data(View):
     """The keys at apply: a view that can also write, by the log's clock alone."""
 
-    __slots__ = ("expiries", "version")
+    __slots__ = ("expiries", "unmeasured", "version")
 
     def __init__(self, rows: ReplicaRows) -> None:
         super().__init__(rows, 0, 0)
         self.version = 0
         """Log index of the entry that is applied."""
         self.expiries = ExpiryIndex(rows)
+        self.unmeasured = Unmeasured()
 
     def begin(self, index: int, clock_ms: int) -> None:
         """Begin to apply the entry at `index`."""
         self.version = index
         self.clock_ms = self.now_ms = clock_ms
+        self.budget.reset()
 
     def emit(self, event: list[bytes]) -> None:
         """Add an event to those of the present entry."""
@@ -426,7 +447,7 @@ class Data(View):
         return root
 
     def _save(self, roots: Roots) -> None:
-        pages.write(self._rows, roots.pages, self.give_way)
+        self._write_pages(roots)
         if self._rows.notifier is not None:
             self._notify_all(self._rows.notifier, roots)
         for row_key, root in roots.opened.items():
@@ -440,6 +461,13 @@ class Data(View):
                     self._remove(row_key, root.old_expiry_ms or 0)
                 else:
                     self._put(row_key, row, root.expiry_ms, root.old_expiry_ms or 0)
+                    if root.tree.largest_bytes > limits.CACHED_ROW_BYTES and root.header:
+                        self.unmeasured.on_written(row_key, root.tree)
+
+    def _write_pages(self, roots: Roots) -> None:
+        is_large = roots.gathered_bytes or roots.pages.count > limits.SMALL_CHANGE_PAGES
+        charge = self.budget.charge if is_large else None
+        pages.write(self._rows, roots.pages, self.give_way, charge)
 
     def _notify_all(self, notifier: KeyObserver, roots: Roots) -> None:
         """Report the changes of collections, while their old rows are still there."""
@@ -473,9 +501,25 @@ class Data(View):
         roots, value_at = self._roots_of(row_key), codec.value_at(row[0])
         largest_bytes, state, page = tree.decode_root(row[value_at:])
         value = tree.encode_root(largest_bytes, state, pages.copy(roots.pages, page, on_row))
-        pages.write(self._rows, roots.pages, self.give_way)
+        self._write_pages(roots)
         self.restore(new_key, row[:value_at] + value)
         self.end_command(succeeded=False)  # nothing is left to write
+
+    def measure(self, row_key: bytes) -> None:
+        """Let the root of a key, if it has one, tell the present size of its largest element."""
+        head = self._rows.head(row_key)
+        if head is None or not head[0][0] & layout.PAGED:
+            return
+        rows, row, value_at = self._rows, head[0], codec.value_at(head[0][0])
+        old_bytes, state, page = tree.decode_root(root := row[value_at:])
+        try:
+            largest_bytes = tree.Tree(tree.Pages(rows, row_key, self.work), root).measure()
+        except tree.DamagedTree:
+            return
+        if largest_bytes < old_bytes:
+            row = row[:value_at] + tree.encode_root(largest_bytes, state, page)
+            rows.put(row_key, row)
+            rows.index_key(row_key, row, codec.decode_header(row)[2])
 
     def _copy_row(self, row_key: bytes, new_key: bytes) -> None:
         rows = self._rows

@@ -31,8 +31,10 @@ these kinds: the digest covers each range, and earlier releases delete none."""
 _NAME: Final = struct.Struct(">HQ")
 """Bucket and number."""
 _MALFORMED: Final = error(b"malformed command on pages")
-_PAGES_PER_SWEEP: Final = 32
-"""A sweep deletes about as many children, unless their names are very long."""
+_ELEMENTS_PER_COPY: Final = 32
+"""To copy a row takes as long as to read so many elements."""
+_ENTRIES_PER_TICK: Final = 4
+"""The sweeps of one entry take one of so many parts of the allowance: clients wait for them."""
 _NUMBERS_PER_MS: Final = 1 << 20
 
 
@@ -43,10 +45,15 @@ def use(rows: ReplicaRows) -> None:
         rows.set_meta(USED_NAME, b"1")
 
 
-def write(rows: ReplicaRows, pages: tree.Pages, give_way: Callable[[], object] = bool) -> None:
+def write(
+    rows: ReplicaRows,
+    pages: tree.Pages,
+    give_way: Callable[[], object] = bool,
+    charge: Callable[[bytes, bytes | None], None] | None = None,
+) -> None:
     """Write the changes of a command; `Key.write_pages` does the same.
 
-    `give_way` is called after each row, and may end the turn.
+    `give_way` is called after each row, and may end the turn. `charge` gets each key and row.
     """
     changed = pages.take_changes()
     if not changed:
@@ -60,6 +67,8 @@ def write(rows: ReplicaRows, pages: tree.Pages, give_way: Callable[[], object] =
             rows.delete(key)
         else:
             rows.put(key, row)
+        if charge is not None:
+            charge(key, row)
         rows.add_work(limits.ELEMENT_WORK_BYTES)
         give_way()
 
@@ -87,7 +96,7 @@ def copy(pages: tree.Pages, page: bytes, on_row: Callable[[int], None]) -> bytes
             number, rest = tree.CHILD.unpack(item.value)
             row = pages.read(number)
             on_row(len(row))
-            pages.add_work(limits.ELEMENT_WORK_BYTES * _PAGES_PER_SWEEP)
+            pages.add_work(limits.ELEMENT_WORK_BYTES * _ELEMENTS_PER_COPY)
             number = pages.add(copy(pages, row, on_row) if height else row)
             items[index] = item._replace(value=tree.CHILD.pack(number, rest))
     return tree.encode_page(height, items)
@@ -164,6 +173,8 @@ class Garbage:
         self._served = served
         self._next = b""
         """The row key at which the search goes on; empty between two passes."""
+        self.allowance = 0
+        """How many rows the leader may still have swept before the next tick."""
         rows.has_pages = rows.has_garbage = rows.meta(USED_NAME) is not None
 
     @property
@@ -171,38 +182,59 @@ class Garbage:
         """Whether there may be some. Only `due` finds out that there is none."""
         return bool(self._rows.has_garbage or self._next)
 
-    def allowance(self, left: int) -> int:
-        """Return how many sweeps the next tick may have, if the last one has left so many."""
+    def tick(self) -> None:
+        """Renew the allowance, so that garbage goes twice as fast as pages are added."""
         rows = self._rows
         new_pages, rows.new_pages = rows.new_pages, 0
-        if not self.pending:
-            return 0
-        return max(left, limits.SWEEPS) + new_pages // _PAGES_PER_SWEEP
+        renewed = max(self.allowance, limits.SWEPT_ROWS) + 2 * new_pages
+        self.allowance = renewed if self.pending else 0
 
-    def due(self, limit: int) -> list[list[bytes]]:
-        """Return up to `limit` commands that sweep garbage, for the leader to propose.
+    def take(self) -> list[list[bytes]]:
+        """Return the sweeps of the next entry, which use a part of the allowance."""
+        if self.allowance <= 0:
+            return []
+        return self.due(-(-max(self.allowance, limits.SWEPT_ROWS) // _ENTRIES_PER_TICK))
+
+    def due(self, max_rows: int) -> list[list[bytes]]:
+        """Return commands that sweep about so many rows, for the leader to propose.
 
         A pass over all garbage follows another one until it finds none, as commands may get lost.
         """
         rows = self._rows
         start, end = layout.kind_range(rows.generation, layout.GARBAGE)
+        if not self.pending:
+            return []
         if not self._next:
-            if not rows.has_garbage:
-                return []
             rows.has_garbage = False
         commands: list[list[bytes]] = []
+        stop = self.allowance - max_rows
         scan = rows.sliced_scan(self._next or start, end)
         self._next = b""
         for looked, (key, row) in enumerate(scan):
-            if row is None or len(commands) == limit or looked == limits.EXPIRE_CHECKS:
+            if self.allowance <= stop or looked == limits.EXPIRE_CHECKS:
                 self._next = key
                 break
+            if row is None:  # the scan has crossed many deleted rows
+                self.allowance -= limits.SWEPT_ROWS
+                continue
             bucket, number = _NAME.unpack(key[layout.PREFIX_BYTES :])
             if self._served[bucket]:
                 commands.append([SWEEP, b"%d" % bucket, b"%d" % number])
+                self.allowance -= self._estimate_rows(key, row)
                 rows.has_garbage = True
+        else:  # sweeps keep up, so what was saved for them is not needed
+            self.allowance = min(self.allowance, limits.SWEPT_ROWS)
         scan.close()
         return commands
+
+    def _estimate_rows(self, key: bytes, row: bytes) -> int:
+        """Return about how many rows the sweep of a row deletes: all leaves are like its last."""
+        height, children = tree.decode_page(row)
+        each = 1
+        if height == 1:
+            pages = tree.Pages(self._rows, key, self._rows.add_work)
+            each = _delete_child(pages, tree.CHILD.unpack(children[-1].value))  # never written
+        return min(len(children) * each, limits.SWEEP_ROWS)
 
     def sweep(self, args: list[bytes]) -> bytes:
         """Execute `_SWEEP`: the children that are inner pages become rows of garbage themselves."""

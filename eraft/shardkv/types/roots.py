@@ -48,14 +48,16 @@ class Root:
 class Roots:
     """The roots of one command by row key, and the pages of their bucket."""
 
-    __slots__ = ("gathered_bytes", "notifications", "opened", "pages", "reply_bytes")
+    __slots__ = ("gathered_bytes", "notifications", "opened", "pages", "reply_bytes", "steps")
 
     def __init__(self, rows: ReplicaRows, row_key: bytes, on_work: Callable[[int], None]) -> None:
+        self.gathered_bytes = 0
+        """The size of the elements that the command holds in memory."""
+        self.steps = 0
+        """See `collection.count_steps`."""
         self.opened: dict[bytes, Root] = {}
         self.notifications: list[tuple[Root, bytes]] = []
         """In their order. Each counts only if the command changes its root."""
         self.pages = tree.Pages(rows, row_key, on_work)
         self.reply_bytes = limits.ELEMENTS_REPLY_BYTES
         """The room that is left for elements in the reply."""
-        self.gathered_bytes = limits.GATHERED_BYTES
-        """The same for those that the command holds in memory."""

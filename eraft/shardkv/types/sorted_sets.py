@@ -9,11 +9,11 @@ set, and a negative one all bits inverted. -0 is stored as 0.
 
 import struct
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Final
 
 from eraft import limits
-from eraft.shardkv.types.collection import Hashed
+from eraft.shardkv.types.collection import Hashed, gather
 from eraft.shardkv.types.value_types import SORTED_SET
 
 _DOUBLE, _BITS = struct.Struct(">d"), struct.Struct(">Q")
@@ -36,6 +36,12 @@ class SortedSet(Hashed):
 
     def __len__(self) -> int:
         return len(self._tree) // 2
+
+    def __contains__(self, member: bytes) -> bool:
+        return self.score(member) is not None
+
+    def __iter__(self) -> Iterator[bytes]:
+        return (member for member, _ in self.members(0, len(self)))
 
     def score(self, member: bytes) -> float | None:
         """Return the score of a member, None if there is none."""
@@ -63,6 +69,10 @@ class SortedSet(Hashed):
     def rank_of(self, score: float, member: bytes = b"") -> int:
         """Return the number of members before where this one is, or would be."""
         return self._rank_of(_BY_SCORE + _encode(score) + member) - len(self)
+
+    def ranking(self) -> Callable[[bytes], int | None]:
+        """Return the function that finds a member's rank, None for others."""
+        return lambda it: None if (score := self.score(it)) is None else self.rank_of(score, it)
 
     def rank_above(self, score: float) -> int:
         """Return the number of members whose scores are at most this one."""
@@ -106,6 +116,8 @@ class SortedSet(Hashed):
             tree.remove_ranks(length + rank, count)
             tree.remove_ranks(0, length)
             for name in self._by_score(0, left, shift=1):
+                if len(name) > limits.ITEM_NAME_BYTES and self.view.budget.is_logged:
+                    gather(self.view, len(name))  # it gets a row that is no page
                 self._put(self._name(name[_MEMBER_AT:]), name[1:_MEMBER_AT])
         else:
             for name in self._by_score(length + rank, count, shift=-1):

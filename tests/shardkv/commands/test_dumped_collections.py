@@ -109,9 +109,7 @@ def repeated(size_bytes: int) -> bytes:
     return b"\xc3" + encode_length(len(data)) + encode_length(264 * count + 1) + data
 
 
-def test_a_short_payload_cannot_take_much_memory(
-    group: Group, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_short_payload_cannot_take_much_memory(group: Group) -> None:
     def refusal(data: bytes) -> bytes:
         return bytes(group.execute("RESTORE", "k", 0, sealed(data)))
 
@@ -119,11 +117,11 @@ def test_a_short_payload_cannot_take_much_memory(
     assert refusal(b"\x10" + repeated(limits.LARGEST_VALUE_BYTES)) == VALUE_TOO_LARGE
     wide = encode(ID) + packed(1, 0, limits.STREAM_ENTRY_FIELDS + 1)
     assert b"a stream entry has at most" in refusal(b"\x13\1" + wide)
-    monkeypatch.setattr(limits, "GATHERED_BYTES", 100_000)
-    assert b"one command combines" in refusal(b"\1\x20" + repeated(5000) * 32)
+    group.configure(100_000)
+    assert b"command_memory_bytes" in refusal(b"\1\x20" + repeated(5000) * 32)
     entries = (it for number in range(32) for it in (2, 0, number, b"", 4))
     long_field = encode(ID) + packed(32, 0, 1, bytes(5000), 0, *entries)
-    assert b"one command combines" in refusal(b"\x13\1" + long_field)
+    assert b"command_memory_bytes" in refusal(b"\x13\1" + long_field)
     assert group.execute("EXISTS", "k") == 0
 
 

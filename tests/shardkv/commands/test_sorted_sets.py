@@ -167,13 +167,11 @@ def test_hashing_and_comparing_large_members_counts_as_work() -> None:
 
 
 @pytest.mark.parametrize("args", ["ZUNIONSTORE k 1 k", "ZRANGESTORE k k 1 -1", "SORT k STORE k"])
-def test_a_command_that_would_gather_too_much_changes_nothing(
-    monkeypatch: pytest.MonkeyPatch, args: str
-) -> None:
+def test_a_command_that_would_gather_too_much_changes_nothing(args: str) -> None:
     group = filled(MEMBERS)
+    group.configure(10_000)
     before = group.rows.digest
-    monkeypatch.setattr(limits, "GATHERED_BYTES", 10_000)
-    assert b"combines, sorts or copies at most" in group.execute(*args.split())
+    assert b"command_memory_bytes" in group.execute(*args.split())
     assert group.rows.digest == before
 
 

@@ -130,11 +130,15 @@ def test_a_sweep_deletes_few_rows_and_may_come_twice(filled: Group) -> None:
 
 def test_sweeps_keep_up_with_new_pages(filled: Group) -> None:
     garbage = filled.state_machine.garbage
-    assert garbage.allowance(0) == 0
+    garbage.tick()
+    assert not garbage.allowance
     filled.execute("DEL", KEY)
-    assert garbage.allowance(0) == limits.SWEEPS
+    garbage.tick()
+    assert garbage.allowance == limits.SWEPT_ROWS
+    before = len(rows_of(filled, layout.PAGE))
     filled.execute("RPUSH", KEY, *ELEMENTS * 10)
-    assert garbage.allowance(0) > 3 * limits.SWEEPS
+    garbage.tick()
+    assert garbage.allowance == limits.SWEPT_ROWS + 2 * (len(rows_of(filled, layout.PAGE)) - before)
     assert garbage.pending
     filled.sweep()
     assert not garbage.pending
@@ -145,12 +149,12 @@ def test_a_command_that_fails_has_changed_nothing(
 ) -> None:
     filled.execute("SADD", OTHER, *ELEMENTS)
     monkeypatch.setattr(limits, "ELEMENTS_REPLY_BYTES", 500)
-    monkeypatch.setattr(limits, "GATHERED_BYTES", 500)
+    filled.configure(500)
     digest = filled.rows.digest
     for args, text in (
         (("LPOP", KEY, 50), b"the reply exceeds"),
-        (("SUNIONSTORE", KEY, OTHER), b"combines, sorts or copies at most"),
-        (("COPY", KEY, OTHER, "REPLACE"), b"combines, sorts or copies at most"),
+        (("SUNIONSTORE", KEY, OTHER), b"command_memory_bytes"),
+        (("COPY", KEY, OTHER, "REPLACE"), b"command_memory_bytes"),
         (("RPOPLPUSH", KEY, OTHER), b"WRONGTYPE"),
     ):
         assert text in filled.execute(*args)
