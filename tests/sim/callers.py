@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import Any
 
+from eraft.shardkv.types.budget import EXCEEDED
 from tests.linear.checker import Operation
 from tests.linear.collection_model import Command, Error, Request, canonical
 from tests.sim.check_state import Violation
@@ -58,6 +59,9 @@ class Call(Request):
 class Caller(SimulatedClient):
     """A client of one bucket. It goes where redirections say, and repeats nothing."""
 
+    over_budget = 0
+    """How many of its calls the memory budget has refused."""
+
     @property
     def node_id(self) -> int:
         """The node that it is connected to, or tries next; 0 for any."""
@@ -87,11 +91,17 @@ class Caller(SimulatedClient):
         assert isinstance(call, Call)
         if self.world.trace_lines is not None:
             self.world.trace(f"client {self.number} hears from node {self._node}: {shown(reply)}")
+        self.over_budget += isinstance(reply, Refusal) and reply.startswith(EXCEEDED)
         if isinstance(reply, Refusal) and (reply.startswith(NO_ANSWERS) or reply.endswith(ABORTED)):
             return self._not_answered(call, reply)
         replies = [reply] if call.form is Form.ALONE else reply
         if not isinstance(replies, list) or len(replies) != len(call.commands):
             raise Violation(f"answers: {call} is answered {reply!r}")
+        if EXCEEDED in replies:  # the checker then proves that it has had no effect
+            if call.form is not Form.ALONE:
+                raise Violation(f"answers: only a part of {call} is refused")
+            call.refused = True
+            return 0
         call.returned, call.result = moment, list(map(_result, call.commands, replies))
         self.executed += 1
         if call.on_executed is not None:

@@ -8,7 +8,7 @@ from tests.linear.checker import FLUSHES, Operation, explain
 from tests.sim.callers import Call, Caller, Form
 from tests.sim.check_state import Violation
 from tests.sim.clients import Histories
-from tests.sim.collection_commands import TYPES, CollectionCommands
+from tests.sim.collection_commands import TYPES, CollectionCommands, gathers
 from tests.sim.portable_random import PortableRandom
 
 KEYS = 3
@@ -61,6 +61,7 @@ class CollectionClients:
         self.callers = [Caller(world, histories, number + it, rng, it == 2) for it in range(3)]
         self.episodes: list[Episode] = []
         self._numbers = count(rng.randrange(len(TYPES)))
+        self.has_tiny_budget = False
         self._over = False
         self._begin_episode()
 
@@ -152,4 +153,6 @@ class CollectionClients:
             drawn = [commands.fill_in("SPOP key")]
         for _ in range(0 if form is Form.ALONE else rng.randrange(LONGEST)):
             drawn.append(rng.choice((commands.read, commands.write))())
+        if form is Form.TRANSACTION and self.has_tiny_budget and any(map(gathers, drawn)):
+            form = Form.SCRIPT  # the model knows no transaction of which a part is refused
         return Call.of(drawn, form)

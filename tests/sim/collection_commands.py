@@ -74,6 +74,11 @@ STRAYS = 0.03
 """The share of commands for another type than that of the keys."""
 
 
+def gathers(command: Command) -> bool:
+    """Return whether a command can exceed the memory budget, however few pages it changes."""
+    return command[0] == b"COPY" or command[0].endswith(b"STORE")
+
+
 class CollectionCommands:
     """Draws commands on a few keys, which mostly have one type."""
 

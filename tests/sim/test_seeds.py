@@ -64,6 +64,13 @@ def test_random_faults_in_standalone_mode(moves: bool, types: bool) -> None:
     assert outcome.strikes >= STRIKES_LEAST, "too few faults to show anything"
 
 
+def test_random_faults_while_tiny_memory_budgets_change() -> None:
+    simulation = Mode(moves=False, types=True).simulation(5)
+    simulation.run()
+    callers = [it for clients in simulation.collection_clients for it in clients.callers]
+    assert sum(it.over_budget for it in callers), "no command has met a budget"
+
+
 def test_a_long_script_reads_pages_that_reach_the_store_meanwhile() -> None:
     Mode(moves=True, types=True).simulation(71031).run()
 

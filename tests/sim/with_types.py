@@ -25,6 +25,7 @@ WORK_BYTES = (12 * limits.KIB, 40 * limits.KIB)
 """Budgets of a turn: for 3 elements, or for 10."""
 STAGED_ROWS = (12, 40)
 SLICE_ROWS = 5
+SWEPT_ROWS = (3, 12)
 SCRIPT_WORK_BYTES = 100 * limits.KIB
 """With more work a script is a long one."""
 AIMED_FAULTS = 3
@@ -44,6 +45,11 @@ FLUSHES_EVERY = 3
 FLUSH_PAUSE_US = (200_000, 4_000_000)
 PILES_UP_EVERY = 4
 """In one seed with moves in so many, garbage is mostly swept while buckets are frozen."""
+TINY_BUDGETS_EVERY = 5
+TINY_BUDGET_SEEDS = (0, 1)
+"""The remainders of the seeds in which the memory budgets of nodes are tiny, and change."""
+BUDGET_BYTES = (1, 1_000, 3_000, 10_000, 0)
+BUDGET_PAUSE_US = (50_000, 600_000)
 MOVE_FACTOR = 10
 """So many times as many rows move as in seeds with only strings."""
 
@@ -88,11 +94,14 @@ class TypesSimulation(Simulation):
             "SLICE_ROWS": SLICE_ROWS,
             "TRANSACTION_WORK_BYTES": SCRIPT_WORK_BYTES,
             "LONG_SLICE_S": limits.LONG_SCRIPT_S,  # so only work ends a slice, never CPU time
-            "SWEPT_ROWS": rng.choice((3, 12)),
+            "SWEPT_ROWS": rng.choice(SWEPT_ROWS),
+            "SWEPT_PER_PAGE": limits.SWEPT_PER_PAGE,
             "WAIT_CHECKS": 0,  # as among very many keys: no tick makes up for a lost wake
         }
 
     def _start_clients(self) -> None:
+        if self.seed % TINY_BUDGETS_EVERY in TINY_BUDGET_SEEDS:
+            self._change_budgets()
         for clients in self.collection_clients:
             clients.start()
         if self._flushes:
@@ -111,6 +120,16 @@ class TypesSimulation(Simulation):
                 client.go_to(self.world.leader(self._owner(self.histories.texts[0])) or 1)
                 client.send([(self._flush_name, b"")])
             self.world.later(self._types_rng.within(FLUSH_PAUSE_US), 0, self._flush)
+
+    def _change_budgets(self) -> None:
+        """Give each node another setting. So a new leader changes the budget too."""
+        rng = self._types_rng
+        for clients in self.collection_clients:
+            clients.has_tiny_budget = True
+        for node in self.world.nodes.values():
+            node.options = replace(node.options, command_memory_bytes=rng.choice(BUDGET_BYTES))
+        if not self._over:
+            self.world.later(rng.within(BUDGET_PAUSE_US), 0, self._change_budgets)
 
     def _operations(self) -> int:
         return sum(it.executed for clients in self.collection_clients for it in clients.callers)
@@ -214,4 +233,5 @@ class MovingTypesSimulation(TypesSimulation, MovingSimulation):
         if self.seed % PILES_UP_EVERY == 0:
             runs = replica.state_machine.ownership.runs
             freezes = b"_FREEZE" in payload or any(run.state is State.FROZEN for run in runs)
-            limits.SWEPT_ROWS = 3 * (freezes or self._over)  # the end of the run restores it
+            sweeps = int(freezes or self._over)  # the end of the run restores the limits
+            limits.SWEPT_ROWS, limits.SWEPT_PER_PAGE = sweeps * SWEPT_ROWS[0], 0

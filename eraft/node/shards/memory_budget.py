@@ -16,5 +16,5 @@ def wanted_bytes(shard: ShardBase) -> int:
     free_bytes = min(filter(None, measured), default=None)
     if free_bytes is None:
         return memory_bytes
-    share_bytes = int((free_bytes - host.options.free_disk_bytes) * limits.BUDGET_SHARE)
+    share_bytes = int(host.disk_space.spare_bytes(free_bytes) * limits.BUDGET_SHARE)
     return min(memory_bytes, 1 << max(share_bytes, limits.MIN_BUDGET_BYTES).bit_length() - 1)

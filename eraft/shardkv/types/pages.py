@@ -183,10 +183,10 @@ class Garbage:
         return bool(self._rows.has_garbage or self._next)
 
     def tick(self) -> None:
-        """Renew the allowance, so that garbage goes twice as fast as pages are added."""
+        """Renew the allowance, so that garbage goes faster than pages are added."""
         rows = self._rows
         new_pages, rows.new_pages = rows.new_pages, 0
-        renewed = max(self.allowance, limits.SWEPT_ROWS) + 2 * new_pages
+        renewed = max(self.allowance, limits.SWEPT_ROWS) + limits.SWEPT_PER_PAGE * new_pages
         self.allowance = renewed if self.pending else 0
 
     def take(self) -> list[list[bytes]]:

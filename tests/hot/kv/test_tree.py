@@ -32,6 +32,7 @@ class Stored:
     def run(self, *calls: tuple[Any, ...]) -> list[Any]:
         """Call methods in one command; return their results, the root and the changes."""
         pages = self.twin.Pages(self.rows, self.key, lambda _: None)
+        pages.limit(1 << 40, pytest.fail)
         tree = self.twin.Tree(pages, self.root, self.number == 1)
         results = [getattr(tree, name)(*args) for name, *args in calls]
         self.root, changes = tree.encode(), pages.take_changes()
@@ -40,7 +41,7 @@ class Stored:
         if len(tree):
             flags = bytes((self.number | layout.PAGED * tree.paged,))
             self.rows.rows[self.key] = flags + bytes(16) + self.root
-        return [results, len(tree), tree.changed, tree.height, self.root, changes]
+        return [results, len(tree), tree.changed, tree.height, self.root, pages.count, changes]
 
     @property
     def stored(self) -> dict[bytes, bytes]:
@@ -214,3 +215,15 @@ def test_a_tree_is_collected_with_the_view_that_counts_its_work(twin: Any) -> No
     del view
     gc.collect()
     assert kept() is None
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_both_measure_the_largest_value_that_is_left(sizes: None, seed: int) -> None:
+    rng, sides = random.Random(seed), [Stored(twin, 2) for twin in TWINS]
+    values = [bytes(rng.choice((1, 700 + rng.randrange(99)))) for _ in range(150)]
+    both(sides, *(("insert_at", rank, value) for rank, value in enumerate(values)))
+    while values:
+        rank = values.index(max(values))
+        del values[rank]
+        largest_bytes = max((len(it) for it in values if len(it) > 1), default=0)
+        assert both(sides, ("remove_ranks", rank, 1), ("measure",))[1] == largest_bytes

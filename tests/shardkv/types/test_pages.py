@@ -134,6 +134,8 @@ def test_sweeps_keep_up_with_new_pages(filled: Group) -> None:
     assert not garbage.allowance
     filled.execute("DEL", KEY)
     garbage.tick()
+    assert garbage.take()
+    garbage.tick()
     assert garbage.allowance == limits.SWEPT_ROWS
     before = len(rows_of(filled, layout.PAGE))
     filled.execute("RPUSH", KEY, *ELEMENTS * 10)
