@@ -26,6 +26,8 @@ from tests.cluster.nodes import Node
 TOOLS = ("stream", "bullmq", "celery", "rq")
 DISKS_MIB = (1024, 3072)
 JOBS_BYTES = (100, 4096)
+FLAGS = ("--segment-size-bytes", limits.SEGMENT_SIZE_BYTES, "--election-ticks", 40)
+"""The default in place of the tests' small segments, and no elections for lack of CPU time."""
 STUCK_S = 120.0
 """Without a finished job, or without room again after the last one."""
 FREED_SHARE = 0.5
@@ -55,8 +57,7 @@ def show_drain(
 def _cluster(directory: Path, disks: list[Disk]) -> Iterator[list[Node]]:
     """Three nodes in standalone mode with the default sizes, each on a disk of its own."""
     with ExitStack() as stack:
-        flags = ("--segment-size-bytes", limits.SEGMENT_SIZE_BYTES)
-        nodes = [Node(disk.path / "data", *flags) for disk in disks]
+        nodes = [Node(disk.path / "data", *FLAGS) for disk in disks]
         founders = {node_id: node.peer for node_id, node in enumerate(nodes, 1)}
         for node_id, (node, disk) in enumerate(zip(nodes, disks, strict=True), 1):
             disk.mount()
