@@ -57,6 +57,8 @@ APPLICATIONS: dict[str, Callable[[], Programs]] = {
     "sidekiq": sidekiq,
 }
 """Each installs an application, or raises `Missing`."""
+LARGE_RESULTS = "large results"
+_OTHERS = {LARGE_RESULTS: lambda: python("celery_large", "celery --app celery_large worker")}
 
 
 class JobsFailed(Exception):
@@ -70,7 +72,7 @@ class Application(ExitStack):
         super().__init__()
         self.done = 0
         """The jobs below this number have returned their results."""
-        self._programs = APPLICATIONS[name]()
+        self._programs = (APPLICATIONS | _OTHERS)[name]()
         self._log, self._journal = directory / "application.log", directory / "journal"
         self._variables = {
             "NODES": ",".join(nodes),

@@ -17,7 +17,7 @@ import pytest
 
 from eraft.cli import admin
 from tests.cli.local import WAIT_S, wait_until
-from tests.clients.application import APPLICATIONS, Application
+from tests.clients.application import APPLICATIONS, LARGE_RESULTS, Application
 from tests.clients.library import Missing, install_packages
 from tests.cluster.nodes import Cluster, running
 
@@ -142,6 +142,13 @@ def test_each_job_runs_once_without_an_error_while_leaders_die(
             leader(cluster, without=victim)
         wait_for(JOBS)
     assert app.runs() == list(range(app.done))
+    assert not app.complaints()
+
+
+def test_celery_has_large_results_and_chords(cluster: Cluster, tmp_path: Path) -> None:
+    own = min({*cluster.names()} - {leader(cluster)})
+    with application(LARGE_RESULTS, tmp_path, cluster, [own]) as app:
+        app.run(1)
     assert not app.complaints()
 
 

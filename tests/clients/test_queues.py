@@ -111,10 +111,11 @@ def test_bullmq_does_each_job(cluster: Cluster, addresses: list[str], bullmq: li
     assert program.returncode == 0
 
 
-def test_bullmq_cleans_thousands_of_jobs_at_once(
-    cluster: Cluster, addresses: list[str], bullmq: list[str]
+@pytest.mark.parametrize("task", ["clean", "backlog"])
+def test_bullmq_removes_thousands_of_jobs_at_once(
+    cluster: Cluster, addresses: list[str], bullmq: list[str], task: str
 ) -> None:
-    command = [*bullmq, "clean", str(CLEANED_JOBS), *addresses]
+    command = [*bullmq, task, str(CLEANED_JOBS), *addresses]
     subprocess.run(command, timeout=WAIT_S + CLEANED_JOBS / JOBS_PER_S, check=True)
     assert cluster.groups(cluster.wait_for_leader(HOME))[HOME]["keys"] == 0
 

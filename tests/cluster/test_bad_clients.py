@@ -130,10 +130,8 @@ def test_redis_answers_with_the_same_errors(redis: str, cases: dict[bytes, bytes
 
 def test_a_value_over_the_limit_is_refused(node: Node) -> None:
     with Wire(node.client) as wire:
-        wire.send(b"*3\r\n$3\r\nSET\r\n$3\r\nbig\r\n$%d\r\n" % (limits.VALUE_SIZE_BYTES + 1))
-        assert wire.line() == b"-ERR Protocol error: invalid bulk length\r\n"
-        assert wire.rest() == b""
-    with Wire(node.client) as wire:
+        refusal = b"-ERR an argument exceeds 16777216 bytes (value_size_bytes)\r\n"
+        assert wire.ask("SET", "big", bytes(limits.LARGEST_VALUE_BYTES + 1)) == refusal
         value = b"x" * limits.VALUE_SIZE_BYTES
         assert wire.ask("SET", "big", value) == b"+OK\r\n"
         exceeds = b"-ERR string exceeds maximum allowed size (proto-max-bulk-len)\r\n"
@@ -158,16 +156,12 @@ def test_a_key_over_the_limit_is_refused(node: Node) -> None:
 
 
 def test_commands_with_too_many_arguments_or_bytes_are_refused(node: Node) -> None:
-    with Wire(node.client) as wire:
-        wire.send(b"*%d\r\n" % (limits.COMMAND_ARGS + 1))
-        assert wire.line() == b"-ERR Protocol error: invalid multibulk length\r\n"
     value = b"x" * limits.VALUE_SIZE_BYTES
+    pairs = [word for n in range(5) for word in (f"{{a}}{n}", value)]
     with Wire(node.client) as wire:
-        try:
-            wire.send(command("MSET", *(word for n in range(5) for word in (f"{{a}}{n}", value))))
-        except (ConnectionResetError, BrokenPipeError):
-            return
-        assert b"too large" in wire.line()
+        assert b"more than 327680 arguments" in wire.ask("DEL", *["a"] * limits.COMMAND_ARGS)
+        assert b"the command exceeds 33554432 bytes" in wire.ask("MSET", *pairs)
+        assert wire.ask("EXISTS", "{a}0") == b":0\r\n"
 
 
 def test_an_incomplete_value_takes_only_the_memory_of_what_has_arrived(node: Node) -> None:

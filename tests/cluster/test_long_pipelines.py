@@ -45,9 +45,9 @@ def write_and_read(node: Node, name: str, times: int, size_bytes: int) -> None:
 @pytest.mark.parametrize(
     ("words", "error"),
     [
-        (("SET", "a", bytes(64 * limits.MIB)), "invalid bulk length"),
-        (("MSET", *range(limits.COMMAND_ARGS)), "invalid multibulk length"),
-        (("MSET", *["a", bytes(6 * limits.MIB)] * 8), "command too large"),
+        (("SET", "a", bytes(64 * limits.MIB)), "value_size_bytes"),
+        (("MSET", *range(limits.COMMAND_ARGS)), "327680 arguments"),
+        (("MSET", *["a", bytes(6 * limits.MIB)] * 8), "the command exceeds"),
     ],
     ids=["value", "arguments", "command"],
 )

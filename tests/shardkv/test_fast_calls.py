@@ -38,12 +38,12 @@ def test_both_ways_do_the_same(seed: int) -> None:
         for _ in range(rng.choice((1, 3, 20))):
             args = call(rng)
             assert fast(list(args)) == slow(list(args)), args
-        assert fast.writes == slow.writes
+        assert fast.writes.commands == slow.writes.commands
         group.index += 1
         group.state_machine.apply(
-            group.rows, group.index, 1, encode(now_ms, *fast.writes), replies := []
+            group.rows, group.index, 1, encode(now_ms) + fast.writes.commands, replies := []
         )
-        assert len(replies) == len(fast.writes)
+        assert len(replies) == fast.writes.count
 
 
 def test_much_work_is_left_to_python() -> None:

@@ -1,5 +1,7 @@
 """What all commands that a script calls may do together."""
 
+from math import inf
+
 import pytest
 
 import eraft
@@ -8,8 +10,9 @@ from eraft._impl import resp
 from eraft.shardkv.command_table.specs import COMMANDS
 from eraft.shardkv.errors import Aborted
 from eraft.shardkv.script_calls import ScriptCalls, TooLong
+from eraft.shardkv.write_set import new_write_set
 from eraft.storage.memory_store import MemoryStore
-from tests.shardkv.calling import calls_on
+from tests.shardkv.calling import BUCKET, calls_on
 from tests.shardkv.group import START_MS, Group
 
 KEY = b"{k}1"
@@ -42,21 +45,25 @@ def test_what_a_script_reads_from_the_store_has_a_limit(monkeypatch: pytest.Monk
         calls([b"GET", KEY])
 
 
-def test_what_a_script_writes_fits_into_an_entry(calls: ScriptCalls) -> None:
-    value = bytes(limits.MIB)
-    assert [calls([b"SET", KEY, value]) for _ in range(16)] == [resp.OK] * 16
-    with pytest.raises(Aborted, match="writes or copies too much"):
-        calls([b"SET", KEY, value])
+def test_what_a_script_writes_fits_into_an_entry() -> None:
+    """Also if the last write alone is beyond what an entry has left."""
+    value = bytes(limits.LARGEST_VALUE_BYTES)
+    for last in (value[: limits.MIB], value):
+        data = new_write_set(Group().rows, 2, START_MS)
+        calls = ScriptCalls(data, BUCKET, int, lambda spec, args: None)
+        data.limit_work(inf)
+        assert [calls([b"SET", KEY, value]) for _ in range(2)] == [resp.OK] * 2
+        with pytest.raises(Aborted, match=f"too much .{limits.TRANSACTION_BYTES} bytes"):
+            calls([b"SET", KEY, last])
 
 
-def test_the_number_of_writes_has_a_limit(
+def test_the_writes_of_compiled_handlers_count_too(
     calls: ScriptCalls, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Also if compiled code has executed some of them."""
-    monkeypatch.setattr(limits, "TRANSACTION_COMMANDS", 3)
-    for _ in range(3):
+    monkeypatch.setattr(limits, "TRANSACTION_BYTES", 100)
+    for _ in range(4):
         calls([b"INCR", KEY])
-    with pytest.raises(Aborted, match="too often"):
+    with pytest.raises(Aborted, match="too much"):
         calls([b"SETRANGE", KEY, b"0", b"7"])
 
 
@@ -92,7 +99,7 @@ def test_compiled_handlers_serve_the_script_of_a_job_queue() -> None:
         args = command.encode().split()
         assert fast(args) == declared(args)
         assert fast.fast.left_bytes < limits.FAST_CALLS_BYTES and not fast.work_bytes, command
-    assert fast.writes == declared.writes
+    assert fast.writes.commands == declared.writes.commands
 
 
 def test_compiled_handlers_keep_to_the_bucket_and_the_permissions(calls: ScriptCalls) -> None:

@@ -12,7 +12,6 @@ from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import INTERNAL, CommandSpec, Kind
 from eraft.shardkv.cost import count_values
-from eraft.shardkv.errors import Aborted
 
 
 def execute(
@@ -39,11 +38,6 @@ def execute(
         shard = service.batches.shard(decision.gid)
         if write:
             _write(connection, shard, spec, args, since_s, cheap)
-        elif (
-            spec.name in INTERNAL
-            and shard.expensive.estimate_cost(args) > limits.TRANSACTION_WORK_BYTES
-        ):
-            connection.reply(Aborted(leader_execution.TOO_MUCH_WORK).reply)
         else:
             after_writes = connection.begin_read()
             connection.count_unanswered(sum(map(len, args)) + ARGUMENT_BYTES * len(args))

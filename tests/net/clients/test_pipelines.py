@@ -94,7 +94,7 @@ async def test_an_error_reaches_a_client_that_is_still_sending(tmp_path: Path, t
     async with serving_tls(tmp_path) as server:
         stream = await (Stream.with_tls(server) if tls else Stream.to(server.options.client))
         stream.writer.transport.set_write_buffer_limits(0)
-        stream.writer.write(command("SET", "a", bytes(4 * limits.VALUE_SIZE_BYTES)))
+        stream.writer.write(b"*1\r\n$x\r\n" + bytes(4 * limits.VALUE_SIZE_BYTES))
         await stream.writer.drain()
         assert await stream.rest() == b"-ERR Protocol error: invalid bulk length\r\n"
         stream.writer.close()

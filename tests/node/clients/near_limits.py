@@ -114,9 +114,9 @@ class Client:
         if rng.random() < 0.1:
             return [["SET", self.key(), 1] for _ in range(self.near(COUNTS))]
         if rng.random() < 0.2:  # writes and replies that are both large
-            sets = [
-                ["SET", self.key(), limits.VALUE_SIZE_BYTES - rng.randrange(9000)] for _ in "ab"
-            ]
+            size_bytes = rng.choice((limits.VALUE_SIZE_BYTES, limits.LARGEST_VALUE_BYTES))
+            keys = [self.key() for _ in range(rng.choice((2, 2, 3)))]
+            sets = [["SET", key, size_bytes - rng.randrange(9000)] for key in keys]
             return sets + [["GET", sets[0][1]]] * rng.randint(1, 5)
         return [self.command(self.size()) for _ in range(rng.randint(1, 9))]
 

@@ -107,8 +107,8 @@ def test_a_discarded_watch_fails_its_transaction(cluster):
 
 
 def test_a_script_logs_only_the_keys_that_it_has_deleted(cluster):
-    body = b"""return {redis.call('del', '{k}a', '{k}b', '{k}c', '{k}a'), redis.call('unlink', '{k}d'),
-        redis.call('del', unpack(ARGV))}"""
+    body = b"""return {redis.call('del', '{k}a', '{k}b', '{k}c', '{k}a'),
+        redis.call('unlink', '{k}d'), redis.call('del', unpack(ARGV))}"""
     many = [b"{k}%d" % it for it in range(50)]
     cluster.ask("MSET {k}a 1 {k}c 1 {k}7 1")
     assert cluster.ask(encoded(b"EVAL", body, b"1", b"{k}", *many)) == replies([2, 0, 1])

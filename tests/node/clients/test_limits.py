@@ -5,6 +5,7 @@ import pytest
 from eraft import limits
 from eraft.node.session.reply_queue import PENDING_REPLY_BYTES
 from eraft.shardkv.command_table import validation
+from eraft.shardkv.reply_encoder import NO_ROOM
 from tests.node.clients.steering import keys_of, led_by_one
 from tests.sim.conversation import Conversation, encoded
 from tests.sim.opening import opened
@@ -99,15 +100,12 @@ def test_what_the_writes_of_one_entry_answer_is_bounded(
 
 
 def test_what_a_transaction_reads_is_bounded(client: Conversation) -> None:
-    client.ask(encoded(b"SET", b"a", LARGE))
-    replies = client.ask("MULTI", "PING", *["GET a"] * 6, "EXEC")
-    assert replies.count(b"\r\n$%d\r\n" % len(LARGE)) == 3
-    assert replies.count(b"\r\n-ERR the reply exceeds") == 3
-
-
-def test_all_keys_of_a_read_count_in_its_transaction(client: Conversation) -> None:
     client.ask(encoded(b"SET", b"{k}a", LARGE))
-    assert b"copies too much" in client.ask("MULTI", *["MGET k {k}a {k}a"] * 5, "EXEC")
+    client.client.memory.limit_bytes = 2 * (5 * len(LARGE) + limits.MIB)
+    value = b"$%d\r\n%b\r\n" % (len(LARGE), LARGE)
+    assert client.ask("MULTI", "PING", *["GET {k}a"] * 5, "EXEC").endswith(5 * value)
+    for reads in (["GET {k}a"] * 6, ["MGET k {k}a {k}a"] * 3):
+        assert client.ask("MULTI", *reads, "EXEC").endswith(b"-%b\r\n" % NO_ROOM)
     assert client.ask("MULTI", *["EXISTS {k}a {k}a"] * 20, "EXEC").endswith(b":2\r\n" * 20)
 
 

@@ -158,7 +158,10 @@ def test_few_copies_of_a_collection_share_an_entry(world: World, client: Convers
     assert shard.applied - before >= 100 * 300_000 // limits.EXPENSIVE_WRITE_BYTES
 
 
-def test_a_read_behind_a_long_one_sees_no_older_state(world: World, filled: Conversation) -> None:
+def test_a_read_behind_a_long_one_sees_no_older_state(
+    world: World, filled: Conversation, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(limits, "TRIAL_SLICES", 1)
     leader = world.leader(1)
     for _ in range(limits.LONG_READS):
         world.connect(leader).send("SMEMBERS {k}set")

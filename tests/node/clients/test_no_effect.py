@@ -28,7 +28,6 @@ def world() -> World:
 def client(world: World, monkeypatch: pytest.MonkeyPatch) -> Conversation:
     for name in ("SCRIPT_TIME_S", "TRANSACTION_SCRIPTS_S"):  # other limits come first
         monkeypatch.setattr(limits, name, 60)
-    monkeypatch.setattr(limits, "TRANSACTION_COMMANDS", 5000)
     monkeypatch.setattr(limits, "SCRIPT_INSTRUCTIONS", 1_000_000)
     monkeypatch.setattr(limits, "WRITE_SET_BYTES", 32 * limits.MIB)
     client = world.connect(1)
@@ -43,9 +42,9 @@ def script(body: str) -> bytes:
 ENDS = {
     "while true do end": b"script_time_s",
     "string.rep('x', 1e9)": b"bytes of memory",
-    "for i = 1, 1e5 do redis.call('incr', '{k}n') end": b"writes too often (5000 times)",
+    "local v = ('x'):rep(9e3) while true do redis.call('set', 'k', v) end": b"much (33619968",
     "for i = 1, 9 do redis.call('copy', '{k}large', '{k}' .. i) end": b"too much (33554432",
-    "local v = ('x'):rep(1e6) for i = 1, 99 do redis.call('set', 'k', v) end": b"much (16842752",
+    "local v = ('x'):rep(1e6) for i = 1, 99 do redis.call('set', 'k', v) end": b"much (33619968",
     "redis.call('append', '{k}large', 'x')": b"string exceeds",
     "redis.call('setbit', 'k', 1e9, 1)": b"bit offset",
     "redis.call('bitfield', 'k', 'set', 'u8', 1e9, 1)": b"bit offset",
@@ -192,7 +191,7 @@ def test_a_late_copy_of_a_request_that_had_no_effect_has_none_either(
     sent = encoded(b"ERAFT.ONCE", b"k", b"late", b"EVAL", (WRITE * 2).encode(), b"1", b"k")
     with monkeypatch.context() as patch:  # as if the machine were slow the first time
         patch.setattr(limits, "FAST_CALLS_BYTES", 0)
-        patch.setattr(limits, "TRANSACTION_COMMANDS", 1)
+        patch.setattr(limits, "TRANSACTION_BYTES", 1)
         first = client.ask(sent)
     assert first.endswith(NOTHING)
     assert client.ask(sent, "GET {k}a") == first + UNCHANGED

@@ -92,7 +92,7 @@ def test_a_silent_node_only_delays_script_load(world: World, client: Conversatio
 
 
 def test_a_malformed_frame_about_scripts_is_refused(world: World) -> None:
-    for body in (b"", b"\0", b"\5" + bytes(8)):
+    for body in (b"", b"\0", b"\7" + bytes(8)):
         with pytest.raises(ProtocolError):
             Inbound(world.nodes[1]).take(2, frames.SCRIPTS, body)
 
