@@ -20,6 +20,7 @@ from tests.cli.local import WAIT_S, wait_until
 from tests.clients.application import APPLICATIONS, LARGE_RESULTS, Application
 from tests.clients.library import Missing, install_packages
 from tests.cluster.nodes import Cluster, running
+from tests.compat.entries import RELEASES
 
 JOBS = int(os.environ.get("ERAFT_JOBS", "20"))
 BATCH = max(10, JOBS // 100)
@@ -29,6 +30,8 @@ STAGES = [JOBS * (fault + 1) // (FAULTS + 1) for fault in range(FAULTS)]
 """How many jobs are done before each fault."""
 WITH_SENTINEL = [name for name in APPLICATIONS if name != "django"]
 EXAMPLE = Path(__file__).parents[2] / "examples" / "celery_failover.py"
+EXAMPLES = [EXAMPLE, *sorted(RELEASES.glob(f"*-examples/{EXAMPLE.name}"))]
+"""The example of this tree, and of each release that has it."""
 
 pytestmark = pytest.mark.downloads
 
@@ -183,10 +186,11 @@ def test_sentinels_lead_to_a_living_node(cluster: Cluster, tmp_path: Path, name:
 
 
 @pytest.mark.usefixtures("packages")
-def test_the_example_kills_the_leader_and_gets_all_results(cluster: Cluster) -> None:
+@pytest.mark.parametrize("example", EXAMPLES, ids=lambda path: path.parent.name)
+def test_the_example_kills_the_leader_and_gets_all_results(cluster: Cluster, example: Path) -> None:
     victim = cluster.node(leader(cluster))
     printed = subprocess.check_output(
-        [sys.executable, EXAMPLE, cluster.directory],
+        [sys.executable, example, cluster.directory],
         env={**os.environ, "PYTHONPATH": install_packages()},
         text=True,
         timeout=WAIT_S,

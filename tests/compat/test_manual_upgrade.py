@@ -7,16 +7,21 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
+from typing import Any
 
 import pytest
-from redis.cluster import RedisCluster
 
 import eraft
-from eraft._impl import bulk_ops
+from eraft import databases
+from eraft.cli import admin
+from eraft.types import PROTOCOL
 from tests.cli.local import SEGMENT_SIZE_BYTES, WAIT_S, Local, alarms, wait_until
 
-PREVIOUS, PREVIOUS_VERSION = "fe358ae", "0.1.0"
+from .workers import BACKLOG, Workers
+
+PREVIOUS, PREVIOUS_VERSION = "35ac6e2f", "0.7.0"
 ROOT = Path(__file__).parents[2]
 SOURCES = ("eraft", "pyproject.toml", "setup.py", "README.md", "LICENSE")
 PREFIX = "/opt/eraft"
@@ -55,17 +60,20 @@ def wheel_of(source: Path) -> Path:
     return next(source.glob("dist/*.whl"))
 
 
-def previous_wheel(directory: Path) -> Path:
+@pytest.fixture(scope="module")
+def previous_wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    directory = tmp_path_factory.mktemp("previous")
     archive = directory.with_suffix(".tar")
     git = ("git", "-C", ROOT, "archive", "--output", archive, PREVIOUS, *SOURCES)
     if not shutil.which("git") or attempt(*git).returncode:
         pytest.skip(f"the git history with commit {PREVIOUS} is not here")
-    directory.mkdir()
     run("tar", "-xf", archive, "-C", directory)
     return wheel_of(directory)
 
 
-def present_wheel(directory: Path) -> Path:
+@pytest.fixture(scope="module")
+def present_wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    directory = tmp_path_factory.mktemp("present")
     built = shutil.ignore_patterns("*.so", "*.c", "__pycache__")
     shutil.copytree(ROOT / "eraft", directory / "eraft", ignore=built)
     for name in SOURCES[1:]:
@@ -81,14 +89,14 @@ def install_command(prefix: Path, wheel: Path) -> list[str]:
 
 
 @pytest.fixture
-def prefix(tmp_path: Path) -> Path:
-    """An environment with the previous release, but without lupa, as `--no-deps` has left it."""
-    wheel, prefix = previous_wheel(tmp_path / "previous"), tmp_path / "venv"
+def prefix(previous_wheel: Path, tmp_path: Path) -> Path:
+    """An environment with the previous release."""
+    prefix = tmp_path / "venv"
     run(sys.executable, "-m", "venv", prefix)
-    installed = attempt(prefix / "bin/pip", "install", "--no-compile", "--retries", 1, wheel)
+    options = ("--no-compile", "--retries", 1)
+    installed = attempt(prefix / "bin/pip", "install", *options, previous_wheel)
     if installed.returncode:
         pytest.skip(f"pip cannot get the dependencies: {installed.stderr.splitlines()[-1:]}")
-    run(prefix / "bin/pip", "uninstall", "--yes", "lupa")
     return prefix
 
 
@@ -100,50 +108,55 @@ def local(tmp_path: Path) -> Iterator[Local]:
 
 
 @pytest.mark.downloads
-def test_the_manual_upgrades_the_previous_release(
-    prefix: Path, local: Local, tmp_path: Path
+@pytest.mark.parametrize("mode", databases.MODES)
+def test_the_manual_upgrades_the_previous_release_under_writes(
+    mode: str, prefix: Path, present_wheel: Path, local: Local, tmp_path: Path
 ) -> None:
     program, where = prefix / "bin/eraft", ("--dir", local.directory)
     settings = ("--groups", 3, "--segment-size-bytes", SEGMENT_SIZE_BYTES, "--check-ticks", 5)
-    run(program, "cluster", "start", *where, *settings, "--balance-interval-s", 0.2)
-    run(program, "backup", "create", tmp_path / "backup", *where)
-    with connect(local) as client:
-        client.set("old", "kept")
+    run(program, "cluster", "start", *where, "--mode", mode, *settings, "--balance-interval-s", 0.2)
+    workers = Workers(local, mode)
+    with workers.running():
+        workers.wait_for_rounds(BACKLOG)
+        run(program, "backup", "create", tmp_path / "backup", *where)
 
-    run(*install_command(prefix, present_wheel(tmp_path / "present")))
-    assert run(program, "--version").split()[1] == eraft.__version__ != PREVIOUS_VERSION
-    assert f"made by eraft {PREVIOUS_VERSION}" in run(
-        program, "backup", "verify", tmp_path / "backup"
-    )
+        run(prefix / "bin/pip", "uninstall", "--yes", "cryptography")  # as if it were a new one
+        run(*install_command(prefix, present_wheel))
+        run(prefix / "bin/pip", "check")
+        assert run(program, "--version").split()[1] == eraft.__version__ != PREVIOUS_VERSION
+        verified = run(program, "backup", "verify", tmp_path / "backup")
+        assert f"made by eraft {PREVIOUS_VERSION}" in verified
 
-    run(program, "cluster", "restart", "n1", *where)
-    wait_until(lambda: led_by_n1(local), "the upgraded node leads a group")
-    status = run(program, "status", *where)
-    assert f"eraft {PREVIOUS_VERSION} on nodes 2, 3; eraft {eraft.__version__} on node 1" in status
-    assert not alarms(status)
-    with connect(local) as client:
-        key = use_what_is_new(client, local)
-        let_reads_ride(client, key)
-    commits = {group["gid"]: group["commit"] for group in local.status()["groups"]}
-    wait_until(lambda: agree(local, commits), "old and new replicas have the same digests")
+        run(program, "cluster", "restart", "n1", *where)
+        wait_until(lambda: led_by_n1(local), "the upgraded node leads a group")
+        status = run(program, "status", *where)
+        versions = f"eraft {PREVIOUS_VERSION} on nodes 2, 3; eraft {eraft.__version__} on node 1"
+        assert versions in status
+        assert not alarms(status)
+        check_replicas(local, workers)
 
-    for name in ("n2", "n3"):
-        run(program, "cluster", "restart", name, *where)
-    if "eraft upgrade finish" in run(program, "upgrade", "status", *where):
-        run(program, "upgrade", "finish", *where)
-    wait_until(lambda: local.status()["served"], "all groups have leaders")
-    with connect(local) as client:
-        infos = client.info("eraft", target_nodes=RedisCluster.ALL_NODES).values()
-        assert {info["eraft_version"] for info in infos} == {eraft.__version__}
-        assert client.eval("return redis.call('get', KEYS[1])", 1, "old") == b"kept"
-        assert client.get(key) == b"hello"
+        for name in ("n2", "n3"):
+            run(program, "cluster", "restart", name, *where)
+            check_replicas(local, workers)
+        if "eraft upgrade finish" in run(program, "upgrade", "status", *where):
+            run(program, "upgrade", "finish", *where)
+        assert admin.ask(local.node("n1")["admin"], "META", "QUERY")["protocol"] == PROTOCOL
+        check_replicas(local, workers)
+    assert {node["version"] for node in local.status()["nodes"]} == {eraft.__version__}
     gc.collect()  # a connection that is left open fails this test, not the next one
 
 
-def connect(local: Local) -> RedisCluster:
-    """Not by `from_url`, whose connections stay open after `close`."""
-    host, _, port = local.node("n1")["client"].rpartition(":")
-    return RedisCluster(host=host, port=int(port))
+def check_replicas(local: Local, workers: Workers) -> None:
+    """Let the workers write, and wait until the replicas have compared the results."""
+    workers.wait_for_rounds()
+    report = wait_until(lambda: served(local), "all groups have leaders")
+    for group in report["groups"]:
+        wait_until(partial(agree, local, group), f"group {group['gid']} has one digest")
+
+
+def served(local: Local) -> dict[str, Any] | None:
+    report = local.status()
+    return report if report["served"] else None
 
 
 def led_by_n1(local: Local) -> bool:
@@ -151,29 +164,8 @@ def led_by_n1(local: Local) -> bool:
     return report["served"] and any(it["leader"] == 1 for it in report["groups"] if it["gid"])
 
 
-def agree(local: Local, commits: dict[int, int]) -> bool:
-    """Return whether the replicas of each group have one digest, at or behind that commit index."""
-    for group in local.status()["groups"]:
-        first, *others = (replica["digest"] for replica in group["replicas"])
-        if others != [first, first] or first["index"] < commits[group["gid"]]:
-            return False
-    return True
-
-
-def let_reads_ride(client: RedisCluster, key: str) -> None:
-    """Let the leader of a key log reads, which the previous release has only in transactions."""
-    own, missing = f"{{{key}}}own", f"{{{key}}}missing"
-    pipeline = client.get_node_from_key(key).redis_connection.pipeline(transaction=False)
-    pipeline.get(own).set(own, 1, ex=900).get(own).exists(own).ttl(own).pttl(missing).touch(own)
-    assert pipeline.execute() == [None, True, b"1", 1, 900, -2, 1]
-
-
-def use_what_is_new(client: RedisCluster, local: Local) -> str:
-    """Let n1 log what the previous release refuses at admission; return the restored key."""
-    n1 = client.get_node(node_name=local.node("n1")["client"])
-    key = next(it for it in map(str, range(100)) if client.get_node_from_key(it) == n1)
-    data = b"\0\5hello" + (80).to_bytes(2, "little")
-    client.restore(key, 0, data + bulk_ops.crc64(data).to_bytes(8, "little"))
-    rules = ("%R~k", "%W~k", "alldbs", "+@all", "-debug", "-@array", "+select|0")
-    client.execute_command("ACL SETUSER", "hardened", *rules, target_nodes=n1)
-    return key
+def agree(local: Local, before: dict[str, Any]) -> bool:
+    """Return whether the replicas of a group have one digest, at or behind its commit `before`."""
+    (group,) = (it for it in local.status()["groups"] if it["gid"] == before["gid"])
+    first, *others = (replica["digest"] for replica in group["replicas"])
+    return others == [first, first] and first["index"] >= before["commit"]
