@@ -58,7 +58,7 @@ from eraft.shardkv.types import dump_format
 from eraft.types import PROTOCOL, NodeAddress
 from tests.compat import entries
 from tests.compat.entries import RELEASES, Entry
-from tests.compat.recorded import Recorded, admitted, once, transaction
+from tests.compat.recorded import Recorded, admitted, once, script, transaction
 from tests.metaserver.conftest import BOOTSTRAP_TABLE, new_rows
 from tests.shardkv.group import START_MS
 from tests.shardkv.mover import Mover
@@ -227,9 +227,9 @@ def watches() -> list[Entry]:
     group.rows.late_expiries = True
     group.entry(transaction("SET k 1 | INCR k | GET k | SETEX {k}2 1 a | INCR {k}2"))
     group.entry(transaction("EXPIRE {k}2 3 | RENAME k {k}3"), transaction("SETBIT {k}3 9 1"))
-    group.entry(transactions.of_script(admitted("SET k 5 PX 100 | DEL {k}3"), b"k"))
+    group.entry(script(admitted("SET k 5 PX 100 | DEL {k}3"), b"k"))
     failing = [[transactions.ERROR, b"ERR syntax error"], [b"TIME"], [b"INCR", b"k"]]
-    group.entry(transactions.of_script(failing, b"k"))
+    group.entry(script(failing, b"k"))
     meanwhile = ("SET other 1", "SET k 1", "SET k 2", "DEL k", "SET k 3 | DEL k", "EXPIRE k 50")
     for before, change in product(("SET k 1", "SET k 1 PX 50"), meanwhile):
         group.clients(before)
@@ -253,9 +253,9 @@ def idempotent_requests() -> list[Entry]:
     requests = [once(f"t{number}", it) for number, it in enumerate(admitted(line))]
     requests.append(once("exec", transaction("INCR k | GET k | RENAME {k}none k")))
     requests.append(once("null", transaction("INCR k", group.execute("WATCH", "k"))))
-    script = transactions.of_script(admitted("INCR {k}scripts"), b"k")
+    writes = script(admitted("INCR {k}scripts"), b"k")
     for number, reply in enumerate((*REPLIES, list(REPLIES), {b"a": [1]})):
-        requests.append(once(f"s{number}", script, reply_codec.encode(reply)))
+        requests.append(once(f"s{number}", writes, reply_codec.encode(reply)))
     for request in requests:
         group.entry(request)
     group.entry(once("t0", [b"DECR", b"k"]), once("t0", [b"INCR", b"other"]), [b"FLUSHALL"])

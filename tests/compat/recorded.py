@@ -45,11 +45,19 @@ def admitted(line: str) -> list[list[bytes]]:
 def transaction(line: str, watched: Watched | None = None) -> list[bytes]:
     """Return a transaction whose first command has a key."""
     parts = admitted(line)
-    encoded = resp.encode(parts, 0, len(parts), 2)
-    return transactions.command(transactions.EXEC, parts[0][1], encoded, watched)
+    return transactions.command(transactions.EXEC, parts[0][1], _encoded(parts), watched)
+
+
+def script(writes: list[list[bytes]], key: bytes) -> list[bytes]:
+    """Return the command that stands for a script with these writes."""
+    return transactions.of_script(_encoded(writes), key)
 
 
 def once(token: str, command: list[bytes], reply: bytes = b"") -> list[bytes]:
     """Return a command with an idempotency token; `reply` is that of a script."""
-    request = idempotency.Request.of(command[1], token.encode(), resp.encode([command], 0, 1, 2))
+    request = idempotency.Request.of(command[1], token.encode(), _encoded([command]))
     return request.command(command, reply)
+
+
+def _encoded(commands: list[list[bytes]]) -> bytes:
+    return resp.encode(commands, 0, len(commands), 2)

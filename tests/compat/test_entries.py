@@ -13,6 +13,7 @@ from tests.metaserver.conftest import BOOTSTRAP_TABLE, new_rows
 from tests.shardkv.group import Group
 
 from .entries import RELEASES, Entry, read, text
+from .record import recorded
 
 METASERVER = "metaserver"
 GROUPS = {
@@ -54,6 +55,12 @@ def test_entries_of_the_metaserver_keep_their_effect(name: str) -> None:
     for number, entry in enumerate(GROUPS[name], start=1):
         machine.apply(rows, number, 1, entry.commands[0][0], None)
         assert rows.digest == entry.digest, changed(name, number, entry)
+
+
+@pytest.mark.slow
+def test_each_group_of_the_recorders_is_in_a_file() -> None:
+    missing = {*recorded()} - {name.partition(" ")[2] for name in GROUPS}
+    assert not missing, "run: .venv/bin/python -m tests.compat.record"
 
 
 def test_riding_reads_leave_the_digests_that_a_release_had_without_them() -> None:
