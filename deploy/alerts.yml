@@ -55,7 +55,22 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} cannot do all of its work"
-          description: "`curl http://{{ $labels.instance }}/health` says what is wrong: a quarantined replica, a full disk, or one that does not answer."
+          description: "`curl http://{{ $labels.instance }}/health` says what is wrong: a quarantined replica, a stalled store, a full disk, or one that does not answer."
+
+      - alert: EraftInternalErrors
+        expr: increase(eraft_internal_errors_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "commands on {{ $labels.instance }} have met a bug of eraft"
+          description: The log of the node has the traceback, under `internal error`. See docs/stuck-group.md.
+
+      - alert: EraftDiskShort
+        expr: eraft_disk_refused_rank > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "the disk of {{ $labels.instance }} has no room for new jobs"
+          description: Pops and deletions go on. Add workers or room. See A full disk in docs/operations.md.
 
       - alert: EraftDiskFillsUp
         expr: predict_linear(eraft_disk_free_bytes[1h], 4 * 3600) < 0

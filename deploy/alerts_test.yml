@@ -20,6 +20,8 @@ tests:
       - {series: 'eraft_events_total{job="eraft", event="elections_won", instance="a"}', values: 0+0.5x80}  # an upgrade
       - {series: 'eraft_replicas{job="eraft", instance="a"}', values: 20x80}
       - {series: 'eraft_events_total{job="eraft", event="connections_refused", instance="a"}', values: 0x80}
+      - {series: 'eraft_internal_errors_total{job="eraft", instance="a"}', values: 3x80}
+      - {series: 'eraft_disk_refused_rank{job="eraft", instance="a"}', values: 0x80}
       - {series: 'eraft_peers{job="eraft", instance="a"}', values: 2x80}
       - {series: 'eraft_certificate_expires_seconds{job="eraft", instance="a"}', values: 2000000x80}
       - {series: 'eraft_certificate_expires_seconds{job="eraft", instance="b"}', values: 0x80}
@@ -48,6 +50,8 @@ tests:
       - {series: 'eraft_events_total{job="eraft", event="elections_won", instance="a"}', values: 0+1x80}
       - {series: 'eraft_replicas{job="eraft", instance="a"}', values: 2x80}
       - {series: 'eraft_events_total{job="eraft", event="connections_refused", instance="a"}', values: 0+1x80}
+      - {series: 'eraft_internal_errors_total{job="eraft", instance="a"}', values: 0x40 1x40}
+      - {series: 'eraft_disk_refused_rank{job="eraft", instance="a"}', values: 2x80}
       - {series: 'eraft_peers{job="eraft", instance="a"}', values: 2x80}
       - {series: 'eraft_certificate_expires_seconds{job="eraft", instance="a"}', values: 1000000x80}
       - {series: 'eraft_authority_expires_seconds{job="eraft", instance="a"}', values: 7000000x80}
@@ -59,6 +63,8 @@ tests:
           - {labels: '{alertname="EraftNodeDown"}', value: 1}
           - {labels: '{alertname="EraftGroupWithoutLeader"}', value: 1}
           - {labels: '{alertname="EraftNodeAiling"}', value: 1}
+          - {labels: '{alertname="EraftInternalErrors"}', value: 1}
+          - {labels: '{alertname="EraftDiskShort"}', value: 1}
           - {labels: '{alertname="EraftDiskFillsUp"}', value: 1}
           - {labels: '{alertname="EraftDiskSlow"}', value: 1}
           - {labels: '{alertname="EraftLeadersChange"}', value: 1}

@@ -13,6 +13,7 @@ import pytest
 import eraft
 from eraft.cli.local_cluster.free_ports import PORTS_VARIABLE, port_range
 from tests import guard
+from tests.internal_errors import raise_internal_errors
 
 pytest_plugins = ["tests.client_sockets", "tests.selection"]
 
@@ -26,6 +27,7 @@ def pytest_configure() -> None:
         signal.SIGTERM, signal.default_int_handler
     )  # as Ctrl-C does, so that tests clean up
     guard.start()
+    raise_internal_errors()
     os.environ[PORTS_VARIABLE] = _ports_of_worker()
 
 

@@ -75,6 +75,17 @@ def parse_int(text: bytes) -> int | None:
     return value
 
 
+def parse_digits(digits: bytes, max_digits: int) -> int | None:
+    """Read decimal digits with any number of leading zeros; None if others, or too many, follow.
+
+    `int` raises ValueError for thousands of digits, even if they are zeros.
+    """
+    significant = digits.lstrip(b"0")
+    if not digits.isdigit() or len(significant) > max_digits:
+        return None
+    return int(significant or b"0")
+
+
 def to_int(text: bytes) -> int:
     """Return the integer that an argument is; CommandError if it is none."""
     number = parse_int(text)

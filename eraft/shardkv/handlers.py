@@ -5,7 +5,7 @@ from functools import partial
 from typing import Any, Final, TypeAlias
 
 from eraft._impl import resp, tree
-from eraft.shardkv import commands
+from eraft.shardkv import commands, internal_errors
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, CommandSpec, Kind
 from eraft.shardkv.errors import CommandError, error
 from eraft.shardkv.types.keyspace import Data, Reply, View
@@ -22,7 +22,7 @@ _DAMAGED: Final = error(
 
 
 def _execute(spec: CommandSpec, view: View, args: list[bytes], *_: Any) -> Reply:
-    succeeded = False
+    succeeded, digest = False, view.digest
     try:
         values, options = spec.syntax.read(args, view.prefix)
         reply: Reply = spec.function(view, *values, **options)
@@ -32,6 +32,10 @@ def _execute(spec: CommandSpec, view: View, args: list[bytes], *_: Any) -> Reply
         return refusal.reply
     except tree.DamagedTree:
         return _DAMAGED
+    except internal_errors.BUGS as bug:
+        if view.digest != digest:  # a part of a command must never count as its effect
+            raise
+        return internal_errors.report(spec.name, bug)
     finally:
         view.end_command(succeeded)
 

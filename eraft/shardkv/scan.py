@@ -19,6 +19,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 from eraft import databases, limits
 from eraft._impl import row_slices
+from eraft.shardkv import internal_errors
 from eraft.shardkv.command_table.arguments import scan_count, scan_cursor, scan_pattern
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, CommandGroup, CommandSpec
 from eraft.shardkv.errors import (
@@ -115,9 +116,12 @@ def execute_in_bucket(data: WriteSet, bucket: int, args: list[bytes]) -> Reply:
 
 def _begin(space: "Space", args: list[bytes], encoder: ReplyEncoder | None = None) -> Slices:
     spec, space.encoder = ALL_COMMANDS[args[0]], encoder
-    values, options = spec.syntax.read(args)
-    slices: Slices = spec.function(space, *values, **options)
-    return slices
+    try:
+        values, options = spec.syntax.read(args)
+        slices: Slices = spec.function(space, *values, **options)
+        return (yield from slices)
+    except internal_errors.BUGS as bug:
+        return internal_errors.report(spec.name, bug)
 
 
 def count(shards: Sequence[ShardStateMachine]) -> int:

@@ -9,17 +9,21 @@ A transaction that only reads is not logged. As `_EXEC_RO` it waits for a read i
 """
 
 from collections.abc import Callable, Iterator, Mapping
-from typing import Final
+from functools import partial
+from typing import Final, TypeAlias
 
 from eraft import limits
 from eraft._impl import apply, reply_codec, resp
-from eraft.shardkv import pubsub
+from eraft.shardkv import internal_errors, pubsub
 from eraft.shardkv.command_table.grammar import Syntax
 from eraft.shardkv.command_table.specs import INTERNAL, CommandSpec, Kind
 from eraft.shardkv.errors import REPLY_TOO_LARGE, wrong_arity
 from eraft.shardkv.handlers import READS
 from eraft.shardkv.types.keyspace import Reply, View
 from eraft.shardkv.watching import Watched, changed
+
+Keyless: TypeAlias = Callable[[list[bytes], int], Reply]
+"""Answers a command from its arguments and the time."""
 
 PROTOCOL: Final = 2
 """The version that a cluster has to use before there are transactions."""
@@ -74,7 +78,14 @@ def _ping(args: list[bytes], _: int) -> Reply:
     return args[1] if len(args) > 1 else resp.Simple(b"PONG")
 
 
-KEYLESS: Final[Mapping[bytes, Callable[[list[bytes], int], Reply]]] = {
+def _answer(function: Keyless, args: list[bytes], now_ms: int) -> Reply:
+    try:
+        return function(args, now_ms)
+    except internal_errors.BUGS as bug:
+        return internal_errors.report(args[0].upper(), bug)
+
+
+_FUNCTIONS: Final[Mapping[bytes, Keyless]] = {
     ERROR: lambda args, _: resp.ReplyError(args[1]),
     REPLY: lambda args, _: reply_codec.decode(args[1]),
     b"ERAFT.ONCE": lambda _, __: resp.OK,
@@ -83,7 +94,10 @@ KEYLESS: Final[Mapping[bytes, Callable[[list[bytes], int], Reply]]] = {
     b"TIME": lambda _, now_ms: [b"%d" % (now_ms // 1000), b"%d" % (now_ms % 1000 * 1000)],
     b"UNWATCH": lambda _, __: resp.OK,
 }
-"""Commands without keys that a transaction may have, from their arguments and the time."""
+KEYLESS: Final[Mapping[bytes, Keyless]] = {
+    name: partial(_answer, function) for name, function in _FUNCTIONS.items()
+}
+"""Commands without keys that a transaction may have."""
 WITHOUT_ROWS: Final = frozenset((*KEYLESS, *pubsub.LOGGED))
 """The commands of a transaction that neither read nor write a row."""
 

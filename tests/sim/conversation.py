@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from eraft.node.clients.connection import Connection
 from eraft.node.session.reply_queue import ReplyQueue
+from tests.internal_errors import raise_internal_errors
 
 if TYPE_CHECKING:
     from tests.sim.world import World
@@ -20,6 +21,7 @@ def _raise(queue: ReplyQueue, error: Exception) -> None:
 
 ReplyQueue.close_on_error = _raise  # type: ignore[method-assign]
 """A real node closes the connection and goes on. In a simulation the error must fail the test."""
+raise_internal_errors()
 
 
 def encoded(*args: bytes) -> bytes:

@@ -16,6 +16,7 @@ from eraft.node.node import Node
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.node.timings import BOUNDS_S, Histogram
 from eraft.node.turn import Job
+from eraft.shardkv import internal_errors
 
 _EVENTS = ("connections_refused", "elections_won", "messages_refused", "writes_rejected")
 """Events with a counter from the start: otherwise Prometheus would miss the first one."""
@@ -156,6 +157,9 @@ def _clients(node: Node) -> Iterator[Metric]:
     ):
         by_name = {command.decode().lower(): count for command, count in counts.items()}
         yield _counters(f"commands_{name}", text, "command", by_name)
+    yield _counter(
+        "internal_errors", "Exceptions in commands: bugs of eraft.", internal_errors.counts.total()
+    )
     events = {**dict.fromkeys(_EVENTS, 0), **statistics.counters}
     del events["plain_writes"], events["plain_redirects"]
     yield _counters("events", "Other events, as in the Stats section of INFO.", "event", events)
@@ -177,6 +181,11 @@ def _disk(node: Node) -> Iterator[Metric]:
         yield _histogram(name, text, {"": found})
     free_bytes = node.disk_space.free_bytes
     yield _gauge("disk_free_bytes", "Free space for the data directory.", free_bytes)
+    yield _gauge(
+        "disk_refused_rank",
+        "The highest rank of writes for which the disk has no room: 0 for none, 5 for all.",
+        node.disk_space.refused_rank,
+    )
     yield _counter("log_written_bytes", "Written to the log.", journal.logged_bytes)
     yield _gauge("log_waiting_seconds", "How long the disk has not answered.", journal.busy_s)
     if not node.quarantined:

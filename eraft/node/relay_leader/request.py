@@ -12,6 +12,7 @@ from eraft.node.clients.service import Service
 from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import Answer, Attempt
 from eraft.node.shards.shard_replica import ShardReplica
+from eraft.shardkv import internal_errors
 
 logger = logging.getLogger("eraft.node")
 
@@ -80,6 +81,7 @@ class Request:
         """Refuse the batch because of an error before anything of it was logged."""
         if stops_node(error):
             raise error
+        internal_errors.count(b"", error)
         logger.error("a batch of node %d is refused", self.front, exc_info=error)
         self.answer(Answer.REFUSED, _FAILED)
 

@@ -23,6 +23,7 @@ __all__ = [
     "output_limit_bytes",
     "session_of",
 ]
+from eraft.shardkv import internal_errors
 
 logger = logging.getLogger("eraft.node")
 
@@ -272,6 +273,7 @@ def _log_exception(error: Exception) -> None:
     """Log an exception that closes a connection; raise one that stops the node."""
     if stops_node(error):
         raise error
+    internal_errors.count(b"", error)
     logger.error("a connection ends because of an error", exc_info=error)
 
 

@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 from collections import OrderedDict, deque
-from typing import Protocol
+from collections.abc import Callable, Iterable
+from typing import Any, Protocol, TypeVar
 
 from eraft import limits
 from eraft._impl import resp
 from eraft._impl import row_codec as codec
 from eraft.node.replica.proposals import CLUSTER_DOWN, PROPOSED_S, Waiter
 from eraft.node.shards.shard_base import ShardBase
-from eraft.shardkv import cost
+from eraft.shardkv import cost, internal_errors
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import spec_of
 from eraft.shardkv.types.value_types import Extent, extent_of
+
+T = TypeVar("T")
 
 
 class Writer(Protocol):
@@ -52,8 +55,15 @@ class ExpensiveWrites:
         return bool(self.waiting) and self._shard.applied >= self._index
 
     def estimate_cost(self, args: list[bytes]) -> int:
-        """Estimate the cost of an admitted write for each replica, in bytes."""
-        return cost.estimate(args, self._size_of, self._count_of)
+        """Estimate the cost of an admitted write for each replica, in bytes.
+
+        An estimate only decides when a write is executed. So one that fails is taken as high.
+        """
+        try:
+            return cost.estimate(args, self._size_of, self._count_of)
+        except internal_errors.BUGS as bug:
+            internal_errors.report(args[0], bug)
+            return limits.EXPENSIVE_WRITE_BYTES
 
     def add(self, args: list[bytes], slot: Waiter, client: Writer) -> None:
         """Queue a write; its client resumes once the write is in an entry, or refused."""
@@ -152,7 +162,7 @@ class ExpensiveWrites:
         shard, filled = self._shard, self._filled
         while filled and next(iter(filled.values()))[1] <= shard.applied:
             filled.popitem(last=False)
-        for key, sources in cost.filled_keys(args):
+        for key, sources in _unless_bug(cost.filled_keys, args):
             extents = [self._extent_of(codec.data_key(shard.batch.prefix, it)) for it in sources]
             length = min(sum(it.length for it in extents), limits.COUNT_LIMIT)
             extent = Extent(max(it.size_bytes for it in extents), length)
@@ -164,7 +174,7 @@ class ExpensiveWrites:
     def note_sizes(self, args: list[bytes]) -> None:
         """Note the large values of a write. Admission leaves room for small ones anyway."""
         prefix, index = self._shard.batch.prefix, self._shard.entries.last_index + 1
-        for key, size_bytes in cost.sizes_of_all(args, self._size_of):
+        for key, size_bytes in _unless_bug(cost.sizes_of_all, args, self._size_of):
             if size_bytes > limits.CACHED_ROW_BYTES:
                 self.expect(codec.data_key(prefix, key), size_bytes, index)
 
@@ -178,6 +188,15 @@ class ExpensiveWrites:
         """Tell the parser, which admits no copies of large values. Applying corrects the mark."""
         if size_bytes > limits.CACHED_ROW_BYTES:
             self._shard.rows.large.add(row_key)
+
+
+def _unless_bug(estimate: Callable[..., Iterable[T]], args: list[bytes], *more: Any) -> list[T]:
+    """Return the estimates for the keys of a write, none if that raises an exception."""
+    try:
+        return list(estimate(args, *more))
+    except internal_errors.BUGS as bug:
+        internal_errors.report(args[0], bug)
+        return []
 
 
 def _bucket_of(args: list[bytes]) -> int:

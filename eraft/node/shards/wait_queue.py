@@ -18,6 +18,7 @@ from eraft._impl import resp, tree
 from eraft._impl import row_codec as codec
 from eraft.node.replica.read_request import LoneRead
 from eraft.node.shards.shard_base import ShardBase
+from eraft.shardkv import internal_errors
 from eraft.shardkv.errors import INT64_MAX, CommandError
 from eraft.shardkv.types.keyspace import View
 from eraft.shardkv.waits import Condition, Unblocked, Wanted
@@ -316,6 +317,8 @@ def _supply(shard: ShardBase, row_key: bytes, condition: Condition) -> int:
         return condition.supply(_view(shard), row_key)
     except tree.DamagedTree:
         return INT64_MAX  # the commands say what is wrong
+    except internal_errors.BUGS as bug:
+        raise Unblocked(internal_errors.report(b"a blocking command", bug)) from None
 
 
 def _has_supply(shard: ShardBase, row_key: bytes, condition: Condition) -> bool:

@@ -10,6 +10,7 @@ from eraft.shardkv.errors import (
     SYNTAX_ERROR,
     CommandError,
     error,
+    parse_digits,
     parse_int,
     to_int,
 )
@@ -140,10 +141,10 @@ def scan_cursor(text: bytes) -> int:
     digits = text[1:] if text[:1] in (b"+", b"-") else text
     if not text:
         return 0
-    valid = digits.isdigit() and len(digits.lstrip(b"0")) <= _CURSOR_CHARS
-    if not valid or int(digits) >= 2**64:
+    cursor = parse_digits(digits, _CURSOR_CHARS)
+    if cursor is None or cursor >= 2**64:
         raise CommandError(error(b"invalid cursor"))
-    return -int(digits) % 2**64 if text[:1] == b"-" else int(digits)
+    return -cursor % 2**64 if text[:1] == b"-" else cursor
 
 
 def scan_options(args: list[bytes]) -> tuple[Pattern, int]:

@@ -9,7 +9,7 @@ from itertools import chain, repeat
 
 from eraft import limits
 from eraft._impl import hashing, resp
-from eraft.shardkv import handlers
+from eraft.shardkv import handlers, internal_errors
 from eraft.shardkv.command_table.grammar import TOO_FEW_KEYS
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, COMMANDS, CommandSpec, KeyUse, Kind
 from eraft.shardkv.errors import (
@@ -97,7 +97,10 @@ def admit(spec: CommandSpec, args: list[bytes], tag: bytes = b"") -> list[bytes]
 
 def check_keys(spec: CommandSpec, args: list[bytes], tag: bytes = b"") -> None:
     """Raise CommandError if the command is too large, or its keys are in several buckets."""
-    keys = keys_of(spec, args)
+    try:
+        keys = keys_of(spec, args)
+    except internal_errors.BUGS as bug:
+        raise CommandError(internal_errors.report(spec.name, bug)) from None
     if keys:
         check_key_list(keys, tag)
         if spec.kind is Kind.WRITE and max(map(len, args)) > limits.LARGEST_VALUE_BYTES:
@@ -106,9 +109,12 @@ def check_keys(spec: CommandSpec, args: list[bytes], tag: bytes = b"") -> None:
 
 def check_arguments(spec: CommandSpec, args: list[bytes]) -> list[bytes]:
     """Do the rest of `admit`. In a transaction its errors answer this command alone."""
-    if spec.check is not None:
-        spec.check(args)
-    spec.syntax.read(args)
+    try:
+        if spec.check is not None:
+            spec.check(args)
+        spec.syntax.read(args)
+    except internal_errors.BUGS as bug:
+        raise CommandError(internal_errors.report(spec.name, bug)) from None
     if spec.kind is Kind.KEYSPACE and "write" in spec.flags:
         logged: list[bytes] = spec.function()
         return logged

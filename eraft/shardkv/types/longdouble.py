@@ -10,6 +10,8 @@ from decimal import Context, Decimal, InvalidOperation
 from functools import cache
 from typing import Final, TypeAlias
 
+from eraft.shardkv.errors import parse_digits
+
 Number: TypeAlias = tuple[int, int]
 
 TEXT_LIMIT: Final = 5 * 1024
@@ -27,6 +29,7 @@ _GREATEST_DIGITS = 4_940
 _EXACT: Final = Context(prec=2 * TEXT_LIMIT)
 """Holds the product of the longest text and a power of two that a number can need."""
 _POWER_STEP: Final = 256
+_POWER_DIGITS: Final = 6
 
 
 def parse(text: bytes) -> Number | None:
@@ -98,9 +101,10 @@ def _parse_hex(digits: bytes) -> Number | None:
     power = 0
     if has_power:
         unsigned = power_text[1:] if power_text[:1] in (b"+", b"-") else power_text
-        if not unsigned.isdigit() or len(unsigned.lstrip(b"0")) > 6:
+        magnitude = parse_digits(unsigned, _POWER_DIGITS)
+        if magnitude is None:
             return None
-        power = int(power_text)
+        power = -magnitude if power_text[:1] == b"-" else magnitude
     whole, _, fraction = mantissa_text.partition(b".")
     try:
         mantissa = int((whole + fraction).decode(), 16) if whole + fraction else None
