@@ -25,7 +25,7 @@ help:
 	@echo "make mutations    check that the simulator finds planted bugs; long (ARGS=--list shows them)"
 	@echo "make spec         check the protocols of moves and of the relay with SPIN; minutes (ARGS=--quick)"
 	@echo "make sanitize     run tests, SEEDS=10 simulations and real clusters under ASan and UBSan"
-	@echo "make fuzz         fuzz the compiled parsers against their twins for MINUTES=60 (ARGS='--only resp')"
+	@echo "make fuzz         fuzz all commands, and the compiled parsers, for MINUTES=60 (ARGS='--only resp')"
 	@echo "make coverage     measure line coverage of .py and .pyx: $(TRACED)/htmlcov and a total"
 	@echo "make profile      show where the processor time of a command goes, by node and part"
 	@echo "make bench        compare compiled and pure Python, per hot path"

@@ -1,4 +1,4 @@
-"""Coverage-guided fuzzing of the parsers in the sanitized build: the program of `make fuzz`."""
+"""Fuzzing of parsers and commands in the sanitized build: the program of `make fuzz`."""
 
 import argparse
 import subprocess

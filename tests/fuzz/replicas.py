@@ -34,6 +34,7 @@ class Replica:
         self.machine = machine.ShardStateMachine(self.rows)
         self._not_owned = machine.NotOwned
         self.impl = impl
+        self.counts = impl.pending_replies.Counts()
         self._index = 0
         self.now_ms = _START_MS
         self.apply(canonical(b"_OWN 1 %d %d" % (bucket, bucket)))

@@ -6,13 +6,11 @@ import pytest
 
 from tests.fuzz.targets import NAMES, load
 
-INPUTS = 2000
-
 
 @pytest.mark.parametrize("name", NAMES)
 def test_the_twins_agree_on_seeds_and_their_mutations(name: str) -> None:
     target, rng = load(name), random.Random(1)
-    mutations = [target.mutate(rng.choice(target.seeds), rng) for _ in range(INPUTS)]
+    mutations = [target.mutate(rng.choice(target.seeds), rng) for _ in range(target.mutations)]
     for data in (*target.seeds, *mutations):
         try:
             target.check(data)

@@ -104,7 +104,7 @@ def _setuser(context: ServerContext, _session: Session, args: Args) -> Any:
 
 @_acl.local("ACL DELUSER username [username ...]", "6.0.0", "Removes users", flags="admin")
 def _deluser(context: ServerContext, _session: Session, args: Args) -> Any:
-    names = tuple(arg.decode("latin-1") for arg in args[2:])
+    names = tuple(arg.decode("latin-1") for arg in args[2:] if arg)  # no user has an empty name
     return change(context, DeleteUsers(names), lambda answer: answer["removed"])
 
 
