@@ -14,6 +14,10 @@ from eraft.errors import ConfigError, EraftError
 INTERRUPTED = 130
 """The exit status that shells report after SIGINT."""
 
+_INT_DIGITS: Final = 4300
+"""The max length of a text that `int` converts. The environment must not change it: a command has
+to raise on all replicas or on none."""
+
 TEXT = """
 A sharded key-value store with Redis's protocol and etcd's guarantees.
 
@@ -46,6 +50,7 @@ MODULES: Final = {
     "import": "backups.transfer",
     "compact": "compact",
     "recover": "table.recover_groups",
+    "log": "log_command",
     "bench": "benchmark.bench_command",
     "demo": "demo.demo_command",
     "learn": "learn.learn_command",
@@ -79,6 +84,7 @@ def build_parser(first_word: str = "") -> argparse.ArgumentParser:
 def main(argv: Sequence[str] | None = None) -> int:
     """Run one command and return its exit status."""
     warnings.formatwarning = _plain_warning
+    sys.set_int_max_str_digits(_INT_DIGITS)
     with output.unread_messages():
         try:
             status = _run(sys.argv[1:] if argv is None else argv)

@@ -5,7 +5,8 @@ from typing import Final, NamedTuple
 
 from eraft.errors import ConfigError
 
-_POSITION: Final = re.compile(r"([0-9]{1,19}):([0-9]{1,19}):([0-9]{1,19})")
+_POSITION: Final = re.compile(":".join(["([1-9][0-9]{0,18})"] * 3))
+"""Indexes and numbers count from 1, and group 0 is the metaserver, which has no such commands."""
 
 
 class Position(NamedTuple):
@@ -14,6 +15,9 @@ class Position(NamedTuple):
     gid: int
     entry_index: int
     number: int
+
+    def __str__(self) -> str:
+        return ":".join(map(str, self))
 
 
 def parse(text: str, where: str = "skip_commands") -> list[Position]:

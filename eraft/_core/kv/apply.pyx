@@ -111,9 +111,14 @@ def apply_entries(
         clock_ms = max(clock_ms, ts_ms)
         key.begin(index, clock_ms)
         done_bytes = key.work_bytes
-        stop = _apply(
-            payload + TIMESTAMP_BYTES, payload + header.size, key, replies, done_bytes + work_bytes
-        )
+        try:
+            stop = _apply(
+                payload + TIMESTAMP_BYTES, payload + header.size, key, replies,
+                done_bytes + work_bytes,
+            )
+        except BaseException:
+            entry.index = index  # the operator has to know which entry of the run it is
+            raise
         if stop != payload + header.size:
             entry.index = index
             entry.payload = PyBytes_FromStringAndSize(<const char *>payload, header.size)

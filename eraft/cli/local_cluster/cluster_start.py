@@ -23,7 +23,11 @@ from eraft.cli.status import status_report
 from eraft.databases import CLUSTER, STANDALONE
 from eraft.errors import ConfigError, EraftError
 from eraft.net.ports.advertised import is_certified
+from eraft.node import skipped_commands
+from eraft.node.disk.disk_budget import DiskBudget
 from eraft.node.monitoring.advice import buckets_to_move
+from eraft.node.options import NodeOptions
+from eraft.shardkv.write_ranks import Rank
 from eraft.storage.free_space import FileSystem
 from eraft.storage.log_files import names_in
 from eraft.types import BUCKETS, METASERVER_GID
@@ -32,6 +36,8 @@ SEGMENTS = 2
 """Log segments of a new node: the active one and a spare."""
 QUIET_S = 10.0
 """A start that takes longer prints its obstacles. Those of a normal start look like faults."""
+_SKIP = "skip_commands"
+"""The only setting that a later start can change."""
 
 
 @dataclass(slots=True, frozen=True)
@@ -62,6 +68,8 @@ def start(directory: Path, flags: StartFlags, timeout_s: float) -> Cluster:
         check_empty(directory)  # before the lock file is made
     with cluster_file.locked(directory):
         cluster = known_cluster(directory, flags) or new_cluster(directory, flags)
+        if _SKIP in flags.settings:
+            set_skipped(cluster, flags.settings[_SKIP])
         cluster.lend_certificate()
         cluster_nodes.check_release(cluster.nodes)
         started: list[NodeEntry] = []
@@ -107,14 +115,15 @@ def check_empty(directory: Path) -> None:
 
 def check_room(directory: Path, count: int, settings: Mapping[str, Any]) -> None:
     """Raise ConfigError if the nodes would take no writes, as their disk is too small."""
-    segment_bytes = settings.get("segment_size_bytes", limits.SEGMENT_SIZE_BYTES)
-    spare_bytes = settings.get("free_disk_bytes", limits.FREE_DISK_BYTES)
-    needed_bytes = SEGMENTS * count * segment_bytes + spare_bytes
     descriptor = os.open(directory, os.O_RDONLY)
     try:
-        free_bytes = FileSystem(descriptor).free_bytes()
+        disk = FileSystem(descriptor)
+        size_bytes, free_bytes = disk.size_bytes(), disk.free_bytes()
     finally:
         os.close(descriptor)
+    options = NodeOptions("", **settings)
+    reserve_bytes = DiskBudget.of(options, size_bytes).mark_bytes(Rank.PUSH)
+    needed_bytes = SEGMENTS * count * options.segment_size_bytes + reserve_bytes
     if free_bytes < needed_bytes:
         raise ConfigError(
             f"{directory}: {free_bytes >> 20} MiB of its disk are free, and {count} nodes need"
@@ -189,6 +198,8 @@ def check_same(cluster: Cluster, flags: StartFlags) -> None:
     given = (flags.nodes, flags.groups, flags.replicas, flags.base_port, flags.mode)
     want: dict[str, Any] = dict(zip(have, given, strict=True))
     for name, value in flags.settings.items():
+        if name == _SKIP:
+            continue
         flag, *words = node_settings.flag_words(name, value)
         want[flag] = " ".join(words)
         have[flag] = "the default"
@@ -205,6 +216,21 @@ def check_same(cluster: Cluster, flags: StartFlags) -> None:
                 f"{f'{flag} {value}'.strip()}: the cluster was made with {have[flag]};"
                 f" leave the flag out, or {other}"
             )
+
+
+def set_skipped(cluster: Cluster, positions: str) -> None:
+    """Give all nodes this value of `skip_commands`; ConfigError if one runs with another value."""
+    flag = node_settings.flag(_SKIP)
+    skipped_commands.parse(positions, flag)
+    changed = [node for node in cluster.nodes if node.setting(_SKIP) != positions]
+    if any(node.state != "stopped" for node in changed):
+        raise ConfigError(f"{flag}: all nodes have to start with it: `eraft cluster stop` first")
+    for node in changed:
+        if flag in node.command:
+            index = node.command.index(flag)
+            del node.command[index : index + 2]
+        if positions:
+            node.command += [flag, positions]
 
 
 def format_nodes(cluster: Cluster) -> None:

@@ -8,7 +8,7 @@ from eraft.node.turn cimport Turn
 
 @cython.final
 cdef class Applying:
-    cdef object _replica, _rows, _members, _read_times
+    cdef object _replica, _rows, _members, _read_times, _skipping
     cdef Turn _turn
     cdef EntryLog _entries
     cdef Proposals _proposals
@@ -16,6 +16,7 @@ cdef class Applying:
     cdef public bint retired
     cdef public object execute_fast_path, look_ahead
     cdef list _replies
+    cdef int64_t _long_index, _skips_up_to
 
     cdef bint is_behind(self) except -1
     cpdef answer_next(self)

@@ -2,17 +2,24 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable
 from typing import Any, Protocol
 
 from eraft import limits
 from eraft._impl import entry_log
+from eraft.errors import StorageError
 from eraft.node.replica import fetching
 from eraft.node.replica.group_members import Members
 from eraft.node.replica.proposals import Proposal, Proposals
 from eraft.node.replica.replica_host import ReplicaHost
+from eraft.node.replica.skipping import Skipping
 from eraft.node.turn import LocalReplica
 from eraft.raft.kinds import CHECK, COMMANDS, CONF_CHANGE
+from eraft.shardkv.shard_state_machine import ShardStateMachine
+from eraft.storage.state_machine import StateMachine
+
+logger = logging.getLogger("eraft.replica")
 
 
 class Executor(LocalReplica, Protocol):
@@ -22,6 +29,7 @@ class Executor(LocalReplica, Protocol):
     entries: entry_log.EntryLog
     proposals: Proposals
     members: Members
+    state_machine: StateMachine
 
     @property
     def clock_ms(self) -> int: ...
@@ -52,6 +60,13 @@ class Applying:
         self._read_times = replica.rows.store.read_times
         self._replies: list[Any] | None = None
         """The replies so far of an entry that is applied in part."""
+        self._long_index = 0
+        """The last entry with a command of several turns."""
+        has_commands = isinstance(replica.state_machine, ShardStateMachine)
+        setting = replica.host.options.skip_commands if has_commands else ""
+        self._skipping = Skipping(setting, replica.gid, self._entries, self.applied)
+        self._skips_up_to = self._skipping.last_index
+        """The fast path executes entries as they are logged, so it begins behind this index."""
 
     def is_behind(self) -> bool:
         """Return whether committed entries wait to be applied."""
@@ -86,6 +101,8 @@ class Applying:
         first = self.applied + 1
         if self.execute_fast_path is None or first < entries.first_index:
             return 0
+        if first <= self._skips_up_to:
+            return 0
         proposal: Proposal | None = None
         replies: list[Any] | None = None
         if proposals.pending or proposals.deposed:
@@ -100,7 +117,7 @@ class Applying:
                 first, run, replies, budget.left_bytes
             )
         except Exception as error:
-            self._replica.on_apply_failed(error, first, entries.term(first))
+            self._fail(error, first)
             return 0
         if index > first:
             self.applied, self.applied_term = index - 1, entries.term(index - 1)
@@ -183,13 +200,18 @@ class Applying:
             replies = []
         try:
             if kind == COMMANDS:
+                if index <= self._skips_up_to and not self._rows.partial:
+                    payload = self._skipping.payload(index, term, payload)
                 self._rows.partial = not replica.execute(index, term, payload, replies)
             elif kind == CHECK:
                 replica.check_digest(index, payload)
         except Exception as error:
-            replica.on_apply_failed(error, index, term)
+            self._fail(error, index)
             return False
         if self._rows.partial:
+            if self._rows.torn and self._long_index != index:
+                self._long_index = index  # the only trace of a command that never ends
+                logger.info("group %d: entry %d takes several turns", replica.gid, index)
             self._replies = replies
             if proposal is not None:
                 self._proposals.put_back(proposal)
@@ -203,6 +225,15 @@ class Applying:
         if proposal is not None and replies is not None:
             self._answer(proposal, replies)
         return True
+
+    def _fail(self, error: Exception, index: int) -> None:
+        """Called with an exception in the entry at `index`, or in a later one of the same run."""
+        state_machine = self._replica.state_machine
+        if isinstance(state_machine, ShardStateMachine) and not isinstance(error, StorageError):
+            index = max(index, state_machine.index)
+            term, _, payload = self.entry(index)
+            self._skipping.report(index, term, payload, state_machine.failed_at)
+        self._replica.on_apply_failed(error, index, self.entry(index)[0])
 
     def entry(self, index: int) -> tuple[int, int, bytes]:
         """Return term, kind and payload of a committed entry that is not applied yet."""

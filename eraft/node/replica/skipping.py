@@ -1,0 +1,76 @@
+"""Entries that a replica cannot apply: their report, and the commands that an operator skips."""
+
+from __future__ import annotations
+
+import logging
+from collections import defaultdict
+from contextlib import suppress
+
+from eraft._impl import entry_log
+from eraft.errors import InvariantViolation
+from eraft.node.skipped_commands import Position, parse
+from eraft.raft.kinds import COMMANDS
+from eraft.shardkv import logged_commands
+
+logger = logging.getLogger("eraft.replica")
+
+
+class Skipping:
+    """The commands of one replica that the setting `skip_commands` names.
+
+    Only entries count that are in its log when it starts. Otherwise a wrong index in a forgotten
+    setting would drop some write weeks later.
+    """
+
+    def __init__(self, setting: str, gid: int, entries: entry_log.EntryLog, applied: int) -> None:
+        self._gid = gid
+        self._numbers: defaultdict[tuple[int, int], set[int]] = defaultdict(set)
+        """By index and term: an entry that was not committed may be replaced by another one."""
+        for position in parse(setting):
+            if position.gid != gid:
+                continue
+            if why := _obstacle(position, entries, applied):
+                logger.warning("group %d: skip_commands: %s is ignored: %s", gid, position, why)
+            else:
+                logger.warning("group %d: skip_commands: %s will not be executed", gid, position)
+                index = position.entry_index
+                self._numbers[index, entries.term(index)].add(position.number)
+        self.last_index = max((index for index, _ in self._numbers), default=0)
+        """That of the last entry with such commands, 0 without any."""
+
+    def payload(self, index: int, term: int, logged: bytes) -> bytes:
+        """Return the payload to execute for an entry."""
+        numbers = self._numbers.get((index, term))
+        return logged_commands.skip(logged, numbers) if numbers else logged
+
+    def report(self, index: int, term: int, logged: bytes, failed_at: list[int]) -> None:
+        """Tell the operator which command has raised; see `ShardStateMachine.failed_at`."""
+        number = None
+        with suppress(InvariantViolation):  # the entry is malformed
+            if failed_at:
+                skipped = self._numbers.get((index, term), ())
+                number = logged_commands.number_at(logged, skipped, failed_at)
+        logger.critical(
+            "group %d is stuck at entry %d%s. Unless a replica has got past it, stop the nodes and"
+            " set skip_commands: see `eraft log show --data-dir DIR %s` and docs/stuck-group.md",
+            self._gid,
+            index,
+            f", command {number}" if number else "",
+            Position(self._gid, index, number) if number else f"{self._gid}:{index}",
+        )
+
+
+def _obstacle(position: Position, entries: entry_log.EntryLog, applied: int) -> str:
+    """Return why a command cannot be skipped, "" if it can."""
+    index = position.entry_index
+    if index <= applied:
+        return "the replica is past this entry"
+    if index > entries.last_index:
+        return f"the log ends at {entries.last_index}, and later entries count from the next start"
+    if entries.kind(index) != COMMANDS:
+        return "the entry has no commands"
+    try:
+        count = sum(1 for _ in logged_commands.numbered(entries.payload(index)))
+    except InvariantViolation as error:
+        return str(error)
+    return "" if position.number <= count else f"the entry's last command is number {count}"

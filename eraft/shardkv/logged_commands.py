@@ -1,0 +1,84 @@
+"""The numbering of the commands in an entry, for operators who have to skip one.
+
+Commands count from 1 in the order of their execution. A batch, a transaction or an idempotent
+request has a number too, which comes before those of the commands in it. Operators write these
+numbers into their settings, so the numbering must never change.
+"""
+
+from collections.abc import Collection, Iterator
+from typing import Final, NamedTuple
+
+from eraft._impl import apply, resp
+from eraft.shardkv.batches import BATCH
+from eraft.shardkv.idempotency import ONCE
+from eraft.shardkv.transactions import ERROR, EXEC
+
+_CONTAINERS: Final = {BATCH: 5, EXEC: 4, ONCE: 6}
+"""The commands whose last argument has further ones, with the number of their arguments."""
+_SKIPPED: Final = [ERROR, b"ERR an operator has skipped this command"]
+"""The digest covers the text if the command has an idempotency token, so it must never change."""
+
+
+class Command(NamedTuple):
+    """A command of an entry."""
+
+    number: int
+    args: list[bytes]
+    """Without the commands that it contains."""
+    within: tuple["Command", ...]
+    """The commands around it, the outermost first."""
+    start: int
+    end: int
+    """Its offsets in the payload, or in the argument that contains it."""
+    commands: bytes | None
+    """The encoded commands that it contains, None if it is no container."""
+
+
+def numbered(payload: bytes) -> Iterator[Command]:
+    """Yield the commands of an entry; InvariantViolation at the first one that is malformed."""
+    return _numbered(payload, apply.COMMANDS_OFFSET, 0, ())
+
+
+def _numbered(
+    commands: bytes, offset: int, number: int, within: tuple[Command, ...]
+) -> Iterator[Command]:
+    while offset < len(commands):
+        args, end = apply.read_command(commands, offset)
+        inner = args.pop() if _CONTAINERS.get(args[0]) == len(args) else None
+        command = Command(number + 1, args, within, offset, end, inner)
+        yield command
+        number, offset = command.number, end
+        for part in _numbered(inner, 0, number, (*within, command)) if inner else ():
+            yield part
+            number = part.number
+
+
+def number_at(payload: bytes, skipped: Collection[int], ends: list[int]) -> int | None:
+    """Return the number of the command that `ShardStateMachine.failed_at` points to.
+
+    The state machine has executed the payload without the `skipped` commands.
+    """
+    kept = (it for it in numbered(payload) if not any(by.number in skipped for by in it.within))
+    for command, executed in zip(kept, numbered(skip(payload, skipped)), strict=True):
+        if [it.end for it in (executed, *reversed(executed.within))] == ends:
+            return command.number
+    return None
+
+
+def skip(payload: bytes, numbers: Collection[int]) -> bytes:
+    """Return a payload in which errors replace the commands with these numbers."""
+    skipped = [it for it in numbered(payload) if it.number in numbers]
+    return _skip(payload, [(*it.within, it) for it in skipped])
+
+
+def _skip(commands: bytes, paths: list[tuple[Command, ...]]) -> bytes:
+    """Replace the last command of each path. Their first ones are in `commands`, in this order."""
+    parts, offset = [], 0
+    for command in {path[0].number: path[0] for path in paths}.values():
+        inner = [path[1:] for path in paths if path[0] is command]
+        args = _SKIPPED
+        if command.commands is not None and all(inner):
+            args = [*command.args, _skip(command.commands, inner)]
+        parts += [commands[offset : command.start], resp.encode([args], 0, 1, 2)]
+        offset = command.end
+    return b"".join([*parts, commands[offset:]])
