@@ -135,9 +135,17 @@ class _Combination:
 
     def reply(self, members: Iterable[Scored]) -> Reply:
         """Return the result of an operation in its order."""
-        flipped = ((score, member) for member, score in within_reply(self._view, members))
+        flipped = self._flipped(within_reply(self._view, members))
         ordered = ((member, score) for score, member in in_order(self._view, flipped))
         return resp.Pairs(ordered) if self.with_scores else [member for member, _ in ordered]
+
+    def _flipped(self, members: Iterable[Scored]) -> Iterator[tuple[float, bytes]]:
+        """Yield members as they are sorted, for which they are kept in memory."""
+        is_counted = self._view.budget.is_logged
+        for member, score in members:
+            if is_counted:
+                gather(self._view, len(member))
+            yield score, member
 
 
 def _keys_at(args: list[bytes], index: int) -> list[bytes]:

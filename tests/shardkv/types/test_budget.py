@@ -63,6 +63,8 @@ GATHERING = [
     "SINTERSTORE {k}new {k}set {k}set",
     "SDIFFSTORE {k}new {k}set {k}none",
     "ZUNION 1 {k}zset",
+    "ZINTER 1 {k}zset",
+    "ZDIFF 1 {k}zset",
     "ZINTERSTORE {k}new 2 {k}zset {k}set",
     "ZDIFFSTORE {k}new 1 {k}zset",
     "ZRANGESTORE {k}new {k}zset 0 -1",
