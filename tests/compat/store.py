@@ -41,6 +41,8 @@ SETTINGS = [
     "1048576",
     "--check-ticks",
     "20",
+    "--balance-interval-s",  # `server_of` follows no leader that moves
+    "3600",
 ]
 LIBRARY = """#!lua name=%s
 redis.register_function('%s_add', function(keys, args)
