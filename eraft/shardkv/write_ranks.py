@@ -18,7 +18,7 @@ class Rank(IntEnum):
     """The lower its rank, the earlier a write is refused. Nodes send these values."""
 
     PUSH = 1
-    """A push to a list or stream with no removal before it, or a large command that grows."""
+    """A request that pushes to a list or stream and removes nothing, or a large command."""
     COMMAND = 2
     """A small command that grows, such as the SET of a lock."""
     TRANSACTION = 3
@@ -33,20 +33,20 @@ _PUSHES: Final = frozenset((b"LPUSH", b"RPUSH", b"LPUSHX", b"RPUSHX", b"LINSERT"
 _MOVES: Final = frozenset((b"LMOVE", b"BLMOVE", b"RPOPLPUSH", b"BRPOPLPUSH"))
 """They take jobs, though Redis flags them as `denyoom`."""
 _NEUTRAL: Final = frozenset(
-    b"EXPIRE PEXPIRE EXPIREAT PEXPIREAT PERSIST GETEX RENAME RENAMENX XGROUP|SETID".split()
+    {b"EXPIRE", b"PEXPIRE", b"EXPIREAT", b"PEXPIREAT", b"PERSIST", b"GETEX", b"LTRIM", b"XTRIM"}
+    | {b"RENAME", b"RENAMENX", b"XGROUP|SETID"}
 )
-"""They neither grow nor remove, so they do not tell a worker from a producer."""
+"""They do not grow. But producers send them too, so they do not count as removals."""
 
 
 def rank_of(args: list[bytes], *, of_script: bool = False) -> Rank:
     """Return the rank of a command for the log, which may stand for the writes `of_script`."""
-    grows = removes = False
+    pushes = grows = removes = False
     for part in _commands(args):
         name, spec = part[0], ALL_COMMANDS.get(part[0])
         if spec is None or spec.kind is not Kind.WRITE or name in _NEUTRAL:
             continue
-        if name in _PUSHES and not removes:
-            return Rank.PUSH
+        pushes = pushes or name in _PUSHES
         if "denyoom" in spec.flags and name not in _MOVES:
             grows = True
         else:
@@ -55,6 +55,8 @@ def rank_of(args: list[bytes], *, of_script: bool = False) -> Rank:
             return Rank.EXCHANGE
     if not grows:
         return Rank.DRAIN
+    if pushes:
+        return Rank.PUSH
     if of_script or args[0] in INTERNAL:
         return Rank.TRANSACTION
     return Rank.COMMAND if sum(map(len, args)) <= limits.SMALL_WRITE_BYTES else Rank.PUSH

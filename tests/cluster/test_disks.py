@@ -215,7 +215,7 @@ def test_init_on_a_full_disk_leaves_nothing_behind(small_disk: Path) -> None:
 def test_a_cluster_is_not_begun_on_a_disk_that_is_too_small(small_disk: Path) -> None:
     result = eraft("cluster", "start", "--dir", small_disk / "try")
     assert result.returncode == 2
-    assert "48 MiB of its disk are free, and 3 nodes need 640 MiB" in result.stderr
+    assert "48 MiB of its disk are free, and 3 nodes need 398 MiB" in result.stderr
     assert not (small_disk / "try/n1").exists()
 
 

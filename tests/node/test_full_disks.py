@@ -49,7 +49,7 @@ REQUESTS: dict[Rank, list[list[str | bytes]]] = {
     ],
     Rank.EXCHANGE: [
         [script("RPOPLPUSH {q}jobs {q}active", "XADD {q}events * event active")],  # BullMQ
-        transaction("HSET {q}job status done", "ZREM {q}index a", "XADD {q}results * a b"),  # RQ
+        transaction("HSET {q}job status done", "XADD {q}results * a b", "ZREM {q}index a"),  # RQ
     ],
     Rank.DRAIN: [
         ["RPOP {q}jobs"],

@@ -220,6 +220,13 @@ def test_quarantined_nodes_come_first():
     assert any("QUARANTINED" in line and "127.0.0.1:7001" in line for line in lines[3:])
 
 
+def test_a_stalled_store_is_reported_with_its_cause():
+    stalled = node(1, group(1, "leader")) | {"store_stalled": "no room to compact"}
+    lines = status_command.describe(report(stalled))
+    assert lines[0] == "!! node 1 IS STALLED: no room to compact"
+    assert "free disk space" in lines[1]
+
+
 def test_a_node_that_reaches_no_other_one_is_reported():
     lonely = node(3, group(1, "pre_candidate")) | {"table_version": 5}
     lines = status_command.describe(report(node(1, group(1, "leader")), lonely))
