@@ -34,6 +34,7 @@ _NOT_NEEDED: Final = resp.ReplyError(
     b" Are you sure your configuration is correct?"
 )
 _BAD_NAME: Final = resp.ReplyError(b"ERR Usernames can't contain spaces or null characters")
+_NO_NAME: Final = resp.ReplyError(b"ERR Usernames can't be empty")
 _BITS: Final = range(1, 4097)
 _BAD_BITS: Final = resp.ReplyError(
     b"ERR ACL GENPASS argument must be the number of bits for the output password, a positive"
@@ -92,9 +93,11 @@ def _whoami(_context: ServerContext, session: Session, _args: Args) -> Any:
 )
 def _setuser(context: ServerContext, _session: Session, args: Args) -> Any:
     name = args[2]
+    if not name:
+        return _NO_NAME
     if b" " in name or b"\0" in name:
         return _BAD_NAME
-    rules = read_rules(args[3:])
+    rules = read_rules(filter(None, args[3:]))  # an empty rule changes nothing
     try:
         check_command_rules(rules)
     except ProtocolError as refusal:

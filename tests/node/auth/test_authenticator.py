@@ -77,6 +77,23 @@ def test_open_connections_follow_their_user(world: World) -> None:
     assert client.closed == "its user was removed"
 
 
+@pytest.mark.parametrize(
+    ("args", "reply"),
+    [
+        ((b"SETUSER", b""), b"-ERR Usernames can't be empty"),
+        ((b"SETUSER", b"x", b"", b"on"), b"+OK"),
+        ((b"DELUSER", b""), b":0"),
+    ],
+)
+def test_an_empty_argument_makes_no_malformed_request(
+    world: World, args: tuple[bytes, ...], reply: bytes
+) -> None:
+    client = world.connect(1)
+    client.send(encoded(b"ACL", *args))
+    world.until(lambda: bool(client.received))
+    assert client.received == reply + b"\r\n"
+
+
 def test_the_log_tells_where_a_command_was_refused(world: World) -> None:
     leader = world.leader(1)
     ask(world, world.connect(leader), "ACL SETUSER x on >p ~* +eval +multi +discard")
