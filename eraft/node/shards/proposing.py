@@ -209,10 +209,10 @@ class Proposing:
         """At a tick, log the settings, claim buckets, and remove expired keys and garbage.
 
         If more keys are written than EXPIRE_BATCH allows, as many may be removed. Otherwise
-        expired ones would pile up.
+        expired ones would pile up. Pages count too, as a script or a batch makes many collections.
         """
         shard = self.replica
-        self._removals = max(self.proposed, limits.EXPIRE_BATCH)
+        self._removals = max(self.proposed, shard.rows.new_pages, limits.EXPIRE_BATCH)
         self.proposed = 0
         shard.state_machine.garbage.tick()
         shard.state_machine.unmeasured.tick()

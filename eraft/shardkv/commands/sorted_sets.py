@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator
 from itertools import chain
 from typing import Final, TypeAlias
 
+from eraft import limits
 from eraft._impl import resp
 from eraft.fast_syntax import ReplyShape
 from eraft.shardkv.command_table.arguments import (
@@ -22,7 +23,14 @@ from eraft.shardkv.command_table.specs import CollectionCommands
 from eraft.shardkv.errors import NOT_A_FLOAT, SYNTAX_ERROR, CommandError, error
 from eraft.shardkv.types import doubles
 from eraft.shardkv.types.chance import draw
-from eraft.shardkv.types.collection import for_reply, gather, matching, paced, whole_reply
+from eraft.shardkv.types.collection import (
+    count_steps,
+    for_reply,
+    gather,
+    matching,
+    paced,
+    whole_reply,
+)
 from eraft.shardkv.types.keyspace import Data, Reply, View
 from eraft.shardkv.types.sorted_sets import SortedSet
 
@@ -61,6 +69,7 @@ def store(data: Data, destination: bytes, members: Iterable[Scored], notificatio
     stored = SortedSet.replace(data, destination).notifying(notification)
     for member, score in members:
         gather(data, len(member))
+        count_steps(data, 2 * limits.LOOKUP_STEPS)  # for its two items
         stored.set(member, score, None)
     return len(stored)
 

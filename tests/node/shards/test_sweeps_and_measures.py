@@ -29,7 +29,8 @@ def test_the_garbage_of_small_collections_does_not_pile_up(
 ) -> None:
     make_tiny(monkeypatch)
     monkeypatch.setattr(limits, "SWEPT_ROWS", 8)
-    world = opened(nodes=1)
+    monkeypatch.setattr(limits, "EXPIRE_BATCH", 2)
+    world = opened(nodes=1, mode="standalone")
     client, counts = world.connect(1), []
     for tick in range(60):
         for key in (f"{{tag}}{tick}.{number}" for number in range(KEYS)):
