@@ -151,6 +151,8 @@ class CollectionClients:
         # The checker tries every member for a SPOP without a reply.
         if episode.kind == "set" and not episode.open_writes and rng.random() < 0.3:
             drawn = [commands.fill_in("SPOP key")]
+        if self.has_tiny_budget and rng.random() < 0.3:
+            drawn = [commands.gathering()]
         for _ in range(0 if form is Form.ALONE else rng.randrange(LONGEST)):
             drawn.append(rng.choice((commands.read, commands.write))())
         if form is Form.TRANSACTION and self.has_tiny_budget and any(map(gathers, drawn)):

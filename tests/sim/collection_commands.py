@@ -109,6 +109,11 @@ class CollectionCommands:
             return self.fill_in(self._rng.choice(ON_KEYS))
         return self._draw(self._rng.choice((ADDITIONS, CHANGES)))
 
+    def gathering(self) -> Command:
+        """Return a write that the memory budget may refuse."""
+        stores = [it for it in CHANGES[self._kind] if "STORE" in it]
+        return self.fill_in(self._rng.choice(("COPY key other REPLACE", *stores)))
+
     def growth(self) -> list[Command]:
         """Return commands that add many elements."""
         return [self._draw(ADDITIONS) for _ in range(12 if self._kind == "stream" else 3)]

@@ -48,7 +48,7 @@ PILES_UP_EVERY = 4
 TINY_BUDGETS_EVERY = 5
 TINY_BUDGET_SEEDS = (0, 1)
 """The remainders of the seeds in which the memory budgets of nodes are tiny, and change."""
-BUDGET_BYTES = (1, 1_000, 3_000, 10_000, 0)
+BUDGET_BYTES = (1, 300, 1_000, 3_000, 0)
 BUDGET_PAUSE_US = (50_000, 600_000)
 MOVE_FACTOR = 10
 """So many times as many rows move as in seeds with only strings."""
