@@ -264,6 +264,24 @@ def test_a_node_refuses_writes_while_its_disk_is_full(small_disk: Path, small_no
     assert "Traceback" not in node.text()
 
 
+def test_a_disk_that_a_queue_has_filled_is_backed_up_and_drained(
+    small_disk: Path, small_node: Node
+) -> None:
+    node, jobs = small_node, [os.urandom(2000).hex() for _ in range(64)]
+    node.flags = ["--segment-size-bytes", str(MIB // 4)]
+    node.start().open()
+    with Wire(node.client) as wire:
+        while (reply := wire.ask("RPUSH", "jobs", *jobs)).startswith(b":"):
+            added = int(reply[1:])
+        assert reply.startswith(b"-MISCONF")
+        assert added * 4000 > 20 * MIB, "the log has given way"
+        backup = eraft("backup", "create", small_disk.parent / "backup", "--node", node.admin)
+        assert backup.returncode == 0, backup.stderr
+        for _ in range(added // len(jobs)):
+            assert wire.ask("LTRIM", "jobs", len(jobs), -1) == b"+OK\r\n"
+        wait_until(lambda: wire.ask("RPUSH", "jobs", "x") == b":1\r\n", "pushes resume")
+
+
 def refusal_of(node: Node) -> bytes:
     return f" eraft refuses writes: {node.status()['refuses_writes']}\r\n".encode()
 
