@@ -37,6 +37,8 @@ COMMANDS = [
     ["meta", "resume"],
     ["meta", "rate"],
     ["status"],
+    ["log"],
+    ["log", "show"],
     ["demo"],
     ["learn"],
 ]

@@ -92,4 +92,4 @@ def _wait(replica: Replica, args: list[bytes]) -> None:
                 condition.supply(view, row_codec.data_key(view.prefix, key))
 
 
-TARGET: Final = Target(check, [b"run %d" % number for number in range(100)])
+TARGET: Final = Target(check, [b"run %d" % number for number in range(100)], mutations=700)
