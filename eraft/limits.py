@@ -91,7 +91,6 @@ TRIM_SLACK = 100  # entries too many, from which a stream is trimmed with `~`
 STREAM_ENTRY_BYTES = 16 * MIB  # of the fields and values of one entry, in RESP
 STREAM_ENTRY_FIELDS = 60_000  # so that an entry fits the command that restores it
 CONSUMER_NAME_BYTES = 240  # of a group's or a consumer's name: both fit ITEM_NAME_BYTES with an id
-SWEEPS = 4  # in a tick, or as many as keep up with the pages that are written
 SWEPT_ROWS = 1024  # of garbage in a tick
 SWEPT_PER_PAGE = 2  # further rows, for each page that was added
 MEASURED_PER_WRITE = 256  # elements; see `shardkv.types.measuring`

@@ -187,7 +187,7 @@ class DiskWork:
             return
         if now_s >= self._plan_s:
             self._plan_s = now_s + limits.GARBAGE_CHECK_S
-            self._store.plan_compaction(free_bytes)
+            self._store.plan_compaction(self._disk.budget.copy_bytes(free_bytes))
         if self._store.wants_compaction:
             self._compact_store()
 

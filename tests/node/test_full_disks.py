@@ -209,7 +209,7 @@ def test_the_log_gives_way_though_nobody_writes_and_is_intact_after_a_crash() ->
 
 
 @pytest.mark.parametrize("disk_bytes", [limits.SMALL_DISK_BYTES, GIB, 3 * GIB, 8 * GIB, 1 << 40])
-def test_the_log_is_at_its_minimum_before_a_write_is_refused(disk_bytes: int) -> None:
+def test_log_compactions_and_marks_fit_the_disk_together(disk_bytes: int) -> None:
     budget = DiskBudget.of(NodeOptions(""), disk_bytes)
     min_bytes = budget.retained_bytes(0)
     log_bytes = min_bytes + limits.UNRETAINED_SEGMENTS * budget.segment_bytes
@@ -218,6 +218,8 @@ def test_the_log_is_at_its_minimum_before_a_write_is_refused(disk_bytes: int) ->
     assert budget.mark_bytes(Rank.EXCHANGE) >= budget.reserve_bytes + budget.compaction_bytes
     assert budget.mark_bytes(Rank.PUSH) + log_bytes < 0.3 * disk_bytes
     assert budget.needed_bytes <= disk_bytes
+    free_bytes = budget.mark_bytes(Rank.PUSH)
+    assert free_bytes - budget.copy_bytes(free_bytes) == budget.mark_bytes(Rank.TRANSACTION)
 
 
 def test_only_the_settings_at_their_defaults_shrink_with_the_disk() -> None:

@@ -60,7 +60,7 @@ class RelayFaults:
 
     def _trace(self, sender: int, to: int, head: Attempt, what: str) -> None:
         kind, database, _, number, attempt = head
-        batch = f"{KINDS[kind]} {number}.{attempt} of db{database}"
+        batch = f"{KINDS[min(kind, len(KINDS) - 1)]} {number}.{attempt} of db{database}"
         self._world.trace(f"relay from node {sender} to node {to}: {batch}: {what}")
 
     def _echo(self, delay_us: int, sender: int, to: int, frame: bytes) -> None:

@@ -75,6 +75,14 @@ class DiskBudget:
         """The free space that moves of buckets to this node need."""
         return self.reserve_bytes + _MOVES * self.unit_bytes
 
+    def copy_bytes(self, free_bytes: int) -> int:
+        """Return the room for the copies of large values that a pass over all rows makes.
+
+        They stay until the pass ends, so they must not take the room that workers still have.
+        """
+        room_bytes = free_bytes - self.mark_bytes(Rank.TRANSACTION)
+        return room_bytes if room_bytes > 0 else free_bytes
+
     def retained_bytes(self, available_bytes: int) -> int:
         """Return the log's retention, if the log and the free space have so much together."""
         room_bytes = available_bytes - self.move_mark_bytes
