@@ -175,7 +175,7 @@ class Pages:
         self._refuse: Callable[[], object] | None = None
 
     def limit(self, max_count: int, refuse: Callable[[], object]) -> None:
-        """Have `refuse` called, which raises, once `count` exceeds a number."""
+        """Have `refuse` called for each further row once `count` exceeds a number; it may raise."""
         self._max_count, self._refuse = max_count, refuse
 
     def _key_of(self, number: int) -> bytes:

@@ -57,7 +57,7 @@ def fill(data: Data, key: bytes, args: list[bytes]) -> Reply:
         piece = pieces.Piece.read(args)
         form = FORMS[piece.type]
         found = form.kind.open(data, key) if piece.offset else form.kind.replace(data, key)
-        data.budget.limit(data.roots.pages, _PIECE_PAGES)
+        data.roots.pages.limit(_PIECE_PAGES, data.check_pages)
         if (count := form.count(found)) != piece.offset:
             return error(b"this piece follows %d elements, the key has %d" % (piece.offset, count))
         for element in piece.elements():

@@ -12,7 +12,6 @@ handlers count nothing: they gather no elements, and change only limits.SMALL_CH
 from typing import Final, NoReturn
 
 from eraft import limits
-from eraft._impl import tree
 from eraft.shardkv import group_config
 from eraft.shardkv.errors import CommandError, limit_error
 from eraft.storage.replica_rows import ReplicaRows
@@ -53,12 +52,6 @@ class Budget:
         """The memory that the present command may take."""
         budget_bytes = self._rows.budget_bytes
         return max(budget_bytes - self.taken_bytes, budget_bytes // _RESERVED_PARTS)
-
-    def limit(self, pages: tree.Pages, min_count: int = 0) -> None:
-        """Let the present command fail once it has changed more pages than there is room for."""
-        if self.is_logged:
-            fitting = self.room_bytes // limits.PAGE_BYTES
-            pages.limit(max(fitting, min_count, limits.SMALL_CHANGE_PAGES), self.refuse)
 
     def refuse(self) -> NoReturn:
         """Raise the CommandError for a command that exceeds its room."""

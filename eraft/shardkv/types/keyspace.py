@@ -217,10 +217,16 @@ class View:
         if roots.gathered_bytes > self.budget.room_bytes:
             self.budget.refuse()
 
+    def check_pages(self) -> None:
+        """Raise CommandError if the present command has changed more pages than have room."""
+        budget = self.budget
+        if budget.is_logged and self.roots.pages.count * limits.PAGE_BYTES > budget.room_bytes:
+            budget.refuse()
+
     def _roots_of(self, row_key: bytes) -> Roots:
         if self._roots is None:
             self._roots = Roots(self._rows, row_key, self.work)
-            self.budget.limit(self._roots.pages)
+            self._roots.pages.limit(limits.SMALL_CHANGE_PAGES, self.check_pages)
         return self._roots
 
     def end_command(self, succeeded: bool) -> None:
