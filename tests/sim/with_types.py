@@ -25,6 +25,7 @@ WORK_BYTES = (12 * limits.KIB, 40 * limits.KIB)
 """Budgets of a turn: for 3 elements, or for 10."""
 STAGED_ROWS = (12, 40)
 SLICE_ROWS = 5
+PIECE_BYTES = 100
 SWEPT_ROWS = (3, 12)
 SCRIPT_WORK_BYTES = 100 * limits.KIB
 """With more work a script is a long one."""
@@ -96,6 +97,10 @@ class TypesSimulation(Simulation):
             "LONG_SLICE_S": limits.LONG_SCRIPT_S,  # so only work ends a slice, never CPU time
             "SWEPT_ROWS": rng.choice(SWEPT_ROWS),
             "SWEPT_PER_PAGE": limits.SWEPT_PER_PAGE,
+            "ENCODED_AT_ONCE_BYTES": PIECE_BYTES,
+            "REPLY_SLICE_BYTES": PIECE_BYTES,
+            "LONG_READS": 1,
+            "TRIAL_SLICES": 2,
             "WAIT_CHECKS": 0,  # as among very many keys: no tick makes up for a lost wake
         }
 
