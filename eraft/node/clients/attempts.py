@@ -86,9 +86,9 @@ class PopAttempt(Attempt, Unforwarded):
 
 
 class ReadAttempt(CommandRead):
-    """The same for a blocking read."""
+    """The same for a blocking read. Its reply leaves whole, as pushes overtake a blocked one."""
 
-    __slots__ = ("_on_moved", "_on_reply")
+    __slots__ = ("_on_moved", "_on_reply", "_pieces")
 
     def __init__(
         self,
@@ -103,8 +103,13 @@ class ReadAttempt(CommandRead):
         self.deadline_s = connection.turn.now_s + connection.turn.answer_s
         self._on_reply = on_reply
         self._on_moved = on_moved
+        self._pieces: list[bytes] = []
+
+    def _send_piece(self, piece: bytes) -> None:
+        self._pieces.append(piece)
 
     def answer(self, data: bytes) -> None:
+        data = b"".join((*self._pieces, data))
         is_null = data == resp.encode([resp.NO_ARRAY], 0, 1, self.slot.protocol)
         self._on_reply(None if is_null else data)
 

@@ -21,10 +21,12 @@ from eraft.node.replica.proposals import CLUSTER_DOWN
 from eraft.node.session.reply_queue import PendingReply
 from eraft.shardkv.command_table import tags, validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind
+from eraft.shardkv.errors import Aborted
 from eraft.shardkv.watching import Watched
 
 _ALL_QUEUES: Final = resp.RELAYED_WRITES + KINDS
 """`Queue.writing` during FLUSHALL, for which any command waits."""
+_TOO_LARGE: Final = b"the request and its scripts exceed %d bytes" % limits.ENTRY_COMMAND_BYTES
 _BY_SHA1: Final = (b"EVALSHA", b"EVALSHA_RO")
 
 
@@ -154,4 +156,6 @@ def send_to_play(
     texts = {sha1: known.find(sha1).source for sha1 in named if sha1 in known.cache}
     wrapper = [relay_frames.AS, connection.session.user, b"".join(texts)]
     wrapper.append(relay_frames.encode_command(command))
+    if texts and len(wrapper[-1]) + sum(map(len, texts.values())) > limits.ENTRY_COMMAND_BYTES:
+        raise Aborted(_TOO_LARGE)  # a leader that lacks the scripts gets all in one frame
     send(connection, queue, wrapper, since_s, PendingScripts).texts = list(texts.values())

@@ -74,7 +74,7 @@ def may_freeze(record: Import, commit_s: float) -> bool:
 
 def check_rows(commands: bytes, start: int, end: int) -> None:
     """Raise ProtocolError unless these are rows of the buckets from `start` to `end`."""
-    if len(commands) > limits.COMMAND_SIZE_BYTES:
+    if len(commands) > limits.ENTRY_COMMAND_BYTES:
         raise ProtocolError(f"page: an entry of {len(commands)} bytes")
     offset = 0
     while offset < len(commands):

@@ -109,6 +109,11 @@ class Proposing:
                 self._release_reads()
                 return
         has_room = written is None or not written.full
+        if written is not None and not has_room and replica.batch_overfull:
+            # The clients of the scripts have sent more meanwhile than the entry has room for.
+            self._propose_alone(written, clock_ms)
+            replica.turn.touch(replica)
+            return
         expensive = has_room and self.expensive.waiting and self.expensive.take()
         if not batch.count and written is None:
             self._release_reads()
@@ -150,11 +155,13 @@ class Proposing:
         self.scripts.take(written, shard.entries.last_index + 1, clock_ms)
         self._expensive_first = written.full
         if self.scripts.long is not None:
-            LongScript(shard, self.scripts, self.scripts.long, clock_ms, self._propose_long).start()
+            LongScript(
+                shard, self.scripts, self.scripts.long, clock_ms, self._propose_alone
+            ).start()
         return written if written.count else None
 
-    def _propose_long(self, written: resp.WriteBatch, clock_ms: int) -> None:
-        """Propose the writes of a long script, if it has any, with the time of its start."""
+    def _propose_alone(self, written: resp.WriteBatch, clock_ms: int) -> None:
+        """Propose the writes of scripts, if there are any, with the time at which they ran."""
         replica, count = self.replica, written.count
         if count:
             waiters, payload = written.take_waiters(), written.take(clock_ms)

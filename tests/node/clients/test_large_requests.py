@@ -2,6 +2,7 @@
 
 import itertools
 from dataclasses import dataclass, replace
+from functools import partial
 
 import pytest
 
@@ -10,7 +11,7 @@ from eraft._impl import frames, resp
 from eraft.node.relay import relay_frames
 from eraft.scripting import pace
 from eraft.shardkv.reply_encoder import NO_ROOM
-from tests.node.relay.fronts import OK, answer, intercept, release, replies
+from tests.node.relay.fronts import FRONT, OK, answer, intercept, move, release, replies, standalone
 from tests.sim import world as simulated
 from tests.sim.conditions import Conditions
 from tests.sim.conversation import Conversation, encoded
@@ -103,6 +104,36 @@ def test_a_discarded_watch_fails_its_transaction(cluster):
     assert cluster.ask(pipeline).endswith(b"+QUEUED\r\n*-1\r\n")
 
 
+@pytest.mark.slow
+def test_a_large_command_behind_a_large_script_gets_an_entry_of_its_own():
+    cluster = cluster_of("cluster")
+    body = b"local m = ARGV[1]:rep(1024) for i = 1, 30 do redis.call('publish', 'a', m) end"
+    script = encoded(b"EVAL", body, b"1", b"{k}", bytes(1024))
+    message = encoded(b"SPUBLISH", b"{k}", bytes(15 * limits.MIB))
+    sizes, propose = [], cluster.shard.propose
+    cluster.shard.propose = lambda data, waiters: sizes.append(len(data)) or propose(data, waiters)
+    got = cluster.ask(b"BLPOP {k}none 0.1\r\n" + script + message + b"EXISTS {k}\r\n")
+    assert got == replies(resp.NO_ARRAY, None, 0, 0)
+    assert [it >> 20 for it in sizes if it > limits.MIB] == [30, 15]
+
+
+@RELAYED
+def test_a_request_has_to_fit_a_frame_with_its_scripts(cluster, monkeypatch):
+    sha1 = cluster.ask(encoded(b"SCRIPT", b"LOAD", b"return 1 --" + 900 * b"x")).split()[1]
+    monkeypatch.setattr(limits, "ENTRY_COMMAND_BYTES", 2000)
+    got = cluster.ask(*(encoded(b"EVALSHA", sha1, b"0", bytes(it)) for it in (900, 1100)))
+    assert got.startswith(b":1\r\n-ERR the request and its scripts exceed")
+
+
+@pytest.mark.slow
+def test_the_largest_row_moves():
+    world, half = standalone(), bytes(limits.LARGEST_VALUE_BYTES - 20)
+    client = world.connect(FRONT)
+    assert answer(world, client, encoded(b"HSET", b"k", half[:-20], half)) == replies(1)
+    move(world)
+    assert answer(world, client, "HLEN k") == replies(1)
+
+
 # Backlogs
 
 
@@ -165,6 +196,16 @@ def test_a_reply_beyond_the_memory_of_clients_is_refused(cluster, small_pieces):
     got = cluster.ask("ZRANGE {k}z 0 -1 WITHSCORES", "LRANGE {k}l 0 -1")
     assert got == replies(NO_ROOM, MEMBERS)
     assert cluster.held_bytes() == [0, 0, 0]
+
+
+def test_no_message_comes_within_the_reply_to_a_blocking_read(cluster, small_pieces):
+    cluster.ask(*(encoded(b"XADD", b"{k}", b"%d-1" % it, b"f", b"v") for it in range(1, 200)))
+    world, reader = cluster.world, cluster.connect()
+    answer(world, reader, "HELLO 3", "SUBSCRIBE news")
+    expected = answer(world, reader, "XREAD STREAMS {k} 0")
+    push = partial(reader.client.replies.push, b">1\r\n:1\r\n")
+    reader.on_data = lambda: (setattr(reader, "on_data", None), push())
+    assert expected in answer(world, reader, "XREAD BLOCK 0 STREAMS {k} 0")
 
 
 def test_a_muted_reply_sends_no_piece(cluster, small_pieces):
