@@ -44,6 +44,9 @@ _ESCAPES: Final = {
 }
 """Those that redis-cli reads between double quotes."""
 _WORD: Final = re.compile(rb"[A-Z_.|]+")
+_LATER: Final = (
+    "if %s or a later command is a script, its writes may rest on the effect of this one"
+)
 
 Shown = dict[str, Any]
 """A group, an entry or a command, as `--json` prints it."""
@@ -129,11 +132,12 @@ def _entry(gid: int, entries: entry_log.EntryLog, index: int, number: int) -> Sh
     problem = ""
     try:
         if entries.kind(index) == COMMANDS:
-            commands += (
-                _command(f"{gid}:{index}", command, in_full=bool(number))
-                for command in logged_commands.numbered(entries.payload(index))
-                if number in (0, command.number)
-            )
+            for command in logged_commands.numbered(entries.payload(index)):
+                if number in (0, command.number):
+                    commands.append(_command(f"{gid}:{index}", command, in_full=bool(number)))
+                elif commands and not command.within:
+                    commands[0]["warnings"].append(_LATER % f"{gid}:{index}:{command.number}")
+                    break
     except InvariantViolation as error:  # also the entries of a program's own state machine
         problem = str(error)
     if number and not commands:

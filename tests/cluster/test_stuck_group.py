@@ -69,7 +69,11 @@ def test_an_internal_error_stops_nothing_and_an_operator_skips_what_does(cluster
 
     cluster.do("start", "--skip-commands", position, **BUG)
     assert f"skip_commands: {position} will not be executed" in cluster.log(leader)
-    with cluster.wire() as wire:
+    for name in cluster.names():
+        wait_until(lambda it=name: "skip_commands is done" in cluster.log(it), "all have flushed")
+    cluster.do("kill", leader)
+    assert "this replica is past entry" in show(cluster, leader, position)[1]
+    with cluster.wire(cluster.wait_for_leader(1)) as wire:
         assert wire.ask("EXISTS", "acknowledged", "neighbour") == b":2\r\n"
         assert wire.ask("EXISTS", "n") == b":0\r\n"
 

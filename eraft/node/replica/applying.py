@@ -185,6 +185,8 @@ class Applying:
                 break
             self.applied, self.applied_term = index, term
             rows.set_applied(index, term, replica.clock_ms)
+            if index == self._skips_up_to:
+                self._flush_skips()
             # If long entries followed each other within turns, the rows could never be written.
             if resumes or self._members.removed:
                 break
@@ -225,6 +227,13 @@ class Applying:
         if proposal is not None and replies is not None:
             self._answer(proposal, replies)
         return True
+
+    def _flush_skips(self) -> None:
+        """Flush the entries with skipped commands, or a crash would need the setting again."""
+        if self._replica.rows is self._rows and not self.retired:
+            is_stored = self._rows.stored_index() >= self._skips_up_to
+            then = self._skipping.on_durable if is_stored else self._flush_skips
+            self._replica.host.flushing.call_flushed(then)
 
     def _fail(self, error: Exception, index: int) -> None:
         """Called with an exception in the entry at `index`, or in a later one of the same run."""

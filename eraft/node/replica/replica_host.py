@@ -7,6 +7,7 @@ from typing import Protocol
 
 from eraft._impl import resp
 from eraft.metaserver.table import ConfigTable
+from eraft.node.disk.flushing import Flushing
 from eraft.node.disk.generations import Generations
 from eraft.node.disk.journal import Journal
 from eraft.node.disk.writing import Writing
@@ -31,6 +32,7 @@ class ReplicaHost(Protocol):
     outbox: Outbox
     journal: Journal
     writing: Writing
+    flushing: Flushing
     generations: Generations
     state_machine: StateMachineFactory | None
     """Makes the state machines of data groups, None for shardkv's."""

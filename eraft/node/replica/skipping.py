@@ -43,6 +43,10 @@ class Skipping:
         numbers = self._numbers.get((index, term))
         return logged_commands.skip(logged, numbers) if numbers else logged
 
+    def on_durable(self) -> None:
+        """Called when no start will apply these entries again."""
+        logger.warning("group %d: skip_commands is done, and can be removed here", self._gid)
+
     def report(self, index: int, term: int, logged: bytes, failed_at: list[int]) -> None:
         """Tell the operator which command has raised; see `ShardStateMachine.failed_at`."""
         number = None
