@@ -248,6 +248,7 @@ FREE_DISK_BYTES = 256 * MIB
 LARGE_DISK_BYTES = 8192 * MIB  # on a smaller one, log, write buffers and reserve are smaller too
 SMALL_DISK_BYTES = 512 * MIB  # on a smaller one, a few large writes can pass all marks at once
 SMALL_WRITE_BYTES = 1 * KIB  # of a command that is refused later than pushes are
+WRITTEN_BYTES_PER_S = 1024 * MIB  # more than a node fills of its disk
 BORROWED_S = 2.0  # for which a file that is being written or deleted may still count as free
 STORE_STALL_S = 10.0  # for which the store takes no rows, until that is an ailment
 

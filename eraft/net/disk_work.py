@@ -109,8 +109,6 @@ class DiskWork:
         """When the next compaction may begin."""
         self._plan_s = 0.0
         """When the store next looks whether all rows are to be compacted."""
-        self._logged_bytes = 0
-        """How much had been logged when the free space was last measured."""
         self._borrowed = BorrowedSpace(disk.budget.compaction_bytes)
         self._loop.add_reader(shell.log_writer, shell.poll_log_writer)
 
@@ -156,15 +154,14 @@ class DiskWork:
         self._prefetcher.submit(batches)
 
     def tick(self) -> None:
-        """Measure the free space if much was logged: writes could pass a mark within a second."""
-        new_bytes = self._shell.node.journal.logged_bytes - self._logged_bytes
-        if new_bytes >= self._disk.budget.unit_bytes:
+        """Measure the free space if writes could pass a mark within a second."""
+        near_bytes = self._disk.budget.move_mark_bytes + limits.WRITTEN_BYTES_PER_S
+        if self._shell.node.disk_space.free_bytes < near_bytes:
             self._measure_space()
 
     def _measure_space(self) -> int:
         """Tell the node how much space is free, and return that."""
         node, store, disk = self._shell.node, self._store, self._disk
-        self._logged_bytes = node.journal.logged_bytes
         was_compacting = store.is_compacting
         free_bytes = disk.directory.free_bytes()
         share_bytes = free_bytes + store.files_bytes + (disk.log.size_bytes if disk.log else 0)

@@ -23,6 +23,7 @@ from eraft.shardkv.errors import (
 from eraft.shardkv.handlers import READS, WRITES
 from eraft.shardkv.permissions import Denied
 from eraft.shardkv.transactions import KEYLESS
+from eraft.shardkv.types.budget import EXCEEDED
 from eraft.shardkv.types.keyspace import TurnOver
 from eraft.shardkv.watching import changed, watched_keys
 from eraft.shardkv.write_set import WriteSet
@@ -226,6 +227,8 @@ class ScriptCalls(fast_calls.CallsBase):
             raise TooLong(_TOO_MUCH % limits.TRANSACTION_WORK_BYTES) from None
         self.work_bytes += data.work_bytes - before_bytes
         self._check_writes()
+        if data.size_bytes - self.writes.size_bytes > data.copy_limit_bytes:
+            raise TooLong(EXCEEDED)  # other scripts may have a share in that
         return _unless_limit(reply)
 
     def _execute(self, data: WriteSet, spec: CommandSpec, args: list[bytes]) -> Any:

@@ -135,6 +135,8 @@ class ShardStateMachine:
         """The pages of deleted collections."""
         self.unmeasured = self._data.unmeasured
         """The collections whose largest element may have gone."""
+        self.read_budget_bytes = 0
+        """The memory for reads, if that is more than the logged budget: they need no disk."""
         self._long_reads: set[ReadView] = set()
         self._moves = Moves(rows, self.ownership, self.tokens)
         self._entry = _Entry(0, b"", self.ownership.served)
@@ -356,6 +358,7 @@ class ShardStateMachine:
         """Answer a read from the rows as they are at the first step; may raise ClockBehind."""
         epoch = self._epoch_for(args)
         with self.rows.frozen() as rows:
+            rows.budget_bytes = max(rows.budget_bytes, self.read_budget_bytes)
             view = ReadView(rows, self.clock_ms, now_ms, inf)
             view.tag, view.encoder = tag, encoder
 

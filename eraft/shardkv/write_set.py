@@ -54,6 +54,14 @@ class WriteSet(Data):
         """The approximate size of the changed rows."""
         return self.rows.size_hint + self.fast.size_bytes
 
+    @property
+    def copy_limit_bytes(self) -> int:
+        """By how much the changed rows may exceed the commands that change them.
+
+        A short command can copy a large string, which the budget does not count when it is applied.
+        """
+        return max(self.rows.budget_bytes, limits.LARGEST_VALUE_BYTES + limits.MIB)
+
     def begin_script(self) -> None:
         """Give the next script or transaction the work of a turn."""
         self.limit_work(limits.TRANSACTION_WORK_BYTES)

@@ -9,8 +9,7 @@ def wanted_bytes(shard: ShardBase) -> int:
 
     The share of the disk is rounded down to a power of two, so that it seldom changes.
     """
-    host = shard.host
-    memory_bytes = host.options.command_memory_bytes or limits.GATHERED_BYTES
+    host, memory_bytes = shard.host, shard.command_memory_bytes
     peers = [host.peers[it] for it in shard.members.nodes.values() if it != host.node_id]
     measured = [host.disk_space.free_bytes, *(it.stats.free_bytes for it in peers if it.connected)]
     free_bytes = min(filter(None, measured), default=None)

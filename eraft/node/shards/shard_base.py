@@ -135,8 +135,14 @@ class ShardBase(Replica):
         """Return whether rows that this replica had are replaced, or it is retired."""
         return self.retired or self.rows is not rows
 
+    @property
+    def command_memory_bytes(self) -> int:
+        """The memory that this node has for a command."""
+        return self.host.options.command_memory_bytes or limits.GATHERED_BYTES
+
     def _equip_applying(self) -> None:
         self.applying.execute_fast_path = self.state_machine.execute_fast_path
+        self.state_machine.read_budget_bytes = self.command_memory_bytes
         self.applying.look_ahead = Lookahead(self, self.host.prefetching).advance
 
     def _load_keys(self) -> None:

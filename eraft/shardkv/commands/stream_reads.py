@@ -40,20 +40,24 @@ _ONLY_IN_GROUP: Final = b"The %b option is only supported by XREADGROUP. You cal
 _OPTIONS: Final = "[COUNT count:int] [BLOCK milliseconds:int]"
 _STREAMS: Final = "STREAMS key [key ...] id [id ...]"
 _FITTING: Final = "returns fewer entries if more would exceed the limit of a reply"
+_PAGES_PER_DELIVERY: Final = 3
+"""More than an entry changes on average when it becomes pending. Logs depend on it."""
 
 
 class Room:
     """The room for entries in a reply that may end early."""
 
-    __slots__ = ("_left_bytes",)
+    __slots__ = ("_left_bytes", "_left_entries")
 
-    def __init__(self) -> None:
+    def __init__(self, max_entries: int = INT64_MAX) -> None:
+        self._left_entries = max_entries
         self._left_bytes = limits.ELEMENTS_REPLY_BYTES
 
     def take(self, strings: list[bytes]) -> bool:
         """Count the fields of an entry, or a key; return whether all so far have fitted."""
         framing_bytes = _ENTRY_FRAMING_BYTES + len(strings) * _STRING_FRAMING_BYTES
         self._left_bytes -= framing_bytes + sum(map(len, strings))
+        self._left_entries -= 1
         return not self.exceeded
 
     def fitting(self, entries: Iterable[Entry]) -> list[Entry]:
@@ -65,7 +69,7 @@ class Room:
     @property
     def exceeded(self) -> bool:
         """Whether something did not fit."""
-        return self._left_bytes < 0
+        return self._left_bytes < 0 or self._left_entries < 0
 
 
 @dataclass(slots=True)
@@ -195,6 +199,8 @@ def xread(view: View, keys: list[bytes], args: list[bytes]) -> resp.Reply:
 )
 def xreadgroup(data: Data, keys: list[bytes], args: list[bytes]) -> resp.Reply:
     read, room, reply = StreamRead.parse(args), Room(), resp.NamedPairs()
+    if data.budget.is_logged and not read.acknowledges:  # or a full disk would never drain
+        room = Room(data.budget.room_pages // _PAGES_PER_DELIVERY)
     assert read.group is not None, "`parse` demands one"
     for key, behind in zip(keys, read.positions(data), strict=True):
         name, group = data.name_of(key), open_group(data, key, read.group)

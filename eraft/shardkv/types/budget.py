@@ -53,6 +53,11 @@ class Budget:
         budget_bytes = self._rows.budget_bytes
         return max(budget_bytes - self.taken_bytes, budget_bytes // _RESERVED_PARTS)
 
+    @property
+    def room_pages(self) -> int:
+        """How many pages it may change, if the log has a budget."""
+        return max(self.room_bytes // limits.PAGE_BYTES, limits.SMALL_CHANGE_PAGES)
+
     def refuse(self) -> NoReturn:
         """Raise the CommandError for a command that exceeds its room."""
         raise CommandError(EXCEEDED if self.is_logged else _EXCEEDED_UNLOGGED)

@@ -1,6 +1,7 @@
 """The leader logs the protocol, and a budget from its setting and the disks of the members."""
 
 from dataclasses import replace
+from functools import partial
 
 import pytest
 
@@ -8,6 +9,7 @@ from eraft import limits
 from eraft.shardkv.types.budget import EXCEEDED
 from eraft.types import PROTOCOL
 from tests.sim import world as simulated
+from tests.sim.conversation import Conversation, encoded
 from tests.sim.opening import opened
 from tests.sim.world import World
 
@@ -65,3 +67,36 @@ def test_nothing_new_is_logged_until_the_upgrade_is_finished(
     assert (logged(world), len(shard.rows.large)) == ({(3, limits.GATHERED_BYTES)}, 1)
     world.until(lambda: world.meta(1, "UPGRADE", "4").startswith(b"$"))
     world.until(lambda: logged(world) == {(4, limits.GATHERED_BYTES)} and not shard.rows.large)
+
+
+def with_short_disks() -> tuple[World, Conversation]:
+    world = opened()
+    client = world.connect(world.leader(1))
+    client.ask(encoded(b"SET", b"{k}", bytes(4 * limits.MIB)))
+    for node_id in world.ids:
+        with world.acting(node_id) as node:
+            node.disk_space.spare_bytes = lambda free_bytes: 0
+            node.on_free_disk(1 << 40)
+    world.until(lambda: logged(world) == {(PROTOCOL, limits.MIN_BUDGET_BYTES)})
+    return world, client
+
+
+@pytest.mark.slow
+def test_copies_of_strings_in_a_script_or_transaction_count() -> None:
+    _, client = with_short_disks()
+    copy = b"for i = 1, ARGV[1] do redis.call('copy', KEYS[1], KEYS[1] .. i) end"
+    script = partial(encoded, b"EVAL", copy, b"1", b"{k}")
+    assert EXCEEDED in client.ask(script(b"5"))
+    assert EXCEEDED in client.ask("MULTI", *(f"COPY {{k}} {{k}}{it}" for it in range(5)), "EXEC")
+    assert client.ask("DBSIZE", script(b"4"), "DBSIZE") == b":1\r\n$-1\r\n:5\r\n"
+    value = bytes(12 * limits.MIB)  # bytes that the log has are no copies
+    sets = (encoded(b"SET", key, value) for key in (b"{k}a", b"{k}b"))
+    assert client.ask("MULTI", *sets, "EXEC").endswith(b"*2\r\n+OK\r\n+OK\r\n")
+
+
+@pytest.mark.slow
+def test_a_short_disk_does_not_limit_reads() -> None:
+    _, client = with_short_disks()
+    client.ask(*(encoded(b"RPUSH", b"l", bytes([it]) * limits.MIB) for it in range(17)))
+    assert client.ask("SORT l ALPHA STORE l") == b"-%b\r\n" % EXCEEDED
+    assert client.ask("SORT_RO l ALPHA").startswith(b"*17\r\n")

@@ -76,7 +76,7 @@ CHANGING = [
     "LREM {k}list 0 1000",
     "SPOP {k}set 150",
     "XGROUP DELCONSUMER {k}stream g c",
-    "XREADGROUP GROUP g c STREAMS {k}stream >",
+    "XAUTOCLAIM {k}stream g other 0 0 COUNT 200",
     f"SREM {{k}}set {MANY}",
     f"HDEL {{k}}hash {MANY}",
     f"XDEL {{k}}stream {MANY}",
@@ -217,3 +217,13 @@ def test_a_malformed_config_changes_nothing(group: Group, args: str) -> None:
 def test_a_snapshot_with_a_damaged_row_is_refused() -> None:
     with pytest.raises(ProtocolError):
         check_row(bytes((layout.META,)) + b"config", b"short")
+
+
+def test_a_consumer_without_a_count_gets_what_fits(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(limits, "SMALL_CHANGE_PAGES", 30)
+    group = Group()
+    group.configure(1)
+    group.entry(*[words("XADD s * job 1")] * 25)
+    group.execute(*words("XGROUP CREATE s g 0"))
+    reads = group.entry(*[words("XREADGROUP GROUP g c STREAMS s >")] * 3)
+    assert [len(reply[0][1]) for reply in reads] == [10, 10, 5]
