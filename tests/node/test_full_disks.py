@@ -5,13 +5,14 @@ from collections.abc import Iterable
 import pytest
 
 from eraft import limits
+from eraft._impl import frames
 from eraft.node.disk.disk_budget import DiskBudget
 from eraft.node.faults import Code
 from eraft.node.monitoring import health, node_reports, node_status
 from eraft.node.options import NodeOptions
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, Kind
 from eraft.shardkv.write_ranks import Rank, rank_of
-from tests.node.relay.fronts import answer, replies
+from tests.node.relay.fronts import answer, intercept, release, replies
 from tests.sim.conditions import Conditions
 from tests.sim.conversation import Conversation, encoded
 from tests.sim.opening import opened
@@ -137,6 +138,22 @@ def test_a_refused_request_leaves_its_token_unused(mode: str, push: bytes) -> No
     assert answer(world, client, request, request) == replies(1, 1)
 
 
+def test_no_other_front_sees_a_refused_push_behind_a_script_that_only_reads() -> None:
+    world, producer = with_jobs("standalone")
+    leader = world.leader(1)
+    worker = world.connect(world.others(leader, producer.node_id)[0])
+    measure(world, mark(world, Rank.PUSH) - 1)
+    kept = {it.node_id: intercept(world, it.node_id, frames.RELAY) for it in (producer, worker)}
+    producer.ask(script("LLEN {q}new") + script("RPUSH {q}new job"))
+    worker.ask("EVAL \"return redis.call('RPOP', KEYS[1])\" 1 {q}new")
+    with world.acting(leader):  # both arrive before the next entry
+        for front, sent in kept.items():
+            release(world, front)
+            world.inbounds[leader].take(front, frames.RELAY, sent[0][1])
+    assert REFUSED in answer(world, producer)
+    assert answer(world, worker) == replies(None)
+
+
 def test_only_moves_of_elements_differ_from_the_denyoom_flag_of_redis() -> None:
     writes = {name: spec for name, spec in ALL_COMMANDS.items() if spec.kind is Kind.WRITE}
     growing = {name for name in writes if rank_of([name]) is not Rank.DRAIN}
@@ -206,6 +223,14 @@ def test_the_log_gives_way_though_nobody_writes_and_is_intact_after_a_crash() ->
     world.start(1)
     world.until(lambda: world.ready(1))
     assert answer(world, world.connect(1), "GETRANGE k 0 2") == replies(b"59v")
+
+
+def test_the_space_that_the_log_has_counts_as_room_for_it() -> None:
+    world = opened(nodes=1, conditions=Conditions(segment_bytes=16 * limits.KIB))
+    log, budget = world.nodes[1].log, world.nodes[1].disk_space.budget
+    answer(world, world.connect(1), encoded(b"SET", b"k", bytes(8 * budget.segment_bytes)))
+    measure(world, budget.move_mark_bytes + limits.UNRETAINED_SEGMENTS * budget.segment_bytes)
+    assert log.retention_bytes == log.size_bytes
 
 
 @pytest.mark.parametrize("disk_bytes", [limits.SMALL_DISK_BYTES, GIB, 3 * GIB, 8 * GIB, 1 << 40])

@@ -98,9 +98,10 @@ def test_a_larger_value_is_refused_and_its_connection_stays(cluster):
     assert got.endswith(replies(b"1"))
 
 
-def test_a_discarded_watch_fails_its_transaction(cluster):
+@pytest.mark.parametrize("watch", [b"WATCH", b"watch"])
+def test_a_discarded_watch_fails_its_transaction(cluster, watch):
     cluster.world.nodes[cluster.node_id].service.value_size_bytes = 1024
-    pipeline = encoded(b"WATCH", b"{k}", bytes(1025)) + b"MULTI\r\nINCR {k}\r\nEXEC\r\n"
+    pipeline = encoded(watch, b"{k}", bytes(1025)) + b"MULTI\r\nINCR {k}\r\nEXEC\r\n"
     assert cluster.ask(pipeline).endswith(b"+QUEUED\r\n*-1\r\n")
 
 
@@ -205,7 +206,9 @@ def test_no_message_comes_within_the_reply_to_a_blocking_read(cluster, small_pie
     expected = answer(world, reader, "XREAD STREAMS {k} 0")
     push = partial(reader.client.replies.push, b">1\r\n:1\r\n")
     reader.on_data = lambda: (setattr(reader, "on_data", None), push())
-    assert expected in answer(world, reader, "XREAD BLOCK 0 STREAMS {k} 0")
+    reader.send("XREAD BLOCK 0 STREAMS {k} 0")
+    world.until(lambda: len(reader.received) > len(expected))
+    assert expected in reader.received
 
 
 def test_a_muted_reply_sends_no_piece(cluster, small_pieces):
@@ -233,6 +236,14 @@ def test_a_fault_between_two_pieces_leaves_no_trace(cluster, small_pieces, fault
     if fault != "gone":
         assert answer(world, client) == replies(MEMBERS)
     world.until(lambda: not any(cluster.held_bytes()), ticks=10)
+
+
+@RELAYED
+def test_a_leader_keeps_the_pieces_while_a_slow_front_asks(cluster, small_pieces, monkeypatch):
+    cluster.fill()
+    monkeypatch.setattr(limits, "RELAY_PIECES_KEPT_S", 0.2)
+    cluster.world.conditions.network_us = (20_000, 20_000)  # all pieces take three times as long
+    assert cluster.ask("LRANGE {k}l 0 -1") == replies(MEMBERS)
 
 
 @RELAYED
@@ -319,3 +330,15 @@ def test_a_killed_script_has_no_effect(cluster, short_slices, kill):
     assert cluster.ask(kill) == OK
     assert answer(cluster.world, client).endswith(KILLED)
     assert cluster.ask("GET {k}", kill).startswith(b"$-1\r\n-NOTBUSY")
+
+
+@RELAYED
+def test_script_kill_succeeds_though_an_idle_node_answers_last(cluster, short_slices):
+    world, client, operator = cluster.world, begin_endless(cluster), cluster.connect()
+    (idle,) = world.others(cluster.node_id, world.leader(1))
+    world.network.block(idle, cluster.node_id)
+    operator.send("SCRIPT KILL")
+    world.until(lambda: client.received.endswith(KILLED))
+    assert not operator.received
+    world.heal()
+    assert answer(world, operator) == OK

@@ -61,6 +61,12 @@ def test_a_wrong_number_can_be_corrected(world: World, number: int) -> None:
     assert_recovered(world)
 
 
+def test_a_position_in_another_group_drops_no_write_of_this_one(world: World) -> None:
+    index = poison(world)
+    planted.restart(world, f"1:{index}:2,2:{index}:1")
+    assert_recovered(world)
+
+
 def test_the_next_command_that_raises_is_named_too(
     world: World, caplog: pytest.LogCaptureFixture
 ) -> None:

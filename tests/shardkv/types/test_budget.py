@@ -162,6 +162,14 @@ def test_pages_that_an_entry_changes_again_count_once(filled: Group) -> None:
     assert filled.entry(*changes) == [0] * 20
 
 
+def test_pages_that_an_earlier_entry_has_changed_count_again(filled: Group) -> None:
+    """Or a replica that has restarted in between would refuse other commands."""
+    filled.configure(40_000)
+    for value in "ab":
+        change = words(f"HSET {{k}}hash {MANY.replace(' ', f' {value} ')} {value}")
+        assert filled.entry(change, *copies("a", "b", "c")) == [0, 1, 1, EXCEEDED]
+
+
 @pytest.mark.parametrize("plain", [False, True])
 def test_a_script_counts_as_its_entry_will(filled: Group, plain: bool) -> None:
     filled.configure(2 * LIST_BYTES)
