@@ -24,7 +24,7 @@ from eraft.node.disk.journal import Journal
 from eraft.node.peers.known import Peers
 from eraft.node.peers.outbox import Outbox
 from eraft.node.turn import Turn
-from eraft.storage.write_ahead_log import WriteAheadLog
+from eraft.storage.write_ahead_log import LogOptions, WriteAheadLog
 from tests.cli.local import wait_until
 from tests.hot.held_syncs import HeldSyncs
 
@@ -87,7 +87,7 @@ class Node:
         index = SimpleNamespace(groups={}, add=lambda *_: None)
         oldest = {"oldest_sequence": 1, "oldest_position": 1, "spare": None, "retired": []}
         recovered = SimpleNamespace(position=0, index=index, segments=[segment], **oldest)
-        self.log = WriteAheadLog(None, None, recovered)
+        self.log = WriteAheadLog(None, LogOptions("store"), recovered)
         self.log._upkeep_due = False
         self.turn = Turn(0, 0.0)
         self.outbox = Outbox(Peers())

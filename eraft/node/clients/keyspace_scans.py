@@ -122,18 +122,22 @@ class _KeyspaceRead:
     def _answer(self, reply: Any) -> None:
         if not self._ended:
             self._ended = True
-            turn, session = self._client.turn, self._client.session
-            duration_s = turn.now_s + turn.answer_s - self._pending.deadline_s
-            if duration_s >= turn.slow_s:
-                turn.timings.slow.add(
-                    turn.wall_ms, duration_s, self._args, session.addr, session.name
-                )
-            if reply is self._large:
-                send = partial(self._client.replies.send_before, self._pending)
-                self._large.send(turn, send, self._fill)
-            else:
-                self._large.close()
-                self._fill(resp.encode([reply], 0, 1, self._pending.protocol))
+            try:
+                self._send(reply)
+            except Exception as error:
+                self._client.replies.close_on_error(error)
+
+    def _send(self, reply: Any) -> None:
+        turn, session = self._client.turn, self._client.session
+        duration_s = turn.now_s + turn.answer_s - self._pending.deadline_s
+        if duration_s >= turn.slow_s:
+            turn.timings.slow.add(turn.wall_ms, duration_s, self._args, session.addr, session.name)
+        if reply is self._large:
+            send = partial(self._client.replies.send_before, self._pending)
+            self._large.send(turn, send, self._fill)
+        else:
+            self._large.close()
+            self._fill(resp.encode([reply], 0, 1, self._pending.protocol))
 
     def _fill(self, data: bytes) -> None:
         self._pending.fill(data)

@@ -37,6 +37,7 @@ class Executor(LocalReplica, Protocol):
     def resolve(self, proposal: Proposal, replies: list[Any]) -> None: ...
     def check_digest(self, index: int, payload: bytes) -> None: ...
     def on_members_changed(self) -> None: ...
+    def suspend(self, why: str) -> None: ...
     def on_apply_failed(self, error: Exception, index: int, term: int) -> None: ...
 
 
@@ -67,6 +68,8 @@ class Applying:
         self._skipping = Skipping(setting, replica.gid, self._entries, self.applied)
         self._skips_up_to = self._skipping.last_index
         """The fast path executes entries as they are logged, so it begins behind this index."""
+        if self._skipping.ahead:
+            self._skips_up_to = limits.COUNT_LIMIT
 
     def is_behind(self) -> bool:
         """Return whether committed entries wait to be applied."""
@@ -176,6 +179,8 @@ class Applying:
                     continue
             run_bytes = 1  # one at a time: otherwise those that follow are copied again and again
             before_bytes, index = rows.work_bytes, self.applied + 1
+            if index <= self._skips_up_to and self._is_ahead_of_skips(index):
+                return
             term, kind, payload = self.entry(index)
             slice_bytes -= len(payload)
             if not self._apply(index, term, kind, payload):
@@ -227,6 +232,12 @@ class Applying:
         if proposal is not None and replies is not None:
             self._answer(proposal, replies)
         return True
+
+    def _is_ahead_of_skips(self, index: int) -> bool:
+        """Suspend the replica at its first new entry, if the setting names one of those."""
+        if index > self._skipping.logged_index:
+            self._replica.suspend(self._skipping.ahead)
+        return index > self._skipping.logged_index
 
     def _flush_skips(self) -> None:
         """Flush the entries with skipped commands, or a crash would need the setting again."""

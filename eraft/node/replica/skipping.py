@@ -18,18 +18,26 @@ logger = logging.getLogger("eraft.replica")
 class Skipping:
     """The commands of one replica that the setting `skip_commands` names.
 
-    Only entries count that are in its log when it starts. Otherwise a wrong index in a forgotten
-    setting would drop some write weeks later.
+    Only entries count that are in its log when it starts. With a later index the replica applies no
+    new entry: it could acknowledge the write at that index, and skip it after a crash.
     """
 
     def __init__(self, setting: str, gid: int, entries: entry_log.EntryLog, applied: int) -> None:
         self._gid = gid
         self._numbers: defaultdict[tuple[int, int], set[int]] = defaultdict(set)
         """By index and term: an entry that was not committed may be replaced by another one."""
+        self.logged_index = entries.last_index
+        self.ahead = ""
+        """Why the replica may apply no entry behind `logged_index`, "" if it may."""
         for position in parse(setting):
             if position.gid != gid:
                 continue
-            if why := _obstacle(position, entries, applied):
+            if position.entry_index > entries.last_index:
+                self.ahead = (
+                    f"skip_commands has {position}, but its log ended at {entries.last_index} when"
+                    " it started: correct the setting, see docs/stuck-group.md"
+                )
+            elif why := _obstacle(position, entries, applied):
                 logger.warning("group %d: skip_commands: %s is ignored: %s", gid, position, why)
             else:
                 logger.warning("group %d: skip_commands: %s will not be executed", gid, position)
@@ -69,8 +77,6 @@ def _obstacle(position: Position, entries: entry_log.EntryLog, applied: int) -> 
     index = position.entry_index
     if index <= applied:
         return "the replica is past this entry"
-    if index > entries.last_index:
-        return f"the log ends at {entries.last_index}, and later entries count from the next start"
     if entries.kind(index) != COMMANDS:
         return "the entry has no commands"
     try:

@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Generator
-from typing import Any
+from typing import Any, TypeAlias
 
 from eraft import limits
-from eraft.node.session.reply_queue import ReplyQueue
+from eraft.node.session.reply_queue import ReplyQueue, do_nothing
 from eraft.node.turn import Job, Turn
 from eraft.shardkv.errors import CommandError
 from eraft.shardkv.reply_encoder import Encoded, ReplyEncoder
 
-Read = Callable[[ReplyEncoder], Generator[Any, None, Any]]
+OnBytes: TypeAlias = Callable[[bytes], None]
+Read: TypeAlias = Callable[[ReplyEncoder], Generator[Any, None, Any]]
 """Begins a long read, which may encode parts of its reply by itself."""
 
 
@@ -63,12 +64,16 @@ class LargeReply:
         self._count(self.size_bytes)
         return piece
 
-    def send(
-        self, turn: Turn, on_piece: Callable[[bytes], None], on_end: Callable[[bytes], None]
-    ) -> None:
+    def send(self, turn: Turn, on_piece: OnBytes, on_end: OnBytes) -> None:
         """Pass on a piece in each turn. `on_end` gets a reply of one piece, otherwise nothing."""
+        if self.size_bytes <= limits.REPLY_SLICE_BYTES:
+            on_end(self.take())
+        else:
+            slices = self._slices(on_piece, on_end)
+            turn.start(Job(slices, do_nothing, lambda: self._holder.closed))
 
-        def slices() -> Generator[None, None, bytes]:
+    def _slices(self, on_piece: OnBytes, on_end: OnBytes) -> Generator[None, None, None]:
+        try:
             senders = self._holder.senders
             senders.append(self)
             while self.size_bytes:
@@ -76,12 +81,9 @@ class LargeReply:
                     on_piece(self.take())
                 yield
             senders.remove(self)
-            return b""
-
-        if self.size_bytes <= limits.REPLY_SLICE_BYTES:
-            on_end(self.take())
-        else:
-            turn.start(Job(slices(), on_end, lambda: self._holder.closed))
+            on_end(b"")
+        except Exception as error:
+            self._holder.close_on_error(error)
 
     def close(self) -> None:
         """Drop the pieces that are left."""

@@ -83,7 +83,7 @@ def test_a_forgotten_setting_drops_no_later_write(
     world: World, caplog: pytest.LogCaptureFixture
 ) -> None:
     index = poison(world)
-    setting = ",".join([f"1:{index}:2", *(f"1:{index + later}:1" for later in range(5, 20))])
+    setting = f"1:{index}:2"
     planted.restart(world, setting)
     for _ in range(20):
         ask(world, "INCR {k}n")
@@ -91,6 +91,19 @@ def test_a_forgotten_setting_drops_no_later_write(
     planted.restart(world, setting)
     assert_recovered(world, 22)
     assert f"1:{index}:2 is ignored: the replica is past this entry" in caplog.text
+
+
+def test_with_an_index_beyond_the_log_no_write_is_acknowledged(world: World) -> None:
+    """After a crash the entry would be in the log, and be skipped."""
+    index = poison(world)
+    planted.restart(world, f"1:{index}:2,1:{index + 50}:1")
+    world.until(lambda: any(1 in node.quarantines for node in world.nodes.values()))
+    for node_id, node in world.nodes.items():
+        if 1 in node.quarantines:
+            assert f"skip_commands has 1:{index + 50}:1" in node.quarantines[1].quarantined
+        assert not world.connect(node_id).ask("INCR {k}n").startswith(b":")
+    planted.restart(world, f"1:{index}:2")
+    assert_recovered(world)
 
 
 def test_a_node_without_the_setting_is_suspended_until_it_has_it(world: World) -> None:
