@@ -13,7 +13,7 @@ import pytest
 import eraft
 from eraft.cli.local_cluster.free_ports import PORTS_VARIABLE, port_range
 from tests import guard
-from tests.internal_errors import raise_internal_errors
+from tests.sim.internal_errors import raise_internal_errors
 
 pytest_plugins = ["tests.client_sockets", "tests.selection"]
 

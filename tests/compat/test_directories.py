@@ -35,6 +35,8 @@ def cluster(request: pytest.FixtureRequest, tmp_path: Path) -> StoredCluster:
 def check_replicas(cluster: StoredCluster) -> None:
     cluster.settle()
     for gid in cluster.world.table.groups:
+        replicas = [it.replicas[gid] for it in cluster.world.nodes.values() if gid in it.replicas]
+        cluster.world.until(lambda replicas=replicas: len({it.applied for it in replicas}) == 1)
         first, *others = cluster.rows(gid)
         assert others, f"group {gid} has one replica"
         assert all(rows == first for rows in others), f"the replicas of group {gid} differ"

@@ -19,7 +19,7 @@ from tests.fuzz.inputs import Target
 from tests.fuzz.odd_commands import ALL_KEYS, KEYS, TYPES, draw, specs
 from tests.fuzz.oracle import same
 from tests.fuzz.replicas import Replica, twin_replicas
-from tests.internal_errors import raise_internal_errors
+from tests.sim.internal_errors import raise_internal_errors
 
 raise_internal_errors()
 

@@ -9,10 +9,10 @@ from eraft.databases import MODES
 from eraft.node.session.reply_queue import ReplyQueue
 from eraft.shardkv import cost, internal_errors, transactions, waits
 from eraft.shardkv.command_table.specs import ALL_COMMANDS
-from tests.internal_errors import answered
 from tests.sim import conversation
 from tests.sim import planted_exceptions as planted
 from tests.sim.conversation import Conversation, encoded
+from tests.sim.internal_errors import answered
 from tests.sim.world import World
 
 ERROR = b"-ERR internal error\r\n"

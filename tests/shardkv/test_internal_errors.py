@@ -7,8 +7,8 @@ import pytest
 
 from eraft.shardkv import internal_errors
 from eraft.shardkv.command_table.specs import ALL_COMMANDS
-from tests.internal_errors import answered
 from tests.shardkv.group import Group
+from tests.sim.internal_errors import answered
 
 ZEROS = "0" * 4400
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from eraft.node.clients.connection import Connection
 from eraft.node.session.reply_queue import ReplyQueue
-from tests.internal_errors import raise_internal_errors
+from tests.sim.internal_errors import raise_internal_errors
 
 if TYPE_CHECKING:
     from tests.sim.world import World

@@ -10,9 +10,9 @@ from eraft.databases import MODES
 from eraft.shardkv import internal_errors
 from eraft.shardkv.command_table.specs import CommandSpec, Kind
 from tests.fuzz.odd_commands import specs
-from tests.internal_errors import answered
 from tests.sim import planted_exceptions as planted
 from tests.sim.conversation import Conversation
+from tests.sim.internal_errors import answered
 from tests.sim.planted_exceptions import COUNTER
 
 pytestmark = pytest.mark.slow

@@ -14,6 +14,7 @@ from tests.sim.world import World
 def test_a_write_that_was_held_for_long_enough_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "ENTRY_TARGET_BYTES", 100)
     world = opened()
+    world.conditions.only_slow_path = frozenset(world.ids)  # the batch stays until the next turn
     leader = world.leader(1)
     other, client = world.connect(leader), world.connect(leader)
     other.send(f"SET a {'x' * 200}")

@@ -134,6 +134,7 @@ def test_a_light_read_does_not_wait_for_the_large_ones_of_new_connections(
     leader = world.leader(1)
     client.ask(encoded(b"SET", b"large", LARGE) + b"GET light\r\n")
     client.received = b""
+    world.conditions.only_slow_path = frozenset(world.ids)  # all reads wait for the same round
     others = [world.connect(leader) for _ in range(10)]
     for other in others:
         other.send("GET large")

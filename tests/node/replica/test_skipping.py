@@ -10,9 +10,9 @@ from eraft.errors import ConfigError
 from eraft.node import skipped_commands
 from eraft.shardkv.command_table.specs import ALL_COMMANDS
 from eraft.storage.replica_rows import MemoryStore, ReplicaRows
-from tests.internal_errors import answered
 from tests.sim import planted_exceptions as planted
 from tests.sim.conditions import Conditions
+from tests.sim.internal_errors import answered
 from tests.sim.world import World
 
 POISON = b"INCR {k}n\r\nINCRBYFLOAT {k}f 1\r\nINCR {k}n\r\n"
