@@ -10,6 +10,7 @@ from enum import IntEnum
 from typing import Final
 
 from eraft import limits
+from eraft.shardkv import cost
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, INTERNAL, Kind
 from eraft.shardkv.transactions import split
 
@@ -60,6 +61,15 @@ def rank_of(args: list[bytes], *, of_script: bool = False) -> Rank:
     if of_script or args[0] in INTERNAL:
         return Rank.TRANSACTION
     return Rank.COMMAND if sum(map(len, args)) <= limits.SMALL_WRITE_BYTES else Rank.PUSH
+
+
+def copied_bytes(args: list[bytes], size_of: cost.SizeOf) -> int:
+    """Return the most stored bytes that one write in a command for the log may copy or return."""
+    most_bytes = 0
+    for part in _commands(args):
+        if (spec := ALL_COMMANDS.get(part[0])) and spec.kind is Kind.WRITE:
+            most_bytes = max(most_bytes, cost.estimate(part, size_of) - sum(map(len, part)))
+    return most_bytes
 
 
 def _commands(args: list[bytes]) -> Iterator[list[bytes]]:

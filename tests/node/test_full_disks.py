@@ -161,6 +161,20 @@ def test_only_moves_of_elements_differ_from_the_denyoom_flag_of_redis() -> None:
     assert growing ^ flagged == {b"LMOVE", b"BLMOVE", b"RPOPLPUSH", b"BRPOPLPUSH"}
 
 
+@pytest.mark.parametrize("mode", MODES)
+def test_copies_of_large_elements_leave_the_reserve_alone(mode: str) -> None:
+    world, client = with_jobs(mode)
+    job = bytes(world.nodes[1].disk_space.budget.unit_bytes + 1)
+    answer(world, client, encoded(b"RPUSH", b"{q}large", job))
+    measure(world, mark(world, Rank.DRAIN) + 3 * len(job))
+    world.tick(2)
+    for take in ("RPOP {q}large", "BLMOVE {q}large {q}active RIGHT LEFT 0"):
+        assert answer(world, client, take).startswith(REFUSED)
+    assert answer(world, client, "LTRIM {q}large 0 9", "RPOP {q}jobs") == b"+OK\r\n" + replies(b"h")
+    measure(world, mark(world, Rank.DRAIN) + 5 * len(job))
+    world.until(lambda: job in answer(world, client, "RPOP {q}large"))
+
+
 def test_pushes_go_on_while_a_quorum_has_room_for_them() -> None:
     world, client = with_jobs("cluster")
     leader = world.leader(1)

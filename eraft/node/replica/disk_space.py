@@ -22,6 +22,8 @@ _REFUSED: Final = {
 }
 _RESUME_UNITS: Final = 4
 """So far above a mark its writes resume. Otherwise they would with every measurement."""
+_COPIES: Final = 4
+"""A pop stores the other elements of its page again, and a relayed one also its reply."""
 
 
 class Refusal(NamedTuple):
@@ -84,10 +86,10 @@ class DiskSpace:
                 return Refusal(rank, self._below(settled_bytes, mark_bytes))
         return None
 
-    def _below(self, free_bytes: int, mark_bytes: int) -> str:
+    def _below(self, free_bytes: int, mark_bytes: int, node_id: int = 0) -> str:
         return (
             f"free disk space {free_bytes >> 20} MiB is below {mark_bytes >> 20} MiB "
-            f"on node {self._node_id}"
+            f"on node {node_id or self._node_id}"
         )
 
     @property
@@ -123,6 +125,28 @@ class DiskSpace:
                     why = self.shortage.why
                 return Refusal(rank, why if rank is Rank.DRAIN else f"{why}; pops and DEL go on")
         return None
+
+    def refusal_of_copy(self, replica: Replica, size_bytes: int) -> Refusal | None:
+        """Return a refusal if copies of a large value would take the reserve of a member.
+
+        There it could not compact any more, which is what frees the originals.
+        """
+        if size_bytes <= self.budget.unit_bytes:
+            return None
+        mark_bytes = self.budget.reserve_bytes + _COPIES * size_bytes
+        for node_id in replica.members.nodes.values():
+            free_bytes = self._free_bytes_of(node_id)
+            if self.budget.reserve_bytes <= free_bytes < mark_bytes:
+                why = self._below(free_bytes, mark_bytes, node_id)
+                return Refusal(Rank.DRAIN, f"{why}, too little for such a value; DEL goes on")
+        return None
+
+    def _free_bytes_of(self, node_id: int) -> int:
+        """Return the free space of a node, 0 if it is not known."""
+        if node_id == self._node_id:
+            return self.free_bytes
+        peer = self._peers[node_id]
+        return peer.stats.free_bytes if peer.connected else 0
 
     def _short_quorum(self, replica: Replica, rank: Rank) -> str:
         """Return which disks leave no quorum with room for a rank; unreachable nodes have none."""
