@@ -1,5 +1,7 @@
 """Orders of events that random seeds reach only rarely. Planted bugs name these tests."""
 
+import pytest
+
 from eraft import limits
 from eraft._impl import entry_log, frames, hashing
 from eraft.metaserver.operations import Move
@@ -54,8 +56,10 @@ def test_a_rejected_transaction_keeps_its_condition_in_the_new_group() -> None:
     assert ask_behind_a_freeze(world, client, "MULTI", "INCR k", "EXEC").endswith(b"*-1\r\n")
 
 
-def test_a_postponed_read_is_not_overtaken() -> None:
-    world = opened()
+@pytest.mark.parametrize("seed", range(1, 7))
+def test_a_postponed_read_is_not_overtaken(seed: int) -> None:
+    """Only in some schedules would the second read be answered first."""
+    world = opened(seed=seed)
     reader, writer = (world.connect(world.leader(1)) for _ in range(2))
     writer.ask("SET k 1")
     reader.send("GET k")
