@@ -135,13 +135,13 @@ class DiskSpace:
             return None
         mark_bytes = self.budget.reserve_bytes + _COPIES * size_bytes
         for node_id in replica.members.nodes.values():
-            free_bytes = self._free_bytes_of(node_id)
+            free_bytes = self.free_bytes_of(node_id)
             if self.budget.reserve_bytes <= free_bytes < mark_bytes:
                 why = self._below(free_bytes, mark_bytes, node_id)
                 return Refusal(Rank.DRAIN, f"{why}, too little for such a value; DEL goes on")
         return None
 
-    def _free_bytes_of(self, node_id: int) -> int:
+    def free_bytes_of(self, node_id: int) -> int:
         """Return the free space of a node, 0 if it is not known."""
         if node_id == self._node_id:
             return self.free_bytes

@@ -10,8 +10,7 @@ def wanted_bytes(shard: ShardBase) -> int:
     The share of the disk is rounded down to a power of two, so that it seldom changes.
     """
     host, memory_bytes = shard.host, shard.command_memory_bytes
-    peers = [host.peers[it] for it in shard.members.nodes.values() if it != host.node_id]
-    measured = [host.disk_space.free_bytes, *(it.stats.free_bytes for it in peers if it.connected)]
+    measured = map(host.disk_space.free_bytes_of, {host.node_id, *shard.members.nodes.values()})
     free_bytes = min(filter(None, measured), default=None)
     if free_bytes is None:
         return memory_bytes
