@@ -2,10 +2,12 @@
 
 from collections.abc import Callable
 from time import thread_time
+from typing import Final
 
 from eraft import limits
 from eraft.scripting.script import Stopped
 
+KILLED: Final = "Script killed by user with SCRIPT KILL"
 _LEAST_S = 1e-6
 """The guard rounds its time, and takes 0 for the end."""
 
@@ -47,7 +49,7 @@ class Pace:
         self._slice_began_s = self._counted_s
         self._give_way()
         if self.is_killed:
-            raise Stopped("Script killed by user with SCRIPT KILL")
+            raise Stopped(KILLED)
 
     def begin_command(self) -> None:
         """Called before the declared function of a command."""

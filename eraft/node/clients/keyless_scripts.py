@@ -4,13 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Callable, Generator
 from functools import partial
-from typing import Any, TypeAlias
+from typing import Any, Final, TypeAlias
 
 from eraft.node.clients.authorization import check_permissions
 from eraft.node.clients.client_states import DONE, RESUMED
 from eraft.node.clients.connection import Connection
+from eraft.node.commands.script_cache import DryRun
 from eraft.node.replica.proposals import NEVER
 from eraft.node.shards.long_scripts import LongCalls, while_wanted
+from eraft.scripting import Stopped
+from eraft.scripting.pace import KILLED
 from eraft.shardkv.command_table.specs import CommandSpec
 from eraft.shardkv.errors import Aborted
 from eraft.shardkv.fiber import GiveWay
@@ -21,6 +24,8 @@ Run: TypeAlias = Callable[[ScriptCalls], Any]
 Submit: TypeAlias = Callable[[int, float], object]
 """Queues it at the group of a bucket; the second argument is the time when its turn came."""
 
+_KILLED: Final = Aborted(Stopped(KILLED).text).reply
+
 
 def execute(
     connection: Connection,
@@ -29,6 +34,8 @@ def execute(
     args: list[bytes],
     since_s: float,
     submit: Submit,
+    *,
+    is_killable: bool = True,
 ) -> None:
     """Answer a script that uses no key, or submit it with the bucket of its first one.
 
@@ -44,8 +51,10 @@ def execute(
         else:
             connection.hold_for_group(spec, args, since_s)
             held_s = since_s if since_s < connection.turn.now_s else NEVER
-            begin = partial(_slices, connection, run, judge, submit, held_s)
-            connection.service.context.scripts.dry_runs.add(begin)
+            scripts, dry_run = connection.service.context.scripts, DryRun()
+            if is_killable:
+                scripts.killable_dry_runs.add(dry_run)
+            scripts.dry_runs.add(partial(_slices, connection, run, judge, submit, held_s, dry_run))
         return
     except Aborted as end:
         reply = end.reply
@@ -65,13 +74,14 @@ def _place_messages(connection: Connection, calls: ScriptCalls) -> None:
 
 
 def _slices(
-    connection: Connection, run: Run, judge: Judge, submit: Submit, held_s: float
+    connection: Connection, run: Run, judge: Judge, submit: Submit, held_s: float, dry_run: DryRun
 ) -> Generator[None, None, None]:
     """`held_s` is since when it waits for a leader, NEVER before its first dry run has ended."""
+    scripts = connection.service.context.scripts
     calls = LongCalls(None, -1, int, judge, connection.turn.wall_ms)
 
     def run_long(give_way: GiveWay) -> Any:
-        with calls.paced(None, give_way, connection.service.context.scripts.script_time_s):
+        with calls.paced(None, give_way, scripts.script_time_s):
             try:
                 reply = run(calls)
             except Aborted as end:
@@ -79,18 +89,26 @@ def _slices(
             _place_messages(connection, calls)
             return reply
 
-    try:
-        reply = yield from while_wanted(run_long, lambda: not connection.closed)
-        if connection.closed:
-            return
+    def is_wanted() -> bool:
+        return not (connection.closed or dry_run.is_killed)
+
+    def conclude(reply: Any) -> None:
         if connection.session.transaction is not None:  # the held command is its EXEC
             connection.end_transaction()
         connection.held, connection.awaits = None, RESUMED[DONE[connection.awaits]]
-        if calls.bucket < 0:
+        if dry_run.is_killed:
+            connection.reply(_KILLED)
+        elif calls.bucket < 0:
             connection.reply(reply)
         else:
             submit(calls.bucket, held_s)
         if connection.held is None:  # a held script would only repeat its dry run
             connection.resume_later()
+
+    try:
+        reply = yield from while_wanted(run_long, is_wanted)
+        if not connection.closed:
+            conclude(reply)
     except Exception as error:
         connection.close_on_error(error)
+    scripts.killable_dry_runs.discard(dry_run)  # not in `finally`: a dropped trial waits again

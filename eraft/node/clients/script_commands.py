@@ -63,7 +63,7 @@ class Invocation:
         """Return the reply; Aborted if the script has to be stopped."""
         if type(calls) is not LongCalls:
             return self._run(calls)  # a special method cannot have C types
-        with self._scripts.killable(calls.pace):
+        with self._scripts.running(calls.pace, self._script, self._args):
             return self._run(calls)
 
     def _run(self, calls: ScriptCalls) -> Any:

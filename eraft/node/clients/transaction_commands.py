@@ -173,5 +173,7 @@ def _play(
     if bucket >= 0:
         submit(bucket, since_s)
     else:
-        keyless_scripts.execute(connection, run, spec, args, since_s, submit)
+        keyless_scripts.execute(
+            connection, run, spec, args, since_s, submit, is_killable=bool(transaction.scripts)
+        )
         keep_while_held()

@@ -225,10 +225,11 @@ def _description(library: LibraryRecord, with_code: bool) -> dict[bytes, Any]:
 @_scripting.local(
     "FUNCTION STATS",
     "7.0.0",
-    "Counts libraries and functions",
+    "Shows the long function that runs, and counts libraries and functions",
     flags="noscript allow_busy",
     tips="nondeterministic_output request_policy:all_shards response_policy:special",
     protocol=_PROTOCOL,
+    differs="shows only a function that runs on this node; never answers `BUSY`",
 )
 def _stats(context: ServerContext, _session: Session, _args: Args) -> Any:
     libraries = context.authenticator.copy.libraries
@@ -236,7 +237,8 @@ def _stats(context: ServerContext, _session: Session, _args: Args) -> Any:
         b"libraries_count": len(libraries),
         b"functions_count": sum(len(library.functions) for library in libraries),
     }
-    return {b"running_script": None, b"engines": {b"LUA": counts}}
+    running = context.scripts.describe_running_function()
+    return {b"running_script": running, b"engines": {b"LUA": counts}}
 
 
 @_scripting.local(

@@ -4,19 +4,36 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 from typing import Final
 
 from eraft import limits
 from eraft._impl import resp
 from eraft.metaserver.libraries import FunctionRecord, LibraryRecord
 from eraft.node.auth.authenticator import Authenticator
-from eraft.node.commands.function_cache import Functions
+from eraft.node.commands.function_cache import CachedFunction, Functions
 from eraft.node.shards.long_reads import LongReads
 from eraft.node.turn import Turn
 from eraft.scripting import Library, Lua, Pace, Script, ScriptError, Stopped
 from eraft.shardkv.errors import Aborted, CommandError
 
 _NO_SCRIPT: Final = resp.ReplyError(b"NOSCRIPT No matching script. Please use EVAL.")
+
+
+@dataclass(slots=True, frozen=True)
+class LongRun:
+    """A long script or function that runs, and the command that has called it."""
+
+    script: Script | CachedFunction
+    command: list[bytes]
+    began_s: float
+
+
+@dataclass(slots=True, eq=False)
+class DryRun:
+    """The dry run of a long script without keys. It may wait for others, and be begun anew."""
+
+    is_killed: bool = False
 
 
 class Scripts:
@@ -30,6 +47,8 @@ class Scripts:
         self.script_time_s = script_time_s
         self.dry_runs = LongReads(turn)
         """The long scripts that have used no key so far."""
+        self.killable_dry_runs: set[DryRun] = set()
+        """Those of them that run or wait, except for transactions without a script."""
         self.functions = Functions(authenticator)
         self.cache: dict[bytes, Script] = {}
         """By SHA1 in lower-case hexadecimal digits, the most recently used one last."""
@@ -45,22 +64,38 @@ class Scripts:
         self._senders: dict[bytes, set[int]] = {}
         """By SHA1, the nodes that a copy came from. A script that a client sent here is none."""
         self._size_bytes = 0
-        self._long: set[Pace] = set()
+        self._long: dict[Pace, LongRun] = {}
+        """The oldest one first."""
 
     @contextmanager
-    def killable(self, pace: Pace) -> Iterator[None]:
-        """Let SCRIPT KILL stop the long script of this block."""
-        self._long.add(pace)
+    def running(
+        self, pace: Pace, script: Script | CachedFunction, command: list[bytes]
+    ) -> Iterator[None]:
+        """Let SCRIPT KILL and FUNCTION STATS find the long script of this block."""
+        self._long[pace] = LongRun(script, command, self._turn.now_s)
         try:
             yield
         finally:
-            self._long.remove(pace)
+            del self._long[pace]
 
     def kill(self) -> bool:
         """Stop all long scripts and functions on this node; return whether there are any."""
         for pace in self._long:
             pace.is_killed = True
-        return bool(self._long)
+        for dry_run in self.killable_dry_runs:
+            dry_run.is_killed = True
+        return bool(self._long or self.killable_dry_runs)
+
+    def describe_running_function(self) -> dict[bytes, object] | None:
+        """Return the fields of FUNCTION STATS for the function that has run longest, if any."""
+        for run in self._long.values():
+            if isinstance(run.script, CachedFunction):
+                return {
+                    b"name": run.script.name,
+                    b"command": run.command,
+                    b"duration_ms": int(1000 * (self._turn.now_s - run.began_s)),
+                }
+        return None
 
     def add(self, source: bytes, *, loaded: bool = False) -> Script:
         """Return the script of this text, and cache it; a `loaded` one is evicted last.

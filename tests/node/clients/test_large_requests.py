@@ -1,6 +1,7 @@
 """Large values, large replies and abandoned work, in both modes and at any node."""
 
 import itertools
+import re
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -330,6 +331,35 @@ def test_a_killed_script_has_no_effect(cluster, short_slices, kill):
     assert cluster.ask(kill) == OK
     assert answer(cluster.world, client).endswith(KILLED)
     assert cluster.ask("GET {k}", kill).startswith(b"$-1\r\n-NOTBUSY")
+
+
+@pytest.mark.parametrize("form", [b"%b", b"MULTI\r\n%bEXEC\r\n"])
+@pytest.mark.parametrize("ticks", [0, 1])
+def test_script_kill_stops_keyless_scripts_that_wait_for_a_dry_run(short_slices, form, ticks):
+    cluster = cluster_of("cluster")
+    clients = [cluster.connect() for _ in range(2 * limits.LONG_READS + 1)]
+    for client in clients:
+        client.send(form % encoded(b"EVAL", b"while true do end", b"0"))
+    cluster.world.tick(ticks)
+    assert cluster.ask("SCRIPT KILL") == OK
+    cluster.world.until(lambda: all(it.received.endswith(KILLED) for it in clients), ticks=10)
+    assert b"-NOTBUSY" in answer(cluster.world, clients[-1], "SCRIPT KILL")
+
+
+@pytest.mark.parametrize("cluster", ["cluster", "standalone"], indirect=True)
+@pytest.mark.parametrize("call", [b"FCALL spin 1 k a", b"FCALL spin 0"])
+def test_function_stats_shows_the_function_that_runs(cluster, short_slices, call):
+    library = b"#!lua name=l\nredis.register_function('Spin', function() while true do end end)"
+    cluster.ask(encoded(b"FUNCTION", b"LOAD", library))
+    idle, client = cluster.ask("FUNCTION STATS"), cluster.connect()
+    client.send(call.decode())
+    cluster.world.tick(3)
+    fields = b"*6\r\n" + replies(b"name", b"Spin", b"command", call.split(), b"duration_ms")
+    assert re.search(re.escape(fields) + rb":\d{3}\r\n", cluster.ask("FUNCTION STATS"))
+    cluster.ask("FUNCTION KILL")
+    assert answer(cluster.world, client).endswith(KILLED)
+    begin_endless(cluster)  # a script is no function
+    assert cluster.ask("FUNCTION STATS") == idle
 
 
 @RELAYED
