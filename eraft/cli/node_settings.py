@@ -170,7 +170,7 @@ def _typed(path: str, name: str, value: Any, kind: type) -> Any:
     # A list and a table say the same as the text.
     if name == "machines" and isinstance(value, dict):
         value = [f"{machine}={where}" for machine, where in value.items()]
-    if name in ("machines", "skip_commands") and isinstance(value, list):
+    if name in toml_file.LISTS and isinstance(value, list):
         value = ",".join(map(str, value))
     if type(value) is not kind:
         raise ConfigError(f"{path}: {name} = {value!r} is not {toml_file.EXPECTED[kind]}")

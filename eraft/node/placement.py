@@ -14,6 +14,7 @@ from eraft.node.disk.flushing import Flushing
 from eraft.node.group_recovery import Recovery
 from eraft.node.replica.replica import Replica
 from eraft.node.replica.replica_host import ReplicaHost
+from eraft.node.replica.skipping import warn_of_other_groups
 from eraft.storage.items import group_state_item, tombstone_item
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.types import METASERVER_GID, ConfState, GroupState, HardState, ReplicaAddress
@@ -56,6 +57,7 @@ class Placement:
         host, write_ahead_log = self._host, self._host.journal.log
         self._removed = dict(write_ahead_log.tombstones)
         host.generations.restore({it.state.generation for it in write_ahead_log.groups.values()})
+        warn_of_other_groups(host.options.skip_commands, write_ahead_log.groups)
         for gid, logged in sorted(write_ahead_log.groups.items()):
             if logged.state.quarantined:
                 host.on_quarantined(logged.state)

@@ -12,8 +12,11 @@ from eraft.cli.files import text_files
 from eraft.errors import ConfigError
 
 EXPECTED: Final = {bool: "true or false", str: "a string", int: "a whole number", float: "a number"}
+LISTS: Final = ("machines", "skip_commands")
+"""The settings that may be an array instead of a string with commas."""
 _QUOTES: Final = "\"'`“”„‘’«»"
 _SETTING: Final = re.compile(rf"\s*[{_QUOTES}]?([\w-]+)[{_QUOTES}]?\s*[:=]\s*(.*?)\s*[,;]?\s*$")
+_ARRAY: Final = re.compile(r"\[(.*?)\]\s*(?:#.*)?")
 _LINE: Final = re.compile(r"at line (\d+)")
 
 
@@ -43,5 +46,12 @@ def _better(line: str, kinds: Mapping[str, type]) -> str:
     name, value = found[1].replace("-", "_"), found[2].strip(_QUOTES)
     if kind is not str:
         return f"; {name} has to be {EXPECTED[kind]}, without quotes and units"
+    if name in LISTS and (array := _ARRAY.fullmatch(value)):
+        items = (it.strip().strip(_QUOTES) for it in array[1].split(","))
+        return f"; write {name} = [{', '.join(_quoted(it) for it in items if it)}]"
+    return f"; write {name} = {_quoted(value)}"
+
+
+def _quoted(value: str) -> str:
     quote = "'" if "\\" in value else '"'
-    return f"; write {name} = {quote}{value}{quote}"
+    return f"{quote}{value}{quote}"

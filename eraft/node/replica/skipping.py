@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections import defaultdict
+from collections.abc import Container
 from contextlib import suppress
 
 from eraft._impl import entry_log
@@ -70,6 +71,17 @@ class Skipping:
             f", command {number}" if number else "",
             Position(self._gid, index, number) if number else f"{self._gid}:{index}",
         )
+
+
+def warn_of_other_groups(setting: str, gids: Container[int]) -> None:
+    """Log the positions that are in none of the groups with which a node starts."""
+    for position in parse(setting):
+        if position.gid not in gids:
+            logger.warning(
+                "skip_commands: %s is ignored: this node has no replica of group %d",
+                position,
+                position.gid,
+            )
 
 
 def _obstacle(position: Position, entries: entry_log.EntryLog, applied: int) -> str:

@@ -61,10 +61,14 @@ def test_a_wrong_number_can_be_corrected(world: World, number: int) -> None:
     assert_recovered(world)
 
 
-def test_a_position_in_another_group_drops_no_write_of_this_one(world: World) -> None:
+def test_a_position_in_another_group_drops_no_write_of_this_one(
+    world: World, caplog: pytest.LogCaptureFixture
+) -> None:
     index = poison(world)
     planted.restart(world, f"1:{index}:2,2:{index}:1")
     assert_recovered(world)
+    ignored = re.findall(r"(\S+) is ignored: this node has no replica of group", caplog.text)
+    assert ignored == [f"2:{index}:1"] * len(world.nodes)
 
 
 def test_the_next_command_that_raises_is_named_too(
