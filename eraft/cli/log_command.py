@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import glob
 import os
 import re
 from collections.abc import Iterator
@@ -35,6 +36,7 @@ EXAMPLES = """
   eraft log show --data-dir ./n1 1:5012      one entry of group 1
   eraft log show --data-dir ./n1 1:5012:3    one command
 """
+_IDENTITY: Final = "identity.json"
 _SELECTION: Final = re.compile(r"[1-9][0-9]{0,18}(:[1-9][0-9]{0,18}){0,2}")
 _SHOWN_ARGS: Final = 12
 _SHOWN_BYTES: Final = 64
@@ -86,10 +88,23 @@ def run(args: argparse.Namespace) -> int:
     return 0
 
 
+def _check_directory(path: str) -> None:
+    """Raise ConfigError unless the directory is a node's, and this user should open it."""
+    try:
+        os.stat(os.path.join(path, _IDENTITY))
+    except (FileNotFoundError, NotADirectoryError):  # `open_directory` would advise to format it
+        within = sorted(glob.glob(os.path.join(glob.escape(path), "*", _IDENTITY)))
+        hint = f"; did you mean {' or '.join(map(os.path.dirname, within))}?" if within else ""
+        raise ConfigError(f"{path} is not the data directory of a node{hint}") from None
+    except OSError as error:
+        raise ConfigError(f"{path}: {error.strerror}") from error
+    if os.stat(path).st_uid != os.geteuid() == 0:
+        raise ConfigError(f"run this as the owner of {path}: its node could not open files of root")
+
+
 def _read(path: str, selection: tuple[int, ...]) -> list[Shown]:
     """Open the log and the store as a start does, and return the selected groups."""
-    if os.path.isdir(path) and os.stat(path).st_uid != os.geteuid() == 0:
-        raise ConfigError(f"run this as the owner of {path}: its node could not open files of root")
+    _check_directory(path)
     with (
         open_directory(path) as directory,
         closing(DiskFiles(directory.log_path)) as files,

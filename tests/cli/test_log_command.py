@@ -22,6 +22,23 @@ def test_a_group_without_a_replica_here_is_named(
     assert "has no replica of group 7" in capsys.readouterr().err
 
 
+@pytest.mark.parametrize("name", ["", "missing"])
+def test_a_wrong_directory_gets_no_advice_to_format_it(
+    tmp_path: Path, name: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert main(["log", "show", "--data-dir", str(tmp_path / name)]) == 2
+    assert "is not the data directory of a node" in capsys.readouterr().err
+
+
+def test_the_nodes_within_a_directory_are_named(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    node = str(tmp_path / "n1")
+    format_directory(node, "test", 1, {1: "127.0.0.1:1"}, segment_size_bytes=1 << 20)
+    assert main(["log", "show", "--data-dir", str(tmp_path)]) == 2
+    assert f"did you mean {node}?" in capsys.readouterr().err
+
+
 @pytest.mark.parametrize("selection", ["0", "1:", "1:2:3:4", "1:0"])
 def test_a_malformed_selection_is_wrong_usage(show: list[str], selection: str) -> None:
     assert main([*show, selection]) == 2
