@@ -42,7 +42,8 @@ START_TEXT = """
 Starts a cluster and returns when it serves: all buckets are owned, every node
 has the newest config table, and each group has answered a linearizable read.
 If the directory already has a cluster, only its stopped nodes are started. Give
-the same flags as the first time then, or none. Only --skip-commands can change.
+the same flags as the first time then, or none. Only --skip-commands and
+--free-disk-bytes can change, after `eraft cluster stop`; the cluster keeps them.
 
 The flags for settings are those of `eraft serve` and are passed on to every node.
 With a certificate for 127.0.0.1 the nodes speak TLS with each other, and each has a

@@ -23,7 +23,6 @@ from eraft.cli.status import status_report
 from eraft.databases import CLUSTER, STANDALONE
 from eraft.errors import ConfigError, EraftError
 from eraft.net.ports.advertised import is_certified
-from eraft.node import skipped_commands
 from eraft.node.disk.disk_budget import DiskBudget
 from eraft.node.monitoring.advice import buckets_to_move
 from eraft.node.options import NodeOptions
@@ -36,8 +35,8 @@ SEGMENTS = 2
 """Log segments of a new node: the active one and a spare."""
 QUIET_S = 10.0
 """A start that takes longer prints its obstacles. Those of a normal start look like faults."""
-_SKIP = "skip_commands"
-"""The only setting that a later start can change."""
+_CHANGEABLE = ("skip_commands", "free_disk_bytes")
+"""The settings that a later start can change: the remedies for a stuck group and a full disk."""
 
 
 @dataclass(slots=True, frozen=True)
@@ -68,8 +67,7 @@ def start(directory: Path, flags: StartFlags, timeout_s: float) -> Cluster:
         check_empty(directory)  # before the lock file is made
     with cluster_file.locked(directory):
         cluster = known_cluster(directory, flags) or new_cluster(directory, flags)
-        if _SKIP in flags.settings:
-            set_skipped(cluster, flags.settings[_SKIP])
+        change_settings(cluster, flags.settings)
         cluster.lend_certificate()
         cluster_nodes.check_release(cluster.nodes)
         started: list[NodeEntry] = []
@@ -198,7 +196,7 @@ def check_same(cluster: Cluster, flags: StartFlags) -> None:
     given = (flags.nodes, flags.groups, flags.replicas, flags.base_port, flags.mode)
     want: dict[str, Any] = dict(zip(have, given, strict=True))
     for name, value in flags.settings.items():
-        if name == _SKIP:
+        if name in _CHANGEABLE:
             continue
         flag, *words = node_settings.flag_words(name, value)
         want[flag] = " ".join(words)
@@ -218,19 +216,26 @@ def check_same(cluster: Cluster, flags: StartFlags) -> None:
             )
 
 
-def set_skipped(cluster: Cluster, positions: str) -> None:
-    """Give all nodes this value of `skip_commands`; ConfigError if one runs with another value."""
-    flag = node_settings.flag(_SKIP)
-    skipped_commands.parse(positions, flag)
-    changed = [node for node in cluster.nodes if node.setting(_SKIP) != positions]
+def change_settings(cluster: Cluster, settings: Mapping[str, Any]) -> None:
+    """Give all nodes those of the settings that can change; ConfigError for a wrong value."""
+    given = {name: settings[name] for name in _CHANGEABLE if name in settings}
+    node_settings.check(NodeOptions("", **given), {it: node_settings.flag(it) for it in given})
+    for name, value in given.items():
+        _change_setting(cluster, name, str(value))
+
+
+def _change_setting(cluster: Cluster, name: str, value: str) -> None:
+    """Give all nodes this value, or none for ""; ConfigError if one runs with another value."""
+    flag = node_settings.flag(name)
+    changed = [node for node in cluster.nodes if node.setting(name) != value]
     if any(node.state != "stopped" for node in changed):
         raise ConfigError(f"{flag}: all nodes have to start with it: `eraft cluster stop` first")
     for node in changed:
         if flag in node.command:
             index = node.command.index(flag)
             del node.command[index : index + 2]
-        if positions:
-            node.command += [flag, positions]
+        if value:
+            node.command += [flag, value]
 
 
 def format_nodes(cluster: Cluster) -> None:

@@ -141,6 +141,20 @@ def test_other_flags_are_refused(cluster, other, complaint):
         cluster_start.check_same(cluster, given(**other))
 
 
+def test_a_later_start_changes_the_reserve_of_the_disk(cluster):
+    for size_bytes in (8 << 20, 4 << 20):
+        flags = given(free_disk_bytes=size_bytes)
+        cluster_start.check_same(cluster, flags)
+        cluster_start.change_settings(cluster, flags.settings)
+        assert {it.setting("free_disk_bytes") for it in cluster.nodes} == {str(size_bytes)}
+    with pytest.raises(ConfigError, match="--free-disk-bytes: 0 is not from"):
+        cluster_start.change_settings(cluster, {"free_disk_bytes": 0})
+    cluster.nodes[1].state = "running"
+    cluster_start.change_settings(cluster, flags.settings)
+    with pytest.raises(ConfigError, match="`eraft cluster stop` first"):
+        cluster_start.change_settings(cluster, {"free_disk_bytes": 2 << 20})
+
+
 def test_a_setting_without_a_value_reaches_the_nodes(tmp_path):
     same = given(insecure=True, base_port=9000)
     cluster = cluster_start.new_cluster(tmp_path, same)
