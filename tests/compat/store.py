@@ -25,6 +25,7 @@ from redis.cluster import RedisCluster
 
 from eraft import databases
 from eraft.cli import admin
+from tests.cli.local import wait_until
 from tests.shardkv.types import samples
 
 FAR_MS = 4_102_444_800_000
@@ -85,8 +86,7 @@ def end(home: Path, how: signal.Signals, *names: str) -> None:
     pids = [it["pid"] for it in nodes(home) if it["name"] in names or not names]
     for pid in filter(is_running, pids):
         os.kill(pid, how)
-    while any(map(is_running, pids)):
-        time.sleep(0.01)
+    wait_until(lambda: not any(map(is_running, pids)), f"{how.name} has ended the nodes {pids}")
 
 
 def is_running(pid: int) -> bool:
