@@ -14,12 +14,11 @@ from tests.sim.world import World
 def test_a_write_that_was_held_for_long_enough_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "ENTRY_TARGET_BYTES", 100)
     world = opened()
-    world.conditions.only_slow_path = frozenset(world.ids)  # the batch stays until the next turn
     leader = world.leader(1)
     other, client = world.connect(leader), world.connect(leader)
-    other.send(f"SET a {'x' * 200}")
-    assert world.nodes[leader].replicas[1].batch.full
-    with world.acting(leader):
+    with world.acting(leader) as node:  # one event, as the batch may be proposed after any
+        other.client.receive(encoded(b"SET", b"a", bytes(200)))
+        assert node.replicas[1].batch.full
         client.client.hold(COMMANDS[b"INCR"], [b"INCR", b"n"], 0.0)
         client.client.resume()
     world.tick()

@@ -142,9 +142,8 @@ def test_a_read_from_before_a_move_is_logged_before_its_freeze(
     world: World, client: Conversation
 ) -> None:
     log = Log(world)
-    world.conditions.only_slow_path = frozenset(world.ids)  # the batch stays until the next turn
-    client.send(pipeline("GET b, SET a 1"))
     with world.acting(client.node_id) as node:  # as if the write batch had to wait for so long
+        client.client.receive(pipeline("GET b, SET a 1"))
         shard = node.service.batches.shard(1)
         MoveProposals(shard).command(b"_EXPORT", 99, 2, 0, 8000)  # with `b`, without `a`
         MoveProposals(shard).command(b"_FREEZE", 99)

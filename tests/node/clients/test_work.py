@@ -130,18 +130,21 @@ def test_what_follows_an_expensive_write_that_waited_in_vain_is_answered(world: 
 def test_a_light_read_does_not_wait_for_the_large_ones_of_new_connections(
     world: World, client: Conversation, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """The step that answers it serves one large read in its turn, and may serve one after it."""
     monkeypatch.setattr(limits, "READ_WORK_BYTES", len(LARGE))
     leader = world.leader(1)
     client.ask(encoded(b"SET", b"large", LARGE) + b"GET light\r\n")
     client.received = b""
-    world.conditions.only_slow_path = frozenset(world.ids)  # all reads wait for the same round
     others = [world.connect(leader) for _ in range(10)]
     for other in others:
         other.send("GET large")
+    # The first one may have asked for a read index of its own, which is confirmed earlier.
+    earlier = len(others) - len(world.nodes[leader].replicas[1].reads.collecting)
+    assert earlier <= 1
     client.send("GET light")
     while not client.received:
         world.step()
-    assert sum(bool(other.received) for other in others) <= 2
+    assert sum(bool(other.received) for other in others[earlier:]) <= 2
 
 
 def test_a_turn_serves_no_more_reads_from_memory_than_it_has_time_for(
