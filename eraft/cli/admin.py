@@ -152,6 +152,8 @@ class Connection:
         try:
             reply = self.call(*command)
         except Refused as error:
+            if str(error).startswith("unknown subcommand META"):
+                raise Unsupported(str(error)) from error
             if not str(error).startswith("unknown command"):
                 raise
             if _OTHER_COMMANDS in str(error):

@@ -33,6 +33,7 @@ def test_a_transient_error_is_waited_out(answering, answer: bytes) -> None:
     [
         (b"-NOPERM no operator\r\n", admin.Refused),
         (b"-ERR unknown command: try STATUS, META or PING\r\n", admin.Unsupported),
+        (b"-ERR unknown subcommand META 'HOLD': must be of QUERY\r\n", admin.Unsupported),
         (b"-ERR unknown command 'COPY'\r\n", admin.WrongPort),
     ],
 )

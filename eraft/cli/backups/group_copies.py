@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import os
+import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -13,7 +14,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
-from eraft.cli import admin
+from eraft.cli import admin, progress_line
 from eraft.cli.arguments import CommandFailed
 from eraft.cli.backups.archive import Part, private
 from eraft.cli.backups.meter import Meter
@@ -48,16 +49,12 @@ def moves_held(nodes: Nodes) -> Iterator[None]:
     """Hold new moves, and wait until the open ones are done."""
     done = threading.Event()
 
-    def hold(seconds: int) -> None:
-        nodes.ask("META", "HOLD", seconds)
-
     def prolong() -> None:
         while not done.wait(HOLD_S / 6):
             with suppress(EraftError):  # the next renewal is still in time
-                hold(HOLD_S)
+                nodes.ask("META", "HOLD", HOLD_S)
 
-    _ask_metaserver(nodes, "QUERY")  # waits for a leader, while a refusal of the hold is final
-    hold(HOLD_S)
+    _ask_metaserver(nodes, "HOLD", HOLD_S)
     thread = threading.Thread(target=prolong, daemon=True)
     thread.start()
     patience_s = 0.0  # a failure or Ctrl-C waits for no election
@@ -69,8 +66,19 @@ def moves_held(nodes: Nodes) -> Iterator[None]:
     finally:
         done.set()
         thread.join()
-        with suppress(EraftError):  # the lease expires anyway
-            through_elections(partial(hold, 0), timeout_s=patience_s)
+        _release_moves(nodes, patience_s)
+
+
+def _release_moves(nodes: Nodes, timeout_s: float) -> None:
+    """End the hold. A failure is only a warning, as the lease expires anyway."""
+    try:
+        through_elections(partial(nodes.ask, "META", "HOLD", 0), timeout_s=timeout_s)
+    except EraftError as error:
+        progress_line.clear()
+        print(
+            f"warning: moves of buckets may stay held for up to {HOLD_S} s: {error}",
+            file=sys.stderr,
+        )
 
 
 def copy_accounts(nodes: Nodes) -> Accounts:

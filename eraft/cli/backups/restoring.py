@@ -11,7 +11,7 @@ from typing import Final
 
 from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed
-from eraft.cli.backups import archive, clock_offsets
+from eraft.cli.backups import archive, clock_offsets, group_copies
 from eraft.cli.backups.command_reader import Command
 from eraft.cli.backups.command_sender import CommandSender
 from eraft.cli.credentials import Credentials, mine
@@ -57,7 +57,7 @@ def reserved(nodes: Nodes) -> Iterator[tuple[CommandSender, admin.Connection]]:
     addresses, mode = client_addresses(nodes), archive.mode_of(nodes)
     password, run = secrets.token_hex(32).encode(), secrets.token_hex(4)
     checker, user = _CHECK_USER + run, _USER + run
-    accounts = Accounts.from_dict(nodes.ask("META", "USERS"))
+    accounts = group_copies.copy_accounts(nodes)
     if accounts.only and not accounts.only.startswith((_CHECK_USER, _USER)):
         raise CommandFailed(f"the cluster is reserved for user {accounts.only}")
     interrupted = accounts.only.startswith(_USER)

@@ -1,4 +1,4 @@
-"""Backups and exports while the metaserver has no leader."""
+"""Backups, exports and restores while the metaserver has no leader."""
 
 import asyncio
 from pathlib import Path
@@ -8,17 +8,18 @@ import pytest
 import uvloop
 
 from eraft.cli import admin
-from eraft.cli.backups import backup_command, group_copies, transfer
+from eraft.cli.backups import backup_command, group_copies, restoring, transfer
 from eraft.cli.backups.meter import Meter
 from eraft.cli.nodes import Nodes
 from tests.net.serving import serving_tls
 
+HOLD = ("META", "HOLD", group_copies.HOLD_S)
 RELEASE = ("META", "HOLD", 0)
 USERS = ("META", "USERS")
 
 
 @pytest.mark.slow
-def test_a_silent_metaserver_spoils_no_copy(answering, monkeypatch, tmp_path: Path) -> None:
+def test_a_silent_metaserver_spoils_no_copy(answering, monkeypatch, capsys, tmp_path: Path) -> None:
     silent = answering(b"-ERR the metaserver did not answer in time\r\n")
     refused: list[object] = []
 
@@ -30,7 +31,7 @@ def test_a_silent_metaserver_spoils_no_copy(answering, monkeypatch, tmp_path: Pa
             return admin.ask(silent, *words)
 
     def check(nodes: Nodes) -> None:
-        refused[:] = RELEASE, USERS
+        refused[:] = HOLD, RELEASE, USERS
         _, accounts = backup_command._copy(
             nodes, 0, lambda: group_copies.copy_all(nodes, tmp_path, Meter("")), with_users=True
         )
@@ -39,6 +40,11 @@ def test_a_silent_metaserver_spoils_no_copy(answering, monkeypatch, tmp_path: Pa
 
         refused[:] = [USERS]
         assert transfer._libraries(nodes) == []
+
+        refused[:] = [USERS]
+        restoring.restore(nodes, [], lambda: None)
+        assert not refused
+        assert "warning" not in capsys.readouterr().err
 
         refused[:] = RELEASE, RELEASE
         with pytest.raises(KeyboardInterrupt), group_copies.moves_held(nodes):
@@ -49,6 +55,7 @@ def test_a_silent_metaserver_spoils_no_copy(answering, monkeypatch, tmp_path: Pa
         with group_copies.moves_held(nodes):
             pass
         assert nodes.ask("META", "QUERY")["held_until_ms"]  # left to expire
+        assert capsys.readouterr().err.count("may stay held for up to 60 s") == 2
 
     async def serve() -> None:
         async with serving_tls(tmp_path) as server:
