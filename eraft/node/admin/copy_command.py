@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterator
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, suppress
 from typing import Any
 
 from eraft import limits
@@ -32,8 +32,9 @@ class Copy:
     """The keys that a group serves when this is made. Until `close` they cost disk space."""
 
     def __init__(self, shard: ShardReplica) -> None:
-        # A scan is faster without an overlay. But under a bulk load one is always being staged.
-        if shard.rows.partial or not shard.rows.needs_steps:
+        if shard.rows.partial:
+            raise StoreStalled("an entry is partly applied")
+        with suppress(StoreStalled):  # a scan is only faster without an overlay
             shard.rows.write()
         ownership = shard.state_machine.ownership
         index, term = shard.rows.applied()[:2]

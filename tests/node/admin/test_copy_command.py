@@ -57,3 +57,12 @@ def test_no_copy_begins_within_an_entry_whose_rows_will_be_staged(
     assert rows.needs_steps
     with pytest.raises(StoreStalled, match="partly applied"):
         commands(world)
+
+
+def test_a_copy_has_the_rows_that_a_stalled_store_lacks() -> None:
+    world = opened(nodes=1)
+    world.disks[1].store.stalls = True
+    client = world.connect(1)
+    client.send("SET a 1")
+    world.until(lambda: client.received == b"+OK\r\n")
+    assert commands(world) == b"*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n1\r\n"
