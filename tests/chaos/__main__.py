@@ -98,7 +98,9 @@ def parse() -> argparse.Namespace:
     disk.add_argument("--rounds", type=int, default=DISK_ROUNDS, help="how often it is overwritten")
     disk.set_defaults(function=show_disk_use)
     drain = parts.add_parser("drain", help="workers empty the disks that producers have filled")
-    drain.add_argument("--tool", nargs="+", choices=draining.TOOLS, default=draining.TOOLS)
+    modes, tools = list(draining.TOOLS), draining.TOOLS["standalone"]
+    drain.add_argument("--mode", nargs="+", choices=modes, default=modes)
+    drain.add_argument("--tool", nargs="+", choices=tools, default=tools)
     drain.add_argument("--mib", nargs="+", type=int, default=draining.DISKS_MIB, help="of a disk")
     drain.add_argument("--job-bytes", nargs="+", type=int, default=draining.JOBS_BYTES)
     drain.add_argument("--tmpfs", action="store_true", help="disks in memory, which are faster")
@@ -139,7 +141,9 @@ def show_all(_: argparse.Namespace, directory: Path) -> int:
         lambda place: measurements.show_restart(place, RESTART_MIB * limits.MIB),
         lambda place: catch_up.show_snapshot(place, SNAPSHOT_MIB * limits.MIB),
         lambda place: measurements.show_disk_use(place, DISK_MIB * limits.MIB, DISK_ROUNDS),
-        lambda place: not draining.show_drain(place, "bullmq", 1024 * limits.MIB, 4096),
+        lambda place: (
+            not draining.show_drain(place, draining.Scenario("standalone", "bullmq", 1024, 4096))
+        ),
         lambda place: not costly.show_costly(place, costly.LOADS, COSTLY_S),
     ]
     for number, part in enumerate(parts):
@@ -174,10 +178,14 @@ def show_disk_use(args: argparse.Namespace, directory: Path) -> int:
 
 def show_drain(args: argparse.Namespace, directory: Path) -> int:
     kind = MemoryDisk if args.tmpfs else Disk
-    for tool, mib, job_bytes in itertools.product(args.tool, args.mib, args.job_bytes):
-        place = directory / f"{tool}-{mib}-{job_bytes}"
+    for values in itertools.product(args.mode, args.tool, args.mib, args.job_bytes):
+        scenario = draining.Scenario(*values)
+        if scenario.tool not in draining.TOOLS[scenario.mode]:
+            print(f"{scenario}: not run, as the tool has no client for this mode")
+            continue
+        place = directory / "-".join(map(str, scenario))
         place.mkdir()
-        if not draining.show_drain(place, tool, mib * limits.MIB, job_bytes, kind):
+        if not draining.show_drain(place, scenario, kind):
             return 1
         shutil.rmtree(place)
     return 0

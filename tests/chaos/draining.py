@@ -13,6 +13,7 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
+from typing import NamedTuple
 
 import redis
 
@@ -23,7 +24,11 @@ from tests.clients.application import SOURCES
 from tests.clients.library import build_node, install_packages
 from tests.cluster.nodes import Node
 
-TOOLS = ("stream", "bullmq", "celery", "rq")
+TOOLS = {
+    "standalone": ("stream", "list", "bullmq", "celery", "rq"),
+    "cluster": ("stream", "list", "bullmq"),
+}
+"""By mode. Celery and RQ cannot use a Redis Cluster."""
 DISKS_MIB = (1024, 3072)
 JOBS_BYTES = (100, 4096)
 FLAGS = ("--segment-size-bytes", limits.SEGMENT_SIZE_BYTES, "--election-ticks", 40)
@@ -38,24 +43,31 @@ class NotDrained(Exception):
     """The scenario has failed. The text says how."""
 
 
-def show_drain(
-    directory: Path, tool: str, disk_bytes: int, job_bytes: int, kind: type[Disk] = Disk
-) -> bool:
+class Scenario(NamedTuple):
+    mode: str
+    tool: str
+    disk_mib: int
+    job_bytes: int
+
+    def __str__(self) -> str:
+        return "{} mode, {}, disks of {} MiB, jobs of {} B".format(*self)
+
+
+def show_drain(directory: Path, scenario: Scenario, kind: type[Disk] = Disk) -> bool:
     """Run the scenario, and print its result; return whether it has passed."""
-    name = f"{tool}, disks of {disk_bytes >> 20} MiB, jobs of {job_bytes} B"
-    disks = [kind(directory / f"disk{it}", disk_bytes) for it in (1, 2, 3)]
+    disks = [kind(directory / f"disk{it}", scenario.disk_mib * limits.MIB) for it in (1, 2, 3)]
     try:
-        with _cluster(directory, disks) as nodes:
-            print(f"{name}: {_drain(directory, tool, job_bytes, nodes, disks)}", flush=True)
+        with _cluster(directory, scenario.mode, disks) as nodes:
+            print(f"{scenario}: {_drain(directory, scenario, nodes, disks)}", flush=True)
     except NotDrained as why:
-        print(f"{name}: FAILED: {why}", flush=True)
+        print(f"{scenario}: FAILED: {why}", flush=True)
         return False
     return True
 
 
 @contextmanager
-def _cluster(directory: Path, disks: list[Disk]) -> Iterator[list[Node]]:
-    """Three nodes in standalone mode with the default sizes, each on a disk of its own."""
+def _cluster(directory: Path, mode: str, disks: list[Disk]) -> Iterator[list[Node]]:
+    """Three nodes with the default sizes, each on a disk of its own."""
     with ExitStack() as stack:
         nodes = [Node(disk.path / "data", *FLAGS) for disk in disks]
         founders = {node_id: node.peer for node_id, node in enumerate(nodes, 1)}
@@ -67,18 +79,20 @@ def _cluster(directory: Path, disks: list[Disk]) -> Iterator[list[Node]]:
             stack.callback(node.stop)
         for node in nodes:
             node.wait_answers()
-        nodes[0].open(*founders, mode="standalone")
+        nodes[0].open(*founders, mode=mode)
         yield nodes
 
 
-def _drain(directory: Path, tool: str, job_bytes: int, nodes: list[Node], disks: list[Disk]) -> str:
+def _drain(directory: Path, scenario: Scenario, nodes: list[Node], disks: list[Disk]) -> str:
     added, done, began_s = directory / "added", directory / "done", time.monotonic()
-    with _program(tool, ["produce", str(job_bytes)], added, nodes[0]) as producer:
+    mode, tool, _, job_bytes = scenario
+    producers, workers = (nodes, nodes) if mode == "cluster" else (nodes[:1], nodes[1:2])
+    with _program(tool, ["produce", str(job_bytes)], added, producers) as producer:
         if producer.wait():
             raise NotDrained(f"the producer has failed: see {added}.log")
     jobs, filled_s = set(added.read_bytes().split()), time.monotonic()
     full_mib = min_mib = _free_mib(disks)
-    with _program(tool, ["work"], done, nodes[1]) as worker:
+    with _program(tool, ["work"], done, workers) as worker:
         for _ in _until_done(set(jobs), done):
             min_mib = min(min_mib, _free_mib(disks))
             if any(
@@ -89,6 +103,9 @@ def _drain(directory: Path, tool: str, job_bytes: int, nodes: list[Node], disks:
     if "MISCONF" in done.with_suffix(".log").read_text():
         raise NotDrained(f"a worker was refused: see {done}.log")
     _await_room(nodes, disks)
+    library = redis.RedisCluster if mode == "cluster" else redis.Redis
+    with library.from_url(f"redis://{nodes[2].client}") as client:
+        client.lpush("more", "job")
     return (
         f"{len(jobs)} jobs added in {filled_s - began_s:.0f} s and done in "
         f"{drained_s - filled_s:.0f} s; free MiB: {full_mib} when full, {min_mib} at least, "
@@ -98,12 +115,16 @@ def _drain(directory: Path, tool: str, job_bytes: int, nodes: list[Node], disks:
 
 @contextmanager
 def _program(
-    tool: str, words: Sequence[str], journal: Path, node: Node
+    tool: str, words: Sequence[str], journal: Path, nodes: list[Node]
 ) -> Iterator[subprocess.Popen[bytes]]:
-    """A producer or worker, which notes its jobs in `journal` and has its output beside that."""
-    variables = {"NODES": node.client, "MASTER": "", "JOURNAL": str(journal)}
+    """A producer or worker, which notes its jobs in `journal` and has its output beside that.
+
+    With several nodes it uses a cluster client.
+    """
+    addresses = [node.client for node in nodes]
+    variables = {"NODES": ",".join(addresses), "MASTER": "", "JOURNAL": str(journal)}
     if tool == "bullmq":
-        command = [*build_node("bullmq"), words[0], "".join(words[1:]), node.client]
+        command = [*build_node("bullmq"), words[0], "".join(words[1:]), *addresses]
     else:
         command = [sys.executable, "-m", "backlog", tool, *words]
         variables["PYTHONPATH"] = install_packages()
@@ -148,8 +169,6 @@ def _await_room(nodes: list[Node], disks: list[Disk]) -> None:
             raise NotDrained(f"only {_free_mib(disks)} MiB are free after the last job")
         time.sleep(0.2)
     wait_until(lambda: not any(it.status()["warnings"] for it in nodes), "no node warns")
-    with redis.Redis.from_url(f"redis://{nodes[2].client}") as client:
-        client.lpush("more", "job")
 
 
 def _free_mib(disks: list[Disk]) -> int:

@@ -8,17 +8,21 @@ import itertools
 import os
 import sys
 from collections.abc import Callable, Iterable
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import redis
 import rq
 from celery import Celery
-from common import URL
+from common import NODES, URL
 
 BATCH = 200
 """Entries that a stream's producer or consumer has in flight."""
+PUSHERS = 16
+"""Producers of the list, each with one job in flight."""
 
-server = redis.Redis.from_url(URL)
+server = (redis.RedisCluster if NODES[1:] else redis.Redis).from_url(URL, socket_timeout=60)
+job_numbers = itertools.count()
 celery = Celery(broker=URL, backend=URL)
 celery.conf.worker_prefetch_multiplier = 16
 
@@ -36,7 +40,7 @@ task = celery.task(name="job")(job)
 
 
 def one_by_one(enqueue: Callable[[int, str], Any], job_bytes: int) -> None:
-    for number in itertools.count():
+    for number in job_numbers:
         try:
             enqueue(number, os.urandom(job_bytes // 2).hex())
         except Exception as error:
@@ -54,6 +58,15 @@ def produce_celery(job_bytes: int) -> None:
 def produce_rq(job_bytes: int) -> None:
     queue = rq.Queue(connection=server)
     one_by_one(lambda *args: queue.enqueue("backlog.job", *args, result_ttl=1), job_bytes)
+
+
+def produce_list(job_bytes: int) -> None:
+    def push(number: int, text: str) -> None:
+        server.rpush("jobs", f"{number} {text}")
+
+    with ThreadPoolExecutor(PUSHERS) as pool:
+        for pusher in [pool.submit(one_by_one, push, job_bytes) for _ in range(PUSHERS)]:
+            pusher.result()
 
 
 def produce_stream(job_bytes: int) -> None:
@@ -75,6 +88,14 @@ def work_celery() -> None:
 
 def work_rq() -> None:
     rq.SimpleWorker(["default"], connection=server).work(logging_level="WARNING")
+
+
+def work_list() -> None:
+    """Work as Redis's pattern of a reliable queue does."""
+    while True:
+        if taken := server.blmove("jobs", "{jobs}active", 1):
+            note([int(taken.partition(b" ")[0])])
+            server.lrem("{jobs}active", 1, taken)
 
 
 def work_stream() -> None:

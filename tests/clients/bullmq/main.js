@@ -46,6 +46,10 @@ function singleOptions() {
   return { prefix: PREFIX, connection: new Redis({ ...nodes[0], maxRetriesPerRequest: null }) };
 }
 
+function optionsByNodes() {
+  return nodes.length > 1 ? clusterOptions() : singleOptions();
+}
+
 function note(number) {
   appendFileSync(process.env.JOURNAL, `${number}\n`);
 }
@@ -155,7 +159,7 @@ const TASKS = {
   },
 
   async produce(jobBytes) {
-    const queue = new Queue(NAME, { ...singleOptions(), defaultJobOptions: { removeOnComplete: true } });
+    const queue = new Queue(NAME, { ...optionsByNodes(), defaultJobOptions: { removeOnComplete: true } });
     let added = 0;
     async function produce() {
       try {
@@ -168,7 +172,7 @@ const TASKS = {
   },
 
   async work() {
-    const options = { ...singleOptions(), concurrency: CONCURRENCY, autorun: false };
+    const options = { ...optionsByNodes(), concurrency: CONCURRENCY, autorun: false };
     await new Worker(NAME, async (job) => note(job.data.n), options).on("error", console.error).run();
   },
 };
