@@ -40,7 +40,7 @@ class Shard:
         self.send_frame = self.send_bulk = send
         self.turn = Turn(0, 0.0)
         self.disk_space = DiskSpace(node_id, DiskBudget.of(NodeOptions("")), Peers())
-        self.writing = Writing(self.turn, {}, lambda: None)
+        self.writing = Writing(self.turn, {}, lambda _: None, lambda: None)
         self.loads = Loads(0.0)
         self.rows = ReplicaRows(MemoryStore(), 1)
         self.batch = resp.WriteBatch(self.rows.data_prefix, 0)

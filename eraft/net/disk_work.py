@@ -116,6 +116,8 @@ class DiskWork:
         """Make the segments that the log needs next."""
         for preparation in self._shell.node.log.preparations():
             self._prepare(preparation)
+            # On a small disk, the writes between two ticks can pass several marks.
+            self._loop.call_soon(self._tick_early)
 
     def _prepare(self, preparation: Preparation) -> None:
         log = self._shell.node.log
@@ -155,37 +157,56 @@ class DiskWork:
 
     def tick(self) -> None:
         """Measure the free space if writes could pass a mark within a second."""
+        node = self._shell.node
         near_bytes = self._disk.budget.move_mark_bytes + limits.WRITTEN_BYTES_PER_S
-        if self._shell.node.disk_space.free_bytes < near_bytes:
+        if node.turn.throttled:
+            self._compact_if_due()
+            self._measure_space(is_compacted=self._compact_s < inf)
+        elif node.disk_space.free_bytes < near_bytes:
             self._measure_space()
 
-    def _measure_space(self) -> int:
-        """Tell the node how much space is free, and return that."""
+    def _tick_early(self) -> None:
+        shell = self._shell
+        if not shell.ended.done():
+            shell.set_time()
+            try:
+                self.tick()
+            except Exception as error:
+                shell.fail(error)
+            shell.schedule_if_needed()
+
+    def _measure_space(self, is_compacted: bool = False) -> None:
+        """Tell the node how much space is free."""
         node, store, disk = self._shell.node, self._store, self._disk
         was_compacting = store.is_compacting
         free_bytes = disk.directory.free_bytes()
         share_bytes = free_bytes + store.files_bytes + (disk.log.size_bytes if disk.log else 0)
         if not (was_compacting or store.is_compacting):
             self._borrowed.on_idle(share_bytes, self._loop.time())
-        node.on_free_disk(free_bytes, self._borrowed.estimate(share_bytes))
-        return free_bytes
+        owed_bytes = store.unflushed_bytes + sum(it.unstored_bytes for it in node.replicas.values())
+        due_bytes = self._borrowed.estimate(share_bytes) - owed_bytes
+        node.on_free_disk(free_bytes, due_bytes, is_compacted)
 
     def measure(self) -> None:
         """Tell the node how much space is free, and do what waits for space or time."""
-        free_bytes = self._measure_space()
+        self._measure_space()
         if self._disk.log is not None and not self._shell.node.quarantined:
             self._disk.log.retry_preparation()
             self.prepare_segments()
-        garbage, now_s = self._store.garbage, self._loop.time()
-        garbage.count_large_rows(self._large_rows())
-        if garbage.requested and self._compact_s < inf:
-            self._plan_s = self._compact_s = now_s
-        if now_s < self._compact_s:
+        self._store.garbage.count_large_rows(self._large_rows())
+        self._compact_if_due()
+
+    def _compact_if_due(self) -> None:
+        node, store, now_s = self._shell.node, self._store, self._loop.time()
+        is_awaited = store.garbage.requested or node.turn.throttled
+        is_urgent = node.turn.throttled or node.disk_space.shortage is not None
+        if self._compact_s == inf or (now_s < self._compact_s and not is_awaited):
             return
-        if now_s >= self._plan_s:
+        if now_s >= self._plan_s or is_awaited or is_urgent:
             self._plan_s = now_s + limits.GARBAGE_CHECK_S
-            self._store.plan_compaction(self._disk.budget.copy_bytes(free_bytes))
-        if self._store.wants_compaction:
+            copy_bytes = self._disk.budget.copy_bytes(node.disk_space.free_bytes)
+            store.plan_compaction(copy_bytes, is_urgent)
+        if store.wants_compaction:
             self._compact_store()
 
     def _large_rows(self) -> int | None:

@@ -31,6 +31,7 @@ from eraft.node.disk.generations import Generations
 from eraft.node.disk.journal import Journal
 from eraft.node.disk.log_space import LogSpace
 from eraft.node.disk.prefetching import Prefetching
+from eraft.node.disk.throttle import Throttle
 from eraft.node.disk.writing import Writing
 from eraft.node.leading.leadership import Leadership
 from eraft.node.leading.planner import Planner
@@ -133,7 +134,10 @@ class Node:
 
         self.journal = Journal(log, corrupt, turn, self.outbox)
         self.disk_speed = DiskSpeed(identity.node_id, turn, self.journal, self.peers, self.gossip)
-        self.writing = Writing(turn, self.replicas, self._on_staged_end)
+        self._throttle = Throttle(turn, disk_budget, self.replicas)
+        self.writing = Writing(
+            turn, self.replicas, self._throttle.before_write, self._on_staged_end
+        )
         self.flushing = Flushing(
             turn,
             self.journal,
@@ -348,10 +352,17 @@ class Node:
         else:
             self.flushing.on_stalled()
 
-    def on_free_disk(self, free_bytes: int, compacting_bytes: int = 0) -> None:
-        """Called with the free space of the disk, and with what a compaction has borrowed of it."""
-        self._log_space.fit(free_bytes + compacting_bytes)
-        if self.disk_space.measure(free_bytes, compacting_bytes):
+    def on_free_disk(self, free_bytes: int, due_bytes: int = 0, is_compacted: bool = True) -> None:
+        """Called with the free space of the disk.
+
+        Args:
+            free_bytes: As the file system tells it.
+            due_bytes: Its change once the writes and compactions that are under way are done.
+            is_compacted: Whether a compaction of all rows would free nothing.
+        """
+        self._log_space.fit(free_bytes + due_bytes)
+        self._throttle.on_measured(free_bytes + due_bytes, is_compacted)
+        if self.disk_space.measure(free_bytes, self._throttle.room_bytes):
             self.on_disk_space_changed()
 
     def connect(
@@ -487,7 +498,7 @@ class Node:
                 if clock is not None:
                     clocks.append(clock)
         memory_bytes = self.service.context.usage.memory_bytes
-        figures = self.load.measure(memory_bytes, self.disk_space.free_bytes)
+        figures = self.load.measure(memory_bytes, self.disk_space.room_bytes)
         if slow_us := int(self.disk_speed.own_s * 1e6):
             figures = figures._replace(sync_us=slow_us)
         tells_ranks = self.table.protocol >= RANKS_PROTOCOL

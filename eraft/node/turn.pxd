@@ -7,7 +7,7 @@ cdef class Turn(shared_state.TurnBase):
     cdef public double hold_s, slow_s, scripts_s, linger_until_s
     cdef public object timings, counts, jobs
     cdef readonly shared_state.Budget apply_budget, read_budget
-    cdef public bint woken
+    cdef public bint woken, throttled
     cdef public dict to_drain, to_apply, lingering
     cdef dict _lingers_until_s
 

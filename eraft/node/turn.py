@@ -99,6 +99,8 @@ class Turn(shared_state.TurnBase):
         """The CPU time that scripts have taken in this turn; between turns there is none."""
         self.woken = False
         """Whether something other than a replica has work for a turn."""
+        self.throttled = False
+        """Whether replicas begin to apply no further entry: see `eraft.node.disk.throttle`."""
         self.jobs: deque[Job] = deque()
         """Work that takes several turns."""
         self.to_drain: dict[int, Drainable] = {}

@@ -5,13 +5,12 @@ only then notes it in a hash. If that were refused, the job would be lost. So pr
 first, and the space that they leave is for the workers.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from enum import IntEnum
 from typing import Final
 
 from eraft import limits
-from eraft.shardkv import cost
-from eraft.shardkv.command_table.specs import ALL_COMMANDS, INTERNAL, Kind
+from eraft.shardkv.command_table.specs import ALL_COMMANDS, INTERNAL, CommandSpec, Kind
 from eraft.shardkv.transactions import split
 
 
@@ -43,9 +42,9 @@ _NEUTRAL: Final = frozenset(
 def rank_of(args: list[bytes], *, of_script: bool = False) -> Rank:
     """Return the rank of a command for the log, which may stand for the writes `of_script`."""
     pushes = grows = removes = False
-    for part in _commands(args):
-        name, spec = part[0], ALL_COMMANDS.get(part[0])
-        if spec is None or spec.kind is not Kind.WRITE or name in _NEUTRAL:
+    for spec, part in _writes(args):
+        name = part[0]
+        if name in _NEUTRAL:
             continue
         pushes = pushes or name in _PUSHES
         if "denyoom" in spec.flags and name not in _MOVES:
@@ -63,19 +62,19 @@ def rank_of(args: list[bytes], *, of_script: bool = False) -> Rank:
     return Rank.COMMAND if sum(map(len, args)) <= limits.SMALL_WRITE_BYTES else Rank.PUSH
 
 
-def copied_bytes(args: list[bytes], size_of: cost.SizeOf) -> int:
-    """Return the most stored bytes that one write in a command for the log may copy or return."""
-    most_bytes = 0
-    for part in _commands(args):
-        if (spec := ALL_COMMANDS.get(part[0])) and spec.kind is Kind.WRITE:
-            most_bytes = max(most_bytes, cost.estimate(part, size_of) - sum(map(len, part)))
-    return most_bytes
+def footprint(args: list[bytes], cost_of: Callable[[list[bytes]], int]) -> int:
+    """Return about how much of the disk a command for the log takes until the next compaction.
+
+    That is its entry, and twice the cost of its largest write, as large rows are staged.
+    """
+    costs = (cost_of(part) for _, part in _writes(args))
+    return sum(map(len, args)) + 2 * max(costs, default=0)
 
 
-def _commands(args: list[bytes]) -> Iterator[list[bytes]]:
-    """Yield a command, or those in it if it is a transaction or has an idempotency token."""
+def _writes(args: list[bytes]) -> Iterator[tuple[CommandSpec, list[bytes]]]:
+    """Yield a write, or those in it if it is a transaction or has an idempotency token."""
     if args[0] in INTERNAL:
         for part in split(args[-1]):
-            yield from _commands(part)
-    else:
-        yield args
+            yield from _writes(part)
+    elif (spec := ALL_COMMANDS.get(args[0])) and spec.kind is Kind.WRITE:
+        yield spec, args

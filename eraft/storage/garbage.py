@@ -5,6 +5,9 @@ down scans, for as long as little else is written.
 
 A *pass* compacts all rows. Only after that RocksDB knows the garbage in its blob files. If those
 have much of it, further passes copy their live values.
+
+Nobody knows the size of a row that is deleted or overwritten. So garbage is estimated from the
+number of deletions, and by the worst case once the disk is nearly full.
 """
 
 from collections.abc import Sequence
@@ -29,6 +32,8 @@ class Usage(NamedTuple):
     blob_bytes: int
     dead_blob_bytes: int
     free_bytes: int
+    is_urgent: bool = False
+    """Whether the disk is so full that writes are refused, or soon will be."""
 
     def total(self, field: str) -> int:
         """Return the sum of a number over the table files."""
@@ -52,6 +57,8 @@ class Garbage:
         """The bytes that are copied for each byte of a table, blobs included."""
         self.tombstones: int = sum(table["num_deletions"] for table in tables)
         """The number of deletions since the last pass began."""
+        self.changes = limits.COUNT_LIMIT
+        """The number of all written rows since then. Those before the start are not known."""
         self.requested = False
         """Whether an operator wants a pass."""
         self.pieces: list[Piece] = []
@@ -76,26 +83,28 @@ class Garbage:
         else:
             self._max_large_rows = max(self._max_large_rows, count)
 
-    @property
-    def may_be_due(self) -> bool:
-        """Whether `plan` has anything to look at."""
-        return not self.pieces and bool(self.requested or self.tombstones or self._has_compacted)
+    def may_be_due(self, is_urgent: bool) -> bool:
+        """Return whether `plan` has anything to look at."""
+        rows = self.changes if is_urgent else self.tombstones
+        return not self.pieces and bool(self.requested or rows or self._has_compacted)
 
     def plan(self, usage: Usage, usual_share: float) -> None:
         """Begin a pass if one is due. Every compaction copies the `usual_share` of the blobs."""
         dead_bytes = usage.dead_blob_bytes
         has_dead_blobs = usage.is_much(dead_bytes) and dead_bytes < self._dead_blob_bytes
         copies_blobs = self.requested or (self._has_compacted and has_dead_blobs)
-        self._has_compacted = copies_blobs or usage.is_much(self._estimate(usage))
+        self._has_compacted = copies_blobs or self._may_have_much(usage)
         self._dead_blob_bytes = dead_bytes if copies_blobs and not self.requested else inf
         if not self._has_compacted:
             return
         # Blob files are freed only at the end, so the copies need room until then.
         fits = usage.free_bytes / 2 / max(usage.blob_bytes - dead_bytes, 1)
+        if usage.is_urgent:  # the oldest values of a queue are the next to go
+            usual_share = 0.0
         self.blob_share = min(1.0 if copies_blobs and usage.blob_bytes else usual_share, fits)
         self._weight = 1 + self.blob_share * usage.blob_bytes / max(usage.total("size"), 1)
         self.pieces = self._divide(None, usage.tables)
-        self.tombstones, self.requested = 0, False
+        self.tombstones, self.changes, self.requested = 0, 0, False
         self._max_large_rows = self._large_rows
 
     def advance(self, tables: Sequence[dict[str, Any]]) -> None:
@@ -117,6 +126,15 @@ class Garbage:
                 cuts.append(table["end_key"])
                 size_bytes = 0.0
         return [*zip([start, *(it + b"\0" for it in cuts)], [*cuts, None], strict=True)]
+
+    def _may_have_much(self, usage: Usage) -> bool:
+        """Return whether the garbage that no compaction has met yet may be worth a pass."""
+        if usage.is_urgent and self.changes:
+            of_rows = min(self.changes / max(usage.total("num_entries"), 1), 1)
+            max_bytes = of_rows * usage.total("size") + usage.blob_bytes - usage.dead_blob_bytes
+            if max_bytes >= self._piece_bytes:
+                return True
+        return usage.is_much(self._estimate(usage))
 
     def _estimate(self, usage: Usage) -> float:
         """Return the size of the deleted rows that no compaction has met yet."""

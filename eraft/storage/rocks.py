@@ -315,6 +315,7 @@ class RocksStore:
             raise StorageError(f"{self.path}: cannot write: {error}") from error
         self._refusals = 0
         self.garbage.tombstones += deletions
+        self.garbage.changes += len(keys)
         if ranges:
             for start, end in ranges:
                 add_range(self.deleted, start, end)
@@ -327,7 +328,7 @@ class RocksStore:
         """Return why RocksDB has stopped writes."""
         value = self._database.property_int_value
         if any(map(value, _RUNNING)):
-            return "Write stall: flushes and compactions are behind, as the disk is too slow"
+            return "Write stall: flushes and compactions are behind, as on a slow or full disk"
         if value("rocksdb.background-errors"):
             return "Write stall: a flush or compaction has failed, as on a full disk"
         return "Write stall: no compaction runs, as when the disk has no room for one"
@@ -370,6 +371,11 @@ class RocksStore:
         return sum(value(_PROPERTIES[it]) or 0 for it in ("files_bytes", "blob_files_bytes"))
 
     @property
+    def unflushed_bytes(self) -> int:
+        """The size of the rows that are only in memory."""
+        return self._database.property_int_value(_PROPERTIES["memory_tables_bytes"]) or 0
+
+    @property
     def is_compacting(self) -> bool:
         """Whether a compaction writes new files, beside those that they will replace."""
         return bool(self._database.property_int_value("rocksdb.num-running-compactions"))
@@ -383,13 +389,15 @@ class RocksStore:
         """Compact all rows soon, however few of them are deleted."""
         self.garbage.requested = True
 
-    def plan_compaction(self, free_bytes: int) -> None:
+    def plan_compaction(self, free_bytes: int, is_urgent: bool = False) -> None:
         """Begin to compact all rows if many are deleted; `compact` does that piece by piece."""
-        if self.garbage.may_be_due:
+        if self.garbage.may_be_due(is_urgent):
             value = self._database.property_int_value
             blob_bytes = value(_PROPERTIES["blob_files_bytes"]) or 0
             dead_bytes = value("rocksdb.live-blob-file-garbage-size") or 0
-            usage = Usage(self._database.live_files(), blob_bytes, dead_bytes, free_bytes)
+            usage = Usage(
+                self._database.live_files(), blob_bytes, dead_bytes, free_bytes, is_urgent
+            )
             self.garbage.plan(usage, BLOB_RENEWED)
 
     def compact(self) -> None:

@@ -192,6 +192,10 @@ def small_disk(tmp_path: Path) -> Iterator[Path]:
     subprocess.run(["umount", "-l", path], check=True)
 
 
+def resize(disk: Path, size_mib: int) -> None:
+    subprocess.run(["mount", "-o", f"remount,size={size_mib}m", disk], check=True)
+
+
 def fill(disk: Path, leave_bytes: int = 0) -> Path:
     """Fill a disk with another file, except for `leave_bytes`. Return the file."""
     filler = disk / "filler"
@@ -268,17 +272,38 @@ def test_a_disk_that_a_queue_has_filled_is_backed_up_and_drained(
     small_disk: Path, small_node: Node
 ) -> None:
     node, jobs = small_node, [os.urandom(2000).hex() for _ in range(64)]
-    node.flags = ["--segment-size-bytes", str(MIB // 4)]
+    resize(small_disk, 128)
+    node.flags = ["--segment-size-bytes", str(MIB)]
     node.start().open()
     with Wire(node.client) as wire:
         while (reply := wire.ask("RPUSH", "jobs", *jobs)).startswith(b":"):
             added = int(reply[1:])
         assert reply.startswith(b"-MISCONF")
-        assert added * 4000 > 20 * MIB, "the log has given way"
+        assert added * 4000 > 64 * MIB, "the log has given way"
         backup = eraft("backup", "create", small_disk.parent / "backup", "--node", node.admin)
         assert backup.returncode == 0, backup.stderr
         for _ in range(added // len(jobs)):
             assert wire.ask("LTRIM", "jobs", len(jobs), -1) == b"+OK\r\n"
+        wait_until(lambda: wire.ask("RPUSH", "jobs", "x") == b":1\r\n", "pushes resume")
+
+
+@pytest.mark.parametrize("mode", ["cluster", "standalone"])
+def test_large_jobs_are_taken_from_a_full_disk(
+    small_disk: Path, small_node: Node, mode: str
+) -> None:
+    node, job = small_node, os.urandom(4 * MIB)
+    resize(small_disk, 256)
+    node.start().open(mode=mode)
+    with Wire(node.client) as wire:
+        while (reply := wire.ask("RPUSH", "jobs", job)).startswith(b":"):
+            added = int(reply[1:])
+        assert reply.startswith(b"-MISCONF")
+        for _ in range(added):  # each job is copied, and the queues keep their size
+            assert wire.ask("LMOVE", "jobs", "{jobs}active", "LEFT", "RIGHT") == b"$%d\r\n" % len(
+                job
+            )
+            assert wire.file.read(len(job) + 2) == job + b"\r\n"
+        assert wire.ask("LTRIM", "{jobs}active", 0, added // 2) == b"+OK\r\n"
         wait_until(lambda: wire.ask("RPUSH", "jobs", "x") == b":1\r\n", "pushes resume")
 
 

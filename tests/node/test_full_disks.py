@@ -166,13 +166,40 @@ def test_copies_of_large_elements_leave_the_reserve_alone(mode: str) -> None:
     world, client = with_jobs(mode)
     job = bytes(world.nodes[1].disk_space.budget.unit_bytes + 1)
     answer(world, client, encoded(b"RPUSH", b"{q}large", job))
-    measure(world, mark(world, Rank.DRAIN) + 3 * len(job))
+    measure(world, mark(world, Rank.DRAIN) + 2 * len(job))
     world.tick(2)
     for take in ("RPOP {q}large", "BLMOVE {q}large {q}active RIGHT LEFT 0"):
         assert answer(world, client, take).startswith(REFUSED)
     assert answer(world, client, "LTRIM {q}large 0 9", "RPOP {q}jobs") == b"+OK\r\n" + replies(b"h")
-    measure(world, mark(world, Rank.DRAIN) + 5 * len(job))
+    measure(world, mark(world, Rank.DRAIN) + 3 * len(job))
     world.until(lambda: job in answer(world, client, "RPOP {q}large"))
+
+
+def test_large_pushes_that_wait_for_an_entry_are_refused_once_the_disks_are_full() -> None:
+    world, worker = with_jobs("cluster")
+    leader, job = world.leader(1), bytes(limits.EXPENSIVE_WRITE_BYTES // 2 + 1)
+    producers = [world.connect(leader) for _ in range(3)]
+    for producer in producers:
+        producer.send(encoded(b"RPUSH", b"{q}large", job))
+    expensive = world.nodes[leader].replicas[1].expensive
+    while len(expensive.waiting) != 2:
+        world.step()
+    measure(world, mark(world, Rank.PUSH) - 1)
+    assert [it.received.startswith(REFUSED) for it in producers] == [False, True, True]
+    assert answer(world, worker, "LLEN {q}large") == replies(1)
+
+
+def test_entries_and_rows_count_as_unstored_until_the_store_has_them() -> None:
+    world = opened(nodes=1)
+    replica, value = world.nodes[1].replicas[1], bytes(64 * limits.KIB)
+    world.connect(1).send(encoded(b"SET", b"k", value))
+    while replica.entries.last_index == replica.applied:
+        world.step()
+    assert replica.unstored_bytes // len(value) == 1
+    world.settle()
+    assert replica.unstored_bytes // len(value) == 1
+    world.tick(limits.WRITE_BEHIND_TICKS + 1)
+    assert replica.unstored_bytes < len(value)
 
 
 def test_pushes_go_on_while_a_quorum_has_room_for_them() -> None:
@@ -194,10 +221,10 @@ def test_writes_resume_a_little_above_their_mark_and_compactions_stop_none() -> 
     world = opened(nodes=1)
     space, push_bytes = world.nodes[1].disk_space, mark(world, Rank.PUSH)
     steps = (push_bytes, push_bytes - 1, push_bytes, space.budget.move_mark_bytes)
-    assert [space.measure(it) for it in steps] == [False, True, False, True]
+    assert [space.measure(it, it) for it in steps] == [False, True, False, True]
     borrowed_bytes = space.budget.compaction_bytes
-    assert not space.measure(push_bytes - borrowed_bytes, borrowed_bytes)
-    assert space.measure(space.budget.reserve_bytes - 1, borrowed_bytes)
+    assert not space.measure(push_bytes - borrowed_bytes, push_bytes)
+    assert space.measure(space.budget.reserve_bytes - 1, push_bytes)
     assert space.full
 
 

@@ -27,12 +27,12 @@ def filled(path: Path, count: int, value_bytes: int) -> tuple[RocksStore, list[b
     return store, keys
 
 
-def compacts(store: RocksStore, free_bytes: int = ROOM) -> bool:
-    store.plan_compaction(free_bytes)
+def compacts(store: RocksStore, free_bytes: int = ROOM, is_urgent: bool = False) -> bool:
+    store.plan_compaction(free_bytes, is_urgent)
     is_due = bool(store.garbage.pieces)
     while store.wants_compaction:
         store.compact()
-        store.plan_compaction(free_bytes)
+        store.plan_compaction(free_bytes, is_urgent)
     return is_due
 
 
@@ -65,6 +65,24 @@ def test_few_deletions_count_only_on_a_full_disk_or_by_request(tmp_path: Path, m
     assert compacts(store, free_bytes=1000)
     store.request_compaction()
     assert compacts(store)
+    store.close()
+
+
+@pytest.mark.parametrize("value_bytes", [1024, limits.MIB], ids=["tables", "blobs"])
+@pytest.mark.parametrize("restart", [False, True], ids=["running", "restarted"])
+def test_overwritten_rows_come_back_once_writes_are_refused(
+    tmp_path: Path, value_bytes: int, restart: bool
+) -> None:
+    store, keys = filled(tmp_path, 12 * limits.MIB // value_bytes, value_bytes)
+    compacts(store, is_urgent=True)
+    store.write(dict.fromkeys(keys, b"small"))
+    if restart:
+        store.close()
+        store = RocksStore(str(tmp_path), write_buffer_bytes=256 * limits.KIB)
+    assert not compacts(store)
+    assert compacts(store, is_urgent=True)
+    assert size_bytes(store) < limits.MIB
+    assert not compacts(store, is_urgent=True)
     store.close()
 
 

@@ -28,7 +28,11 @@ class Writing:
     """
 
     def __init__(
-        self, turn: Turn, replicas: Mapping[int, LocalReplica], on_staged_end: Callable[[], None]
+        self,
+        turn: Turn,
+        replicas: Mapping[int, LocalReplica],
+        before_write: Callable[[ReplicaRows], None],
+        on_staged_end: Callable[[], None],
     ) -> None:
         self.stall = ""
         """Why the store has taken no rows for limits.STORE_STALL_S, "" if it has."""
@@ -36,6 +40,7 @@ class Writing:
         """When the store began to refuse rows, None if it has taken the last ones."""
         self._turn = turn
         self._replicas = replicas
+        self._before_write = before_write
         self._on_staged_end = on_staged_end
         self._stalled = False
         self._has_job = False
@@ -76,6 +81,8 @@ class Writing:
         if self._stalled or rows.partial:
             return
         has_rows = rows.pending
+        if rows.staging is None and self._refused_s is None:  # only at the first attempt
+            self._before_write(rows)
         try:
             if rows.needs_steps:
                 self._write_step(rows)

@@ -89,6 +89,7 @@ class Applying:
             and not self.retired
             and not rows.partial
             and rows.staging is None
+            and not self._turn.throttled
             and len(rows.rows) < limits.WRITE_BEHIND_ROWS
             and rows.size_hint < limits.WRITE_BEHIND_BYTES
             and not self._read_times.slow
@@ -160,6 +161,8 @@ class Applying:
             if rows.staging is not None:
                 return
             budget.left_bytes -= before_bytes - rows.size_hint
+        if turn.throttled and not rows.partial:
+            return
         run_bytes = slice_bytes
         last, times = self.up_to, self._read_times
         if times.slow:

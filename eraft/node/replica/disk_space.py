@@ -22,8 +22,8 @@ _REFUSED: Final = {
 }
 _RESUME_UNITS: Final = 4
 """So far above a mark its writes resume. Otherwise they would with every measurement."""
-_COPIES: Final = 4
-"""A pop stores the other elements of its page again, and a relayed one also its reply."""
+_SMALL_UNITS: Final = 2
+"""A write of up to this size may take from the reserve."""
 
 
 class Refusal(NamedTuple):
@@ -54,19 +54,21 @@ class DiskSpace:
         """Why groups that are led here take no buckets, "" while they do."""
         self.free_bytes = 0
         """The free space when it was last measured."""
+        self.room_bytes = 0
+        """The same once the writes and compactions that were under way are done."""
         self._node_id = node_id
         self._peers = peers
 
-    def measure(self, free_bytes: int, compacting_bytes: int = 0) -> bool:
+    def measure(self, free_bytes: int, room_bytes: int) -> bool:
         """Note how much free space there is; return whether `shortage` has changed.
 
-        A compaction has borrowed `compacting_bytes`. They count as free, except for the reserve.
+        The reserve has to be free now. The other marks are compared with `room_bytes`.
         """
-        self.free_bytes = free_bytes
-        settled_bytes, before = free_bytes + compacting_bytes, self.refused_rank
+        room_bytes, before = max(room_bytes, 0), self.refused_rank
+        self.free_bytes, self.room_bytes = free_bytes, room_bytes
         mark_bytes = self.budget.move_mark_bytes
-        self.low = self._below(settled_bytes, mark_bytes) if settled_bytes < mark_bytes else ""
-        shortage = self._find_shortage(free_bytes, settled_bytes)
+        self.low = self._below(room_bytes, mark_bytes) if room_bytes < mark_bytes else ""
+        shortage = self._find_shortage(free_bytes, room_bytes)
         if (shortage.rank if shortage else 0) == before:
             return False
         self.shortage = shortage
@@ -74,7 +76,7 @@ class DiskSpace:
         logger.warning("%s", self.full or self.warning or "there is room on the disk again")
         return True
 
-    def _find_shortage(self, free_bytes: int, settled_bytes: int) -> Refusal | None:
+    def _find_shortage(self, free_bytes: int, room_bytes: int) -> Refusal | None:
         budget = self.budget
         if free_bytes < budget.reserve_bytes:
             return Refusal(Rank.DRAIN, self._below(free_bytes, budget.reserve_bytes))
@@ -82,8 +84,8 @@ class DiskSpace:
             mark_bytes = budget.mark_bytes(rank)
             if rank <= self.refused_rank:
                 mark_bytes += _RESUME_UNITS * budget.unit_bytes
-            if settled_bytes < mark_bytes:
-                return Refusal(rank, self._below(settled_bytes, mark_bytes))
+            if room_bytes < mark_bytes:
+                return Refusal(rank, self._below(room_bytes, mark_bytes))
         return None
 
     def _below(self, free_bytes: int, mark_bytes: int, node_id: int = 0) -> str:
@@ -126,25 +128,25 @@ class DiskSpace:
                 return Refusal(rank, why if rank is Rank.DRAIN else f"{why}; pops and DEL go on")
         return None
 
-    def refusal_of_copy(self, replica: Replica, size_bytes: int) -> Refusal | None:
-        """Return a refusal if copies of a large value would take the reserve of a member.
+    def refusal_of_size(self, replica: Replica, size_bytes: int) -> Refusal | None:
+        """Return a refusal if a write of large values would take the reserve of a member.
 
-        There it could not compact any more, which is what frees the originals.
+        There it could not compact any more, which is what frees deleted rows.
         """
-        if size_bytes <= self.budget.unit_bytes:
+        if size_bytes <= _SMALL_UNITS * self.budget.unit_bytes:
             return None
-        mark_bytes = self.budget.reserve_bytes + _COPIES * size_bytes
+        mark_bytes = self.budget.reserve_bytes + size_bytes
         for node_id in replica.members.nodes.values():
-            free_bytes = self.free_bytes_of(node_id)
-            if self.budget.reserve_bytes <= free_bytes < mark_bytes:
-                why = self._below(free_bytes, mark_bytes, node_id)
+            room_bytes = self.room_bytes_of(node_id)
+            if self.budget.reserve_bytes <= room_bytes < mark_bytes:
+                why = self._below(room_bytes, mark_bytes, node_id)
                 return Refusal(Rank.DRAIN, f"{why}, too little for such a value; DEL goes on")
         return None
 
-    def free_bytes_of(self, node_id: int) -> int:
-        """Return the free space of a node, 0 if it is not known."""
+    def room_bytes_of(self, node_id: int) -> int:
+        """Return the `room_bytes` of a node, 0 if it is not known."""
         if node_id == self._node_id:
-            return self.free_bytes
+            return self.room_bytes
         peer = self._peers[node_id]
         return peer.stats.free_bytes if peer.connected else 0
 

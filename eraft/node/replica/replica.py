@@ -182,6 +182,12 @@ class Replica:
             or rows.staging is not None
         )
 
+    @property
+    def unstored_bytes(self) -> int:
+        """The size of the entries and rows that are still to reach the store."""
+        first = max(self.applied + 1, self.entries.first_index)
+        return self.entries.size_from(first) + self.rows.size_hint
+
     def propose(self, payload: bytes, waiters: Sequence[Waiter]) -> int:
         """Append an entry as leader and remember its waiters; return its index."""
         index = self.raft.propose(payload)

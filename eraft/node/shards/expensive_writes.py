@@ -15,6 +15,7 @@ from eraft.shardkv import cost, internal_errors
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import spec_of
 from eraft.shardkv.types.value_types import Extent, extent_of
+from eraft.shardkv.write_ranks import footprint, rank_of
 
 T = TypeVar("T")
 
@@ -65,6 +66,14 @@ class ExpensiveWrites:
             internal_errors.report(args[0], bug)
             return limits.EXPENSIVE_WRITE_BYTES
 
+    def refusal_of(self, args: list[bytes], *, of_script: bool = False) -> resp.ReplyError | None:
+        """Return the error if the disks are too full for a command for the log, otherwise None."""
+        shard, refusal = self._shard, self._shard.refusal
+        if refusal is not None and rank_of(args, of_script=of_script) > refusal.rank:
+            size_bytes = footprint(args, self.estimate_cost)
+            refusal = shard.host.disk_space.refusal_of_size(shard, size_bytes)
+        return refusal.reply if refusal else None
+
     def add(self, args: list[bytes], slot: Waiter, client: Writer) -> None:
         """Queue a write; its client resumes once the write is in an entry, or refused."""
         self.waiting.append((args, slot, client))
@@ -85,9 +94,13 @@ class ExpensiveWrites:
                 break
             left_bytes -= size_bytes
             self.waiting.popleft()
-            self.note_sizes(args)
-            self.note_filled_keys(args)
-            self._shard.add(args, slot)
+            if refusal := self.refusal_of(args):  # the writes before it may have filled the disks
+                slot.fail(refusal)
+                self._shard.turn.touch(self._shard)  # there may be no entry to do that
+            else:
+                self.note_sizes(args)
+                self.note_filled_keys(args)
+                self._shard.add(args, slot)
             client.on_write_taken()
         return True
 

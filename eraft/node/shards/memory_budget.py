@@ -10,7 +10,7 @@ def wanted_bytes(shard: ShardBase) -> int:
     The share of the disk is rounded down to a power of two, so that it seldom changes.
     """
     host, memory_bytes = shard.host, shard.command_memory_bytes
-    measured = map(host.disk_space.free_bytes_of, {host.node_id, *shard.members.nodes.values()})
+    measured = map(host.disk_space.room_bytes_of, {host.node_id, *shard.members.nodes.values()})
     free_bytes = min(filter(None, measured), default=None)
     if free_bytes is None:
         return memory_bytes

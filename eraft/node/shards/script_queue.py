@@ -87,7 +87,7 @@ class Script:
         """Run it; TooLong if it has to run again as a long one."""
         raise NotImplementedError
 
-    def unless_refused(self, shard: ShardBase, outcome: Outcome) -> Outcome:
+    def unless_refused(self, expensive: ExpensiveWrites, outcome: Outcome) -> Outcome:
         """Return the outcome of `play`, or an error if the disks are too full for its writes."""
         return outcome
 
@@ -120,9 +120,9 @@ class ClientScript(Script):
             reply = refusal.reply
         return self.encode(reply), command, is_dropped
 
-    def unless_refused(self, shard: ShardBase, outcome: Outcome) -> Outcome:
+    def unless_refused(self, expensive: ExpensiveWrites, outcome: Outcome) -> Outcome:
         command = outcome[1]
-        if command and (refusal := shard.refusal_of(command, of_script=True)):
+        if command and (refusal := expensive.refusal_of(command, of_script=True)):
             return self.encode(refusal), None, True  # its token stays new
         return outcome
 
@@ -233,7 +233,7 @@ class ScriptQueue:
         """Put the writes of a script that has run into `batch`; return as `_run` does."""
         shard, client = self._shard, script.client
         if shard.refusal is not None:
-            outcome = script.unless_refused(shard, outcome)
+            outcome = script.unless_refused(self._expensive, outcome)
         reply, command, is_dropped = outcome
         writes = calls.writes.count + calls.later_writes
         work_bytes = calls.work_bytes + writes * limits.COMMAND_WORK_BYTES

@@ -8,7 +8,6 @@ from typing import Any, Protocol
 
 from eraft import limits
 from eraft._impl import entry_log, resp
-from eraft._impl import row_codec as codec
 from eraft.node.auth.authenticator import Authenticator
 from eraft.node.disk.prefetching import Prefetching
 from eraft.node.peers.clocks import Span, agreed_by
@@ -27,8 +26,7 @@ from eraft.shardkv.notifications import Notifier, names_of
 from eraft.shardkv.ownership import Ownership
 from eraft.shardkv.row_checks import check_row
 from eraft.shardkv.shard_state_machine import ShardStateMachine
-from eraft.shardkv.types.value_types import extent_of
-from eraft.shardkv.write_ranks import Rank, copied_bytes, rank_of
+from eraft.shardkv.write_ranks import Rank
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.types import GroupState, HardState
 
@@ -86,18 +84,6 @@ class ShardBase(Replica):
         self.sync_notifier()
         self._equip_applying()
         self._load_keys()
-
-    def refusal_of(self, args: list[bytes], *, of_script: bool = False) -> resp.ReplyError | None:
-        """Return the error if the disks are too full for a command for the log, otherwise None."""
-        refusal = self.refusal
-        if refusal is None:
-            return None
-        if rank_of(args, of_script=of_script) > refusal.rank:
-            refusal = self.host.disk_space.refusal_of_copy(self, copied_bytes(args, self._size_of))
-        return refusal.reply if refusal else None
-
-    def _size_of(self, key: bytes) -> int:
-        return extent_of(self.rows.head(codec.data_key(self.rows.data_prefix, key))).size_bytes
 
     @property
     def refusal_of_all(self) -> resp.ReplyError | None:

@@ -46,6 +46,7 @@ class ShardReplica(ShardBase):
         super().__init__(host, state, hard_state, entries, rows)
         self.proposing = Proposing(self, self._clock)
         self.expensive, self.scripts = self.proposing.expensive, self.proposing.scripts
+        self.refusal_of = self.expensive.refusal_of
         self.waits = WaitQueue(self)
         self._ownership = -1
         self.wake_at = NEVER
