@@ -10,7 +10,7 @@ SANITIZED := build/sanitized
 SOURCES := $(shell find eraft -name '*.pyx' -o -name '*.pxd' -o -name '*.h')
 SOURCES += $(wildcard $(SOURCES:.pxd=.py)) setup.py
 
-.PHONY: help build demo check test test-clients test-containers sim soak mutations spec chaos sanitized sanitize fuzz coverage profile bench bench-redis bench-peers bench-memory bench-move bench-scale lint format dist clean
+.PHONY: help build demo check test test-clients test-containers release-check sim soak mutations spec chaos sanitized sanitize fuzz coverage profile bench bench-redis bench-peers bench-memory bench-move bench-scale lint format dist clean
 
 help:
 	@echo "make build        make .venv with eraft, its compiled modules and the development tools"
@@ -19,6 +19,7 @@ help:
 	@echo "make test         run the whole test suite (ARGS='-k name' for a part, ARGS='-n 0' for one process)"
 	@echo "make test-clients run the tests that download client libraries and packages, with npm, go and pip"
 	@echo "make test-containers build the image, and run the Compose file and the Helm chart with it; needs root"
+	@echo "make release-check run the checks that CI leaves out; long, needs root (STEPS='clients lowest')"
 	@echo "make chaos        test real processes under real faults, and measure; long, needs root (ARGS='run --seconds 60')"
 	@echo "make sim          simulate SEEDS=1000 clusters with random faults, on all cores (FIRST=1)"
 	@echo "make soak         simulate new seeds for MINUTES=60, and keep those that fail"
@@ -78,6 +79,9 @@ test-clients: build
 
 test-containers: build
 	$(PY) -m pytest --containers tests/containers $(ARGS)
+
+release-check:
+	ci/release_check.sh $(STEPS)
 
 chaos: build
 	$(PY) -m tests.chaos $(or $(ARGS),all)

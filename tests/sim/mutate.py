@@ -7,12 +7,12 @@ only rarely, names a test instead, which has to fail.
 
     python -m tests.sim.mutate              all bugs, which takes long; records the results
     python -m tests.sim.mutate --list       each bug, the rule that it breaks, and what finds it
-    python -m tests.sim.mutate --check      begin with the recorded seeds; for CI
+    python -m tests.sim.mutate --check      begin with the recorded seeds; for a release
     python -m tests.sim.mutate --check --record    the same, and record the seeds that have drifted
     python -m tests.sim.mutate NAME ...     only these bugs, also with --list or --check
 
 When the simulator changes, the recorded seeds drift: a bug that the first seed found may then need
-the third, which costs CI its time until it is recorded. If a bug is no longer found, the simulator
+the third, which costs time until it is recorded. If a bug is no longer found, the simulator
 lacks a fault or a check.
 """
 

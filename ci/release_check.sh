@@ -1,0 +1,46 @@
+#!/usr/bin/env bash
+# The checks of a release that take too long for every change; ci/run.sh has the others.
+# Usage: ci/release_check.sh [STEP...], all steps by default. docs/testing.md describes them.
+source "$(dirname "$0")/common.sh"
+
+steps=(clients lowest newest containers moves drain spec mutations sanitize fuzz)
+
+check_clients() { make test-clients; }
+
+check_lowest() { ci/lowest.sh; }
+
+check_newest() {
+    make dist ARGS=--sdist >/dev/null
+    ci/newest_build.sh dist/*.tar.gz "$work/newest"
+    ci/newest.sh "$work/newest"
+}
+
+check_containers() {
+    micromamba create --yes --quiet --prefix "$work/kubernetes" --override-channels --channel conda-forge \
+        etcd kubernetes-server kubernetes-client kubernetes-helm docker-compose
+    .venv/bin/python -m tests.containers.image
+    PATH=$PATH:$work/kubernetes/bin make test-containers
+}
+
+check_moves() { make chaos ARGS="moves --seconds 20"; }
+
+check_drain() {
+    make chaos ARGS="drain --tmpfs --mib 1024 --tool stream --job-bytes 4096"
+    make chaos ARGS="drain --tmpfs --mib 1024 --tool list celery --job-bytes 9000000"
+}
+
+check_spec() { make spec ARGS=--quick; }
+
+check_mutations() { make mutations ARGS=--check; }
+
+check_sanitize() { make sanitize; }
+
+check_fuzz() { make fuzz MINUTES=10; }
+
+[ $# -gt 0 ] || set -- "${steps[@]}"
+for name; do
+    declare -F "check_$name" >/dev/null || fail "there is no step '$name', only: ${steps[*]}"
+done
+step "tools from Debian" install_tools
+step build make build
+for name; do step "$name" "check_$name"; done
