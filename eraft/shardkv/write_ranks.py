@@ -65,10 +65,11 @@ def rank_of(args: list[bytes], *, of_script: bool = False) -> Rank:
 def footprint(args: list[bytes], cost_of: Callable[[list[bytes]], int]) -> int:
     """Return about how much of the disk a command for the log takes until the next compaction.
 
-    That is its entry, and twice the cost of its largest write, as large rows are staged.
+    That is its entry, and twice the cost of its writes, as large rows are staged. Costs go by the
+    largest element of a key, so the sum of many has the same bound as a pop with a count.
     """
-    costs = (cost_of(part) for _, part in _writes(args))
-    return sum(map(len, args)) + 2 * max(costs, default=0)
+    cost_bytes = sum(cost_of(part) for _, part in _writes(args))
+    return sum(map(len, args)) + 2 * min(cost_bytes, limits.ELEMENTS_REPLY_BYTES)
 
 
 def _writes(args: list[bytes]) -> Iterator[tuple[CommandSpec, list[bytes]]]:

@@ -20,6 +20,7 @@ from tests.sim.world import World
 
 GIB = 1024 * limits.MIB
 ROOM = 1 << 40
+ANNOUNCED_TICKS = round(2 * limits.LEADS_INTERVAL_S / limits.TICK_S) + 1
 MODES = ("cluster", "standalone")
 REFUSED = b"-MISCONF eraft refuses writes: "
 
@@ -167,12 +168,38 @@ def test_copies_of_large_elements_leave_the_reserve_alone(mode: str) -> None:
     job = bytes(world.nodes[1].disk_space.budget.unit_bytes + 1)
     answer(world, client, encoded(b"RPUSH", b"{q}large", job))
     measure(world, mark(world, Rank.DRAIN) + 2 * len(job))
-    world.tick(2)
+    world.tick(ANNOUNCED_TICKS)
     for take in ("RPOP {q}large", "BLMOVE {q}large {q}active RIGHT LEFT 0"):
         assert answer(world, client, take).startswith(REFUSED)
     assert answer(world, client, "LTRIM {q}large 0 9", "RPOP {q}jobs") == b"+OK\r\n" + replies(b"h")
     measure(world, mark(world, Rank.DRAIN) + 3 * len(job))
     world.until(lambda: job in answer(world, client, "RPOP {q}large"))
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_the_writes_of_a_transaction_need_room_together_on_a_quorum(mode: str) -> None:
+    world, client = with_jobs(mode)
+    job, first, second = bytes(5 * limits.MIB), *world.others(world.leader(1))
+    answer(world, client, *[encoded(b"RPUSH", b"{q}large", job)] * 2)
+    pops = transaction("RPOP {q}large", "RPOP {q}large")
+    measure(world, mark(world, Rank.PUSH) - 1)
+    measure(world, mark(world, Rank.DRAIN) + 3 * len(job), [first, second])
+    world.tick(ANNOUNCED_TICKS)
+    assert REFUSED in answer(world, client, *pops)[:100]
+    measure(world, mark(world, Rank.PUSH) - 1, [second])
+    world.tick(ANNOUNCED_TICKS)
+    assert answer(world, client, *pops).count(job) == 2
+
+
+def test_a_node_that_owes_more_than_is_free_takes_no_large_write() -> None:
+    world = opened(nodes=1)
+    client = world.connect(1)
+    answer(world, client, encoded(b"RPUSH", b"q", bytes(9 * limits.MIB)))
+    with world.acting(1) as node:
+        node.on_free_disk(mark(world, Rank.PUSH), -ROOM)
+    world.tick(2)
+    assert answer(world, client, "RPOP q").startswith(REFUSED)
+    assert node.replicas[1].rows.budget_bytes == limits.MIN_BUDGET_BYTES
 
 
 def test_large_pushes_that_wait_for_an_entry_are_refused_once_the_disks_are_full() -> None:

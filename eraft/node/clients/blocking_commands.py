@@ -304,7 +304,7 @@ class _LocalBlocked(Blocked):
         refusal = shard.refusal_of(self._wanted.args)
         if self._spec.kind is Kind.READ or not (refusal or shard.batch.full):
             return True
-        if refusal or self._is_late():
+        if refusal or (self._is_late() and not shard.has_extended_deadlines):
             self._answer(refusal or CLUSTER_DOWN)
         else:
             self._service.waiting.wait_for_batch(self, True)

@@ -18,6 +18,7 @@ from eraft.node.turn import LocalReplica
 from eraft.raft.kinds import CHECK, COMMANDS, CONF_CHANGE
 from eraft.shardkv.shard_state_machine import ShardStateMachine
 from eraft.storage.state_machine import StateMachine
+from eraft.types import METASERVER_GID
 
 logger = logging.getLogger("eraft.replica")
 
@@ -161,7 +162,7 @@ class Applying:
             if rows.staging is not None:
                 return
             budget.left_bytes -= before_bytes - rows.size_hint
-        if turn.throttled and not rows.partial:
+        if turn.throttled and self._may_pause():
             return
         run_bytes = slice_bytes
         last, times = self.up_to, self._read_times
@@ -200,6 +201,12 @@ class Applying:
                 break
         if self.applied < last:
             turn.touch(replica)
+
+    def _may_pause(self) -> bool:
+        """Return whether the throttle holds. A new leader serves only after its first entry."""
+        replica = self._replica
+        is_urgent = replica.gid == METASERVER_GID or self.applied_term < replica.raft.term
+        return not (is_urgent or self._rows.partial)
 
     def _apply(self, index: int, term: int, kind: int, payload: bytes) -> bool:
         """Apply an entry, or as much as a turn allows; return False if that retired the replica."""

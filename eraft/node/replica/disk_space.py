@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from eraft._impl import resp
@@ -55,7 +56,7 @@ class DiskSpace:
         self.free_bytes = 0
         """The free space when it was last measured."""
         self.room_bytes = 0
-        """The same once the writes and compactions that were under way are done."""
+        """The same once the writes and compactions that were under way are done; 0 if unknown."""
         self._node_id = node_id
         self._peers = peers
 
@@ -64,7 +65,7 @@ class DiskSpace:
 
         The reserve has to be free now. The other marks are compared with `room_bytes`.
         """
-        room_bytes, before = max(room_bytes, 0), self.refused_rank
+        room_bytes, before = max(room_bytes, 1), self.refused_rank
         self.free_bytes, self.room_bytes = free_bytes, room_bytes
         mark_bytes = self.budget.move_mark_bytes
         self.low = self._below(room_bytes, mark_bytes) if room_bytes < mark_bytes else ""
@@ -88,10 +89,10 @@ class DiskSpace:
                 return Refusal(rank, self._below(room_bytes, mark_bytes))
         return None
 
-    def _below(self, free_bytes: int, mark_bytes: int, node_id: int = 0) -> str:
+    def _below(self, free_bytes: int, mark_bytes: int) -> str:
         return (
             f"free disk space {free_bytes >> 20} MiB is below {mark_bytes >> 20} MiB "
-            f"on node {node_id or self._node_id}"
+            f"on node {self._node_id}"
         )
 
     @property
@@ -129,19 +130,16 @@ class DiskSpace:
         return None
 
     def refusal_of_size(self, replica: Replica, size_bytes: int) -> Refusal | None:
-        """Return a refusal if a write of large values would take the reserve of a member.
+        """Return a refusal unless a quorum has room for a large write above its reserve.
 
-        There it could not compact any more, which is what frees deleted rows.
+        Without the reserve a node cannot compact, which is what frees deleted rows.
         """
         if size_bytes <= _SMALL_UNITS * self.budget.unit_bytes:
             return None
         mark_bytes = self.budget.reserve_bytes + size_bytes
-        for node_id in replica.members.nodes.values():
-            room_bytes = self.room_bytes_of(node_id)
-            if self.budget.reserve_bytes <= room_bytes < mark_bytes:
-                why = self._below(room_bytes, mark_bytes, node_id)
-                return Refusal(Rank.DRAIN, f"{why}, too little for such a value; DEL goes on")
-        return None
+        why = self._lost_quorum(replica, lambda it: 0 < self.room_bytes_of(it) < mark_bytes)
+        advice = f"this write may need {mark_bytes >> 20} MiB; smaller ones and DEL go on"
+        return Refusal(Rank.DRAIN, f"{why}: {advice}") if why else None
 
     def room_bytes_of(self, node_id: int) -> int:
         """Return the `room_bytes` of a node, 0 if it is not known."""
@@ -151,9 +149,13 @@ class DiskSpace:
         return peer.stats.free_bytes if peer.connected else 0
 
     def _short_quorum(self, replica: Replica, rank: Rank) -> str:
-        """Return which disks leave no quorum with room for a rank; unreachable nodes have none."""
+        """Return which disks leave no quorum with room for a rank, "" if there is one."""
+        return self._lost_quorum(replica, lambda it: self._refused_by(it) >= rank)
+
+    def _lost_quorum(self, replica: Replica, is_short: Callable[[int], bool]) -> str:
+        """Return the nodes that are short of room, "" if the reachable others are a quorum."""
         nodes = replica.members.nodes
-        short = sorted(it for it in nodes.values() if self._refused_by(it) >= rank)
+        short = sorted(filter(is_short, nodes.values()))
         if not short:
             return ""
         has_room = {

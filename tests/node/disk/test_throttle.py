@@ -90,3 +90,12 @@ def test_rows_that_a_stalled_store_refuses_count_once(world: World) -> None:
     store(world, LARGE)
     world.tick(4)
     assert not world.nodes[1].turn.throttled
+
+
+def test_paused_nodes_elect_a_leader_that_serves() -> None:
+    world = opened()
+    for node in world.nodes.values():
+        node.turn.throttled = True
+    world.crash(world.leader(1))
+    world.until(lambda: any(it.replicas[1].serving for it in world.nodes.values()))
+    assert world.connect(world.leader(1)).ask("GET k") == replies(None)
