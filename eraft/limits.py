@@ -237,6 +237,7 @@ FLUSH_RETRY_S = 1.0  # after one for which the disk had no room
 COMPACT_INTERVAL_S = 20.0  # min time between two compactions that free deleted ranges
 GARBAGE_BYTES = 8 * MIB  # of deleted rows, below which no compaction is made for them
 GARBAGE_CHECK_S = 5.0  # between two estimates of them
+URGENT_PASS_SHARE = 0.1  # of the time, for compactions of a full disk that may free nothing
 THROTTLE_S = 2.0  # for which a node with a nearly full disk applies nothing, to compact first
 COMPACTION_SLICE_GROUPS = 256  # examined for each record, to free old segments
 COMPACTION_SLICE_BYTES = 256 * KIB  # of entries that are read for that

@@ -9,11 +9,11 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from math import inf
 from typing import NamedTuple
 
 from eraft import limits
 from eraft.errors import LogCorrupt, StorageError, StoreStalled
+from eraft.net.compactor import Compactor
 from eraft.net.prefetch_threads import PrefetchThreads
 from eraft.net.shell import Shell
 from eraft.node.disk.disk_budget import DiskBudget
@@ -102,13 +102,9 @@ class DiskWork:
         # A long flush must not keep a segment from being ready in time.
         self._flusher = ThreadPoolExecutor(1, "eraft-flush")
         self._preparer = ThreadPoolExecutor(1, "eraft-segment")
-        self._compactor = ThreadPoolExecutor(1, "eraft-compact")
+        self._compactor = Compactor(shell, disk.store, disk.budget)
         self._prefetcher = PrefetchThreads(shell, disk.store)
         disk.store.read_times.clock = time.monotonic
-        self._compact_s = 0.0
-        """When the next compaction may begin."""
-        self._plan_s = 0.0
-        """When the store next looks whether all rows are to be compacted."""
         self._borrowed = BorrowedSpace(disk.budget.compaction_bytes)
         self._loop.add_reader(shell.log_writer, shell.poll_log_writer)
 
@@ -160,8 +156,8 @@ class DiskWork:
         node = self._shell.node
         near_bytes = self._disk.budget.move_mark_bytes + limits.WRITTEN_BYTES_PER_S
         if node.turn.throttled:
-            self._compact_if_due()
-            self._measure_space(is_compacted=self._compact_s < inf)
+            self._compactor.begin_if_due()
+            self._measure_space(is_compacted=not self._compactor.is_running)
         elif node.disk_space.free_bytes < near_bytes:
             self._measure_space()
 
@@ -194,45 +190,13 @@ class DiskWork:
             self._disk.log.retry_preparation()
             self.prepare_segments()
         self._store.garbage.count_large_rows(self._large_rows())
-        self._compact_if_due()
-
-    def _compact_if_due(self) -> None:
-        node, store, now_s = self._shell.node, self._store, self._loop.time()
-        is_awaited = store.garbage.requested or node.turn.throttled
-        is_urgent = node.turn.throttled or node.disk_space.shortage is not None
-        if self._compact_s == inf or (now_s < self._compact_s and not is_awaited):
-            return
-        if now_s >= self._plan_s or is_awaited or is_urgent:
-            self._plan_s = now_s + limits.GARBAGE_CHECK_S
-            copy_bytes = self._disk.budget.copy_bytes(node.disk_space.free_bytes)
-            store.plan_compaction(copy_bytes, is_urgent)
-        if store.wants_compaction:
-            self._compact_store()
+        self._compactor.begin_if_due()
 
     def _large_rows(self) -> int | None:
         """Return the number of large rows of all data groups, None if one does not know its own."""
         replicas = self._shell.node.replicas
         known = [it.rows.large_rows for gid, it in replicas.items() if gid != METASERVER_GID]
         return None if None in known else sum(len(rows or ()) for rows in known)
-
-    def _compact_store(self) -> None:
-        def finished(future: asyncio.Future[None]) -> None:
-            error = future.exception()
-            if isinstance(error, StoreStalled):
-                logger.warning("%s", error)
-            elif error is not None:
-                self._shell.fail(error)
-            now_s = self._loop.time()
-            # Between two pieces, clients have the disk and the CPU for as long as a piece took.
-            goes_on = self._store.garbage.pieces and error is None
-            is_short = self._shell.node.disk_space.shortage is not None and error is None
-            interval_s = 0 if goes_on or is_short else limits.COMPACT_INTERVAL_S
-            self._compact_s = now_s + max(now_s - began_s, interval_s)
-
-        began_s = self._loop.time()
-        self._compact_s = inf
-        future = self._loop.run_in_executor(self._compactor, self._store.compact)
-        future.add_done_callback(finished)
 
     async def close(self, *, clean: bool) -> None:
         """Finish the work, after a `clean` stop with all state flushed, and close the files."""
@@ -252,7 +216,7 @@ class DiskWork:
                 await self._loop.run_in_executor(self._flusher, self._store.flush)
             self._flusher.shutdown()
             self._preparer.shutdown()
-            self._compactor.shutdown()
+            self._compactor.close()
             self._store.close()
         except StorageError as error:
             logger.error("state not flushed, the next start makes it from the log: %s", error)

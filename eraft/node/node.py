@@ -30,6 +30,7 @@ from eraft.node.disk.flushing import Flushing
 from eraft.node.disk.generations import Generations
 from eraft.node.disk.journal import Journal
 from eraft.node.disk.log_space import LogSpace
+from eraft.node.disk.pins import Pins
 from eraft.node.disk.prefetching import Prefetching
 from eraft.node.disk.throttle import Throttle
 from eraft.node.disk.writing import Writing
@@ -147,6 +148,7 @@ class Node:
             disk_budget.retention_bytes,
         )
         self._log_space = LogSpace(disk_budget, self.journal, self.flushing)
+        self.pins = Pins(disk_budget)
         self.generations = Generations(store)
         self.prefetching = Prefetching(turn, store)
 
@@ -360,8 +362,10 @@ class Node:
             due_bytes: Its change once the writes and compactions that are under way are done.
             is_compacted: Whether a compaction of all rows would free nothing.
         """
-        self._log_space.fit(free_bytes + due_bytes)
-        self._throttle.on_measured(free_bytes + due_bytes, is_compacted)
+        room_bytes = free_bytes + due_bytes
+        self._log_space.fit(room_bytes)
+        self.pins.on_measured(room_bytes)
+        self._throttle.on_measured(room_bytes, is_compacted)
         if self.disk_space.measure(free_bytes, self._throttle.room_bytes):
             self.on_disk_space_changed()
 

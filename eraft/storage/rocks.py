@@ -381,6 +381,13 @@ class RocksStore:
         return bool(self._database.property_int_value("rocksdb.num-running-compactions"))
 
     @property
+    def pinned_bytes(self) -> int:
+        """The size of the tables if a long scan keeps them, so that a compaction only adds more."""
+        if not any(isinstance(it, SlicedScan) and it.is_open for it in self._scans):
+            return 0
+        return self._database.property_int_value(_PROPERTIES["files_bytes"]) or 0
+
+    @property
     def wants_compaction(self) -> bool:
         """Whether `compact` may have something to do."""
         return bool(self.deleted or self._unchecked or self.garbage.pieces)
@@ -389,16 +396,16 @@ class RocksStore:
         """Compact all rows soon, however few of them are deleted."""
         self.garbage.requested = True
 
-    def plan_compaction(self, free_bytes: int, is_urgent: bool = False) -> None:
-        """Begin to compact all rows if many are deleted; `compact` does that piece by piece."""
-        if self.garbage.may_be_due(is_urgent):
-            value = self._database.property_int_value
-            blob_bytes = value(_PROPERTIES["blob_files_bytes"]) or 0
-            dead_bytes = value("rocksdb.live-blob-file-garbage-size") or 0
-            usage = Usage(
-                self._database.live_files(), blob_bytes, dead_bytes, free_bytes, is_urgent
-            )
-            self.garbage.plan(usage, BLOB_RENEWED)
+    def plan_compaction(self, free_bytes: int, is_urgent: bool = False) -> bool:
+        """Begin a pass over all rows if one is due, and return whether it is. `compact` does it."""
+        if not self.garbage.may_be_due(is_urgent):
+            return False
+        value = self._database.property_int_value
+        blob_bytes = value(_PROPERTIES["blob_files_bytes"]) or 0
+        dead_bytes = value("rocksdb.live-blob-file-garbage-size") or 0
+        usage = Usage(self._database.live_files(), blob_bytes, dead_bytes, free_bytes, is_urgent)
+        self.garbage.plan(usage, BLOB_RENEWED)
+        return bool(self.garbage.pieces)
 
     def compact(self) -> None:
         """Do compactions that RocksDB may never do by itself.

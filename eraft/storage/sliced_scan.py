@@ -80,9 +80,14 @@ class SlicedScan:
     def __next__(self) -> Step:
         return next(self._steps)
 
+    @property
+    def is_open(self) -> bool:
+        """Whether it still pins files."""
+        return bool(self._iterators)
+
     def seek(self, key: bytes) -> None:
         """Continue with the first row at or after the key, also after the end."""
-        if not self._iterators:
+        if not self.is_open:
             raise StorageError(f"{self._path}: the snapshot is closed")
         self._steps = self._walk(max(key, self._start))
 

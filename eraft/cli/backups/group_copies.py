@@ -30,6 +30,8 @@ HOLD_S: Final = 60
 LEADER_S: Final = 60.0
 """The wait for a leader. With slow disks, each round of an election takes several syncs."""
 _RETRIES: Final = 5
+_RETRY_S: Final = 1.0
+"""Before the second attempt, and three times as long before each further one."""
 _AT_ONCE: Final = 8
 
 Write = Callable[[bytes], object]
@@ -121,7 +123,7 @@ def _read_copy(connection: admin.Connection) -> admin.Reply:
     try:
         return connection.call("COPY")
     except EraftError as error:
-        if isinstance(error, admin.Unreachable) or str(error).startswith("LOADING"):
+        if isinstance(error, admin.Unreachable) or str(error).startswith(("LOADING", "TRYAGAIN")):
             raise _Interrupted(str(error)) from error
         raise
 
@@ -163,6 +165,7 @@ def _copy_part(nodes: Nodes, directory: Path, gid: int, meter: Meter) -> Part:
             if attempt == _RETRIES - 1 or meter.stopped:
                 raise
             meter.say(f"group {gid} begins again: {error}")
+            meter.wait(_RETRY_S * 3**attempt)  # for a compaction, if the disk is full
     raise AssertionError("the last attempt returns or raises")
 
 

@@ -51,6 +51,13 @@ class Meter:
         if ahead_s > 0:
             time.sleep(ahead_s)
 
+    def wait(self, duration_s: float) -> None:
+        """Sleep. Raises as `check`."""
+        end_s = time.monotonic() + duration_s
+        while time.monotonic() < end_s:
+            self.check()
+            time.sleep(_SHOW_S)
+
     def say(self, line: str) -> None:
         """Print a line of its own."""
         progress_line.clear()

@@ -7,8 +7,8 @@ from contextlib import ExitStack, closing, suppress
 from typing import Any
 
 from eraft import limits
+from eraft._impl import resp, tree
 from eraft._impl import row_codec as codec
-from eraft._impl import tree
 from eraft.errors import ProtocolError, StoreStalled, stops_node
 from eraft.node.node import Node
 from eraft.node.replica.read_request import LoneRead
@@ -26,6 +26,10 @@ from eraft.storage import rows as layout
 _BUCKET = slice(layout.PREFIX_BYTES, layout.PREFIX_BYTES + 2)
 _SHOWN_BYTES = 60
 _DAMAGED = b"the key %b has lost elements, as its group was recovered while it moved: delete it"
+_RELEASED = resp.ReplyError(
+    b"TRYAGAIN the disk is nearly full, and clients need the space that this copy has kept: "
+    b"let the workers drain more first, or stop them for the time of the copy"
+)
 
 
 class Copy:
@@ -51,7 +55,7 @@ class Copy:
             """The same moment as the scan, for the pages of collections."""
             self._snapshots = stack.pop_all()
         self._commands = self._read_keys()
-        self._damage: bytes | None = None
+        self._error: bytes | None = None
         self.head = {
             "gid": shard.gid,
             "index": index,
@@ -73,15 +77,17 @@ class Copy:
             size_bytes += len(command)
             if size_bytes >= limits.COPY_CHUNK_BYTES:
                 break
-        if self._damage is not None:
-            return self._damage
+        if self._error is not None:
+            return self._error
         return row_commands.shifted(b"".join(parts), -self._offset_ms) if parts else self._keys
 
     def close(self) -> None:
-        """Release the snapshots."""
+        """Release the snapshots. A read that is under way or follows gets an error."""
+        self._error = _RELEASED
+        self._commands.close()
         self._snapshots.close()
 
-    def _read_keys(self) -> Iterator[bytes | None]:
+    def _read_keys(self) -> Generator[bytes | None, None, None]:
         """Yield all commands, and None where a turn ends."""
         for number, (row_key, row) in enumerate(self._scan, 1):
             if row is None or not number % limits.COPY_SLICE_ROWS:
@@ -96,7 +102,7 @@ class Copy:
             try:
                 yield from self._read_collection(row_key, Cutter(key, value_type))
             except tree.DamagedTree:
-                self._damage = error(_DAMAGED % repr(key[:_SHOWN_BYTES]).encode())
+                self._error = error(_DAMAGED % repr(key[:_SHOWN_BYTES]).encode())
                 return
 
     def _is_copied(self, row_key: bytes, row: bytes) -> bool:
@@ -133,6 +139,7 @@ class Copying:
         def take(served: ShardReplica) -> dict[str, Any]:
             self.close()
             self._copy = Copy(served)
+            self._node.pins.add(self._copy.close)
             return {"ok": self._copy.head}
 
         shard.read(_Beginning(self._node.turn, take, answer))
@@ -146,6 +153,7 @@ class Copying:
     def close(self) -> None:
         """Let go of the copy."""
         if self._copy is not None:
+            self._node.pins.discard(self._copy.close)
             self._copy.close()
             self._copy = None
 

@@ -4,6 +4,7 @@ Start with `journal.py`, which batches the log items of all groups into one reco
 commit). `writing.py` writes applied rows to the state store. `flushing.py` has the store flushed,
 so that the log can be compacted. `generations.py` numbers and deletes replicas' states.
 `prefetching.py` has threads read the rows that are not in memory. `disk_speed.py` finds out
-which nodes have slow disks. `disk_budget.py` divides the space of the disk, `log_space.py` lets
-the log give way, and `throttle.py` lets compactions keep up.
+which nodes have slow disks. `disk_budget.py` divides the space of the disk. As that fills,
+`log_space.py` lets the log give way, `pins.py` the backups, and `throttle.py` lets compactions
+keep up.
 """

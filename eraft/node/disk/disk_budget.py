@@ -83,6 +83,11 @@ class DiskBudget:
         room_bytes = free_bytes - self.mark_bytes(Rank.TRANSACTION)
         return room_bytes if room_bytes > 0 else free_bytes
 
+    def may_compact(self, room_bytes: int, pinned_bytes: int) -> bool:
+        """Return whether there is room for a compaction of tables that a scan keeps on the disk."""
+        spare_bytes = max(room_bytes - self.move_mark_bytes, self.unit_bytes)
+        return min(pinned_bytes, self.compaction_bytes) <= spare_bytes
+
     def retained_bytes(self, available_bytes: int) -> int:
         """Return the log's retention, if the log and the free space have so much together."""
         room_bytes = available_bytes - self.move_mark_bytes

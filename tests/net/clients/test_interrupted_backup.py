@@ -1,4 +1,4 @@
-"""A backup whose admin connection is cut."""
+"""A backup whose admin connection is cut, or whose copy has to give way."""
 
 import asyncio
 from pathlib import Path
@@ -12,15 +12,19 @@ from tests.net.serving import Stream, serving_tls
 
 
 @pytest.mark.slow
-async def test_a_copy_that_breaks_off_begins_again(capsys, tmp_path: Path) -> None:
-    async def disconnect() -> None:
+@pytest.mark.parametrize("cause", ["connection", "full disk"])
+async def test_a_copy_that_breaks_off_begins_again(capsys, tmp_path: Path, cause: str) -> None:
+    async def break_off() -> None:
+        if cause == "full disk":
+            server.node.pins.on_measured(0)
+            return
         for operator in list(server.shell.traffic.operators):
             operator.abort()
 
     class Cutting(Meter):
         def add(self, size_bytes: int) -> None:
             if size_bytes and not self.done_bytes:
-                asyncio.run_coroutine_threadsafe(disconnect(), loop).result()
+                asyncio.run_coroutine_threadsafe(break_off(), loop).result()
             super().add(size_bytes)
 
     loop = asyncio.get_running_loop()

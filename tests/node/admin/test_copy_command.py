@@ -7,8 +7,9 @@ import pytest
 from eraft import limits
 from eraft._impl import hashing
 from eraft.errors import StoreStalled
-from eraft.node.admin.copy_command import Copy
+from eraft.node.admin.copy_command import Copy, Copying
 from eraft.node.shards.shard_replica import ShardReplica
+from eraft.shardkv.write_ranks import Rank
 from tests.sim.opening import opened
 from tests.sim.world import World
 
@@ -66,3 +67,32 @@ def test_a_copy_has_the_rows_that_a_stalled_store_lacks() -> None:
     client.send("SET a 1")
     world.until(lambda: client.received == b"+OK\r\n")
     assert commands(world) == b"*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n1\r\n"
+
+
+@pytest.mark.parametrize(
+    ("first", "then", "survives"),
+    [
+        (Rank.PUSH, Rank.COMMAND, True),
+        (Rank.PUSH, Rank.TRANSACTION, False),
+        (Rank.EXCHANGE, Rank.EXCHANGE, True),
+        (Rank.EXCHANGE, Rank.DRAIN, False),
+    ],
+)
+def test_a_copy_ends_with_an_error_before_it_takes_the_room_of_workers(
+    first: Rank, then: Rank, survives: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(limits, "COPY_SLICE_ROWS", 1)
+    world = opened(nodes=1)
+    world.connect(1).ask("RPUSH q a b c d e f")
+    node, found = world.nodes[1], []
+    copying, budget = Copying(node, bool), node.disk_space.budget
+    with world.acting(1):
+        node.on_free_disk(budget.mark_bytes(first) + budget.unit_bytes)
+        copying.begin(1, found.append)
+    world.settle()
+    with world.acting(1):
+        copying.read_next(found.append)
+        node.turn.advance_jobs()  # the read is under way
+        node.on_free_disk(budget.mark_bytes(then))
+    world.settle()
+    assert found[1].startswith(b"*" if survives else b"TRYAGAIN")

@@ -1,0 +1,41 @@
+"""Backups on a nearly full disk: their snapshots give way to the workers.
+
+A snapshot keeps the space of the jobs that workers have taken, and their notes need new space. A
+backup can begin again, but a worker that is refused may lose its job.
+"""
+
+from collections.abc import Callable
+from typing import Final
+
+from eraft.node.disk.disk_budget import DiskBudget
+from eraft.shardkv.write_ranks import Rank
+
+_SLACK_UNITS: Final = 8
+"""The loss of room that any snapshot survives, so that the fullest disk can be backed up."""
+
+
+class Pins:
+    """The snapshots that are released before the transactions of workers would be refused."""
+
+    def __init__(self, budget: DiskBudget) -> None:
+        self._budget = budget
+        self._room_bytes = 0
+        self._floors: dict[Callable[[], None], int] = {}
+        """By the function that releases a snapshot: the room below which it is called."""
+
+    def add(self, release: Callable[[], None]) -> None:
+        """Note a snapshot that was taken just now."""
+        floor_bytes = self._room_bytes - _SLACK_UNITS * self._budget.unit_bytes
+        self._floors[release] = min(floor_bytes, self._budget.mark_bytes(Rank.COMMAND))
+
+    def discard(self, release: Callable[[], None]) -> None:
+        """Forget a snapshot that has ended."""
+        self._floors.pop(release, None)
+
+    def on_measured(self, room_bytes: int) -> None:
+        """Called with the room on the disk."""
+        self._room_bytes = room_bytes
+        for release, floor_bytes in list(self._floors.items()):
+            if room_bytes < floor_bytes:
+                del self._floors[release]
+                release()
