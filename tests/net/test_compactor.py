@@ -9,6 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from eraft import limits
+from eraft.errors import StoreStalled
 from eraft.net.compactor import Compactor
 from eraft.node.disk.disk_budget import DiskBudget
 from eraft.node.node import Node
@@ -82,3 +83,17 @@ async def test_the_usual_interval_ends_when_writes_are_refused(
             assert await compacts(compactor) == is_due
         node.on_free_disk(BUDGET.reserve_bytes)
         assert await compacts(compactor)
+
+
+async def test_a_piece_without_room_is_not_repeated_at_once(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def refuse(_store: RocksStore) -> None:
+        raise StoreStalled("test")
+
+    monkeypatch.setattr(limits, "COMPACT_INTERVAL_S", 1e9)
+    monkeypatch.setattr(RocksStore, "compact", refuse)
+    async with full_disk(tmp_path) as (compactor, _, node):
+        node.turn.throttled = True
+        assert await compacts(compactor)
+        assert not await compacts(compactor)

@@ -60,3 +60,17 @@ async def test_there_is_one_compaction_at_a_time(
             server.shell.disk_work.measure()
         ends.set()
     assert begun == [True]
+
+
+@pytest.mark.slow
+async def test_rows_that_are_only_in_memory_take_room(
+    node: Node, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("eraft.net.disk_work.BorrowedSpace.estimate", lambda *_: 0)
+    monkeypatch.setattr(RocksStore, "unflushed_bytes", 2 * limits.MIB)
+    async with serving(node.options()) as server:
+        await open_cluster(server)
+        server.node.replicas[1].rows.size_hint += limits.MIB
+        server.shell.disk_work.measure()
+        space = server.node.disk_space
+        assert (space.free_bytes - space.room_bytes) // limits.MIB == 3

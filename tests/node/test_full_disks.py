@@ -11,7 +11,7 @@ from eraft.node.faults import Code
 from eraft.node.monitoring import health, node_reports, node_status
 from eraft.node.options import NodeOptions
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, Kind
-from eraft.shardkv.write_ranks import Rank, rank_of
+from eraft.shardkv.write_ranks import Rank, footprint, rank_of
 from tests.node.relay.fronts import answer, intercept, release, replies
 from tests.sim.conditions import Conditions
 from tests.sim.conversation import Conversation, encoded
@@ -344,3 +344,8 @@ def test_a_lasting_stall_is_an_ailment_with_its_cause(caplog: pytest.LogCaptureF
     store.stalls = False
     world.tick(2)
     assert health.faults(node) == []
+
+
+def test_a_footprint_has_the_bound_of_a_reply() -> None:
+    max_bytes = limits.ELEMENTS_REPLY_BYTES
+    assert footprint([b"RPOP", b"q"], lambda _: 9 * max_bytes) == len(b"RPOPq") + 2 * max_bytes

@@ -154,3 +154,10 @@ def test_the_blobs_that_are_copied_count_for_the_size_of_a_piece() -> None:
     garbage.requested = True
     garbage.plan(Usage(tables, 300, 0, ROOM), 0.1)
     assert garbage.pieces == [(None, b"a"), (b"a\0", b"b"), (b"b\0", None)]
+
+
+def test_an_urgent_pass_copies_no_blobs_while_none_are_dead() -> None:
+    garbage = Garbage([], limits.MIB)
+    garbage.plan(Usage([], 100 * limits.MIB, 0, ROOM, is_urgent=True), 0.25)
+    assert garbage.pieces
+    assert garbage.blob_share == 0

@@ -96,3 +96,14 @@ def test_a_copy_ends_with_an_error_before_it_takes_the_room_of_workers(
         node.on_free_disk(budget.mark_bytes(then))
     world.settle()
     assert found[1].startswith(b"*" if survives else b"TRYAGAIN")
+
+
+def test_a_closed_copy_leaves_no_pin() -> None:
+    world = opened(nodes=1)
+    with world.acting(1) as node:
+        copying = Copying(node, bool)
+        copying.begin(1, lambda _: None)
+    world.settle()
+    assert node.pins._floors
+    copying.close()
+    assert not node.pins._floors

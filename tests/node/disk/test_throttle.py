@@ -99,3 +99,18 @@ def test_paused_nodes_elect_a_leader_that_serves() -> None:
     world.crash(world.leader(1))
     world.until(lambda: any(it.replicas[1].serving for it in world.nodes.values()))
     assert world.connect(world.leader(1)).ask("GET k") == replies(None)
+
+
+def test_a_pause_outlasts_a_compaction_that_has_missed_staged_rows(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(limits, "STAGED_BYTES", BLOB_BYTES)
+    measure(world, Rank.PUSH)
+    world.connect(1).ask(encoded(b"MSET", b"{q}a", LARGE, b"{q}b", LARGE))
+    measure(world, Rank.COMMAND)
+    with world.acting(1) as node:
+        node.writing.write(node.replicas[1].rows)
+        assert node.replicas[1].rows.staging is not None
+    for is_paused in (True, False):
+        measure(world, Rank.COMMAND, is_compacted=True)
+        assert node.turn.throttled == is_paused
