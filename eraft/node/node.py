@@ -360,7 +360,7 @@ class Node:
         Args:
             free_bytes: As the file system tells it.
             due_bytes: Its change once the writes and compactions that are under way are done.
-            is_compacted: Whether a compaction of all rows would free nothing.
+            is_compacted: Whether no compaction is under way or can begin.
         """
         room_bytes = free_bytes + due_bytes
         self._log_space.fit(room_bytes)

@@ -48,7 +48,7 @@ class Throttle:
             turn.throttled, self._until_s = True, turn.now_s + limits.THROTTLE_S
 
     def on_measured(self, room_bytes: int, is_compacted: bool) -> None:
-        """Called with the room on the disk, and with whether a compaction could free no more."""
+        """Called with the room on the disk, and with whether compactions have come to an end."""
         turn, replicas = self._turn, self._replicas.values()
         if turn.throttled:
             for replica in replicas:
