@@ -15,6 +15,7 @@ from eraft.node.disk.disk_budget import DiskBudget
 from eraft.node.node import Node
 from eraft.node.options import NodeOptions
 from eraft.storage.rocks import RocksStore
+from tests.cli.local import WAIT_S
 from tests.sim.opening import opened
 
 BUDGET = DiskBudget.of(NodeOptions(""), 64 * limits.MIB)
@@ -36,12 +37,11 @@ async def full_disk(path: Path) -> AsyncIterator[tuple[Compactor, RocksStore, No
 async def compacts(compactor: Compactor) -> bool:
     """Return whether a piece is due, after that piece and the rest behind it."""
     loop = asyncio.get_running_loop()
-    began_s = loop.time()
     compactor.begin_if_due()
     is_due = compactor.is_running
-    while compactor.is_running:
-        await asyncio.sleep(0.001)
-    await asyncio.sleep(loop.time() - began_s + 0.002)
+    async with asyncio.timeout(WAIT_S):
+        while compactor.is_running or loop.time() < compactor._rested_s:
+            await asyncio.sleep(0.001)
     return is_due
 
 
