@@ -21,8 +21,8 @@ from eraft.metaserver.initial_table import bootstrap_table
 from eraft.metaserver.table import ConfigTable
 from eraft.node.auth.authenticator import Authenticator
 from eraft.node.clients import command_handlers
+from eraft.node.clients.cluster.rejected_writes import Rejected
 from eraft.node.clients.connection import Connection
-from eraft.node.clients.rejected_writes import Rejected
 from eraft.node.clients.service import Service
 from eraft.node.disk.disk_budget import DiskBudget
 from eraft.node.disk.disk_speed import DiskSpeed

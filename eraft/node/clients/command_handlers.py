@@ -20,19 +20,16 @@ from eraft.node.auth.authenticator import BEHIND
 from eraft.node.clients import (
     blocking_commands,
     idempotent_requests,
-    key_commands,
-    keyspace_scans,
     publish_commands,
-    relayed_blocking,
-    relayed_commands,
-    script_commands,
     subscribe_commands,
     transaction_commands,
 )
 from eraft.node.clients.authorization import authorize
 from eraft.node.clients.client_states import DONE, METASERVER_ASKED
+from eraft.node.clients.cluster import key_commands, keyspace_scans, script_commands
 from eraft.node.clients.connection import Connection, Held
 from eraft.node.clients.service import Service
+from eraft.node.clients.standalone import relayed_blocking, relayed_commands
 from eraft.node.commands import dispatch, transactions
 from eraft.node.commands.context import Later
 from eraft.node.commands.error_texts import NO_REPLY

@@ -24,7 +24,7 @@ from eraft.node.clients.client_states import (
     WRITE_QUEUED,
     State,
 )
-from eraft.node.clients.paused_router import Paused
+from eraft.node.clients.cluster.paused_router import Paused
 from eraft.node.clients.service import Service
 from eraft.node.relay import relay_frames
 from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, NOT_APPLIED, OUTCOME_UNKNOWN

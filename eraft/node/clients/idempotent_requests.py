@@ -5,9 +5,10 @@ from __future__ import annotations
 from typing import Any
 
 from eraft._impl import hashing, resp
-from eraft.node.clients import key_commands, relayed_commands, script_commands
 from eraft.node.clients.authorization import authorize
+from eraft.node.clients.cluster import key_commands, script_commands
 from eraft.node.clients.connection import Connection
+from eraft.node.clients.standalone import relayed_commands
 from eraft.node.relay.relay_frames import WRITES
 from eraft.shardkv import idempotency
 from eraft.shardkv.command_table import tags, validation

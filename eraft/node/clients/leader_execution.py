@@ -10,7 +10,7 @@ from typing import Any
 
 from eraft import limits
 from eraft._impl import fast_calls, hashing, resp
-from eraft.node.clients import script_commands
+from eraft.node.clients.cluster import script_commands
 from eraft.node.clients.connection import Connection
 from eraft.shardkv import idempotency, pubsub
 from eraft.shardkv.command_table import validation

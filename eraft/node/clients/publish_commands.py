@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from eraft import databases, limits
 from eraft._impl import hashing, pending_replies
-from eraft.node.clients import key_commands, relayed_commands
+from eraft.node.clients.cluster import key_commands
+from eraft.node.clients.cluster.script_commands import Dispatch
 from eraft.node.clients.connection import Connection
-from eraft.node.clients.script_commands import Dispatch
+from eraft.node.clients.standalone import relayed_commands
 from eraft.node.relay.relay_frames import WRITES
 from eraft.node.relay.relay_queue import RelayQueue
 from eraft.node.routing import router

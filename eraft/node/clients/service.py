@@ -7,10 +7,10 @@ from random import Random
 
 from eraft.node.auth.authenticator import Authenticator
 from eraft.node.clients.blocked_clients import BlockedClients
-from eraft.node.clients.paused_router import PausedRouter
-from eraft.node.clients.redirects import Redirects
+from eraft.node.clients.cluster.paused_router import PausedRouter
+from eraft.node.clients.cluster.redirects import Redirects
+from eraft.node.clients.cluster.write_batches import WriteBatches
 from eraft.node.clients.waiting_clients import WaitingClients
-from eraft.node.clients.write_batches import WriteBatches
 from eraft.node.commands.context import ServerContext, Usage
 from eraft.node.commands.statistics import Statistics
 from eraft.node.events.monitors import Monitors

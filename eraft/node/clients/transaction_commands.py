@@ -6,10 +6,11 @@ from functools import partial
 
 from eraft import limits
 from eraft._impl import resp
-from eraft.node.clients import key_commands, keyless_scripts, relayed_commands, script_commands
 from eraft.node.clients.authorization import authorize
+from eraft.node.clients.cluster import key_commands, keyless_scripts, script_commands
 from eraft.node.clients.connection import Connection
 from eraft.node.clients.leader_execution import run_transaction
+from eraft.node.clients.standalone import relayed_commands
 from eraft.node.commands.transactions import HARMLESS
 from eraft.node.relay.relay_frames import READS, WRITES
 from eraft.node.routing import router

@@ -7,10 +7,10 @@ from itertools import islice
 from typing import Protocol
 
 from eraft import limits
-from eraft.node.clients.redirects import Redirects
-from eraft.node.clients.rejected_writes import Rejected
-from eraft.node.clients.rerouted_reads import ReroutedReads
-from eraft.node.clients.write_batches import WriteBatches
+from eraft.node.clients.cluster.redirects import Redirects
+from eraft.node.clients.cluster.rejected_writes import Rejected
+from eraft.node.clients.cluster.rerouted_reads import ReroutedReads
+from eraft.node.clients.cluster.write_batches import WriteBatches
 from eraft.node.routing.router import Router
 from eraft.node.session.reply_queue import PendingReply
 from eraft.node.shards.shard_reads import ShardClient

@@ -9,7 +9,8 @@ from typing import Any
 import pytest
 
 from eraft.errors import StorageError
-from eraft.node.clients import command_handlers, connection, key_commands
+from eraft.node.clients import command_handlers, connection
+from eraft.node.clients.cluster import key_commands
 from eraft.node.session import reply_queue
 from eraft.node.session.reply_queue import ReplyQueue
 from eraft.node.shards import shard_reads

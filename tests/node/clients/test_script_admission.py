@@ -1,7 +1,7 @@
 """The fast path of scripts keeps the rules that the dispatch has for all commands."""
 
 from eraft import limits
-from eraft.node.clients import script_commands
+from eraft.node.clients.cluster import script_commands
 from tests.sim.conversation import Conversation, encoded
 from tests.sim.world import World
 

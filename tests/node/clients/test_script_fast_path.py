@@ -8,7 +8,7 @@ import pytest
 
 from eraft import limits
 from eraft._impl import hashing
-from eraft.node.clients import script_commands
+from eraft.node.clients.cluster import script_commands
 from eraft.shardkv.command_table.specs import COMMANDS, Kind
 from eraft.types import PROTOCOL
 from tests.sim.conversation import Conversation, encoded

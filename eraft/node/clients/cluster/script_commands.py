@@ -9,12 +9,12 @@ from typing import Any, Final, TypeAlias
 from eraft import limits
 from eraft._impl import hashing, pending_replies, resp
 from eraft.fast_syntax import READ, WRITE
-from eraft.node.clients import keyless_scripts
 from eraft.node.clients.authorization import check_permissions
+from eraft.node.clients.cluster import keyless_scripts
+from eraft.node.clients.cluster.keyless_scripts import Run
+from eraft.node.clients.cluster.paused_router import Paused
 from eraft.node.clients.cold_scripts import hold_for_rows
 from eraft.node.clients.connection import Connection, PendingScript
-from eraft.node.clients.keyless_scripts import Run
-from eraft.node.clients.paused_router import Paused
 from eraft.node.commands.function_cache import CachedFunction
 from eraft.node.events.monitors import RecordedCalls
 from eraft.node.replica.proposals import CLUSTER_DOWN

@@ -7,7 +7,7 @@ from typing import Any
 
 from eraft import limits
 from eraft._impl import resp
-from eraft.node.clients.write_batches import WriteBatches
+from eraft.node.clients.cluster.write_batches import WriteBatches
 from eraft.node.routing.router import Hold, Router, Serve
 from eraft.node.session.reply_queue import PendingReply
 from eraft.node.shards.shard_reads import CommandRead, ShardClient

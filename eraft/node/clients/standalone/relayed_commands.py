@@ -11,9 +11,9 @@ from typing import Any, Final
 
 from eraft import databases, limits
 from eraft._impl import resp
-from eraft.node.clients import script_commands
+from eraft.node.clients.cluster import script_commands
+from eraft.node.clients.cluster.keyspace_scans import Flushes
 from eraft.node.clients.connection import Connection
-from eraft.node.clients.keyspace_scans import Flushes
 from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import KINDS, LONG_READS, READS, WRITES
 from eraft.node.relay.relay_queue import PendingScripts, RelayQueue

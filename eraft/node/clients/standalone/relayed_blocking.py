@@ -5,10 +5,11 @@ from __future__ import annotations
 from typing import Any
 
 from eraft._impl import resp
-from eraft.node.clients import blocking_commands, relayed_commands
+from eraft.node.clients import blocking_commands
 from eraft.node.clients.attempts import Attempt
 from eraft.node.clients.blocking_commands import Blocked
 from eraft.node.clients.connection import Connection
+from eraft.node.clients.standalone import relayed_commands
 from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import READS, WRITES
 from eraft.node.relay.relay_queue import Patient, RelayQueue
