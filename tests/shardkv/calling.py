@@ -1,8 +1,8 @@
 """The calls of a script on the rows of a replica."""
 
 from eraft.metaserver.users import User
+from eraft.node.shards.script_calls import ScriptCalls
 from eraft.shardkv.permissions import Permissions
-from eraft.shardkv.script_calls import ScriptCalls
 from eraft.shardkv.write_set import new_write_set
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.types import PROTOCOL

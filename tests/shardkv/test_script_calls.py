@@ -7,9 +7,9 @@ import pytest
 import eraft
 from eraft import limits
 from eraft._impl import resp
+from eraft.node.shards.script_calls import ScriptCalls, TooLong
 from eraft.shardkv.command_table.specs import COMMANDS
 from eraft.shardkv.errors import Aborted
-from eraft.shardkv.script_calls import ScriptCalls, TooLong
 from eraft.shardkv.write_set import new_write_set
 from eraft.storage.memory_store import MemoryStore
 from tests.shardkv.calling import BUCKET, calls_on

@@ -34,7 +34,7 @@ class FastCalls:
 
 
 class CallsBase:
-    """The part of `eraft.shardkv.script_calls.ScriptCalls` that compiled code uses."""
+    """The part of `eraft.node.shards.script_calls.ScriptCalls` that compiled code uses."""
 
     __slots__ = (
         "allowed",

@@ -10,11 +10,11 @@ from eraft.node.clients.cluster import key_commands, script_commands
 from eraft.node.clients.connection import Connection
 from eraft.node.clients.standalone import relayed_commands
 from eraft.node.relay.relay_frames import WRITES
+from eraft.node.shards.script_calls import ScriptCalls
 from eraft.shardkv import idempotency
 from eraft.shardkv.command_table import tags, validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind, spec_of
 from eraft.shardkv.errors import error
-from eraft.shardkv.script_calls import ScriptCalls
 
 _NO_COMMAND = error(b"ERAFT.ONCE without a command is for transactions alone")
 _NO_KEYS = error(b"ERAFT.ONCE is for commands on keys and for scripts")

@@ -12,11 +12,11 @@ from eraft import limits
 from eraft._impl import fast_calls, hashing, resp
 from eraft.node.clients.cluster import script_commands
 from eraft.node.clients.connection import Connection
+from eraft.node.shards.script_calls import LONG_PROTOCOL, ScriptCalls, TooLong
 from eraft.shardkv import idempotency, pubsub
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind, spec_of
 from eraft.shardkv.errors import REPLY_TOO_LARGE, Aborted
-from eraft.shardkv.script_calls import LONG_PROTOCOL, ScriptCalls, TooLong
 from eraft.shardkv.transactions import EXEC, KEYLESS, WITHOUT_ROWS, parts, split
 from eraft.shardkv.watching import has_absent_key
 

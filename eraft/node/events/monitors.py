@@ -15,11 +15,11 @@ from eraft.node.events.slow_subscribers import SlowSubscribers
 from eraft.node.session.connected_client import ConnectedClient
 from eraft.node.session.reply_queue import do_nothing
 from eraft.node.session.session import Session
+from eraft.node.shards.script_calls import ScriptCalls
 from eraft.node.turn import Job, Turn
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import CommandSpec
 from eraft.shardkv.errors import CommandError
-from eraft.shardkv.script_calls import ScriptCalls
 
 _REDACTED: Final = b"(redacted)"
 _ESCAPES: Final = dict(zip(b'\\"\n\r\t\a\b', '\\"nrtab', strict=True))

@@ -21,13 +21,13 @@ from eraft.node.relay_leader.checks import Checker
 from eraft.node.relay_leader.logged_batch import LoggedBatch
 from eraft.node.replica.proposals import Waiter
 from eraft.node.replica.read_request import LoneRead, Read
+from eraft.node.shards.script_calls import ScriptCalls, TooLong
 from eraft.node.shards.script_queue import NO_WRITES, Outcome, Script, log_command
 from eraft.scripting import Script as LuaScript
 from eraft.shardkv import batches, idempotency, transactions
 from eraft.shardkv.command_table.specs import CommandSpec, Kind
 from eraft.shardkv.errors import REPLY_TOO_LARGE, Aborted, CommandError
 from eraft.shardkv.permissions import Denied
-from eraft.shardkv.script_calls import ScriptCalls, TooLong
 from eraft.shardkv.types.keyspace import TurnOver
 from eraft.shardkv.watching import Watched, has_absent_key
 from eraft.shardkv.write_set import WriteSet

@@ -14,6 +14,7 @@ from typing import Any, TypeVar
 
 from eraft import limits
 from eraft._impl import resp
+from eraft.node.shards.script_calls import ScriptCalls
 from eraft.node.shards.script_queue import Outcome, Script, ScriptQueue
 from eraft.node.shards.shard_base import ShardBase
 from eraft.node.turn import Job
@@ -21,7 +22,6 @@ from eraft.scripting import Lua, Pace, Stopped
 from eraft.shardkv.command_table.specs import CommandSpec
 from eraft.shardkv.errors import Aborted
 from eraft.shardkv.fiber import GiveWay, in_slices
-from eraft.shardkv.script_calls import ScriptCalls
 from eraft.shardkv.write_set import WriteSet, new_write_set
 
 T = TypeVar("T")

@@ -7,7 +7,7 @@ from eraft._core.client.shared_state cimport Budget
 from eraft._core.client.write_batch cimport WriteBatch
 from eraft.node.replica.replica cimport Replica
 from eraft.node.turn cimport Turn
-from eraft.shardkv.script_calls cimport ScriptCalls
+from eraft.node.shards.script_calls cimport ScriptCalls
 
 
 cdef class Script:

@@ -20,12 +20,12 @@ from eraft.node.replica.proposals import Waiter
 from eraft.node.replica.read_request import Read
 from eraft.node.session.reply_queue import PendingReply
 from eraft.node.shards.expensive_writes import ExpensiveWrites
+from eraft.node.shards.script_calls import Judge, ScriptCalls, TooLong
 from eraft.node.shards.shard_base import TICK, ShardBase, Unattended
 from eraft.node.shards.shard_reads import SettledRead, ShardClient
 from eraft.shardkv import idempotency, transactions
 from eraft.shardkv.errors import Aborted, CommandError
 from eraft.shardkv.idempotency import Request
-from eraft.shardkv.script_calls import Judge, ScriptCalls, TooLong
 from eraft.shardkv.write_set import WriteSet, new_write_set
 
 Outcome: TypeAlias = "tuple[bytes, list[bytes] | None, bool]"

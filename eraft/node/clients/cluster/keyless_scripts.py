@@ -12,12 +12,12 @@ from eraft.node.clients.connection import Connection
 from eraft.node.commands.script_cache import DryRun
 from eraft.node.replica.proposals import NEVER
 from eraft.node.shards.long_scripts import LongCalls, while_wanted
+from eraft.node.shards.script_calls import Judge, ScriptCalls, TooLong
 from eraft.scripting import Stopped
 from eraft.scripting.pace import KILLED
 from eraft.shardkv.command_table.specs import CommandSpec
 from eraft.shardkv.errors import Aborted
 from eraft.shardkv.fiber import GiveWay
-from eraft.shardkv.script_calls import Judge, ScriptCalls, TooLong
 
 Run: TypeAlias = Callable[[ScriptCalls], Any]
 """Runs a script or a transaction on a write set, and returns its reply."""

@@ -5,7 +5,7 @@ from eraft._core.client.resp cimport Parser
 from eraft.node.clients.connection cimport Connection
 from eraft.node.shards.script_queue cimport ClientScript, ScriptQueue
 from eraft.node.turn cimport Turn
-from eraft.shardkv.script_calls cimport ScriptCalls
+from eraft.node.shards.script_calls cimport ScriptCalls
 
 
 cdef Py_ssize_t _KEYS_AT

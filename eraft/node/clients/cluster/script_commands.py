@@ -20,6 +20,7 @@ from eraft.node.events.monitors import RecordedCalls
 from eraft.node.replica.proposals import CLUSTER_DOWN
 from eraft.node.routing import router
 from eraft.node.shards.long_scripts import LongCalls
+from eraft.node.shards.script_calls import ScriptCalls, TooLong
 from eraft.node.shards.script_queue import ClientScript
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.scripting import Exceeded, Stopped
@@ -27,7 +28,6 @@ from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import COMMANDS, CommandSpec, Kind
 from eraft.shardkv.errors import Aborted, CommandError
 from eraft.shardkv.idempotency import Request, without_sets
-from eraft.shardkv.script_calls import ScriptCalls, TooLong
 from eraft.shardkv.types.value_types import COLLECTIONS_PROTOCOL
 
 Dispatch: TypeAlias = Callable[[Connection, list[bytes]], None]
