@@ -33,6 +33,7 @@ LAYERS: tuple[tuple[str, ...], ...] = (
     ("node.moves",),
     ("node.relay_leader",),
     ("node.clients",),
+    ("node.execution",),
     ("node.relay",),
     ("node.commands",),
     ("node.events",),

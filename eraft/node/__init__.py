@@ -14,6 +14,7 @@ reinstate.py       reinstatement of quarantined replicas of the metaserver
 moves/             migration of buckets (hash slots) between groups
 relay_leader/      the leader's side of the relay: batches and waits of other nodes
 clients/           the connections of Redis clients
+execution/         the leader's work on a command, in both modes
 relay/             the front's side: commands go to the leader of their database
 commands/          server commands, which a node answers without its groups
 events/            pub/sub: messages from the logs of all groups to this node's subscribers

@@ -2,15 +2,17 @@
 
 from eraft.shardkv import batches, transactions, watching
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, INTERNAL, Kind
+from eraft.shardkv.command_table.validation import keys_of
 
 _WITHOUT_OLD_ROW = ("OW", "RM")
 """To overwrite or remove a key, the index of keys is enough."""
 
 
-def keys_read(args: list[bytes], answers: bool) -> list[bytes]:
+def keys_read(args: list[bytes], answers: bool, tag: bytes = b"") -> list[bytes]:
     """Return the keys whose rows an admitted command needs, or one of the log.
 
-    The reads in the log are only executed by the replica that `answers`.
+    The reads in the log are only executed by the replica that `answers`. Of a script only the
+    declared keys are known, and these still lack the `tag` of their database.
     """
     name = args[0]
     if name == batches.BATCH:  # each replica keeps its replies
@@ -19,10 +21,12 @@ def keys_read(args: list[bytes], answers: bool) -> list[bytes]:
         is_transaction = name in (transactions.EXEC, transactions.READ)
         keys = watching.watched_keys(args[2]) if is_transaction else []
         for part in transactions.split(args[-1]):
-            keys += keys_read(part, answers)
+            keys += keys_read(part, answers, tag)
         return keys
     spec = ALL_COMMANDS.get(name)
-    if spec is None or not spec.syntax.has_keys:
+    if spec is not None and spec.kind is Kind.SCRIPT:
+        return [tag + key for key in keys_of(spec, args)]
+    if spec is None or spec.kind is Kind.ONCE or not spec.syntax.has_keys:
         return []
     if spec.kind is Kind.READ:
         reads = answers

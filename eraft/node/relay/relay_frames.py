@@ -153,7 +153,7 @@ def encode_command(args: list[bytes]) -> bytes:
 
 def decode_command(data: bytes) -> list[bytes]:
     """Return the argument of `encode_command`; ProtocolError if there is none."""
-    commands = _split(data)
+    commands = split(data)
     args = next(commands, None)
     if args is None or next(commands, None) is not None:
         raise ProtocolError(f"relay: {data[:40]!r} is not one command")
@@ -162,13 +162,14 @@ def decode_command(data: bytes) -> list[bytes]:
 
 def decode_messages(body: bytes) -> Iterator[list[bytes]]:
     """Yield the messages of a WAITS frame; ProtocolError at one that is malformed."""
-    for message in _split(body):
+    for message in split(body):
         if len(message) != _MESSAGE_ARGS.get(message[0]):
             raise ProtocolError(f"waits: {message[0][:20]!r} with {len(message)} arguments")
         yield message
 
 
-def _split(data: bytes) -> Iterator[list[bytes]]:
+def split(data: bytes) -> Iterator[list[bytes]]:
+    """Yield the commands of a frame; ProtocolError at one that is malformed."""
     try:
         yield from transactions.split(data)
     except InvariantViolation as error:

@@ -2,28 +2,26 @@
 
 from __future__ import annotations
 
-from contextlib import closing
 from functools import partial
 from typing import Any, Final
 
 from eraft import limits
 from eraft._impl import relayed, reply_codec, resp
-from eraft._impl import row_codec as codec
-from eraft.node.prefetches import Prefetch, cold_keys
+from eraft.node.execution import reading
+from eraft.node.execution.reading import Deferred
 from eraft.node.relay import relay_frames
-from eraft.node.relay.relay_frames import Answer
+from eraft.node.relay.relay_frames import READS, Answer
 from eraft.node.relay_leader import checks
 from eraft.node.relay_leader.request import Request
 from eraft.node.session.large_reply import LargeReply
 from eraft.node.shards import wait_queue
+from eraft.node.shards.shard_base import ShardBase
 from eraft.node.shards.shard_replica import ShardReplica
-from eraft.shardkv import scan
+from eraft.shardkv import handlers, scan
 from eraft.shardkv.command_table.specs import Kind
 from eraft.shardkv.errors import REPLY_TOO_LARGE, CommandError
-from eraft.shardkv.handlers import READS
-from eraft.shardkv.keys_read import keys_read
 from eraft.shardkv.reply_encoder import ReplyEncoder
-from eraft.shardkv.shard_state_machine import ClockBehind, EntryUnfinished, Steps, TurnOver
+from eraft.shardkv.shard_state_machine import Steps
 from eraft.shardkv.watching import Watched
 
 _KINDS: Final = (Kind.READ, Kind.KEYSPACE)
@@ -42,7 +40,7 @@ class ReadBatch(Request):
     def begin(self) -> None:
         """Ask for the read index."""
         self.after_writes = self.reads_large = self._is_sliced = False
-        self.barrier = self._now_ms = self._size_bytes = 0
+        self.barrier = self.now_ms = self._size_bytes = 0
         self._scanner = relayed.Scanner(checks.all_commands(), self.tag, self.commands)
         if self.attempt[0] >= relay_frames.LONG_READS:
             for protocol, command in relay_frames.PIECES.items():
@@ -69,39 +67,30 @@ class ReadBatch(Request):
 
     def serve(self, shard: ShardReplica) -> bool:
         """Execute the next commands; return False if the log's clock has to advance first."""
-        if not (shard.serving and shard.state_machine.ownership.served[self.bucket]):
+        if not (shard.serving and shard.serves(self.bucket)):
             self.reroute()
             return True
-        if not self._now_ms:
-            self._now_ms = shard.now_ms
-            if shard.read_times.slow and self._park_for_rows():
-                return True
-        try:
-            is_done = self._read()
-        except ClockBehind:
-            if not (shard.reserved and self.attempt[0] == relay_frames.READS):
-                return False
-            self._on_long()  # the next entry is that of a long script
+        if reading.park_for_rows(shard, self):
             return True
-        except EntryUnfinished:
-            is_done = False
-        except TurnOver:
-            self._on_long()
-            return True
-        if is_done:
+        deferred = self._read()
+        if deferred is None:
             self._finish()
-        else:
+        elif deferred is Deferred.LATER:
             shard.reads.backlog.add(self, again=True)
+        elif deferred is Deferred.LONG or (shard.reserved and self.attempt[0] == READS):
+            self._on_long()  # or the clock waits for the entry of a long script
+        else:
+            return False
         return True
 
-    def _read(self) -> bool:
-        """Execute commands within the budget of the turn; return whether the list is complete."""
+    def _read(self) -> Deferred | None:
+        """Execute commands within the budget of the turn; return None if the list is complete."""
         shard, scanner, budget = self.shard, self._scanner, self.turn.read_budget
         while True:
             work_bytes = scanner.answer_reads(
                 shard.rows,
                 shard.clock_ms,
-                self._now_ms,
+                self.now_ms,
                 self._parts,
                 self.turn.counts,
                 limits.REPLY_PIECE_BYTES - self._size_bytes,
@@ -109,24 +98,17 @@ class ReadBatch(Request):
             budget.left_bytes -= work_bytes
             self._size_bytes += work_bytes
             if scanner.offset == len(self.commands) or self._size_bytes >= limits.REPLY_PIECE_BYTES:
-                return True
-            self._read_next()
-            if budget.spent and scanner.offset < len(self.commands):
-                return False
-
-    def _read_next(self) -> None:
-        """Execute one command by its declared function."""
-        scanner, rows = self._scanner, self.shard.rows
-        start, before_bytes = scanner.offset, rows.work_bytes
-        args = checks.read_next(scanner, self.commands)
-        end, scanner.offset = scanner.offset, start
-        try:
+                return None
+            start, before_bytes = scanner.offset, shard.rows.work_bytes
+            args = checks.read_next(scanner, self.commands)
             reply = self._look(args[-1]) if args[0] == relay_frames.LOOK else self._execute(args)
-        finally:
-            work_bytes = rows.work_bytes - before_bytes + limits.REQUEST_WORK_BYTES
-            self.turn.read_budget.left_bytes -= work_bytes
-        scanner.offset = end
-        self._add(reply)
+            reading.charge(shard, before_bytes)
+            if type(reply) is Deferred:
+                scanner.offset = start
+                return reply
+            self._add(reply)
+            if budget.spent and scanner.offset < len(self.commands):
+                return Deferred.LATER
 
     def _add(self, reply: Any) -> None:
         """Add a reply to the list, unless it fits only into the next one."""
@@ -142,9 +124,8 @@ class ReadBatch(Request):
     def _execute(self, args: list[bytes]) -> Any:
         checks.Checker(self.tag, _KINDS).check(args)
         if args[0] in scan.OF_BUCKET:
-            raise TurnOver("a scan has its own slices")
-        shard, counts = self.shard, self.turn.counts
-        reply = shard.state_machine.read(args, shard.clock_ms, self._now_ms, counts, self.tag)
+            return Deferred.LONG  # a scan has its own slices
+        reply = reading.execute(self.shard, args, self.now_ms, self.tag)
         return reply.encode() if isinstance(reply, Watched) else reply
 
     def _look(self, command: bytes) -> Any:
@@ -163,39 +144,21 @@ class ReadBatch(Request):
         """Called when the next command needs several turns."""
         if self._parts:
             self._finish()
-        elif self.attempt[0] == relay_frames.READS:
+        elif self.attempt[0] == READS:
             self.answer(Answer.TOO_LONG)
         else:
-            self._is_sliced = True
-            self.shard.long_reads.add(self._slices)
+            self._is_sliced, holder = True, self.service.relayed_replies
+            slices = partial(reading.in_slices, self.shard, self, holder, self._protocol)
+            self.shard.long_reads.add(slices)
 
-    def _slices(self) -> Steps:
-        shard, large = self.shard, LargeReply(self.service.relayed_replies)
-        try:
-            while shard.rows.torn and self._is_served():
-                yield
-            begin, protocol = self._begin_long, self._protocol
-            with closing(large.read(begin, protocol) if protocol else begin(None)) as steps:
-                while self._is_served():
-                    yield next(steps)
-            self.reroute()
-        except StopIteration as end:
-            if end.value is large:
-                self._pieces = large
-                shard.loads.add(self.bucket, 1, self.turn.now_s)
-                self.send_piece(0)
-            else:
-                self._add(end.value)
-                self._finish()
-        except ClockBehind:
-            self._is_sliced = False
-            self.deadline_s = self.turn.now_s + self.turn.answer_s
-            shard.read_behind_clock(self)
-        except Exception as error:
-            self.close_on_error(error)
-        finally:
-            if self._pieces is None:
-                large.close()
+    def on_reply(self, shard: ShardBase, reply: Any) -> None:
+        if type(reply) is LargeReply:
+            self._pieces = reply
+            shard.loads.add(self.bucket, 1, self.turn.now_s)
+            self.send_piece(0)
+        else:
+            self._add(reply)
+            self._finish()
 
     def send_piece(self, offset: int) -> None:
         """Send the piece of its reply that begins at an offset, unless that was done before."""
@@ -222,45 +185,32 @@ class ReadBatch(Request):
         if self._pieces is not None:
             self._pieces.close()
 
-    def _is_served(self) -> bool:
-        served = self.shard.state_machine.ownership.served
-        return not self.closed and self.is_led and bool(served[self.bucket])
+    @property
+    def is_wanted(self) -> bool:
+        return not self.closed and self.is_led and self.shard.serves(self.bucket)
 
-    def _begin_long(self, encoder: ReplyEncoder | None) -> Steps:
+    def begin_long(self, shard: ShardBase, encoder: ReplyEncoder | None) -> Steps:
         args = checks.read_next(self._scanner, self.commands)
         self._scanner.offset = self._first_offset  # it may have to begin anew
-        state_machine, counts = self.shard.state_machine, self.turn.counts
+        state_machine, counts = shard.state_machine, self.turn.counts
         if args[0] in scan.OF_BUCKET:
             chance = self.service.random.getrandbits(64)
             return scan.execute_in_database(args, state_machine, self.attempt[1], chance, encoder)
-        return state_machine.read_in_slices(args, self._now_ms, counts, encoder, self.tag)
+        return state_machine.read_in_slices(args, self.now_ms, counts, encoder, self.tag)
 
-    def _park_for_rows(self) -> bool:
-        """Park the batch until its rows are prefetched; return False if they are in memory."""
-        shard, scanner, keys = self.shard, self._scanner, []
-        while scanner.offset < len(self.commands):
-            keys += keys_read(checks.read_next(scanner, self.commands), answers=True)
-        scanner.offset, rows, backlog = self._first_offset, shard.rows, shard.reads.backlog
-        cold = cold_keys(rows, [codec.data_key(rows.data_prefix, key) for key in keys])
-        if cold:
-            backlog.park(self)
-            is_wanted = partial(backlog.is_parked, self)
-            shard.host.prefetching.for_read(Prefetch(rows, cold, is_wanted, self._on_prefetched))
-        return bool(cold)
-
-    def _on_prefetched(self) -> None:
-        self.shard.reads.backlog.resume(self)
-        self.turn.apply_later(self.shard)
+    def row_keys(self, shard: ShardBase) -> list[bytes]:
+        return reading.row_keys(shard, relay_frames.split(self.commands))
 
     def wait_for_reads(self) -> None:
-        """Do nothing: the front sends no later read before the answer."""
+        """Called when the batch waits for the log's clock. The front sends no later read anyway."""
+        self._is_sliced = False
 
     def reroute(self) -> None:
         """Let the front ask again."""
         self.answer(Answer.AGAIN)
 
     def expire(self) -> None:
-        """Do the same: the front knows how long its clients wait."""
+        """Let the front ask again: it knows how long its clients wait."""
         self.reroute()
 
 
@@ -278,4 +228,4 @@ class RefusedBatch(ReadBatch):
             self.answer(Answer.REFUSED, refusal)
 
     def _execute(self, args: list[bytes]) -> Any:
-        return super()._execute(args) if args[0] in READS else self._refusal
+        return super()._execute(args) if args[0] in handlers.READS else self._refusal

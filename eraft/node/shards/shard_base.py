@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from functools import partial
 from typing import Any, Protocol
 
@@ -12,6 +12,7 @@ from eraft.node.auth.authenticator import Authenticator
 from eraft.node.disk.prefetching import Prefetching
 from eraft.node.peers.clocks import Span, agreed_by
 from eraft.node.peers.gossip import GroupTime
+from eraft.node.prefetches import Prefetch, cold_keys
 from eraft.node.replica.disk_space import DiskSpace, Refusal
 from eraft.node.replica.proposals import Waiter
 from eraft.node.replica.replica import Replica
@@ -160,6 +161,18 @@ class ShardBase(Replica):
         return resp.WriteBatch(self.rows.data_prefix, limits.ENTRY_TARGET_BYTES, on_waiter)
 
     # Commands
+
+    def serves(self, bucket: int) -> bool:
+        """Return whether the group serves a bucket, by its applied state."""
+        return bool(self.state_machine.ownership.served[bucket])
+
+    def prefetch(
+        self, row_keys: list[bytes], is_wanted: Callable[[], bool], on_done: Callable[[], None]
+    ) -> bool:
+        """Prefetch the rows for a request; return False if all of them are in memory."""
+        if cold := cold_keys(self.rows, row_keys):
+            self.host.prefetching.for_read(Prefetch(self.rows, cold, is_wanted, on_done))
+        return bool(cold)
 
     @property
     def batch_overfull(self) -> bool:

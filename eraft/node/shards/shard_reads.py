@@ -1,25 +1,24 @@
-"""The kinds of linearizable reads of a data group."""
+"""The reads of a cluster client at a replica of this node: their order and their encoding."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import closing
 from functools import partial
-from typing import Protocol, TypeAlias
+from typing import Any, Protocol
 
 from eraft import limits
 from eraft._impl import apply, connection_input, fast_reads, pending_replies, resp
-from eraft._impl import row_codec as codec
 from eraft.fast_syntax import CALL_OFFSET, ReplyShape, range_of
-from eraft.node.prefetches import Prefetch, cold_keys
+from eraft.node.execution import reading
+from eraft.node.execution.reading import Deferred, KeyRead
 from eraft.node.replica.proposals import CLUSTER_DOWN, NOT_APPLIED
 from eraft.node.replica.read_request import ReadClient
 from eraft.node.session.large_reply import LargeReply
 from eraft.node.session.reply_queue import ClientMemory, PendingReply, ReplyQueue
 from eraft.node.session.session import Session
 from eraft.node.shards.shard_base import ShardBase
-from eraft.shardkv.keys_read import keys_read
-from eraft.shardkv.shard_state_machine import ClockBehind, EntryUnfinished, Steps, TurnOver
+from eraft.shardkv.reply_encoder import ReplyEncoder
+from eraft.shardkv.shard_state_machine import Steps
 from eraft.shardkv.watching import Watched
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.storage.rows import NAME_OFFSET
@@ -28,10 +27,7 @@ ROWS_PER_FETCH = 64
 
 
 class ShardClient(ReadClient, Protocol):
-    """The connection that a read or expensive write came from.
-
-    Connections lie above the data groups, which call them back through this.
-    """
+    """The connection that a read came from."""
 
     closed: bool
     session: Session
@@ -39,9 +35,6 @@ class ShardClient(ReadClient, Protocol):
     memory: ClientMemory
     counts: pending_replies.Counts
     output_full: bool
-
-    def on_write_taken(self) -> None:
-        """Called when an expensive write of this connection is in an entry, or refused."""
 
     def begin_read(self) -> bool:
         """Count a read that is not answered yet."""
@@ -117,10 +110,8 @@ class FastPathReads(connection_input.PendingRead):
             return True
         times = shard.read_times
         was_slow = times.slow
-        if not self.now_ms:  # only the first attempt prefetches, so that no read starves
-            self.now_ms = shard.now_ms
-            if was_slow and _park_for_rows(shard, self):
-                return True
+        if reading.park_for_rows(shard, self):
+            return True
         # If others wait, each gets less at a time: the last one has to have its turn in time.
         piece_bytes = limits.REPLY_PIECE_BYTES // (8 if shard.reads.backlog else 1)
         keys, rows = self.keys, shard.rows
@@ -160,12 +151,11 @@ class FastPathReads(connection_input.PendingRead):
 
     def _call(self, shard: ShardBase, call: bytes) -> bytes | None:
         """Return the reply of a command's function; without one, as `fast_reads.encode`."""
-        state_machine, args = shard.state_machine, apply.read_command(call, CALL_OFFSET)[0]
-        try:
-            reply = state_machine.read(args, state_machine.clock_ms, self.now_ms, shard.turn.counts)
-        except ClockBehind:
-            return None
-        except TurnOver:
+        args = apply.read_command(call, CALL_OFFSET)[0]
+        reply = reading.execute(shard, args, self.now_ms)
+        if type(reply) is Deferred:
+            if reply is Deferred.BEHIND_CLOCK:
+                return None
             shard.turn.read_budget.left_bytes -= limits.READ_WORK_BYTES
             return b""
         data = resp.encode([reply], 0, 1, self.protocol)
@@ -209,6 +199,13 @@ class FastPathReads(connection_input.PendingRead):
     def reroute(self) -> None:
         """Route every command again, by itself; all share this pending reply."""
         self.client.reroute(self, self.commands())
+
+    def row_keys(self, shard: ShardBase) -> list[bytes]:
+        is_call = self.form == ReplyShape.CALL
+        return reading.row_keys(shard, self.commands()) if is_call else self.keys
+
+    def for_slowlog(self) -> tuple[list[bytes], Session]:
+        return self.commands()[0], self.client.session
 
     def commands(self) -> list[list[bytes]]:
         """Return commands that have these replies."""
@@ -257,7 +254,7 @@ def _find(rows: ReplicaRows, keys: list[bytes], form: int) -> list[bytes | None]
 
 
 class CommandRead(ReadBase):
-    """Any other read of the keys of one bucket."""
+    """A read of the keys of one bucket, on the slow path."""
 
     __slots__ = ("args", "bucket", "is_long", "now_ms")
 
@@ -277,8 +274,7 @@ class CommandRead(ReadBase):
         """Whether it has proved too much work for a turn."""
 
     def serve(self, shard: ShardBase) -> bool:
-        state_machine = shard.state_machine
-        if not state_machine.ownership.served[self.bucket]:
+        if not shard.serves(self.bucket):
             self.reroute()
             return True
         whole = self.slot.whole
@@ -288,66 +284,49 @@ class CommandRead(ReadBase):
         if self.is_long:
             self._serve_long(shard)
             return True
-        rows, budget = shard.rows, shard.turn.read_budget
-        if not self.now_ms:
-            self.now_ms = shard.now_ms
-            if shard.read_times.slow and _park_for_rows(shard, self):
-                return True
-        before_bytes = rows.work_bytes
-        try:
-            reply = state_machine.read(
-                self.args, state_machine.clock_ms, self.now_ms, shard.turn.counts
-            )
-        except ClockBehind:
-            return False
-        except EntryUnfinished:
+        if reading.park_for_rows(shard, self):
+            return True
+        before_bytes = shard.rows.work_bytes
+        reply = reading.execute(shard, self.args, self.now_ms)
+        reading.charge(shard, before_bytes)
+        if type(reply) is not Deferred:
+            self.on_reply(shard, reply)
+        elif reply is Deferred.LATER:
             shard.reads.backlog.add(self, again=True)
-            return True
-        except TurnOver:
+        elif reply is Deferred.LONG:
             self._serve_long(shard)
-            return True
-        finally:
-            budget.left_bytes -= rows.work_bytes - before_bytes + limits.REQUEST_WORK_BYTES
-        if isinstance(reply, Watched):
-            self.client.on_watched(reply)
-            reply = resp.OK
-        self.answer(resp.encode([reply], 0, 1, self.slot.protocol))
+        else:
+            return False
         return True
 
     def _serve_long(self, shard: ShardBase) -> None:
         """Read over several turns, from any later state: the connection's next reads wait."""
-        self.is_long = True
+        self.is_long, replies = True, self.client.replies
         self.client.wait_for_reads()
-        shard.long_reads.add(partial(self._slices, shard))
+        shard.long_reads.add(partial(reading.in_slices, shard, self, replies, self.slot.protocol))
 
-    def _slices(self, shard: ShardBase) -> Steps:
-        large, protocol = LargeReply(self.client.replies), self.slot.protocol
-        reply = None
-        try:
-            while shard.rows.torn and not shard.retired:
-                yield
-            if shard.retired or not shard.state_machine.ownership.served[self.bucket]:
-                self.reroute()
-                return
-            read, counts = shard.state_machine.read_in_slices, shard.turn.counts
-            begin = partial(read, self.args, self.now_ms, counts)
-            with closing(large.read(begin, protocol)) as steps:
-                while not self.client.gone:
-                    yield next(steps)
-        except StopIteration as end:
-            reply = end.value
-            if reply is large:
-                large.send(shard.turn, self._send_piece, self.answer)
-            else:
-                self.answer(resp.encode([reply], 0, 1, protocol))
-        except ClockBehind:
-            self.deadline_s = shard.turn.now_s + shard.turn.answer_s
-            shard.read_behind_clock(self)
-        except Exception as error:
-            self.close_on_error(error)
-        finally:
-            if reply is not large:
-                large.close()
+    @property
+    def is_wanted(self) -> bool:
+        return not self.client.gone
+
+    def row_keys(self, shard: ShardBase) -> list[bytes]:
+        return reading.row_keys(shard, [self.args])
+
+    def for_slowlog(self) -> tuple[list[bytes], Session]:
+        return self.args, self.client.session
+
+    def begin_long(self, shard: ShardBase, encoder: ReplyEncoder | None) -> Steps:
+        counts = shard.turn.counts
+        return shard.state_machine.read_in_slices(self.args, self.now_ms, counts, encoder)
+
+    def on_reply(self, shard: ShardBase, reply: Any) -> None:
+        if type(reply) is LargeReply:
+            reply.send(shard.turn, self._send_piece, self.answer)
+            return
+        if type(reply) is Watched:
+            self.client.on_watched(reply)
+            reply = resp.OK
+        self.answer(resp.encode([reply], 0, 1, self.slot.protocol))
 
     def _send_piece(self, piece: bytes) -> None:
         self.client.replies.send_before(self.slot, piece)
@@ -387,41 +366,6 @@ class SettledRead(ReadBase):
     def reroute(self) -> None:
         """Answer that nothing was executed."""
         self.answer(resp.encode([NOT_APPLIED], 0, 1, self.slot.protocol))
-
-
-KeyRead: TypeAlias = FastPathReads | CommandRead
-
-
-def _park_for_rows(shard: ShardBase, read: KeyRead) -> bool:
-    """Park a read until its rows are prefetched; return False if they are in memory.
-
-    The reads of its client that wait behind it share the prefetch. That counts as their first
-    attempt only once it is done: it is dropped if this read expires.
-    """
-    backlog, rows = shard.reads.backlog, shard.rows
-    cold = _cold_keys_of(read, rows)
-    if not cold:
-        return False
-    sharing = [it for it in backlog.park(read) if isinstance(it, KeyRead) and not it.now_ms]
-    for later in sharing:
-        cold += _cold_keys_of(later, rows)
-
-    def resume() -> None:
-        for later in sharing:
-            later.now_ms = read.now_ms
-        backlog.resume(read.client)
-        shard.turn.apply_later(shard)
-
-    shard.host.prefetching.for_read(Prefetch(rows, cold, partial(backlog.is_parked, read), resume))
-    return True
-
-
-def _cold_keys_of(read: KeyRead, rows: ReplicaRows) -> list[bytes]:
-    if isinstance(read, FastPathReads) and read.form != ReplyShape.CALL:
-        return cold_keys(rows, read.keys)
-    commands = read.commands() if isinstance(read, FastPathReads) else [read.args]
-    keys = [key for args in commands for key in keys_read(args, answers=True)]
-    return cold_keys(rows, [codec.data_key(rows.data_prefix, key) for key in keys])
 
 
 class ScanRead(ReadBase):

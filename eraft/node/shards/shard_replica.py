@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, Protocol, runtime_checkable
 
 from eraft._impl import apply, connection_input, entry_log
 from eraft.node.peers.clocks import UNKNOWN
@@ -13,7 +13,6 @@ from eraft.node.session.session import Session
 from eraft.node.shards.bucket_loads import Loads
 from eraft.node.shards.proposing import Proposing
 from eraft.node.shards.shard_base import ShardBase, ShardHost
-from eraft.node.shards.shard_reads import CommandRead, FastPathReads
 from eraft.node.shards.wait_queue import WaitQueue
 from eraft.raft.kinds import READ_INDEX
 from eraft.shardkv.command_table.specs import INTERNAL
@@ -28,6 +27,12 @@ _STAGED_ROWS_PROTOCOL = 3
 
 class Unforwarded:
     """A waiter that gets `NotOwned` itself: no other group is to execute its commands unasked."""
+
+
+@runtime_checkable
+class _ClientRead(Protocol):
+    def for_slowlog(self) -> tuple[list[bytes], Session]:
+        """Return the read's first command, and its client."""
 
 
 class ShardReplica(ShardBase):
@@ -73,8 +78,8 @@ class ShardReplica(ShardBase):
     def serve_reads(self, reads: list[Read]) -> None:
         """Serve reads as every replica does, but those that are little work in one call."""
         waited_s = self.turn.now_s + self.turn.answer_s - reads[0].deadline_s if reads else 0
-        if waited_s >= self.turn.slow_s:
-            self._note_slow_read(waited_s, reads[0])
+        if waited_s >= self.turn.slow_s and reads and isinstance(reads[0], _ClientRead):
+            self._note_slow(waited_s, *reads[0].for_slowlog())
         self.loads.on_reads(reads, self.turn.now_s)
         if self.serving:
             state_machine = self.state_machine
@@ -173,12 +178,6 @@ class ShardReplica(ShardBase):
             return  # it may be a change of members: no client waits for that
         args = apply.read_command(entries.payload(index), apply.COMMANDS_OFFSET)[0]
         self._note_slow(duration_s, args, session)
-
-    def _note_slow_read(self, duration_s: float, read: Read) -> None:
-        if isinstance(read, FastPathReads):
-            self._note_slow(duration_s, read.commands()[0], read.client.session)
-        elif isinstance(read, CommandRead):
-            self._note_slow(duration_s, read.args, read.client.session)
 
     def _note_slow(self, duration_s: float, args: list[bytes], session: Session) -> None:
         slow, wall_ms = self.turn.timings.slow, self.turn.wall_ms

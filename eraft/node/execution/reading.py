@@ -1,0 +1,134 @@
+"""A read of keys whose read index is applied: its prefetch, its execution, and its slices."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from contextlib import closing
+from enum import Enum, auto
+from functools import partial
+from typing import Any, Protocol, cast
+
+from eraft import limits
+from eraft._impl import row_codec as codec
+from eraft.node.prefetches import cold_keys
+from eraft.node.replica.read_request import Read
+from eraft.node.session.large_reply import LargeReply
+from eraft.node.session.reply_queue import ReplyQueue
+from eraft.node.shards.shard_base import ShardBase
+from eraft.shardkv.keys_read import keys_read
+from eraft.shardkv.reply_encoder import ReplyEncoder
+from eraft.shardkv.shard_state_machine import ClockBehind, EntryUnfinished, Steps, TurnOver
+
+
+class Deferred(Enum):
+    """The reason why a read has no reply yet."""
+
+    BEHIND_CLOCK = auto()
+    """A key has expired, but not yet by the log's clock: an entry has to come first."""
+    LATER = auto()
+    """An entry is applied only in part: the read is repeated in the next turn."""
+    LONG = auto()
+    """The read is too much work for a turn, and needs `in_slices`."""
+
+
+class KeyRead(Read, Protocol):
+    """One or more read commands of a transport."""
+
+    now_ms: int
+    """The group's time at the first attempt, and 0 before that."""
+
+    def row_keys(self, shard: ShardBase) -> list[bytes]:
+        """Return the keys of the rows that the commands need."""
+
+
+class LongRead(Read, Protocol):
+    """A read command of several turns."""
+
+    bucket: int
+
+    @property
+    def is_wanted(self) -> bool:
+        """Whether the next slice is still of use."""
+
+    def begin_long(self, shard: ShardBase, encoder: ReplyEncoder | None) -> Steps:
+        """Return the slices of the command."""
+
+    def on_reply(self, shard: ShardBase, reply: Any) -> None:
+        """Called with the reply. The transport has to send or close a `LargeReply`."""
+
+
+def park_for_rows(shard: ShardBase, read: KeyRead) -> bool:
+    """Begin an attempt at a read; return True if it is parked until its rows are prefetched.
+
+    Only the first attempt prefetches, so that no read starves. The client's later reads share the
+    prefetch. That counts as their first attempt once it is done: it is dropped if this one expires.
+    """
+    if read.now_ms:
+        return False
+    read.now_ms = shard.now_ms
+    if not (shard.read_times.slow and (keys := cold_keys(shard.rows, read.row_keys(shard)))):
+        return False
+    backlog = shard.reads.backlog
+    sharing = [cast(KeyRead, it) for it in backlog.park(read) if getattr(it, "now_ms", None) == 0]
+    keys += [key for later in sharing for key in later.row_keys(shard)]
+
+    def resume() -> None:
+        for later in sharing:
+            later.now_ms = read.now_ms
+        backlog.resume(read.client)
+        shard.turn.apply_later(shard)
+
+    return shard.prefetch(keys, partial(backlog.is_parked, read), resume)
+
+
+def row_keys(shard: ShardBase, commands: Iterable[list[bytes]], tag: bytes = b"") -> list[bytes]:
+    """Return the keys of the rows that admitted commands will read."""
+    prefix = shard.rows.data_prefix
+    return [codec.data_key(prefix, key) for args in commands for key in keys_read(args, True, tag)]
+
+
+def execute(shard: ShardBase, args: list[bytes], now_ms: int, tag: bytes = b"") -> Any:
+    """Return the reply to a read command, or a `Deferred`."""
+    state_machine = shard.state_machine
+    try:
+        return state_machine.read(args, state_machine.clock_ms, now_ms, shard.turn.counts, tag)
+    except ClockBehind:
+        return Deferred.BEHIND_CLOCK
+    except EntryUnfinished:
+        return Deferred.LATER
+    except TurnOver:
+        return Deferred.LONG
+
+
+def charge(shard: ShardBase, before_bytes: int) -> None:
+    """Count the work of a command that began when the rows had done `before_bytes` of work."""
+    work_bytes = shard.rows.work_bytes - before_bytes + limits.REQUEST_WORK_BYTES
+    shard.turn.read_budget.left_bytes -= work_bytes
+
+
+def in_slices(shard: ShardBase, read: LongRead, holder: ReplyQueue, protocol: int) -> Steps:
+    """Execute a long read, on any state from now on.
+
+    Unless `protocol` is 0, the reply is encoded as it grows, and counts as memory of `holder`.
+    """
+    large, begin, reply = LargeReply(holder), partial(read.begin_long, shard), None
+    try:
+        while shard.rows.torn and not shard.retired and read.is_wanted:
+            yield
+        if read.is_wanted and not shard.retired and shard.serves(read.bucket):
+            with closing(large.read(begin, protocol) if protocol else begin(None)) as steps:
+                while read.is_wanted:
+                    yield next(steps)
+        if not read.client.gone:
+            read.reroute()
+    except StopIteration as end:
+        reply = end.value
+        read.on_reply(shard, reply)
+    except ClockBehind:
+        read.deadline_s = shard.turn.now_s + shard.turn.answer_s
+        shard.read_behind_clock(read)
+    except Exception as error:
+        read.close_on_error(error)
+    finally:
+        if reply is not large:
+            large.close()
