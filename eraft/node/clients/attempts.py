@@ -7,10 +7,10 @@ from typing import Any
 
 from eraft import limits
 from eraft._impl import resp
+from eraft.node.clients.cluster.shard_reads import CommandRead
 from eraft.node.clients.connection import Connection
 from eraft.node.replica.proposals import NOT_APPLIED
 from eraft.node.session.reply_queue import PendingReply
-from eraft.node.shards.shard_reads import CommandRead
 from eraft.node.shards.shard_replica import ShardReplica, Unforwarded
 from eraft.shardkv.shard_state_machine import NotOwned
 

@@ -25,6 +25,7 @@ from eraft.node.clients.client_states import (
     State,
 )
 from eraft.node.clients.cluster.paused_router import Paused
+from eraft.node.clients.cluster.shard_reads import FastPathReads
 from eraft.node.clients.service import Service
 from eraft.node.execution.reading import KeyRead
 from eraft.node.relay import relay_frames
@@ -34,7 +35,6 @@ from eraft.node.session.query_buffer import QueryBuffer
 from eraft.node.session.reply_queue import ClientMemory, PendingReply, ReplyQueue, do_nothing
 from eraft.node.session.session import BlockedCommand, ReplyMode, Session
 from eraft.node.shards.shard_base import ShardBase
-from eraft.node.shards.shard_reads import FastPathReads
 from eraft.shardkv.command_table.specs import CommandSpec
 from eraft.shardkv.watching import Watched
 

@@ -16,13 +16,13 @@ from typing import Any, Final, Protocol, TypeAlias
 
 from eraft import limits
 from eraft._impl import apply, reply_codec, resp
+from eraft.node.clients.cluster.shard_reads import SettledRead, ShardClient
 from eraft.node.replica.proposals import Waiter
 from eraft.node.replica.read_request import Read
 from eraft.node.session.reply_queue import PendingReply
 from eraft.node.shards.expensive_writes import ExpensiveWrites
 from eraft.node.shards.script_calls import Judge, ScriptCalls, TooLong
 from eraft.node.shards.shard_base import TICK, ShardBase, Unattended
-from eraft.node.shards.shard_reads import SettledRead, ShardClient
 from eraft.shardkv import idempotency, transactions
 from eraft.shardkv.errors import Aborted, CommandError
 from eraft.shardkv.idempotency import Request

@@ -10,10 +10,9 @@ import pytest
 
 from eraft.errors import StorageError
 from eraft.node.clients import command_handlers, connection
-from eraft.node.clients.cluster import key_commands
+from eraft.node.clients.cluster import key_commands, shard_reads
 from eraft.node.session import reply_queue
 from eraft.node.session.reply_queue import ReplyQueue
-from eraft.node.shards import shard_reads
 from tests.injection import injected, recorded
 from tests.sim import conversation
 from tests.sim.opening import opened

@@ -3,8 +3,8 @@
 import pytest
 
 from eraft import limits
+from eraft.node.clients.cluster.shard_reads import FastPathReads
 from eraft.node.replica.backlog import ReadBacklog
-from eraft.node.shards.shard_reads import FastPathReads
 from eraft.types import Form
 from tests.node.clients.steering import keys_of, led_by_one
 from tests.sim.conversation import Conversation

@@ -3,8 +3,8 @@
 import pytest
 
 from eraft import limits
+from eraft.node.clients.cluster.shard_reads import ROWS_PER_FETCH
 from eraft.node.shards.lookahead import Lookahead
-from eraft.node.shards.shard_reads import ROWS_PER_FETCH
 from tests.node.disk.cold_store import KEYS, ColdStore, cold, waits
 from tests.sim.conversation import encoded
 from tests.sim.world import World

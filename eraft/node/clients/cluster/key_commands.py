@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from eraft import limits
 from eraft.node.clients import leader_execution
+from eraft.node.clients.cluster.shard_reads import CommandRead
 from eraft.node.clients.connection import ARGUMENT_BYTES, Connection
 from eraft.node.replica.proposals import CLUSTER_DOWN
 from eraft.node.routing import router
-from eraft.node.shards.shard_reads import CommandRead
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import INTERNAL, CommandSpec, Kind

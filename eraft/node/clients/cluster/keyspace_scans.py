@@ -13,13 +13,13 @@ from typing import Any
 
 from eraft._impl import resp
 from eraft.node.clients.cluster.paused_router import Paused
+from eraft.node.clients.cluster.shard_reads import ScanRead
 from eraft.node.clients.connection import Connection
 from eraft.node.clients.service import Service
 from eraft.node.replica.proposals import CLUSTER_DOWN, OUTCOME_UNKNOWN
 from eraft.node.routing.router import FROZEN
 from eraft.node.session.large_reply import LargeReply
 from eraft.node.session.reply_queue import PendingReply
-from eraft.node.shards.shard_reads import ScanRead
 from eraft.node.turn import Job
 from eraft.shardkv import scan
 from eraft.shardkv.command_table.specs import CommandSpec

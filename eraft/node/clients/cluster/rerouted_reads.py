@@ -7,10 +7,10 @@ from typing import Any
 
 from eraft import limits
 from eraft._impl import resp
+from eraft.node.clients.cluster.shard_reads import CommandRead, ShardClient
 from eraft.node.clients.cluster.write_batches import WriteBatches
 from eraft.node.routing.router import Hold, Router, Serve
 from eraft.node.session.reply_queue import PendingReply
-from eraft.node.shards.shard_reads import CommandRead, ShardClient
 from eraft.node.turn import Turn
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import spec_of
