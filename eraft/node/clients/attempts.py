@@ -9,6 +9,7 @@ from eraft import limits
 from eraft._impl import resp
 from eraft.node.clients.cluster.shard_reads import CommandRead
 from eraft.node.clients.connection import Connection
+from eraft.node.execution.admission import Way, classify
 from eraft.node.replica.proposals import NOT_APPLIED
 from eraft.node.session.reply_queue import PendingReply
 from eraft.node.shards.shard_replica import ShardReplica, Unforwarded
@@ -64,11 +65,11 @@ class PopAttempt(Attempt, Unforwarded):
     def submit(self, shard: ShardReplica, args: list[bytes]) -> None:
         """Add the write to the write batch of its group, or to the expensive writes."""
         self.deadline_s = shard.turn.now_s + shard.turn.answer_s
-        cost_bytes = shard.expensive.estimate_cost(args)
-        if cost_bytes > limits.CHEAP_WRITE_BYTES:
+        estimate = classify(shard, args)
+        if estimate.way is Way.EXPENSIVE:
             shard.expensive.add(args, self, self)
         else:
-            shard.add(args, self, cost_bytes + limits.CACHED_ROW_BYTES)  # its element may grow
+            shard.add(args, self, estimate.reply_bytes)
             self._taken = True
 
     def on_write_taken(self) -> None:

@@ -17,8 +17,7 @@ from eraft.shardkv import idempotency, pubsub
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind, spec_of
 from eraft.shardkv.errors import REPLY_TOO_LARGE, Aborted
-from eraft.shardkv.transactions import EXEC, KEYLESS, WITHOUT_ROWS, parts, split
-from eraft.shardkv.watching import has_absent_key
+from eraft.shardkv.transactions import EXEC, KEYLESS, WITHOUT_ROWS, split
 
 TOO_MUCH_WORK = (
     b"the transaction copies too much at once (%d bytes)" % limits.TRANSACTION_WORK_BYTES
@@ -26,30 +25,6 @@ TOO_MUCH_WORK = (
 _TOO_LONG = b"the scripts of the transaction take too long together (%g ms)"
 _WORK_PER_COST = 4
 """A write set counts each copy of a value, as from the store and into a row; an estimate one."""
-
-
-def is_needed(request: list[bytes], cost_bytes: int, values: int) -> bool:
-    """Return whether the leader has to execute an `_EXEC` or `_ONCE` before it is logged.
-
-    Only the leader can validate a watched key that was absent. Otherwise the question is whether
-    the request can meet a limit half-way. Cheap writes under way can still enlarge its values, so
-    its estimated cost alone does not tell.
-    """
-    if request[0] == EXEC and has_absent_key(request[2]):
-        return True
-    if not cost_bytes:
-        return False
-    commands = list(parts(request))
-    if request[0] == idempotency.ONCE:  # cached replies have a limit that a whole entry shares
-        if values or any(it[0] in (b"ECHO", b"PING") for it in commands):
-            return True
-        if len(commands) == 1:
-            return False
-    return (
-        cost_bytes > limits.CHEAP_WRITE_BYTES
-        or values > limits.TRANSACTION_VALUES
-        or any(it[0] not in WITHOUT_ROWS and spec_of(it).work is not None for it in commands)
-    )
 
 
 def submit(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from eraft import databases, limits
-from eraft._impl import hashing, pending_replies
+from eraft._impl import pending_replies
 from eraft.node.clients.cluster import key_commands
 from eraft.node.clients.cluster.script_commands import Dispatch
 from eraft.node.clients.connection import Connection
@@ -67,7 +67,7 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
         connection.hold_for_route(spec, args, since_s, router.HOLD)
     elif not session.standalone and spec.sharded:
         logged = pubsub.logged(spec, args, args[1], count)
-        _write_to_shard(connection, spec, args, min(since_s, connection.turn.now_s), logged)
+        key_commands.execute(connection, spec, args, since_s, message=logged)
     elif not session.standalone and _has_unrelayed(connection):
         connection.hold_for_replies(spec, args)
     else:
@@ -79,26 +79,3 @@ def _has_unrelayed(connection: Connection) -> bool:
     """Return whether a cluster client has unanswered commands that a message could overtake."""
     last = connection.replies.last_unanswered
     return last is not None and last.name != b"PUBLISH"
-
-
-def _write_to_shard(
-    connection: Connection,
-    spec: CommandSpec,
-    args: list[bytes],
-    since_s: float,
-    logged: list[bytes],
-) -> None:
-    """Add a message to the write batch of its channel's group, or redirect the client."""
-    decision = connection.route(hashing.bucket_of(logged[1]), write=True)
-    if connection.reads:
-        connection.hold(spec, args)
-    elif isinstance(decision, router.Hold):
-        connection.hold_for_route(spec, args, since_s, decision)
-    elif not isinstance(decision, router.Serve):
-        connection.reply(decision.reply)
-    elif refusal := (shard := connection.service.batches.shard(decision.gid)).refusal_of(logged):
-        connection.reply(refusal)
-    elif not shard.batch.full:
-        shard.add(logged, connection.open_reply(since_s))
-    else:
-        key_commands.hold_for_batch(connection, shard, spec, args, since_s)

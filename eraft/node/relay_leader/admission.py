@@ -11,13 +11,12 @@ from typing import Final
 from eraft import limits
 from eraft._impl import relayed
 from eraft.errors import ProtocolError
-from eraft.node.clients import leader_execution
+from eraft.node.execution.admission import Way, classify
 from eraft.node.relay import relay_frames
 from eraft.node.relay_leader import checks
 from eraft.node.shards.shard_replica import ShardReplica
-from eraft.shardkv import cost, transactions
-from eraft.shardkv.command_table.specs import INTERNAL, Kind, spec_of
-from eraft.shardkv.watching import has_absent_key
+from eraft.shardkv import transactions
+from eraft.shardkv.command_table.specs import Kind, spec_of
 
 _KINDS: Final = (Kind.READ, Kind.WRITE)
 _AS_ARGS: Final = 4
@@ -75,15 +74,12 @@ class Admission:
         if is_cheap and not args[2]:
             return True
         checker.check(args)
-        if args[0] == transactions.EXEC and has_absent_key(args[2]):
+        way, cost_bytes, values, copies = classify(self._shard, args, is_cheap)
+        if way is Way.WRITE_SET:
             return self._play()
-        if is_cheap or args[0] in transactions.WITHOUT_ROWS:
+        if not cost_bytes:
             return True
-        expensive = self._shard.expensive
-        cost_bytes, values = expensive.estimate_cost(args), cost.count_values(args)
-        if args[0] in INTERNAL and leader_execution.is_needed(args, cost_bytes, values):
-            return self._play()
-        is_expensive = cost_bytes > limits.CHEAP_WRITE_BYTES
+        is_expensive = way is Way.EXPENSIVE
         is_too_much = self.cost_bytes + cost_bytes > limits.EXPENSIVE_WRITE_BYTES
         if (is_too_much and not is_first) or (is_expensive and self.needs_write_set):
             return False
@@ -91,7 +87,7 @@ class Admission:
         self.cost_bytes += cost_bytes
         self._left_bytes -= cost_bytes + values * self._value_bytes
         if spec_of(args).kind is Kind.WRITE:
-            self._note_growth(args, cost_bytes)
+            self._note_growth(args, cost_bytes, copies)
         return True
 
     def _is_cheap_transaction(self, args: list[bytes]) -> bool:
@@ -111,13 +107,13 @@ class Admission:
                 return False
         return True
 
-    def _note_growth(self, args: list[bytes], cost_bytes: int) -> None:
+    def _note_growth(self, args: list[bytes], cost_bytes: int, copies: bool) -> None:
         """Let the estimates for later commands, also of other fronts, know what a write makes."""
         expensive = self._shard.expensive
         expensive.note_filled_keys(args)
         if cost_bytes > limits.CACHED_ROW_BYTES:
             expensive.note_sizes(args)
-        elif args[0] in INTERNAL or spec_of(args).copies_value(args):
+        elif copies:
             self._value_bytes += sum(map(len, args))
 
     def _play(self) -> bool:
