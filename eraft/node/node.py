@@ -635,7 +635,6 @@ class Node:
         for client in list(self.service.clients.values()):
             client.on_users_changed()
         self.events.subscriptions.on_users_changed()
-        self.batch_server.callers.clear()
         for shard in self.router.groups.values():
             shard.sync_notifier()
         self.service.waiting.route_soon()  # some may have waited for them

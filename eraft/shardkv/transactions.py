@@ -46,11 +46,6 @@ def command(name: bytes, key: bytes, commands: bytes, watched: Watched | None) -
     return [name, key, b"" if watched is None else watched.encode(), commands]
 
 
-def of_script(writes: bytes, key: bytes) -> list[bytes]:
-    """Return `_EXEC` with what a script has written; `key` is one of its bucket."""
-    return command(EXEC, key, writes, None)
-
-
 def split(commands: bytes) -> Iterator[list[bytes]]:
     """Yield commands in canonical form one by one."""
     offset = 0

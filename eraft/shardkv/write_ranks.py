@@ -39,8 +39,8 @@ _NEUTRAL: Final = frozenset(
 """They do not grow. But producers send them too, so they do not count as removals."""
 
 
-def rank_of(args: list[bytes], *, of_script: bool = False) -> Rank:
-    """Return the rank of a command for the log, which may stand for the writes `of_script`."""
+def rank_of(args: list[bytes]) -> Rank:
+    """Return the rank of a command for the log. A script's writes come as an `_EXEC`."""
     pushes = grows = removes = False
     for spec, part in _writes(args):
         name = part[0]
@@ -57,7 +57,7 @@ def rank_of(args: list[bytes], *, of_script: bool = False) -> Rank:
         return Rank.DRAIN
     if pushes:
         return Rank.PUSH
-    if of_script or args[0] in INTERNAL:
+    if args[0] in INTERNAL:
         return Rank.TRANSACTION
     return Rank.COMMAND if sum(map(len, args)) <= limits.SMALL_WRITE_BYTES else Rank.PUSH
 

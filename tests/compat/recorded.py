@@ -50,7 +50,7 @@ def transaction(line: str, watched: Watched | None = None) -> list[bytes]:
 
 def script(writes: list[list[bytes]], key: bytes) -> list[bytes]:
     """Return the command that stands for a script with these writes."""
-    return transactions.of_script(_encoded(writes), key)
+    return transactions.command(transactions.EXEC, key, _encoded(writes), None)
 
 
 def once(token: str, command: list[bytes], reply: bytes = b"") -> list[bytes]:

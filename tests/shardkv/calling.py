@@ -13,6 +13,7 @@ PLAIN = Permissions(User(commands=("+@all",), keys=("~*",)), PROTOCOL).fast_comm
 
 
 def calls_on(rows: ReplicaRows, index: int, clock_ms: int, *, plain: bool) -> ScriptCalls:
-    calls = ScriptCalls(new_write_set(rows, index, clock_ms), BUCKET, int, lambda spec, args: None)
+    calls = ScriptCalls(new_write_set(rows, index, clock_ms), BUCKET, int)
+    calls.authorize = lambda spec, args: None
     calls.fast_path_commands = PLAIN if plain else None
     return calls

@@ -50,7 +50,8 @@ def test_what_a_script_writes_fits_into_an_entry() -> None:
     value = bytes(limits.LARGEST_VALUE_BYTES)
     for last in (value[: limits.MIB], value):
         data = new_write_set(Group().rows, 2, START_MS)
-        calls = ScriptCalls(data, BUCKET, int, lambda spec, args: None)
+        calls = ScriptCalls(data, BUCKET, int)
+        calls.authorize = lambda spec, args: None
         data.limit_work(inf)
         assert [calls([b"SET", KEY, value]) for _ in range(2)] == [resp.OK] * 2
         with pytest.raises(Aborted, match=f"too much .{limits.TRANSACTION_BYTES} bytes"):

@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 from eraft.node.clients.connection import Connection
-from eraft.node.commands.client_subcommands import describe_client
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import INTERNAL, CommandSpec, spec_of
-from eraft.shardkv.permissions import Denied
 from eraft.shardkv.transactions import KEYLESS, parts
 
 
@@ -23,21 +21,6 @@ def authorize(connection: Connection, spec: CommandSpec, args: list[bytes]) -> N
             return
         raise validation.CommandError(authenticator.refusal())
     context = b"toplevel" if session.transaction is None else b"multi"
-    denied = check_permissions(connection, context, spec, args)
+    denied = connection.caller.authorize(spec, args, context)
     if denied is not None:
         raise validation.CommandError(denied.reply)
-
-
-def check_permissions(
-    connection: Connection, context: bytes, spec: CommandSpec, args: list[bytes]
-) -> Denied | None:
-    """Return why the connection's user may not call a command, and add that to ACL LOG."""
-    service, account = connection.service, connection.session.account
-    if account is None:
-        return Denied(b"command", spec.name.lower())
-    denied = account.permissions.authorize(spec, args)
-    if denied is not None:
-        service.authenticator.denials.add(
-            *denied, account.name, lambda: describe_client(service.context, connection), context
-        )
-    return denied

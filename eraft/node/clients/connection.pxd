@@ -2,7 +2,7 @@ cimport cython
 from libc.stdint cimport int64_t
 
 cimport eraft._core.client.connection_input as connection_input
-from eraft._core.client.pending_replies cimport PendingReply as CPendingReply, Queue
+from eraft._core.client.pending_replies cimport Calls, Queue
 from eraft._core.client.resp cimport Parser
 from eraft._core.client.shared_state cimport Budget
 from eraft.node.turn cimport Turn
@@ -12,7 +12,7 @@ cdef object _ON, _SKIP
 
 
 cdef class Connection(connection_input.ConnectionInput):
-    cdef public object service, hung_up, has_eof
+    cdef public object service, caller, hung_up, has_eof
     cdef public Turn turn
     cdef public tuple held
     cdef public frozenset allowed
@@ -26,6 +26,10 @@ cdef class Connection(connection_input.ConnectionInput):
     )
     cpdef parse_input(self)
 
+    @cython.locals(calls=Calls)
+    cpdef count_fast_call(self, name, int64_t work_bytes)
+
+    cpdef bint may_skip_dispatch(self) except -1
     cdef _pause(self)
     cpdef resume(self)
 

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from typing import Any, TypeAlias
 
 from eraft import databases, limits
-from eraft._impl import connection_input, resp
+from eraft._impl import connection_input, pending_replies, resp
 from eraft.node.auth.authenticator import Account
 from eraft.node.clients.client_states import (
     BLOCKED,
@@ -27,6 +27,7 @@ from eraft.node.clients.client_states import (
 from eraft.node.clients.cluster.paused_router import Paused
 from eraft.node.clients.cluster.shard_reads import FastPathReads
 from eraft.node.clients.service import Service
+from eraft.node.execution.caller import Caller
 from eraft.node.execution.reading import KeyRead
 from eraft.node.relay import relay_frames
 from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, NOT_APPLIED, OUTCOME_UNKNOWN
@@ -110,6 +111,7 @@ class Connection(connection_input.ConnectionInput):
         )
         self.service = service
         self.turn = turn
+        self.caller = Caller(service.context, service.monitors, session)
         self.held: Held | None = None
         """The command that waits. Nothing behind it is parsed."""
         self.hung_up: Callable[[], bool] = bool
@@ -274,6 +276,18 @@ class Connection(connection_input.ConnectionInput):
             readonly=session.readonly,
             encrypted=session.encrypted,
         )
+
+    def may_skip_dispatch(self) -> bool:
+        """Return whether dispatch would neither queue, hold nor show an authorized command."""
+        return self.parser.fast and self.parser.queue is None and not self.watch_pending
+
+    def count_fast_call(self, name: bytes, work_bytes: int) -> None:
+        """Count a command that skips dispatch."""
+        by_name = self.parser.calls
+        calls = by_name.get(name) or by_name.setdefault(name, pending_replies.Calls())
+        calls.admitted += 1
+        self.session.last_command = name
+        self.turn.answer_budget.left_bytes -= work_bytes
 
     # Parsing
 

@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from eraft._impl import hashing, resp
 from eraft.node.clients.authorization import authorize
 from eraft.node.clients.cluster import key_commands, script_commands
 from eraft.node.clients.connection import Connection
 from eraft.node.clients.standalone import relayed_commands
+from eraft.node.execution.write_sets import WriteSetRequest
 from eraft.node.relay.relay_frames import WRITES
-from eraft.node.shards.script_calls import ScriptCalls
 from eraft.shardkv import idempotency
 from eraft.shardkv.command_table import tags, validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind, spec_of
@@ -36,11 +34,8 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
         _relay(connection, once, inner, spec, args, since_s)
     elif inner.kind is Kind.SCRIPT:
         validation.check_bucket([key, *validation.keys_of(inner, command)])
-
-        def run(calls: ScriptCalls) -> Any:  # a known token needs no script
-            return script_commands.Invocation(connection, inner, command)(calls)
-
-        script_commands.submit(connection, hashing.bucket_of(key), run, spec, args, since_s, once)
+        script = WriteSetRequest(connection.caller, [inner.name, *command[1:]], once)
+        script_commands.submit(connection, script, spec, args, hashing.bucket_of(key), since_s)
     else:
         command = validation.admit(inner, command)
         validation.check_bucket([key, inner.key_of(command)])

@@ -1,11 +1,10 @@
 cimport cython
 
-from eraft._core.client.pending_replies cimport Calls
 from eraft._core.client.resp cimport Parser
 from eraft.node.clients.connection cimport Connection
 
 
-@cython.locals(parser=Parser, calls=Calls)
+@cython.locals(parser=Parser)
 cpdef admit_or(dispatch, Connection connection, list args)
 
 

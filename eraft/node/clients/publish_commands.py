@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from eraft import databases, limits
-from eraft._impl import pending_replies
 from eraft.node.clients.cluster import key_commands
 from eraft.node.clients.cluster.script_commands import Dispatch
 from eraft.node.clients.connection import Connection
@@ -23,11 +22,8 @@ def admit_or(dispatch: Dispatch, connection: Connection, args: list[bytes]) -> N
     if queue is None:
         dispatch(connection, args)
         return
-    parser, batch, name = connection.parser, queue.batch, b"PUBLISH"
-    connection.turn.answer_budget.left_bytes -= limits.ELEMENT_WORK_BYTES
-    calls = parser.calls.get(name) or parser.calls.setdefault(name, pending_replies.Calls())
-    calls.admitted += 1
-    connection.session.last_command = name
+    parser, batch = connection.parser, queue.batch
+    connection.count_fast_call(b"PUBLISH", limits.ELEMENT_WORK_BYTES)
     receivers = b"%d" % connection.service.count_receivers(_CHANNEL, args[1])
     pending = connection.open_reply(connection.turn.now_s)
     connection.replies.mark_last(queue.mark, pending)
@@ -43,9 +39,7 @@ def _find_queue(connection: Connection, args: list[bytes]) -> RelayQueue | None:
     parser, service = connection.parser, connection.service
     if (
         b"PUBLISH" not in connection.allowed
-        or not parser.fast
-        or parser.queue is not None
-        or connection.watch_pending
+        or not connection.may_skip_dispatch()
         or len(args[1]) > limits.KEY_SIZE_BYTES
     ):
         return None

@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-from functools import partial
-
 from eraft import limits
 from eraft._impl import resp
 from eraft.node.clients.authorization import authorize
 from eraft.node.clients.cluster import key_commands, keyless_scripts, script_commands
 from eraft.node.clients.connection import Connection
-from eraft.node.clients.leader_execution import run_transaction
 from eraft.node.clients.standalone import relayed_commands
 from eraft.node.commands.transactions import HARMLESS
+from eraft.node.execution.write_sets import WriteSetRequest
 from eraft.node.relay.relay_frames import READS, WRITES
 from eraft.node.routing import router
 from eraft.node.session.transaction import Transaction
@@ -160,21 +158,21 @@ def _play(
     since_s: float,
 ) -> None:
     """Have the leader execute a transaction on a write set. Its bucket is -1 if it names no key."""
-    versions = watched.encode() if watched else b""
-    run = partial(run_transaction, connection, transaction.commands, versions)
+    command = transactions.command(transactions.EXEC, b"", transaction.commands, watched)
+    request = WriteSetRequest(connection.caller, command, transaction.once)
 
     def keep_while_held() -> None:
         if connection.held is not None:
             connection.session.transaction, connection.session.watched = transaction, watched
 
     def submit(bucket: int, since_s: float) -> None:
-        script_commands.submit(connection, bucket, run, spec, args, since_s, transaction.once)
+        script_commands.submit(connection, request, spec, args, bucket, since_s)
         keep_while_held()
 
     if bucket >= 0:
         submit(bucket, since_s)
     else:
         keyless_scripts.execute(
-            connection, run, spec, args, since_s, submit, is_killable=bool(transaction.scripts)
+            connection, request, spec, args, since_s, submit, is_killable=bool(transaction.scripts)
         )
         keep_while_held()

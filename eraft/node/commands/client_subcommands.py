@@ -10,7 +10,6 @@ from eraft._impl import resp
 from eraft.node.commands.context import Args, ServerContext
 from eraft.node.commands.error_texts import NO_REPLY, error, misused, read_timeout_ms
 from eraft.node.commands.statistics import NO_COMMAND
-from eraft.node.session.connected_client import ConnectedClient
 from eraft.node.session.session import ReplyMode, Session
 from eraft.shardkv.command_table.specs import CommandGroup
 from eraft.shardkv.errors import NOT_AN_INTEGER, SYNTAX_ERROR, parse_int
@@ -135,21 +134,19 @@ def _type_of(session: Session) -> bytes:
 
 
 def describe(context: ServerContext, session: Session) -> bytes:
-    """Return the line of CLIENT LIST about a session."""
-    return describe_client(context, context.clients[session.id])
-
-
-def describe_client(context: ServerContext, client: ConnectedClient) -> bytes:
-    """Return the same about a connection, which need not be in that list."""
-    now_s, session = context.turn.now_s, client.session
-    input_bytes, output_bytes = client.input_bytes, client.replies.size_bytes
+    """Return the line of CLIENT LIST about a session, which may have no connection here."""
+    now_s, command = context.turn.now_s, session.last_command
+    input_bytes = output_bytes = pending = spared = 0
+    if client := context.clients.get(session.id):
+        input_bytes, output_bytes = client.input_bytes, client.replies.size_bytes
+        pending, spared = len(client.replies), client.replies.spared
+        command = client.parser.last_fast_command or command
     transaction = session.transaction
     queued = -1 if transaction is None else transaction.batch.count
     channels, patterns, shards = map(len, session.subscriptions or ({}, {}, {}))
     flags = b"O" * session.monitor + b"P" * bool(session.subscriptions)
     flags += b"x" * (queued >= 0) + b"b" * (session.blocked is not None)
-    flags += b"r" * session.readonly + b"e" * client.replies.spared
-    command = client.parser.last_fast_command or session.last_command
+    flags += b"r" * session.readonly + b"e" * spared
     fields = (
         (b"id", b"%d" % session.id),
         (b"addr", session.addr.encode()),
@@ -168,7 +165,7 @@ def describe_client(context: ServerContext, client: ConnectedClient) -> bytes:
         # redis-py 5 fails on a line without all of these.
         *((name, b"0") for name in (b"qbuf-free", b"argv-mem", b"multi-mem", b"rbs", b"rbp")),
         (b"obl", b"0"),
-        (b"oll", b"%d" % len(client.replies)),
+        (b"oll", b"%d" % pending),
         (b"omem", b"%d" % output_bytes),
         (b"tot-mem", b"%d" % (input_bytes + output_bytes)),
         (b"events", b"r"),

@@ -15,6 +15,7 @@ from eraft.node.replica.read_request import Read
 from eraft.node.session.large_reply import LargeReply
 from eraft.node.session.reply_queue import ReplyQueue
 from eraft.node.shards.shard_base import ShardBase
+from eraft.shardkv.command_table.specs import INTERNAL
 from eraft.shardkv.keys_read import keys_read
 from eraft.shardkv.reply_encoder import ReplyEncoder
 from eraft.shardkv.shard_state_machine import ClockBehind, EntryUnfinished, Steps, TurnOver
@@ -82,9 +83,15 @@ def park_for_rows(shard: ShardBase, read: KeyRead) -> bool:
 
 
 def row_keys(shard: ShardBase, commands: Iterable[list[bytes]], tag: bytes = b"") -> list[bytes]:
-    """Return the keys of the rows that admitted commands will read."""
+    """Return the keys of the rows that admitted commands will read.
+
+    Large transactions are left out: to go through them would take more than a turn.
+    """
+    small = (
+        it for it in commands if it[0] not in INTERNAL or len(it[-1]) <= limits.CHEAP_WRITE_BYTES
+    )
     prefix = shard.rows.data_prefix
-    return [codec.data_key(prefix, key) for args in commands for key in keys_read(args, True, tag)]
+    return [codec.data_key(prefix, key) for args in small for key in keys_read(args, True, tag)]
 
 
 def execute(shard: ShardBase, args: list[bytes], now_ms: int, tag: bytes = b"") -> Any:

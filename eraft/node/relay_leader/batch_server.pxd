@@ -6,7 +6,6 @@ from eraft.node.relay_leader.request cimport Request
 
 @cython.final
 cdef class BatchServer:
-    cdef readonly object callers
     cdef object _service, _router
     cdef readonly dict _newest, _requests
 

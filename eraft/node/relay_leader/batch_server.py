@@ -11,7 +11,6 @@ from eraft.node.clients.service import Service
 from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import WRITES, Answer, Attempt
 from eraft.node.relay_leader.admission import Admission
-from eraft.node.relay_leader.callers import Callers
 from eraft.node.relay_leader.logged_batch import LoggedBatch
 from eraft.node.relay_leader.played_batch import PlayedBatch
 from eraft.node.relay_leader.read_batch import ReadBatch, RefusedBatch
@@ -25,7 +24,6 @@ class BatchServer:
     """Works on one batch at most for each front, database and kind."""
 
     def __init__(self, service: Service, router: Router) -> None:
-        self.callers = Callers(service)
         self._service = service
         self._router = router
         self._newest: dict[tuple[int, int, int], Attempt] = {}
@@ -109,7 +107,7 @@ class BatchServer:
             shard.add(batch.command(commands), batch, admission.cost_bytes)
         elif users > self._service.authenticator.revision:
             batch.answer(Answer.AGAIN)
-        elif (played := PlayedBatch(batch, commands, self.callers, texts)).lacks_scripts:
+        elif (played := PlayedBatch(batch, commands, texts)).lacks_scripts:
             batch.answer(Answer.NO_SCRIPT)
         else:
             shard.scripts.add(played)

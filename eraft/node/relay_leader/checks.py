@@ -23,14 +23,8 @@ _SMALL_VALUES.large_rows = set()
 
 
 @cache
-def all_commands() -> resp.CommandTable:
-    """Return the table of all fast-path commands, on any keys."""
-    return resp.CommandTable(fast_path_commands())
-
-
-@cache
 def batch_commands() -> resp.CommandTable:
-    """Return the same table with messages, which only batches of writes have."""
+    """Return the fast-path commands and messages, which only batches of writes have."""
     messages = (FastSyntax(name, b"kvvi") for name in pubsub.LOGGED)
     return resp.CommandTable((*fast_path_commands(), *messages))
 

@@ -10,24 +10,25 @@ from contextlib import suppress
 from typing import Any, Final
 
 from eraft import limits
-from eraft._impl import reply_codec, resp
-from eraft.node.clients import leader_execution
-from eraft.node.clients.authorization import check_permissions
+from eraft._impl import reply_codec
+from eraft.node.execution import reading
+from eraft.node.execution.caller import Caller
+from eraft.node.execution.transaction_calls import TOO_MUCH_WORK
+from eraft.node.execution.write_sets import WriteSetRequest
 from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import SHA1_CHARS, Answer
 from eraft.node.relay_leader import absent_keys
-from eraft.node.relay_leader.callers import Callers
 from eraft.node.relay_leader.checks import Checker
 from eraft.node.relay_leader.logged_batch import LoggedBatch
 from eraft.node.replica.proposals import Waiter
 from eraft.node.replica.read_request import LoneRead, Read
+from eraft.node.session.session import Session
 from eraft.node.shards.script_calls import ScriptCalls, TooLong
-from eraft.node.shards.script_queue import NO_WRITES, Outcome, Script, log_command
+from eraft.node.shards.script_queue import Later, Outcome, Script
 from eraft.scripting import Script as LuaScript
-from eraft.shardkv import batches, idempotency, transactions
-from eraft.shardkv.command_table.specs import CommandSpec, Kind
+from eraft.shardkv import batches, transactions
+from eraft.shardkv.command_table.specs import Kind
 from eraft.shardkv.errors import REPLY_TOO_LARGE, Aborted, CommandError
-from eraft.shardkv.permissions import Denied
 from eraft.shardkv.types.keyspace import TurnOver
 from eraft.shardkv.watching import Watched, has_absent_key
 from eraft.shardkv.write_set import WriteSet
@@ -38,23 +39,19 @@ _TOO_LARGE: Final = (
 )
 
 
-class _Later(Exception):
-    """The command has not begun, and belongs to the next batch."""
-
-
 class PlayedBatch(Script):
     """The admitted commands of a batch; `texts` are those of scripts that this node may lack."""
 
-    def __init__(
-        self, batch: LoggedBatch, commands: bytes, callers: Callers, texts: list[bytes]
-    ) -> None:
-        deadline_s = batch.turn.now_s + batch.turn.hold_s
-        super().__init__(batch, self._judge, batch.bucket, deadline_s, None)
+    def __init__(self, batch: LoggedBatch, commands: bytes, texts: list[bytes]) -> None:
+        service, now_s = batch.service, batch.turn.now_s
+        super().__init__(batch, batch.bucket, now_s + batch.turn.hold_s)
         self._batch = batch
         self._commands = list(transactions.split(commands))
-        self._callers = callers
-        self._caller = callers.of(None)
-        self._scripts = batch.service.context.scripts
+        session = Session(
+            0, "relay:0", "relay:0", now_s, database=batch.attempt[1], standalone=True
+        )
+        self._caller = Caller(service.context, service.monitors, session)
+        self._scripts = service.context.scripts
         self._texts = {LuaScript.sha1_of(text): text for text in texts}
         self.slack_bytes = limits.CACHED_ROW_BYTES  # the replies to a batch have to fit a frame
 
@@ -67,6 +64,11 @@ class PlayedBatch(Script):
     def _uncached(self, sha1s: bytes) -> list[bytes]:
         names = (sha1s[at : at + SHA1_CHARS] for at in range(0, len(sha1s), SHA1_CHARS))
         return [sha1 for sha1 in names if sha1 not in self._scripts.cache]
+
+    def row_keys(self) -> list[bytes]:
+        decode = relay_frames.decode_command
+        commands = (decode(it[-1]) if it[0] == relay_frames.AS else it for it in self._commands)
+        return reading.row_keys(self._batch.shard, commands, self._batch.tag)
 
     def play(self, calls: ScriptCalls, data: WriteSet) -> Outcome:
         batch = self._batch
@@ -84,14 +86,15 @@ class PlayedBatch(Script):
 
     def _play_all(self, total: ScriptCalls, data: WriteSet) -> tuple[list[bytes], bytes, bool]:
         """Return the replies, the writes, and whether the write set has further ones."""
-        replies, writes, size_bytes = [], [], 0
-        turn, budget = self._batch.turn, self._batch.turn.answer_budget
-        epoch_of = self._batch.shard.state_machine.ownership.epoch_of
+        replies, writes, self.used_bytes = [], [], 0
+        shard, turn, budget = self._batch.shard, self._batch.turn, self._batch.turn.answer_budget
+        epoch_of = shard.state_machine.ownership.epoch_of
         calls, stop_bytes = total, data.work_bytes + limits.APPLY_WORK_BYTES
         for args in self._commands:
             try:
-                reply, logged, is_dropped = self._play(args, calls, data, size_bytes)
-            except (_Later, Aborted) as end:
+                request = self._prepare(args, calls, data)
+                reply, command, is_dropped = request.execute(shard, self, calls, data)
+            except (Later, Aborted) as end:
                 if calls is total and type(end) is TooLong:
                     raise
                 data.restore_absences()
@@ -103,45 +106,26 @@ class PlayedBatch(Script):
                     total.work_bytes += calls.work_bytes
             budget.left_bytes -= limits.PART_WORK_BYTES
             replies.append(reply)
-            writes.append(logged)
-            size_bytes += len(reply) + len(logged)
-            is_enough = size_bytes >= limits.RELAY_BATCH_BYTES or data.work_bytes >= stop_bytes
+            writes.append(_in_batch(command))
+            self.used_bytes += len(reply) + len(writes[-1])
+            is_enough = self.used_bytes >= limits.RELAY_BATCH_BYTES or data.work_bytes >= stop_bytes
             if is_dropped or is_enough or self.is_long or turn.scripts_wait or budget.spent:
                 break
-            calls = ScriptCalls(data, self.bucket, epoch_of, self.judge)
+            calls = ScriptCalls(data, self.bucket, epoch_of)
         return replies, b"".join(writes), is_dropped
 
-    def _play(
-        self, args: list[bytes], calls: ScriptCalls, data: WriteSet, before_bytes: int
-    ) -> tuple[bytes, bytes, bool]:
-        """Return the reply to a command and its writes, both encoded, and whether it was aborted.
-
-        Raises:
-            Aborted: it may succeed as the first of a batch, or as a long script.
-        """
-        args, once = self._unwrap(args, data), None
-        if args[0] == idempotency.ONCE:
-            once, args = idempotency.Request(*args[1:4]), relay_frames.decode_command(args[-1])
-            if (known := self._known_reply(once, data)) is not None:
-                return known, b"", False
+    def _prepare(self, args: list[bytes], calls: ScriptCalls, data: WriteSet) -> WriteSetRequest:
+        request = WriteSetRequest(self._caller, self._unwrap(args, data))
+        args, calls.key, calls.tag = request.args, data.tag, data.tag
         if args[0] == transactions.EXEC and self._is_only_forgotten(args[2], calls, data):
-            args = transactions.command(transactions.EXEC, args[1], args[3], None)
-        calls.key = calls.tag = data.tag
-        try:
-            reply = leader_execution.run_request(self._caller, args, 0, calls)
-            kept, logged = _encode(reply, calls.writes, once)
-            if before_bytes + len(kept) + len(logged) > limits.RELAY_REPLIES_BYTES:
-                raise Aborted(_TOO_LARGE if logged else REPLY_TOO_LARGE)
-        except Aborted as end:
-            if before_bytes or (type(end) is TooLong and not self.is_long):
-                raise
-            return *_encode(end.reply, NO_WRITES, once), True
-        except CommandError as refusal:  # there is no such script, so its token stays new
-            return reply_codec.encode(refusal.reply), b"", False
-        shard = self._batch.shard
-        if shard.refusal and (full := shard.refusal_of([transactions.EXEC, b"", b"", logged])):
-            return reply_codec.encode(full), b"", True  # its token stays new
-        return kept, logged, False
+            request.args = transactions.command(transactions.EXEC, args[1], args[3], None)
+        return request
+
+    def encode(self, reply: Any, command: list[bytes] | None) -> bytes:
+        encoded = reply_codec.encode(reply)
+        if self.used_bytes + len(encoded) + len(_in_batch(command)) > limits.RELAY_REPLIES_BYTES:
+            raise Aborted(_TOO_LARGE if command else REPLY_TOO_LARGE)
+        return encoded
 
     def _is_only_forgotten(self, watched: bytes, calls: ScriptCalls, data: WriteSet) -> bool:
         """Return whether watched keys would count as changed, though they have not."""
@@ -153,35 +137,20 @@ class PlayedBatch(Script):
     def _unwrap(self, args: list[bytes], data: WriteSet) -> list[bytes]:
         """Return the command in an `_AS`, once its user and its scripts are ready."""
         if args[0] != relay_frames.AS:
-            self._caller = self._callers.of(None)
             return args
         _, user, sha1s, command = args
         for sha1 in self._uncached(sha1s):
             if sha1 not in self._texts or (self._batch.turn.scripts_wait and not self.is_long):
-                raise _Later
+                raise Later
             with suppress(CommandError):  # the command then lacks its script
                 self._scripts.add(self._texts[sha1])
-        self._caller, args = self._callers.of(user), relay_frames.decode_command(command)
-        self._caller.session.database = self._batch.attempt[1]
+        self._caller.session.account = self._batch.service.authenticator.accounts.get(user)
+        args = relay_frames.decode_command(command)
         try:
             Checker(data.tag, _KINDS, data.work).check(args)
         except TurnOver:
-            raise TooLong(leader_execution.TOO_MUCH_WORK) from None
+            raise TooLong(TOO_MUCH_WORK) from None
         return args
-
-    def _known_reply(self, once: idempotency.Request, data: WriteSet) -> bytes | None:
-        """Return the encoded reply if the token is known; otherwise claim it for this entry."""
-        if once.name in data.tokens:
-            raise _Later
-        state_machine = self._batch.shard.state_machine
-        known = state_machine.tokens.find(once.name, state_machine.clock_ms)
-        if known is not None:
-            return reply_codec.encode(idempotency.answer(known, once.digest))
-        data.tokens.add(once.name)
-        return None
-
-    def _judge(self, spec: CommandSpec, args: list[bytes]) -> Denied | None:
-        return check_permissions(self._caller, b"lua", spec, args)
 
     def logged(self, reply: bytes) -> Waiter:
         return self._batch
@@ -190,13 +159,11 @@ class PlayedBatch(Script):
         return _Unlogged(self._batch, reply)
 
 
-def _encode(
-    reply: Any, writes: resp.WriteBatch, once: idempotency.Request | None
-) -> tuple[bytes, bytes]:
-    if once is None:
-        return reply_codec.encode(reply), writes.commands
-    logged = log_command(writes, once.key, reply, once)
-    return reply_codec.encode(reply), resp.encode([logged], 0, 1, 2)
+def _in_batch(command: list[bytes] | None) -> bytes:
+    """Return the log command of a request as a batch has it: that is atomic without `_EXEC`."""
+    if command is None:
+        return b""
+    return command[-1] if command[0] == transactions.EXEC else relay_frames.encode_command(command)
 
 
 class _Unlogged(LoneRead):

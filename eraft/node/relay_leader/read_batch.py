@@ -18,6 +18,7 @@ from eraft.node.shards import wait_queue
 from eraft.node.shards.shard_base import ShardBase
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv import handlers, scan
+from eraft.shardkv.command_table.fast_commands import all_commands
 from eraft.shardkv.command_table.specs import Kind
 from eraft.shardkv.errors import REPLY_TOO_LARGE, CommandError
 from eraft.shardkv.reply_encoder import ReplyEncoder
@@ -41,7 +42,7 @@ class ReadBatch(Request):
         """Ask for the read index."""
         self.after_writes = self.reads_large = self._is_sliced = False
         self.barrier = self.now_ms = self._size_bytes = 0
-        self._scanner = relayed.Scanner(checks.all_commands(), self.tag, self.commands)
+        self._scanner = relayed.Scanner(all_commands(), self.tag, self.commands)
         if self.attempt[0] >= relay_frames.LONG_READS:
             for protocol, command in relay_frames.PIECES.items():
                 if self.commands.startswith(command):

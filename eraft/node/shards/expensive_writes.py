@@ -66,10 +66,10 @@ class ExpensiveWrites:
             internal_errors.report(args[0], bug)
             return limits.EXPENSIVE_WRITE_BYTES
 
-    def refusal_of(self, args: list[bytes], *, of_script: bool = False) -> resp.ReplyError | None:
+    def refusal_of(self, args: list[bytes]) -> resp.ReplyError | None:
         """Return the error if the disks are too full for a command for the log, otherwise None."""
         shard, refusal = self._shard, self._shard.refusal
-        if refusal is not None and rank_of(args, of_script=of_script) > refusal.rank:
+        if refusal is not None and rank_of(args) > refusal.rank:
             size_bytes = footprint(args, self.estimate_cost)
             refusal = shard.host.disk_space.refusal_of_size(shard, size_bytes)
         return refusal.reply if refusal else None

@@ -77,7 +77,7 @@ class LongScript:
         self._term, self._index = shard.raft.term, shard.entries.last_index + 1
         self._data = new_write_set(shard.rows, self._index, clock_ms)
         epoch_of = shard.state_machine.ownership.epoch_of
-        self._calls = LongCalls(self._data, script.bucket, epoch_of, script.judge)
+        self._calls = LongCalls(self._data, script.bucket, epoch_of)
 
     def start(self) -> None:
         """Reserve the next entry, and run a slice in each turn."""

@@ -4,11 +4,11 @@ cimport eraft._core.lua.fast_calls as fast_calls
 
 
 cdef class ScriptCalls(fast_calls.CallsBase):
-    cdef public object now_ms, protocol, work_limit_bytes, count_receivers
+    cdef public object now_ms, protocol, work_limit_bytes, authorize, count_receivers
     cdef public double left_s
     cdef public int64_t work_bytes, later_writes
     cdef public list refusals
-    cdef object _authorize, _data, _epoch_of
+    cdef object _data, _epoch_of
 
     cdef _call(self, list args)
     cdef _find(self, list args)

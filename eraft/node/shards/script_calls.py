@@ -1,7 +1,7 @@
 """The commands that a script calls."""
 
 from collections.abc import Callable
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from eraft import limits
 from eraft._impl import fast_calls, hashing, resp
@@ -28,9 +28,6 @@ from eraft.shardkv.types.keyspace import TurnOver
 from eraft.shardkv.watching import changed, watched_keys
 from eraft.shardkv.write_set import WriteSet
 from eraft.types import PROTOCOL
-
-Judge: TypeAlias = "Callable[[CommandSpec, list[bytes]], Denied | None]"
-"""Returns why the user who runs the script may not call a command, None if that is allowed."""
 
 _UNKNOWN: Final = b"Unknown Redis command called from script: '%b'"
 _NONE: Final[frozenset[bytes]] = frozenset()
@@ -69,16 +66,12 @@ class ScriptCalls(fast_calls.CallsBase):
     and `check_reply` looks at how the script has ended.
     """
 
+    authorize: Callable[[CommandSpec, list[bytes]], Denied | None]
+    """Returns why the script's user may not call a command. Each request sets it."""
     count_receivers: pubsub.CountReceivers
-    """Set by the node, before a script or a transaction runs."""
 
     def __init__(
-        self,
-        data: WriteSet | None,
-        bucket: int,
-        epoch_of: Callable[[int], int],
-        judge: Judge,
-        now_ms: int = 0,
+        self, data: WriteSet | None, bucket: int, epoch_of: Callable[[int], int], now_ms: int = 0
     ) -> None:
         """Prepare a script that may use the keys of one bucket; the last move of each had an epoch.
 
@@ -98,7 +91,6 @@ class ScriptCalls(fast_calls.CallsBase):
         self.work_bytes = 0
         """The work of the commands that were left to their declared functions."""
         self._data = data
-        self._authorize = judge
         self.protocol = PROTOCOL
         """The version that the cluster uses: newer commands are unknown."""
         self.reads_only = False
@@ -144,7 +136,7 @@ class ScriptCalls(fast_calls.CallsBase):
             if not refusal.command:
                 return False if _is_of_redis(_name(args)) else None
             spec = ALL_COMMANDS[refusal.command]  # the number of its arguments is wrong
-        return self._authorize(spec, args) is None
+        return self.authorize(spec, args) is None
 
     def changed(self, watched: bytes) -> bool:
         """Return whether one of the encoded keys has changed since it was watched."""
@@ -200,7 +192,7 @@ class ScriptCalls(fast_calls.CallsBase):
             raise self._refuse(b"%b: '%b'" % (_REFUSED, spec.name.lower()))
         if self.reads_only and (is_logged or "write" in spec.flags):
             raise CommandError(_READS_ONLY)
-        denied = self._authorize(spec, args)
+        denied = self.authorize(spec, args)
         if denied is not None:
             raise CommandError(_DENIALS[denied.reason])
         return spec

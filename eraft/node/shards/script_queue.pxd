@@ -1,8 +1,6 @@
 cimport cython
 from libc.stdint cimport int64_t
 
-from eraft._core.client.connection_input cimport ConnectionInput
-from eraft._core.client.pending_replies cimport PendingReply as CPendingReply
 from eraft._core.client.shared_state cimport Budget
 from eraft._core.client.write_batch cimport WriteBatch
 from eraft.node.replica.replica cimport Replica
@@ -11,26 +9,16 @@ from eraft.node.shards.script_calls cimport ScriptCalls
 
 
 cdef class Script:
-    cdef readonly object client, judge, bucket, once
+    cdef readonly object client, bucket
     cdef readonly double deadline_s
-    cdef public object slack_bytes
+    cdef public object slack_bytes, used_bytes
     cdef public bint is_long
     cdef bint rehearsed
 
     cpdef tuple play(self, ScriptCalls calls, data)
     cpdef logged(self, bytes reply)
     cpdef settled(self, bytes reply)
-
-
-cdef class ClientScript(Script):
-    cdef public object run
-
-    cpdef tuple play(self, ScriptCalls calls, data)
-    cpdef logged(self, bytes reply)
-    cpdef settled(self, bytes reply)
-
-    @cython.locals(client=ConnectionInput)
-    cpdef bytes encode(self, reply)
+    cpdef bytes encode(self, reply, list command)
 
 
 @cython.final
@@ -38,14 +26,14 @@ cdef class ScriptQueue:
     cdef Replica _shard
     cdef object _expensive
     cdef readonly object waiting
+    cdef dict _parked
     cdef public bint running
     cdef public Script long
 
     cpdef add(self, Script script)
 
     @cython.locals(
-        shard=Replica, turn=Turn, budget=Budget, script=Script, usable=bint, known=bint,
-        has_room=bint,
+        shard=Replica, turn=Turn, budget=Budget, script=Script, usable=bint, has_room=bint,
     )
     cpdef take(self, WriteBatch batch, index, clock_ms)
 
@@ -58,15 +46,3 @@ cdef class ScriptQueue:
     ) except -1
 
     cdef bint _overtakes_replies(self, Script script, data, index) except -1
-    cdef bint _answer_again(self, Script script, once) except -1
-    cdef _settle(self, Script script, bytes reply, index)
-
-
-cpdef log_command(WriteBatch writes, key, reply, once)
-
-
-@cython.final
-cdef class ScriptReply:
-    cdef readonly object count, deadline_s, queue
-    cdef readonly CPendingReply slot
-    cdef bytes _reply

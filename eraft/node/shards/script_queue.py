@@ -11,26 +11,25 @@ too if they need that. One that is too much for a turn runs again: see `long_scr
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable
-from typing import Any, Final, Protocol, TypeAlias
+from functools import partial
+from typing import Any, Protocol, TypeAlias
 
 from eraft import limits
-from eraft._impl import apply, reply_codec, resp
-from eraft.node.clients.cluster.shard_reads import SettledRead, ShardClient
+from eraft._impl import resp
 from eraft.node.replica.proposals import Waiter
 from eraft.node.replica.read_request import Read
-from eraft.node.session.reply_queue import PendingReply
 from eraft.node.shards.expensive_writes import ExpensiveWrites
-from eraft.node.shards.script_calls import Judge, ScriptCalls, TooLong
+from eraft.node.shards.script_calls import ScriptCalls, TooLong
 from eraft.node.shards.shard_base import TICK, ShardBase, Unattended
-from eraft.shardkv import idempotency, transactions
-from eraft.shardkv.errors import Aborted, CommandError
-from eraft.shardkv.idempotency import Request
+from eraft.shardkv import idempotency
 from eraft.shardkv.write_set import WriteSet, new_write_set
 
 Outcome: TypeAlias = "tuple[bytes, list[bytes] | None, bool]"
 """The encoded reply of a script, its command for the log, and whether its writes are dropped."""
-NO_WRITES: Final = resp.WriteBatch(b"", 0)
+
+
+class Later(Exception):
+    """A request has not begun, and has to wait for the next entry."""
 
 
 class ScriptOrigin(Protocol):
@@ -48,34 +47,16 @@ class ScriptOrigin(Protocol):
         """End it because of an error in its script."""
 
 
-class ScriptClient(ShardClient, ScriptOrigin, Protocol):
-    """Such a connection."""
-
-    def reserve(self, size_bytes: int) -> None:
-        """Reserve room for the reply to a write that is admitted."""
-
-    def open_held(self) -> PendingReply:
-        """Return the pending reply of the command that is held."""
-
-
 class Script:
-    """Commands that wait for the write set of an entry."""
+    """Requests of one origin that wait for the write set of an entry."""
 
-    def __init__(
-        self,
-        client: ScriptOrigin,
-        judge: Judge,
-        bucket: int,
-        deadline_s: float,
-        once: Request | None,
-    ) -> None:
+    def __init__(self, client: ScriptOrigin, bucket: int, deadline_s: float) -> None:
         self.client = client
-        self.judge = judge
         self.bucket = bucket
         self.deadline_s = deadline_s
         """When it has waited for too long."""
-        self.once = once
-        """Its idempotency token, if it has one."""
+        self.used_bytes = 0
+        """The size of the writes and replies of its requests before the present one."""
         self.is_long = False
         """Whether it has proved too much for a turn."""
         self.rehearsed = False
@@ -87,9 +68,13 @@ class Script:
         """Run it; TooLong if it has to run again as a long one."""
         raise NotImplementedError
 
-    def unless_refused(self, expensive: ExpensiveWrites, outcome: Outcome) -> Outcome:
-        """Return the outcome of `play`, or an error if the disks are too full for its writes."""
-        return outcome
+    def row_keys(self) -> list[bytes]:
+        """Return the keys of the rows that its requests are known to read."""
+        raise NotImplementedError
+
+    def encode(self, reply: Any, command: list[bytes] | None) -> bytes:
+        """Return a reply for the origin; Aborted if it is too large beside this log command."""
+        raise NotImplementedError
 
     def logged(self, reply: bytes) -> Waiter:
         """Return the waiter for its command in the log."""
@@ -100,46 +85,6 @@ class Script:
         raise NotImplementedError
 
 
-class ClientScript(Script):
-    """A script that a client of this node wants to run."""
-
-    client: ScriptClient
-    run: Callable[[ScriptCalls], Any]
-    """Returns its reply. Raises `Aborted`, or another CommandError if the script is unknown."""
-
-    def play(self, calls: ScriptCalls, data: WriteSet) -> Outcome:
-        command, is_dropped = None, True
-        try:
-            reply = self.run(calls)
-            command, is_dropped = log_command(calls.writes, calls.key, reply, self.once), False
-        except Aborted as end:  # it uses its token: a late copy must have no effect either
-            if type(end) is TooLong and not self.is_long:
-                raise
-            reply, command = end.reply, log_command(NO_WRITES, calls.key, end.reply, self.once)
-        except CommandError as refusal:  # the node lacks the script, so its token stays new
-            reply = refusal.reply
-        return self.encode(reply), command, is_dropped
-
-    def unless_refused(self, expensive: ExpensiveWrites, outcome: Outcome) -> Outcome:
-        command = outcome[1]
-        if command and (refusal := expensive.refusal_of(command, of_script=True)):
-            return self.encode(refusal), None, True  # its token stays new
-        return outcome
-
-    def encode(self, reply: Any) -> bytes:
-        """Return a reply in the client's protocol."""
-        client = self.client
-        return resp.encode([reply], 0, 1, client.session.protocol)
-
-    def logged(self, reply: bytes) -> Waiter:
-        slot = self.client.open_held()
-        self.client.reserve(len(reply))
-        return slot if self.once else ScriptReply(slot, reply)
-
-    def settled(self, reply: bytes) -> Read:
-        return SettledRead(self.client, self.client.open_held(), reply)
-
-
 class ScriptQueue:
     """The scripts of one group that wait for its next entry."""
 
@@ -147,6 +92,8 @@ class ScriptQueue:
         self._shard = shard
         self._expensive = expensive
         self.waiting: deque[Script] = deque()
+        self._parked: dict[Script, None] = {}
+        """The scripts that wait until their rows are prefetched."""
         self.running = False
         """Whether scripts run for the next entry: their clients' next commands come behind it."""
         self.long: Script | None = None
@@ -154,8 +101,24 @@ class ScriptQueue:
 
     def add(self, script: Script) -> None:
         """Queue a script; its connection resumes once it has run, or is routed again."""
+        shard = self._shard
+        if shard.read_times.slow:
+            is_parked = partial(self._parked.__contains__, script)
+            if shard.prefetch(script.row_keys(), is_parked, partial(self._unpark, script)):
+                self._parked[script] = None
+                return
+        self.waiting.append(script)
+        shard.turn.touch(shard)
+
+    def _unpark(self, script: Script) -> None:
+        del self._parked[script]
         self.waiting.append(script)
         self._shard.turn.touch(self._shard)
+
+    def end_prefetches(self) -> None:
+        """Let no script wait for its rows any longer. Each tick does so, as threads may hang."""
+        for script in list(self._parked):
+            self._unpark(script)
 
     @property
     def ready(self) -> bool:
@@ -173,7 +136,6 @@ class ScriptQueue:
         shard, turn = self._shard, self._shard.turn
         budget = turn.answer_budget
         data = new_write_set(shard.rows, index, clock_ms)
-        names = data.tokens
         later: deque[Script] = deque()
         usable = True
         self.running = True
@@ -181,21 +143,18 @@ class ScriptQueue:
             script = self.waiting.popleft()
             if script.client.closed:
                 continue
-            once = script.once
-            known = once is not None and once.name in names
             has_room = not (batch.full or shard.batch_overfull or budget.spent or turn.scripts_wait)
-            if known or not usable or not has_room or (script.is_long and batch.count):
+            if not usable or not has_room or (script.is_long and batch.count):
                 later.append(script)
             elif not shard.state_machine.ownership.served[script.bucket]:
                 script.client.route_held()
-            elif once is not None and self._answer_again(script, once):
-                continue
             elif script.is_long:
                 self.long, usable = script, False
             else:
-                if once is not None:
-                    names.add(once.name)
-                usable = self._run(script, data, batch, index)
+                try:
+                    usable = self._run(script, data, batch, index)
+                except Later:
+                    later.append(script)
         self.waiting, self.running = later, False
         if later:
             turn.touch(shard)
@@ -203,9 +162,11 @@ class ScriptQueue:
     def _run(self, script: Script, data: WriteSet, batch: resp.WriteBatch, index: int) -> bool:
         """Run a script; return False if the write set has writes of it that are not logged."""
         epoch_of = self._shard.state_machine.ownership.epoch_of
-        calls = ScriptCalls(data, script.bucket, epoch_of, script.judge)
+        calls = ScriptCalls(data, script.bucket, epoch_of)
         try:
             outcome = script.play(calls, data)
+        except Later:
+            raise
         except TooLong:
             self.run_again(script, data)
             script.is_long = True
@@ -232,13 +193,16 @@ class ScriptQueue:
     ) -> bool:
         """Put the writes of a script that has run into `batch`; return as `_run` does."""
         shard, client = self._shard, script.client
-        if shard.refusal is not None:
-            outcome = script.unless_refused(self._expensive, outcome)
         reply, command, is_dropped = outcome
         writes = calls.writes.count + calls.later_writes
         work_bytes = calls.work_bytes + writes * limits.COMMAND_WORK_BYTES
         shard.turn.answer_budget.left_bytes -= limits.SCRIPT_WORK_BYTES + work_bytes + len(reply)
-        if data.large and writes and (not is_dropped or (command and not script.once)):
+        if (
+            data.large
+            and writes
+            and command
+            and not (is_dropped and command[0] == idempotency.ONCE)
+        ):
             if self._overtakes_replies(script, data, index):
                 self.run_again(script, data)
                 return False
@@ -251,8 +215,9 @@ class ScriptQueue:
             if data.expired_ms > shard.clock_ms and not batch.count:
                 batch.add(TICK)  # so that the key is expired on all replicas, and for later leaders
                 batch.enqueue(Unattended(1, shard.turn.now_s))
-            # It may have seen the writes of others in this entry.
-            self._settle(script, reply, index if batch.count else 0)
+            read = script.settled(reply)
+            read.barrier = index if batch.count else 0  # it may have seen writes of this entry
+            shard.read(read)
         client.on_script_run()
         return not (is_dropped and writes)
 
@@ -271,27 +236,9 @@ class ScriptQueue:
                 script.rehearsed = True
         return script.rehearsed
 
-    def _answer_again(self, script: Script, once: Request) -> bool:
-        """Answer with the cached reply if the script's token is known; return whether it is."""
-        state_machine = self._shard.state_machine
-        known = state_machine.tokens.find(once.name, state_machine.clock_ms)
-        if known is None:
-            return False
-        assert isinstance(script, ClientScript), "a batch has no token of its own"
-        reply = script.encode(idempotency.answer(known, once.digest))
-        self._shard.turn.answer_budget.left_bytes -= len(reply)
-        self._settle(script, reply, 0)
-        script.client.on_write_taken()
-        return True
-
-    def _settle(self, script: Script, reply: bytes, index: int) -> None:
-        """Answer without an entry, once the one at `index` is applied and this node still leads."""
-        read = script.settled(reply)
-        read.barrier = index
-        self._shard.read(read)
-
     def route_again(self) -> None:
         """Have all scripts routed again, as this node does not lead the group any longer."""
+        self.end_prefetches()
         waiting, self.waiting = self.waiting, deque()
         for script in waiting:
             script.client.route_held()
@@ -300,46 +247,3 @@ class ScriptQueue:
         """Have scripts refused that have waited for too long."""
         while self.waiting and self.waiting[0].deadline_s <= now_s:
             self.waiting.popleft().client.route_held()
-
-
-def log_command(
-    writes: resp.WriteBatch, key: bytes, reply: Any, once: Request | None
-) -> list[bytes] | None:
-    """Return the command to log for a script that has run, None if there is none.
-
-    Raises:
-        Aborted: that is too large for an entry.
-    """
-    if once is not None:
-        cached = reply_codec.encode(reply)
-        if len(cached) > limits.TOKEN_REPLIES_BYTES:
-            limit_bytes = limits.TOKEN_REPLIES_BYTES
-            raise Aborted(b"the reply exceeds %d bytes, the limit with a token" % limit_bytes)
-        command = once.command(transactions.of_script(writes.commands, once.key), cached)
-    elif writes.count > 1:
-        command = transactions.of_script(writes.commands, key)
-    else:
-        return apply.read_command(writes.commands, 0)[0] if writes.count else None
-    if sum([len(arg) for arg in command]) > limits.ENTRY_COMMAND_BYTES:
-        limit_bytes = limits.ENTRY_COMMAND_BYTES
-        raise Aborted(b"the writes and the reply to keep exceed %d bytes together" % limit_bytes)
-    return command
-
-
-class ScriptReply:
-    """Answers a script with its encoded reply, once its writes are applied."""
-
-    def __init__(self, slot: PendingReply, reply: bytes) -> None:
-        self.count = 1
-        self.deadline_s = slot.deadline_s
-        self.queue = slot.queue
-        self.slot = slot
-        self._reply = reply
-
-    def resolve(self, replies: list[Any], start: int) -> None:
-        """Answer with the script's reply; the replies to its writes are ignored."""
-        self.slot.fill(self._reply)
-
-    def fail(self, error: resp.ReplyError) -> None:
-        """Take an error in place of them."""
-        self.slot.fail(error)

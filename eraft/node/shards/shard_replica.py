@@ -67,6 +67,7 @@ class ShardReplica(ShardBase):
             self._steer_clock()
             self.proposing.maintain()
             self.waits.tick()
+            self.scripts.end_prefetches()
         super().tick()
 
     def expire(self) -> None:

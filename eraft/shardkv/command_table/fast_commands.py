@@ -7,6 +7,7 @@ copies the old value, that of its one key: otherwise the leader has to estimate 
 
 from functools import cache
 
+from eraft._impl import resp
 from eraft.fast_syntax import FastOption, FastSyntax
 from eraft.shardkv.command_table.grammar import Option
 from eraft.shardkv.command_table.specs import CommandSpec, Kind, in_order
@@ -71,3 +72,9 @@ def _option(spec: CommandSpec, option: Option) -> FastOption:
     group = option.group if spec.check is None else 0
     copies = isinstance(spec.copies, frozenset) and option.word in spec.copies
     return FastOption(option.word, group, b"".join(it.code for it in option.values), copies)
+
+
+@cache
+def all_commands() -> resp.CommandTable:
+    """Return the table of all fast-path commands, on any keys."""
+    return resp.CommandTable(fast_path_commands())

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from eraft._impl import hashing
-from eraft.node.clients import leader_execution
+from eraft.node.clients.cluster import script_commands
 from eraft.node.clients.cluster.shard_reads import CommandRead
 from eraft.node.clients.connection import ARGUMENT_BYTES, Connection
 from eraft.node.execution.admission import Way, classify
+from eraft.node.execution.write_sets import WriteSetRequest
 from eraft.node.replica.proposals import CLUSTER_DOWN
 from eraft.node.routing import router
 from eraft.node.shards.shard_replica import ShardReplica
@@ -65,7 +66,9 @@ def _write(
     way, cost_bytes, _, copies = estimate = classify(shard, logged, is_small)
     reply_bytes = estimate.reply_bytes
     if way is Way.WRITE_SET:
-        leader_execution.submit(connection, spec, args, since_s, cost_bytes)
+        request = WriteSetRequest(connection.caller, logged)
+        request.cost_bytes = cost_bytes
+        script_commands.submit(connection, request, spec, args, hashing.bucket_of(args[1]), since_s)
     elif refusal := shard.refusal_of(logged):
         connection.reply(refusal)
     elif reply_bytes and connection.hold_for_room(spec, args):

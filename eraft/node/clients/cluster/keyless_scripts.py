@@ -6,30 +6,28 @@ from collections.abc import Callable, Generator
 from functools import partial
 from typing import Any, Final, TypeAlias
 
-from eraft.node.clients.authorization import check_permissions
 from eraft.node.clients.client_states import DONE, RESUMED
 from eraft.node.clients.connection import Connection
 from eraft.node.commands.script_cache import DryRun
+from eraft.node.execution.write_sets import WriteSetRequest
 from eraft.node.replica.proposals import NEVER
 from eraft.node.shards.long_scripts import LongCalls, while_wanted
-from eraft.node.shards.script_calls import Judge, ScriptCalls, TooLong
+from eraft.node.shards.script_calls import ScriptCalls, TooLong
 from eraft.scripting import Stopped
 from eraft.scripting.pace import KILLED
 from eraft.shardkv.command_table.specs import CommandSpec
 from eraft.shardkv.errors import Aborted
 from eraft.shardkv.fiber import GiveWay
 
-Run: TypeAlias = Callable[[ScriptCalls], Any]
-"""Runs a script or a transaction on a write set, and returns its reply."""
 Submit: TypeAlias = Callable[[int, float], object]
-"""Queues it at the group of a bucket; the second argument is the time when its turn came."""
+"""Queues a request at the group of a bucket; the second argument is the time when its turn came."""
 
 _KILLED: Final = Aborted(Stopped(KILLED).text).reply
 
 
 def execute(
     connection: Connection,
-    run: Run,
+    request: WriteSetRequest,
     spec: CommandSpec,
     args: list[bytes],
     since_s: float,
@@ -41,10 +39,9 @@ def execute(
 
     It is held if that takes several turns. No group waits for it meanwhile.
     """
-    judge = partial(check_permissions, connection, b"lua")
-    calls = ScriptCalls(None, -1, int, judge, connection.turn.wall_ms)
+    calls = ScriptCalls(None, -1, int, connection.turn.wall_ms)
     try:
-        reply = run(calls)
+        reply = request.run(calls)
     except TooLong:
         if connection.reads:
             connection.hold(spec, args)
@@ -54,7 +51,7 @@ def execute(
             scripts, dry_run = connection.service.context.scripts, DryRun()
             if is_killable:
                 scripts.killable_dry_runs.add(dry_run)
-            scripts.dry_runs.add(partial(_slices, connection, run, judge, submit, held_s, dry_run))
+            scripts.dry_runs.add(partial(_slices, connection, request, submit, held_s, dry_run))
         return
     except Aborted as end:
         reply = end.reply
@@ -74,16 +71,16 @@ def _place_messages(connection: Connection, calls: ScriptCalls) -> None:
 
 
 def _slices(
-    connection: Connection, run: Run, judge: Judge, submit: Submit, held_s: float, dry_run: DryRun
+    connection: Connection, request: WriteSetRequest, submit: Submit, held_s: float, dry_run: DryRun
 ) -> Generator[None, None, None]:
     """`held_s` is since when it waits for a leader, NEVER before its first dry run has ended."""
     scripts = connection.service.context.scripts
-    calls = LongCalls(None, -1, int, judge, connection.turn.wall_ms)
+    calls = LongCalls(None, -1, int, connection.turn.wall_ms)
 
     def run_long(give_way: GiveWay) -> Any:
         with calls.paced(None, give_way, scripts.script_time_s):
             try:
-                reply = run(calls)
+                reply = request.run(calls)
             except Aborted as end:
                 return end.reply
             _place_messages(connection, calls)

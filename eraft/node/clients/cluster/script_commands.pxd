@@ -1,11 +1,12 @@
 cimport cython
 
-from eraft._core.client.pending_replies cimport Calls
-from eraft._core.client.resp cimport Parser
+from eraft._core.client.pending_replies cimport PendingReply as CPendingReply
 from eraft.node.clients.connection cimport Connection
-from eraft.node.shards.script_queue cimport ClientScript, ScriptQueue
-from eraft.node.turn cimport Turn
+from eraft.node.execution.invocation cimport Invocation
+from eraft.node.execution.write_sets cimport WriteSetRequest
 from eraft.node.shards.script_calls cimport ScriptCalls
+from eraft.node.shards.script_queue cimport Script, ScriptQueue
+from eraft.node.turn cimport Turn
 
 
 cdef Py_ssize_t _KEYS_AT
@@ -13,31 +14,31 @@ cdef object _SCRIPT
 
 
 @cython.final
-cdef class Invocation:
-    cdef Connection _connection
-    cdef object _scripts, _script
-    cdef list _args, keys
-    cdef bint _reads_only
+cdef class ClientScript(Script):
+    cdef WriteSetRequest request
+    cdef object shard
 
-    @cython.locals(connection=Connection, keys=list, rest=list, turn=Turn, used_s=double)
-    cdef _run(self, ScriptCalls calls)
-
-
-cdef bint _reads_only(Connection connection, script, spec) except -1
+    cpdef tuple play(self, ScriptCalls calls, data)
+    cpdef bytes encode(self, reply, list command)
+    cpdef logged(self, bytes reply)
+    cpdef settled(self, bytes reply)
 
 
-@cython.locals(turn=Turn, parser=Parser, calls=Calls)
+@cython.final
+cdef class ScriptReply:
+    cdef readonly object count, deadline_s, queue
+    cdef readonly CPendingReply slot
+    cdef bytes _reply
+
+
 cpdef admit_or(dispatch, Connection connection, list args)
-
 cpdef find_ready(Connection connection, list args)
 cdef bint _allows_only_key(Connection connection, spec, list args) except -1
 
 
-@cython.locals(run=Invocation, keys=list)
+@cython.locals(request=WriteSetRequest, keys=list)
 cpdef execute(Connection connection, spec, list args, double since_s)
 
 
 @cython.locals(turn=Turn, queue=ScriptQueue, script=ClientScript)
-cpdef submit(
-    Connection connection, bucket, run, spec, list args, double since_s, once=*
-)
+cpdef submit(Connection connection, request, spec, list args, bucket, double since_s)

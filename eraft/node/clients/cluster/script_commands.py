@@ -7,28 +7,25 @@ from functools import partial
 from typing import Any, Final, TypeAlias
 
 from eraft import limits
-from eraft._impl import hashing, pending_replies, resp
+from eraft._impl import apply, hashing, resp
 from eraft.fast_syntax import READ, WRITE
-from eraft.node.clients.authorization import check_permissions
 from eraft.node.clients.cluster import keyless_scripts
-from eraft.node.clients.cluster.keyless_scripts import Run
 from eraft.node.clients.cluster.paused_router import Paused
-from eraft.node.clients.cold_scripts import hold_for_rows
+from eraft.node.clients.cluster.shard_reads import SettledRead
 from eraft.node.clients.connection import Connection, PendingScript
-from eraft.node.commands.function_cache import CachedFunction
-from eraft.node.events.monitors import RecordedCalls
-from eraft.node.replica.proposals import CLUSTER_DOWN
+from eraft.node.execution import reading
+from eraft.node.execution.invocation import Invocation
+from eraft.node.execution.write_sets import WriteSetRequest
+from eraft.node.replica.proposals import CLUSTER_DOWN, Waiter
 from eraft.node.routing import router
-from eraft.node.shards.long_scripts import LongCalls
-from eraft.node.shards.script_calls import ScriptCalls, TooLong
-from eraft.node.shards.script_queue import ClientScript
+from eraft.node.session.reply_queue import PendingReply
+from eraft.node.shards.script_calls import ScriptCalls
+from eraft.node.shards.script_queue import Outcome, Script
 from eraft.node.shards.shard_replica import ShardReplica
-from eraft.scripting import Exceeded, Stopped
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import COMMANDS, CommandSpec, Kind
-from eraft.shardkv.errors import Aborted, CommandError
-from eraft.shardkv.idempotency import Request, without_sets
-from eraft.shardkv.types.value_types import COLLECTIONS_PROTOCOL
+from eraft.shardkv.errors import CommandError
+from eraft.shardkv.write_set import WriteSet
 
 Dispatch: TypeAlias = Callable[[Connection, list[bytes]], None]
 
@@ -37,90 +34,6 @@ BRING_SCRIPTS: Final = frozenset((b"EVAL", b"EVAL_RO"))
 
 _SCRIPT: Final = Kind.SCRIPT
 _KEYS_AT: Final = 3
-_WRITES: Final = resp.ReplyError(
-    b"ERR Can not execute a script with write flag using *_ro command."
-)
-_NO_CLUSTER: Final = resp.ReplyError(
-    b"ERR Can not run script on cluster, 'no-cluster' flag is set."
-)
-
-
-class Invocation:
-    """A script or function with its keys and arguments: a `Run`."""
-
-    def __init__(self, connection: Connection, spec: CommandSpec, args: list[bytes]) -> None:
-        """Find the script of a command; CommandError if it is unknown, or may not run so."""
-        self._connection = connection
-        self._args = args
-        self._scripts = connection.service.context.scripts
-        self._script = spec.function(self._scripts, args)
-        has_one = args[2] == b"1" and len(args) > _KEYS_AT  # as most have
-        count = 1 if has_one else validation.count_script_keys(args)
-        self.keys = args[_KEYS_AT : _KEYS_AT + count]
-        self._reads_only = _reads_only(connection, self._script, spec)
-
-    def __call__(self, calls: ScriptCalls) -> Any:
-        """Return the reply; Aborted if the script has to be stopped."""
-        if type(calls) is not LongCalls:
-            return self._run(calls)  # a special method cannot have C types
-        with self._scripts.running(calls.pace, self._script, self._args):
-            return self._run(calls)
-
-    def _run(self, calls: ScriptCalls) -> Any:
-        connection, script, keys = self._connection, self._script, self.keys
-        runner = calls if type(calls) is LongCalls else self._scripts
-        lua, rest = runner.lua, self._args[_KEYS_AT + len(keys) :]
-        calls.reads_only = self._reads_only
-        calls.fast_path_commands = connection.parser.table
-        calls.protocol = connection.service.router.protocol
-        calls.count_receivers = connection.service.count_receivers
-        if calls.protocol >= COLLECTIONS_PROTOCOL:
-            calls.allowed = connection.allowed
-        monitors = connection.service.monitors
-        recorded = RecordedCalls(calls) if monitors.active else None
-        call = calls if recorded is None else recorded
-        try:
-            if type(script) is CachedFunction:
-                reply = lua.run_function(
-                    script.library, script.name, keys, rest, call, calls.left_s, calls.allows
-                )
-            else:
-                reply = lua.run(script, keys, rest, call, calls.left_s, calls.allows)
-        except Exceeded as stop:
-            raise TooLong(stop.text) from None
-        except Stopped as stop:
-            raise Aborted(stop.text) from None
-        finally:
-            used_s = runner.last_s
-            calls.left_s -= used_s
-        if recorded is not None:
-            monitors.on_script(recorded)
-        if calls.refusals:
-            calls.check_reply(reply)
-        if calls.protocol < COLLECTIONS_PROTOCOL:  # it may be cached with a token
-            reply = without_sets(reply)
-        turn = connection.turn
-        if used_s >= turn.slow_s:  # other clients have waited for it
-            session = connection.session
-            turn.timings.slow.add(turn.wall_ms, used_s, self._args, session.addr, session.name)
-        return reply
-
-
-def _reads_only(connection: Connection, script: Any, spec: CommandSpec) -> bool:
-    """Return whether a script is read-only if this command runs it.
-
-    Raises:
-        CommandError: its flags do not allow the command.
-    """
-    if not script.has_first_line:
-        return "readonly" in spec.flags
-    if b"no-cluster" in script.flags and not connection.session.standalone:
-        raise CommandError(_NO_CLUSTER)
-    if b"no-writes" in script.flags:
-        return True
-    if "readonly" in spec.flags:
-        raise CommandError(_WRITES)
-    return False
 
 
 def admit_or(dispatch: Dispatch, connection: Connection, args: list[bytes]) -> None:
@@ -129,13 +42,9 @@ def admit_or(dispatch: Dispatch, connection: Connection, args: list[bytes]) -> N
     if spec is None:
         dispatch(connection, args)
         return
-    turn, parser, name = connection.turn, connection.parser, spec.name
-    turn.answer_budget.left_bytes -= limits.REQUEST_WORK_BYTES
-    calls = parser.calls.get(name) or parser.calls.setdefault(name, pending_replies.Calls())
-    calls.admitted += 1
-    connection.session.last_command = name
+    connection.count_fast_call(spec.name, limits.REQUEST_WORK_BYTES)
     try:
-        execute(connection, spec, args, turn.now_s)
+        execute(connection, spec, args, connection.turn.now_s)
     except CommandError as refusal:
         connection.reply(refusal.reply)
 
@@ -154,9 +63,7 @@ def find_ready(connection: Connection, args: list[bytes]) -> CommandSpec | None:
     service, name = connection.service, spec.name
     if (
         not (name in connection.allowed or _allows_only_key(connection, spec, args))
-        or connection.session.transaction is not None
-        or connection.watch_pending
-        or not connection.parser.fast
+        or not connection.may_skip_dispatch()
         or service.authenticator.behind
         or spec.protocol > service.router.protocol
         or (name in BRING_SCRIPTS and not service.context.scripts.has(args[1]))
@@ -179,44 +86,25 @@ def _allows_only_key(connection: Connection, spec: CommandSpec, args: list[bytes
 
 def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
     """Have a script run by the leader of the group that its keys belong to."""
-    run = Invocation(connection, spec, args)
-    keys = run.keys
+    request = WriteSetRequest(connection.caller, args)
+    request.invocation = Invocation(connection.caller, spec, args)
+    keys = request.invocation.keys
     if len(keys) > 1 or (keys and len(keys[0]) > limits.KEY_SIZE_BYTES):  # one short key passes
         validation.check_key_list(keys)
-    if not keys:
-        then = partial(_submit_keyless, connection, run, spec, args)
-        keyless_scripts.execute(connection, run, spec, args, since_s, then)
-        return
-    bucket = hashing.bucket_of(keys[0])
-    batches = connection.service.batches
-    shard = batches.shards[batches.admit[bucket]]
-    if (
-        shard is None
-        or not shard.read_times.slow
-        or not hold_for_rows(connection, shard, keys, spec, args, since_s)
-    ):
-        submit(connection, bucket, run, spec, args, since_s)
-
-
-def _submit_keyless(
-    connection: Connection,
-    run: Run,
-    spec: CommandSpec,
-    args: list[bytes],
-    bucket: int,
-    since_s: float,
-) -> None:
-    submit(connection, bucket, run, spec, args, since_s)
+    if keys:
+        submit(connection, request, spec, args, hashing.bucket_of(keys[0]), since_s)
+    else:
+        then = partial(submit, connection, request, spec, args)
+        keyless_scripts.execute(connection, request, spec, args, since_s, then)
 
 
 def submit(
     connection: Connection,
-    bucket: int,
-    run: Run,
+    request: WriteSetRequest,
     spec: CommandSpec,
     args: list[bytes],
+    bucket: int,
     since_s: float,
-    once: Request | None = None,
 ) -> None:
     """Queue a script at the group that owns the bucket, or hold or refuse it."""
     if connection.reads:
@@ -238,9 +126,8 @@ def submit(
         if shard is None:
             return
     connection.hold_for_group(spec, args, since_s)
-    check = partial(check_permissions, connection, b"lua")
-    script = ClientScript(connection, check, bucket, since_s + turn.hold_s, once)
-    script.run, queue = run, shard.scripts
+    script = ClientScript(connection, bucket, since_s + turn.hold_s)
+    script.request, script.shard, queue = request, shard, shard.scripts
     queue.add(script)
 
 
@@ -270,3 +157,51 @@ def _route(
     else:
         connection.reply(decision.reply)
     return None
+
+
+class ClientScript(Script):
+    """The request of a connection, in the queue of its group."""
+
+    client: Connection
+    request: WriteSetRequest
+    shard: ShardReplica
+
+    def row_keys(self) -> list[bytes]:
+        name, *rest = self.request.args
+        return reading.row_keys(self.shard, [[name.upper(), *rest]])
+
+    def play(self, calls: ScriptCalls, data: WriteSet) -> Outcome:
+        reply, command, is_dropped = self.request.execute(self.shard, self, calls, data)
+        if command and calls.writes.count == 1 and self.request.once is None:
+            command = apply.read_command(command[-1], 0)[0]  # one write needs no `_EXEC`
+        return reply, command, is_dropped
+
+    def encode(self, reply: Any, command: list[bytes] | None) -> bytes:
+        return resp.encode([reply], 0, 1, self.client.session.protocol)
+
+    def logged(self, reply: bytes) -> Waiter:
+        slot = self.client.open_held()
+        self.client.reserve(len(reply))
+        return slot if self.request.once else ScriptReply(slot, reply)
+
+    def settled(self, reply: bytes) -> SettledRead:
+        return SettledRead(self.client, self.client.open_held(), reply)
+
+
+class ScriptReply:
+    """Answers a script with its encoded reply, once its writes are applied."""
+
+    def __init__(self, slot: PendingReply, reply: bytes) -> None:
+        self.count = 1
+        self.deadline_s = slot.deadline_s
+        self.queue = slot.queue
+        self.slot = slot
+        self._reply = reply
+
+    def resolve(self, replies: list[Any], start: int) -> None:
+        """Answer with the script's reply; the replies to its writes are ignored."""
+        self.slot.fill(self._reply)
+
+    def fail(self, error: resp.ReplyError) -> None:
+        """Take an error in place of them."""
+        self.slot.fail(error)

@@ -11,9 +11,9 @@ from typing import Any, Final
 
 from eraft import databases, limits
 from eraft._impl import resp
-from eraft.node.clients.cluster import script_commands
 from eraft.node.clients.cluster.keyspace_scans import Flushes
 from eraft.node.clients.connection import Connection
+from eraft.node.execution.invocation import Invocation
 from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import KINDS, LONG_READS, READS, WRITES
 from eraft.node.relay.relay_queue import PendingScripts, RelayQueue
@@ -82,7 +82,7 @@ def run_script(
 ) -> None:
     """Relay a script or function. This node caches a text too, for the next leader."""
     if spec.name not in _BY_SHA1:
-        script_commands.Invocation(connection, spec, args)
+        Invocation(connection.caller, spec, args)
     command = admit_script(connection, spec, args)
     if (queue := enter(connection, WRITES, spec, args, since_s)) is not None:
         send_to_play(connection, queue, command, [command], since_s)

@@ -1,0 +1,103 @@
+"""One call of a Lua script or function."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from eraft._impl import resp
+from eraft.node.commands.function_cache import CachedFunction
+from eraft.node.events.monitors import RecordedCalls
+from eraft.node.execution.caller import Caller
+from eraft.node.shards.long_scripts import LongCalls
+from eraft.node.shards.script_calls import ScriptCalls, TooLong
+from eraft.scripting import Exceeded, Stopped
+from eraft.shardkv.command_table import validation
+from eraft.shardkv.command_table.specs import CommandSpec
+from eraft.shardkv.errors import Aborted, CommandError
+from eraft.shardkv.idempotency import without_sets
+from eraft.shardkv.types.value_types import COLLECTIONS_PROTOCOL
+
+_KEYS_AT: Final = 3
+_WRITES: Final = resp.ReplyError(
+    b"ERR Can not execute a script with write flag using *_ro command."
+)
+_NO_CLUSTER: Final = resp.ReplyError(
+    b"ERR Can not run script on cluster, 'no-cluster' flag is set."
+)
+
+
+class Invocation:
+    """A script or function with its keys and arguments."""
+
+    def __init__(self, caller: Caller, spec: CommandSpec, args: list[bytes]) -> None:
+        """Find the script of a command; CommandError if it is unknown, or may not run so."""
+        self._caller = caller
+        self._args = args
+        self._scripts = caller.context.scripts
+        self._script = spec.function(self._scripts, args)
+        has_one = args[2] == b"1" and len(args) > _KEYS_AT  # as most have
+        count = 1 if has_one else validation.count_script_keys(args)
+        self.keys = args[_KEYS_AT : _KEYS_AT + count]
+        self._reads_only = _reads_only(caller, self._script, spec)
+
+    def run(self, calls: ScriptCalls) -> Any:
+        """Return the reply; Aborted if the script has to be stopped."""
+        if type(calls) is not LongCalls:
+            return self._run(calls)
+        with self._scripts.running(calls.pace, self._script, self._args):
+            return self._run(calls)
+
+    def _run(self, calls: ScriptCalls) -> Any:
+        caller, script, keys = self._caller, self._script, self.keys
+        runner = calls if type(calls) is LongCalls else self._scripts
+        lua, rest = runner.lua, self._args[_KEYS_AT + len(keys) :]
+        calls.reads_only = self._reads_only
+        if (account := caller.session.account) is not None:
+            calls.fast_path_commands = account.permissions.fast_commands
+            if calls.protocol >= COLLECTIONS_PROTOCOL:
+                calls.allowed = account.permissions.unrestricted
+        monitors = caller.monitors
+        recorded = RecordedCalls(calls) if monitors.active else None
+        call = calls if recorded is None else recorded
+        try:
+            if type(script) is CachedFunction:
+                reply = lua.run_function(
+                    script.library, script.name, keys, rest, call, calls.left_s, calls.allows
+                )
+            else:
+                reply = lua.run(script, keys, rest, call, calls.left_s, calls.allows)
+        except Exceeded as stop:
+            raise TooLong(stop.text) from None
+        except Stopped as stop:
+            raise Aborted(stop.text) from None
+        finally:
+            used_s = runner.last_s
+            calls.left_s -= used_s
+        if recorded is not None:
+            monitors.on_script(recorded)
+        if calls.refusals:
+            calls.check_reply(reply)
+        if calls.protocol < COLLECTIONS_PROTOCOL:  # it may be cached with a token
+            reply = without_sets(reply)
+        turn = caller.context.turn
+        if used_s >= turn.slow_s:  # other clients have waited for it
+            session = caller.session
+            turn.timings.slow.add(turn.wall_ms, used_s, self._args, session.addr, session.name)
+        return reply
+
+
+def _reads_only(caller: Caller, script: Any, spec: CommandSpec) -> bool:
+    """Return whether a script is read-only if this command runs it.
+
+    Raises:
+        CommandError: its flags do not allow the command.
+    """
+    if not script.has_first_line:
+        return "readonly" in spec.flags
+    if b"no-cluster" in script.flags and not caller.session.standalone:
+        raise CommandError(_NO_CLUSTER)
+    if b"no-writes" in script.flags:
+        return True
+    if "readonly" in spec.flags:
+        raise CommandError(_WRITES)
+    return False

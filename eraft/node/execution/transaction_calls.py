@@ -1,0 +1,81 @@
+"""The commands of a transaction on a write set."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from eraft import limits
+from eraft._impl import fast_calls, resp
+from eraft.node.execution.caller import Caller
+from eraft.node.execution.invocation import Invocation
+from eraft.node.shards.script_calls import ScriptCalls, TooLong
+from eraft.shardkv import pubsub
+from eraft.shardkv.command_table import validation
+from eraft.shardkv.command_table.fast_commands import all_commands
+from eraft.shardkv.command_table.specs import ALL_COMMANDS, CommandSpec, Kind, spec_of
+from eraft.shardkv.errors import REPLY_TOO_LARGE, Aborted
+from eraft.shardkv.transactions import KEYLESS, split
+
+TOO_MUCH_WORK = (
+    b"the transaction copies too much at once (%d bytes)" % limits.TRANSACTION_WORK_BYTES
+)
+_TOO_LONG = b"the scripts of the transaction take too long together (%g ms)"
+_ALL_NAMES = frozenset(ALL_COMMANDS)
+_WORK_PER_COST = 4
+"""A write set counts each copy of a value, as from the store and into a row; an estimate one."""
+
+
+def run_transaction(caller: Caller, commands: bytes, watched: bytes, calls: ScriptCalls) -> Any:
+    """Execute a transaction on a write set; return its replies."""
+    calls.work_limit_bytes *= _WORK_PER_COST
+    if calls.changed(watched):
+        return resp.NO_ARRAY
+    replies: list[Any] = []
+    size_bytes, call = 0, AdmittedCalls(caller, calls)
+    for part in split(commands):
+        if calls.fast is not None:  # or cheap commands would never end the turn
+            calls.fast.left_bytes -= limits.PART_WORK_BYTES
+        replies.append(call(part))
+        size_bytes += len(resp.encode(replies, len(replies) - 1, len(replies), 2))
+        if size_bytes > limits.REPLY_SIZE_BYTES:
+            raise Aborted(REPLY_TOO_LARGE)
+    calls.key = calls.key or call.key
+    return replies
+
+
+class AdmittedCalls(fast_calls.CallsBase):
+    """The commands of a transaction, which go to compiled handlers as the calls of a script do.
+
+    The others need none of a script's checks: they were validated and authorized in the queue.
+    """
+
+    def __init__(self, caller: Caller, calls: ScriptCalls) -> None:
+        self.fast, self.bucket, self.writes = calls.fast, calls.bucket, calls.writes
+        self.fast_path_commands, self.allowed = all_commands(), _ALL_NAMES
+        self.key, self.tag, self.reads_only = b"", b"", False
+        self._caller = caller
+        self._calls = calls
+
+    def call_declared(self, args: list[bytes]) -> Any:
+        calls = self._calls
+        if args[0] in KEYLESS:
+            return KEYLESS[args[0]](args, calls.now_ms)
+        if args[0] in pubsub.LOGGED:
+            return calls.add_message(args)
+        spec = spec_of(args)
+        return self._script(spec, args) if spec.kind is Kind.SCRIPT else calls.execute(spec, args)
+
+    def _script(self, spec: CommandSpec, args: list[bytes]) -> Any:
+        calls, scripts = self._calls, self._caller.context.scripts
+        if calls.left_s <= 0:
+            raise TooLong(_TOO_LONG % (1000 * limits.TRANSACTION_SCRIPTS_S))
+        before_s = scripts.used_s
+        try:
+            invocation = Invocation(self._caller, spec, args)
+        except Aborted:
+            raise
+        except validation.CommandError as refusal:
+            return refusal.reply
+        finally:
+            calls.left_s -= scripts.used_s - before_s  # it may have been compiled
+        return invocation.run(calls)

@@ -1,0 +1,97 @@
+"""A request on a write set: its token, its execution, its abort, and its command for the log."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from eraft import limits
+from eraft._impl import reply_codec
+from eraft.node.execution.caller import Caller
+from eraft.node.execution.invocation import Invocation
+from eraft.node.execution.transaction_calls import TOO_MUCH_WORK, AdmittedCalls, run_transaction
+from eraft.node.shards.script_calls import LONG_PROTOCOL, ScriptCalls, TooLong
+from eraft.node.shards.script_queue import Later, Outcome, Script
+from eraft.node.shards.shard_replica import ShardReplica
+from eraft.shardkv import idempotency, transactions
+from eraft.shardkv.command_table.specs import Kind, spec_of
+from eraft.shardkv.errors import Aborted, CommandError
+from eraft.shardkv.transactions import EXEC, WITHOUT_ROWS
+from eraft.shardkv.write_set import WriteSet
+
+_SCRIPT: Final = Kind.SCRIPT
+_TOO_LARGE: Final = b"the writes and the reply to keep exceed %d bytes together"
+
+
+class WriteSetRequest:
+    """An admitted script, `_EXEC` or command. Its token is given, or in an `_ONCE` around it."""
+
+    def __init__(
+        self, caller: Caller, args: list[bytes], once: idempotency.Request | None = None
+    ) -> None:
+        if args[0] == idempotency.ONCE:
+            once, args = idempotency.Request(*args[1:4]), next(transactions.split(args[-1]))
+        self.caller, self.args, self.once = caller, args, once
+        self.invocation: Invocation | None = None
+        """The script, if the transport has looked it up already."""
+        self.cost_bytes = 0
+        """The estimate for a transaction, if there is one."""
+
+    def run(self, calls: ScriptCalls) -> Any:
+        """Return the reply; Aborted at a limit, or another CommandError without such a script."""
+        caller, args, context = self.caller, self.args, self.caller.context
+        calls.protocol, calls.count_receivers = context.router.protocol, context.census.receivers
+        calls.authorize = caller.authorize
+        if self.invocation is not None:
+            return self.invocation.run(calls)
+        if args[0] == EXEC:
+            if calls.protocol < LONG_PROTOCOL and self.cost_bytes > limits.TRANSACTION_WORK_BYTES:
+                raise Aborted(TOO_MUCH_WORK)
+            return run_transaction(caller, args[3], args[2], calls)
+        if args[0] not in WITHOUT_ROWS and (spec := spec_of(args)).kind is _SCRIPT:
+            return Invocation(caller, spec, args).run(calls)
+        return AdmittedCalls(caller, calls)(args)
+
+    def execute(
+        self, shard: ShardReplica, script: Script, calls: ScriptCalls, data: WriteSet
+    ) -> Outcome:
+        """Run the request, unless its token is known. `script` is its place in the group's queue.
+
+        Raises:
+            Later: an earlier request of this entry has the same token.
+            Aborted: it has met a limit, but `script` may run it again with more room.
+        """
+        once = self.once
+        if once is not None:
+            if once.name in data.tokens:
+                raise Later
+            known = shard.state_machine.tokens.find(once.name, shard.clock_ms)
+            if known is not None:
+                return script.encode(idempotency.answer(known, once.digest), None), None, False
+            data.tokens.add(once.name)
+        try:
+            reply = self.run(calls)
+            command, is_dropped = self._command(calls.writes.commands, calls.key, reply), False
+            encoded = script.encode(reply, command)
+        except Aborted as end:  # it uses its token: a late copy must have no effect either
+            if script.used_bytes or (type(end) is TooLong and not script.is_long):
+                raise
+            command, is_dropped = self._command(b"", calls.key, end.reply), True
+            encoded = script.encode(end.reply, command)
+        except CommandError as unknown:  # nothing has run, so its token stays new
+            return script.encode(unknown.reply, None), None, False
+        if command and shard.refusal is not None and (refusal := shard.refusal_of(command)):
+            return script.encode(refusal, None), None, True  # its token stays new
+        return encoded, command, is_dropped
+
+    def _command(self, writes: bytes, key: bytes, reply: Any) -> list[bytes] | None:
+        """Return the `_EXEC` or `_ONCE` for the log, if any; Aborted if no entry has room."""
+        once = self.once
+        if once is None:
+            return [EXEC, key, b"", writes] if writes else None
+        cached, limit_bytes = reply_codec.encode(reply), limits.TOKEN_REPLIES_BYTES
+        if len(cached) > limit_bytes:
+            raise Aborted(b"the reply exceeds %d bytes, the limit with a token" % limit_bytes)
+        command = once.command([EXEC, once.key, b"", writes], cached)
+        if sum(map(len, command)) > limits.ENTRY_COMMAND_BYTES:
+            raise Aborted(_TOO_LARGE % limits.ENTRY_COMMAND_BYTES)
+        return command
