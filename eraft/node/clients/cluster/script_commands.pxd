@@ -13,7 +13,6 @@ cdef Py_ssize_t _KEYS_AT
 cdef object _SCRIPT
 
 
-@cython.final
 cdef class ClientScript(Script):
     cdef WriteSetRequest request
     cdef object shard

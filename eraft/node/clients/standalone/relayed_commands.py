@@ -20,7 +20,7 @@ from eraft.node.relay.relay_queue import PendingScripts, RelayQueue
 from eraft.node.replica.proposals import CLUSTER_DOWN
 from eraft.node.session.reply_queue import PendingReply
 from eraft.shardkv.command_table import tags, validation
-from eraft.shardkv.command_table.specs import CommandSpec, Kind
+from eraft.shardkv.command_table.specs import CommandSpec, Kind, spec_of
 from eraft.shardkv.errors import Aborted
 from eraft.shardkv.watching import Watched
 
@@ -150,7 +150,7 @@ def send_to_play(
     scripts: Iterable[list[bytes]],
     since_s: float,
 ) -> None:
-    """Do the same with a command that needs a write set, and may run these scripts."""
+    """Send a command that needs a write set, and may run these scripts."""
     known = connection.service.context.scripts
     named = (it[1].lower() for it in scripts if it[0] in _BY_SHA1)
     texts = {sha1: known.find(sha1).source for sha1 in named if sha1 in known.cache}
@@ -158,4 +158,7 @@ def send_to_play(
     wrapper.append(relay_frames.encode_command(command))
     if texts and len(wrapper[-1]) + sum(map(len, texts.values())) > limits.ENTRY_COMMAND_BYTES:
         raise Aborted(_TOO_LARGE)  # a leader that lacks the scripts gets all in one frame
-    send(connection, queue, wrapper, since_s, PendingScripts).texts = list(texts.values())
+    pending = send(connection, queue, wrapper, since_s, PendingScripts)
+    pending.texts, pending.reads_only = list(texts.values()), "readonly" in spec_of(command).flags
+    if pending.reads_only:
+        queue.wake()  # it may pass paused writes
