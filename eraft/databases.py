@@ -5,9 +5,6 @@ from typing import Final
 
 from eraft.types import BUCKETS
 
-PROTOCOL: Final = 3
-"""The version that a cluster has to use before there are databases, relays and events."""
-
 CLUSTER: Final = "cluster"
 STANDALONE: Final = "standalone"
 MODES: Final = (CLUSTER, STANDALONE)

@@ -60,12 +60,13 @@ LAYERS: tuple[tuple[str, ...], ...] = (
     ("databases",),
     ("errors",),
     ("limits",),
+    ("features",),
     ("types",),
     ("fast_syntax",),
 )
 RANK = {name: len(LAYERS) - n for n, names in enumerate(LAYERS) for name in names}
 PACKAGES = {name.split(".")[0] for name in RANK}
-LEAVES = {"errors", "limits", "fast_syntax"}
+LEAVES = {"errors", "features", "limits", "fast_syntax"}
 
 
 # Packages that only decide. They get files, sockets, threads, randomness and time as arguments.
@@ -239,6 +240,20 @@ def imported(path: Path, known: set[str]) -> set[str]:
             module = module.rpartition(".")[0]
         found.add(module.removeprefix("eraft."))
     return found & known - {name.removesuffix(".__init__")}
+
+
+def test_the_leader_executes_commands_without_a_connection() -> None:
+    files = {dotted(path): path for path in modules() if path.suffix == ".py"}
+    reached = [name for name in files if name.startswith(("node.execution", "node.relay_leader"))]
+    for name in reached:
+        reached += imported(files[name], {*files}) - {*reached}
+    assert "node.clients.service" in reached
+    assert "node.clients.connection" not in reached
+
+
+def test_the_state_machines_are_pure_python() -> None:
+    own = [path for path in modules() if layer_of(dotted(path)) in ("shardkv", "metaserver")]
+    assert {path.suffix for path in own} == {".py"}
 
 
 def test_no_files_import_each_other_in_a_circle() -> None:

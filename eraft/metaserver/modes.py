@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from eraft import databases
+from eraft import features
 from eraft.metaserver.membership import Outcome
 from eraft.metaserver.table import ConfigTable
 
@@ -26,6 +26,6 @@ def refusal(table: ConfigTable) -> str:
     old = [
         str(node_id)
         for node_id, node in table.nodes.items()
-        if node.store_id and node.protocol < databases.PROTOCOL
+        if node.store_id and node.protocol < features.RELAY
     ]
     return f"these nodes know only cluster mode, upgrade them: {', '.join(old)}" if old else ""

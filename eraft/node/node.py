@@ -14,7 +14,7 @@ from collections.abc import Callable, Sequence
 from random import Random
 from typing import Any
 
-from eraft import limits
+from eraft import features, limits
 from eraft._impl import entry_log, resp
 from eraft.errors import LogCorrupt
 from eraft.metaserver.initial_table import bootstrap_table
@@ -41,7 +41,7 @@ from eraft.node.moves.mover import Mover
 from eraft.node.options import NodeOptions
 from eraft.node.outputs import Outputs
 from eraft.node.peers.channel import Channel
-from eraft.node.peers.gossip import RANKS_PROTOCOL, Announcement, Gossip, Lead
+from eraft.node.peers.gossip import Announcement, Gossip, Lead
 from eraft.node.peers.handshake import Handshakes
 from eraft.node.peers.known import Peer, Peers
 from eraft.node.peers.node_load import LoadMeter
@@ -505,7 +505,7 @@ class Node:
         figures = self.load.measure(memory_bytes, self.disk_space.room_bytes)
         if slow_us := int(self.disk_speed.own_s * 1e6):
             figures = figures._replace(sync_us=slow_us)
-        tells_ranks = self.table.protocol >= RANKS_PROTOCOL
+        tells_ranks = self.table.protocol >= features.WRITE_RANKS
         self.gossip.announce(
             Announcement(
                 leads=tuple(leads),

@@ -10,12 +10,11 @@ is the version that the cluster uses, and `budget` is in bytes: see `eraft.shard
 import struct
 from typing import Final
 
+from eraft import features
 from eraft._impl import resp
 from eraft.shardkv.errors import error, parse_int
 from eraft.storage.replica_rows import ReplicaRows
 
-PROTOCOL: Final = 4
-"""The version that a cluster has to use before its groups log this command."""
 CONFIG: Final = b"_CONFIG"
 
 _NAME: Final = b"config"
@@ -33,7 +32,10 @@ def load(rows: ReplicaRows) -> None:
 def due(rows: ReplicaRows, protocol: int, budget_bytes: int) -> list[list[bytes]]:
     """Return the command that logs the leader's values, none if the row has them."""
     protocol = max(protocol, rows.protocol)  # a new leader may have an older config table
-    if protocol < PROTOCOL or (protocol, budget_bytes) == (rows.protocol, rows.budget_bytes):
+    if protocol < features.GROUP_CONFIG or (protocol, budget_bytes) == (
+        rows.protocol,
+        rows.budget_bytes,
+    ):
         return []
     return [[CONFIG, b"%d" % protocol, b"%d" % budget_bytes]]
 
@@ -41,7 +43,12 @@ def due(rows: ReplicaRows, protocol: int, budget_bytes: int) -> list[list[bytes]
 def execute(rows: ReplicaRows, args: list[bytes]) -> bytes:
     """Execute `_CONFIG`. The protocol never falls."""
     protocol, budget_bytes = map(parse_int, args[1:]) if len(args) == 3 else (None, None)
-    if protocol is None or budget_bytes is None or protocol < PROTOCOL or budget_bytes < 1:
+    if (
+        protocol is None
+        or budget_bytes is None
+        or protocol < features.GROUP_CONFIG
+        or budget_bytes < 1
+    ):
         return _MALFORMED
     rows.set_meta(_NAME, _ROW.pack(max(protocol, rows.protocol), budget_bytes))
     load(rows)

@@ -25,8 +25,6 @@ from eraft.shardkv.watching import Watched, changed
 Keyless: TypeAlias = Callable[[list[bytes], int], Reply]
 """Answers a command from its arguments and the time."""
 
-PROTOCOL: Final = 2
-"""The version that a cluster has to use before there are transactions."""
 EXEC: Final = b"_EXEC"
 READ: Final = b"_EXEC_RO"
 ERROR: Final = b"_ERROR"

@@ -6,7 +6,7 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from typing import Generic, Protocol, TypeAlias, TypeVar, cast
 
-from eraft import limits
+from eraft import features, limits
 from eraft._impl import key_index, row_slices, shared_state, tree
 from eraft._impl import row_codec as codec
 from eraft.errors import StoreStalled
@@ -25,8 +25,6 @@ __all__ = ["MemoryStore", "ReplicaRows", "RocksStore", "StateStore"]
 
 NO_TOKENS = -1
 """The token period of a group that has never had an idempotency token."""
-_UNLOGGED_PROTOCOL = 3
-"""The last version that groups did not log. It stands for the earlier ones too."""
 _PAUSES_PER_LOAD = 4
 """Of the scan in `load_keys`. A new scan seeks in every file, and loses the readahead."""
 _UP_TO = b"deleted up to "
@@ -85,7 +83,7 @@ class ReplicaRows(shared_state.RowsBase):
         The entry then finds the row alive, and is replaced by a later one. Release 040397c would
         forget the row instead, so this is only for clusters that cannot go back to it.
         """
-        self.protocol = _UNLOGGED_PROTOCOL
+        self.protocol = features.GROUP_CONFIG - 1  # for all versions that groups did not log
         """The version of formats and protocols by the group's own log, as of these rows.
         `shardkv.group_config` keeps this and the next one up to date."""
         self.budget_bytes = limits.GATHERED_BYTES

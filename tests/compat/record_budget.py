@@ -1,6 +1,6 @@
 """The part of `record.py` for the logged memory budget, and for `_MEASURE`."""
 
-from eraft import limits
+from eraft import features, limits
 from eraft.shardkv import group_config
 from eraft.shardkv.types import budget, measuring
 from tests.compat.entries import Entry
@@ -12,7 +12,7 @@ COPY z {z}1 | ZUNIONSTORE {z}2 2 z {z}1 | SORT z ALPHA STORE {z}3 | ZRANGESTORE 
 """They share the budget of their entry."""
 
 
-def config(budget_bytes: int, protocol: int = group_config.PROTOCOL) -> list[bytes]:
+def config(budget_bytes: int, protocol: int = features.GROUP_CONFIG) -> list[bytes]:
     return [group_config.CONFIG, b"%d" % protocol, b"%d" % budget_bytes]
 
 

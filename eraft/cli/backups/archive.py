@@ -17,7 +17,7 @@ from typing import Annotated, Final
 
 import orjson
 
-from eraft import __version__, schema
+from eraft import __version__, features, schema
 from eraft.cli.backups import collection_pieces, command_reader
 from eraft.cli.backups.command_reader import Command, Damaged
 from eraft.cli.files import text_files
@@ -28,7 +28,6 @@ from eraft.databases import CLUSTER
 from eraft.errors import ConfigError, ProtocolError
 from eraft.metaserver.parts import read_range
 from eraft.metaserver.users import Accounts
-from eraft.shardkv.types.value_types import COLLECTIONS_PROTOCOL
 from eraft.storage.log_files import names_in
 from eraft.types import BUCKETS
 
@@ -40,7 +39,7 @@ USERS: Final = "users.json"
 
 def format_of(nodes: Nodes) -> int:
     """Return the format that a cluster writes, which is also the newest one that it can take."""
-    return 2 if nodes.ask("STATUS", "TABLE").get("protocol", 1) >= COLLECTIONS_PROTOCOL else 1
+    return 2 if nodes.ask("STATUS", "TABLE").get("protocol", 1) >= features.COLLECTIONS else 1
 
 
 def mode_of(nodes: Nodes) -> str:

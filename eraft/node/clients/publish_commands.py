@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from eraft import databases, limits
+from eraft import databases, features, limits
 from eraft.node.clients.cluster import key_commands
 from eraft.node.clients.cluster.script_commands import Dispatch
 from eraft.node.clients.connection import Connection
@@ -44,7 +44,7 @@ def _find_queue(connection: Connection, args: list[bytes]) -> RelayQueue | None:
     ):
         return None
     if not parser.tag and (
-        service.context.router.table.protocol < databases.PROTOCOL or _has_unrelayed(connection)
+        service.context.router.table.protocol < features.RELAY or _has_unrelayed(connection)
     ):
         return None
     queue: RelayQueue = service.relays.queue(connection.session.database, WRITES)

@@ -6,9 +6,9 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
-from eraft import limits
+from eraft import features, limits
 from eraft._impl import resp
-from eraft.databases import DATABASES, PROTOCOL
+from eraft.databases import DATABASES
 from eraft.metaserver.operations import SetNotifications
 from eraft.node.commands import accounts_change
 from eraft.node.commands.context import Args, Later, ServerContext
@@ -78,14 +78,14 @@ def _config_set(context: ServerContext, _session: Session, args: Args) -> Any:
         return change_own()
     if not context.router.table.opened:
         return resp.ReplyError(b"LOADING this node does not know the version of the cluster yet")
-    if context.router.protocol < PROTOCOL:
+    if context.router.protocol < features.EVENTS:
         return resp.ReplyError(b"ERR there are no keyspace events before `eraft upgrade finish`")
     return Later(partial(_set_notifications, context, flags.decode(), change_own))
 
 
 def _is_in_effect(context: ServerContext, flags: str) -> bool:
     """Return whether all nodes have these flags already: frameworks set them at each start."""
-    if context.router.protocol < PROTOCOL:
+    if context.router.protocol < features.EVENTS:
         return not flags
     authenticator = context.authenticator
     return (

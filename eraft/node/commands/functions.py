@@ -10,6 +10,7 @@ import re
 from collections.abc import Callable, Generator
 from typing import Any, Final
 
+from eraft import features
 from eraft._impl import resp
 from eraft.metaserver.libraries import LibraryRecord
 from eraft.metaserver.operations import DeleteLibrary, LoadLibraries
@@ -29,7 +30,6 @@ from eraft.shardkv.glob_patterns import Pattern
 _scripting = CommandGroup("scripting", "scripting")
 _scripting.container("FUNCTION", "7.0.0", "functions", help_since="7.0.0")
 
-_PROTOCOL: Final = 2
 _ALL_SHARDS: Final = "request_policy:all_shards response_policy:all_succeeded"
 _BAD_NUMBER: Final = resp.ReplyError(b"ERR Bad number of keys provided")
 _NO_PATTERN: Final = resp.ReplyError(b"ERR library name argument was not given")
@@ -67,7 +67,7 @@ def _fcall(scripts: Scripts, args: Args) -> CachedFunction:
     "Loads a library of functions",
     flags="write denyoom noscript",
     tips=_ALL_SHARDS,
-    protocol=_PROTOCOL,
+    protocol=features.FUNCTIONS,
     differs="also takes a library that is there already, if it is the same",
 )
 def _load(context: ServerContext, _session: Session, args: Args) -> Any:
@@ -86,7 +86,7 @@ def _load(context: ServerContext, _session: Session, args: Args) -> Any:
     "Deletes a library",
     flags="write noscript",
     tips=_ALL_SHARDS,
-    protocol=_PROTOCOL,
+    protocol=features.FUNCTIONS,
     differs="may delete the same library twice",
 )
 def _delete(context: ServerContext, _session: Session, args: Args) -> Any:
@@ -99,7 +99,7 @@ def _delete(context: ServerContext, _session: Session, args: Args) -> Any:
     "Deletes all libraries",
     flags="write noscript",
     tips=_ALL_SHARDS,
-    protocol=_PROTOCOL,
+    protocol=features.FUNCTIONS,
 )
 def _flush(context: ServerContext, _session: Session, args: Args) -> Any:
     if len(args) > 3:
@@ -115,7 +115,7 @@ def _flush(context: ServerContext, _session: Session, args: Args) -> Any:
     "Loads the libraries that FUNCTION DUMP has returned, here or in any Redis or Valkey",
     flags="write denyoom noscript",
     tips=_ALL_SHARDS,
-    protocol=_PROTOCOL,
+    protocol=features.FUNCTIONS,
     differs="also takes libraries that are there already, if they are the same",
 )
 def _restore(context: ServerContext, _session: Session, args: Args) -> Any:
@@ -166,7 +166,7 @@ def _loaded(
     "7.0.0",
     "Returns all libraries in the form that FUNCTION RESTORE takes",
     flags="noscript",
-    protocol=_PROTOCOL,
+    protocol=features.FUNCTIONS,
 )
 def _dump(context: ServerContext, _session: Session, _args: Args) -> Any:
     libraries = context.authenticator.copy.libraries
@@ -179,7 +179,7 @@ def _dump(context: ServerContext, _session: Session, _args: Args) -> Any:
     "Lists the libraries and their functions",
     flags="noscript",
     tips="nondeterministic_output_order",
-    protocol=_PROTOCOL,
+    protocol=features.FUNCTIONS,
 )
 def _list(context: ServerContext, _session: Session, args: Args) -> Any:
     pattern, with_code = None, False
@@ -228,7 +228,7 @@ def _description(library: LibraryRecord, with_code: bool) -> dict[bytes, Any]:
     "Shows the long function that runs, and counts libraries and functions",
     flags="noscript allow_busy",
     tips="nondeterministic_output request_policy:all_shards response_policy:special",
-    protocol=_PROTOCOL,
+    protocol=features.FUNCTIONS,
     differs="shows only a function that runs on this node; never answers `BUSY`",
 )
 def _stats(context: ServerContext, _session: Session, _args: Args) -> Any:
@@ -247,7 +247,7 @@ def _stats(context: ServerContext, _session: Session, _args: Args) -> Any:
     "Stops the long functions that run",
     flags="noscript allow_busy",
     tips="request_policy:all_shards response_policy:one_succeeded",
-    protocol=_PROTOCOL,
+    protocol=features.FUNCTIONS,
     differs=KILLS,
 )
 def _kill(context: ServerContext, session: Session, args: Args) -> Any:

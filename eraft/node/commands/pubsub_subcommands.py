@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Generator
 from typing import Any
 
-from eraft import limits
+from eraft import features, limits
 from eraft.node.commands.context import Args, Later, ServerContext
 from eraft.node.commands.error_texts import misused
 from eraft.node.session.session import Session
@@ -20,7 +20,10 @@ _pubsub = CommandGroup("pubsub", flags="pubsub loading stale")
 
 
 @_pubsub.local(
-    "PUBSUB CHANNELS [pattern:pattern]", "2.8.0", "Lists channels with subscribers", protocol=3
+    "PUBSUB CHANNELS [pattern:pattern]",
+    "2.8.0",
+    "Lists channels with subscribers",
+    protocol=features.EVENTS,
 )
 def _channels(context: ServerContext, _session: Session, args: Args) -> Any:
     return _list(context, Scope.CHANNEL, args)
@@ -30,7 +33,7 @@ def _channels(context: ServerContext, _session: Session, args: Args) -> Any:
     "PUBSUB SHARDCHANNELS [pattern:pattern]",
     "7.0.0",
     "Lists shard channels with subscribers",
-    protocol=3,
+    protocol=features.EVENTS,
 )
 def _shard_channels(context: ServerContext, _session: Session, args: Args) -> Any:
     return _list(context, Scope.SHARD, args)
@@ -40,7 +43,7 @@ def _shard_channels(context: ServerContext, _session: Session, args: Args) -> An
     "PUBSUB NUMSUB [channel [channel ...]]",
     "2.8.0",
     "Counts the subscribers of channels",
-    protocol=3,
+    protocol=features.EVENTS,
     differs="in standalone mode it [counts those of all nodes](events.md#counts)",
 )
 def _numsub(context: ServerContext, _session: Session, args: Args) -> Any:
@@ -51,13 +54,15 @@ def _numsub(context: ServerContext, _session: Session, args: Args) -> Any:
     "PUBSUB SHARDNUMSUB [shardchannel [shardchannel ...]]",
     "7.0.0",
     "Counts the subscribers of shard channels",
-    protocol=3,
+    protocol=features.EVENTS,
 )
 def _shard_numsub(context: ServerContext, _session: Session, args: Args) -> Any:
     return _count(context, Scope.SHARD, args)
 
 
-@_pubsub.local("PUBSUB NUMPAT", "2.8.0", "Counts the patterns with subscribers", protocol=3)
+@_pubsub.local(
+    "PUBSUB NUMPAT", "2.8.0", "Counts the patterns with subscribers", protocol=features.EVENTS
+)
 def _numpat(context: ServerContext, _session: Session, _args: Args) -> Any:
     return len(context.census.names(Scope.PATTERN))
 

@@ -26,10 +26,6 @@ from eraft.node.peers.outbox import Outbox
 from eraft.node.turn import Turn
 from eraft.shardkv.errors import CommandError
 
-PROTOCOL: Final = 3
-"""Nodes of earlier versions do not know the frame."""
-KILL_PROTOCOL: Final = 4
-"""The same for the last two actions."""
 LOAD, CACHE, FLUSH, DONE, UNCACHE, KILL, KILLED = range(7)
 _HEADER: Final = struct.Struct(">BQ")
 

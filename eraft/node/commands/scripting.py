@@ -8,15 +8,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final
 
+from eraft import features
 from eraft._impl import resp
 from eraft.node.commands.context import Args, Later, ServerContext
 from eraft.node.commands.script_broadcast import (
     CACHE,
     FLUSH,
     KILL,
-    KILL_PROTOCOL,
     LOAD,
-    PROTOCOL,
     UNCACHE,
 )
 from eraft.node.commands.script_cache import Scripts
@@ -73,7 +72,7 @@ def _load(context: ServerContext, session: Session, args: Args) -> Any:
 def _broadcast(context: ServerContext, action: int, source: bytes, reply: Any) -> Any:
     """Return a reply that waits until the other nodes have done the same."""
     table = context.router.table
-    if not table.opened or table.protocol < PROTOCOL:
+    if not table.opened or table.protocol < features.SCRIPT_BROADCAST:
         return reply
 
     def begin(answer: Callable[[Any], None]) -> None:
@@ -122,7 +121,7 @@ def _flush(context: ServerContext, session: Session, args: Args) -> Any:
 )
 def kill(context: ServerContext, session: Session, _args: Args) -> Any:
     """Stop scripts and functions. In standalone mode they may run on any node."""
-    if not session.standalone or context.router.protocol < KILL_PROTOCOL:
+    if not session.standalone or context.router.protocol < features.SCRIPT_KILL:
         return resp.OK if context.scripts.kill() else _NOT_BUSY
 
     def begin(answer: Callable[[Any], None]) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
+from eraft import features
 from eraft._impl import resp
 from eraft.node.commands.function_cache import CachedFunction
 from eraft.node.events.monitors import RecordedCalls
@@ -15,7 +16,6 @@ from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import CommandSpec
 from eraft.shardkv.errors import Aborted, CommandError
 from eraft.shardkv.idempotency import without_sets
-from eraft.shardkv.types.value_types import COLLECTIONS_PROTOCOL
 
 _KEYS_AT: Final = 3
 _WRITES: Final = resp.ReplyError(
@@ -54,7 +54,7 @@ class Invocation:
         calls.reads_only = self._reads_only
         if (account := caller.session.account) is not None:
             calls.fast_path_commands = account.permissions.fast_commands
-            if calls.protocol >= COLLECTIONS_PROTOCOL:
+            if calls.protocol >= features.COLLECTIONS:
                 calls.allowed = account.permissions.unrestricted
         monitors = caller.monitors
         recorded = RecordedCalls(calls) if monitors.active else None
@@ -77,7 +77,7 @@ class Invocation:
             monitors.on_script(recorded)
         if calls.refusals:
             calls.check_reply(reply)
-        if calls.protocol < COLLECTIONS_PROTOCOL:  # it may be cached with a token
+        if calls.protocol < features.COLLECTIONS:  # it may be cached with a token
             reply = without_sets(reply)
         turn = caller.context.turn
         if used_s >= turn.slow_s:  # other clients have waited for it

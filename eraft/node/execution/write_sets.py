@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from eraft import limits
+from eraft import features, limits
 from eraft._impl import reply_codec
 from eraft.node.execution.caller import Caller
 from eraft.node.execution.invocation import Invocation
 from eraft.node.execution.transaction_calls import TOO_MUCH_WORK, AdmittedCalls, run_transaction
-from eraft.node.shards.script_calls import LONG_PROTOCOL, ScriptCalls, TooLong
+from eraft.node.shards.script_calls import ScriptCalls, TooLong
 from eraft.node.shards.script_queue import Later, Outcome, Script
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv import idempotency, transactions
@@ -44,7 +44,10 @@ class WriteSetRequest:
         if self.invocation is not None:
             return self.invocation.run(calls)
         if args[0] == EXEC:
-            if calls.protocol < LONG_PROTOCOL and self.cost_bytes > limits.TRANSACTION_WORK_BYTES:
+            if (
+                calls.protocol < features.LONG_SCRIPTS
+                and self.cost_bytes > limits.TRANSACTION_WORK_BYTES
+            ):
                 raise Aborted(TOO_MUCH_WORK)
             return run_transaction(caller, args[3], args[2], calls)
         if args[0] not in WITHOUT_ROWS and (spec := spec_of(args)).kind is _SCRIPT:

@@ -6,9 +6,9 @@ An `Announcement` goes to every node on each change, and every limits.LEADS_INTE
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Annotated, Final, NamedTuple
+from typing import Annotated, NamedTuple
 
-from eraft import limits, schema
+from eraft import features, limits, schema
 from eraft._impl import frames
 from eraft.databases import DATABASES
 from eraft.node.peers.known import Peers
@@ -16,9 +16,6 @@ from eraft.node.peers.node_load import UNKNOWN, LoadStats
 from eraft.node.peers.outbox import Outbox
 from eraft.node.turn import Turn
 from eraft.schema import U32, U63, Since, array, whole
-
-RANKS_PROTOCOL: Final = 4
-"""The version from which nodes tell for which writes their disks have room."""
 
 _Gid = Annotated[int, whole(0, U32)]
 
@@ -78,8 +75,8 @@ class Announcement:
     """Whether it is about to stop."""
     sizes: Annotated[tuple[DatabaseSize, ...], array(_SIZE.read_array, DATABASES), Since(3)] = ()
     """Of the databases that it leads."""
-    refused_rank: Annotated[int, whole(-1, U32), Since(RANKS_PROTOCOL)] = -1
-    """The highest rank of writes for which its disk has no room; -1 before RANKS_PROTOCOL."""
+    refused_rank: Annotated[int, whole(-1, U32), Since(features.WRITE_RANKS)] = -1
+    """The highest rank of writes for which its disk has no room; -1 before features.WRITE_RANKS."""
 
 
 _ANNOUNCEMENT = schema.Codec(Announcement)

@@ -30,8 +30,6 @@ LONG_READS: Final = 2
 """The kinds of batches. Reads of several turns have their own, so that they delay no others."""
 KINDS: Final = LONG_READS + limits.RELAY_LONG_QUEUES
 """The numbers behind LONG_READS are further queues of that kind."""
-PIECES_PROTOCOL: Final = 4
-"""The version from which leaders know these further queues, and send replies in pieces."""
 
 AS: Final = b"_AS"
 LOOK: Final = b"_LOOK"

@@ -8,7 +8,7 @@ from math import inf
 from random import Random
 from typing import Any
 
-from eraft import databases
+from eraft import databases, features
 from eraft._impl import apply, frames
 from eraft.node.auth.authenticator import Authenticator
 from eraft.node.peers.channel import Channel
@@ -70,7 +70,7 @@ class Relays:
 
     def gets_pieces(self) -> bool:
         """Return whether all leaders send the replies to long reads in pieces."""
-        return self._router.protocol >= relay_frames.PIECES_PROTOCOL
+        return self._router.protocol >= features.REPLY_PIECES
 
     def for_long_reads(self, database: int) -> RelayQueue:
         """Return an idle queue for the long reads of a connection, or else the least stuck one."""

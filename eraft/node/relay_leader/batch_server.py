@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
-from eraft import databases
+from eraft import databases, features
 from eraft._impl import frames, resp
 from eraft.errors import ProtocolError
 from eraft.node.clients.service import Service
@@ -47,7 +47,7 @@ class BatchServer:
             return
         bucket = databases.BUCKET_OF[database]
         shard = self._router.leader_here(bucket)
-        if shard is None or self._router.protocol < databases.PROTOCOL:
+        if shard is None or self._router.protocol < features.RELAY:
             leader = self._router.server_of(bucket, self._service.turn.now_s)
             answer = relay_frames.encode_answer(attempt, Answer.AGAIN, b"%d" % leader)
             self._service.relays.channel.send(front, frames.RELAYED, answer)

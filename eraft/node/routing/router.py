@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import NamedTuple, TypeAlias
 
-from eraft import limits
+from eraft import features, limits
 from eraft._impl import resp
 from eraft.databases import STANDALONE
 from eraft.metaserver.bucket_ranges import differences
@@ -18,7 +18,6 @@ from eraft.metaserver.parts import UNOWNED, BucketRange
 from eraft.metaserver.table import ConfigTable
 from eraft.node.replica.proposals import CLUSTER_DOWN
 from eraft.node.shards.shard_replica import ShardReplica
-from eraft.shardkv import transactions
 from eraft.shardkv.ownership import Ownership, State
 from eraft.types import BUCKETS, PROTOCOL, split_address
 
@@ -186,7 +185,7 @@ class Router:
     @property
     def logs_transactions(self) -> bool:
         """Whether the version that the cluster uses is known, and has transactions in the log."""
-        return self.table.opened and self.table.protocol >= transactions.PROTOCOL
+        return self.table.opened and self.table.protocol >= features.TRANSACTIONS
 
     def reachable(self, node_id: int) -> bool:
         """Whether no connection to the node is known to be gone."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from functools import cached_property
 
-from eraft import limits
+from eraft import features, limits
 from eraft._impl import apply, hashing, reply_codec, resp
 from eraft.node.auth.authenticator import Account
 from eraft.shardkv import idempotency, pubsub, scan, transactions
@@ -144,7 +144,7 @@ class Transaction:
         """
         if self.refused:
             raise CommandError(_ABORTED)
-        if protocol < transactions.PROTOCOL:
+        if protocol < features.TRANSACTIONS:
             raise CommandError(_TOO_EARLY)
         if watched is not None:
             self._buckets.update(map(hashing.bucket_of, watched.versions))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import deque
 from typing import Any
 
-from eraft import limits
+from eraft import features, limits
 from eraft._impl import apply, resp
 from eraft.node.replica.proposals import PROPOSED_S
 from eraft.node.shards import memory_budget
@@ -258,7 +258,7 @@ class Proposing:
         commands = shard.state_machine.due(shard.now_ms, limit) if limit else []
         self._removals = self._removals - len(commands) if commands else 0
         commands += shard.state_machine.garbage.take()
-        if shard.state_machine.unmeasured.due and shard.rows.protocol >= group_config.PROTOCOL:
+        if shard.state_machine.unmeasured.due and shard.rows.protocol >= features.MEASURED_ELEMENTS:
             commands += shard.state_machine.unmeasured.take()
         self._add(commands)
 

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Any, Final
 
-from eraft import limits
+from eraft import features, limits
 from eraft._impl import fast_calls, hashing, resp
 from eraft._impl import row_codec as codec
 from eraft.errors import Overloaded
@@ -49,9 +49,6 @@ _TOO_MANY: Final = b"the script writes too often (%d times)"
 _NO_BUCKET: Final = b"%b sees only the keys of one slot here: name a key of that slot first"
 _FOUND: Final = b"its bucket is known"
 
-LONG_PROTOCOL: Final = 3
-"""The version from which all replicas apply the writes of a script over several turns."""
-
 
 class TooLong(Aborted):
     """The end of a script or transaction that may succeed as a long one."""
@@ -87,7 +84,7 @@ class ScriptCalls(fast_calls.CallsBase):
         self.left_s = limits.TRANSACTION_SCRIPTS_S
         """CPU time that all scripts with these calls may still take."""
         self.work_limit_bytes = limits.TRANSACTION_WORK_BYTES
-        """The limit of `work_bytes` before LONG_PROTOCOL."""
+        """The limit of `work_bytes` before features.LONG_SCRIPTS."""
         self.work_bytes = 0
         """The work of the commands that were left to their declared functions."""
         self._data = data
@@ -209,7 +206,7 @@ class ScriptCalls(fast_calls.CallsBase):
         try:
             data.work(limits.CALL_WORK_BYTES + data.fast_bytes - data.fast.left_bytes)
             data.fast.left_bytes = data.fast_bytes
-            if self.protocol < LONG_PROTOCOL and self.work_bytes > self.work_limit_bytes:
+            if self.protocol < features.LONG_SCRIPTS and self.work_bytes > self.work_limit_bytes:
                 raise Aborted(_TOO_MUCH % self.work_limit_bytes)
             if data.size_bytes > limits.WRITE_SET_BYTES:
                 raise Aborted(_TOO_MUCH % limits.WRITE_SET_BYTES)
@@ -265,7 +262,7 @@ class ScriptCalls(fast_calls.CallsBase):
         """Raise Aborted if the writes so far, also those of compiled handlers, are too many."""
         if self.writes.size_bytes > limits.TRANSACTION_BYTES:
             raise Aborted(_TOO_MUCH % limits.TRANSACTION_BYTES)
-        if self.protocol < LONG_PROTOCOL and self.writes.count > limits.ONE_TURN_COMMANDS:
+        if self.protocol < features.LONG_SCRIPTS and self.writes.count > limits.ONE_TURN_COMMANDS:
             raise Aborted(_TOO_MANY % limits.ONE_TURN_COMMANDS)
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Protocol, runtime_checkable
 
+from eraft import features
 from eraft._impl import apply, connection_input, entry_log
 from eraft.node.peers.clocks import UNKNOWN
 from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, NOT_APPLIED, Proposal
@@ -20,9 +21,6 @@ from eraft.shardkv.shard_state_machine import NotOwned
 from eraft.shardkv.transactions import parts
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.types import GroupState, HardState, Message
-
-_LATE_EXPIRY_INDEX_PROTOCOL = 2
-_STAGED_ROWS_PROTOCOL = 3
 
 
 class Unforwarded:
@@ -61,8 +59,8 @@ class ShardReplica(ShardBase):
     def tick(self) -> None:
         self.state_machine.sweeper.advance()
         self.batch.large_rows = self.rows.large_rows
-        self.rows.late_expiries = self.host.table.protocol >= _LATE_EXPIRY_INDEX_PROTOCOL
-        self.rows.may_stage = self.host.table.protocol >= _STAGED_ROWS_PROTOCOL
+        self.rows.late_expiries = self.host.table.protocol >= features.LATE_EXPIRY_INDEX
+        self.rows.may_stage = self.host.table.protocol >= features.STAGED_ROWS
         if self.serving:
             self._steer_clock()
             self.proposing.maintain()

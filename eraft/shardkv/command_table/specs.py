@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import Any, Final, TypeAlias, TypeVar
 
+from eraft import features
 from eraft._impl import resp
 from eraft.fast_syntax import ReplyShape
 from eraft.shardkv.command_table.grammar import FindKeys, RawSyntax, Reader, Syntax
@@ -252,12 +253,22 @@ class CommandGroup:
         use = "RO access" if flag else "RW access update"
         flags = "noscript stale skip_monitor no_mandatory_keys"
         return self._declare(
-            Kind.SCRIPT, flag, line, since, summary, flags=flags, use=use, protocol=2, **facts
+            Kind.SCRIPT,
+            flag,
+            line,
+            since,
+            summary,
+            flags=flags,
+            use=use,
+            protocol=features.TRANSACTIONS,
+            **facts,
         )
 
     def once(self, line: str, since: str, summary: str, **facts: Any) -> Callable[[F], F]:
         """Declare the command that gives another one a token."""
-        return self._declare(Kind.ONCE, "", line, since, summary, protocol=2, **facts)
+        return self._declare(
+            Kind.ONCE, "", line, since, summary, protocol=features.TRANSACTIONS, **facts
+        )
 
     def keyspace(self, line: str, since: str, summary: str, **facts: Any) -> Callable[[F], F]:
         """Declare a command on all keys of the node."""
@@ -270,12 +281,16 @@ class CommandGroup:
     def publish(self, line: str, since: str, summary: str, **facts: Any) -> Callable[[F], F]:
         """Declare a command that sends a message to a channel."""
         flags = "pubsub loading stale fast"
-        return self._declare(Kind.PUBLISH, flags, line, since, summary, protocol=3, **facts)
+        return self._declare(
+            Kind.PUBLISH, flags, line, since, summary, protocol=features.EVENTS, **facts
+        )
 
     def subscribe(self, line: str, since: str, summary: str, **facts: Any) -> Callable[[F], F]:
         """Declare a command that changes the subscriptions of a connection."""
         flags = "pubsub noscript loading stale"
-        return self._declare(Kind.SUBSCRIBE, flags, line, since, summary, protocol=3, **facts)
+        return self._declare(
+            Kind.SUBSCRIBE, flags, line, since, summary, protocol=features.EVENTS, **facts
+        )
 
     def container(self, name: str, since: str, about: str, help_since: str = "5.0.0") -> None:
         """Declare a command that is nothing without a subcommand, and its HELP."""
@@ -343,12 +358,14 @@ class CollectionCommands(CommandGroup):
 
     def read(self, line: str, since: str, summary: str, **facts: Any) -> Callable[[F], F]:
         facts.setdefault("shape", ReplyShape.CALL)
-        return super().read(line, since, summary, protocol=3, **facts)
+        return super().read(line, since, summary, protocol=features.COLLECTIONS, **facts)
 
     def write(self, line: str, since: str, summary: str, **facts: Any) -> Callable[[F], F]:
         # The parser has to look at the size of the elements that a write returns.
         copies = "elements" in facts
-        return super().write(line, since, summary, protocol=3, copies=copies, **facts)
+        return super().write(
+            line, since, summary, protocol=features.COLLECTIONS, copies=copies, **facts
+        )
 
 
 def _help(_context: object, _session: object, args: list[bytes]) -> list[resp.Simple]:

@@ -4,7 +4,7 @@ import re
 from functools import lru_cache
 from typing import Final, NamedTuple
 
-from eraft import limits
+from eraft import features, limits
 from eraft.shardkv.command_table.specs import CommandGroup
 from eraft.shardkv.commands.bits import OFFSET_TOO_LARGE, bit_offset
 from eraft.shardkv.errors import SYNTAX_ERROR, CommandError, error, limit_error, to_int
@@ -167,7 +167,7 @@ def bitfield_ro(view: View, key: bytes, args: list[bytes]) -> Reply:
     copies="SET INCRBY",
     reaches=lambda key, args: _reach(_operations(args)),
     check=_check,
-    protocol=2,
+    protocol=features.COPYING_WRITES,
     differs=f"takes at most {limits.BITFIELD_OPERATIONS} operations, and goes through the log, also"
     " with nothing but GET",
 )

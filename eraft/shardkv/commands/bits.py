@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from eraft import limits
+from eraft import features, limits
 from eraft._impl import bulk_ops
 from eraft.shardkv.command_table.specs import CommandGroup
 from eraft.shardkv.commands.many_keys import to_read
@@ -77,7 +77,7 @@ def getbit(view: View, key: bytes, offset: int) -> Reply:
     copies=True,
     reaches=lambda key, offset, bit: offset // 8 + 1,
     differs="costs as much as a SET of the whole value: spread a large bitmap over several keys",
-    protocol=2,
+    protocol=features.COPYING_WRITES,
 )
 def setbit(data: Data, key: bytes, offset: int, bit: int) -> Reply:
     if offset // 8 >= limits.VALUE_SIZE_BYTES:
@@ -198,7 +198,7 @@ def _check_sources(args: list[bytes]) -> None:
     copies=True,
     work=lambda old_bytes, *_: min(old_bytes, limits.BITOP_BYTES),
     check=_check_sources,
-    protocol=2,
+    protocol=features.COPYING_WRITES,
     differs=f"the values may have {limits.BITOP_BYTES} bytes together, because other clients wait"
     " meanwhile",
 )

@@ -1,5 +1,6 @@
 """Keys as they are in backups."""
 
+from eraft import features
 from eraft._impl import resp
 from eraft.errors import ProtocolError
 from eraft.shardkv.command_table.specs import CommandGroup
@@ -31,7 +32,7 @@ def _check_row(args: list[bytes]) -> None:
     categories="dangerous",
     use="OW update",
     check=_check_row,
-    protocol=2,
+    protocol=features.COPYING_WRITES,
     differs="is how `eraft backup restore` and moves of buckets bring keys that SET cannot make",
 )
 def restore(data: Data, key: bytes, row: bytes) -> Reply:
@@ -48,7 +49,7 @@ def restore(data: Data, key: bytes, row: bytes) -> Reply:
     flags="denyoom",
     categories="dangerous",
     raw=True,
-    protocol=3,
+    protocol=features.COLLECTIONS,
     differs="is how `eraft backup restore` and `eraft import` bring collections of any size",
 )
 def fill(data: Data, key: bytes, args: list[bytes]) -> Reply:

@@ -1,6 +1,6 @@
 """DUMP and RESTORE, which exchange values with any Redis or Valkey."""
 
-from eraft import limits
+from eraft import features, limits
 from eraft._impl import resp
 from eraft.errors import ProtocolError
 from eraft.shardkv.command_table.arguments import all_elements
@@ -14,7 +14,7 @@ from eraft.shardkv.types.collection import Collection, gather, within_reply
 from eraft.shardkv.types.dump_collections import ENCODINGS
 from eraft.shardkv.types.elements import FORMS
 from eraft.shardkv.types.keyspace import Data, Reply, View
-from eraft.shardkv.types.value_types import COLLECTIONS_PROTOCOL, STRING, WRONG_TYPE, TreeType
+from eraft.shardkv.types.value_types import STRING, WRONG_TYPE, TreeType
 
 _BUSY_KEY = resp.ReplyError(b"BUSYKEY Target key name already exists.")
 _NO_TTL = error(b"Invalid TTL value, must be >= 0")
@@ -59,7 +59,7 @@ def _check_protocol(args: list[bytes], protocol: int) -> None:
 
     No such release has logged one either, so its entries keep their effect.
     """
-    is_early = protocol < COLLECTIONS_PROTOCOL
+    is_early = protocol < features.COLLECTIONS
     if is_early and _is_collection(args[3]) and dump_format.is_intact(args[3]):
         raise CommandError(_ONLY_STRINGS)
 
@@ -119,7 +119,7 @@ def dump(view: View, key: bytes) -> Reply:
     ),
     check=_admit_payload,
     check_protocol=_check_protocol,
-    protocol=2,
+    protocol=features.COPYING_WRITES,
     differs="takes any version, but no types from after Redis 7.2;"
     " IDLETIME and FREQ change nothing",
 )

@@ -2,6 +2,7 @@
 
 from functools import partial
 
+from eraft import features
 from eraft._impl import resp
 from eraft.databases import DATABASES, TAGS
 from eraft.shardkv.command_table.specs import CommandGroup
@@ -35,7 +36,7 @@ generic = CommandGroup("generic", "keyspace", {"database": _database})
     "Gives a key another name, in place of a key that has it",
     use="RW access delete, OW update",
     copies=True,
-    protocol=2,
+    protocol=features.COPYING_WRITES,
 )
 def rename(data: Data, key: bytes, newkey: bytes) -> Reply:
     head = data.head(key)
@@ -55,7 +56,7 @@ def rename(data: Data, key: bytes, newkey: bytes) -> Reply:
     flags="fast",
     use="RW access delete, OW insert",
     copies=True,
-    protocol=2,
+    protocol=features.COPYING_WRITES,
 )
 def renamenx(data: Data, key: bytes, newkey: bytes) -> Reply:
     if data.head(key) is None:
@@ -73,7 +74,7 @@ def renamenx(data: Data, key: bytes, newkey: bytes) -> Reply:
     flags="denyoom",
     use="RO access, OW update",
     copies=True,
-    protocol=2,
+    protocol=features.COPYING_WRITES,
 )
 def copy(data: Data, key: bytes, newkey: bytes, **options: int) -> Reply:
     database = options.get("destination-db")

@@ -11,8 +11,7 @@ handlers count nothing: they gather no elements, and change only limits.SMALL_CH
 
 from typing import Final, NoReturn
 
-from eraft import limits
-from eraft.shardkv import group_config
+from eraft import features, limits
 from eraft.shardkv.errors import CommandError, limit_error
 from eraft.storage.replica_rows import ReplicaRows
 
@@ -45,7 +44,7 @@ class Budget:
     @property
     def is_logged(self) -> bool:
         """Whether the log has a budget. Until then only gathered elements count, by command."""
-        return self._rows.protocol >= group_config.PROTOCOL
+        return self._rows.protocol >= features.GROUP_CONFIG
 
     @property
     def room_bytes(self) -> int:

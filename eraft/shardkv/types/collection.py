@@ -11,7 +11,7 @@ from itertools import islice
 from typing import Any, ClassVar, Self, TypeVar
 from zlib import crc32
 
-from eraft import limits
+from eraft import features, limits
 from eraft.shardkv.errors import REPLY_TOO_LARGE, CommandError, limit_error
 from eraft.shardkv.glob_patterns import Pattern
 from eraft.shardkv.types.keyspace import Data, Reply, View
@@ -21,7 +21,6 @@ from eraft.shardkv.types.value_types import HASHED_BYTES, TreeType
 T = TypeVar("T")
 
 _SIZE_BYTES = 4
-_SIZES_PROTOCOL = 4
 _REPLY_OVERHEAD_BYTES = 8
 """Of an element in a reply. Logs depend on it."""
 TOO_LONG = limit_error(
@@ -178,7 +177,10 @@ class Hashed(Collection):
         Older replicas always take the bound, and the replies to relayed reads may be in rows.
         """
         bound_bytes = self._tree.largest_bytes + 1
-        if bound_bytes * count <= limits.REPLY_PIECE_BYTES or self.view.protocol < _SIZES_PROTOCOL:
+        if (
+            bound_bytes * count <= limits.REPLY_PIECE_BYTES
+            or self.view.protocol < features.MEASURED_ELEMENTS
+        ):
             return bound_bytes
         return len(name) + len(self._get(name) or b"")
 

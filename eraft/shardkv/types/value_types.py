@@ -24,8 +24,6 @@ WRONG_TYPE: Final = resp.ReplyError(
     b"WRONGTYPE Operation against a key holding the wrong kind of value"
 )
 """The answer to a command for one type on a key of another one."""
-COLLECTIONS_PROTOCOL = 3
-"""The version of the protocols from which on a cluster has collections."""
 HASHED_BYTES: Final = 5
 """Section and checksum, before a field or a member in the name of its item."""
 _TYPE_BITS = 7

@@ -7,7 +7,7 @@ import pytest
 import eraft
 from eraft import limits
 from eraft._impl import hashing
-from eraft.node.clients import leader_execution
+from eraft.node.execution.transaction_calls import AdmittedCalls
 from tests.sim.conditions import Conditions
 from tests.sim.conversation import Conversation
 from tests.sim.opening import opened
@@ -18,13 +18,13 @@ compiled = pytest.mark.skipif(eraft.IMPL != "cython", reason="only compiled code
 @pytest.fixture
 def declared(monkeypatch: pytest.MonkeyPatch) -> list[bytes]:
     """The names of the commands that were left to their declared functions."""
-    names, run = list[bytes](), leader_execution._run_part
+    names, run = list[bytes](), AdmittedCalls.call_declared
 
-    def run_and_note(connection: Any, part: list[bytes], calls: Any) -> Any:
+    def run_and_note(calls: Any, part: list[bytes]) -> Any:
         names.append(part[0])
-        return run(connection, part, calls)
+        return run(calls, part)
 
-    monkeypatch.setattr(leader_execution, "_run_part", run_and_note)
+    monkeypatch.setattr(AdmittedCalls, "call_declared", run_and_note)
     return names
 
 

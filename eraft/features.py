@@ -1,0 +1,24 @@
+"""The features of each version of formats and protocols, up to `types.PROTOCOL`.
+
+A cluster has a feature once it uses that version: `table.protocol >= features.RELAY`.
+"""
+
+from typing import Final
+
+TRANSACTIONS: Final = 2  # in the log, as are scripts and idempotency tokens
+FUNCTIONS: Final = 2
+COPYING_WRITES: Final = 2  # BITFIELD, BITOP, COPY, RENAME and others
+LATE_EXPIRY_INDEX: Final = 2
+
+COLLECTIONS: Final = 3
+RELAY: Final = 3  # with databases, and so standalone mode
+EVENTS: Final = 3  # pub/sub and keyspace notifications
+LONG_SCRIPTS: Final = 3  # replicas apply the writes of a script over several turns
+SCRIPT_BROADCAST: Final = 3  # SCRIPT LOAD and FLUSH reach all nodes
+STAGED_ROWS: Final = 3
+
+GROUP_CONFIG: Final = 4  # groups log the version and the memory budget
+MEASURED_ELEMENTS: Final = 4  # `_MEASURE` is logged, and scans count the real sizes of elements
+REPLY_PIECES: Final = 4  # leaders know all queues of long reads, and send replies in pieces
+SCRIPT_KILL: Final = 4  # it reaches all nodes
+WRITE_RANKS: Final = 4  # nodes tell for which writes their disks have room
