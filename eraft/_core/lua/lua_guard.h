@@ -164,7 +164,7 @@ static __thread lua_State *watched; /* the newest runtime */
 /* watch(): called once in a new runtime */
 __attribute__((visibility("default"))) int eraft_lua_watch(lua_State *lua)
 {
-    watch_tables(lua);
+    watch_tables(lua, end_script);
     watched = lua;
     return 0;
 }

@@ -20,8 +20,7 @@
 #include "lua_api.h"
 
 typedef void *(*lua_Alloc)(void *data, void *block, size_t before, size_t size);
-
-static void end_script(lua_State *, const char *reason);
+typedef void (*EndScript)(lua_State *lua, const char *reason);
 
 #define TABLE_FUNCTIONS(DO) \
     DO(lua_Alloc, lua_getallocf, (lua_State *, void **data)) \
@@ -50,6 +49,7 @@ typedef struct {
     lua_Alloc alloc; /* Lua's own */
     void *data;
     lua_State *lua;
+    EndScript end_script; /* called when a table is refused */
     Item *tables[LARGE_TABLES]; /* the items of all large tables */
     size_t sizes[LARGE_TABLES];
 } Memory;
@@ -102,7 +102,8 @@ static void *allocate(void *data, void *block, size_t before, size_t size)
         for (i = 0; i < LARGE_TABLES; i++)
             if (memory->tables[i] && is_table(memory, memory->tables[i], memory->sizes[i])
                 && crowds(memory->tables[i], memory->sizes[i], size / sizeof(Item))) {
-                end_script(memory->lua, "the numeric keys of a table have more than 10000000 hash collisions");
+                memory->end_script(
+                    memory->lua, "the numeric keys of a table have more than 10000000 hash collisions");
                 return NULL;
             }
     }
@@ -128,13 +129,14 @@ static void *allocate(void *data, void *block, size_t before, size_t size)
 }
 
 /* Have the memory of this runtime come through here from now on. */
-static void watch_tables(lua_State *lua)
+static void watch_tables(lua_State *lua, EndScript end_script)
 {
     Memory *memory = calloc(1, sizeof *memory);
     if (memory == NULL)
         return;
     memory->alloc = lua_getallocf_(lua, &memory->data);
     memory->lua = lua;
+    memory->end_script = end_script;
     lua_setallocf_(lua, allocate, memory);
 }
 
