@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 from random import Random
-from typing import Any, Protocol
+from typing import Any
 
 from eraft import limits
 from eraft._impl import entry_log, frames, wal
@@ -23,7 +23,7 @@ from eraft.node.replica.applying import Applying
 from eraft.node.replica.bulk import BulkAppends
 from eraft.node.replica.divergence import DigestChecks
 from eraft.node.replica.install import Installer
-from eraft.node.replica.proposals import OneReply, Proposal, Proposals, Waiter
+from eraft.node.replica.proposals import OneReply, Proposal, Proposals, Proposer, Waiter
 from eraft.node.replica.read_queue import ReadQueue
 from eraft.node.replica.read_request import Read
 from eraft.node.replica.replica_host import ReplicaHost
@@ -41,23 +41,6 @@ from eraft.types import GroupState, HardState, Message, ReplicaAddress
 logger = logging.getLogger("eraft.replica")
 
 _HARD_STATE, _ENTRIES, _pack_hard_state = wal.HARD_STATE, wal.ENTRIES, HARD_STATE_LAYOUT.pack
-
-
-class Proposer(Protocol):
-    """Batches the writes of clients into entries, for the kinds of replicas that have clients."""
-
-    @property
-    def waiting(self) -> bool:
-        """Whether there is something for the next entry."""
-
-    def lingers(self) -> bool:
-        """Return whether the next entry lingers for more commands, while others are in flight."""
-
-    def lingers_for_share(self) -> bool:
-        """Return whether the next entry lingers for more commands, while other groups are busy."""
-
-    def propose(self) -> None:
-        """Make the next entry."""
 
 
 class Replica:
