@@ -6,6 +6,7 @@ from contextlib import suppress
 
 from eraft.errors import EraftError
 from eraft.node.replica import group_members
+from eraft.node.replica.member_changes import change_members
 from eraft.node.replica.read_request import LoneRead
 from eraft.node.replica.replica import Replica
 from eraft.raft.confchange import Change, ChangeKind, ConfChange, Transition
@@ -138,7 +139,7 @@ class LeadershipFaults:
     def _propose(self, node_id: int, replica: Replica, change: ConfChange) -> None:
         if change.changes:
             with self.world.acting(node_id), suppress(EraftError):
-                replica.change_members(change.changes, (), lambda error: None, change.transition)
+                change_members(replica, change.changes, (), lambda error: None, change.transition)
                 self._trace(f"group {replica.gid}: {change}")
 
     def _campaign_before_applied(self, node_id: int, gid: int, tries: int) -> None:

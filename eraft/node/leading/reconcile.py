@@ -22,6 +22,7 @@ from eraft.errors import RequestError
 from eraft.metaserver.operations import Query, Settle
 from eraft.metaserver.parts import Group
 from eraft.node.peers.known import Peers
+from eraft.node.replica.member_changes import change_members
 from eraft.node.replica.replica import Replica
 from eraft.node.table.meta_client import MetaClient
 from eraft.raft.confchange import Change, ChangeKind
@@ -285,7 +286,7 @@ class Reconciler:
         group = replica.host.table.groups[replica.gid]
         added = {it.replica_id for it in changes if it.kind is not ChangeKind.REMOVE}
         addresses = [it for it in group.members if it.replica_id in added]
-        replica.change_members(changes, addresses, lambda _: None)
+        change_members(replica, changes, addresses, lambda _: None)
         self._proposed = replica.raft.last_index
 
 

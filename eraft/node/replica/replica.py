@@ -14,7 +14,7 @@ from typing import Any
 
 from eraft import limits
 from eraft._impl import entry_log, frames, wal
-from eraft.errors import ConfChangeRefused, Diverged, NotLeader, RequestError, StorageError
+from eraft.errors import Diverged, StorageError
 from eraft.node.disk.journal import Journal
 from eraft.node.faults import Code, Fault
 from eraft.node.peers.gossip import GroupTime
@@ -23,20 +23,19 @@ from eraft.node.replica.applying import Applying
 from eraft.node.replica.bulk import BulkAppends
 from eraft.node.replica.divergence import DigestChecks
 from eraft.node.replica.install import Installer
-from eraft.node.replica.proposals import OneReply, Proposal, Proposals, Proposer, Waiter
+from eraft.node.replica.proposals import Proposal, Proposals, Proposer, Waiter
 from eraft.node.replica.read_queue import ReadQueue
 from eraft.node.replica.read_request import Read
 from eraft.node.replica.replica_host import ReplicaHost
 from eraft.node.replica.role_log import RoleLog
 from eraft.raft import Config, RaftReplica, Ready, Role, RoleChange, fast_path
-from eraft.raft.confchange import Change, ChangeKind, ConfChange, Transition
 from eraft.raft.kinds import APPEND_REPLY, CHECK
 from eraft.shardkv.write_ranks import Rank
 from eraft.storage.items import HARD_STATE_LAYOUT, entries_item, group_state_item, hard_state_item
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.storage.snapshots import SnapshotSink
 from eraft.storage.state_machine import StateMachine
-from eraft.types import GroupState, HardState, Message, ReplicaAddress
+from eraft.types import GroupState, HardState, Message
 
 logger = logging.getLogger("eraft.replica")
 
@@ -468,43 +467,6 @@ class Replica:
                 self._send(message)
 
     # Members
-
-    def change_members(
-        self,
-        changes: Sequence[Change],
-        addresses: Sequence[ReplicaAddress],
-        on_done: Callable[[RequestError | None], None],
-        transition: Transition = Transition.AUTO,
-    ) -> None:
-        """Propose a change of the members, as the group's leader.
-
-        Args:
-            changes: The replicas to add, promote or remove; none leaves a joint configuration.
-            addresses: Those of all replicas that are added.
-            on_done: Called with None once the change is applied here, or with an error:
-                its outcome is not known, or it was certainly not applied.
-            transition: See `eraft.raft.confchange`.
-
-        Raises:
-            NotLeader: this replica does not serve as leader.
-            TransferUnderWay: it is transferring its leadership.
-            ConfChangeRefused: the change is impossible, or not possible now;
-                nothing was proposed.
-        """
-        where = f"group {self.gid}: replica {self.replica_id}"
-        if self.retired or not self.serving:
-            raise NotLeader(f"{where} does not lead")
-        if self.reserved:
-            raise ConfChangeRefused(f"{where}: a long script runs")
-        known = {it.replica_id for it in addresses} | self.members.nodes.keys()
-        added = {it.replica_id for it in changes if it.kind is not ChangeKind.REMOVE}
-        if added - known:
-            raise ConfChangeRefused(f"{where}: no address of replicas {sorted(added - known)}")
-        change = ConfChange(tuple(changes), transition, group_members.encode(addresses))
-        index = self.raft.propose_conf_change(change)
-        waiter = OneReply(on_done, on_done, self.turn.now_s)
-        self.proposals.add(index, self.raft.term, 0, [waiter], self.turn.now_s)
-        self.turn.touch(self)
 
     def on_members_changed(self) -> None:
         """Called when the group has other members, or some are on other nodes."""

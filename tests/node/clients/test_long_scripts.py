@@ -8,6 +8,7 @@ import pytest
 from eraft import limits
 from eraft._impl import apply
 from eraft.errors import ConfChangeRefused
+from eraft.node.replica.member_changes import change_members
 from eraft.node.shards.shard_replica import ShardReplica
 from tests.sim.conditions import Conditions
 from tests.sim.conversation import Conversation, encoded
@@ -106,7 +107,7 @@ def test_its_entry_has_its_index_its_time_and_nothing_else(
 def test_the_members_stay_meanwhile(world: World) -> None:
     begin(world, ENDLESS)
     with world.acting(world.leader(1)), pytest.raises(ConfChangeRefused, match="long script"):
-        shard_of(world).change_members([], [], print)
+        change_members(shard_of(world), [], [], print)
 
 
 def test_it_runs_again_if_another_entry_takes_its_index(world: World) -> None:

@@ -5,6 +5,7 @@ from collections.abc import Callable
 import pytest
 
 from eraft import limits
+from eraft.node.replica.member_changes import change_members
 from eraft.raft.confchange import Change, ChangeKind, Transition
 from tests.node.clients.steering import keys_of
 from tests.sim.conversation import Conversation
@@ -45,8 +46,12 @@ def test_a_joint_configuration_is_left_as_soon_as_it_is_applied(world: World) ->
     removed = next(member for member, node_id in replica.members.nodes.items() if node_id != leader)
     results: list[object] = []
     with world.acting(leader):
-        replica.change_members(
-            (Change(ChangeKind.REMOVE, removed),), (), results.append, Transition.JOINT_AUTO
+        change_members(
+            replica,
+            (Change(ChangeKind.REMOVE, removed),),
+            (),
+            results.append,
+            Transition.JOINT_AUTO,
         )
     assert within_a_tick(world, lambda: bool(results))
     assert within_a_tick(world, lambda: not replica.raft.conf.outgoing)

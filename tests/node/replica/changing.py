@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from eraft.errors import RequestError
+from eraft.node.replica.member_changes import change_members
 from eraft.raft.confchange import Change
 from eraft.types import ReplicaAddress
 from tests.sim.world import World
@@ -15,6 +16,6 @@ def change(
     done: list[RequestError | None] = []
     leader = world.leader(gid)
     with world.acting(leader) as node:
-        node.replicas[gid].change_members(changes, addresses, done.append)
+        change_members(node.replicas[gid], changes, addresses, done.append)
     world.until(lambda: bool(done))
     assert done == [None]

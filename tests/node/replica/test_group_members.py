@@ -8,6 +8,7 @@ from eraft._impl import entry_log
 from eraft.errors import ConfChangeRefused, NotLeader, ProtocolError, RequestError
 from eraft.metaserver.operations import Settle
 from eraft.node.replica import group_members
+from eraft.node.replica.member_changes import change_members
 from eraft.node.replica.replica import Replica
 from eraft.raft import confchange
 from eraft.raft.confchange import Change, ChangeKind, ConfChange, Transition
@@ -92,7 +93,7 @@ def test_what_a_leader_had_proposed_when_it_was_removed_is_unknown_or_there() ->
     leader = world.leader(1)
     conversation = world.connect(leader)
     with world.acting(leader) as node:
-        node.replicas[1].change_members([remove(leader, world)], (), lambda error: None)
+        change_members(node.replicas[1], [remove(leader, world)], (), lambda error: None)
     for number in range(20):
         conversation.send(f"SET k{number} 1")
     world.until(lambda: conversation.received.count(b"\r\n") == 20)
@@ -140,7 +141,7 @@ def test_impossible_changes_are_refused_with_a_reason() -> None:
 
     def refused(error: type[Exception], what: str, on: Replica, *changes: Change) -> None:
         with pytest.raises(error, match=what):
-            on.change_members(changes, (), told.append)
+            change_members(on, changes, (), told.append)
 
     add = Change(ChangeKind.ADD_LEARNER, 77)
     refused(NotLeader, "does not lead", world.nodes[other].replicas[1], add)
@@ -148,8 +149,8 @@ def test_impossible_changes_are_refused_with_a_reason() -> None:
     every = [Change(ChangeKind.REMOVE, it) for it in replica.members.nodes]
     refused(ConfChangeRefused, "removes every voter", replica, *every)
     with pytest.raises(ConfChangeRefused, match="not joint"):
-        replica.change_members((), (), told.append)
-    replica.change_members([remove(other, world)], (), told.append)
+        change_members(replica, (), (), told.append)
+    change_members(replica, [remove(other, world)], (), told.append)
     refused(ConfChangeRefused, "may be under", replica, remove(other, world))
     assert not told
 
@@ -160,7 +161,7 @@ def test_the_proposer_of_a_change_that_another_leader_overwrote_gets_an_answer()
     world.isolate(leader)
     told: list[RequestError | None] = []
     with world.acting(leader) as node:
-        node.replicas[1].change_members([remove(other, world)], (), told.append)
+        change_members(node.replicas[1], [remove(other, world)], (), told.append)
     world.until(lambda: world.leader(1) not in (0, leader))
     write(world, "1")
     world.tick(60)
@@ -281,7 +282,7 @@ def test_the_last_of_two_voters_goes_on_although_the_leader_was_cut_off_as_it_le
     (left,) = set(replica.members.nodes.values()) - {leader}
     follows = world.nodes[left].replicas[1].raft
     with world.acting(leader):
-        replica.change_members([remove(leader, world)], (), lambda error: None)
+        change_members(replica, [remove(leader, world)], (), lambda error: None)
     for _ in range(100):
         world.step()
         if follows.last_index == replica.raft.last_index:
