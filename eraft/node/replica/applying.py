@@ -7,9 +7,10 @@ from collections.abc import Callable
 from typing import Any, Protocol
 
 from eraft import limits
-from eraft._impl import entry_log
-from eraft.errors import StorageError
+from eraft._impl import entry_log, frames
+from eraft.errors import Diverged, StorageError
 from eraft.node.replica import fetching
+from eraft.node.replica.divergence import DigestChecks
 from eraft.node.replica.group_members import Members
 from eraft.node.replica.proposals import Proposal, Proposals
 from eraft.node.replica.replica_host import ReplicaHost
@@ -30,16 +31,18 @@ class Executor(LocalReplica, Protocol):
     entries: entry_log.EntryLog
     proposals: Proposals
     members: Members
+    checks: DigestChecks
     state_machine: StateMachine
 
+    @property
+    def leading(self) -> bool: ...
     @property
     def clock_ms(self) -> int: ...
     def execute(self, index: int, term: int, payload: bytes, replies: list[Any] | None) -> bool: ...
     def resolve(self, proposal: Proposal, replies: list[Any]) -> None: ...
-    def check_digest(self, index: int, payload: bytes) -> None: ...
     def on_members_changed(self) -> None: ...
     def suspend(self, why: str) -> None: ...
-    def on_apply_failed(self, error: Exception, index: int, term: int) -> None: ...
+    def quarantine(self, why: str, index: int, term: int) -> None: ...
 
 
 class Applying:
@@ -221,7 +224,7 @@ class Applying:
                     payload = self._skipping.payload(index, term, payload)
                 self._rows.partial = not replica.execute(index, term, payload, replies)
             elif kind == CHECK:
-                replica.check_digest(index, payload)
+                self._apply_check(index, payload)
         except Exception as error:
             self._fail(error, index)
             return False
@@ -243,6 +246,14 @@ class Applying:
             self._answer(proposal, replies)
         return True
 
+    def _apply_check(self, index: int, payload: bytes) -> None:
+        """Apply a CHECK entry: note this replica's digest and report it; raises Diverged."""
+        replica, host = self._replica, self._replica.host
+        report = replica.checks.apply(index, payload, self._rows.digest)
+        leader = self._members.node_of(replica.raft.leader_id)
+        if leader and not replica.leading and host.peers[leader].connected:
+            host.outbox.send_frame(leader, frames.encode_frame(frames.DIGEST, report.encode()))
+
     def _is_ahead_of_skips(self, index: int) -> bool:
         """Suspend the replica at its first new entry, if the setting names one of those."""
         if index > self._skipping.logged_index:
@@ -257,13 +268,24 @@ class Applying:
             self._replica.host.flushing.call_flushed(then)
 
     def _fail(self, error: Exception, index: int) -> None:
-        """Called with an exception in the entry at `index`, or in a later one of the same run."""
-        state_machine = self._replica.state_machine
+        """Quarantine or suspend the replica, unless the error stops the node.
+
+        The error comes from the entry at `index`, or from a later one of the same run.
+        """
+        replica, state_machine = self._replica, self._replica.state_machine
         if isinstance(state_machine, ShardStateMachine) and not isinstance(error, StorageError):
             index = max(index, state_machine.index)
             term, _, payload = self.entry(index)
             self._skipping.report(index, term, payload, state_machine.failed_at)
-        self._replica.on_apply_failed(error, index, self.entry(index)[0])
+        term = self.entry(index)[0]
+        if isinstance(error, Diverged):
+            replica.quarantine(str(error), index, term)
+            return
+        is_own_entry = replica.leading and term == replica.raft.term
+        if is_own_entry or isinstance(error, (StorageError, MemoryError)):
+            raise error
+        logger.error("group %d: entry %d", replica.gid, index, exc_info=error)
+        replica.suspend(f"entry {index} cannot be applied: {type(error).__name__}: {error}")
 
     def entry(self, index: int) -> tuple[int, int, bytes]:
         """Return term, kind and payload of a committed entry that is not applied yet."""

@@ -5,7 +5,6 @@ This is common to all groups. Each kind of replica adds its own commands and rea
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
@@ -14,7 +13,6 @@ from typing import Any
 
 from eraft import limits
 from eraft._impl import entry_log, frames, wal
-from eraft.errors import Diverged, StorageError
 from eraft.node.disk.journal import Journal
 from eraft.node.faults import Code, Fault
 from eraft.node.peers.gossip import GroupTime
@@ -36,8 +34,6 @@ from eraft.storage.replica_rows import ReplicaRows
 from eraft.storage.snapshots import SnapshotSink
 from eraft.storage.state_machine import StateMachine
 from eraft.types import GroupState, HardState, Message
-
-logger = logging.getLogger("eraft.replica")
 
 _HARD_STATE, _ENTRIES, _pack_hard_state = wal.HARD_STATE, wal.ENTRIES, HARD_STATE_LAYOUT.pack
 
@@ -403,18 +399,6 @@ class Replica:
             self.set_serving(self.applying.applied_term == self.raft.term)
         self.on_applied()
 
-    def on_apply_failed(self, error: Exception, index: int, term: int) -> None:
-        """Quarantine or suspend the replica, unless the error stops the node."""
-        if isinstance(error, Diverged):
-            self.quarantine(str(error), index, term)
-            return
-        if isinstance(error, (StorageError, MemoryError)):
-            raise error
-        if self.leading and term == self.raft.term:
-            raise error  # this replica made it
-        logger.error("group %d: entry %d", self.gid, index, exc_info=error)
-        self.suspend(f"entry {index} cannot be applied: {type(error).__name__}: {error}")
-
     def process_ready(self) -> None:
         """Carry out each Ready of the core."""
         while self.raft.has_ready():
@@ -525,14 +509,6 @@ class Replica:
             check = self.checks.next_check(raft.term, raft.conf, self.applied)
             if check is not None:
                 raft.propose(check, CHECK)
-
-    def check_digest(self, index: int, payload: bytes) -> None:
-        """Apply a CHECK entry: note the own digest and report it; raises Diverged."""
-        report = self.checks.apply(index, payload, self.rows.digest)
-        leader = self.leader_node
-        if leader and not self.leading and self.host.peers[leader].connected:
-            frame = frames.encode_frame(frames.DIGEST, report.encode())
-            self.host.outbox.send_frame(leader, frame)
 
     def quarantine(self, why: str, index: int, term: int) -> None:
         """Take part in nothing until replaced: the entry at `index` shows a wrong state."""
