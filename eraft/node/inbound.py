@@ -110,7 +110,7 @@ class Inbound:
             logger.warning("message from node %d refused: %s", node_id, error)
         except LogCorrupt as error:
             self._refuse()
-            replica.suspend(f"message from node {node_id}: {error}")
+            replica.isolation.suspend(f"message from node {node_id}: {error}")
 
     def _announcement(self, node_id: int, body: bytes) -> None:
         node = self._node

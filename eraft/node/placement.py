@@ -134,7 +134,7 @@ class Placement:
     def _set_aside(self, gid: int, why: str) -> None:
         """Deactivate a replica, so that its group can be recovered."""
         if gid in self._replicas:
-            self._replicas[gid].set_aside(why)
+            self._replicas[gid].isolation.set_aside(why)
 
     def recover_metaserver(
         self, table: ConfigTable, accounts: Accounts, on_done: Callable[[int], None]

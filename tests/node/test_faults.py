@@ -93,7 +93,7 @@ def test_eraft_status_gets_codes_and_does_not_print_them(monkeypatch: pytest.Mon
     nodes = opened().nodes
     nodes[1].peers[2].connected = False
     nodes[1].peers[2].refusal = Fault("new words", Code.VERSION)
-    nodes[3].replicas[1].suspend("a bad message")
+    nodes[3].replicas[1].isolation.suspend("a bad message")
 
     def ask(where: str, *words: str, answer_s: float) -> object:
         return orjson.loads(orjson.dumps(node_status.of_node(nodes[int(where)], {})))

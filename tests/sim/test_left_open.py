@@ -93,7 +93,7 @@ def quarantine(scenario: Scenario, node_id: int) -> None:
     """Let the node's replica take part in nothing until the node starts again."""
     scenario.world.checks.diverged.add(node_id)
     with scenario.world.acting(node_id) as node:
-        node.replicas[GID].suspend("for this test")
+        node.replicas[GID].isolation.suspend("for this test")
     write(scenario, scenario.others(node_id), "new")
 
 

@@ -59,7 +59,7 @@ def test_a_copy_that_is_newer_than_the_replica_counts(
     left = world.others(world.leader(0))[0]
     world.checks.diverged.add(left)
     with world.acting(left) as node:
-        node.replicas[0].suspend("so that it gets no more entries")
+        node.replicas[0].isolation.suspend("so that it gets no more entries")
     world.admin(world.leader(0), *CHANGES[change].split())
     world.until(lambda: knows(world, left, change))
     world.tick(40)

@@ -52,7 +52,7 @@ def test_a_quarantined_replica_does_not_serve_what_its_group_has_given_away() ->
     shards.world.checks.diverged.add(left)
     with shards.world.acting(left) as node:
         replica = node.replicas[1]
-        replica.quarantine("it differs", replica.applied, replica.applying.applied_term)
+        replica.isolation.quarantine("it differs", replica.applied, replica.applying.applied_term)
     shards.join(2)
     shards.arrive()
     shards.crash(*lost)

@@ -5,7 +5,8 @@ The kinds are `ShardReplica` and `HostedReplica` in `node/shards/`, and `MetaRep
 `node/table/`. `replica_host.py` is all that a replica sees of its node.
 
 The parts: `proposals.py` and `applying.py` for writes, `read_queue.py` for reads,
-`group_members.py` for changes of the group, `install.py` for snapshots. `divergence.py` compares
-the replicas' states, `bulk.py` chooses connections, and `disk_space.py` says whether a group takes
-writes. `role_log.py` logs elections, and `skipping.py` entries that cannot be applied.
+`member_changes.py` and `group_members.py` for changes of the group, `install.py` for snapshots.
+`divergence.py` compares the replicas' states, and `isolation.py` takes a faulty replica out.
+`bulk.py` chooses connections, and `disk_space.py` says whether a group takes writes. `role_log.py`
+logs elections, and `skipping.py` entries that cannot be applied.
 """

@@ -12,6 +12,7 @@ from eraft.errors import Diverged, StorageError
 from eraft.node.replica import fetching
 from eraft.node.replica.divergence import DigestChecks
 from eraft.node.replica.group_members import Members
+from eraft.node.replica.isolation import Isolation
 from eraft.node.replica.proposals import Proposal, Proposals
 from eraft.node.replica.replica_host import ReplicaHost
 from eraft.node.replica.skipping import Skipping
@@ -32,6 +33,7 @@ class Executor(LocalReplica, Protocol):
     proposals: Proposals
     members: Members
     checks: DigestChecks
+    isolation: Isolation
     state_machine: StateMachine
 
     @property
@@ -41,8 +43,6 @@ class Executor(LocalReplica, Protocol):
     def execute(self, index: int, term: int, payload: bytes, replies: list[Any] | None) -> bool: ...
     def resolve(self, proposal: Proposal, replies: list[Any]) -> None: ...
     def on_members_changed(self) -> None: ...
-    def suspend(self, why: str) -> None: ...
-    def quarantine(self, why: str, index: int, term: int) -> None: ...
 
 
 class Applying:
@@ -257,7 +257,7 @@ class Applying:
     def _is_ahead_of_skips(self, index: int) -> bool:
         """Suspend the replica at its first new entry, if the setting names one of those."""
         if index > self._skipping.logged_index:
-            self._replica.suspend(self._skipping.ahead)
+            self._replica.isolation.suspend(self._skipping.ahead)
         return index > self._skipping.logged_index
 
     def _flush_skips(self) -> None:
@@ -279,13 +279,14 @@ class Applying:
             self._skipping.report(index, term, payload, state_machine.failed_at)
         term = self.entry(index)[0]
         if isinstance(error, Diverged):
-            replica.quarantine(str(error), index, term)
+            replica.isolation.quarantine(str(error), index, term)
             return
         is_own_entry = replica.leading and term == replica.raft.term
         if is_own_entry or isinstance(error, (StorageError, MemoryError)):
             raise error
         logger.error("group %d: entry %d", replica.gid, index, exc_info=error)
-        replica.suspend(f"entry {index} cannot be applied: {type(error).__name__}: {error}")
+        why = f"entry {index} cannot be applied: {type(error).__name__}: {error}"
+        replica.isolation.suspend(why)
 
     def entry(self, index: int) -> tuple[int, int, bytes]:
         """Return term, kind and payload of a committed entry that is not applied yet."""

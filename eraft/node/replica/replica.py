@@ -6,21 +6,19 @@ This is common to all groups. Each kind of replica adds its own commands and rea
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import replace
-from functools import partial
 from random import Random
 from typing import Any
 
 from eraft import limits
 from eraft._impl import entry_log, frames, wal
 from eraft.node.disk.journal import Journal
-from eraft.node.faults import Code, Fault
 from eraft.node.peers.gossip import GroupTime
 from eraft.node.replica import fetching, group_members
 from eraft.node.replica.applying import Applying
 from eraft.node.replica.bulk import BulkAppends
 from eraft.node.replica.divergence import DigestChecks
 from eraft.node.replica.install import Installer
+from eraft.node.replica.isolation import Isolation
 from eraft.node.replica.proposals import Proposal, Proposals, Proposer, Waiter
 from eraft.node.replica.read_queue import ReadQueue
 from eraft.node.replica.read_request import Read
@@ -29,7 +27,7 @@ from eraft.node.replica.role_log import RoleLog
 from eraft.raft import Config, RaftReplica, Ready, Role, RoleChange, fast_path
 from eraft.raft.kinds import APPEND_REPLY, CHECK
 from eraft.shardkv.write_ranks import Rank
-from eraft.storage.items import HARD_STATE_LAYOUT, entries_item, group_state_item, hard_state_item
+from eraft.storage.items import HARD_STATE_LAYOUT, entries_item, hard_state_item
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.storage.snapshots import SnapshotSink
 from eraft.storage.state_machine import StateMachine
@@ -101,6 +99,7 @@ class Replica:
         """None if each write is an entry of its own."""
         self.reads = ReadQueue(self)
         self.installer = Installer(host, state.gid, state.replica_id)
+        self.isolation = Isolation(self, self._retire)
         self.checks = DigestChecks(state.gid, state.replica_id, host.options.check_ticks)
         self.bulk = BulkAppends()
         self.role_log = RoleLog(self.raft, self.members)
@@ -416,7 +415,7 @@ class Replica:
                 journal.persist(entries_item(self.gid, ready.first_index, ready.entries))
             journal.tell_durable(self, ready.token)
         for message in ready.messages:
-            self._send(message)
+            self.send(message)
         if ready.persisted_messages:
             journal.send_after(self, ready.persisted_messages)
         if ready.apply is not None:
@@ -438,7 +437,8 @@ class Replica:
         for ticket in ready.lost_reads:
             self.reads.on_lost(ticket)
 
-    def _send(self, message: Message) -> None:
+    def send(self, message: Message) -> None:
+        """Queue a message for another replica, or drop it if its node is not known."""
         bulk = self.bulk.takes(message)
         node_id = self.members.node_of(message.to)
         if node_id:
@@ -448,7 +448,7 @@ class Replica:
         """Send messages that had to wait until the log was durable."""
         if not self.retired:
             for message in messages:
-                self._send(message)
+                self.send(message)
 
     # Members
 
@@ -464,10 +464,12 @@ class Replica:
         self._retire()
         self.host.on_removed(self.gid)
 
-    def set_aside(self, why: str) -> None:
-        """Take part in nothing, but keep all that this replica has, for a recovery of the group."""
-        self.process_ready()
-        self._take_out(why)
+    def _retire(self) -> None:
+        """Take part in nothing any longer, and answer everything that waits."""
+        self.retired = self.applying.retired = True
+        self.set_serving(False)
+        self.reads.retire()
+        self.proposals.give_up()
 
     # Snapshots
 
@@ -509,53 +511,6 @@ class Replica:
             check = self.checks.next_check(raft.term, raft.conf, self.applied)
             if check is not None:
                 raft.propose(check, CHECK)
-
-    def quarantine(self, why: str, index: int, term: int) -> None:
-        """Take part in nothing until replaced: the entry at `index` shows a wrong state."""
-        # That is durable as soon as the node's next record is. Should a crash
-        # come first, the next check finds the same.
-        self.raft.broadcast_commit()  # the verdict is committed, and the others may not know yet
-        for message in self.raft.ready().messages:
-            self._send(message)
-        state = self._take_out(f"{why} (until this replica is replaced)")
-        state = replace(state, base_index=index, base_term=term)
-        self.host.journal.persist(group_state_item(state))
-        self.host.journal.call_durable(partial(self.host.on_quarantine_logged, self.gid))
-
-    def suspend(self, why: str) -> None:
-        """Take part in nothing until the node starts again."""
-        # For faults that a peer can cause, and errors in `apply` that a new version can
-        # correct: neither may stop the node, or take out the replica for good.
-        self._take_out(Fault(f"{why} (until this node starts again)", Code.SUSPENDED))
-
-    def _take_out(self, why: str) -> GroupState:
-        """Take part in nothing; return the state that this replica had, to the end of its log.
-
-        Nothing that is applied since the last rows were written is kept.
-        """
-        raft = self.raft
-        raft.step_down("it is quarantined")
-        hard_state = HardState(raft.term, raft.vote, raft.commit)
-        state = replace(
-            self.state,
-            hard_state=hard_state,
-            base_index=self.entries.last_index,
-            base_term=self.entries.last_term,
-            quarantined=why,
-        )
-        if self.installer.under_way:
-            # Its rows are what the replica has from now on. Entries behind it were not persisted.
-            self.installer.persist(replace(hard_state, commit=0))
-        self._retire()
-        self.host.on_quarantined(state)
-        return state
-
-    def _retire(self) -> None:
-        """Take part in nothing any longer, and answer everything that waits."""
-        self.retired = self.applying.retired = True
-        self.set_serving(False)
-        self.reads.retire()
-        self.proposals.give_up()
 
     # Roles
 

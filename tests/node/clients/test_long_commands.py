@@ -192,7 +192,7 @@ def test_a_replica_that_retires_ends_the_fiber_of_its_write(
     while not shard.rows.torn:
         world.step()
     steps = shard.state_machine._entry.steps
-    shard.suspend("a test")
+    shard.isolation.suspend("a test")
     assert inspect.getgeneratorstate(steps) == inspect.GEN_CLOSED
 
 

@@ -132,7 +132,7 @@ def test_a_replica_that_is_taken_out_while_it_switches_leaves_no_rows(
         assert install(sink, on_durable)
         fresh.append(sink.generation)
         if way_out == "suspend":
-            replica.suspend("test")
+            replica.isolation.suspend("test")
         else:
             world.checks.members.taken_out.add(replica.replica_id)
             replica.leave()
