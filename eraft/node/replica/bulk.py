@@ -43,7 +43,3 @@ class BulkAppends:
     def forget(self, replica_id: int) -> None:
         """Forget a peer to which the connections are gone, with all that was on its way."""
         self.until.pop(replica_id, None)
-
-    def clear(self) -> None:
-        """Forget all peers, as the log starts anew."""
-        self.until.clear()

@@ -67,22 +67,8 @@ class Replica:
         """Whether it takes part in nothing any longer: quarantined, or removed from its group."""
         self.replica_id = state.replica_id
         self.state_machine = state_machine
-        self.raft = RaftReplica(
-            Config(
-                gid=state.gid,
-                replica_id=state.replica_id,
-                conf=state.conf,
-                election_ticks=host.options.election_ticks,
-                heartbeat_ticks=host.options.heartbeat_ticks,
-                append_limit_bytes=limits.APPEND_SIZE_BYTES,
-                appends_in_flight=limits.APPENDS_IN_FLIGHT,
-                tail_bytes=host.options.log_tail_bytes,
-                random=Random(host.random.getrandbits(64)),
-            ),
-            hard_state,
-            entries,
-            applied=rows.applied()[0],
-        )
+        config = _raft_config(host, state)
+        self.raft = RaftReplica(config, hard_state, entries, applied=rows.applied()[0])
         self.members = group_members.Members(self.raft, state.members)
         self.proposals = Proposals()
         self.applying = Applying(self)
@@ -198,6 +184,16 @@ class Replica:
         host = self.host
         if self.members.removed and host.leader_of(self.gid) not in (0, host.node_id):
             self.leave()
+
+    def _check_digests(self) -> None:
+        """Propose a comparison of the replicas' digests if one is due, as the leader."""
+        raft = self.raft
+        if not self.checks.due(raft.term) or raft.transferee or self.saturated:
+            return
+        if self.host.write_refusal(self.gid, Rank.DRAIN) is None:
+            check = self.checks.next_check(raft.term, raft.conf, self.applied)
+            if check is not None:
+                raft.propose(check, CHECK)
 
     def expire(self) -> None:
         """Answer the requests whose deadline has passed."""
@@ -437,6 +433,15 @@ class Replica:
         for ticket in ready.lost_reads:
             self.reads.on_lost(ticket)
 
+    def _on_role_changed(self, change: RoleChange) -> None:
+        self.role_log.on_role_changed(change)
+        self.led = change.role is Role.LEADER
+        self.set_serving(self.led and self.applying.applied_term == change.term)
+        if change.role is not Role.LEADER:
+            self.reads.drop()
+            self.proposals.depose()
+        self.host.on_lead_changed(self.gid)
+
     def send(self, message: Message) -> None:
         """Queue a message for another replica, or drop it if its node is not known."""
         bulk = self.bulk.takes(message)
@@ -491,7 +496,7 @@ class Replica:
         self.installer.begin(sink, self.rows.generation, on_durable)
         self.rows, self.entries = rows, self.raft.log
         self.applying = Applying(self)
-        self.bulk.clear()
+        self.bulk = BulkAppends()
         self.checks.restart()
         self.reads.drop()
         self.proposals.give_up(head.base_index)
@@ -499,29 +504,6 @@ class Replica:
         self.members.adopt(head.members)
         self.on_members_changed()
         return True
-
-    # Comparing the replicas
-
-    def _check_digests(self) -> None:
-        """Propose a comparison of the replicas' digests if one is due, as the leader."""
-        raft = self.raft
-        if not self.checks.due(raft.term) or raft.transferee or self.saturated:
-            return
-        if self.host.write_refusal(self.gid, Rank.DRAIN) is None:
-            check = self.checks.next_check(raft.term, raft.conf, self.applied)
-            if check is not None:
-                raft.propose(check, CHECK)
-
-    # Roles
-
-    def _on_role_changed(self, change: RoleChange) -> None:
-        self.role_log.on_role_changed(change)
-        self.led = change.role is Role.LEADER
-        self.set_serving(self.led and self.applying.applied_term == change.term)
-        if change.role is not Role.LEADER:
-            self.reads.drop()
-            self.proposals.depose()
-        self.host.on_lead_changed(self.gid)
 
     # Hooks for the kinds of replicas
 
@@ -570,3 +552,17 @@ class Replica:
 
     def on_group_time(self, node_id: int, told: GroupTime) -> None:
         """Called when a member's node announces the group's time."""
+
+
+def _raft_config(host: ReplicaHost, state: GroupState) -> Config:
+    return Config(
+        gid=state.gid,
+        replica_id=state.replica_id,
+        conf=state.conf,
+        election_ticks=host.options.election_ticks,
+        heartbeat_ticks=host.options.heartbeat_ticks,
+        append_limit_bytes=limits.APPEND_SIZE_BYTES,
+        appends_in_flight=limits.APPENDS_IN_FLIGHT,
+        tail_bytes=host.options.log_tail_bytes,
+        random=Random(host.random.getrandbits(64)),
+    )
