@@ -98,7 +98,6 @@ class Node:
         state_machine: StateMachineFactory | None = None,
         disk_budget: DiskBudget | None = None,
     ) -> None:
-        disk_budget = disk_budget or DiskBudget.of(options)
         self.options = options
         self.identity = identity
         self.node_id = identity.node_id
@@ -122,19 +121,33 @@ class Node:
 
         # Programs with their own state machine hold nothing, and know limits.ANSWER_DEADLINE_S.
         hold_s = hold_of(options.election_s) if state_machine is None else limits.HOLD_NO_LEADER_S
-        self.turn = turn = Turn(wall_ms, now_s, hold_s)
+        self.turn = Turn(wall_ms, now_s, hold_s)
+        # Each step uses parts of the steps before it.
+        self._init_peers()
+        self._init_disk(log, corrupt, disk_budget or DiskBudget.of(options))
+        self._init_control_plane()
+        self._init_authenticator()
+        self._init_clients(pid)
+        self._init_placement()
+        if log is not None:
+            self._restore_replicas()
+        self._learn_peers()
+
+    def _init_peers(self) -> None:
         self.peers = Peers()
-        self.router = Router(identity.node_id)
+        self.router = Router(self.node_id)
         self.outbox = Outbox(self.peers)
-        self.gossip = Gossip(turn, self.peers, self.outbox)
-        self.availability = Availability(turn, self.router, self.peers)
+        self.gossip = Gossip(self.turn, self.peers, self.outbox)
+        self.availability = Availability(self.turn, self.router, self.peers)
         self.handshakes = Handshakes()
         self.expiry = Expiry()
-        """Of this node's certificate."""
-        self.disk_space = DiskSpace(identity.node_id, disk_budget, self.peers)
+        """The expiry of this node's certificate."""
 
+    def _init_disk(self, log: WriteAheadLog | None, corrupt: str, disk_budget: DiskBudget) -> None:
+        turn = self.turn
+        self.disk_space = DiskSpace(self.node_id, disk_budget, self.peers)
         self.journal = Journal(log, corrupt, turn, self.outbox)
-        self.disk_speed = DiskSpeed(identity.node_id, turn, self.journal, self.peers, self.gossip)
+        self.disk_speed = DiskSpeed(self.node_id, turn, self.journal, self.peers, self.gossip)
         self._throttle = Throttle(turn, disk_budget, self.replicas)
         self.writing = Writing(
             turn, self.replicas, self._throttle.before_write, self._on_staged_end
@@ -149,18 +162,19 @@ class Node:
         )
         self._log_space = LogSpace(disk_budget, self.journal, self.flushing)
         self.pins = Pins(disk_budget)
-        self.generations = Generations(store)
-        self.prefetching = Prefetching(turn, store)
+        self.generations = Generations(self.store)
+        self.prefetching = Prefetching(turn, self.store)
 
+    def _init_control_plane(self) -> None:
         self.leadership = Leadership(
             self, self.router, self.gossip, self.disk_space, self.disk_speed, self.replicas
         )
         self.ticking = Ticking(self, self.leadership, self.disk_speed, self.replicas)
-        self.meta = MetaClient(turn, self.router, self.outbox, random, self.request_meta)
+        self.meta = MetaClient(self.turn, self.router, self.outbox, self.random, self.request_meta)
         self.catalog = Catalog(
-            ReplicaRows(store, NODE_GENERATION),
+            ReplicaRows(self.store, NODE_GENERATION),
             self._initial_table,
-            address,
+            self.address,
             self._on_table,
             self,
             self.gossip,
@@ -171,20 +185,25 @@ class Node:
         """The version of the config table that this node acts on."""
         self.router.set_table(self.table)
         self.reconcilers = Reconcilers(self.peers, self.meta)
-        self.planner = Planner(turn, self.router, self.meta)
+        self.planner = Planner(self.turn, self.router, self.meta)
+
+    def _init_authenticator(self) -> None:
         self.authenticator = Authenticator(
-            turn,
+            self.turn,
             self.catalog.rows,
             self.catalog.flush_soon,
             self.meta.request,
             self.meta.ask_for_copy,
-            founds=self.node_id in identity.metaserver,
+            founds=self.node_id in self.identity.metaserver,
             has_peers=self.table.opened and len(self.table.nodes) > 1,
-            insecure=options.insecure,
+            insecure=self.options.insecure,
         )
         self.authenticator.use_protocol(self.table.protocol)
         self.authenticator.on_change = self._on_users
         self.meta.on_copy = self.authenticator.on_copy
+
+    def _init_clients(self, pid: int) -> None:
+        turn, random = self.turn, self.random
         start = Start(turn, self.catalog.rows, self.writing, self.flushing)
         channel = Channel(self.node_id, self.outbox)
         self.relays = Relays(turn, self.router, channel, self.authenticator, start, random)
@@ -192,14 +211,14 @@ class Node:
             turn,
             self.router,
             random,
-            options,
+            self.options,
             self.counters,
             authenticator=self.authenticator,
             relays=self.relays,
             availability=self.availability,
             outbox=self.outbox,
-            client_address=address.client,
-            cluster_id=identity.cluster_id,
+            client_address=self.address.client,
+            cluster_id=self.identity.cluster_id,
             pid=pid,
             peers=self.peers,
         )
@@ -207,33 +226,35 @@ class Node:
         self.batch_server = BatchServer(self.service, self.router)
         self.wait_server = WaitServer(turn, self.router, self.relays.messages)
         self.load = LoadMeter(turn, lambda: self.service.statistics.total)
+        self.service.context.refuses_writes = lambda: self.disk_space.full
+
+    def _init_placement(self) -> None:
+        """Make the parts that bring buckets and replicas to this node, and take them away."""
         self.mover = Mover(self, self.router, self.catalog, self.meta)
         self.service.context.progress = self.mover.progress
         self.service.context.moved = self.mover.ended
-        self.service.context.refuses_writes = lambda: self.disk_space.full
-
         self.sending = SnapshotSender(self, self.replicas)
         self.receiving = SnapshotReceiver(
             self, self.flushing, self.disk_space, self.replicas, self.counters
         )
         self.placement = Placement(
             self,
-            identity.store_id,
+            self.identity.store_id,
             self.replicas,
             self.quarantines,
             self._make_replica,
             self.flushing,
             self._initial_table,
         )
-        if log is not None:
-            try:
-                self.placement.restore()
-                self.placement.follow(self.table)
-                if METASERVER_GID in self.replicas:  # its rows may be newer than this node's copy
-                    self.replicas[METASERVER_GID].on_applied()
-            except LogCorrupt as error:
-                self._quarantine_all(str(error))
-        self._learn_peers()
+
+    def _restore_replicas(self) -> None:
+        try:
+            self.placement.restore()
+            self.placement.follow(self.table)
+            if METASERVER_GID in self.replicas:  # its rows may be newer than this node's copy
+                self.replicas[METASERVER_GID].on_applied()
+        except LogCorrupt as error:
+            self._quarantine_all(str(error))
 
     def _make_replica(
         self,
@@ -243,20 +264,12 @@ class Node:
         rows: ReplicaRows,
     ) -> Replica:
         """Make a replica of the kind that its group needs."""
+        common = (self, state, hard_state, entries, rows)
         if state.gid == METASERVER_GID:
-            return MetaReplica(
-                self,
-                state,
-                hard_state,
-                entries,
-                rows,
-                self.catalog,
-                self._initial_table,
-                self.authenticator,
-            )
+            return MetaReplica(*common, self.catalog, self._initial_table, self.authenticator)
         if self.state_machine is not None:
-            return HostedReplica(self, state, hard_state, entries, rows, self.state_machine)
-        shard = ShardReplica(self, state, hard_state, entries, rows)
+            return HostedReplica(*common, self.state_machine)
+        shard = ShardReplica(*common)
         self.service.batches.open(shard)
         self.router.groups[state.gid] = shard
         return shard
