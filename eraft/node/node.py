@@ -354,7 +354,7 @@ class Node:
         self.peers[node_id].connected = False
         self.router.on_link_down(node_id)
         self.events.exchange.on_peer_down(node_id)
-        self.events.following.ask_again()
+        self.events.fetcher.ask_again()
         self.wait_server.on_front_lost(node_id)
         self.on_disk_space_changed()
         for replica in self.replicas.values():
@@ -621,7 +621,7 @@ class Node:
         """Called when a node says that it leads these groups, as (gid, term), and no others."""
         before = self.leader_of(METASERVER_GID)
         self.router.note_leads(node_id, leads, self.turn.now_s)
-        self.events.following.ask_again()
+        self.events.fetcher.ask_again()
         if self.leader_of(METASERVER_GID) != before:
             self.meta.on_leader_changed()
         self.service.waiting.route_again()
@@ -668,7 +668,7 @@ class Node:
         self.handshakes.enforce(table)
         if not self.quarantined:
             self.placement.follow(table)
-        self.events.following.on_table()
+        self.events.fetcher.on_table()
         self.gossip.announce_soon()
         self.mover.woken = True
         metaserver = self.replicas.get(METASERVER_GID)

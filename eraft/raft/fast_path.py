@@ -37,7 +37,7 @@ def step_follower(raft: ReplicaRules, node_id: int, message: Message) -> Message
     """Handle a heartbeat, or an append to the end of the log, from the leader's node.
 
     Return the reply, or None if the slow path has to handle the message. After an append, the host
-    logs the entries (`hand_out`), and sends the reply only when they are durable.
+    logs the entries (`take_for_log`), and sends the reply only when they are durable.
     """
     if raft.leader_node != node_id or message.sender != raft.leader_id or not _is_settled(raft):
         return None
@@ -64,7 +64,7 @@ def is_quiet(raft: ReplicaRules) -> bool:
 def lead(raft: ReplicaRules, messages: list[Message]) -> Run:
     """As leader, add to `messages` a new round of reads, and appends with the newest entries.
 
-    Return these entries, which the host has to log (`hand_out`), or `NO_RUN`.
+    Return these entries, which the host has to log (`take_for_log`), or `NO_RUN`.
     """
     leadership = raft._leadership
     if leadership is None or not _leads_steadily(raft) or not _is_settled(raft):
@@ -83,7 +83,7 @@ def lead(raft: ReplicaRules, messages: list[Message]) -> Run:
     return run
 
 
-def hand_out(raft: ReplicaRules, first_index: int) -> tuple[int, bool]:
+def take_for_log(raft: ReplicaRules, first_index: int) -> tuple[int, bool]:
     """Hand the entries from `first_index` on to the disk.
 
     Return their token, and whether the hard state has to be logged in one record with them.

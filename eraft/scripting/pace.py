@@ -19,15 +19,15 @@ class Pace:
     limits.COMMAND_TIME_SHARE of their time counts. Each of the writes, which `count_writes`
     returns, adds limits.WRITE_TIME_S: so a script can remove a backlog, while a mere loop ends.
 
-    `renew` and `end_slice` raise `Stopped` at the limit, and whatever `give_way` raises.
+    `renew` and `end_slice` raise `Stopped` at the limit, and whatever `yield_turn` raises.
     """
 
     def __init__(
-        self, give_way: Callable[[], None], limit_s: float, count_writes: Callable[[], int] = int
+        self, yield_turn: Callable[[], None], limit_s: float, count_writes: Callable[[], int] = int
     ) -> None:
         self.is_killed = False
         """Set between two slices, to stop it."""
-        self._give_way = give_way
+        self._yield_turn = yield_turn
         self._count_writes = count_writes
         self._limit_s = self._left_s = limit_s
         self._counted_s = self._slice_began_s = thread_time()
@@ -47,7 +47,7 @@ class Pace:
         if self._left_s + self._count_writes() * limits.WRITE_TIME_S <= 0:
             raise Stopped(f"it takes more than {self._limit_s:g} s of CPU time (script_time_s)")
         self._slice_began_s = self._counted_s
-        self._give_way()
+        self._yield_turn()
         if self.is_killed:
             raise Stopped(KILLED)
 

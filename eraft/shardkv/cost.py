@@ -31,7 +31,7 @@ def estimate(args: list[bytes], size_of: SizeOf, count_of: CountOf = _one) -> in
     Work on many elements is spread over turns. So of them only the size in the reply counts.
     """
     if args[0] in INTERNAL:
-        return max(_play(args, size_of, count_of)[0], sum(map(len, args)))
+        return max(_estimate_transaction(args, size_of, count_of)[0], sum(map(len, args)))
     spec = ALL_COMMANDS[args[0]]
     own_bytes = sum(map(len, args))
     if spec.elements is not None:
@@ -62,7 +62,7 @@ def count_values(args: list[bytes]) -> int:
 def sizes_of_all(args: list[bytes], size_of: SizeOf) -> Iterable[tuple[bytes, int]]:
     """Return each key that a write or a transaction sets, and how large its value can become."""
     if args[0] in INTERNAL:
-        return _play(args, size_of)[1].items()
+        return _estimate_transaction(args, size_of)[1].items()
     return sizes_after(args, size_of)
 
 
@@ -75,7 +75,7 @@ def filled_keys(args: list[bytes]) -> Iterator[tuple[bytes, list[bytes]]]:
                 yield from ((key, sources) for key, use in uses if "OW" in use)
 
 
-def _play(
+def _estimate_transaction(
     args: list[bytes], size_of: SizeOf, count_of: CountOf = _one
 ) -> tuple[int, dict[bytes, int]]:
     """Return what a transaction costs, and the largest sizes of its values afterwards.
@@ -149,6 +149,6 @@ def _new_bytes(spec: CommandSpec, args: list[bytes], size_of: SizeOf) -> int:
     if spec.reaches is not None:
         values, _ = spec.syntax.read(args)
         # A command that reaches further is refused. It is expensive all the same, so that its
-        # transaction is played on a write set first, and refused as a whole.
+        # transaction is executed on a write set first, and refused as a whole.
         size_bytes = max(size_bytes, min(spec.reaches(*values), limits.LARGEST_VALUE_BYTES))
     return size_bytes

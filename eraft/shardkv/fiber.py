@@ -11,15 +11,15 @@ from collections.abc import Callable, Generator
 from typing import Generic, TypeAlias, TypeVar
 
 T = TypeVar("T")
-GiveWay: TypeAlias = Callable[[], None]
+YieldTurn: TypeAlias = Callable[[], None]
 """Ends the slice of a fiber, and returns in the next one."""
 
 
 class Cancelled(BaseException):
-    """Raised by `GiveWay` in a fiber that is not advanced any more, to end its thread."""
+    """Raised by `YieldTurn` in a fiber that is not advanced any more, to end its thread."""
 
 
-def in_slices(function: Callable[[GiveWay], T]) -> Generator[None, None, T]:
+def in_slices(function: Callable[[YieldTurn], T]) -> Generator[None, None, T]:
     """Call a function, and yield whenever it gives way; return or raise what it does."""
     fiber = _Fiber(function)
     try:
@@ -31,7 +31,7 @@ def in_slices(function: Callable[[GiveWay], T]) -> Generator[None, None, T]:
 
 
 class _Fiber(Generic[T]):
-    def __init__(self, function: Callable[[GiveWay], T]) -> None:
+    def __init__(self, function: Callable[[YieldTurn], T]) -> None:
         self._may_run, self._has_stopped = threading.Lock(), threading.Lock()
         self._may_run.acquire()
         self._has_stopped.acquire()
@@ -58,16 +58,16 @@ class _Fiber(Generic[T]):
             raise self._error
         return self._results.pop()
 
-    def _run(self, function: Callable[[GiveWay], T]) -> None:
+    def _run(self, function: Callable[[YieldTurn], T]) -> None:
         self._may_run.acquire()
         try:
-            self._results.append(function(self._give_way))
+            self._results.append(function(self._yield_turn))
         except BaseException as error:
             self._error = error
         self._ended = True
         self._has_stopped.release()
 
-    def _give_way(self) -> None:
+    def _yield_turn(self) -> None:
         if not self._cancelled:
             self._has_stopped.release()
             self._may_run.acquire()

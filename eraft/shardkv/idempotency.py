@@ -53,7 +53,7 @@ INTERNAL[ONCE] = CommandSpec(
 )
 
 
-class Request(NamedTuple):
+class Token(NamedTuple):
     """A token as a client gives it to a command, a script or a transaction."""
 
     key: bytes
@@ -61,7 +61,7 @@ class Request(NamedTuple):
     digest: bytes
 
     @classmethod
-    def of(cls, key: bytes, token: bytes, commands: bytes) -> "Request":
+    def of(cls, key: bytes, token: bytes, commands: bytes) -> "Token":
         """Return the token for these commands, which are in canonical form."""
         return cls(key, token, b"%d" % crc32(commands))
 

@@ -27,7 +27,7 @@ class ReadView(View):
             is_cut = type(reply) is list and any(it is REPLY_TOO_LARGE for it in reply)
         else:
             reply, is_cut = READS[args[0]](self, args), False
-        if (is_cut or reply is REPLY_TOO_LARGE) and self._give_way is None:
+        if (is_cut or reply is REPLY_TOO_LARGE) and self._yield_turn is None:
             raise TurnOver("a long read may have a larger reply")
         counts.hits += self.hits
         counts.misses += self.misses

@@ -24,7 +24,7 @@ from eraft.shardkv import (
 from eraft.shardkv.bucket_transfer import Import, Moves
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, spec_of
 from eraft.shardkv.errors import REPLY_TOO_LARGE, parse_int
-from eraft.shardkv.fiber import GiveWay, in_slices
+from eraft.shardkv.fiber import YieldTurn, in_slices
 from eraft.shardkv.handlers import READS, WRITES
 from eraft.shardkv.ownership import Ownership, Run, State
 from eraft.shardkv.read_view import ReadView
@@ -362,8 +362,8 @@ class ShardStateMachine:
             view = ReadView(rows, self.clock_ms, now_ms, inf)
             view.tag, view.encoder = tag, encoder
 
-            def read(give_way: GiveWay) -> Any:
-                view.limit_work(limits.READ_WORK_BYTES, partial(_share, view, reads, give_way))
+            def read(yield_turn: YieldTurn) -> Any:
+                view.limit_work(limits.READ_WORK_BYTES, partial(_share, view, reads, yield_turn))
                 return view.answer(args, epoch, counts)
 
             reads = self._long_reads
@@ -582,9 +582,9 @@ def _measure(data: Data, _args: list[bytes], row_key: bytes) -> Reply:
     return resp.OK
 
 
-def _share(view: ReadView, reads: set[ReadView], give_way: GiveWay) -> None:
+def _share(view: ReadView, reads: set[ReadView], yield_turn: YieldTurn) -> None:
     """End a slice of a long read. The reads that are under way share one memory budget."""
-    give_way()
+    yield_turn()
     view.budget.taken_bytes = sum(it.gathered_bytes for it in reads if it is not view)
 
 
@@ -600,9 +600,13 @@ def _execute_in_turns(
 
 
 def _execute_long(
-    function: Callable[..., Any], data: Data, args: list[bytes], row_key: bytes, give_way: GiveWay
+    function: Callable[..., Any],
+    data: Data,
+    args: list[bytes],
+    row_key: bytes,
+    yield_turn: YieldTurn,
 ) -> Any:
     """Execute a command in a fiber. Its thread must not keep the state machine alive."""
-    give_way()  # the first attempt has done the work of a turn
-    data.limit_work(limits.APPLY_WORK_BYTES, give_way)
+    yield_turn()  # the first attempt has done the work of a turn
+    data.limit_work(limits.APPLY_WORK_BYTES, yield_turn)
     return function(data, args, row_key)

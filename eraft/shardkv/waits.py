@@ -33,9 +33,9 @@ class Unblocked(CommandError):
 
 
 class Condition(Hashable, Protocol):
-    """What commands wait for at a key. Those with equal conditions compete for the same supply."""
+    """The condition of commands at a key. Those with equal ones compete for the same elements."""
 
-    def supply(self, view: View, row_key: bytes) -> int:
+    def available(self, view: View, row_key: bytes) -> int:
         """Return how many elements are there for them; CommandError if they would fail."""
 
 
@@ -45,7 +45,7 @@ class Elements:
 
     kind: type[Collection]
 
-    def supply(self, view: View, row_key: bytes) -> int:
+    def available(self, view: View, row_key: bytes) -> int:
         return len(self.kind.open(view, row_key))
 
 
@@ -56,7 +56,7 @@ class Entries:
     id_text: bytes
     group: bytes | None
 
-    def supply(self, view: View, row_key: bytes) -> int:
+    def available(self, view: View, row_key: bytes) -> int:
         read = StreamRead([view.name_of(row_key)], [self.id_text], group=self.group)
         try:
             return read.count_ready(view, 0)
@@ -68,7 +68,7 @@ class Entries:
 
 
 @dataclass(frozen=True, slots=True)
-class Wanted:
+class BlockingRequest:
     """A blocking command, and what it waits for."""
 
     args: list[bytes]
@@ -77,23 +77,25 @@ class Wanted:
     conditions: list[tuple[bytes, Condition]]
     """With their keys; one of them is enough."""
     demand: int = 1
-    """The most that the command takes from the supply of a key."""
-    pin: Callable[[View], Wanted] | None = None
+    """The most that the command takes from a key."""
+    resolve_ids: Callable[[View], BlockingRequest] | None = None
     """Set if the command depends on the keys as they are when it begins: returns the command that
     means the same from then on, or raises CommandError."""
 
 
-def _pop(kind: type[Collection], args: list[bytes]) -> Wanted:
-    return Wanted(args, blocking_pops.to_timeout_ms(args[-1]), _elements(kind, args[1:-1]))
+def _pop(kind: type[Collection], args: list[bytes]) -> BlockingRequest:
+    return BlockingRequest(args, blocking_pops.to_timeout_ms(args[-1]), _elements(kind, args[1:-1]))
 
 
-def _move(args: list[bytes]) -> Wanted:
-    return Wanted(args, blocking_pops.to_timeout_ms(args[-1]), _elements(List, args[1:2]))
+def _move(args: list[bytes]) -> BlockingRequest:
+    return BlockingRequest(args, blocking_pops.to_timeout_ms(args[-1]), _elements(List, args[1:2]))
 
 
-def _pop_many(kind: type[Collection], ends: tuple[bytes, bytes], args: list[bytes]) -> Wanted:
+def _pop_many(
+    kind: type[Collection], ends: tuple[bytes, bytes], args: list[bytes]
+) -> BlockingRequest:
     pop, timeout_ms = blocking_pops.read_pop(args, ends)
-    return Wanted(args, timeout_ms, _elements(kind, counted_keys(args, 2)), pop.max_count)
+    return BlockingRequest(args, timeout_ms, _elements(kind, counted_keys(args, 2)), pop.max_count)
 
 
 def _elements(kind: type[Collection], keys: list[bytes]) -> list[tuple[bytes, Condition]]:
@@ -101,7 +103,7 @@ def _elements(kind: type[Collection], keys: list[bytes]) -> list[tuple[bytes, Co
     return [(key, condition) for key in keys]
 
 
-def _read(args: list[bytes]) -> Wanted | None:
+def _read(args: list[bytes]) -> BlockingRequest | None:
     read = StreamRead.parse(args)
     if read.block_ms is None or (read.group is not None and set(read.ids) != {b">"}):
         return None  # pending entries are returned at once, even if there are none
@@ -109,18 +111,18 @@ def _read(args: list[bytes]) -> Wanted | None:
         (key, Entries(text, read.group)) for key, text in zip(read.keys, read.ids, strict=True)
     ]
     if read.group is not None:
-        return Wanted(args, read.block_ms, conditions, read.max_count)
-    pin = partial(_pin, args) if b"$" in read.ids else None
-    return Wanted(args, read.block_ms, conditions, 0, pin)
+        return BlockingRequest(args, read.block_ms, conditions, read.max_count)
+    resolve_ids = partial(_resolve_ids, args) if b"$" in read.ids else None
+    return BlockingRequest(args, read.block_ms, conditions, 0, resolve_ids)
 
 
-def _pin(args: list[bytes], view: View) -> Wanted:
-    wanted = _read(with_last_ids(view, args))
-    assert wanted is not None, "only ids have changed"
-    return wanted
+def _resolve_ids(args: list[bytes], view: View) -> BlockingRequest:
+    request = _read(with_last_ids(view, args))
+    assert request is not None, "only ids have changed"
+    return request
 
 
-WANTED_BY: Final[dict[bytes, Callable[[list[bytes]], Wanted | None]]] = {
+BLOCKING_COMMANDS: Final[dict[bytes, Callable[[list[bytes]], BlockingRequest | None]]] = {
     b"BLPOP": partial(_pop, List),
     b"BRPOP": partial(_pop, List),
     b"BLMOVE": _move,

@@ -12,7 +12,7 @@ types.PROTOCOL += 1
 
 from eraft.cli.main import main  # noqa: E402
 from eraft.node.shards import proposing, shard_replica  # noqa: E402
-from eraft.node.shards.shard_base import Unattended  # noqa: E402
+from eraft.node.shards.shard_base import NoReply  # noqa: E402
 from eraft.shardkv import handlers, shard_state_machine  # noqa: E402
 
 
@@ -27,7 +27,7 @@ class _Proposing(proposing.Proposing):
         shard, batch = self.replica, self.replica.batch
         if shard.host.table.protocol >= types.PROTOCOL and not batch.full:
             batch.add([b"_NOTE", b"next version", b"%d" % shard.applied])
-            batch.enqueue(Unattended(1, shard.turn.now_s))
+            batch.enqueue(NoReply(1, shard.turn.now_s))
 
 
 handlers.WRITES[b"_NOTE"] = _note

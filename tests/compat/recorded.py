@@ -55,7 +55,7 @@ def script(writes: list[list[bytes]], key: bytes) -> list[bytes]:
 
 def once(token: str, command: list[bytes], reply: bytes = b"") -> list[bytes]:
     """Return a command with an idempotency token; `reply` is that of a script."""
-    request = idempotency.Request.of(command[1], token.encode(), _encoded([command]))
+    request = idempotency.Token.of(command[1], token.encode(), _encoded([command]))
     return request.command(command, reply)
 
 

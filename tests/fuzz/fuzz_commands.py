@@ -13,7 +13,7 @@ from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import Kind
 from eraft.shardkv.errors import CommandError
 from eraft.shardkv.types.keyspace import View
-from eraft.shardkv.waits import WANTED_BY
+from eraft.shardkv.waits import BLOCKING_COMMANDS
 from tests.fuzz import odd_values
 from tests.fuzz.inputs import Target
 from tests.fuzz.odd_commands import ALL_KEYS, KEYS, TYPES, draw, specs
@@ -86,10 +86,12 @@ def _wait(replica: Replica, args: list[bytes]) -> None:
     """Look at the keys as the queue of blocked clients does."""
     view = View(replica.rows, replica.now_ms, replica.now_ms)
     with suppress(CommandError):
-        wanted = WANTED_BY[args[0]](args) if args[0] in WANTED_BY else None
+        wanted = BLOCKING_COMMANDS[args[0]](args) if args[0] in BLOCKING_COMMANDS else None
         if wanted is not None:
-            for key, condition in (wanted.pin(view) if wanted.pin else wanted).conditions:
-                condition.supply(view, row_codec.data_key(view.prefix, key))
+            for key, condition in (
+                wanted.resolve_ids(view) if wanted.resolve_ids else wanted
+            ).conditions:
+                condition.available(view, row_codec.data_key(view.prefix, key))
 
 
 TARGET: Final = Target(check, [b"run %d" % number for number in range(100)], mutations=700)

@@ -93,7 +93,7 @@ def test_in_the_condition_of_a_wait_it_ends_the_wait(
 ) -> None:
     client = connect(world)
     assert client.ask("BLPOP jobs 0") == b""
-    monkeypatch.setattr(waits.Elements, "supply", fail)
+    monkeypatch.setattr(waits.Elements, "available", fail)
     assert connect(world).ask("RPUSH jobs job") == b":1\r\n"
     world.until(lambda: client.received == ERROR)
     assert client.ask("LLEN jobs") == b":1\r\n"

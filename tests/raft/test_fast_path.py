@@ -28,7 +28,7 @@ class Fast(Solo):
         """Return the next Ready, with the output of the fast path before it added."""
         raft, messages = self.raft, []
         first_index, entries, _ = fast_path.lead(raft, messages)
-        token, has_hard_state = fast_path.hand_out(raft, first_index) if entries else (0, False)
+        token, has_hard_state = fast_path.take_for_log(raft, first_index) if entries else (0, False)
         ready = super().take()
         if messages:
             ready.messages = [*messages, *ready.messages]

@@ -5,17 +5,17 @@ import threading
 
 import pytest
 
-from eraft.shardkv.fiber import GiveWay, in_slices
+from eraft.shardkv.fiber import YieldTurn, in_slices
 from tests.shardkv.group import finish
 
 
 def counting(steps: list[object]):
-    def count(give_way: GiveWay) -> str:
+    def count(yield_turn: YieldTurn) -> str:
         steps.append(threading.current_thread())
         try:
             for step in range(3):
                 steps.append(step)
-                give_way()
+                yield_turn()
         finally:
             steps.append("end")
         return "done"
@@ -35,7 +35,7 @@ def test_each_slice_runs_up_to_where_the_function_gives_way() -> None:
 
 def test_an_error_is_raised_where_the_fiber_is_advanced() -> None:
     with pytest.raises(ZeroDivisionError):
-        finish(in_slices(lambda give_way: (give_way(), 1 // 0)))
+        finish(in_slices(lambda yield_turn: (yield_turn(), 1 // 0)))
 
 
 def test_a_fiber_that_is_forgotten_ends() -> None:

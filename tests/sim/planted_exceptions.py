@@ -14,7 +14,7 @@ from eraft.node.options import NodeOptions
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import CommandSpec
 from eraft.shardkv.types.keyspace import Data, View
-from eraft.shardkv.waits import WANTED_BY
+from eraft.shardkv.waits import BLOCKING_COMMANDS
 from eraft.shardkv.write_set import WriteSet
 from tests.fuzz.odd_commands import ALL_KEYS, KEYS, draw
 from tests.sim import world as world_module
@@ -68,8 +68,8 @@ def example(spec: CommandSpec) -> list[bytes]:
         args = draw(rng, spec, oddness=0)
         try:
             admitted = validation.admit(validation.lookup(args), args)
-            if spec.name in WANTED_BY:
-                WANTED_BY[spec.name](admitted)
+            if spec.name in BLOCKING_COMMANDS:
+                BLOCKING_COMMANDS[spec.name](admitted)
         except validation.CommandError:
             continue
         if b"BLOCK" not in args:

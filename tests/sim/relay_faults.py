@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from eraft._impl import frames
 from eraft.node.relay import relay_frames
-from eraft.node.relay.relay_frames import WRITES, Answer, Attempt
+from eraft.node.relay.relay_frames import WRITES, Answer, AttemptId
 from tests.sim.faults import Nemesis
 from tests.sim.network import KIND_OFFSET
 from tests.sim.portable_random import PortableRandom
@@ -58,7 +58,7 @@ class RelayFaults:
                 self._echo(self._rng.within(ECHO_US), front, leader, attempt)
         return kind != WRITES or self._rng.random() >= self._loss_share
 
-    def _trace(self, sender: int, to: int, head: Attempt, what: str) -> None:
+    def _trace(self, sender: int, to: int, head: AttemptId, what: str) -> None:
         kind, database, _, number, attempt = head
         batch = f"{KINDS[min(kind, len(KINDS) - 1)]} {number}.{attempt} of db{database}"
         self._world.trace(f"relay from node {sender} to node {to}: {batch}: {what}")

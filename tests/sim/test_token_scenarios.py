@@ -8,7 +8,7 @@ import pytest
 
 from eraft import limits
 from eraft._impl import hashing
-from eraft.node.shards.shard_base import Unattended
+from eraft.node.shards.shard_base import NoReply
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv import idempotency
 from eraft.storage import rows as layout
@@ -21,7 +21,7 @@ from tests.sim.shards import Shards
 MARK_BYTES = 4
 
 
-class Request(Unattended):
+class Request(NoReply):
     """Waits for the reply to one attempt."""
 
     __slots__ = ("reply",)

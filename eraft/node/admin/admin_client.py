@@ -130,29 +130,29 @@ class AdminClient:
     def _handle(self, items: list[Any]) -> None:
         """Execute the command in `items`: the parser returns one at a time."""
         for kind, subject, told in items:
-            slot = self.replies.open(1, 2, NEVER)
+            pending = self.replies.open(1, 2, NEVER)
             if kind == resp.ERROR:
-                slot.fill(told or resp.encode([subject], 0, 1, 2))
+                pending.fill(told or resp.encode([subject], 0, 1, 2))
                 self._on_close("protocol error", False)
             else:
-                self._execute(subject, slot)
+                self._execute(subject, pending)
 
-    def _execute(self, args: list[bytes], slot: PendingReply) -> None:
+    def _execute(self, args: list[bytes], pending: PendingReply) -> None:
         node, name = self._node, args[0].upper()
         part = args[1].upper() if name == b"STATUS" and len(args) == 2 else b""
 
         def answer(found: dict[str, Any]) -> None:
-            self._answer(slot, found)
+            self._answer(pending, found)
 
         def succeed(value: Any) -> None:
             answer({"ok": value})
 
         if name == b"PING" and len(args) == 1:
-            self._resolve(slot, resp.Simple(b"PONG"))
+            self._resolve(pending, resp.Simple(b"PONG"))
         elif name == b"AUTH" and len(args) == 3:
-            self._resolve(slot, self._log_in(args[1], args[2]))
+            self._resolve(pending, self._log_in(args[1], args[2]))
         elif (refusal := self._refusal()) is not None:
-            self._resolve(slot, refusal)
+            self._resolve(pending, refusal)
         elif name == b"STATUS" and len(args) == 1:
             succeed(node_status.of_node(node, {}))
         elif part == b"KEYS":
@@ -165,7 +165,7 @@ class AdminClient:
             self._copying.begin(int(args[1]), answer)
         elif name == b"COPY" and len(args) == 1:
             try:
-                self._copying.read_next(lambda data: self._resolve(slot, data))
+                self._copying.read_next(lambda data: self._resolve(pending, data))
             except ProtocolError as error:
                 answer({"error": str(error)})
         elif name == b"BACKED-UP" and len(args) == 2 and args[1].isdigit() and len(args[1]) < 16:
@@ -220,20 +220,20 @@ class AdminClient:
     def _gone(self) -> bool:
         return self.replies.closed
 
-    def _answer(self, slot: PendingReply, answer: dict[str, Any]) -> None:
+    def _answer(self, pending: PendingReply, answer: dict[str, Any]) -> None:
         try:
             if "error" in answer:
                 text = str(answer["error"]).replace("\r", " ").replace("\n", " ")
-                self._resolve(slot, resp.ReplyError(b"ERR " + text.encode()))
+                self._resolve(pending, resp.ReplyError(b"ERR " + text.encode()))
             else:
-                self._resolve(slot, orjson.dumps(answer["ok"]))
+                self._resolve(pending, orjson.dumps(answer["ok"]))
         except Exception as error:
             self.close_on_error(error)
 
-    def _resolve(self, slot: PendingReply, reply: Any) -> None:
+    def _resolve(self, pending: PendingReply, reply: Any) -> None:
         """Answer a command; the next one is executed in another turn."""
         if not self.replies.closed:
-            slot.resolve([reply], 0)
+            pending.resolve([reply], 0)
             budget = self._node.turn.answer_budget
             reply_bytes = self.replies.size_bytes
             budget.left_bytes -= (

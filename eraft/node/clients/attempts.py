@@ -12,7 +12,7 @@ from eraft.node.clients.connection import Connection
 from eraft.node.execution.admission import Way, classify
 from eraft.node.replica.proposals import NOT_APPLIED
 from eraft.node.session.reply_queue import PendingReply
-from eraft.node.shards.shard_replica import ShardReplica, Unforwarded
+from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv.shard_state_machine import NotOwned
 
 OnReply = Callable[[bytes | None], None]
@@ -56,9 +56,11 @@ class Attempt:
         self.resolve([error], 0)
 
 
-class PopAttempt(Attempt, Unforwarded):
+class PopAttempt(Attempt):
     """That of a blocking write, in a group that this node leads."""
 
+    routes_itself = True
+    """It gets `NotOwned`: another group must not pop before its own waiters."""
     _taken = False
     """Whether it is in a write batch or in the log."""
 
@@ -111,7 +113,7 @@ class ReadAttempt(CommandRead):
 
     def answer(self, data: bytes) -> None:
         data = b"".join((*self._pieces, data))
-        is_null = data == resp.encode([resp.NO_ARRAY], 0, 1, self.slot.protocol)
+        is_null = data == resp.encode([resp.NO_ARRAY], 0, 1, self.pending.protocol)
         self._on_reply(None if is_null else data)
 
     def reroute(self) -> None:

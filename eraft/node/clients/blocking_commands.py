@@ -4,10 +4,10 @@ A command waits in the queue of its group's leader. Once woken it is executed as
 gets nothing, it waits again. The rules:
 
 - It begins when all earlier commands of its connection are answered. Later ones wait for it.
-- It has one step under way at most: a look or an attempt. Nothing ends it during an attempt, which
+- It has one step under way at most: a probe or an attempt. Nothing ends it during an attempt, which
   may take an element.
 - No pop begins for a client that has hung up, and one that is still queued is withdrawn.
-- Null is answered only after a linearizable look or an attempt has found nothing.
+- Null is answered only after a linearizable probe or an attempt has found nothing.
 - A wait that its leader drops is routed again, as is an attempt that was not executed.
 """
 
@@ -29,7 +29,7 @@ from eraft.node.shards.wait_queue import Wait, WaitQueue
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind
 from eraft.shardkv.errors import CommandError, limit_error
-from eraft.shardkv.waits import WANTED_BY, Wanted
+from eraft.shardkv.waits import BLOCKING_COMMANDS, BlockingRequest
 
 _TOO_MANY_KEYS: Final = limit_error(b"a command can wait for at most %d keys" % limits.WAIT_KEYS)
 _TOO_MANY_WAITS: Final = limit_error(
@@ -39,21 +39,23 @@ _TOO_MANY_WAITS: Final = limit_error(
 
 def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
     """Block the connection until its command gets something, or times out."""
-    wanted = WANTED_BY[spec.name](args)
-    if wanted is None:
+    request = BLOCKING_COMMANDS[spec.name](args)
+    if request is None:
         key_commands.execute(connection, spec, args, since_s)
-    elif may_block(connection, spec, args, wanted):
-        _LocalBlocked(connection, spec, args, wanted).resume()
+    elif may_block(connection, spec, args, request):
+        _LocalBlocked(connection, spec, args, request).resume()
 
 
-def may_block(connection: Connection, spec: CommandSpec, args: list[bytes], wanted: Wanted) -> bool:
+def may_block(
+    connection: Connection, spec: CommandSpec, args: list[bytes], request: BlockingRequest
+) -> bool:
     """Return whether a command can begin to wait. Otherwise hold it, or raise CommandError."""
-    if len(wanted.conditions) > limits.WAIT_KEYS:
+    if len(request.conditions) > limits.WAIT_KEYS:
         raise CommandError(_TOO_MANY_KEYS)
     if len(connection.replies):
         connection.hold_for_replies(spec, args)
         return False
-    if connection.service.blocked.keys + len(wanted.conditions) > limits.WAITED_KEYS:
+    if connection.service.blocked.keys + len(request.conditions) > limits.WAITED_KEYS:
         raise CommandError(_TOO_MANY_WAITS)
     return True
 
@@ -62,31 +64,31 @@ class Blocked:
     """The command of a blocked connection. Events note what has happened, and `resume` acts."""
 
     def __init__(
-        self, connection: Connection, spec: CommandSpec, args: list[bytes], wanted: Wanted
+        self, connection: Connection, spec: CommandSpec, args: list[bytes], request: BlockingRequest
     ) -> None:
         self._connection = connection
         self._service, self._turn = connection.service, connection.turn
         self._spec = spec
         self._args = args
         """As the client has sent it."""
-        self._wanted = wanted
-        self._bucket = validation.bucket_of_command(spec, wanted.args)
+        self._request = request
+        self._bucket = validation.bucket_of_command(spec, request.args)
         self._account = connection.session.account
         """The user that was authorized to call it."""
         self._pending = connection.open_reply(NEVER)
         self.number: float = next(self._service.blocked.numbers)
-        self.keys = len(wanted.conditions)
-        timeout_ms = wanted.timeout_ms
+        self.keys = len(request.conditions)
+        timeout_ms = request.timeout_ms
         self.deadline_s = self._turn.now_s + timeout_ms / 1000 if timeout_ms else NEVER
         self._wait: Any = None
-        """None until it is routed and pinned, and after its leader has dropped it."""
+        """None until it is routed with resolved ids, and after its leader has dropped it."""
         self._woken = False
-        self._looking = False
+        self._probing = False
         self._attempt: Attempt | ReadAttempt | None = None
         self._stuck_s = NEVER
         """Since when no step has been possible: for lack of a leader, or of room in its batch."""
         self._ended = False
-        connection.block(self, spec, wanted.args)
+        connection.block(self, spec, request.args)
         self._service.blocked.add(connection.session.id, self)
 
     # The next step
@@ -99,11 +101,11 @@ class Blocked:
         self._turn.answer_budget.left_bytes -= limits.REQUEST_WORK_BYTES * self.keys
         if self._has_hung_up():
             connection.close("the client has hung up while it was blocked")
-        elif self._looking or self._attempt is not None:
+        elif self._probing or self._attempt is not None:
             pass
         elif self._wait is not None and not self._woken:
             if self._is_due:
-                self._look()
+                self._probe()
         else:
             self._step()
 
@@ -111,7 +113,7 @@ class Blocked:
         """Pin the command, or let it enter the leader's queue, or attempt it as it is woken."""
         raise NotImplementedError
 
-    def _look(self) -> None:
+    def _probe(self) -> None:
         """Find out whether a command that waits would get something."""
         raise NotImplementedError
 
@@ -165,12 +167,12 @@ class Blocked:
             self._attempt.prolong(self.deadline_s)
         self._resume_later()
 
-    def on_pinned(self, wanted: Wanted) -> None:
-        self._looking, self._stuck_s, self._wanted = False, NEVER, wanted
+    def on_ids_resolved(self, request: BlockingRequest) -> None:
+        self._probing, self._stuck_s, self._request = False, NEVER, request
         self._resume_later()
 
-    def on_looked(self, found: bool) -> None:
-        self._looking, self._stuck_s = False, NEVER
+    def on_probed(self, found: bool) -> None:
+        self._probing, self._stuck_s = False, NEVER
         if not found:
             self._answer(resp.NO_ARRAY)
         elif self._wait is not None:
@@ -253,16 +255,16 @@ class _LocalBlocked(Blocked):
     def _step(self) -> None:
         if (shard := self._route()) is None:
             pass
-        elif self._wanted.pin is not None:
-            self._look_in(shard.waits)
+        elif self._request.resolve_ids is not None:
+            self._probe_in(shard.waits)
         elif self._wait is None:
             self._enter(shard)
         elif self._is_authorized() and self._has_reply_room() and self._has_room(shard):
             self._try(shard)
 
-    def _look(self) -> None:
+    def _probe(self) -> None:
         assert self._wait is not None, "it sleeps"
-        self._look_in(self._wait.queue)
+        self._probe_in(self._wait.queue)
 
     def _is_late(self) -> bool:
         """Note that no step is possible; return whether that has been so for too long."""
@@ -290,18 +292,18 @@ class _LocalBlocked(Blocked):
 
     def _enter(self, shard: ShardReplica) -> None:
         self._stuck_s = NEVER
-        self._wait = shard.waits.enter(self, self._bucket, self._wanted)
+        self._wait = shard.waits.enter(self, self._bucket, self._request)
         if self._is_due or self._connection.session.input_ended:
             self._resume_later()
 
-    def _look_in(self, queue: WaitQueue) -> None:
-        self._looking = True
+    def _probe_in(self, queue: WaitQueue) -> None:
+        self._probing = True
         self._stuck_s = min(self._stuck_s, self._turn.now_s)
-        queue.look(self, self._bucket, self._wanted)
+        queue.probe(self, self._bucket, self._request)
 
     def _has_room(self, shard: ShardReplica) -> bool:
         """Return whether there is room for the command; if not, hold or answer it."""
-        refusal = shard.refusal_of(self._wanted.args)
+        refusal = shard.refusal_of(self._request.args)
         if self._spec.kind is Kind.READ or not (refusal or shard.batch.full):
             return True
         if refusal or (self._is_late() and not shard.has_extended_deadlines):
@@ -311,7 +313,7 @@ class _LocalBlocked(Blocked):
         return False
 
     def _try(self, shard: ShardReplica) -> None:
-        self._stuck_s, args, pending = NEVER, self._wanted.args, self._pending
+        self._stuck_s, args, pending = NEVER, self._request.args, self._pending
         if self._spec.kind is Kind.WRITE:
             self._attempt = PopAttempt(pending, self._on_reply, self._on_moved)
             self._attempt.submit(shard, args)
@@ -321,8 +323,8 @@ class _LocalBlocked(Blocked):
             )
             shard.read(self._attempt)
 
-    def on_look_failed(self) -> None:
-        self._looking = False
+    def on_probe_failed(self) -> None:
+        self._probing = False
         if self._is_late():
             self._answer(CLUSTER_DOWN)
         elif not self._ended:

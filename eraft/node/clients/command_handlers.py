@@ -41,7 +41,7 @@ from eraft.node.session.session import Session
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind
 from eraft.shardkv.errors import error, is_limit_error
-from eraft.shardkv.waits import WANTED_BY
+from eraft.shardkv.waits import BLOCKING_COMMANDS
 
 Handler: TypeAlias = Callable[[Connection, CommandSpec, list[bytes], float], None]
 
@@ -267,7 +267,7 @@ _HANDLERS: Final[dict[Kind, Handler]] = {
 }
 _HANDLERS_BY_NAME: Final[dict[bytes, Handler]] = {
     b"WATCH": transaction_commands.watch,
-    **dict.fromkeys(WANTED_BY, blocking_commands.execute),
+    **dict.fromkeys(BLOCKING_COMMANDS, blocking_commands.execute),
 }
 """The commands that need more than the handler of their kind."""
 _CLUSTER: Final = _HANDLERS_BY_NAME, _HANDLERS
@@ -275,7 +275,7 @@ _STANDALONE: Final[tuple[dict[bytes, Handler], dict[Kind, Handler]]] = (
     {
         **_HANDLERS_BY_NAME,
         b"FLUSHALL": relayed_commands.flush_all,
-        **dict.fromkeys(WANTED_BY, relayed_blocking.execute),
+        **dict.fromkeys(BLOCKING_COMMANDS, relayed_blocking.execute),
     },
     {
         **_HANDLERS,

@@ -26,7 +26,7 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
     idempotency.check_length(token)
     inner = validation.lookup(command, connection.service.router.protocol)
     authorize(connection, inner, command)
-    once = idempotency.Request.of(key, token, resp.encode([[inner.name, *command[1:]]], 0, 1, 2))
+    once = idempotency.Token.of(key, token, resp.encode([[inner.name, *command[1:]]], 0, 1, 2))
     is_keyed = inner.kind in (Kind.READ, Kind.WRITE) and "noscript" not in inner.flags
     if not (is_keyed or inner.kind is Kind.SCRIPT):
         raise validation.CommandError(_NO_KEYS)
@@ -45,7 +45,7 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
 
 def _relay(
     connection: Connection,
-    once: idempotency.Request,
+    once: idempotency.Token,
     inner: CommandSpec,
     spec: CommandSpec,
     args: list[bytes],
@@ -57,7 +57,7 @@ def _relay(
         command = relayed_commands.admit_script(connection, inner, args[3:])
         if (queue := relayed_commands.enter(connection, WRITES, spec, args, since_s)) is not None:
             request = once.command(command)
-            relayed_commands.send_to_play(connection, queue, request, [command], since_s)
+            relayed_commands.send_to_write_set(connection, queue, request, [command], since_s)
     else:
         command = tags.add(inner, validation.admit(inner, args[3:], tag), tag)
         relayed_commands.write(connection, spec, args, once.command(command), since_s)

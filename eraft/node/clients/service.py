@@ -86,15 +86,17 @@ class Service:
             count_keys=self._count_keys,
         )
         self.context.pause.on_change = self._on_pause
-        census, settings = self.context.census, self.context.settings
+        subscriber_counts, settings = self.context.subscriber_counts, self.context.settings
         slow = SlowSubscribers(turn, self.memory, lambda: settings.subscriber_limits)
-        self.events = NodeEvents(turn, router, random, peers, relays.channel, census, slow)
-        relays.after_events = self.events.following.after
-        self.events.following.on_begun = self.waiting.route_soon
+        self.events = NodeEvents(
+            turn, router, random, peers, relays.channel, subscriber_counts, slow
+        )
+        relays.after_events = self.events.fetcher.after
+        self.events.fetcher.on_begun = self.waiting.route_soon
         self.context.master.announce = self.events.delivery.announce
         self.context.unsubscribe = self.events.subscriptions.end
         self.monitors = Monitors(turn, self.clients, slow)
-        self.count_receivers = census.receivers
+        self.count_receivers = subscriber_counts.receivers
         self.relays = relays
         relays.is_paused, relays.is_stalled = self.context.pause.stops, self.is_stalled
         relays.on_batch_drained = self.waiting.on_batch_drained

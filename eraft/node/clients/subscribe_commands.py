@@ -79,10 +79,10 @@ def _follow(
     """Follow the logs that can have messages for these names; None once that has begun."""
     service = connection.service
     if scope is not Scope.SHARD or connection.session.standalone:
-        return None if service.events.following.follow_all() else router.HOLD
+        return None if service.events.fetcher.follow_all() else router.HOLD
     validation.check_bucket(names)
     decision = connection.route(hashing.bucket_of(names[0]), write=False)
     if not isinstance(decision, router.Serve):
         return decision
     applied = service.batches.shard(decision.gid).applied
-    return None if service.events.following.follow_shard(decision.gid, applied) else router.HOLD
+    return None if service.events.fetcher.follow_shard(decision.gid, applied) else router.HOLD

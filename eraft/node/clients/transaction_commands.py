@@ -135,9 +135,9 @@ def execute(
         relayed_commands.send(connection, relay, request, since_s)
     elif relay is not None and transaction.needs_write_set:
         request = transaction.wrap(transactions.EXEC, tag, watched)
-        relayed_commands.send_to_play(connection, relay, request, transaction.scripts, since_s)
+        relayed_commands.send_to_write_set(connection, relay, request, transaction.scripts, since_s)
     elif transaction.needs_write_set:
-        _play(connection, transaction, watched, bucket, spec, args, since_s)
+        _submit_to_write_set(connection, transaction, watched, bucket, spec, args, since_s)
     elif bucket < 0:
         connection.reply([KEYLESS[it[0]](it, turn.wall_ms) for it in split(transaction.commands)])
     elif relay is not None:
@@ -148,7 +148,7 @@ def execute(
         key_commands.execute(connection, spec_of(request), request, turn.now_s, cheap)
 
 
-def _play(
+def _submit_to_write_set(
     connection: Connection,
     transaction: Transaction,
     watched: Watched | None,

@@ -13,7 +13,7 @@ from eraft.node.commands.script_broadcast import ScriptBroadcast
 from eraft.node.commands.script_cache import Scripts
 from eraft.node.commands.settings import Settings
 from eraft.node.commands.statistics import Statistics
-from eraft.node.events.census import Census
+from eraft.node.events.subscriber_counts import SubscriberCounts
 from eraft.node.options import NodeOptions
 from eraft.node.peers.outbox import Outbox
 from eraft.node.routing.availability import Availability
@@ -104,7 +104,7 @@ class ServerContext:
         self.scripts = Scripts(self.authenticator, self.turn, options.script_time_s)
         self.settings = Settings(options, client_address, self.turn)
         self.pause = Pause(self.turn)
-        self.census = Census(self.router.node_id, self.turn.answer_budget)
+        self.subscriber_counts = SubscriberCounts(self.router.node_id, self.turn.answer_budget)
         self.unsubscribe: Callable[[ConnectedClient], object] = bool
         """Ends all subscriptions of a connection."""
         self.script_broadcast = ScriptBroadcast(self.turn, outbox, self.scripts)

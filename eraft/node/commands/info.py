@@ -150,7 +150,7 @@ def _stats(context: ServerContext, _session: Session) -> Fields:
         "expired_keys": counts.expired,
         "keyspace_hits": counts.hits,
         "keyspace_misses": counts.misses,
-        **dict(zip(_SUBSCRIBED, map(len, context.census.own.tables), strict=True)),
+        **dict(zip(_SUBSCRIBED, map(len, context.subscriber_counts.own.tables), strict=True)),
         "total_error_replies": sum(statistics.errors.values()),
         **dict.fromkeys(_NEVER, 0),
         **dict(sorted(counters.items())),

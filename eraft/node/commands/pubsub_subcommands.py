@@ -64,11 +64,11 @@ def _shard_numsub(context: ServerContext, _session: Session, args: Args) -> Any:
     "PUBSUB NUMPAT", "2.8.0", "Counts the patterns with subscribers", protocol=features.EVENTS
 )
 def _numpat(context: ServerContext, _session: Session, _args: Args) -> Any:
-    return len(context.census.names(Scope.PATTERN))
+    return len(context.subscriber_counts.names(Scope.PATTERN))
 
 
 def _count(context: ServerContext, scope: Scope, args: Args) -> list[bytes | int]:
-    return [it for name in args[2:] for it in (name, context.census.count(scope, name))]
+    return [it for name in args[2:] for it in (name, context.subscriber_counts.count(scope, name))]
 
 
 def _list(context: ServerContext, scope: Scope, args: Args) -> Any:
@@ -76,7 +76,7 @@ def _list(context: ServerContext, scope: Scope, args: Args) -> Any:
         return misused(args)
     text = args[2] if len(args) == 3 else b"*"
     check_names(Scope.PATTERN, [text])
-    slices = _matching(context.census.names(scope), Pattern(text))
+    slices = _matching(context.subscriber_counts.names(scope), Pattern(text))
     try:
         next(slices)
     except StopIteration as done:

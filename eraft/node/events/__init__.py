@@ -1,5 +1,6 @@
 """Pub/sub: the way of events from the log of any group to the subscribers of this node.
 
-`following` fetches them from the `event_source` of each leader, and `delivery` hands them to the
-`subscriptions`. The `census` counts subscribers for replies; delivery never depends on it.
+`event_fetcher` fetches them from the `event_source` of each leader, and `delivery` hands them to
+the `subscriptions`. The `subscriber_counts` counts subscribers for replies; delivery never depends
+on it.
 """

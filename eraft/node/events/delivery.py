@@ -27,7 +27,7 @@ _PATTERN_MESSAGE: Final = b"4\r\n$8\r\npmessage\r\n$%d\r\n%b\r\n" + _BODY
 
 
 class Delivery:
-    """The generators that hand out messages. Each yields when the work of a turn is done."""
+    """The generators that deliver messages. Each yields when the work of a turn is done."""
 
     def __init__(self, turn: Turn, subscriptions: Subscriptions, slow: SlowSubscribers) -> None:
         self._turn = turn
@@ -45,7 +45,7 @@ class Delivery:
         self._begun_s = 0.0
 
     def begin(self) -> None:
-        """Called when events arrive, and all earlier ones are handed out."""
+        """Called when events arrive, and all earlier ones are delivered."""
         self._left_bytes, self._begun_s = limits.DELIVERY_WORK_BYTES, self._turn.now_s
         self._wasted.clear()
         self._wasted_bytes = 0

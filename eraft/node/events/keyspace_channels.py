@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from eraft import databases
 from eraft.node.events.delivery import Delivery, Slices
-from eraft.node.events.following import Following
+from eraft.node.events.event_fetcher import EventFetcher
 from eraft.node.events.subscriptions import Subscriptions
 from eraft.node.routing.router import Router
 from eraft.shardkv import notifications
@@ -18,12 +18,16 @@ class KeyspaceChannels:
     """Makes messages of the notifications among the events that this node follows."""
 
     def __init__(
-        self, router: Router, subscriptions: Subscriptions, delivery: Delivery, following: Following
+        self,
+        router: Router,
+        subscriptions: Subscriptions,
+        delivery: Delivery,
+        fetcher: EventFetcher,
     ) -> None:
         self._router = router
         self._tables = subscriptions.tables
         self._delivery = delivery
-        self._following = following
+        self._fetcher = fetcher
 
     def on_keys(self, gid: int, event: Event) -> Slices:
         """Hand out the notifications of an event; ValueError if it is malformed."""
@@ -42,7 +46,7 @@ class KeyspaceChannels:
     def on_keys_lost(self, gid: int, _event: Event) -> Iterable[None]:
         """Treat the notifications that an entry had no room for as a gap."""
         if self._delivers(gid):
-            self._following.give_up(f"an entry of group {gid} has too many keyspace notifications")
+            self._fetcher.give_up(f"an entry of group {gid} has too many keyspace notifications")
         return ()
 
     def _delivers(self, gid: int) -> bool:

@@ -7,7 +7,7 @@ from typing import Final
 
 from eraft import limits
 from eraft._impl import resp
-from eraft.node.events.census import NodeCounts, name_bytes
+from eraft.node.events.subscriber_counts import NodeCounts, name_bytes
 from eraft.node.session.connected_client import ConnectedClient
 from eraft.node.session.reply_queue import do_nothing
 from eraft.node.turn import Job, Turn

@@ -26,10 +26,10 @@ class WriteSetRequest:
     """An admitted script, `_EXEC` or command. Its token is given, or in an `_ONCE` around it."""
 
     def __init__(
-        self, caller: Caller, args: list[bytes], once: idempotency.Request | None = None
+        self, caller: Caller, args: list[bytes], once: idempotency.Token | None = None
     ) -> None:
         if args[0] == idempotency.ONCE:
-            once, args = idempotency.Request(*args[1:4]), next(transactions.split(args[-1]))
+            once, args = idempotency.Token(*args[1:4]), next(transactions.split(args[-1]))
         self.caller, self.args, self.once = caller, args, once
         self.invocation: Invocation | None = None
         """The script, if the transport has looked it up already."""
@@ -39,7 +39,10 @@ class WriteSetRequest:
     def run(self, calls: ScriptCalls) -> Any:
         """Return the reply; Aborted at a limit, or another CommandError without such a script."""
         caller, args, context = self.caller, self.args, self.caller.context
-        calls.protocol, calls.count_receivers = context.router.protocol, context.census.receivers
+        calls.protocol, calls.count_receivers = (
+            context.router.protocol,
+            context.subscriber_counts.receivers,
+        )
         calls.authorize = caller.authorize
         if self.invocation is not None:
             return self.invocation.run(calls)

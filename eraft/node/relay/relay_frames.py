@@ -9,7 +9,7 @@ An attempt is u8 kind, u8 database, u64 start, u64 number of the batch, u64 numb
 `scripts` is empty, or an array of texts. A batch may have three commands that no log has:
 
     _AS user sha1s command      execute it on a write set, as that user, with these cached scripts
-    _LOOK command               whether a blocking command would get something, or its pinned form
+    _LOOK command               whether a blocking command would get something, or its resolved ids
     _PIECES protocol            the reply to the next command may come in pieces, in RESP2 or RESP3
 """
 
@@ -32,7 +32,7 @@ KINDS: Final = LONG_READS + limits.RELAY_LONG_QUEUES
 """The numbers behind LONG_READS are further queues of that kind."""
 
 AS: Final = b"_AS"
-LOOK: Final = b"_LOOK"
+PROBE: Final = b"_LOOK"
 PIECES: Final = {it: resp.encode([[b"_PIECES", b"%d" % it]], 0, 1, 2) for it in (2, 3)}
 """By protocol: the command with which a batch of long reads may begin. It has no reply."""
 SHA1_CHARS: Final = 40
@@ -48,7 +48,7 @@ DROPPED: Final = b"DROPPED"
 """From a node that does not serve the database, with the one that may, or 0."""
 _MESSAGE_ARGS: Final = {SLEEP: 5, LEAVE: 2, WOKEN: 2, UNBLOCKED: 3, DROPPED: 3}
 
-Attempt: TypeAlias = tuple[int, int, int, int, int]
+AttemptId: TypeAlias = tuple[int, int, int, int, int]
 
 _REQUEST: Final = struct.Struct("<BBQQQQI")
 _ANSWER: Final = struct.Struct("<BBQQQBIQ")
@@ -81,13 +81,13 @@ class Answer(IntEnum):
 _ANSWERS: Final = tuple(Answer)
 
 
-def encode_request(attempt: Attempt, users: int, commands: bytes, scripts: list[bytes]) -> bytes:
+def encode_request(attempt: AttemptId, users: int, commands: bytes, scripts: list[bytes]) -> bytes:
     """Return the body of a RELAY frame."""
     body = _REQUEST.pack(*attempt, users, len(commands)) + commands
     return body + encode_command(scripts) if scripts else body
 
 
-def decode_request(body: bytes) -> tuple[Attempt, int, bytes, list[bytes]]:
+def decode_request(body: bytes) -> tuple[AttemptId, int, bytes, list[bytes]]:
     """Return the arguments of `encode_request`; ProtocolError if there are none."""
     _check_head(body, _REQUEST.size)
     head = _REQUEST.unpack_from(body)
@@ -99,13 +99,13 @@ def decode_request(body: bytes) -> tuple[Attempt, int, bytes, list[bytes]]:
 
 
 def encode_answer(
-    attempt: Attempt, answer: Answer, data: bytes, gid: int = 0, events_index: int = 0
+    attempt: AttemptId, answer: Answer, data: bytes, gid: int = 0, events_index: int = 0
 ) -> bytes:
     """Return the body of a RELAYED frame."""
     return _ANSWER.pack(*attempt, answer, gid, events_index) + data
 
 
-def decode_answer(body: bytes) -> tuple[Attempt, Answer, bytes, int, int]:
+def decode_answer(body: bytes) -> tuple[AttemptId, Answer, bytes, int, int]:
     """Return the arguments of `encode_answer`; ProtocolError if there are none."""
     _check_head(body, _ANSWER.size)
     head = _ANSWER.unpack_from(body)
@@ -127,12 +127,12 @@ def decode_piece(data: bytes) -> tuple[int, int, bytes]:
     return offset, left_bytes, data[_PIECE.size :]
 
 
-def encode_next_piece(attempt: Attempt, offset: int) -> bytes:
+def encode_next_piece(attempt: AttemptId, offset: int) -> bytes:
     """Return the body of a NEXT_PIECE frame."""
     return _NEXT_PIECE.pack(*attempt, offset)
 
 
-def decode_next_piece(body: bytes) -> tuple[Attempt, int]:
+def decode_next_piece(body: bytes) -> tuple[AttemptId, int]:
     """Return the arguments of `encode_next_piece`; ProtocolError if there are none."""
     _check_head(body, _NEXT_PIECE.size)
     head = _NEXT_PIECE.unpack_from(body)

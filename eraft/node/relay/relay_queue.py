@@ -28,7 +28,7 @@ from eraft.node.peers.channel import Channel
 from eraft.node.relay import backlog, relay_frames
 from eraft.node.relay.backlog import Run, Sender
 from eraft.node.relay.leader_route import LeaderRoute
-from eraft.node.relay.relay_frames import KINDS, LONG_READS, WRITES, Answer, Attempt
+from eraft.node.relay.relay_frames import KINDS, LONG_READS, WRITES, Answer, AttemptId
 from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, NOT_APPLIED, OUTCOME_UNKNOWN
 from eraft.node.session.large_reply import LargeReply
 from eraft.node.session.reply_queue import PendingReply
@@ -61,10 +61,6 @@ class PendingScripts(PendingReply):
     __slots__ = ("reads_only", "texts")
     texts: list[bytes]
     reads_only: bool
-
-
-class Patient:
-    """A waiter that gets no "outcome unknown": with that, a pop would lose its element."""
 
 
 class _Flight:
@@ -267,7 +263,7 @@ class RelayQueue:
         is_optional = self._kind != WRITES or isinstance(waiter, PendingScripts)
         return is_optional and bool(waiter.queue.closed)
 
-    def _attempt(self, flight: _Flight) -> Attempt:
+    def _attempt(self, flight: _Flight) -> AttemptId:
         return self._kind, self._route.database, self._start, self._number, flight.attempts
 
     def _send(self, flight: _Flight, leader: int) -> None:
@@ -318,7 +314,7 @@ class RelayQueue:
     def _expire(self, flight: _Flight, deadline_s: float) -> None:
         is_unknown = self._kind == WRITES and flight.attempts > 0
         for waiter in flight.waiters:
-            if is_unknown and isinstance(waiter, Patient):
+            if is_unknown and getattr(waiter, "needs_outcome", False):
                 continue
             if waiter.deadline_s <= deadline_s and waiter not in self._dropped:
                 flight.is_emptied = True

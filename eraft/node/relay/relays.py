@@ -36,7 +36,7 @@ class Relays:
     """Returns whether the connection of these pending replies has no room for further ones."""
     on_batch_drained: Callable[[], None]
     after_events: Callable[[int, int, Callable[[], None]], None]
-    """See `Following.after`."""
+    """See `EventFetcher.after`."""
 
     def __init__(
         self,

@@ -1,6 +1,6 @@
 cimport cython
 
-from eraft.node.relay_leader.admission cimport Admission
+from eraft.node.relay_leader.batch_admission cimport Admission
 from eraft.node.relay_leader.request cimport Request
 
 

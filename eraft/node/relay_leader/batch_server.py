@@ -9,12 +9,12 @@ from eraft._impl import frames, resp
 from eraft.errors import ProtocolError
 from eraft.node.clients.service import Service
 from eraft.node.relay import relay_frames
-from eraft.node.relay.relay_frames import WRITES, Answer, Attempt
-from eraft.node.relay_leader.admission import Admission
+from eraft.node.relay.relay_frames import WRITES, Answer, AttemptId
+from eraft.node.relay_leader.batch_admission import Admission
 from eraft.node.relay_leader.logged_batch import LoggedBatch
-from eraft.node.relay_leader.played_batch import PlayedBatch
 from eraft.node.relay_leader.read_batch import ReadBatch, RefusedBatch
 from eraft.node.relay_leader.request import Request
+from eraft.node.relay_leader.write_set_batch import WriteSetBatch
 from eraft.node.routing.router import Router
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv import transactions
@@ -26,7 +26,7 @@ class BatchServer:
     def __init__(self, service: Service, router: Router) -> None:
         self._service = service
         self._router = router
-        self._newest: dict[tuple[int, int, int], Attempt] = {}
+        self._newest: dict[tuple[int, int, int], AttemptId] = {}
         self._requests: dict[tuple[int, int, int], Request] = {}
         service.relays.channel.handlers[frames.RELAY] = self._on_frame
         service.relays.channel.handlers[frames.NEXT_PIECE] = self._on_next_piece
@@ -76,7 +76,7 @@ class BatchServer:
         if isinstance(reads, ReadBatch) and reads.newest == attempt:
             reads.send_piece(offset)
 
-    def _is_new(self, key: tuple[int, int, int], attempt: Attempt, commands: bytes) -> bool:
+    def _is_new(self, key: tuple[int, int, int], attempt: AttemptId, commands: bytes) -> bool:
         """Return whether to begin an attempt; it then replaces the one before.
 
         A first attempt that came twice could be refused once, and executed once.
@@ -107,10 +107,10 @@ class BatchServer:
             shard.add(batch.command(commands), batch, admission.cost_bytes)
         elif users > self._service.authenticator.revision:
             batch.answer(Answer.AGAIN)
-        elif (played := PlayedBatch(batch, commands, texts)).lacks_scripts:
+        elif (script := WriteSetBatch(batch, commands, texts)).lacks_scripts:
             batch.answer(Answer.NO_SCRIPT)
         else:
-            shard.scripts.add(played)
+            shard.scripts.add(script)
 
 
 def _without_refused(shard: ShardReplica, commands: bytes) -> bytes:

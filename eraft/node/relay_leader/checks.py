@@ -16,7 +16,7 @@ from eraft.shardkv.command_table.fast_commands import fast_path_commands
 from eraft.shardkv.command_table.specs import Kind
 from eraft.shardkv.errors import CommandError
 from eraft.shardkv.transactions import KEYLESS
-from eraft.shardkv.waits import WANTED_BY, Wanted
+from eraft.shardkv.waits import BLOCKING_COMMANDS, BlockingRequest
 
 _SMALL_VALUES = resp.WriteBatch(b"", 0)
 _SMALL_VALUES.large_rows = set()
@@ -38,23 +38,23 @@ def read_next(scanner: relayed.Scanner, commands: bytes) -> list[bytes]:
     return args
 
 
-def read_blocking(command: bytes, tag: bytes) -> Wanted:
+def read_blocking(command: bytes, tag: bytes) -> BlockingRequest:
     """Return what an encoded command waits for; ProtocolError unless it blocks."""
     is_small = len(command) <= limits.RELAY_CACHED_WAIT_BYTES
     return (_read_blocking if is_small else _read_blocking.__wrapped__)(command, tag)
 
 
 @lru_cache(limits.RELAY_CACHED_WAITS)  # a worker sends the same one for each job
-def _read_blocking(command: bytes, tag: bytes) -> Wanted:
+def _read_blocking(command: bytes, tag: bytes) -> BlockingRequest:
     args = decode_command(command)
     Checker(tag, (Kind.READ, Kind.WRITE)).check(args)
     try:
-        wanted = WANTED_BY[args[0]](args) if args[0] in WANTED_BY else None
+        request = BLOCKING_COMMANDS[args[0]](args) if args[0] in BLOCKING_COMMANDS else None
     except CommandError:
-        wanted = None
-    if wanted is None or len(wanted.conditions) > limits.WAIT_KEYS:
+        request = None
+    if request is None or len(request.conditions) > limits.WAIT_KEYS:
         raise ProtocolError(f"relay: this {args[0][:20]!r} cannot wait")
-    return wanted
+    return request
 
 
 class Checker:

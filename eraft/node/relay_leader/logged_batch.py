@@ -8,14 +8,15 @@ from typing import Any
 from eraft._impl import resp
 from eraft.node.relay.relay_frames import Answer
 from eraft.node.relay_leader.request import Request
-from eraft.node.shards.shard_replica import Unforwarded
 from eraft.shardkv import batches
 
 
-class LoggedBatch(Request, Unforwarded):
+class LoggedBatch(Request):
     """The waiter for `_BATCH`, and the client of its script if it needs a write set."""
 
     count = 1
+    routes_itself = True
+    """It gets `NotOwned`, as its front has to find the next group."""
 
     @property
     def id(self) -> bytes:

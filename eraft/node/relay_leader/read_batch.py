@@ -102,7 +102,7 @@ class ReadBatch(Request):
                 return None
             start, before_bytes = scanner.offset, shard.rows.work_bytes
             args = checks.read_next(scanner, self.commands)
-            reply = self._look(args[-1]) if args[0] == relay_frames.LOOK else self._execute(args)
+            reply = self._probe(args[-1]) if args[0] == relay_frames.PROBE else self._execute(args)
             reading.charge(shard, before_bytes)
             if type(reply) is Deferred:
                 scanner.offset = start
@@ -129,9 +129,9 @@ class ReadBatch(Request):
         reply = reading.execute(self.shard, args, self.now_ms, self.tag)
         return reply.encode() if isinstance(reply, Watched) else reply
 
-    def _look(self, command: bytes) -> Any:
+    def _probe(self, command: bytes) -> Any:
         try:
-            found = wait_queue.look_at(self.shard, checks.read_blocking(command, self.tag))
+            found = wait_queue.probe(self.shard, checks.read_blocking(command, self.tag))
         except CommandError as refusal:
             return refusal.reply
         return found if isinstance(found, bool) else found.args

@@ -10,7 +10,7 @@ from eraft._impl import frames
 from eraft.errors import stops_node
 from eraft.node.clients.service import Service
 from eraft.node.relay import relay_frames
-from eraft.node.relay.relay_frames import Answer, Attempt
+from eraft.node.relay.relay_frames import Answer, AttemptId
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv import internal_errors
 
@@ -24,7 +24,7 @@ class Request:
     """A batch that a replica works on, while that stays the leader of one term."""
 
     def __init__(
-        self, service: Service, shard: ShardReplica, front: int, attempt: Attempt, commands: bytes
+        self, service: Service, shard: ShardReplica, front: int, attempt: AttemptId, commands: bytes
     ) -> None:
         self.service = service
         self.shard = shard

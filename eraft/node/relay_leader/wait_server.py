@@ -92,12 +92,12 @@ class WaitServer:
             leader = self._router.server_of(bucket, now_s)
             self.messages.send(front, relay_frames.DROPPED, wait_id, b"%d" % leader)
             return
-        wanted = checks.read_blocking(command, databases.TAGS[database])
+        request = checks.read_blocking(command, databases.TAGS[database])
         waiter = _Waiter(self, front, wait_id, now_s - age_ms / 1000)
-        if self._keys + len(wanted.conditions) > limits.WAITED_KEYS:
+        if self._keys + len(request.conditions) > limits.WAITED_KEYS:
             waiter.on_unblocked(_TOO_MANY)
             return
-        waiter.heard_s, waiter.wait = now_s, shard.waits.enter(waiter, bucket, wanted)
+        waiter.heard_s, waiter.wait = now_s, shard.waits.enter(waiter, bucket, request)
         self._waiters[front, wait_id] = waiter
         self._keys += len(waiter.wait.conditions)
 

@@ -349,7 +349,7 @@ class Replica:
     def log_entries(self, journal: Journal, first_index: int, entries: bytes) -> None:
         """Put entries of the fast path into the next record, with the hard state if it is new."""
         raft, batch = self.raft, journal.next
-        token, has_hard_state = fast_path.hand_out(raft, first_index)
+        token, has_hard_state = fast_path.take_for_log(raft, first_index)
         if has_hard_state:
             state = _pack_hard_state(raft.term, raft.vote, raft.commit)
             batch.items.append((self.gid, _HARD_STATE, 0, state))

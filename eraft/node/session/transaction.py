@@ -11,7 +11,7 @@ from eraft.shardkv import idempotency, pubsub, scan, transactions
 from eraft.shardkv.command_table import tags, validation
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, CommandSpec, Kind
 from eraft.shardkv.errors import CommandError, error, is_limit_error
-from eraft.shardkv.idempotency import Request
+from eraft.shardkv.idempotency import Token
 from eraft.shardkv.transactions import KEYLESS
 from eraft.shardkv.watching import Watched
 
@@ -158,10 +158,10 @@ class Transaction:
         return self.batch.take(0)[apply.COMMANDS_OFFSET :]
 
     @cached_property
-    def once(self) -> Request | None:
+    def once(self) -> Token | None:
         """The idempotency token for all of them, if ERAFT.ONCE came first."""
         first = next(transactions.split(self.commands), [b""])
-        return Request.of(first[1], first[2], self.commands) if first[0] == _ONCE else None
+        return Token.of(first[1], first[2], self.commands) if first[0] == _ONCE else None
 
     def request(self, watched: Watched | None) -> list[bytes]:
         """Return the one command that executes all of them, unless it `needs_write_set`."""

@@ -17,7 +17,7 @@ _ENTRY_BYTES = 160
 class EventRing:
     """The encoded events of the entries behind `base_index`, for one generation of rows.
 
-    Followers keep one too, so that a new leader has what the old one has not handed out.
+    Followers keep one too, so that a new leader has what the old one has not delivered.
     """
 
     def __init__(self, rows: ReplicaRows) -> None:

@@ -74,9 +74,9 @@ class ExpensiveWrites:
             refusal = shard.host.disk_space.refusal_of_size(shard, size_bytes)
         return refusal.reply if refusal else None
 
-    def add(self, args: list[bytes], slot: Waiter, client: Writer) -> None:
+    def add(self, args: list[bytes], pending: Waiter, client: Writer) -> None:
         """Queue a write; its client resumes once the write is in an entry, or refused."""
-        self.waiting.append((args, slot, client))
+        self.waiting.append((args, pending, client))
         self._shard.turn.touch(self._shard)
 
     def take(self) -> bool:
@@ -85,7 +85,7 @@ class ExpensiveWrites:
             return False
         left_bytes = limits.EXPENSIVE_WRITE_BYTES
         while self.waiting:
-            args, slot, client = self.waiting[0]
+            args, pending, client = self.waiting[0]
             if client.closed:
                 self.waiting.popleft()
                 continue
@@ -95,12 +95,12 @@ class ExpensiveWrites:
             left_bytes -= size_bytes
             self.waiting.popleft()
             if refusal := self.refusal_of(args):  # the writes before it may have filled the disks
-                slot.fail(refusal)
+                pending.fail(refusal)
                 self._shard.turn.touch(self._shard)  # there may be no entry to do that
             else:
                 self.note_sizes(args)
                 self.note_filled_keys(args)
-                self._shard.add(args, slot)
+                self._shard.add(args, pending)
             client.on_write_taken()
         return True
 
@@ -135,15 +135,15 @@ class ExpensiveWrites:
         self.sizes.clear()
         self._filled.clear()
         waiting, self.waiting = self.waiting, deque()
-        for _, slot, client in waiting:
-            slot.fail(error)
+        for _, pending, client in waiting:
+            pending.fail(error)
             client.on_write_taken()
 
     def expire(self, now_s: float) -> None:
         """Refuse the writes that have waited for as long as a write may be held."""
         while self.waiting and self.waiting[0][1].deadline_s - now_s < PROPOSED_S:
-            _, slot, client = self.waiting.popleft()
-            slot.fail(CLUSTER_DOWN)
+            _, pending, client = self.waiting.popleft()
+            pending.fail(CLUSTER_DOWN)
             client.on_write_taken()
 
     def _size_of(self, key: bytes) -> int:

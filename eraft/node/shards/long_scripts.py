@@ -21,7 +21,7 @@ from eraft.node.turn import Job
 from eraft.scripting import Lua, Pace, Stopped
 from eraft.shardkv.command_table.specs import CommandSpec
 from eraft.shardkv.errors import Aborted
-from eraft.shardkv.fiber import GiveWay, in_slices
+from eraft.shardkv.fiber import YieldTurn, in_slices
 from eraft.shardkv.write_set import WriteSet, new_write_set
 
 T = TypeVar("T")
@@ -36,9 +36,11 @@ class LongCalls(ScriptCalls):
     pace: Pace
 
     @contextmanager
-    def paced(self, data: WriteSet | None, give_way: GiveWay, script_s: float) -> Iterator[None]:
+    def paced(
+        self, data: WriteSet | None, yield_turn: YieldTurn, script_s: float
+    ) -> Iterator[None]:
         """Let the scripts and commands of this block, on that write set, give way."""
-        pace = self.pace = Pace(give_way, script_s, lambda: self.writes.count)
+        pace = self.pace = Pace(yield_turn, script_s, lambda: self.writes.count)
         self.lua, self.left_s = Lua(self._count_time, pace), inf
         if data is not None:
             data.limit_work(limits.APPLY_WORK_BYTES, pace.end_slice)
@@ -104,9 +106,9 @@ class LongScript:
             yield
         return outcome if self._is_valid else None
 
-    def _run(self, give_way: GiveWay) -> Outcome:
-        with self._calls.paced(self._data, give_way, self._shard.host.options.script_time_s):
-            return self._script.play(self._calls, self._data)
+    def _run(self, yield_turn: YieldTurn) -> Outcome:
+        with self._calls.paced(self._data, yield_turn, self._shard.host.options.script_time_s):
+            return self._script.execute(self._calls, self._data)
 
     def _end(self, outcome: Outcome | None) -> None:
         shard, queue, script, data = self._shard, self._queue, self._script, self._data
@@ -126,7 +128,7 @@ class LongScript:
 
 
 def while_wanted(
-    function: Callable[[GiveWay], T], is_wanted: Callable[[], bool]
+    function: Callable[[YieldTurn], T], is_wanted: Callable[[], bool]
 ) -> Generator[None, None, T | None]:
     """Do the same as `in_slices`, but cancel the fiber and return None once it is not wanted."""
     with closing(in_slices(function)) as slices:

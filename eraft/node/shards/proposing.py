@@ -14,7 +14,7 @@ from eraft.node.shards.group_clock import GroupClock
 from eraft.node.shards.long_scripts import LongScript
 from eraft.node.shards.pacing import Pacing
 from eraft.node.shards.script_queue import ScriptQueue
-from eraft.node.shards.shard_base import ShardBase, Unattended
+from eraft.node.shards.shard_base import NoReply, ShardBase
 from eraft.node.turn import Turn
 from eraft.shardkv import group_config, idempotency
 
@@ -276,7 +276,7 @@ class Proposing:
             batch.enqueue(self.maintenance)
 
 
-class Maintenance(Unattended):
+class Maintenance(NoReply):
     """Waits for a leader's maintenance commands. Each removed key has the reply 1."""
 
     __slots__ = ("_counts",)

@@ -13,9 +13,9 @@ cdef class Script:
     cdef readonly double deadline_s
     cdef public object slack_bytes, used_bytes
     cdef public bint is_long
-    cdef bint rehearsed
+    cdef bint dry_run_done
 
-    cpdef tuple play(self, ScriptCalls calls, data)
+    cpdef tuple execute(self, ScriptCalls calls, data)
     cpdef logged(self, bytes reply)
     cpdef settled(self, bytes reply)
     cpdef bytes encode(self, reply, list command)

@@ -20,7 +20,7 @@ from eraft.node.replica.proposals import Waiter
 from eraft.node.replica.read_request import Read
 from eraft.node.shards.expensive_writes import ExpensiveWrites
 from eraft.node.shards.script_calls import ScriptCalls, TooLong
-from eraft.node.shards.shard_base import TICK, ShardBase, Unattended
+from eraft.node.shards.shard_base import TICK, NoReply, ShardBase
 from eraft.shardkv import idempotency
 from eraft.shardkv.write_set import WriteSet, new_write_set
 
@@ -59,12 +59,12 @@ class Script:
         """The size of the writes and replies of its requests before the present one."""
         self.is_long = False
         """Whether it has proved too much for a turn."""
-        self.rehearsed = False
+        self.dry_run_done = False
         """Whether it has run once only to show how large it makes values."""
         self.slack_bytes = limits.CHEAP_WRITE_BYTES
         """By how much it may enlarge a value that admitted commands return."""
 
-    def play(self, calls: ScriptCalls, data: WriteSet) -> Outcome:
+    def execute(self, calls: ScriptCalls, data: WriteSet) -> Outcome:
         """Run it; TooLong if it has to run again as a long one."""
         raise NotImplementedError
 
@@ -164,7 +164,7 @@ class ScriptQueue:
         epoch_of = self._shard.state_machine.ownership.epoch_of
         calls = ScriptCalls(data, script.bucket, epoch_of)
         try:
-            outcome = script.play(calls, data)
+            outcome = script.execute(calls, data)
         except Later:
             raise
         except TooLong:
@@ -214,7 +214,7 @@ class ScriptQueue:
         else:
             if data.expired_ms > shard.clock_ms and not batch.count:
                 batch.add(TICK)  # so that the key is expired on all replicas, and for later leaders
-                batch.enqueue(Unattended(1, shard.turn.now_s))
+                batch.enqueue(NoReply(1, shard.turn.now_s))
             read = script.settled(reply)
             read.barrier = index if batch.count else 0  # it may have seen writes of this entry
             shard.read(read)
@@ -227,14 +227,14 @@ class ScriptQueue:
         It would make a value much larger than admission has expected for the replies in the write
         batch. From now on admission expects that size.
         """
-        if script.rehearsed or not self._shard.batch.count:
+        if script.dry_run_done or not self._shard.batch.count:
             return False
         for row_key in data.large:
             size_bytes = data.size_of(row_key)
             if size_bytes > self._expensive.size_of_row(row_key) + script.slack_bytes:
                 self._expensive.expect(row_key, size_bytes, index + 1)
-                script.rehearsed = True
-        return script.rehearsed
+                script.dry_run_done = True
+        return script.dry_run_done
 
     def route_again(self) -> None:
         """Have all scripts routed again, as this node does not lead the group any longer."""

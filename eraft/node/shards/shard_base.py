@@ -186,7 +186,7 @@ class ShardBase(Replica):
         """
         abandoned = self.batch.count - sum(waiter.count for waiter in self.batch.waiters)
         if abandoned:
-            self.batch.enqueue(Unattended(abandoned, self.turn.now_s))
+            self.batch.enqueue(NoReply(abandoned, self.turn.now_s))
 
     def add(self, args: list[bytes], waiter: Waiter, weight_bytes: int = 0) -> None:
         """Append one command, in the form that the log keeps, to the write batch.
@@ -238,10 +238,10 @@ class ShardBase(Replica):
     def want_clock(self) -> None:
         if not self.batch.count:
             self.batch.add(TICK)
-            self.batch.enqueue(Unattended(1, self.turn.now_s))
+            self.batch.enqueue(NoReply(1, self.turn.now_s))
 
 
-class Unattended:
+class NoReply:
     """Commands that no client waits for; `waiting` says whether they are still under way."""
 
     __slots__ = ("count", "deadline_s", "waiting")

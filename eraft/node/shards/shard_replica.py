@@ -23,10 +23,6 @@ from eraft.storage.replica_rows import ReplicaRows
 from eraft.types import GroupState, HardState, Message
 
 
-class Unforwarded:
-    """A waiter that gets `NotOwned` itself: no other group is to execute its commands unasked."""
-
-
 @runtime_checkable
 class _ClientRead(Protocol):
     def for_slowlog(self) -> tuple[list[bytes], Session]:
@@ -164,7 +160,7 @@ class ShardReplica(ShardBase):
         for waiter in proposal.waiters:
             end = start + waiter.count
             rejected = any(type(reply) is NotOwned for reply in replies[start:end])
-            if rejected and not isinstance(waiter, Unforwarded):
+            if rejected and not getattr(waiter, "routes_itself", False):
                 self.host.on_rejected(waiter, replies[start:end])
             else:
                 waiter.resolve(replies, start)

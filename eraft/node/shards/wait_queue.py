@@ -21,7 +21,7 @@ from eraft.node.shards.shard_base import ShardBase
 from eraft.shardkv import internal_errors
 from eraft.shardkv.errors import INT64_MAX, CommandError
 from eraft.shardkv.types.keyspace import View
-from eraft.shardkv.waits import Condition, Unblocked, Wanted
+from eraft.shardkv.waits import BlockingRequest, Condition, Unblocked
 
 
 class WaitingClient(Protocol):
@@ -40,20 +40,20 @@ class WaitingClient(Protocol):
         """Called when the wait has left the queue, as its bucket is no longer served here."""
 
 
-class LookingClient(WaitingClient, Protocol):
-    """The origin of a `WaitQueue.look`."""
+class ProbingClient(WaitingClient, Protocol):
+    """The origin of a `WaitQueue.probe`."""
 
-    def on_pinned(self, wanted: Wanted) -> None:
-        """Called after `look` with the command that replaces one that had a `pin`."""
+    def on_ids_resolved(self, request: BlockingRequest) -> None:
+        """Called after `probe` with the command that replaces one that had a `resolve_ids`."""
 
-    def on_looked(self, found: bool) -> None:
-        """Called after `look` at any other command, with whether it would have got something."""
+    def on_probed(self, found: bool) -> None:
+        """Called after `probe` at any other command, with whether it would have got something."""
 
-    def on_look_failed(self) -> None:
-        """Called after `look` if this replica could not confirm that it serves the bucket."""
+    def on_probe_failed(self) -> None:
+        """Called after `probe` if this replica could not confirm that it serves the bucket."""
 
     def close_on_error(self, error: Exception) -> None:
-        """End the client because of an error in `look`."""
+        """End the client because of an error in `probe`."""
 
 
 @dataclass(eq=False, slots=True)
@@ -108,7 +108,7 @@ class WaitQueue:
         self._contended: dict[bytes, None] = {}
         """The keys at which waits sleep beside elements, as woken ones are to take these."""
         self._unseen: dict[Wait, None] = {}
-        """The waits that have not had their first look, as the rows were torn."""
+        """The waits that have not had their first probe, as the rows were torn."""
         self._ticks = 1
         self._checks = 0
         """How many lines this tick may still look at; negative after a key that has many."""
@@ -118,9 +118,9 @@ class WaitQueue:
 
     # From waiters
 
-    def enter(self, client: WaitingClient, bucket: int, wanted: Wanted) -> Wait:
+    def enter(self, client: WaitingClient, bucket: int, request: BlockingRequest) -> Wait:
         """Queue a command on a bucket that is served, and wake it if it need not wait."""
-        wait = Wait(self, client, bucket, _by_row_key(self._shard, wanted), wanted.demand)
+        wait = Wait(self, client, bucket, _by_row_key(self._shard, request), request.demand)
         self._waits[wait] = self._unseen[wait] = None
         for row_key, condition in wait.conditions:
             lines = self._lines.get(row_key)
@@ -131,7 +131,7 @@ class WaitQueue:
                 line = lines[condition] = _Line()
             line.add(wait)
         if not self._shard.rows.torn:
-            self._look_at_unseen()
+            self._probe_unseen()
         return wait
 
     def sleep(self, wait: Wait) -> None:
@@ -158,9 +158,9 @@ class WaitQueue:
         if wait.woken_tick and wait.demand:
             self._signal(wait)
 
-    def look(self, client: LookingClient, bucket: int, wanted: Wanted) -> None:
-        """By a linearizable read, pin a command or find out whether it would get something."""
-        self._shard.read(_Look(self._shard, client, bucket, wanted))
+    def probe(self, client: ProbingClient, bucket: int, request: BlockingRequest) -> None:
+        """By a linearizable read, resolve ids or find out whether it would get something."""
+        self._shard.read(_Probe(self._shard, client, bucket, request))
 
     def _signal(self, wait: Wait) -> None:
         for row_key, _ in wait.conditions:
@@ -204,35 +204,35 @@ class WaitQueue:
                 if all(it.woken_tick for it in line):
                     continue
                 try:
-                    self._wake_line(row_key, line, _supply(self._shard, row_key, condition))
+                    self._wake_line(row_key, line, _available(self._shard, row_key, condition))
                 except Unblocked as end:
                     for wait in [it for it in line if not (it.woken_tick or it in self._unseen)]:
                         wait.client.on_unblocked(end.reply)
                 except CommandError:
                     pass  # as in Redis, they wait until the key has their type
-        self._look_at_unseen()
+        self._probe_unseen()
 
-    def _wake_line(self, row_key: bytes, line: _Line, supply: int) -> None:
-        """Wake the oldest waits, as many as the supply is enough for.
+    def _wake_line(self, row_key: bytes, line: _Line, available: int) -> None:
+        """Wake the oldest waits, as many as the elements are enough for.
 
         One that was woken long ago is passed over: its client may not read, and so get no pop.
         """
-        if not supply:
+        if not available:
             return
         for wait in line.oldest_first():
-            if supply <= 0:
+            if available <= 0:
                 self._contended[row_key] = None
                 return
             self._wake(wait)
             if self._ticks - wait.woken_tick < limits.WAKE_TICKS:
-                supply -= wait.demand
+                available -= wait.demand
 
     def _wake(self, wait: Wait) -> None:
         if not wait.woken_tick:
             wait.woken_tick = self._ticks
             wait.client.on_woken()
 
-    def _look_at_unseen(self) -> None:
+    def _probe_unseen(self) -> None:
         """Wake the new waits for which older ones leave something, and those that would fail."""
         unseen, self._unseen = self._unseen, {}
         for wait in unseen:
@@ -244,67 +244,67 @@ class WaitQueue:
 
     def _is_enough(self, wait: Wait, row_key: bytes, condition: Condition) -> bool:
         """Return whether a key has more than all other waits in the line can take."""
-        supply = _supply(self._shard, row_key, condition)
-        if supply > self._lines[row_key][condition].demand - wait.demand:
+        available = _available(self._shard, row_key, condition)
+        if available > self._lines[row_key][condition].demand - wait.demand:
             return True
-        if supply:
+        if available:
             self._contended[row_key] = None
         return False
 
 
-class _Look(LoneRead):
-    """The linearizable read of `WaitQueue.look`."""
+class _Probe(LoneRead):
+    """The linearizable read of `WaitQueue.probe`."""
 
-    __slots__ = ("_bucket", "_waiter", "_wanted")
+    __slots__ = ("_bucket", "_request", "_waiter")
 
     def __init__(
-        self, shard: ShardBase, waiter: LookingClient, bucket: int, wanted: Wanted
+        self, shard: ShardBase, waiter: ProbingClient, bucket: int, request: BlockingRequest
     ) -> None:
         super().__init__(shard.turn)
         self._waiter = waiter
         self._bucket = bucket
-        self._wanted = wanted
+        self._request = request
 
     def serve(self, shard: ShardBase) -> bool:
         if not shard.state_machine.ownership.served[self._bucket]:
             self.reroute()
             return True
         try:
-            found = look_at(shard, self._wanted)
+            found = probe(shard, self._request)
         except CommandError as refusal:
             self._waiter.on_unblocked(refusal.reply)
             return True
         if isinstance(found, bool):
-            self._waiter.on_looked(found)
+            self._waiter.on_probed(found)
         else:
-            self._waiter.on_pinned(found)
+            self._waiter.on_ids_resolved(found)
         return True
 
     def reroute(self) -> None:
-        self._waiter.on_look_failed()
+        self._waiter.on_probe_failed()
 
     def expire(self) -> None:
-        self._waiter.on_look_failed()
+        self._waiter.on_probe_failed()
 
     def close_on_error(self, error: Exception) -> None:
         self._waiter.close_on_error(error)
 
 
-def look_at(shard: ShardBase, wanted: Wanted) -> Wanted | bool:
-    """Return the pinned form of a command, or else whether it would get something.
+def probe(shard: ShardBase, request: BlockingRequest) -> BlockingRequest | bool:
+    """Return the resolved form of a command, or else whether it would get something.
 
     Raises:
-        CommandError: it cannot be pinned.
+        CommandError: its ids cannot be resolved.
     """
-    shard.turn.read_budget.left_bytes -= limits.REQUEST_WORK_BYTES * len(wanted.conditions)
-    if wanted.pin is not None:
-        return wanted.pin(_view(shard))
-    return any(_has_supply(shard, *it) for it in _by_row_key(shard, wanted))
+    shard.turn.read_budget.left_bytes -= limits.REQUEST_WORK_BYTES * len(request.conditions)
+    if request.resolve_ids is not None:
+        return request.resolve_ids(_view(shard))
+    return any(_has_available(shard, *it) for it in _by_row_key(shard, request))
 
 
-def _by_row_key(shard: ShardBase, wanted: Wanted) -> list[tuple[bytes, Condition]]:
+def _by_row_key(shard: ShardBase, request: BlockingRequest) -> list[tuple[bytes, Condition]]:
     prefix = shard.rows.data_prefix
-    return list(dict.fromkeys((codec.data_key(prefix, key), it) for key, it in wanted.conditions))
+    return list(dict.fromkeys((codec.data_key(prefix, key), it) for key, it in request.conditions))
 
 
 def _view(shard: ShardBase) -> View:
@@ -312,17 +312,17 @@ def _view(shard: ShardBase) -> View:
     return View(shard.rows, shard.clock_ms, shard.clock_ms)
 
 
-def _supply(shard: ShardBase, row_key: bytes, condition: Condition) -> int:
+def _available(shard: ShardBase, row_key: bytes, condition: Condition) -> int:
     try:
-        return condition.supply(_view(shard), row_key)
+        return condition.available(_view(shard), row_key)
     except tree.DamagedTree:
         return INT64_MAX  # the commands say what is wrong
     except internal_errors.BUGS as bug:
         raise Unblocked(internal_errors.report(b"a blocking command", bug)) from None
 
 
-def _has_supply(shard: ShardBase, row_key: bytes, condition: Condition) -> bool:
+def _has_available(shard: ShardBase, row_key: bytes, condition: Condition) -> bool:
     try:
-        return _supply(shard, row_key, condition) > 0
+        return _available(shard, row_key, condition) > 0
     except CommandError as error:
         return isinstance(error, Unblocked)

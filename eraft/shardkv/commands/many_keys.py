@@ -25,4 +25,4 @@ def to_write(data: Data, keys: Collection[T]) -> Iterator[T]:
     for key in keys:
         yield key
         data.add_work(limits.ELEMENT_WORK_BYTES)
-        data.give_way()
+        data.yield_turn()

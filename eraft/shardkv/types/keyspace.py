@@ -56,11 +56,11 @@ class View:
     """
 
     __slots__ = (
-        "_give_way",
         "_roots",
         "_rows",
         "_slice_bytes",
         "_stop_bytes",
+        "_yield_turn",
         "budget",
         "clock_ms",
         "encoder",
@@ -126,16 +126,16 @@ class View:
         """Return the key as clients know it, for a reply."""
         return row_key[layout.NAME_OFFSET + len(self.tag) :]
 
-    def limit_work(self, work_bytes: float, give_way: Callable[[], None] | None = None) -> None:
+    def limit_work(self, work_bytes: float, yield_turn: Callable[[], None] | None = None) -> None:
         """Allow so much work from now on; in a fiber, so much in each slice."""
-        self._slice_bytes, self._give_way = work_bytes, give_way
+        self._slice_bytes, self._yield_turn = work_bytes, yield_turn
         self._stop_bytes = self._rows.work_bytes + work_bytes
 
-    def give_way(self) -> bool:
+    def yield_turn(self) -> bool:
         """End the slice of a fiber if its work is done; return whether that was so."""
-        if self._give_way is None or self._rows.work_bytes <= self._stop_bytes:
+        if self._yield_turn is None or self._rows.work_bytes <= self._stop_bytes:
             return False
-        self._give_way()
+        self._yield_turn()
         self._stop_bytes = self._rows.work_bytes + self._slice_bytes
         return True
 
@@ -145,7 +145,7 @@ class View:
         Raises:
             TurnOver: the command has done too much for one turn, and is not in a fiber.
         """
-        if self._rows.work_bytes > self._stop_bytes and not self.give_way():
+        if self._rows.work_bytes > self._stop_bytes and not self.yield_turn():
             raise TurnOver("too much work for one turn")
 
     def work(self, work_bytes: int) -> None:
@@ -473,7 +473,7 @@ class Data(View):
     def _write_pages(self, roots: Roots) -> None:
         is_large = roots.gathered_bytes or roots.pages.count > limits.SMALL_CHANGE_PAGES
         charge = self.budget.charge if is_large else None
-        pages.write(self._rows, roots.pages, self.give_way, charge)
+        pages.write(self._rows, roots.pages, self.yield_turn, charge)
 
     def _notify_all(self, notifier: KeyObserver, roots: Roots) -> None:
         """Report the changes of collections, while their old rows are still there."""

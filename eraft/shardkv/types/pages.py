@@ -48,12 +48,12 @@ def use(rows: ReplicaRows) -> None:
 def write(
     rows: ReplicaRows,
     pages: tree.Pages,
-    give_way: Callable[[], object] = bool,
+    yield_turn: Callable[[], object] = bool,
     charge: Callable[[bytes, bytes | None], None] | None = None,
 ) -> None:
     """Write the changes of a command; `Key.write_pages` does the same.
 
-    `give_way` is called after each row, and may end the turn. `charge` gets each key and row.
+    `yield_turn` is called after each row, and may end the turn. `charge` gets each key and row.
     """
     changed = pages.take_changes()
     if not changed:
@@ -70,7 +70,7 @@ def write(
         if charge is not None:
             charge(key, row)
         rows.add_work(limits.ELEMENT_WORK_BYTES)
-        give_way()
+        yield_turn()
 
 
 def release(rows: ReplicaRows, row_key: bytes) -> None:

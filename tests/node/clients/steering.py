@@ -1,7 +1,7 @@
 """Control over a simulated cluster: its leaders, the keys of a group, and the steps of a move."""
 
 from eraft._impl import hashing
-from eraft.node.shards.shard_base import Unattended
+from eraft.node.shards.shard_base import NoReply
 from tests.sim.opening import opened
 from tests.sim.world import World
 
@@ -12,7 +12,7 @@ def propose(world: World, *commands: str) -> None:
     with world.acting(leader) as node:
         shard = node.service.batches.shard(1)
         for command in commands:
-            shard.add(command.encode().split(), Unattended(1, node.turn.now_s))
+            shard.add(command.encode().split(), NoReply(1, node.turn.now_s))
 
 
 def lead(world: World, gid: int, node_id: int) -> None:

@@ -6,7 +6,7 @@ from eraft import limits
 from eraft._impl import hashing, resp
 from eraft.node.shards import wait_queue
 from eraft.shardkv.command_table.specs import COMMANDS
-from eraft.shardkv.waits import WANTED_BY
+from eraft.shardkv.waits import BLOCKING_COMMANDS
 from tests.node.clients.pipelines import pipeline, redis_says
 from tests.node.clients.steering import keys_of, led_by_one, propose
 from tests.shardkv.commands.redis_server import Connection
@@ -65,7 +65,9 @@ def assert_nothing_left(world: World, node_id: int) -> None:
 
 
 def test_every_blocking_command_has_its_condition() -> None:
-    assert set(WANTED_BY) == {name for name, it in COMMANDS.items() if "blocking" in it.flags}
+    assert set(BLOCKING_COMMANDS) == {
+        name for name, it in COMMANDS.items() if "blocking" in it.flags
+    }
 
 
 @pytest.mark.parametrize(

@@ -34,11 +34,13 @@ def work_of(group: Group, *args: Any) -> int:
 
 def in_slices(group: Group, monkeypatch: pytest.MonkeyPatch, *args: Any) -> tuple[Any, int]:
     """Return the reply of a command, and how often it has given way, at every chance to."""
-    pauses, give_way = [], View.give_way
+    pauses, yield_turn = [], View.yield_turn
     with monkeypatch.context() as patch:
         patch.setattr(limits, "APPLY_WORK_BYTES", 1)
         patch.setattr(limits, "READ_WORK_BYTES", 1)
-        patch.setattr(View, "give_way", lambda view: pauses.append(give_way(view)) or pauses[-1])
+        patch.setattr(
+            View, "yield_turn", lambda view: pauses.append(yield_turn(view)) or pauses[-1]
+        )
         return group.execute(*args), sum(pauses)
 
 

@@ -17,7 +17,7 @@ from eraft.scripting import Stopped
 from eraft.scripting.pace import KILLED
 from eraft.shardkv.command_table.specs import CommandSpec
 from eraft.shardkv.errors import Aborted
-from eraft.shardkv.fiber import GiveWay
+from eraft.shardkv.fiber import YieldTurn
 
 Submit: TypeAlias = Callable[[int, float], object]
 """Queues a request at the group of a bucket; the second argument is the time when its turn came."""
@@ -77,8 +77,8 @@ def _slices(
     scripts = connection.service.context.scripts
     calls = LongCalls(None, -1, int, connection.turn.wall_ms)
 
-    def run_long(give_way: GiveWay) -> Any:
-        with calls.paced(None, give_way, scripts.script_time_s):
+    def run_long(yield_turn: YieldTurn) -> Any:
+        with calls.paced(None, yield_turn, scripts.script_time_s):
             try:
                 reply = request.run(calls)
             except Aborted as end:

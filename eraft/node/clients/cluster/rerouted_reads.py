@@ -79,13 +79,13 @@ class ReroutedReads:
 class _PartRead(CommandRead):
     """The read of one command; `on_read_done` is called only after the last one's reply."""
 
-    slot: _Part
+    pending: _Part
 
     def answer(self, data: bytes) -> None:
-        self.slot.fill(data)
+        self.pending.fill(data)
 
     def _send_piece(self, piece: bytes) -> None:
-        self.slot.add_piece(piece)
+        self.pending.add_piece(piece)
 
 
 class _Replies:

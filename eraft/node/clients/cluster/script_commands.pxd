@@ -17,7 +17,7 @@ cdef class ClientScript(Script):
     cdef WriteSetRequest request
     cdef object shard
 
-    cpdef tuple play(self, ScriptCalls calls, data)
+    cpdef tuple execute(self, ScriptCalls calls, data)
     cpdef bytes encode(self, reply, list command)
     cpdef logged(self, bytes reply)
     cpdef settled(self, bytes reply)
@@ -26,7 +26,7 @@ cdef class ClientScript(Script):
 @cython.final
 cdef class ScriptReply:
     cdef readonly object count, deadline_s, queue
-    cdef readonly CPendingReply slot
+    cdef readonly CPendingReply pending
     cdef bytes _reply
 
 

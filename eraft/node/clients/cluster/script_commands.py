@@ -170,7 +170,7 @@ class ClientScript(Script):
         name, *rest = self.request.args
         return reading.row_keys(self.shard, [[name.upper(), *rest]])
 
-    def play(self, calls: ScriptCalls, data: WriteSet) -> Outcome:
+    def execute(self, calls: ScriptCalls, data: WriteSet) -> Outcome:
         reply, command, is_dropped = self.request.execute(self.shard, self, calls, data)
         if command and calls.writes.count == 1 and self.request.once is None:
             command = apply.read_command(command[-1], 0)[0]  # one write needs no `_EXEC`
@@ -180,9 +180,9 @@ class ClientScript(Script):
         return resp.encode([reply], 0, 1, self.client.session.protocol)
 
     def logged(self, reply: bytes) -> Waiter:
-        slot = self.client.open_held()
+        pending = self.client.open_held()
         self.client.reserve(len(reply))
-        return slot if self.request.once else ScriptReply(slot, reply)
+        return pending if self.request.once else ScriptReply(pending, reply)
 
     def settled(self, reply: bytes) -> SettledRead:
         return SettledRead(self.client, self.client.open_held(), reply)
@@ -191,17 +191,17 @@ class ClientScript(Script):
 class ScriptReply:
     """Answers a script with its encoded reply, once its writes are applied."""
 
-    def __init__(self, slot: PendingReply, reply: bytes) -> None:
+    def __init__(self, pending: PendingReply, reply: bytes) -> None:
         self.count = 1
-        self.deadline_s = slot.deadline_s
-        self.queue = slot.queue
-        self.slot = slot
+        self.deadline_s = pending.deadline_s
+        self.queue = pending.queue
+        self.pending = pending
         self._reply = reply
 
     def resolve(self, replies: list[Any], start: int) -> None:
         """Answer with the script's reply; the replies to its writes are ignored."""
-        self.slot.fill(self._reply)
+        self.pending.fill(self._reply)
 
     def fail(self, error: resp.ReplyError) -> None:
         """Take an error in place of them."""
-        self.slot.fail(error)
+        self.pending.fail(error)

@@ -42,10 +42,10 @@ class ShardClient(ReadClient, Protocol):
     def on_read_done(self) -> None:
         """Called when a read of this connection has been answered."""
 
-    def postpones(self, slot: PendingReply) -> bool:
+    def postpones(self, pending: PendingReply) -> bool:
         """Return whether a read has to wait: for memory, or until earlier replies have left."""
 
-    def read_later(self, shard: ShardBase, read: KeyRead, slot: PendingReply) -> None:
+    def read_later(self, shard: ShardBase, read: KeyRead, pending: PendingReply) -> None:
         """Postpone a read, which asks for a new read index when this connection resumes."""
 
     def read_split(self, shard: ShardBase, rest: FastPathReads) -> None:
@@ -54,7 +54,7 @@ class ShardClient(ReadClient, Protocol):
     def wait_for_reads(self) -> None:
         """Parse nothing more until all reads are answered, so that no read is overtaken."""
 
-    def reroute(self, slot: PendingReply, commands: list[list[bytes]]) -> None:
+    def reroute(self, pending: PendingReply, commands: list[list[bytes]]) -> None:
         """Route reads again that a replica was to serve, but could not."""
 
     def on_watched(self, watched: Watched) -> None:
@@ -67,23 +67,23 @@ class ShardClient(ReadClient, Protocol):
 class ReadBase:
     """The fields of every read of a client: its pending reply and its deadline."""
 
-    __slots__ = ("after_writes", "barrier", "client", "deadline_s", "slot")
+    __slots__ = ("after_writes", "barrier", "client", "deadline_s", "pending")
 
-    def __init__(self, client: ShardClient, slot: PendingReply, after_writes: bool) -> None:
+    def __init__(self, client: ShardClient, pending: PendingReply, after_writes: bool) -> None:
         self.client = client
-        self.slot = slot
+        self.pending = pending
         self.after_writes = after_writes
         self.barrier = 0
-        self.deadline_s = slot.deadline_s
+        self.deadline_s = pending.deadline_s
 
     def answer(self, data: bytes) -> None:
         """Answer with the encoded reply."""
-        self.slot.fill(data)
+        self.pending.fill(data)
         self.client.on_read_done()
 
     def expire(self) -> None:
         """Answer that the read was not executed, as its deadline has passed."""
-        self.answer(resp.encode([CLUSTER_DOWN], 0, 1, self.slot.protocol))
+        self.answer(resp.encode([CLUSTER_DOWN], 0, 1, self.pending.protocol))
 
     def close_on_error(self, error: Exception) -> None:
         """End the client's connection because of an error in this read."""
@@ -261,12 +261,12 @@ class CommandRead(ReadBase):
     def __init__(
         self,
         client: ShardClient,
-        slot: PendingReply,
+        pending: PendingReply,
         args: list[bytes],
         bucket: int,
         after_writes: bool,
     ) -> None:
-        super().__init__(client, slot, after_writes)
+        super().__init__(client, pending, after_writes)
         self.args = args
         self.bucket = bucket
         self.now_ms = 0
@@ -277,7 +277,7 @@ class CommandRead(ReadBase):
         if not shard.serves(self.bucket):
             self.reroute()
             return True
-        whole = self.slot.whole
+        whole = self.pending.whole
         if self.client.postpones(whole):
             self.client.read_later(shard, self, whole)
             return True
@@ -303,7 +303,9 @@ class CommandRead(ReadBase):
         """Read over several turns, from any later state: the connection's next reads wait."""
         self.is_long, replies = True, self.client.replies
         self.client.wait_for_reads()
-        shard.long_reads.add(partial(reading.in_slices, shard, self, replies, self.slot.protocol))
+        shard.long_reads.add(
+            partial(reading.in_slices, shard, self, replies, self.pending.protocol)
+        )
 
     @property
     def is_wanted(self) -> bool:
@@ -326,14 +328,14 @@ class CommandRead(ReadBase):
         if type(reply) is Watched:
             self.client.on_watched(reply)
             reply = resp.OK
-        self.answer(resp.encode([reply], 0, 1, self.slot.protocol))
+        self.answer(resp.encode([reply], 0, 1, self.pending.protocol))
 
     def _send_piece(self, piece: bytes) -> None:
-        self.client.replies.send_before(self.slot, piece)
+        self.client.replies.send_before(self.pending, piece)
 
     def reroute(self) -> None:
         """Route the command again."""
-        self.client.reroute(self.slot, [self.args])
+        self.client.reroute(self.pending, [self.args])
 
 
 class SettledRead(ReadBase):
@@ -345,8 +347,8 @@ class SettledRead(ReadBase):
 
     __slots__ = ("_data", "_is_large")
 
-    def __init__(self, client: ShardClient, slot: PendingReply, data: bytes) -> None:
-        super().__init__(client, slot, after_writes=False)
+    def __init__(self, client: ShardClient, pending: PendingReply, data: bytes) -> None:
+        super().__init__(client, pending, after_writes=False)
         self._data = data
         self._is_large = len(self._data) > limits.SETTLED_REPLY_BYTES
         if self._is_large:
@@ -356,7 +358,7 @@ class SettledRead(ReadBase):
         if self._is_large:
             super().answer(data)
         else:
-            self.slot.fill(data)
+            self.pending.fill(data)
 
     def serve(self, _: ShardBase) -> bool:
         """Answer, as the node does lead it."""
@@ -365,7 +367,7 @@ class SettledRead(ReadBase):
 
     def reroute(self) -> None:
         """Answer that nothing was executed."""
-        self.answer(resp.encode([NOT_APPLIED], 0, 1, self.slot.protocol))
+        self.answer(resp.encode([NOT_APPLIED], 0, 1, self.pending.protocol))
 
 
 class ScanRead(ReadBase):
@@ -380,11 +382,11 @@ class ScanRead(ReadBase):
     def __init__(
         self,
         client: ShardClient,
-        slot: PendingReply,
+        pending: PendingReply,
         on_read_index: Callable[[], None],
         on_lost: Callable[[], None],
     ) -> None:
-        super().__init__(client, slot, True)
+        super().__init__(client, pending, True)
         self._on_read_index = on_read_index
         self._on_lost = on_lost
 

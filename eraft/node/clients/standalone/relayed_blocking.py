@@ -12,20 +12,20 @@ from eraft.node.clients.connection import Connection
 from eraft.node.clients.standalone import relayed_commands
 from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import READS, WRITES
-from eraft.node.relay.relay_queue import Patient, RelayQueue
+from eraft.node.relay.relay_queue import RelayQueue
 from eraft.node.relay.remote_waits import RemoteWait
 from eraft.shardkv.command_table import tags
 from eraft.shardkv.command_table.specs import CommandSpec, Kind
-from eraft.shardkv.waits import WANTED_BY
+from eraft.shardkv.waits import BLOCKING_COMMANDS
 
 
 def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
     """Block the connection until its command gets something, or times out."""
-    wanted = WANTED_BY[spec.name](tags.add(spec, args, connection.parser.tag))
-    if wanted is None:
+    request = BLOCKING_COMMANDS[spec.name](tags.add(spec, args, connection.parser.tag))
+    if request is None:
         relayed_commands.execute(connection, spec, args, since_s)
-    elif blocking_commands.may_block(connection, spec, args, wanted):
-        _RelayedBlocked(connection, spec, args, wanted).resume()
+    elif blocking_commands.may_block(connection, spec, args, request):
+        _RelayedBlocked(connection, spec, args, request).resume()
 
 
 class _RelayedBlocked(Blocked):
@@ -39,8 +39,8 @@ class _RelayedBlocked(Blocked):
         return self._service.relays.queue(self._connection.session.database, kind)
 
     def _step(self) -> None:
-        if self._wanted.pin is not None:
-            self._look()
+        if self._request.resolve_ids is not None:
+            self._probe()
         elif self._wait is None and (self._has_tried or self._spec.kind is Kind.WRITE):
             self._enter()
         elif self._is_authorized() and self._has_reply_room():
@@ -50,7 +50,7 @@ class _RelayedBlocked(Blocked):
         relays = self._service.relays
         wait_id = b"%x:%x" % (relays.nonce, int(self.number))
         route = relays.routes[self._connection.session.database]
-        self._wait = relays.waits.enter(self, wait_id, route, self._wanted.args)
+        self._wait = relays.waits.enter(self, wait_id, route, self._request.args)
         if self._is_due or self._connection.session.input_ended:
             self._resume_later()
 
@@ -59,32 +59,34 @@ class _RelayedBlocked(Blocked):
             self._service.waiting.wait_for_batch(self, True)
         return not queue.batch.full
 
-    def _look(self) -> None:
+    def _probe(self) -> None:
         queue = self._queue(READS)
         if self._has_room(queue):
-            self._looking = True
-            command = [relay_frames.LOOK, relay_frames.encode_command(self._wanted.args)]
-            queue.add(command, _Look(self, self._connection))
+            self._probing = True
+            command = [relay_frames.PROBE, relay_frames.encode_command(self._request.args)]
+            queue.add(command, _Probe(self, self._connection))
 
     def _try(self, queue: RelayQueue) -> None:
         if self._has_room(queue):
             self._has_tried = True
             attempt = self._attempt = _RelayedAttempt(self._pending, self._on_reply, self._on_moved)
             attempt.relay, attempt.deadline_s = queue, self._turn.now_s + self._turn.answer_s
-            queue.add(self._wanted.args, attempt)
+            queue.add(self._request.args, attempt)
 
 
-class _RelayedAttempt(Attempt, Patient):
+class _RelayedAttempt(Attempt):
     """One execution of a blocking command, in a batch."""
 
     relay: RelayQueue
+    needs_outcome = True
+    """The queue never answers "outcome unknown": with that, a pop would lose its element."""
 
     def withdraw(self) -> bool:
         self.relay.withdraw(self)
         return False
 
 
-class _Look:
+class _Probe:
     """The waiter for `_LOOK`."""
 
     count = 1
@@ -98,10 +100,10 @@ class _Look:
         reply = replies[start]
         if type(reply) is resp.ReplyError:
             self.fail(reply)
-        elif type(reply) is list and (pinned := WANTED_BY[reply[0]](reply)) is not None:
-            self._blocked.on_pinned(pinned)
+        elif type(reply) is list and (resolved := BLOCKING_COMMANDS[reply[0]](reply)) is not None:
+            self._blocked.on_ids_resolved(resolved)
         else:
-            self._blocked.on_looked(bool(reply))
+            self._blocked.on_probed(bool(reply))
 
     def fail(self, error: resp.ReplyError) -> None:
         self._blocked.on_unblocked(error)

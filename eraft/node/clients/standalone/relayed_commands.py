@@ -85,7 +85,7 @@ def run_script(
         Invocation(connection.caller, spec, args)
     command = admit_script(connection, spec, args)
     if (queue := enter(connection, WRITES, spec, args, since_s)) is not None:
-        send_to_play(connection, queue, command, [command], since_s)
+        send_to_write_set(connection, queue, command, [command], since_s)
 
 
 def admit_script(connection: Connection, spec: CommandSpec, args: list[bytes]) -> list[bytes]:
@@ -143,7 +143,7 @@ def send(
     return pending
 
 
-def send_to_play(
+def send_to_write_set(
     connection: Connection,
     queue: RelayQueue,
     command: list[bytes],

@@ -39,7 +39,7 @@ _TOO_LARGE: Final = (
 )
 
 
-class PlayedBatch(Script):
+class WriteSetBatch(Script):
     """The admitted commands of a batch; `texts` are those of scripts that this node may lack."""
 
     def __init__(self, batch: LoggedBatch, commands: bytes, texts: list[bytes]) -> None:
@@ -70,13 +70,13 @@ class PlayedBatch(Script):
         commands = (decode(it[-1]) if it[0] == relay_frames.AS else it for it in self._commands)
         return reading.row_keys(self._batch.shard, commands, self._batch.tag)
 
-    def play(self, calls: ScriptCalls, data: WriteSet) -> Outcome:
+    def execute(self, calls: ScriptCalls, data: WriteSet) -> Outcome:
         batch = self._batch
         if batches.known_answer(batch.shard.rows, batch.bucket, batch.id) is not None:
             return b"", batch.command(b""), False  # others would see effects that the log skips
         data.tag = batch.tag
         try:
-            replies, writes, is_dropped = self._play_all(calls, data)
+            replies, writes, is_dropped = self._execute_all(calls, data)
         finally:
             data.tag = b""
         kept = b"*%d\r\n%b" % (len(replies), b"".join(replies))
@@ -84,7 +84,7 @@ class PlayedBatch(Script):
         is_logged = bool(writes) or not batch.is_first
         return kept, batch.command(writes, kept) if is_logged else None, is_dropped
 
-    def _play_all(self, total: ScriptCalls, data: WriteSet) -> tuple[list[bytes], bytes, bool]:
+    def _execute_all(self, total: ScriptCalls, data: WriteSet) -> tuple[list[bytes], bytes, bool]:
         """Return the replies, the writes, and whether the write set has further ones."""
         replies, writes, self.used_bytes = [], [], 0
         shard, turn, budget = self._batch.shard, self._batch.turn, self._batch.turn.answer_budget

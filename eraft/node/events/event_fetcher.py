@@ -1,6 +1,6 @@
 """Following the logs of groups: a node fetches their events by index, and hands each out once.
 
-One request is open for each group, and the next one leaves when its events are handed out. That is
+One request is open for each group, and the next one leaves when its events are delivered. That is
 batching and flow control, and a new leader only has to be asked the same again.
 """
 
@@ -39,7 +39,7 @@ class _Cursor:
     request: Follow
     """All events up to its index have arrived."""
     delivered: int
-    """All events up to this index are handed out."""
+    """All events up to this index are delivered."""
     events: deque[Event] = field(default_factory=deque)
     """The events between the two."""
     waiters: list[tuple[int, float, Callable[[], None]]] = field(default_factory=list)
@@ -47,9 +47,9 @@ class _Cursor:
     overdue: int = 0
     """The highest index whose waiter was called. Nobody waits while `delivered` is below it."""
     frozen: set[int] = field(default_factory=set)
-    """The epochs of the moves from this group whose last events here are handed out."""
+    """The epochs of the moves from this group whose last events here are delivered."""
     freeze_index: int = 0
-    """No freeze behind this index has been handed out or skipped."""
+    """No freeze behind this index has been delivered or skipped."""
     has_shard_channels: bool = False
     """Whether it is followed for shard channels of cluster clients."""
     leader: int = 0
@@ -68,7 +68,7 @@ class _Cursor:
                 self.waiters.append((index, until_s, callback))
 
 
-class Following:
+class EventFetcher:
     """The cursors of a node. `send` takes the body of a request.
 
     A node with subscribers follows all groups, as any may get a bucket. For the shard channels of
@@ -103,7 +103,7 @@ class Following:
         self._beginning: set[int] = set()
         """The groups whose cursors have no index yet."""
         self._arrived: dict[int, _Cursor] = {}
-        """By group: cursors with an answer that is not handed out."""
+        """By group: cursors with an answer that is not delivered."""
         self._blocked: dict[int, _Cursor] = {}
         """Those that wait for the source of a move instead."""
         self._busy = False
@@ -114,7 +114,7 @@ class Following:
     # Beginning and ending
 
     def follow_all(self) -> bool:
-        """Follow all groups; return whether each event from now on will be handed out."""
+        """Follow all groups; return whether each event from now on will be delivered."""
         self._wanted_s = self._turn.now_s
         if not self._follows_all and self._router.table.opened:
             self._follows_all = True
@@ -129,10 +129,10 @@ class Following:
         return gid not in self._beginning and applied >= cursor.freeze_index
 
     def after(self, gid: int, index: int, callback: Callable[[], None]) -> None:
-        """Call back once no event of a group up to `index` is still to be handed out here.
+        """Call back once no event of a group up to `index` is still to be delivered here.
 
         Faults and expensive subscribers delay that by no more than limits.EVENTS_WAIT_S, and only
-        once until these events are handed out: all writes of a database queue behind the callback.
+        once until these events are delivered: all writes of a database queue behind the callback.
         """
         cursor = self._cursors.get(gid)
         if cursor is None or not cursor.overdue <= cursor.delivered < index:

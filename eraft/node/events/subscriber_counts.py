@@ -44,7 +44,7 @@ class NodeCounts:
                 self.patterns.remove(name)
 
 
-class Census:
+class SubscriberCounts:
     """The counts of this node, and those that others have told."""
 
     def __init__(self, node_id: int, budget: Budget) -> None:

@@ -10,8 +10,8 @@ from collections.abc import Callable, Generator
 from dataclasses import dataclass, field
 
 from eraft import limits
-from eraft.node.events.census import Census, NodeCounts, name_bytes
 from eraft.node.events.event_frames import Count, decode_channels, encode_channels
+from eraft.node.events.subscriber_counts import NodeCounts, SubscriberCounts, name_bytes
 from eraft.node.peers.known import Peers
 from eraft.node.routing.router import Router
 from eraft.node.session.reply_queue import do_nothing
@@ -34,21 +34,21 @@ class _Stream:
         return next(((it, self.unsent[it].pop()) for it in Scope if self.unsent[it]), None)
 
 
-class CensusExchange:
-    """Keeps the census up to date. A node that never had a subscriber sends nothing."""
+class CountsExchange:
+    """Keeps the subscriber_counts up to date. A node that never had a subscriber sends nothing."""
 
     def __init__(
         self,
         turn: Turn,
         router: Router,
         peers: Peers,
-        census: Census,
+        subscriber_counts: SubscriberCounts,
         send: Callable[[int, bytes], None],
     ) -> None:
         self._turn = turn
         self._router = router
         self._peers = peers
-        self._census = census
+        self._subscriber_counts = subscriber_counts
         self._send = send
         self._tells = self._sending = False
         self._heartbeat_s = 0.0
@@ -70,7 +70,9 @@ class CensusExchange:
     def begin(self, node_id: int) -> None:
         """Tell a node all counts."""
         if self._tells and self._peers[node_id].connected:
-            self._streams[node_id] = _Stream([list(it) for it in self._census.own.tables])
+            self._streams[node_id] = _Stream(
+                [list(it) for it in self._subscriber_counts.own.tables]
+            )
             self._send_soon()
 
     def on_peer_down(self, node_id: int) -> None:
@@ -95,7 +97,7 @@ class CensusExchange:
             self.begin(node_id)
             return
         sequence, told = decode_channels(body)
-        nodes = self._census.nodes
+        nodes = self._subscriber_counts.nodes
         if not sequence:
             nodes[node_id] = NodeCounts()
         elif node_id not in nodes or sequence != self._expected[node_id][0]:
@@ -110,7 +112,7 @@ class CensusExchange:
 
     def _forget(self, node_id: int) -> None:
         if self._expected.pop(node_id, None) is not None:
-            del self._census.nodes[node_id]
+            del self._subscriber_counts.nodes[node_id]
 
     def _send_soon(self) -> None:
         if self._streams and not self._sending:
@@ -130,7 +132,7 @@ class CensusExchange:
 
     def _take(self, stream: _Stream) -> list[Count]:
         counts: list[Count] = []
-        tables, left_bytes = self._census.own.tables, limits.CHANNELS_FRAME_BYTES
+        tables, left_bytes = self._subscriber_counts.own.tables, limits.CHANNELS_FRAME_BYTES
         while left_bytes > 0 and (named := stream.pop()) is not None:
             scope, name = named
             counts.append((scope, name, tables[scope].get(name, 0)))

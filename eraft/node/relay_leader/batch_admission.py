@@ -69,14 +69,14 @@ class Admission:
         if args[0] == relay_frames.AS and len(args) != _AS_ARGS:
             raise ProtocolError(f"relay: {args[0]!r} with {len(args)} arguments")
         if args[0] == relay_frames.AS or args == [b"FLUSHDB"]:
-            return self._play()  # it may be long, so it is checked then
+            return self._use_write_set()  # it may be long, so it is checked then
         is_cheap = self._is_cheap_transaction(args)
         if is_cheap and not args[2]:
             return True
         checker.check(args)
         way, cost_bytes, values, copies = classify(self._shard, args, is_cheap)
         if way is Way.WRITE_SET:
-            return self._play()
+            return self._use_write_set()
         if not cost_bytes:
             return True
         is_expensive = way is Way.EXPENSIVE
@@ -116,7 +116,7 @@ class Admission:
         elif copies:
             self._value_bytes += sum(map(len, args))
 
-    def _play(self) -> bool:
+    def _use_write_set(self) -> bool:
         """Let the batch run on a write set, unless an expensive write would run twice for that."""
         self.needs_write_set = not self._is_expensive
         return self.needs_write_set
