@@ -45,4 +45,4 @@ def change_members(
     index = replica.raft.propose_conf_change(change)
     waiter = OneReply(on_done, on_done, replica.turn.now_s)
     replica.proposals.add(index, replica.raft.term, 0, [waiter], replica.turn.now_s)
-    replica.turn.touch(self)
+    replica.turn.touch(replica)

@@ -96,7 +96,7 @@ class ShardReplica(ShardBase):
             super().read_behind_clock(read)
         else:
             raft = self.raft
-            self._send(Message(READ_INDEX, self.gid, raft.replica_id, raft.leader_id, raft.term))
+            self.send(Message(READ_INDEX, self.gid, raft.replica_id, raft.leader_id, raft.term))
             read.reroute()
 
     def step(self, message: Message) -> None:
