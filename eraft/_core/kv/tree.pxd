@@ -4,18 +4,7 @@ cimport cython
 from libc.stdint cimport int64_t, uint32_t, uint64_t
 
 from eraft._core.kv.row_codec cimport Bulk
-
-
-cdef struct Cursor:
-    # An item of a page: where it begins and ends, and where the page ends.
-    const unsigned char *start
-    const unsigned char *next
-    const unsigned char *end
-    Py_ssize_t index
-    Bulk name
-    Bulk value
-    bint is_long
-    bint is_child
+from eraft._core.kv.tree_page cimport Cursor
 
 
 cdef struct Change:

@@ -1,18 +1,19 @@
-"""Compiled twin of `eraft._pure.kv.tree`, which has the documentation.
-
-Pages stay bytes: they are searched from their start, and a change makes a new one. A malformed item
-ends its page, so no row can lead to an access outside of it.
-"""
+"""Compiled twin of `eraft._pure.kv.tree`, which has the documentation."""
 
 cimport cython
-from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
+from cpython.bytes cimport PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from cpython.dict cimport PyDict_GetItemWithError
 from cpython.ref cimport PyObject
-from libc.stdint cimport UINT64_MAX, int64_t, uint32_t, uint64_t
+from libc.stdint cimport int64_t, uint32_t, uint64_t
 from libc.string cimport memcmp, memcpy
 
 from eraft._core.kv.row_cache cimport cached_row
 from eraft._core.kv.row_codec cimport Bulk, bulk_of, read_big_endian, write_big_endian
+from eraft._core.kv.tree_page cimport (
+    IS_LONG, ITEM_HEAD, PAGE_HEAD, REFERENCE, UNNAMED, advance, count_below, count_of, data_of,
+    first_unnamed, is_empty, is_sound, length_of, number_of, rewind, seek, seek_child, seek_name,
+    seek_rank, shared_size, skip_unnamed, spliced, write_child, write_item,
+)
 from eraft._core.wire.checksum_h cimport eraft_checksum_init, eraft_crc32
 
 from eraft import limits
@@ -29,13 +30,6 @@ __all__ = [
 
 cdef enum:
     ROOT_HEAD = 5
-    PAGE_HEAD = 3
-    ITEM_HEAD = 4
-    # Of the value that refers to a child or to a long value.
-    REFERENCE = 16
-    # Of an inner page's item without a name.
-    UNNAMED = ITEM_HEAD + REFERENCE
-    IS_LONG = 0x8000
     # The prefix of a row's key, and its bucket.
     KIND_AT = 4
     PREFIX = 7
@@ -54,219 +48,15 @@ cdef bytes _empty_page = bytes(PAGE_HEAD)
 cdef Bulk _no_name = Bulk(b"", 0)
 
 
-# Pages as bytes
-
-cdef inline unsigned char *_data(bytes page) noexcept:
-    return <unsigned char *>PyBytes_AS_STRING(page)
-
-
-cdef inline Py_ssize_t _length(bytes page) noexcept:
-    return <Py_ssize_t>read_big_endian(_data(page) + 1, 2)
-
-
-cdef inline void _begin(Cursor *at, bytes page) noexcept:
-    """Stand before the first item."""
-    at.next = _data(page) + PAGE_HEAD
-    at.end = _data(page) + PyBytes_GET_SIZE(page)
-    at.index = -1
-    at.is_child = _data(page)[0] != 0
-
-
-cdef inline bint _advance(Cursor *at) noexcept:
-    """Go to the next item. Behind the last one return False, and stand at the empty rest."""
-    cdef const unsigned char *start = at.next
-    cdef Py_ssize_t size
-    at.start = start
-    at.index += 1
-    if at.end - start < ITEM_HEAD:
-        return False
-    size = <Py_ssize_t>read_big_endian(start + 2, 2)
-    at.is_long = size >= IS_LONG
-    at.name.size, at.value.size = <Py_ssize_t>read_big_endian(start, 2), size & (IS_LONG - 1)
-    if at.end - start - ITEM_HEAD < at.name.size + at.value.size or (
-        (at.is_child or at.is_long) and at.value.size != REFERENCE
-    ):
-        return False
-    at.name.data = start + ITEM_HEAD
-    at.value.data = at.name.data + at.name.size
-    at.next = at.value.data + at.value.size
-    return True
-
-
-cdef inline bint _seek(Cursor *at, bytes page, Py_ssize_t index) noexcept:
-    """Go to the item with an index; return whether there is one."""
-    _begin(at, page)
-    while _advance(at):
-        if at.index == index:
-            return True
-    return False
-
-
-cdef inline uint64_t _number(const Cursor *at) noexcept:
-    return read_big_endian(at.value.data, 8)
-
-
-cdef inline uint64_t _below(const Cursor *at) noexcept:
-    return read_big_endian(at.value.data + 8, 8)
-
-
-cdef inline uint64_t _skip_unnamed(Cursor *at, bytes page, uint64_t rank) noexcept:
-    """Begin an inner page of a list behind its children before a rank; return their elements.
-
-    The items of such a page have one size, so no step has to wait for the one before. The last
-    child is never skipped, nor is any item of another page.
-    """
-    cdef Py_ssize_t last = _length(page) - 1, index = 0
-    cdef const unsigned char *counts = _data(page) + PAGE_HEAD + UNNAMED - 8
-    cdef uint64_t skipped = 0, below
-    _begin(at, page)
-    if at.is_child and PyBytes_GET_SIZE(page) == PAGE_HEAD + UNNAMED * (last + 1):
-        while index < last:
-            below = read_big_endian(counts + UNNAMED * index, 8)
-            if rank - skipped < below:
-                break
-            skipped += below
-            index += 1
-        at.next += UNNAMED * index
-        at.index += index
-    return skipped
-
-
-cdef uint64_t _count(bytes page) noexcept:
-    """Return the number of elements below a page."""
-    cdef Cursor at
-    cdef uint64_t count
-    if _data(page)[0] == 0:
-        return <uint64_t>_length(page)
-    count = _skip_unnamed(&at, page, UINT64_MAX)
-    while _advance(&at):
-        count += _below(&at)
-    return count
-
-
 def count_elements(bytes page not None):
     if len(page) < PAGE_HEAD:
         raise DamagedTree(f"a page of {len(page)} bytes")
-    return _count(page)
-
-
-cdef inline Py_ssize_t _shared(const Bulk *one, const Bulk *other) noexcept:
-    """Return the size of the common prefix. Most names differ early, so memcmp would be slower."""
-    cdef Py_ssize_t size = min(one.size, other.size), i = 0
-    while i < size and one.data[i] == other.data[i]:
-        i += 1
-    return i
-
-
-cdef inline bint _precedes(const Bulk *one, const Bulk *other) noexcept:
-    cdef Py_ssize_t i = _shared(one, other)
-    return i < other.size and (i == one.size or one.data[i] < other.data[i])
-
-
-cdef inline bint _equals(const Bulk *one, const Bulk *other) noexcept:
-    return one.size == other.size and _shared(one, other) == one.size
-
-
-cdef bint _is_sound(bytes page, bint ordered) noexcept:
-    cdef Bulk before = _no_name
-    cdef Cursor at
-    _begin(&at, page)
-    while _advance(&at):
-        if at.is_child and (at.is_long or (at.index == 0 and at.name.size)):
-            return False
-        if (ordered or at.is_child) and _precedes(&at.name, &before):
-            return False
-        before = at.name
-    return at.start == at.end and at.index == _length(page) and (at.index or not at.is_child)
+    return count_of(page)
 
 
 def check_page(bytes page not None, *, bint ordered=True):
-    if not (PAGE_HEAD <= len(page) <= limits.CACHED_ROW_BYTES and _is_sound(page, ordered)):
+    if not (PAGE_HEAD <= len(page) <= limits.CACHED_ROW_BYTES and is_sound(page, ordered)):
         twin.check_page(page, ordered=ordered)  # for the text of the error
-
-
-cdef bint _seek_name(Cursor *at, bytes leaf, const Bulk *name, bint unordered) noexcept:
-    """Go to where a name is or would be in a leaf; return whether it is there."""
-    _begin(at, leaf)
-    while _advance(at):
-        if _equals(&at.name, name) if unordered else not _precedes(&at.name, name):
-            return unordered or _equals(&at.name, name)
-    return False
-
-
-cdef bint _seek_child(Cursor *at, bytes page, const Bulk *name, uint64_t *before) noexcept:
-    """Go to the child that may have a name, and add the elements before it; False without any."""
-    cdef const unsigned char *start = _data(page) + PAGE_HEAD
-    cdef uint64_t below = 0
-    _begin(at, page)
-    while _advance(at) and (at.index == 0 or not _precedes(name, &at.name)):
-        before[0] += below
-        start, below = at.start, _below(at)
-    at.next, at.index = start, at.index - 2
-    return _advance(at)
-
-
-cdef bint _seek_rank(Cursor *at, bytes page, uint64_t *rank) noexcept:
-    """Go to the child with a rank, or else to the last; the rank becomes that in the child."""
-    rank[0] -= _skip_unnamed(at, page, rank[0])
-    while _advance(at):
-        if rank[0] < _below(at) or at.next == at.end:
-            return True
-        rank[0] -= _below(at)
-    return False
-
-
-cdef inline unsigned char *_write_item(
-    unsigned char *pos, const Bulk *name, const Bulk *value, int flag
-) noexcept:
-    write_big_endian(pos, <uint64_t>name.size, 2)
-    write_big_endian(pos + 2, <uint64_t>(value.size | flag), 2)
-    memcpy(pos + ITEM_HEAD, name.data, <size_t>name.size)
-    memcpy(pos + ITEM_HEAD + name.size, value.data, <size_t>value.size)
-    return pos + ITEM_HEAD + name.size + value.size
-
-
-cdef inline unsigned char *_write_child(
-    unsigned char *pos, const Bulk *name, uint64_t number, uint64_t below
-) noexcept:
-    cdef unsigned char[REFERENCE] reference
-    cdef Bulk value = Bulk(&reference[0], REFERENCE)
-    write_big_endian(reference, number, 8)
-    write_big_endian(reference + 8, below, 8)
-    return _write_item(pos, name, &value, 0)
-
-
-cdef bytes _spliced(
-    bytes page, const unsigned char *start, const unsigned char *end, Py_ssize_t size,
-    Py_ssize_t growth, const unsigned char *items=NULL,
-):
-    """Return a page with `size` bytes in place of some items, and `growth` items more.
-
-    Without `items` the caller has to write those bytes.
-    """
-    cdef Py_ssize_t head = start - _data(page), tail = _data(page) + PyBytes_GET_SIZE(page) - end
-    cdef bytes made = PyBytes_FromStringAndSize(NULL, head + size + tail)
-    memcpy(_data(made), _data(page), <size_t>head)
-    write_big_endian(_data(made) + 1, <uint64_t>(_length(page) + growth), 2)
-    if items != NULL:
-        memcpy(_data(made) + head, items, <size_t>size)
-    memcpy(_data(made) + head + size, end, <size_t>tail)
-    return made
-
-
-cdef bytes _first_unnamed(bytes page):
-    """Return an inner page whose first child has no name."""
-    cdef Cursor at
-    cdef bytes made
-    if not _seek(&at, page, 0) or at.name.size == 0:
-        return page
-    made = _spliced(page, at.name.data, at.value.data, 0, 0)
-    write_big_endian(_data(made) + PAGE_HEAD, 0, 2)
-    return made
-
-
-cdef inline bint _is_empty(bytes page) noexcept:
-    return PyBytes_GET_SIZE(page) == PAGE_HEAD
 
 
 @cython.final
@@ -291,7 +81,7 @@ cdef class Pages:
         """Forget all changes, and begin the next command in the bucket of a key."""
         if PyBytes_GET_SIZE(row_key) < PREFIX:
             raise ValueError(f"{row_key!r} is not the key of a DATA row")
-        memcpy(self._prefix, _data(row_key), PREFIX)
+        memcpy(self._prefix, data_of(row_key), PREFIX)
         self.changed = None
         self.first_number = self.next_number = self.count = 0
         self.work_bytes = 0
@@ -300,9 +90,9 @@ cdef class Pages:
 
     cdef bytes _key(self, unsigned char kind, uint64_t number):
         cdef bytes key = PyBytes_FromStringAndSize(NULL, PREFIX + 8)
-        memcpy(_data(key), self._prefix, PREFIX)
-        _data(key)[KIND_AT] = kind
-        write_big_endian(_data(key) + PREFIX, number, 8)
+        memcpy(data_of(key), self._prefix, PREFIX)
+        data_of(key)[KIND_AT] = kind
+        write_big_endian(data_of(key) + PREFIX, number, 8)
         return key
 
     cdef object _get(self, bytes key):
@@ -338,7 +128,7 @@ cdef class Pages:
     cpdef int write(self, uint64_t number, bytes row) except -1:
         cdef bytes key = self._key(PAGE_KIND, number)
         if self._refuse is not None and (self.changed is None or key not in self.changed):
-            self.count += not row or _data(row)[0] != LONG_ROW
+            self.count += not row or data_of(row)[0] != LONG_ROW
             if self.count > self._max_count:
                 self._refuse()
         return self._set(key, row)
@@ -348,13 +138,13 @@ cdef class Pages:
         cdef int deleted = 0
         if len(page) < PAGE_HEAD:
             raise self.damaged(f"a page of {len(page)} bytes")
-        if _data(page)[0]:
+        if data_of(page)[0]:
             self.has_garbage = True
             return self._set(self._key(GARBAGE_KIND, self._allocate()), page)
-        _begin(&at, page)
-        while _advance(&at):
+        rewind(&at, page)
+        while advance(&at):
             if at.is_long:
-                self.write(_number(&at), None)
+                self.write(number_of(&at), None)
                 deleted += 1
         return deleted
 
@@ -370,7 +160,7 @@ cdef class Pages:
         cdef dict changed
         if self.next_number:
             counter = PyBytes_FromStringAndSize(NULL, 8)
-            write_big_endian(_data(counter), self.next_number, 8)
+            write_big_endian(data_of(counter), self.next_number, 8)
             self._set(self._key(PAGE_KIND, 0), counter)
         changed, self.changed = self.changed, None
         return {} if changed is None else changed
@@ -379,7 +169,7 @@ cdef class Pages:
         cdef bytes counter
         if self.next_number == 0:
             counter = self._get(self._key(PAGE_KIND, 0))
-            self.first_number = read_big_endian(_data(counter), 8) if (
+            self.first_number = read_big_endian(data_of(counter), 8) if (
                 counter is not None and PyBytes_GET_SIZE(counter) == 8
             ) else 1
             self.next_number = self.first_number
@@ -418,11 +208,11 @@ cdef class Tree:
         return count
 
     cdef uint64_t count(self) noexcept:
-        return _count(self.page)
+        return count_of(self.page)
 
     @property
     def height(self):
-        return _data(self.page)[0]
+        return data_of(self.page)[0]
 
     @property
     def paged(self):
@@ -430,8 +220,8 @@ cdef class Tree:
 
     cdef bint is_paged(self) noexcept:
         cdef Cursor at
-        _begin(&at, self.page)
-        while not at.is_child and self.largest_bytes and _advance(&at):
+        rewind(&at, self.page)
+        while not at.is_child and self.largest_bytes and advance(&at):
             if at.is_long:
                 return True
         return at.is_child
@@ -447,22 +237,22 @@ cdef class Tree:
         if state_size > 255:
             raise ValueError(f"a state of {state_size} bytes")
         root = PyBytes_FromStringAndSize(NULL, gap_bytes + ROOT_HEAD + state_size + page_size)
-        pos = _data(root) + gap_bytes
+        pos = data_of(root) + gap_bytes
         write_big_endian(pos, self.largest_bytes if self.is_paged() else 0, 4)
         pos[ROOT_HEAD - 1] = <unsigned char>state_size
-        memcpy(pos + ROOT_HEAD, _data(self.state), <size_t>state_size)
-        memcpy(pos + ROOT_HEAD + state_size, _data(self.page), <size_t>page_size)
+        memcpy(pos + ROOT_HEAD, data_of(self.state), <size_t>state_size)
+        memcpy(pos + ROOT_HEAD + state_size, data_of(self.page), <size_t>page_size)
         return root
 
     cdef int _set_root(self, bytes page) except -1:
         """Take a page as the root, or its only child."""
         cdef Cursor at
         cdef uint64_t number
-        while _data(page)[0] and _seek(&at, page, 0) and at.next == at.end:
-            number = _number(&at)
-            page = self._child(&at, _data(page)[0])
+        while data_of(page)[0] and seek(&at, page, 0) and at.next == at.end:
+            number = number_of(&at)
+            page = self._child(&at, data_of(page)[0])
             self._pages.write(number, None)
-        self.page = _empty_page if _is_empty(page) else page
+        self.page = _empty_page if is_empty(page) else page
         self.changed = True
         return 0
 
@@ -470,9 +260,9 @@ cdef class Tree:
 
     cdef bytes _child(self, const Cursor *at, int height):
         """Return the child of a page of this height."""
-        cdef bytes page = self._pages.read(_number(at))
-        if PyBytes_GET_SIZE(page) < PAGE_HEAD or _data(page)[0] != height - 1:
-            raise self._pages.damaged(f"page {_number(at)} has not the height {height - 1}")
+        cdef bytes page = self._pages.read(number_of(at))
+        if PyBytes_GET_SIZE(page) < PAGE_HEAD or data_of(page)[0] != height - 1:
+            raise self._pages.damaged(f"page {number_of(at)} has not the height {height - 1}")
         return page
 
     def measure(self):
@@ -482,10 +272,10 @@ cdef class Tree:
         cdef Cursor at
         cdef int64_t found = 0
         self._pages.add_work(self._pages._element_bytes * ELEMENTS_PER_MEASURED_PAGE)
-        _begin(&at, page)
-        while _advance(&at):
+        rewind(&at, page)
+        while advance(&at):
             if at.is_child:
-                found = max(found, self._largest_below(self._child(&at, _data(page)[0])))
+                found = max(found, self._largest_below(self._child(&at, data_of(page)[0])))
                 if found == self.largest_bytes:
                     break
             elif at.is_long:
@@ -494,7 +284,7 @@ cdef class Tree:
 
     cdef bytes _value(self, const Cursor *at):
         if at.is_long:
-            return self._pages.read(_number(at))[1:]
+            return self._pages.read(number_of(at))[1:]
         return PyBytes_FromStringAndSize(<const char *>at.value.data, at.value.size)
 
     def get(self, bytes name not None):
@@ -505,7 +295,7 @@ cdef class Tree:
         cdef uint64_t before = 0
         cdef bytes leaf = _leaf_named(self, name, &before)
         cdef Cursor at
-        if _seek_name(&at, leaf, name, self._unordered and leaf is self.page):
+        if seek_name(&at, leaf, name, self._unordered and leaf is self.page):
             return self._value(&at)
         return None
 
@@ -517,7 +307,7 @@ cdef class Tree:
         cdef uint64_t before = 0
         cdef bytes leaf = _leaf_named(self, name, &before)
         cdef Cursor at
-        _seek_name(&at, leaf, name, False)
+        seek_name(&at, leaf, name, False)
         return before + <uint64_t>at.index
 
     cdef bytes _leaf_of(self, int64_t rank, Py_ssize_t *index):
@@ -528,9 +318,9 @@ cdef class Tree:
         if rank < 0 or rest >= self.count():
             raise IndexError(f"rank {rank} of {self.count()}")
         self._pages.add_work(self._pages._element_bytes)
-        while _data(page)[0] and _seek_rank(&at, page, &rest):
-            page = self._child(&at, _data(page)[0])
-        if _data(page)[0] or rest >= <uint64_t>_length(page):
+        while data_of(page)[0] and seek_rank(&at, page, &rest):
+            page = self._child(&at, data_of(page)[0])
+        if data_of(page)[0] or rest >= <uint64_t>length_of(page):
             raise self._pages.damaged("a page has fewer items than its parent says")
         index[0] = <Py_ssize_t>rest
         return page
@@ -539,7 +329,7 @@ cdef class Tree:
         cdef Py_ssize_t index = 0
         cdef bytes leaf = self._leaf_of(<int64_t>rank, &index)
         cdef Cursor at
-        if not _seek(&at, leaf, index):
+        if not seek(&at, leaf, index):
             raise self._pages.damaged("a page has fewer items than it says")
         return self._value(&at)
 
@@ -550,14 +340,14 @@ cdef class Tree:
         cdef bytes leaf = self._leaf_of(rank, &index), value
         cdef list found = []
         cdef Cursor at
-        cdef bint exists = _seek(&at, leaf, index)
+        cdef bint exists = seek(&at, leaf, index)
         if not exists:
             raise self._pages.damaged("a page has fewer items than it says")
         while exists and len(found) < count and size_bytes < limit_bytes:
             value = self._value(&at) if long_values or not at.is_long else b""
             found.append(((<const char *>at.name.data)[:at.name.size], value))
             size_bytes += PyBytes_GET_SIZE(value)
-            exists = at.index and _seek(&at, leaf, at.index - 1) if backwards else _advance(&at)
+            exists = at.index and seek(&at, leaf, at.index - 1) if backwards else advance(&at)
         self._pages.add_work(len(found) * self._pages._element_bytes)
         return found
 
@@ -572,12 +362,12 @@ cdef class Tree:
         while count > 0:
             leaf = self._leaf_of(rank, &index)
             first = max(index - count + 1, 0) if backwards else index
-            last = index if backwards else index + min(count, _length(leaf) - index) - 1
+            last = index if backwards else index + min(count, length_of(leaf) - index) - 1
             found = -1
-            _begin(&at, leaf)
-            while _advance(&at) and at.index <= last and (backwards or found < 0):
+            rewind(&at, leaf)
+            while advance(&at) and at.index <= last and (backwards or found < 0):
                 if at.index >= first and (
-                    _below(&at) == signature and self._value(&at) == value if at.is_long
+                    count_below(&at) == signature and self._value(&at) == value if at.is_long
                     else at.value.size == wanted.size
                     and memcmp(at.value.data, wanted.data, <size_t>wanted.size) == 0
                 ):
@@ -627,10 +417,10 @@ cdef class Tree:
         if page is None:
             return 0
         if change.value != NULL and page is not self.page and self._is_too_large(page):
-            if self._unordered and _data(page)[0] == 0:
+            if self._unordered and data_of(page)[0] == 0:
                 page, change.edge = encode_page(0, sorted(decode_page(page)[1])), NEITHER
             children = self._split(page, change.edge, 0, &_no_name)
-            page = bytes((_data(page)[0] + 1, 0, 2)) + children
+            page = bytes((data_of(page)[0] + 1, 0, 2)) + children
         return self._set_root(page)
 
     cdef bytes _changed(self, bytes page, Change *change, bint is_first, bint is_last):
@@ -638,15 +428,15 @@ cdef class Tree:
 
         It is the same page if only those below have changed, and None if none has.
         """
-        cdef int height = _data(page)[0]
+        cdef int height = data_of(page)[0]
         cdef uint64_t before = 0
         cdef bytes old, child, made
         cdef Cursor at
         if height == 0:
             return self._changed_leaf(page, change, is_first, is_last)
         if not (
-            _seek_rank(&at, page, &change.rank) if change.name == NULL
-            else _seek_child(&at, page, change.name, &before)
+            seek_rank(&at, page, &change.rank) if change.name == NULL
+            else seek_child(&at, page, change.name, &before)
         ):
             raise self._pages.damaged("an inner page has no children")
         old = self._child(&at, height)
@@ -655,18 +445,18 @@ cdef class Tree:
         )
         if child is None or child is old:
             return None if child is None else page
-        if _is_empty(child):
-            self._pages.write(_number(&at), None)
-            return _first_unnamed(_spliced(page, at.start, at.next, 0, -1))
+        if is_empty(child):
+            self._pages.write(number_of(&at), None)
+            return first_unnamed(spliced(page, at.start, at.next, 0, -1))
         if change.value != NULL and self._is_too_large(child):
-            made = self._split(child, change.edge, _number(&at), &at.name)
-            return _spliced(page, at.start, at.next, PyBytes_GET_SIZE(made), 1, _data(made))
-        self._pages.write(_number(&at), child)
+            made = self._split(child, change.edge, number_of(&at), &at.name)
+            return spliced(page, at.start, at.next, PyBytes_GET_SIZE(made), 1, data_of(made))
+        self._pages.write(number_of(&at), child)
         if change.growth == 0:
             return page
-        made = _spliced(page, at.next - 8, at.next, 8, 0)
+        made = spliced(page, at.next - 8, at.next, 8, 0)
         write_big_endian(
-            _data(made) + (at.next - 8 - _data(page)), _below(&at) + <uint64_t>change.growth, 8
+            data_of(made) + (at.next - 8 - data_of(page)), count_below(&at) + <uint64_t>change.growth, 8
         )
         return made
 
@@ -682,15 +472,15 @@ cdef class Tree:
         cdef Cursor at
         if name == NULL:
             name = &_no_name
-            found = _seek(&at, page, <Py_ssize_t>change.rank) and change.replaces
+            found = seek(&at, page, <Py_ssize_t>change.rank) and change.replaces
         else:
-            found = _seek_name(&at, page, name, self._unordered and page is self.page)
-        end, number = at.next if found else at.start, _number(&at) if found and at.is_long else 0
+            found = seek_name(&at, page, name, self._unordered and page is self.page)
+        end, number = at.next if found else at.start, number_of(&at) if found and at.is_long else 0
         change.growth = (change.value != NULL) - found
         if change.value == NULL:
             if number:
                 pages.write(number, None)
-            return _spliced(page, at.start, end, 0, -1) if found else None
+            return spliced(page, at.start, end, 0, -1) if found else None
         change.edge = (
             LAST if is_last and end == at.end else FIRST if is_first and at.index == 0 else NEITHER
         )
@@ -698,8 +488,8 @@ cdef class Tree:
         is_long = value.size > 0 and ITEM_HEAD + name.size + value.size > pages._item_bytes
         if is_long:
             made = PyBytes_FromStringAndSize(NULL, 1 + value.size)
-            _data(made)[0] = LONG_ROW
-            memcpy(_data(made) + 1, value.data, <size_t>value.size)
+            data_of(made)[0] = LONG_ROW
+            memcpy(data_of(made) + 1, value.data, <size_t>value.size)
             number = number or pages._allocate()
             pages.write(number, made)
             self.largest_bytes = max(self.largest_bytes, <uint32_t>value.size)
@@ -709,13 +499,13 @@ cdef class Tree:
             value = Bulk(&reference[0], REFERENCE)
         elif number:
             pages.write(number, None)
-        made = _spliced(page, at.start, end, ITEM_HEAD + name.size + value.size, change.growth)
-        _write_item(_data(made) + (at.start - _data(page)), name, &value, IS_LONG * is_long)
+        made = spliced(page, at.start, end, ITEM_HEAD + name.size + value.size, change.growth)
+        write_item(data_of(made) + (at.start - data_of(page)), name, &value, IS_LONG * is_long)
         return made
 
     cdef bint _is_too_large(self, bytes page) noexcept:
         return PyBytes_GET_SIZE(page) > self._pages._page_bytes and (
-            _length(page) >= (3 if _data(page)[0] else 2)
+            length_of(page) >= (3 if data_of(page)[0] else 2)
         )
 
     cdef bytes _split(self, bytes page, int edge, uint64_t number, const Bulk *name):
@@ -725,30 +515,30 @@ cdef class Tree:
         cdef Bulk before = _no_name, separator
         cdef unsigned char *pos
         cdef Cursor at
-        _begin(&at, page)
+        rewind(&at, page)
         while True:
-            if not _advance(&at):
+            if not advance(&at):
                 raise self._pages.damaged("a page has fewer items than it says")
             if at.index and (
                 edge == FIRST or at.next == at.end
-                or (edge == NEITHER and 2 * (at.start - _data(page)) >= size)
+                or (edge == NEITHER and 2 * (at.start - data_of(page)) >= size)
             ):
                 break
             before = at.name
         separator = at.name
-        first = _spliced(page, at.start, at.end, 0, at.index - _length(page))
-        second = _spliced(page, _data(page) + PAGE_HEAD, at.start, 0, -at.index)
+        first = spliced(page, at.start, at.end, 0, at.index - length_of(page))
+        second = spliced(page, data_of(page) + PAGE_HEAD, at.start, 0, -at.index)
         if at.is_child:
-            second = _first_unnamed(second)
+            second = first_unnamed(second)
         else:
-            separator.size = min(_shared(&before, &separator) + 1, separator.size)
+            separator.size = min(shared_size(&before, &separator) + 1, separator.size)
         number = number or self._pages._allocate()
         self._pages.write(number, first)
         children = PyBytes_FromStringAndSize(
             NULL, 2 * UNNAMED + name.size + separator.size
         )
-        pos = _write_child(_data(children), name, number, _count(first))
-        _write_child(pos, &separator, self._pages.add(second), _count(second))
+        pos = write_child(data_of(children), name, number, count_of(first))
+        write_child(pos, &separator, self._pages.add(second), count_of(second))
         return children
 
     # Removing ranks
@@ -763,16 +553,16 @@ cdef class Tree:
 
     cdef bytes _without(self, bytes page, int64_t start, int64_t end, bint lazily):
         """Return a page without the ranks from `start` to `end`, as far as it has them."""
-        cdef int height = _data(page)[0]
+        cdef int height = data_of(page)[0]
         cdef const unsigned char *begin = NULL
         cdef int64_t first, below
         cdef Py_ssize_t removed = 0
         cdef bytes kept = b"", child
         cdef list dropped = None
         cdef Cursor at
-        first = <int64_t>_skip_unnamed(&at, page, <uint64_t>max(start, 0))
-        while _advance(&at) and first < end:
-            below = <int64_t>(_below(&at) & 0xFFFFFFFFFFFFULL) if height else 1
+        first = <int64_t>skip_unnamed(&at, page, <uint64_t>max(start, 0))
+        while advance(&at) and first < end:
+            below = <int64_t>(count_below(&at) & 0xFFFFFFFFFFFFULL) if height else 1
             first += below
             if first <= start:
                 continue
@@ -780,7 +570,7 @@ cdef class Tree:
             removed += 1
             if height == 0:
                 if at.is_long:
-                    self._pages.write(_number(&at), None)
+                    self._pages.write(number_of(&at), None)
             elif lazily and start <= first - below and first <= end:
                 dropped = dropped or []
                 dropped.append(Item(b"", (<const char *>at.value.data)[:REFERENCE]))
@@ -788,19 +578,19 @@ cdef class Tree:
                 child = self._without(
                     self._child(&at, height), start - first + below, end - first + below, lazily
                 )
-                self._pages.write(_number(&at), None if _is_empty(child) else child)
-                if not _is_empty(child):
+                self._pages.write(number_of(&at), None if is_empty(child) else child)
+                if not is_empty(child):
                     removed -= 1
                     below -= min(end, first) - max(start, first - below)
                     child = PyBytes_FromStringAndSize(NULL, at.next - at.start)
-                    _write_child(_data(child), &at.name, _number(&at), <uint64_t>below)
+                    write_child(data_of(child), &at.name, number_of(&at), <uint64_t>below)
                     kept += child
         if begin == NULL:
             raise self._pages.damaged("a page has fewer items than its parent says")
         if dropped:
             self._pages.discard(encode_page(height, dropped))
-        page = _spliced(page, begin, at.start, PyBytes_GET_SIZE(kept), -removed, _data(kept))
-        return _first_unnamed(page) if height else page
+        page = spliced(page, begin, at.start, PyBytes_GET_SIZE(kept), -removed, data_of(kept))
+        return first_unnamed(page) if height else page
 
 
 cdef bytes _leaf_named(Tree tree, const Bulk *name, uint64_t *before):
@@ -808,8 +598,8 @@ cdef bytes _leaf_named(Tree tree, const Bulk *name, uint64_t *before):
     cdef bytes page = tree.page
     cdef Cursor at
     tree._pages.add_work(tree._pages._element_bytes)
-    while _data(page)[0]:
-        if not _seek_child(&at, page, name, before):
+    while data_of(page)[0]:
+        if not seek_child(&at, page, name, before):
             raise tree._pages.damaged("an inner page has no children")
-        page = tree._child(&at, _data(page)[0])
+        page = tree._child(&at, data_of(page)[0])
     return page
