@@ -57,7 +57,7 @@ class Attempt:
 
 
 class PopAttempt(Attempt):
-    """That of a blocking write, in a group that this node leads."""
+    """One execution of a blocking write, in a group that this node leads."""
 
     routes_itself = True
     """It gets `NotOwned`: another group must not pop before its own waiters."""
@@ -89,7 +89,7 @@ class PopAttempt(Attempt):
 
 
 class ReadAttempt(CommandRead):
-    """The same for a blocking read. Its reply leaves whole, as pushes overtake a blocked one."""
+    """One execution of a blocking read. Its reply leaves whole, as messages overtake it."""
 
     __slots__ = ("_on_moved", "_on_reply", "_pieces")
 

@@ -44,7 +44,7 @@ logger = logging.getLogger("eraft.node")
 ARGUMENT_BYTES = 48
 """The memory of an argument besides its bytes."""
 _WATCHED_KEY_BYTES = 112
-"""The same for a watched key, with its version."""
+"""The memory of a watched key and its version, besides the bytes of its name."""
 _ON, _SKIP = ReplyMode.ON, ReplyMode.SKIP
 _RELAYED = resp.RELAYED_WRITES
 _NO_COMMANDS = resp.CommandTable(())
@@ -306,7 +306,9 @@ class Connection(connection_input.ConnectionInput):
                 return
             if not len(replies) and not large:
                 parser.reserved_bytes = 0
-            if self.memory.scarce:  # no read rides, and writes that return values are handed out
+            if (
+                self.memory.scarce
+            ):  # no read rides, and writes that return values take the slow path
                 parser.reserved_bytes = max(parser.reserved_bytes, limits.RESERVED_REPLY_BYTES)
             # The parser says again why it stops: the write batch may have space by now.
             before_bytes = parser.buffered_bytes

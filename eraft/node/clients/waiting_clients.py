@@ -42,7 +42,7 @@ class WaitingClients:
         self.resuming: dict[Resumable, None] = {}
         """Connections to resume as soon as there is a turn."""
         self.first: dict[Resumable, None] = {}
-        """Those to resume before them, as they have sent little."""
+        """The connections to resume first, as they have sent little."""
         self.next_turn: dict[Resumable, bool] = {}
         """Connections to resume in the next turn, and whether they have sent little."""
         self._for_batch: dict[Resumable, bool] = {}

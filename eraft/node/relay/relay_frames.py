@@ -62,7 +62,7 @@ class Answer(IntEnum):
     DONE = 0
     """With the replies to the first commands, as `reply_codec` encodes a list."""
     UNLOGGED = 1
-    """The same for a first attempt whose commands have written nothing."""
+    """With the replies, for a first attempt whose commands have written nothing."""
     AGAIN = 2
     """With the node that may serve the database, in decimal, or 0."""
     REFUSED = 3
@@ -73,7 +73,7 @@ class Answer(IntEnum):
     WORKING = 6
     """Another answer follows."""
     BUSY = 7
-    """The same, and the cause is a long command: no client is to time out."""
+    """Another answer follows a long command: no client is to time out."""
     PIECE = 8
     """A piece of the reply to the first command: u64 its offset, u64 the size behind it, bytes."""
 

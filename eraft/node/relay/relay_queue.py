@@ -71,9 +71,9 @@ class _Flight:
         self.commands = commands
         self.count = count
         self.runs: list[Run] | None = None
-        """The same commands by waiter, if they came from the backlog."""
+        """The commands by waiter, if they came from the backlog."""
         self.began_s = self.alive_s = now_s
-        """The second is also the last time at which a long command was known to delay it."""
+        """`alive_s` is also the last time at which a long command was known to delay it."""
         self.attempts = 0
         self.leader = 0
         """The node of the newest attempt."""
@@ -81,7 +81,7 @@ class _Flight:
         self.is_emptied = False
         self.scripts: list[bytes] = []
         self.pieces: LargeReply | None = None
-        """Those of the first reply that the newest attempt has brought."""
+        """The pieces of the first reply that the newest attempt has brought."""
         self.wants_piece = False
         """Whether the request for the next one is due."""
 

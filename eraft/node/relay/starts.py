@@ -9,7 +9,7 @@ from eraft.node.turn import Turn
 from eraft.storage.replica_rows import ReplicaRows
 
 _NAME: Final = b"start"
-"""That of the node's own META row which has the last number, in decimal."""
+"""The name of the node's own META row which has the last number, in decimal."""
 
 
 class Start:

@@ -33,9 +33,9 @@ class ReadBatch(Request):
 
     _DONE = Answer.DONE
     _protocol = 0
-    """That of the first command's client, if the front takes the reply in pieces."""
+    """The RESP version of the first command's client, if the front takes the reply in pieces."""
     _pieces: LargeReply | None = None
-    """That reply once it is complete."""
+    """The reply in pieces, once it is complete."""
     _sent_bytes = 0
 
     def begin(self) -> None:

@@ -28,7 +28,7 @@ T = TypeVar("T")
 
 
 class LongCalls(ScriptCalls):
-    """The calls of a long script, which give way, and the Lua that runs it."""
+    """The calls of a long script, which yield to the event loop, and the Lua that runs it."""
 
     lua: Lua
     last_s = 0.0
@@ -39,7 +39,7 @@ class LongCalls(ScriptCalls):
     def paced(
         self, data: WriteSet | None, yield_turn: YieldTurn, script_s: float
     ) -> Iterator[None]:
-        """Let the scripts and commands of this block, on that write set, give way."""
+        """Let the scripts and commands of this block, on a write set, yield to the event loop."""
         pace = self.pace = Pace(yield_turn, script_s, lambda: self.writes.count)
         self.lua, self.left_s = Lua(self._count_time, pace), inf
         if data is not None:
@@ -130,7 +130,7 @@ class LongScript:
 def while_wanted(
     function: Callable[[YieldTurn], T], is_wanted: Callable[[], bool]
 ) -> Generator[None, None, T | None]:
-    """Do the same as `in_slices`, but cancel the fiber and return None once it is not wanted."""
+    """Run a function in a fiber, but cancel it and return None once it is not wanted."""
     with closing(in_slices(function)) as slices:
         while is_wanted():
             try:

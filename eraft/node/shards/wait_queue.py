@@ -78,7 +78,7 @@ class _Line(OrderedDict[Wait, None]):
     def __init__(self) -> None:
         super().__init__()
         self.demand = 0
-        """That of all of them."""
+        """The sum of the demands of these waits."""
         self._is_sorted = True
 
     def add(self, wait: Wait) -> None:

@@ -206,7 +206,7 @@ def test_idle_waiters_write_nothing_and_few_are_looked_at(
     world.tick(5)
     first_index, looks = last_index(world), []
     waiters = blocked(world, *(f"BLPOP k{it} 0.2" for it in range(5 * limits.WAIT_CHECKS)))
-    monkeypatch.setattr(wait_queue, "_supply", lambda *it: looks.append(it) or 0)
+    monkeypatch.setattr(wait_queue, "_available", lambda *it: looks.append(it) or 0)
     world.tick()
     assert len(looks) == limits.WAIT_CHECKS
     world.tick(4)
@@ -220,7 +220,7 @@ def test_ticks_look_at_few_of_the_groups_that_wait_for_one_stream(
     groups, looks = range(4 * limits.WAIT_CHECKS), []
     client.ask(*(f"XGROUP CREATE k {it} 0 MKSTREAM" for it in groups))
     blocked(world, *(f"XREADGROUP GROUP {it} a BLOCK 0 STREAMS k >" for it in groups))
-    monkeypatch.setattr(wait_queue, "_supply", lambda *it: looks.append(it) or 0)
+    monkeypatch.setattr(wait_queue, "_available", lambda *it: looks.append(it) or 0)
     world.tick(8)
     assert len(looks) == 8 * limits.WAIT_CHECKS
 

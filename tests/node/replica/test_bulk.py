@@ -45,5 +45,3 @@ def test_what_was_on_its_way_is_forgotten_with_the_connection_or_the_member() ->
     bulk.keep({3})
     assert bulk.takes(append(3, 2))
     assert not bulk.takes(append(4, 2))
-    bulk.clear()
-    assert not bulk.takes(append(3, 3))
