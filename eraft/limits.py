@@ -1,8 +1,7 @@
 """Limits and timeouts, by name.
 
 Sizes are in bytes and times in seconds, unless the name says otherwise. If an
-operator may change a limit, the value here is the default, and the node's
-configuration has a field for it.
+operator may change a limit, the value here is the default of its setting in `node/options.py`.
 """
 
 KIB = 1024

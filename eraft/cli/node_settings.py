@@ -1,117 +1,55 @@
 """A node's settings, from a TOML file and from flags. Flags override the file."""
 
 import argparse
+import ast
 import difflib
-from collections.abc import Mapping
-from dataclasses import fields
+import inspect
+from collections.abc import Iterator, Mapping
+from dataclasses import asdict
+from functools import partial
+from itertools import pairwise
 from typing import Any, Final, get_type_hints
 
-from eraft import limits
 from eraft.cli import address
 from eraft.cli.files import text_files, toml_file
 from eraft.errors import ConfigError
 from eraft.node import skipped_commands
-from eraft.node.options import PORTS, NodeOptions
+from eraft.node.options import PORTS, SETTINGS, NodeOptions
 
-HELP: Final = {
-    "data_dir": "the node's data directory, made by `eraft init`",
-    "client": "address for Redis clients without TLS; '' for none",
-    "client_tls": "address for Redis clients with TLS; none without it",
-    "peer": "address for the other nodes",
-    "admin": "address for `eraft status` and `eraft meta`",
-    "http": "address for /metrics, /health and /ready; none without it",
-    "advertise_client": "address that clients are told, if it differs from the bound one",
-    "advertise_client_tls": "address that clients with TLS are told, if it differs",
-    "advertise_peer": "address that other nodes are told, if it differs from the bound one",
-    "advertise_admin": "address that `eraft status` is told, if it differs from the bound one",
-    "advertise_http": "address of the HTTP port that others are told, if it differs",
-    "loopback": "serve clients, operators and HTTP at 127.0.0.1 too",
-    "peers_at": "where nodes or machines are now, if all have new addresses",
-    "machine": "name of the machine; replicas of a group belong on different ones",
-    "zone": "name of the room, building or region; replicas of a group belong in different ones",
-    "tls_cert": "this node's certificate, made by `eraft certs`",
-    "tls_key": "the key of tls_cert",
-    "tls_ca": "the certificate of the cluster's authority",
-    "tls_only": "refuse peers, operators and visitors that speak no TLS",
-    "tls_client_certs": "let clients with TLS in only with a certificate of the cluster",
-    "tick_s": "length of a Raft tick in seconds",
-    "election_ticks": "ticks without a leader until an election; drawn from n to 2n",
-    "heartbeat_ticks": "ticks between two heartbeats",
-    "check_ticks": "ticks between two comparisons of the replicas of a group",
-    "balance_interval_s": "seconds between two checks whether leaders are spread evenly",
-    "segment_size_bytes": "size of a segment of the write-ahead log; less on a small disk",
-    "log_tail_bytes": "log entries kept in memory for slow followers, of all groups",
-    "log_retention_bytes": "log kept on disk for followers that were away; less on a small disk",
-    "free_disk_bytes": "all writes are refused while less than this is free; less on a small disk",
-    "connections": "most client connections at the same time",
-    "client_memory_bytes": "most memory for unfinished commands and unread replies",
-    "value_size_bytes": "size of the largest value",
-    "log_format": "text, or json with one object a line",
-    "insecure": "let other machines in without a password as long as there is none",
-    "cache_bytes": "most memory for cached rows and blocks; 0 for a share of the machine's",
-    "script_time_s": "seconds of CPU time after which a script ends without any effect",
-    "command_memory_bytes": "most memory that one command may take; 0 for a share of the machine's",
-    "skip_commands": "logged commands that stop their group and are not to be executed",
-}
-_HINTS: Final = get_type_hints(NodeOptions)
-KINDS: Final[dict[str, type]] = {name: _HINTS[name] for name in HELP}
-ADDRESSES: Final = (*PORTS, *(f"advertise_{name}" for name in PORTS))
-PATHS: Final = ("data_dir", "tls_cert", "tls_key", "tls_ca", "certs", "password_file")
+KINDS: Final = {name: it for name, it in get_type_hints(NodeOptions).items() if name in SETTINGS}
+DEFAULTS: Final = asdict(NodeOptions(""))
+NUMBERS: Final = [name for name, kind in KINDS.items() if kind in (int, float)]
+ADDRESSES: Final = [name for name, it in SETTINGS.items() if it.metavar == "H:P"]
+_NODE_PATHS: Final = [name for name, it in SETTINGS.items() if it.metavar in ("DIR", "FILE")]
+PATHS: Final = (*_NODE_PATHS, "certs", "password_file")
 """Settings of `eraft serve` and `eraft up` that are paths."""
-REQUIRED: Final = ("peer", "admin")
-CHOICES: Final = {"log_format": ("text", "json")}
-BOUNDS: Final[dict[str, tuple[float, float]]] = {
-    "tick_s": (0.001, 10),
-    "election_ticks": (2, 1000),
-    "heartbeat_ticks": (1, 999),
-    "check_ticks": (1, 10_000_000),
-    "balance_interval_s": (0.1, 86400),
-    "segment_size_bytes": (64 * limits.KIB, 1024 * limits.MIB),
-    "log_tail_bytes": (64 * limits.KIB, 1024 * limits.MIB),
-    "log_retention_bytes": (limits.MIB, 1024 * 1024 * limits.MIB),
-    "free_disk_bytes": (limits.MIB, 1024 * 1024 * limits.MIB),
-    "connections": (1, 1_000_000),
-    "client_memory_bytes": (limits.COMMAND_SIZE_BYTES, 1024 * 1024 * limits.MIB),
-    "value_size_bytes": (limits.KIB, limits.LARGEST_VALUE_BYTES),
-    "cache_bytes": (0, limits.MAX_CACHE_BYTES),
-    "script_time_s": (0.1, 600),
-    "command_memory_bytes": (0, 1024 * 1024 * limits.MIB),
-}
-"""The minimum and the maximum of each numeric setting."""
+
+
+def _read_help() -> Iterator[tuple[str, str]]:
+    """Yield each setting with its docstring as a phrase. Only the source has those of fields."""
+    declaration = ast.parse(inspect.getsource(NodeOptions)).body[0]
+    for statements in pairwise(ast.iter_child_nodes(declaration)):
+        match statements:
+            case ast.AnnAssign(ast.Name(name)), ast.Expr(ast.Constant(str(text))):
+                yield name, text[0].lower() + text[1:].removesuffix(".")
+
+
+HELP: Final = dict(_read_help())
 
 
 def add_flags(parser: argparse.ArgumentParser, without: tuple[str, ...] = ()) -> None:
-    """Add a flag for each setting; the namespace has only the flags that are given."""
-    defaults = {field.name: field.default for field in fields(NodeOptions)}
-    for name, kind in KINDS.items():
-        if name in without:
-            continue
-        if kind is bool:
-            parser.add_argument(
-                flag(name),
-                action="store_true",
-                default=argparse.SUPPRESS,
-                help=HELP[name],
+    """Add a flag for each setting, numbers last; the namespace has only the given flags."""
+    for name in sorted((it for it in SETTINGS if it not in without), key=lambda it: it in NUMBERS):
+        setting, text = SETTINGS[name], HELP[name].replace("%", "%%")
+        add = partial(parser.add_argument, flag(name), default=argparse.SUPPRESS)
+        if KINDS[name] is bool:
+            add(action="store_true", help=text)
+        else:
+            add(
+                type=text_files.path if name in PATHS else KINDS[name],
+                metavar="N" if name in NUMBERS else "|".join(setting.choices) or setting.metavar,
+                help=text if DEFAULTS[name] == "" else f"{text} (default {DEFAULTS[name]})",
             )
-            continue
-        metavar = "N" if kind is not str else "H:P" if name in ADDRESSES else "NAME"
-        if name.startswith("tls"):
-            metavar = "FILE"
-        if name == "peers_at":
-            metavar = "ID=H:P,..."
-        if name == "skip_commands":
-            metavar = "GROUP:INDEX:NUMBER,..."
-        default = f" (default {defaults[name]})" if defaults[name] not in ("",) else ""
-        if name == "data_dir":
-            default, metavar = "", "DIR"
-        parser.add_argument(
-            flag(name),
-            dest=name,
-            type=text_files.path if name in PATHS else kind,
-            default=argparse.SUPPRESS,
-            metavar="|".join(CHOICES.get(name, (metavar,))),
-            help=HELP[name] + default,
-        )
 
 
 def flag(name: str) -> str:
@@ -179,47 +117,43 @@ def _typed(path: str, name: str, value: Any, kind: type) -> Any:
 
 def check(options: NodeOptions, named: Mapping[str, str]) -> None:
     """Refuse values with which a node cannot run; `named` has the source of each."""
-    for name in ADDRESSES:
-        text = getattr(options, name)
-        if text or name in REQUIRED:
-            address.parse(text, named.get(name, name), port_zero=name in PORTS)
+    named = {name: named.get(name, name) for name in SETTINGS}
+    for name, value in asdict(options).items():
+        _check_value(name, value, named[name])
     if options.peers_at:
-        what = named.get("peers_at", "peers_at")
-        listed = address.named(options.peers_at, what, "NODE_ID=HOST:PEERPORT")
+        listed = address.named(options.peers_at, named["peers_at"], "NODE_ID=HOST:PEERPORT")
         for index, (name, where) in enumerate(listed):
-            address.parse(where, what)
+            address.parse(where, named["peers_at"])
             if name in dict(listed[:index]):
-                raise ConfigError(f"{what}: {name} is listed twice")
-    skipped_commands.parse(options.skip_commands, named.get("skip_commands", "skip_commands"))
-    for name, choices in CHOICES.items():
+                raise ConfigError(f"{named['peers_at']}: {name} is listed twice")
+    skipped_commands.parse(options.skip_commands, named["skip_commands"])
+    bound: dict[str, str] = {}
+    for name in PORTS:
         text = getattr(options, name)
-        if text not in choices:
-            raise ConfigError(f"{named.get(name, name)}: {text!r} is not {' or '.join(choices)}")
-    bound = [getattr(options, name) for name in PORTS]
-    for n, text in enumerate(bound):
-        if text and text in bound[:n] and not text.endswith(":0"):
-            other = PORTS[bound.index(text)]
-            raise ConfigError(
-                f"{named.get(PORTS[n], PORTS[n])}: {text} is already the {other} address"
-            )
+        if text and not text.endswith(":0") and bound.setdefault(text, name) != name:
+            raise ConfigError(f"{named[name]}: {text} is already the {bound[text]} address")
     _check_tls(options, named)
-    for name, (minimum, maximum) in BOUNDS.items():
-        value = getattr(options, name)
-        if not minimum <= value <= maximum:  # refuses NaN too
-            raise ConfigError(
-                f"{named.get(name, name)}: {value} is not from {minimum} to {maximum}"
-            )
-    if 0 < options.cache_bytes < limits.MIN_CACHE_BYTES:
-        raise ConfigError(
-            f"{named.get('cache_bytes', 'cache_bytes')}: {options.cache_bytes} is less than "
-            f"{limits.MIN_CACHE_BYTES}; 0 stands for a share of the machine's memory"
-        )
     if options.election_ticks <= options.heartbeat_ticks:
         raise ConfigError(
-            f"{named.get('election_ticks', 'election_ticks')}: {options.election_ticks} has to be "
-            f"more than heartbeat_ticks, which is {options.heartbeat_ticks}: otherwise every "
+            f"{named['election_ticks']}: {options.election_ticks} has to be more than "
+            f"heartbeat_ticks, which is {options.heartbeat_ticks}: otherwise every "
             "heartbeat comes too late"
         )
+
+
+def _check_value(name: str, value: Any, source: str) -> None:
+    """Refuse a value that the declaration of its setting does not allow."""
+    setting = SETTINGS[name]
+    if name in ADDRESSES and (value or name in ("peer", "admin")):
+        address.parse(value, source, port_zero=name in PORTS)
+    if setting.choices and value not in setting.choices:
+        raise ConfigError(f"{source}: {value!r} is not {' or '.join(setting.choices)}")
+    minimum = 0 if setting.share else setting.min
+    if name in NUMBERS and not minimum <= value <= setting.max:  # refuses NaN too
+        raise ConfigError(f"{source}: {value} is not from {minimum} to {setting.max}")
+    if setting.share and 0 < value < setting.min:
+        hint = "0 stands for a share of the machine's memory"
+        raise ConfigError(f"{source}: {value} is less than {setting.min}; {hint}")
 
 
 def _check_tls(options: NodeOptions, named: Mapping[str, str]) -> None:
@@ -227,9 +161,9 @@ def _check_tls(options: NodeOptions, named: Mapping[str, str]) -> None:
     given = [name for name in files if getattr(options, name)]
     missing = [name for name in files if name not in given]
     if given and missing:
-        raise ConfigError(f"{named.get(given[0], given[0])} needs {' and '.join(missing)} too")
+        raise ConfigError(f"{named[given[0]]} needs {' and '.join(missing)} too")
     for name in ("client_tls", "tls_only", "tls_client_certs"):
         if getattr(options, name) and not given:
-            raise ConfigError(f"{named.get(name, name)} needs tls_cert, tls_key and tls_ca")
+            raise ConfigError(f"{named[name]} needs tls_cert, tls_key and tls_ca")
     if not options.client and not options.client_tls:
-        raise ConfigError(f"{named.get('client', 'client')}: a node needs client or client_tls")
+        raise ConfigError(f"{named['client']}: a node needs client or client_tls")
