@@ -123,7 +123,7 @@ class NodeOptions:
     """Serve clients, operators and HTTP at 127.0.0.1 too."""
     script_time_s: Annotated[float, Setting(0.1, 600)] = limits.LONG_SCRIPT_S
     """Seconds of CPU time after which a script ends without any effect."""
-    command_memory_bytes: Annotated[int, Setting(0, _TIB, share=True)] = 0
+    command_memory_bytes: Annotated[int, Setting(limits.MIN_BUDGET_BYTES, _TIB, share=True)] = 0
     """Max memory that one command may take; 0 for a share of the machine's."""
     skip_commands: Annotated[str, Setting(metavar="GROUP:INDEX:NUMBER,...")] = ""
     """Logged commands that stop their group and are not to be executed."""

@@ -112,6 +112,7 @@ def test_a_whole_number_is_accepted_for_a_float(toml):
         (b'client = "\xff"', "this is not TOML"),
         ("client = '127.0.0.1:1'", "data_dir is missing"),
         ("data_dir = 'd'\ncache_bytes = 512", "cache_bytes: 512 is less than 50331648"),
+        ("data_dir = 'd'\ncommand_memory_bytes = 1", "bytes: 1 is less than 16777216; 0 stands"),
         ("data_dir = ''", "data_dir is missing"),
         ("data_dir = 'd'\nclient = 'here'", "client: 'here' is not host:port"),
         ("data_dir = 'd'\npeer = '1.2.3.4:99999'", "peer: '1.2.3.4:99999': a port is"),
