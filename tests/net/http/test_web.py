@@ -165,6 +165,8 @@ async def test_metrics_tell_what_clients_did(node: Node) -> None:
         assert values["process_resident_memory_bytes",] > limits.MIB
         served = {line.split()[2] for line in text.decode().splitlines() if line[:7] == "# TYPE "}
         assert {*re.findall(r"^\| `(\w+)`", METRICS.read_text(), re.MULTILINE)} == served
+        of_store = {it.removeprefix("eraft_store_") for it in families if "eraft_store_" in it}
+        assert of_store == {*browser.server.node.store.stats()}
 
 
 HOSTILE = {
