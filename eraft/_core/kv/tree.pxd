@@ -83,6 +83,7 @@ cdef class Tree:
     cdef int _apply(self, Change *change) except -1
     cdef bytes _changed(self, bytes page, Change *change, bint is_first, bint is_last)
     cdef bytes _changed_leaf(self, bytes page, Change *change, bint is_first, bint is_last)
+    cdef int _write_long(self, const Bulk *value, uint64_t number, unsigned char *out) except -1
     cdef bint _is_too_large(self, bytes page) noexcept
     cdef bytes _split(self, bytes page, int edge, uint64_t number, const Bulk *name)
     cdef bytes _without(self, bytes page, int64_t start, int64_t end, bint lazily)

@@ -487,21 +487,26 @@ cdef class Tree:
         value = change.value[0]
         is_long = value.size > 0 and ITEM_HEAD + name.size + value.size > pages._item_bytes
         if is_long:
-            made = PyBytes_FromStringAndSize(NULL, 1 + value.size)
-            data_of(made)[0] = LONG_ROW
-            memcpy(data_of(made) + 1, value.data, <size_t>value.size)
-            number = number or pages._allocate()
-            pages.write(number, made)
-            self.largest_bytes = max(self.largest_bytes, <uint32_t>value.size)
-            write_big_endian(reference, number, 8)
-            write_big_endian(reference + 8, <uint64_t>value.size, 4)
-            write_big_endian(reference + 12, eraft_crc32(0, value.data, <size_t>value.size), 4)
+            self._write_long(&value, number, reference)
             value = Bulk(&reference[0], REFERENCE)
         elif number:
             pages.write(number, None)
         made = spliced(page, at.start, end, ITEM_HEAD + name.size + value.size, change.growth)
         write_item(data_of(made) + (at.start - data_of(page)), name, &value, IS_LONG * is_long)
         return made
+
+    cdef int _write_long(self, const Bulk *value, uint64_t number, unsigned char *out) except -1:
+        """Write the row of a long value, a new one for number 0; `out` gets the reference."""
+        cdef bytes row = PyBytes_FromStringAndSize(NULL, 1 + value.size)
+        data_of(row)[0] = LONG_ROW
+        memcpy(data_of(row) + 1, value.data, <size_t>value.size)
+        number = number or self._pages._allocate()
+        self._pages.write(number, row)
+        self.largest_bytes = max(self.largest_bytes, <uint32_t>value.size)
+        write_big_endian(out, number, 8)
+        write_big_endian(out + 8, <uint64_t>value.size, 4)
+        write_big_endian(out + 12, eraft_crc32(0, value.data, <size_t>value.size), 4)
+        return 0
 
     cdef bint _is_too_large(self, bytes page) noexcept:
         return PyBytes_GET_SIZE(page) > self._pages._page_bytes and (
@@ -534,9 +539,7 @@ cdef class Tree:
             separator.size = min(shared_size(&before, &separator) + 1, separator.size)
         number = number or self._pages._allocate()
         self._pages.write(number, first)
-        children = PyBytes_FromStringAndSize(
-            NULL, 2 * UNNAMED + name.size + separator.size
-        )
+        children = PyBytes_FromStringAndSize(NULL, 2 * UNNAMED + name.size + separator.size)
         pos = write_child(data_of(children), name, number, count_of(first))
         write_child(pos, &separator, self._pages.add(second), count_of(second))
         return children
