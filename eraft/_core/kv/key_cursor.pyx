@@ -23,16 +23,15 @@ from eraft._core.kv.key_table_h cimport (
     eraft_keytable_prefetch,
 )
 from eraft._core.kv.row_cache cimport RowCache, cached_row
-from eraft._core.kv.row_codec cimport bulk_of, check_row, digest_row, new_key, new_row
+from eraft._core.kv.row_codec cimport (
+    bulk_of, check_row, digest_row, new_key, new_row, write_big_endian,
+)
 from eraft._core.kv.row_codec_h cimport (
     ERAFT_ROW_HEADER_BYTES, eraft_row_value_at, eraft_update_row_header,
 )
 
 from eraft import limits
 from eraft.types import BUCKETS
-
-cdef extern from * nogil:
-    uint64_t __builtin_bswap64(uint64_t number)
 
 cdef enum:
     EXPIRY_BYTES = 8
@@ -388,11 +387,10 @@ cdef class Key:
         cdef Py_ssize_t size = PyBytes_GET_SIZE(self._expiry_prefix)
         cdef Py_ssize_t row_prefix_size = PyBytes_GET_SIZE(self._prefix)
         cdef Py_ssize_t rest = PyBytes_GET_SIZE(self._row_key) - row_prefix_size
-        cdef uint64_t expiry_bytes = __builtin_bswap64(expiry_ms)
         cdef bytes expiry_key = PyBytes_FromStringAndSize(NULL, size + EXPIRY_BYTES + rest)
         cdef char *pos = PyBytes_AS_STRING(expiry_key)
         memcpy(pos, PyBytes_AS_STRING(self._expiry_prefix), <size_t>size)
-        memcpy(pos + size, &expiry_bytes, EXPIRY_BYTES)
+        write_big_endian(<unsigned char *>pos + size, expiry_ms, EXPIRY_BYTES)
         pos += size + EXPIRY_BYTES
         memcpy(pos, PyBytes_AS_STRING(self._row_key) + row_prefix_size, <size_t>rest)
         return expiry_key
