@@ -21,7 +21,7 @@ cdef enum:
     COMMANDS = 0  # `EntryKind.COMMANDS`
 
 cdef packed struct Header:
-    # Of an entry, as `EntryLog.slice` returns it.
+    # The header of an entry, as `EntryLog.slice` returns it.
     uint32_t size
     unsigned char kind
     uint64_t term

@@ -9,7 +9,7 @@ cdef extern from * nogil:
 
 cdef enum:
     WORD_BYTES = 8
-    # Of LibLZF.
+    # The format of LibLZF.
     LITERAL = 32
     LONG = 7
     SHORTEST = 2

@@ -34,7 +34,7 @@ cdef enum:
     ID_BYTES = 16
     STREAM_STATE = 40
     ADDED_AT = 32
-    # Of a page or a row of garbage: bucket and number.
+    # The size of the name of a page or a row of garbage: bucket and number.
     PAGE_NAME = 10
     KIND_AT = 4
     # A search among more elements may have to pause.
@@ -158,7 +158,7 @@ cdef object _hincrby(Key key, const Bulk *args, int count):
     if old is not None:
         text = bulk_of(old)
         number += read_integer(&text)
-    text.data = line + 1  # behind the mark, and without the line's end
+    text.data = line + 1  # behind the type byte, and without the line's end
     text.size = eraft_write_number(line, b":", <uint64_t>abs(number), number < 0) - line - 3
     tree.change(field, &text)
     key.store(tree, HASH, b"hincrby")
@@ -192,7 +192,7 @@ register(b"HMGET", 3, MAX_ARGS, _hmget)
 
 
 cdef object _hgetall(Key key, const Bulk *args, int count):
-    """Only of a hash that is all in its root."""
+    """Handle only a hash that is all in its root."""
     cdef Tree tree = key.open(HASH)
     cdef dict fields = {}
     cdef bytes name, value
@@ -298,14 +298,14 @@ register(b"RPOP", 2, 2, _rpop)
 
 
 cdef int _check_timeout(const Bulk *text) except -1:
-    """Only whole seconds."""
+    """Raise SlowPath unless a timeout is in whole seconds."""
     if not 0 <= read_integer(text) <= INT32_MAX:
         raise SlowPath
     return 0
 
 
 cdef list _pop_first(Key key, const Bulk *args, int count, bint left):
-    """Only if one of the keys exists."""
+    """Pop from the first key that exists; SlowPath if none does."""
     cdef int i
     _check_timeout(&args[count - 1])
     if key.tag is None:
@@ -330,7 +330,7 @@ register(b"BRPOP", 3, MAX_ARGS, _brpop)
 
 
 cdef object _move(Key key, const Bulk *args, bint from_left, bint to_left):
-    """Only between two lists."""
+    """Move an element to another list; SlowPath if both keys are the same."""
     cdef Tree source = key.open(LIST), destination
     cdef bytes element = _take(key, source, from_left)
     cdef Bulk value
@@ -384,7 +384,7 @@ register(b"BLMOVE", 6, 6, _lmove)
 
 
 cdef object _lrem(Key key, const Bulk *args, int count):
-    """Only of one element, in a short list."""
+    """Handle only the removal of one element from a short list."""
     cdef Tree tree = key.open(LIST)
     cdef int64_t step = read_integer(&args[2]), length = <int64_t>tree.count(), rank
     if (step != 1 and step != -1) or length > SEARCHED:
@@ -454,7 +454,7 @@ cdef uint64_t _stored_score(bytes value) except? 0:
 
 
 cdef object _zadd(Key key, const Bulk *args, int count):
-    """Only without options."""
+    """Handle only a ZADD without options."""
     cdef Tree tree = key.open(SORTED_SET)
     cdef unsigned char[SCORE_BYTES] stored
     cdef Bulk value = Bulk(&stored[0], SCORE_BYTES)
@@ -517,7 +517,7 @@ register(b"ZSCORE", 3, 3, _zscore)
 
 
 cdef object _zrangebyscore(Key key, const Bulk *args, int count):
-    """Only of an empty range, perhaps with LIMIT: so queues keep asking for jobs that are due."""
+    """Handle only an empty range, perhaps with LIMIT: job queues poll for due jobs that way."""
     cdef Tree tree = key.open(SORTED_SET)
     cdef uint64_t lowest = _score(&args[2]), above = _score(&args[3]) + 1
     cdef Name name
@@ -579,7 +579,7 @@ cdef bint _has_slack(Tree tree, const Bulk *args, int64_t added) except -1:
 
 
 cdef object _xadd(Key key, const Bulk *args, int count):
-    """Only with the id `*`, perhaps behind a `MAXLEN ~` that has nothing to trim yet."""
+    """Handle only the id `*`, perhaps behind a `MAXLEN ~` that has nothing to trim yet."""
     cdef Tree tree = key.open(STREAM)
     cdef unsigned char[STREAM_STATE] state
     cdef unsigned char[1 + ID_BYTES] stored
@@ -615,7 +615,7 @@ register(b"XADD", 5, MAX_ARGS, _xadd)
 
 
 cdef object _xtrim(Key key, const Bulk *args, int count):
-    """Only with a `MAXLEN ~` that has nothing to trim yet."""
+    """Handle only a `MAXLEN ~` that has nothing to trim yet."""
     if not _has_slack(key.open(STREAM), args + 2, 0):
         raise SlowPath
     return _read(key, 0)

@@ -35,11 +35,11 @@ cdef class Key:
     cdef bint fetched
     # See `eraft._pure.kv.apply.Entry`.
     cdef tuple begun
-    # The same; None outside of entries.
+    # See `eraft._pure.kv.apply.Entry`; None outside of entries.
     cdef bytes tag
     cdef KeyIndex index
 
-    # Of the present key:
+    # The state of the present key:
     cdef bint owned
     # 0 if it has none, or nobody has asked for it.
     cdef uint64_t expiry_ms
@@ -73,7 +73,7 @@ cdef class Key:
     cdef int move(self, const Bulk *key) except -1
     cdef int move_to_row(self, const Bulk *row_tail) except -1
     cdef int prefetch_row(self) except -1
-    cdef int look(self) except -1
+    cdef int probe(self) except -1
     cdef bint find(self) except -1
     cdef int read_row(self) except -1
     cdef int read(self) except -1

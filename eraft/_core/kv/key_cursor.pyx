@@ -116,12 +116,12 @@ cdef class Key:
         return 0
 
     cdef int prefetch_row(self) except -1:
-        """Let the processor's cache miss for the row overlap with that for the key index."""
+        """Let the CPU's cache miss for the row overlap with that for the key index."""
         if type(self._cached) is RowCache:
             (<RowCache>self._cached).prefetch_cell(self._row_key)
         return 0
 
-    cdef int look(self) except -1:
+    cdef int probe(self) except -1:
         """Look up the expiry time, even if it has passed."""
         if not self._known:
             raise SlowPath
@@ -130,7 +130,7 @@ cdef class Key:
 
     cdef bint find(self) except -1:
         """Look up the expiry time, and return whether the key exists."""
-        self.look()
+        self.probe()
         if self.expiry_ms == 0:
             return eraft_keytable_has(self._pos.table, self._pos.number)
         if self.expiry_ms <= self.clock_ms:
@@ -210,7 +210,7 @@ cdef class Key:
         return self.reindex_expiry(self.expiry_ms, expiry_ms)
 
     cdef int delete(self) except -1:
-        """Delete the key after `look` or `find`."""
+        """Delete the key after `probe` or `find`."""
         if may_be_paged(&self._pos):
             self._release_pages()
         return self._remove()

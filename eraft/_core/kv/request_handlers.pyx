@@ -195,7 +195,7 @@ cdef object _batch(Key key, const Bulk *args, int count):
     cdef Bulk node = Bulk(args[2].data, NODE_BYTES)
     cdef Py_ssize_t reply_bytes = key.reply_bytes
     cdef bint answers = key.answers
-    cdef bytes row_key, sequence, kept
+    cdef bytes row_key, sequence, cached
     cdef uint32_t digest
     if args[2].size != NODE_BYTES + SEQUENCE_BYTES:
         raise SlowPath
@@ -209,11 +209,11 @@ cdef object _batch(Key key, const Bulk *args, int count):
         replies = _execute_all(key, &args[4], is_batch=True)
     finally:
         key.answers, key.reply_bytes, key.tag = answers, reply_bytes, b""
-    kept = args[3].data[:args[3].size] if args[3].size else encode_kept(replies)
+    cached = args[3].data[:args[3].size] if args[3].size else encode_kept(replies)
     digest = digest_row(key._digest, row_key, sequence)
-    key._change(row_key, sequence + kept)
+    key._change(row_key, sequence + cached)
     key._digest = digest
-    return kept
+    return cached
 
 
 register(b"_BATCH", 5, 5, _batch)

@@ -14,7 +14,7 @@ cdef packed struct Record:
     # The number of deleted ranges that are known not to concern it.
     uint32_t checked
     uint32_t key_bytes
-    # Of the whole row, -1 if there is none.
+    # The size of the whole row, -1 if there is none.
     int32_t row_bytes
     # How much of the row is here.
     uint16_t kept_bytes

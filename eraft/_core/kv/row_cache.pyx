@@ -34,7 +34,7 @@ cdef extern from * nogil:
 cdef enum:
     CELL_BYTES = 16
     CPU_LINE_BYTES = 64
-    # Of the rows of a batch at a time: more would leave the CPU's cache before they are used.
+    # Rows of a batch prefetched at a time: more would leave the CPU's cache before they are used.
     PREFETCHED = 64
 
 cdef Py_ssize_t _segment_bytes = limits.CACHE_SEGMENT_BYTES

@@ -235,7 +235,7 @@ cdef object _add(Key key, int64_t amount):
     if key.find():
         key.read()
         number += read_integer(&key.value)
-    text.data = line + 1  # behind the mark, and without the line's end
+    text.data = line + 1  # behind the type byte, and without the line's end
     text.size = eraft_write_number(line, b":", <uint64_t>abs(number), number < 0) - line - 3
     key.set(&text, key.expiry_ms)
     key.notify(b"incrby")
@@ -353,7 +353,7 @@ cdef object _expire_due(Key key, const Bulk *args, int count):
     key.move_to_row(&args[2])
     if not key.owned or due_ms > key.clock_ms:
         return 0
-    key.look()
+    key.probe()
     key.unindex_due(due_ms)
     if key.expiry_ms == 0 or key.expiry_ms > key.clock_ms:
         return 0

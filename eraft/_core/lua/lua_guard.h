@@ -61,7 +61,7 @@ static inline int64_t clock_ns(clockid_t clock)
     return now.tv_sec * (int64_t)1000000000 + now.tv_nsec;
 }
 
-static int64_t processor_ns(int64_t now)
+static int64_t cpu_time_ns(int64_t now)
 {
     if (now - asked_ns > ASK_NS) {
         asked_ns = now;
@@ -124,7 +124,7 @@ static void eraft_lua_begin(
     guarded.instructions = instructions;
     guarded.renew = renew;
     guarded.callable = callable;
-    guarded.began_ns = processor_ns(now);
+    guarded.began_ns = cpu_time_ns(now);
     guarded.end_ns = guarded.began_ns + limit_ns;
     guarded.looked_ns = now;
     guarded.due_ns = now + limit_ns;
@@ -132,10 +132,10 @@ static void eraft_lua_begin(
     lua_sethook_(lua, look, LUA_MASKCOUNT, STEP);
 }
 
-/* Return the CPU time since then. If the thread had to wait, the clock may have been ahead. */
+/* Return the CPU time of the script. If the thread had to wait, the clock may have been ahead. */
 static double eraft_lua_used_s(void)
 {
-    int64_t used_ns = processor_ns(clock_ns(CLOCK_MONOTONIC)) - guarded.began_ns;
+    int64_t used_ns = cpu_time_ns(clock_ns(CLOCK_MONOTONIC)) - guarded.began_ns;
     return (used_ns > 1000 ? used_ns : 1000) / 1e9;
 }
 

@@ -76,8 +76,8 @@ class Rows(Protocol):
 
 
 Begun: TypeAlias = tuple[int, list[Reply] | None, "Begun | None"]
-"""Of a transaction or batch: the offset of its next command, the replies so far, and the same for
-that command."""
+"""The progress of a transaction or batch: the offset of its next command, the replies so far, and
+the progress of that command."""
 
 
 class Entry(Protocol):

@@ -24,7 +24,7 @@ _ENTRY_BYTES = 260
 @dataclass(slots=True)
 class _Entry:
     row: bytes | None
-    """Of a large row only the header."""
+    """The row, or only its header if it is large."""
     large_bytes: int
     """The size of a large row, 0 for any other."""
     checked: int
@@ -48,7 +48,7 @@ class RowCache:
         self._ranges: list[tuple[bytes, bytes]] = []
         """The latest deleted ranges."""
         self._deletions = 0
-        """How many there ever were."""
+        """The number of ranges that were ever deleted."""
 
     def __contains__(self, key: bytes) -> bool:
         """Return whether `get` knows the key; that does not count as a hit."""

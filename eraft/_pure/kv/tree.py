@@ -152,8 +152,8 @@ class Pages:
     """The PAGE rows of a bucket with the changes of one command, which writes them at its end.
 
     Args:
-        rows: They stay as they are.
-        row_key: That of any key in the bucket.
+        rows: The rows of the replica, which are only read.
+        row_key: The row key of any key in the bucket.
         on_work: Called with `work_bytes` whenever that exceeds limits.TREE_WORK_BYTES.
     """
 
@@ -263,7 +263,7 @@ class Tree:
     tree and its pages are useless after that.
 
     Args:
-        pages: Those of its bucket.
+        pages: The pages of the tree's bucket.
         root: As `encode` has returned it, empty for a new tree.
         unordered: Whether the items of a root that is a leaf are in the order of their insertion.
             They are sorted when it is split.
@@ -535,7 +535,7 @@ def _first_unnamed(children: list[Item]) -> list[Item]:
 def _split(height: int, items: list[Item], edge: int) -> list[tuple[bytes, list[Item]]]:
     """Return the two parts of a page that is too large, each with its name in the parent.
 
-    The least number of items matters only for the tiny pages of tests.
+    The min number of items matters only for the tiny pages of tests.
     """
     sizes = (_ITEM.size + len(item.name) + len(item.value) for item in items)
     ends = list(accumulate(sizes, initial=_PAGE.size))

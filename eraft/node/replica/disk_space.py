@@ -22,7 +22,7 @@ _REFUSED: Final = {
     Rank.EXCHANGE: "writes that add any data",
 }
 _RESUME_UNITS: Final = 4
-"""So far above a mark its writes resume. Otherwise they would with every measurement."""
+"""Hysteresis: refused writes resume only this far above their threshold."""
 _SMALL_UNITS: Final = 2
 """A write of up to this size may take from the reserve."""
 
@@ -35,7 +35,7 @@ class Refusal(NamedTuple):
 
     @property
     def reply(self) -> resp.ReplyError:
-        """The error for them."""
+        """The error reply to a refused write."""
         return resp.ReplyError(b"MISCONF eraft refuses writes: " + self.why.encode())
 
 
@@ -56,7 +56,7 @@ class DiskSpace:
         self.free_bytes = 0
         """The free space when it was last measured."""
         self.room_bytes = 0
-        """The same once the writes and compactions that were under way are done; 0 if unknown."""
+        """The free space after the writes and compactions that were under way; 0 if unknown."""
         self._node_id = node_id
         self._peers = peers
 

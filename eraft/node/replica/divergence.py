@@ -64,7 +64,7 @@ class Check:
 
     @classmethod
     def decode(cls, payload: bytes) -> Check:
-        """Return what `encode` was called on; ProtocolError if the bytes are malformed."""
+        """Return the check in an entry's payload; ProtocolError if the bytes are malformed."""
         try:
             verdict, index, digest = _CHECK.unpack(payload)
             return cls(Verdict(verdict), index, digest)
@@ -87,7 +87,7 @@ class DigestReport:
 
     @classmethod
     def decode(cls, body: bytes) -> DigestReport:
-        """Return what `encode` was called on; ProtocolError if the bytes are malformed."""
+        """Return the report in a DIGEST frame; ProtocolError if the bytes are malformed."""
         if len(body) != _REPORT.size:
             raise ProtocolError(f"digest report of {len(body)} bytes instead of {_REPORT.size}")
         return cls(*_REPORT.unpack(body))

@@ -80,7 +80,7 @@ def encode(addresses: Sequence[ReplicaAddress]) -> bytes:
 
 
 def decode(context: bytes) -> tuple[ReplicaAddress, ...]:
-    """Return what `encode` was given, nothing for an empty context; ProtocolError if malformed."""
+    """Return the addresses in a context, none if it is empty; ProtocolError if malformed."""
     return _ADDRESSES(schema.document(context, _WHERE), _WHERE) if context else ()
 
 

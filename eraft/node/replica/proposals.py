@@ -68,7 +68,7 @@ class Proposals:
         """The proposals since this replica leads, in the order of their indexes."""
         self.pending_bytes = 0
         self.deposed: dict[int, list[Proposal]] = {}
-        """By index: those of earlier leaderships, and the one whose entry is applied in part."""
+        """By index: proposals of earlier leaderships, and one whose entry is applied in part."""
 
     def add(
         self, index: int, term: int, size_bytes: int, waiters: Sequence[Waiter], now_s: float

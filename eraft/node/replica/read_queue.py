@@ -134,7 +134,7 @@ class ReadQueue(shared_state.ReadsBase):
         """Serve deferred reads until the work budget is spent."""
         backlog = self.backlog
         while backlog:
-            _contained(self._serve, backlog.pop())
+            _close_on_error(self._serve, backlog.pop())
             if self._turn.read_budget.spent:
                 self._turn.touch(self._replica)
                 return
@@ -204,10 +204,10 @@ class ReadQueue(shared_state.ReadsBase):
 def _each(reads: list[Read], action: Callable[[Read], None]) -> None:
     """Do something with every read, also after an error in another one."""
     for read in reads:
-        _contained(action, read)
+        _close_on_error(action, read)
 
 
-def _contained(action: Callable[[Read], None], read: Read) -> None:
+def _close_on_error(action: Callable[[Read], None], read: Read) -> None:
     try:
         action(read)
     except Exception as error:

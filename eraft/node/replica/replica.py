@@ -75,14 +75,14 @@ class Replica:
         self.leader_known_s = host.turn.now_s
         """When this replica knew a leader last."""
         self.led_term = hard_state.term
-        """The term of that leader, or that of the start: in a later one, an election has begun."""
+        """The term of the last known leader, or at the start; a later term means an election."""
         self.election_waits = False
         """Whether the next tick does not count for the election timeout."""
         self.reserved = False
         """Whether the next entry is being made over several turns, so that no other may be."""
         self._extended_until_s = 0.0
         self.proposing: Proposer | None = None
-        """None if each write is an entry of its own."""
+        """The batcher of writes, None if each write is an entry of its own."""
         self.reads = ReadQueue(self)
         self.installer = Installer(host, state.gid, state.replica_id)
         self.isolation = Isolation(self, self._retire)
@@ -535,7 +535,7 @@ class Replica:
     def check_rows(self, rows: ReplicaRows) -> None:
         """Raise ProtocolError if the rows of a snapshot do not fit each other."""
 
-    # Of kinds that have a clock
+    # Hooks for the kinds that have a clock
 
     @property
     def clock_ms(self) -> int:

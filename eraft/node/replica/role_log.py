@@ -10,7 +10,7 @@ from eraft.raft import RaftReplica, Reason, Refusal, Role, RoleChange
 logger = logging.getLogger("eraft.replica")
 
 _ROUTINE = frozenset((Reason.OLD_TERM, Reason.HAS_VOTED, Reason.ENTRY_MISSING))
-"""These come with any contested election, and with any follower that catches up."""
+"""Refusals that come with any contested election, and with any follower that catches up."""
 
 
 class RoleLog:
@@ -22,7 +22,7 @@ class RoleLog:
         self._refusals: set[tuple[int, Reason]] = set()
         """The refusals that were logged since there was a leader."""
         self.rejection = ""
-        """The text of the last one; "" while there is a leader."""
+        """The text of the last refusal; "" while there is a leader."""
 
     def on_refused(self, refusal: Refusal) -> None:
         """Log why a peer does not get what it wants, once until there is a leader again."""

@@ -45,7 +45,7 @@ class Skipping:
                 index = position.entry_index
                 self._numbers[index, entries.term(index)].add(position.number)
         self.last_index = max((index for index, _ in self._numbers), default=0)
-        """That of the last entry with such commands, 0 without any."""
+        """The index of the last entry with skipped commands, 0 without any."""
 
     def payload(self, index: int, term: int, logged: bytes) -> bytes:
         """Return the payload to execute for an entry."""
