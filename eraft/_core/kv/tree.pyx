@@ -429,7 +429,7 @@ cdef class Tree:
         It is the same page if only those below have changed, and None if none has.
         """
         cdef int height = data_of(page)[0]
-        cdef uint64_t before = 0
+        cdef uint64_t before = 0, below
         cdef bytes old, child, made
         cdef Cursor at
         if height == 0:
@@ -455,9 +455,8 @@ cdef class Tree:
         if change.growth == 0:
             return page
         made = spliced(page, at.next - 8, at.next, 8, 0)
-        write_big_endian(
-            data_of(made) + (at.next - 8 - data_of(page)), count_below(&at) + <uint64_t>change.growth, 8
-        )
+        below = count_below(&at) + <uint64_t>change.growth
+        write_big_endian(data_of(made) + (at.next - 8 - data_of(page)), below, 8)
         return made
 
     cdef bytes _changed_leaf(self, bytes page, Change *change, bint is_first, bint is_last):

@@ -209,7 +209,8 @@ cdef inline bytes spliced(
 
     Without `items` the caller has to write those bytes.
     """
-    cdef Py_ssize_t head = start - data_of(page), tail = data_of(page) + PyBytes_GET_SIZE(page) - end
+    cdef Py_ssize_t head = start - data_of(page)
+    cdef Py_ssize_t tail = data_of(page) + PyBytes_GET_SIZE(page) - end
     cdef bytes made = PyBytes_FromStringAndSize(NULL, head + size + tail)
     memcpy(data_of(made), data_of(page), <size_t>head)
     write_big_endian(data_of(made) + 1, <uint64_t>(length_of(page) + growth), 2)
