@@ -1,7 +1,8 @@
-"""Limits and timeouts, by name.
+"""The limits and timeouts that users can meet, or that several modules share.
 
-Sizes are in bytes and times in seconds, unless the name says otherwise. If an
-operator may change a limit, the value here is the default of its setting in `node/options.py`.
+Other limits are constants of their module. For a setting, the value here is the default. A limit
+that follows from others is computed, unless logs depend on it. The end of this file asserts the
+other relations.
 """
 
 KIB = 1024
@@ -9,15 +10,21 @@ MIB = 1024 * KIB
 
 COUNT_LIMIT = 1 << 62  # max version, id or row count: the next numbers still fit their fields
 
+# From a value to an entry: each fits the next
+LARGEST_VALUE_BYTES = 16 * MIB  # default and max of `value_size_bytes`
+COMMAND_SIZE_BYTES = 2 * LARGEST_VALUE_BYTES
+TRANSACTION_BYTES = COMMAND_SIZE_BYTES + 64 * KIB  # encoded; Celery sets and publishes a value
+ENTRY_COMMAND_BYTES = COMMAND_SIZE_BYTES + 4 * MIB  # in the form that the log has
+ENTRY_TARGET_BYTES = 1 * MIB
+ENTRY_SIZE_BYTES = ENTRY_COMMAND_BYTES + 4 * ENTRY_TARGET_BYTES  # with the commands before it
+
 # Clients
 VALUE_SIZE_BYTES = 8 * MIB  # that APPEND, SETRANGE or RESTORE make. Logs depend on it
-LARGEST_VALUE_BYTES = 16 * MIB  # default and max of `value_size_bytes`
 DISCARDED_VALUE_BYTES = 512 * MIB  # a larger argument is a protocol error, as in Redis
-DISCARDED_ARGS = 2**31 - 1  # the same for more arguments
+DISCARDED_ARGS = 2**31 - 1  # more arguments are a protocol error
 KEY_SIZE_BYTES = 64 * KIB
-COMMAND_SIZE_BYTES = 32 * MIB
-COMMAND_ARGS = 320 * 1024  # an MSET of COMMAND_KEYS, and more
 COMMAND_KEYS = 128 * 1024  # of one command: they are parsed and checked in one turn
+COMMAND_ARGS = 2 * COMMAND_KEYS + 64 * 1024  # an MSET of so many keys, and more
 TRANSACTION_COMMANDS = 128 * 1024
 ONE_TURN_COMMANDS = 16 * 1024  # writes of a script that replicas apply in one turn: protocol 2
 SCRIPTS = 1000  # in a node's script cache, with at most SCRIPTS_BYTES of text together
@@ -29,7 +36,6 @@ PART_WORK_BYTES = 8 * KIB  # of reading and answering a command of a transaction
 FAST_CALLS_BYTES = 1 * MIB  # of work by compiled handlers between two looks at a script's limits
 WRITE_SET_BYTES = 256 * MIB  # of changed rows, beyond which no further command is executed
 TRANSACTION_WORK_BYTES = 72 * MIB  # cost of a transaction or script in one turn: copies, or an LCS
-TRANSACTION_BYTES = 2 * LARGEST_VALUE_BYTES + 64 * KIB  # encoded; Celery sets and publishes one
 TRANSACTION_VALUES = 64  # in its reply; with more, the leader learns their size on a write set
 WATCHED_KEYS = 16 * 1024  # of a connection: EXEC looks at all of them in one turn
 WATCHED_BYTES = 4 * MIB  # of their names
@@ -44,17 +50,19 @@ BITFIELD_OPERATIONS = 1024  # of one command: take up to 10 ms
 SERVER_COMMAND_ARGS = 1024  # of a server command
 REPLY_SIZE_BYTES = 32 * MIB  # of a reply that is made at once; a long read may always have as much
 ENCODED_AT_ONCE_BYTES = 256 * KIB  # of the reply to a long read: takes up to 10 ms
-REPLY_SLICE_BYTES = 1 * MIB  # of such a reply, that is relayed or sent in a turn
+REPLY_SLICE_BYTES = 1 * MIB  # of the reply to a long read, that is relayed or sent in a turn
 RESERVED_REPLY_BYTES = 4 * MIB  # for the unanswered writes of a connection; further ones wait
 READS_BEFORE_WRITE = 64  # in a pipeline, that share its entry; more ask for a read index
-ENTRY_REPLY_BYTES = 256 * MIB  # of values in the replies to an entry, far above what is admitted
+ENTRY_REPLY_BYTES = 256 * MIB  # of values in the replies to an entry
 INLINE_SIZE_BYTES = 64 * KIB
 CLIENT_CONNECTIONS = 12_000
-CLIENT_OUTPUT_BYTES = 64 * MIB  # of a connection's waiting replies, or CLIENT_MEMORY_BYTES if more
+CLIENT_OUTPUT_BYTES = 2 * REPLY_SIZE_BYTES  # unread by a client, or CLIENT_MEMORY_BYTES if more
 CLIENT_MEMORY_BYTES = 512 * MIB  # of all connections: incomplete commands and unread replies
 CLIENT_STALLED_S = 10.0  # that a client may neither send nor read while others wait for its memory
 OWN_PAGES_BYTES = 4 * MIB  # freed blocks of memory from this size on return to the machine at once
-HEAP_SPARE_BYTES = 16 * MIB  # of smaller ones, that stay at the end of a heap for the next ones
+HEAP_SPARE_BYTES = (
+    16 * MIB
+)  # of small freed blocks, that stay at the end of a heap for the next ones
 HEAP_TRIM_S = 30.0  # after which the free pages of the heap return to the machine
 HEAP_TRIM_LOAD = 0.05  # if the event loop was busy for less than this share of that time
 UNCOUNTED_BYTES = 4 * KIB  # of a connection's memory: up to this size it is not counted
@@ -88,41 +96,41 @@ LOOKUP_STEPS = 4  # of an element that is looked up or kept; one that is only re
 STEP_BYTES = 256  # of an element, that count as a further step
 TRIM_SLACK = 100  # entries too many, from which a stream is trimmed with `~`
 STREAM_ENTRY_BYTES = 16 * MIB  # of the fields and values of one entry, in RESP
-STREAM_ENTRY_FIELDS = 60_000  # so that an entry fits the command that restores it
-CONSUMER_NAME_BYTES = 240  # of a group's or a consumer's name: both fit ITEM_NAME_BYTES with an id
+STREAM_ENTRY_FIELDS = 60_000
+CONSUMER_NAME_BYTES = 240  # of a group's or a consumer's name
 SWEPT_ROWS = 1024  # of garbage in a tick
 SWEPT_PER_PAGE = 2  # further rows, for each page that was added
 MEASURED_PER_WRITE = 256  # elements; see `shardkv.types.measuring`
-MEASURE_AFTER_WRITES = 16  # the same, for a collection of any size
+MEASURE_AFTER_WRITES = 16  # writes, for a collection of any size
 MEASURED_KEYS = 1024  # of a group, that wait to be measured
 SMALL_COLLECTION = 128  # elements, which one call of ZSCAN returns, as in Redis
-SMALL_HASH = 512  # the same for HSCAN
-SMALL_INTEGER_SET = 512  # the same for a set of integers, which are returned in order
+SMALL_HASH = 512  # fields, which one call of HSCAN returns
+SMALL_INTEGER_SET = 512  # integers, which one call of SSCAN returns, in order
 LONG_READS = 4  # at a time in a group; each has a thread and a snapshot of the store
-TRIAL_SLICES = 32  # that as many further ones get, so that none of moderate length waits
+TRIAL_SLICES = 32  # for a read that finds all runners busy: none of moderate length waits
 SORTED_AT_ONCE = 4 * 1024  # elements: takes 3 ms
 
 # The relay
-RELAY_BATCH_BYTES = 1 * MIB  # of the commands in a batch, and one more
-RELAY_COMMAND_BYTES = 256  # that a fast-path command counts besides: so a batch has up to 4096
-RELAY_SLOW_COMMAND_BYTES = 4 * KIB  # the same for any other command
+RELAY_BATCH_BYTES = ENTRY_TARGET_BYTES  # of the commands in a batch, and one more
+RELAY_COMMAND_BYTES = RELAY_BATCH_BYTES // 4096  # that a fast-path command counts besides its size
+RELAY_SLOW_COMMAND_BYTES = 4 * KIB  # that a slow-path command counts besides its size
 RELAY_CHECKED_ARGS = 2 * 1024  # of a batch, that the leader checks in Python: takes 10 ms
 RELAY_COUNTED_MESSAGES = 8  # of a transaction; with more, the leader counts their receivers
 RELAY_CACHED_WAITS = 256  # blocking commands that a leader need not check again
 RELAY_CACHED_WAIT_BYTES = 1 * KIB  # of each
 RELAY_RESERVED_BYTES = 16 * MIB  # that the replies to a batch may be expected to have
-RELAY_REPLIES_BYTES = 35 * MIB  # that they can have: they fit a frame, a chunk and an entry
+RELAY_REPLIES_BYTES = ENTRY_COMMAND_BYTES - MIB  # of a batch's replies and writes
 RELAY_SHARE = 0.85  # of the recent clients, for which a batch lingers
 RELAY_FEW_CLIENTS = 4  # that do not count for that share: so few never wait
 RELAY_LINGER_S = 0.001
 RELAY_BUSY_S = 0.3  # after which a leader tells that it is still at work on a batch
 RELAY_SILENT_S = 1.0  # without any answer, after which a batch is sent again
 RELAY_LONG_QUEUES = 32  # for the long reads of a database: so many clients need not share one
-RELAY_PIECES_KEPT_S = 10.0  # for a front that does not ask for the next one
+RELAY_PIECES_KEPT_S = 10.0  # for a front that does not ask for the next piece
 RELAY_BYTES_PER_S = 8 * MIB  # a large batch may take so much longer
 WATCH_SEARCH_BYTES = 16 * MIB  # of entries, in which a new leader looks for a watched key
 WAIT_RENEW_S = 2.0  # after which a node tells the leader again that a client waits
-WAIT_LEASE_S = 7.0  # without that, after which the leader drops the wait
+WAIT_LEASE_S = 3.5 * WAIT_RENEW_S  # without a renewal, after which the leader drops the wait
 WAIT_MESSAGES = 128  # in a frame: take 4 ms
 
 # Blocking commands
@@ -140,7 +148,7 @@ PATTERN_PREFIX_BYTES = 64  # by which a subscribed pattern is found
 SUBSCRIBER_OUTPUT_BYTES = 32 * MIB  # default of client-output-buffer-limit pubsub: the hard limit
 SUBSCRIBER_SOFT_BYTES = 8 * MIB  # the soft limit
 SUBSCRIBER_SOFT_S = 60
-SUBSCRIBER_MEMORY_SHARE = 3 / 8  # of CLIENT_MEMORY_BYTES; from a half on, all clients would wait
+SUBSCRIBER_MEMORY_SHARE = 3 / 8  # of CLIENT_MEMORY_BYTES
 EVENT_RINGS_BYTES = 64 * MIB  # of all replicas of a node
 EVENT_RING_S = 60.0
 EVENTS_FRAME_BYTES = 1 * MIB  # or the events of one entry
@@ -149,8 +157,7 @@ EVENTS_WAIT_S = 0.05  # for which the replies to a batch wait for the events bef
 FOLLOW_AGAIN_S = 0.5  # without an answer, after which a request is repeated
 FOLLOW_BACKOFF_S = 2.0  # up to which that time doubles
 FOLLOW_LINGER_S = 60.0  # for which a node follows the groups after its last subscriber
-CENSUS_BYTES = 64 * MIB  # of the counts of other nodes; further names are not counted
-CHANNELS_FRAME_BYTES = 128 * KIB  # of such counts; less than PEER_BULK_BYTES, to stay in order
+SUBSCRIBER_COUNTS_BYTES = 64 * MIB  # of other nodes; further names are not counted
 UNFLUSHED_BYTES = 4 * MIB  # of the messages that subscribers collect for one push each
 DELIVERY_WORK_BYTES = 8 * MIB  # in a turn
 PUSH_WORK_BYTES = 128  # of a message for each of its subscribers
@@ -188,13 +195,13 @@ SCRIPT_LOG_LINE_BYTES = 1 * KIB
 LONG_SCRIPT_S = 5.0  # of CPU time
 WRITE_TIME_S = 100e-6  # that a long script gets besides for each of its writes
 COMMAND_TIME_SHARE = 1 / 20  # of the time in commands without a compiled handler counts for that
-LONG_SLICE_S = 0.01  # of CPU time, after which it gives way
+LONG_SLICE_S = 0.01  # of CPU time, after which a long script yields
 LONG_SCRIPT_MEMORY_BYTES = 64 * MIB  # nothing interrupts the collection of this much
 LONG_SCRIPT_REPLY_ITEMS = 500_000  # more do not fit into that memory
 
 # Timeouts that a client notices
 HOLD_NO_LEADER_S = 1.5
-HOLD_LONGEST_S = 3.75  # with slow elections: the answer comes within the 5 s that clients wait
+HOLD_LONGEST_S = 3.75  # with slow elections
 ANSWER_DEADLINE_S = 2.5
 LEAD_STALE_S = 3.0
 CUT_OFF_LEADER_S = 15.0  # without any leader, after which even a node with a majority is cut off
@@ -206,9 +213,6 @@ LEADERLESS_S = 3.0  # min time before a group can be recovered: it may elect a l
 HELD_RESUMED = 512  # of the connections that wait for a leader, at each tick and announcement
 
 # Proposals and the log
-ENTRY_TARGET_BYTES = 1 * MIB
-ENTRY_SIZE_BYTES = 40 * MIB
-ENTRY_COMMAND_BYTES = ENTRY_SIZE_BYTES - 4 * ENTRY_TARGET_BYTES  # other commands have the rest
 BATCH_LINGER_S = 0.002  # linger between two entries or read index rounds while others are in flight
 APPLY_DELAY_S = 0.010  # by a follower for which nobody waits
 APPLY_AT_ONCE_BYTES = 64 * KIB  # in an append, for which a follower has a turn
@@ -219,11 +223,11 @@ SHARE_WINDOW_S = 0.050  # over which that share is averaged
 PROPOSALS_PENDING = 4 * 1024
 WRITE_BATCHES = 255  # write batches of a node that the fast path can address with one byte
 LOG_TAIL_BYTES = 64 * MIB
-APPEND_SIZE_BYTES = 1 * MIB
+APPEND_SIZE_BYTES = ENTRY_TARGET_BYTES
 APPENDS_IN_FLIGHT = 2
 APPEND_BYTES_IN_FLIGHT = 4 * MIB
 UNCOMMITTED_BYTES = 64 * MIB
-UNAPPLIED_BYTES = 2 * MIB  # of a leader's entries, which the next write would have to wait for
+UNAPPLIED_BYTES = 2 * ENTRY_TARGET_BYTES  # of a leader's entries: the next write waits for them
 CONF_MEMBERS = 64
 CONF_CHANGES = 64
 CONF_CONTEXT_BYTES = 64 * KIB
@@ -232,10 +236,10 @@ DEV_SEGMENT_BYTES = 16 * MIB  # of `eraft dev`, whose start waits for the first 
 LOG_RETENTION_BYTES = 1024 * MIB
 FLUSH_LOG_BYTES = 64 * MIB  # logged since the last flush: a restart reads this much again
 FLUSH_INTERVAL_S = 600.0
-FLUSH_RETRY_S = 1.0  # after one for which the disk had no room
+FLUSH_RETRY_S = 1.0  # after a flush for which the disk had no room
 COMPACT_INTERVAL_S = 20.0  # min time between two compactions that free deleted ranges
-GARBAGE_BYTES = 8 * MIB  # of deleted rows, below which no compaction is made for them
-GARBAGE_CHECK_S = 5.0  # between two estimates of them
+GARBAGE_BYTES = 8 * MIB  # of deleted rows, below which no compaction is made
+GARBAGE_CHECK_S = 5.0  # between two estimates of the deleted rows
 URGENT_PASS_SHARE = 0.1  # of the time, for compactions of a full disk that may free nothing
 THROTTLE_S = 2.0  # for which a node with a nearly full disk applies nothing, to compact first
 COMPACTION_SLICE_GROUPS = 256  # examined for each record, to free old segments
@@ -260,12 +264,12 @@ SLOW_SYNC_KEPT_S = 30.0  # for which an idle node still takes its disk for slow
 LONGEST_SYNC_S = 5.0  # to which election timeouts adapt
 
 # Hosts with their own state machine
-HOSTED_PAYLOAD_BYTES = 32 * MIB
+HOSTED_PAYLOAD_BYTES = COMMAND_SIZE_BYTES
 
 # Snapshots
 SNAPSHOT_CHUNK_BYTES = 256 * KIB
-SNAPSHOT_CHUNK_LIMIT_BYTES = 40 * MIB  # a row is never split, whatever its size
-SNAPSHOT_WINDOW_BYTES = 1 * MIB  # sent and not acknowledged by the receiver
+SNAPSHOT_CHUNK_LIMIT_BYTES = ENTRY_SIZE_BYTES  # a row is never split, whatever its size
+SNAPSHOT_WINDOW_BYTES = 4 * SNAPSHOT_CHUNK_BYTES  # sent and not acknowledged by the receiver
 SNAPSHOT_SLICE_ROWS = 512  # read in one turn: takes less than 1 ms
 SNAPSHOT_BYTES_PER_S = 32 * MIB
 SNAPSHOT_BURST_S = 0.1
@@ -292,12 +296,13 @@ MOVES_REMEMBERED = 64  # by the leader of their source, for STATUS
 MOVE_BURST_S = 0.1  # for which the rate limit may be exceeded
 
 # Peers
-PEER_FRAME_BYTES = 48 * MIB
 PEER_FRAME_TARGET_BYTES = 4 * MIB
+PEER_FRAME_BYTES = ENTRY_SIZE_BYTES + 2 * PEER_FRAME_TARGET_BYTES
 SHARED_ENTRIES_BYTES = 256 * KIB  # from here on not copied into frames: a copy is expensive
 MESSAGE_HEADER_BYTES = 128
 PEER_OUTPUT_BYTES = 64 * MIB
 PEER_BULK_BYTES = 256 * KIB
+CHANNELS_FRAME_BYTES = PEER_BULK_BYTES // 2  # of subscriber counts: a bulk frame could be overtaken
 PEER_HANDSHAKE_BYTES = 16 * KIB
 PEER_HANDSHAKE_S = 2.0
 PEER_REQUESTS = 8  # frames of one connection in a round of the event loop, without Raft's
@@ -305,7 +310,7 @@ PEER_LASTS_S = 2.0  # before a connection replaces an earlier one of the same no
 UNKNOWN_PEERS = 64  # connections that have not finished their handshake
 REFUSALS_LOGGED = 1024  # different ones within `REFUSALS_AGAIN_S`
 REFUSALS_AGAIN_S = 3600.0  # until the same refusal is logged again
-UNKNOWN_PEER_BYTES = 1 * MIB  # of an incomplete frame on one of them
+UNKNOWN_PEER_BYTES = 1 * MIB  # of an incomplete frame before the handshake
 
 # TLS, new connections and the admin port
 HANDSHAKES_AT_ONCE = 64  # per port, except client ports; a further connection ends the oldest
@@ -320,7 +325,6 @@ ACCEPTED_AT_ONCE = 8  # new connections to a port in one round of the event loop
 CLIENTS_ACCEPTED_AT_ONCE = 64  # the kernel drops those that wait; they try again a second later
 CLIENTS_BEGUN_AT_ONCE = 8  # of these are served from that round on
 ADMIN_CONNECTIONS = 64
-ADMIN_COMMAND_BYTES = 9 * MIB  # more than a config table
 
 # The HTTP port
 WEB_CONNECTIONS = 64
@@ -331,6 +335,7 @@ METRICS_GROUPS = 512  # with more of them on a node, /metrics has only their sum
 
 # The config table
 TABLE_SIZE_BYTES = 8 * MIB
+ADMIN_COMMAND_BYTES = TABLE_SIZE_BYTES + MIB
 TABLE_NODES = 128  # every node has PEER_LINKS connections with every other one
 TABLE_GROUPS = 4 * 1024
 TABLE_REMOVED_NODES = 64 * 1024
@@ -342,7 +347,7 @@ MOVE_BUCKETS = 256  # of one move: larger ranges of buckets take several moves
 MOVE_RANGES = 4 * 1024  # of buckets in one request of an operator
 LOAD_RANGES = 1024  # of buckets, for which an operator's request gives statistics
 GROUP_REPLICAS = 7
-GROUP_LEAVING = 14  # leaving replicas: all others after a recovery, and again after a second one
+GROUP_LEAVING = 2 * GROUP_REPLICAS  # all others after a recovery, and again after a second one
 PROMOTE_WITHIN_ENTRIES = 128  # max lag of a learner that is promoted to a voter
 RECONCILE_TRANSFERS = 3  # attempts to transfer leadership before a leader removes itself
 GROUP_WEIGHT = 1_000_000
@@ -435,7 +440,7 @@ CLOCK_STEER_S = 10.0  # in which that clock corrects its error, if the share all
 LEADS_INTERVAL_S = 1.0
 BALANCE_INTERVAL_S = 10.0  # a node transfers the leadership of at most one group in this time
 STOP_TRANSFER_S = 2.0  # a stop waits this long for leadership transfers and for relayed commands
-SHUT_DOWN_S = 10.0  # after that, it waits this long for the disk
+SHUT_DOWN_S = 10.0  # after the transfers, a stop waits this long for the disk
 
 # Work per turn of the event loop
 JOB_SLICES = 16
@@ -447,9 +452,9 @@ MATCH_WORK_BYTES = 16 * KIB  # of keys that are compared with a pattern in one s
 SCAN_SLICE_S = 0.002  # in RocksDB, after which a scan may pause
 SCAN_TOMBSTONES = 512  # that RocksDB skips in one call: takes 0.2 ms
 KEYS_LOADED = 512  # at a time into the index of a replica, after a start
-KEYS_LOADED_WORK_BYTES = 3 * MIB  # which takes as long as to copy this much
+KEYS_LOADED_WORK_BYTES = 3 * MIB  # of loading limits.KEYS_LOADED keys
 ROWS_FETCHED_BYTES = 1 * MIB  # copied from the store at a time, or a single larger row
-MIN_CACHE_BYTES = 48 * MIB  # of `cache_bytes`; NODE_BYTES includes it
+MIN_CACHE_BYTES = 48 * MIB  # of `cache_bytes`
 MAX_CACHE_BYTES = 1024 * 1024 * MIB
 CACHE_SHARE = 1 / 4  # of a node's spare memory; the kernel caches files too
 BUDGET_SHARE = 1 / 3  # of a node's memory, and of its spare disk space: large writes are staged
@@ -458,7 +463,7 @@ CACHE_SEGMENT_BYTES = 128 * KIB  # of the row cache, evicted at a time: takes le
 CACHE_TABLE_BYTES = 4 * MIB  # of the row cache for each of its hash tables, which grow one by one
 CACHE_DELETED_RANGES = 256  # with which a cached row is compared: takes as long as to read it anew
 CACHED_ROW_BYTES = 16 * KIB
-LARGE_ROWS = 64 * 1024  # larger than that, whose keys a replica keeps in memory
+LARGE_ROWS = 64 * 1024  # rows too large for the row cache, whose keys a replica keeps in memory
 COUNTED_ROW_BYTES = 1 * KIB  # from here on, a row that replaces another one counts alone
 WRITE_BEHIND_TICKS = 40  # that rows wait for a larger batch, in which each costs less
 WRITE_TICK_ROWS = 1024  # from here on a tick writes them, and no other replica's: takes 2 ms
@@ -468,13 +473,13 @@ WRITE_BEHIND_ROWS = 16 * 1024
 WRITE_BEHIND_BYTES = 8 * MIB
 OVERLAY_ROWS = 64 * 1024  # in one batch they block the event loop for 0.15 s
 OVERLAY_BYTES = 64 * MIB
-STAGED_ROWS = 48 * 1024  # from here on an overlay is written in slices, and twice
-STAGED_BYTES = 12 * MIB  # more than short entries add to WRITE_BEHIND_BYTES in a turn
+STAGED_ROWS = OVERLAY_ROWS * 3 // 4  # from here on an overlay is written in slices, and twice
+STAGED_BYTES = WRITE_BEHIND_BYTES + 4 * MIB  # short entries add less in a turn
 SLICE_ROWS = 4 * 1024  # of a staged write, in one batch: takes 10 ms
 SLICE_BYTES = 1 * MIB
 EXPIRY_INDEX_MS = 1000  # granularity of the expiry index: so a new TTL rarely needs another row
 EXPIRE_BATCH = 512  # of expired keys that are removed in a tick, or as many as are written
-EXPIRE_AT_ONCE = 64  # of them in an entry: takes each replica less than 1 ms
+EXPIRE_AT_ONCE = 64  # expired keys in an entry: takes each replica less than 1 ms
 SWEEP_EXPIRY_ENTRIES = 2 * 1024  # of the expiry index, per tick after buckets left: takes 2 ms
 EXPIRE_CHECKS = 8 * 1024  # due expiry index entries checked to find an EXPIRE_BATCH of keys
 APPLY_SLICE_BYTES = 1 * MIB
@@ -482,15 +487,15 @@ APPLY_SLICE_BYTES = 1 * MIB
 # Work is counted in copied bytes; 1 MiB takes about 0.3 ms. Other work counts as the bytes that
 # could be copied in the same time.
 CHEAP_WRITE_BYTES = 128 * KIB  # max cost of a write that shares an entry with many others
-EXPENSIVE_WRITE_BYTES = 8 * MIB  # of expensive writes in one entry, or a single one that costs more
 COPIES_PER_BYTE = 8  # a replica's work for each byte of an entry, in copied bytes
+EXPENSIVE_WRITE_BYTES = COPIES_PER_BYTE * ENTRY_TARGET_BYTES  # in an entry, or one dearer write
 COMMAND_WORK_BYTES = 1 * KIB  # of a command that is executed, without its values
 ELEMENT_WORK_BYTES = 4 * KIB  # of an element that the interpreter reads or changes
 TREE_WORK_BYTES = 256 * KIB  # after which a tree gives its command a chance to pause
 STORE_READ_WORK_BYTES = 16 * KIB  # of a read that bypasses the row cache, without its row
 DIGIT_WORK_BYTES = 32  # of a digit that INCRBYFLOAT adds: 1e4900 has 4901
 DUMP_WORK_PER_BYTE = 4  # of the payload of DUMP or RESTORE, for its checksum
-APPLY_WORK_BYTES = 8 * MIB  # of the entries that are applied in a turn
+APPLY_WORK_BYTES = COPIES_PER_BYTE * APPLY_SLICE_BYTES  # of the entries that are applied in a turn
 LONG_RECORD_BYTES = 2 * MIB  # a turn that logs this much applies nothing, or others wait too long
 PAIR_WORK_BYTES = 4  # of two bytes, one of each value, that LCS compares
 READ_WORK_BYTES = 8 * MIB  # of the reads that are served in a turn
@@ -499,13 +504,13 @@ REQUEST_WORK_BYTES = 16 * KIB  # of a request on the slow path, without its repl
 REQUEST_WORK_PER_BYTE = 16  # of a request, or of the reply to a server command
 PATTERN_WORK_PER_BYTE = 2 * KIB  # of a pattern that a node compares with its own names
 ANSWER_WORK_BYTES = 8 * MIB  # of the requests that are started or continued in a turn
-CLIENT_WORK_BYTES = 1 * MIB  # of those requests of one connection
+CLIENT_WORK_BYTES = ANSWER_WORK_BYTES // 8  # of the requests of one connection
 LIGHT_INPUT_BYTES = 4 * KIB  # a connection that waits with no more than this is resumed first
 
 # Prefetching of rows that the page cache does not have
 FAST_READ_S = 50e-6  # a read of a small row that takes longer has probably waited for the disk
-FAST_READ_BYTES_PER_S = 512 * MIB  # a larger row may take so much longer
-SLOW_READS_S = 0.004  # of waits for the disk that fast reads have not made up for: it begins
+FAST_READ_BYTES_PER_S = 512 * MIB  # a large row may take so much longer than limits.FAST_READ_S
+SLOW_READS_S = 0.004  # of waits for the disk that fast reads have not made up for: prefetch
 PREFETCH_PROBE_TICKS = 10  # between two reads on the event loop, which show if it is still needed
 PREFETCH_TICKS = 100  # in which none of those has waited for the disk: it ends
 DISK_WAIT_WORK_BYTES = 2 * MIB  # of a read for which the event loop has waited
@@ -543,3 +548,23 @@ LEARN_NODES = 7
 LEARN_CLICKS = 100  # in a link
 LEARN_MS = 20_000  # of simulated time
 LEARN_SCENE_S = 10  # of CPU time, for a user's own scene: a long one takes a second
+
+# Sizes: whatever a node admits, it can log, send and answer
+assert VALUE_SIZE_BYTES <= LARGEST_VALUE_BYTES < TOKEN_REPLIES_BYTES <= REPLY_SIZE_BYTES
+assert TRANSACTION_BYTES + FAST_CALLS_BYTES < ENTRY_COMMAND_BYTES, "the writes of a script"
+assert RELAY_RESERVED_BYTES < REPLY_SIZE_BYTES < RELAY_REPLIES_BYTES - RELAY_BATCH_BYTES
+assert ELEMENTS_REPLY_BYTES <= REPLY_SIZE_BYTES <= ENTRY_REPLY_BYTES // 8
+assert ENTRY_SIZE_BYTES < UNCOMMITTED_BYTES and PEER_FRAME_BYTES < PEER_OUTPUT_BYTES
+assert 2 * STREAM_ENTRY_FIELDS < COMMAND_ARGS and STREAM_ENTRY_BYTES < COMMAND_SIZE_BYTES, "restore"
+assert 2 * CONSUMER_NAME_BYTES + 32 <= ITEM_NAME_BYTES, "a group, a consumer and an id are one name"
+assert ITEM_NAME_BYTES < ITEM_BYTES < PAGE_BYTES // 3 and PAGE_BYTES < CACHED_ROW_BYTES
+assert CACHED_ROW_BYTES < CHEAP_WRITE_BYTES < EXPENSIVE_WRITE_BYTES, "the parser copies cached rows"
+assert WRITE_BEHIND_ROWS < STAGED_ROWS and STAGED_BYTES < OVERLAY_BYTES
+assert SUBSCRIBER_MEMORY_SHARE < 1 / 2, "from a half on, all clients would wait"
+assert MIN_CACHE_BYTES < NODE_BYTES, "that includes the cache"
+
+# Times
+assert HEARTBEAT_TICKS < ELECTION_TICKS < HOLD_NO_LEADER_S / TICK_S / 2, "holds outlast elections"
+assert 0 < ANSWER_DEADLINE_S - HOLD_NO_LEADER_S < 5 - HOLD_LONGEST_S, "clients wait for 5 s"
+assert RELAY_BUSY_S < RELAY_SILENT_S < HOLD_LONGEST_S and EVENTS_PROGRESS_S < FOLLOW_AGAIN_S
+assert SCRIPT_COMPILE_S < SCRIPT_TIME_S <= TRANSACTION_SCRIPTS_S < ELECTION_TICKS * TICK_S

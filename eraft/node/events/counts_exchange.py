@@ -105,7 +105,7 @@ class CountsExchange:
             return
         self._expected[node_id] = sequence + 1, self._turn.now_s
         counts, others = nodes[node_id], (it for it in self._expected if it != node_id)
-        limit_bytes = limits.CENSUS_BYTES - sum(nodes[it].size_bytes for it in others)
+        limit_bytes = limits.SUBSCRIBER_COUNTS_BYTES - sum(nodes[it].size_bytes for it in others)
         for scope, name, count in told:
             if counts.size_bytes < limit_bytes or name in counts.tables[scope]:
                 counts.set(scope, name, count)

@@ -61,8 +61,10 @@ def test_in_cluster_mode_a_node_counts_its_own_subscribers() -> None:
     assert [messages(it) for it in clients] == [[b"1"]] * 3
 
 
-def test_channels_beyond_the_census_are_delivered_but_not_counted(world, monkeypatch) -> None:
-    monkeypatch.setattr(limits, "CENSUS_BYTES", 1)
+def test_channels_beyond_the_limit_of_counts_are_delivered_but_not_counted(
+    world, monkeypatch
+) -> None:
+    monkeypatch.setattr(limits, "SUBSCRIBER_COUNTS_BYTES", 1)
     subscribed(world, 2, "SUBSCRIBE first")
     client = subscribed(world, 2)
     assert ask(world, "PUBLISH first 1", "PUBLISH news 2") == replies(1, 0)
