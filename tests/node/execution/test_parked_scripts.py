@@ -1,0 +1,59 @@
+"""The prefetch for a request on a write set skips no check, and is little work."""
+
+import pytest
+
+from eraft._impl import frames
+from eraft.node.relay import relay_frames
+from eraft.node.relay.relay_frames import WRITES, Answer
+from eraft.shardkv import keys_read
+from tests.node.disk.cold_store import KEYS, cold
+from tests.node.relay.fronts import deliver, intercept
+from tests.sim.conversation import encoded
+from tests.sim.opening import opened
+
+INCR = b"return redis.call('INCR', KEYS[1])"
+
+
+def test_a_script_that_waits_for_its_rows_does_not_write_during_a_pause() -> None:
+    world, client = cold()
+    operator = world.connect(client.node_id)
+    client.ask(encoded(b"EVAL", INCR, b"1", KEYS[1]))  # a new script would wait to be compiled
+    client.received = b""
+    world.conditions.read_us = (20_000, 20_000)
+    client.send(encoded(b"EVAL", INCR, b"1", KEYS[0]))
+    operator.send("CLIENT PAUSE 60000 WRITE")
+    world.tick(3)
+    assert (operator.received, client.received) == (b"+OK\r\n", b"")
+
+
+@pytest.mark.parametrize(
+    "command", [(b"EVAL",), (b"EVAL", b"return 1", b"5"), (b"_EXEC",), (b"_EXEC", b"", b"", b"x")]
+)
+def test_a_malformed_request_is_refused_while_reads_are_slow(command) -> None:
+    world = opened(mode="standalone")
+    leader = world.leader(1)
+    world.nodes[leader].store.read_times.slow = True
+    answers = intercept(world, leader, frames.RELAYED)
+    commands = encoded(b"_AS", b"default", b"", encoded(*command))
+    body = relay_frames.encode_request((WRITES, 0, 1, 1, 1), 0, commands, [])
+    deliver(world, leader % 3 + 1, frames.RELAY, leader, body)
+    assert [relay_frames.decode_answer(it)[1] for _, it in answers] in (
+        [Answer.REFUSED],
+        [Answer.UNLOGGED],
+    )
+
+
+@pytest.mark.slow
+def test_a_batch_is_not_searched_for_keys_again_with_each_short_list(monkeypatch) -> None:
+    world, seen, original = opened(mode="standalone"), [], keys_read.keys_read
+    clients = [world.connect(world.leader(1)) for _ in range(40)]
+    monkeypatch.setattr(keys_read, "keys_read", lambda *it: seen.append(1) or original(*it))
+    for client in clients:
+        client.ask("MULTI", 500 * encoded(b"GET", b"k"), 'EVAL "return 1" 0')
+        client.received = b""
+    world.nodes[world.leader(1)].store.read_times.slow = True
+    for client in clients:
+        client.send("EXEC")
+    world.until(lambda: all(it.received for it in clients))
+    searched = len(seen)
+    assert searched <= 3 * 500 * len(clients)
