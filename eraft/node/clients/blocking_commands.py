@@ -20,8 +20,8 @@ from eraft._impl import resp
 from eraft.node.clients.attempts import Attempt, PopAttempt, ReadAttempt
 from eraft.node.clients.authorization import authorize
 from eraft.node.clients.cluster import key_commands
-from eraft.node.clients.cluster.paused_router import Paused
 from eraft.node.clients.connection import Connection
+from eraft.node.clients.paused_router import Paused
 from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER
 from eraft.node.routing import router
 from eraft.node.shards.shard_replica import ShardReplica

@@ -24,8 +24,8 @@ from eraft.node.clients.client_states import (
     WRITE_QUEUED,
     State,
 )
-from eraft.node.clients.cluster.paused_router import Paused
 from eraft.node.clients.cluster.shard_reads import FastPathReads
+from eraft.node.clients.paused_router import Paused
 from eraft.node.clients.service import Service
 from eraft.node.execution.caller import Caller
 from eraft.node.execution.reading import KeyRead
@@ -181,7 +181,8 @@ class Connection(connection_input.ConnectionInput):
     def sync_session(self) -> None:
         """Let the parser admit fast-path commands to the transaction, or to their groups."""
         parser, session = self.parser, self.session
-        parser.fast = session.allows_fast_path and not self.service.monitors.active
+        needs_dispatch = self.service.monitors.active or self.service.context.pause.stops(True)
+        parser.fast = session.allows_fast_path and not needs_dispatch
         parser.queue = None if session.transaction is None else session.transaction.batch
         parser.queue_bucket = -1
         parser.admits_multi = self.service.router.logs_transactions and not session.watching

@@ -7,9 +7,9 @@ from random import Random
 
 from eraft.node.auth.authenticator import Authenticator
 from eraft.node.clients.blocked_clients import BlockedClients
-from eraft.node.clients.cluster.paused_router import PausedRouter
 from eraft.node.clients.cluster.redirects import Redirects
 from eraft.node.clients.cluster.write_batches import WriteBatches
+from eraft.node.clients.paused_router import PausedRouter
 from eraft.node.clients.waiting_clients import WaitingClients
 from eraft.node.commands.context import ServerContext, Usage
 from eraft.node.commands.statistics import Statistics
@@ -98,7 +98,7 @@ class Service:
         self.monitors = Monitors(turn, self.clients, slow)
         self.count_receivers = subscriber_counts.receivers
         self.relays = relays
-        relays.is_paused, relays.is_stalled = self.context.pause.stops, self.is_stalled
+        relays.is_stalled = self.is_stalled
         relays.on_batch_drained = self.waiting.on_batch_drained
 
     def is_stalled(self, replies: ReplyQueue) -> bool:
@@ -113,7 +113,8 @@ class Service:
         self.router = PausedRouter(self._router, self.context.pause) if paused else self._router
         self.batches.pause(paused)
         self.waiting.route_soon()
-        self.relays.route_again()
+        for client in self.clients.values():
+            client.sync_session()
 
     def count_waits(self) -> int:
         """Return how many blocking commands wait in the queues of the groups led here.

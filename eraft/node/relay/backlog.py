@@ -78,13 +78,11 @@ def put_last(backlog: list[Run], replies: object) -> None:
     backlog.sort(key=lambda run: run.waiter.queue is replies)
 
 
-def next_batch(
-    backlog: list[Run], is_stalled: Callable[[Any], bool], only: set[Sender] | None = None
-) -> tuple[list[Run], int]:
+def next_batch(backlog: list[Run], is_stalled: Callable[[Any], bool]) -> tuple[list[Run], int]:
     """Take the next batch out of a backlog, but nothing of connections that have to wait.
 
-    Also return the size of the commands that are left because the batch is full or is `only` for
-    others. Stalled ones must not fill the next batch, so they count as memory of their clients.
+    Also return the size of the commands that are left only because the batch is full. The others
+    must not fill the next batch, so they count as the memory of their connections.
     """
     taken, left, stalled = [], [], {}
     taken_bytes = left_bytes = 0
@@ -97,7 +95,7 @@ def next_batch(
         if stalled[queue]:
             left.append(run)
             stalled_bytes[queue] += size_bytes
-        elif taken_bytes < limits.RELAY_BATCH_BYTES and (only is None or run.waiter in only):
+        elif taken_bytes < limits.RELAY_BATCH_BYTES:
             taken.append(run)
             taken_bytes += size_bytes
         else:

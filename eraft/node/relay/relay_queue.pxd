@@ -35,12 +35,11 @@ cdef class RelayQueue:
     cdef bint _lingers(self) except -1
 
     @cython.locals(flight=_Flight)
-    cdef _Flight _take(self, set only)
+    cdef _Flight _take(self)
 
     @cython.locals(flight=_Flight)
     cpdef drain(self)
 
-    cdef set _unpaused(self)
     cdef tuple _take_batch(self)
     cdef tuple _attempt(self, _Flight flight)
     cdef _note_slow(self, _Flight flight)

@@ -44,7 +44,6 @@ class Front(Protocol):
     turn: Turn
     channel: Channel
     authenticator: Authenticator
-    is_paused: Callable[[bool], bool]
     is_stalled: Callable[[Any], bool]
     on_batch_drained: Callable[[], None]
     after_events: Callable[[int, int, Callable[[], None]], None]
@@ -58,9 +57,8 @@ class Front(Protocol):
 class PendingScripts(PendingReply):
     """The pending reply to a command that runs cached scripts, with their texts."""
 
-    __slots__ = ("reads_only", "texts")
+    __slots__ = ("texts",)
     texts: list[bytes]
-    reads_only: bool
 
 
 class _Flight:
@@ -174,8 +172,8 @@ class RelayQueue:
         """Begin the next batch, or repeat the present one if that is due."""
         if self._flight is None and self._lingers():
             return
-        if self._flight is None and ((only := self._unpaused()) is None or only):
-            self._flight = self._take(only)
+        if self._flight is None:
+            self._flight = self._take()
             self._number += 1
             if self._flight is not None:
                 self._flight.alive_s -= self._delay_s
@@ -201,34 +199,16 @@ class RelayQueue:
         self._turn.linger(self, self._linger_until_s)
         return True
 
-    def _unpaused(self) -> set[Sender] | None:
-        """Return the waiters that CLIENT PAUSE lets through, or None for all.
-
-        Read-only scripts pass a pause of writes, unless they follow a write of their connection.
-        """
-        front = self._front
-        if not front.is_paused(self._kind == WRITES):
-            return None
-        passing, held = set[Sender](), set()
-        if not front.is_paused(False):
-            for waiter in [*[run.waiter for run in self._backlog], *self.batch.waiters]:
-                queue = cast(Sender, waiter).queue
-                if type(waiter) is not PendingScripts or not waiter.reads_only:
-                    held.add(queue)
-                elif queue not in held and not front.is_stalled(queue):
-                    passing.add(waiter)
-        return passing
-
-    def _take(self, only: set[Sender] | None) -> _Flight | None:
+    def _take(self) -> _Flight | None:
         now_s, count = self._turn.now_s, self.batch.count
-        if not (self._backlog or self._dropped or only):
+        if not (self._backlog or self._dropped):
             waiters, commands = self._take_batch()
             return _Flight(waiters, commands, count, now_s) if count else None
         self._spill()
         self._dropped.clear()
         served, self._served = self._served, None
         backlog.put_last(self._backlog, served)
-        runs, left_bytes = backlog.next_batch(self._backlog, self._front.is_stalled, only)
+        runs, left_bytes = backlog.next_batch(self._backlog, self._front.is_stalled)
         self.batch.charge(left_bytes)
         if not runs:
             return None

@@ -30,8 +30,6 @@ from eraft.shardkv.command_table.specs import ALL_COMMANDS
 class Relays:
     """The `Front` of all queues. The owner of the connections sets the callbacks."""
 
-    is_paused: Callable[[bool], bool]
-    """Returns whether CLIENT PAUSE stops writes, or with False reads."""
     is_stalled: Callable[[Any], bool]
     """Returns whether the connection of these pending replies has no room for further ones."""
     on_batch_drained: Callable[[], None]

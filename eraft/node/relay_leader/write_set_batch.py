@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from eraft import limits
 from eraft._impl import reply_codec
+from eraft.errors import InvariantViolation
 from eraft.node.execution import reading
 from eraft.node.execution.caller import Caller
 from eraft.node.execution.transaction_calls import TOO_MUCH_WORK
@@ -34,6 +35,7 @@ from eraft.shardkv.watching import Watched, has_absent_key
 from eraft.shardkv.write_set import WriteSet
 
 _KINDS: Final = (Kind.READ, Kind.WRITE, Kind.SCRIPT, Kind.KEYSPACE, Kind.PUBLISH)
+_PREFETCHED_BYTES: Final = 64 * limits.KIB  # of a batch: the rest may come again with the next one
 _TOO_LARGE: Final = (
     b"the writes and the reply exceed %d bytes together" % limits.RELAY_REPLIES_BYTES
 )
@@ -66,9 +68,16 @@ class WriteSetBatch(Script):
         return [sha1 for sha1 in names if sha1 not in self._scripts.cache]
 
     def row_keys(self) -> list[bytes]:
-        decode = relay_frames.decode_command
-        commands = (decode(it[-1]) if it[0] == relay_frames.AS else it for it in self._commands)
-        return reading.row_keys(self._batch.shard, commands, self._batch.tag)
+        commands, left_bytes = [], _PREFETCHED_BYTES
+        for args in self._commands:
+            is_wrapped = args[0] == relay_frames.AS
+            commands.append(relay_frames.decode_command(args[-1]) if is_wrapped else args)
+            if (left_bytes := left_bytes - sum(map(len, args))) < 0:
+                break
+        try:
+            return reading.row_keys(self._batch.shard, commands, self._batch.tag)
+        except InvariantViolation:  # the command in an `_AS` is checked only before it runs
+            return []
 
     def execute(self, calls: ScriptCalls, data: WriteSet) -> Outcome:
         batch = self._batch

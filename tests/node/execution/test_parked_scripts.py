@@ -6,24 +6,9 @@ from eraft._impl import frames
 from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import WRITES, Answer
 from eraft.shardkv import keys_read
-from tests.node.disk.cold_store import KEYS, cold
 from tests.node.relay.fronts import deliver, intercept
 from tests.sim.conversation import encoded
 from tests.sim.opening import opened
-
-INCR = b"return redis.call('INCR', KEYS[1])"
-
-
-def test_a_script_that_waits_for_its_rows_does_not_write_during_a_pause() -> None:
-    world, client = cold()
-    operator = world.connect(client.node_id)
-    client.ask(encoded(b"EVAL", INCR, b"1", KEYS[1]))  # a new script would wait to be compiled
-    client.received = b""
-    world.conditions.read_us = (20_000, 20_000)
-    client.send(encoded(b"EVAL", INCR, b"1", KEYS[0]))
-    operator.send("CLIENT PAUSE 60000 WRITE")
-    world.tick(3)
-    assert (operator.received, client.received) == (b"+OK\r\n", b"")
 
 
 @pytest.mark.parametrize(

@@ -12,9 +12,9 @@ from functools import partial
 from typing import Any
 
 from eraft._impl import resp
-from eraft.node.clients.cluster.paused_router import Paused
 from eraft.node.clients.cluster.shard_reads import ScanRead
 from eraft.node.clients.connection import Connection
+from eraft.node.clients.paused_router import Paused
 from eraft.node.clients.service import Service
 from eraft.node.replica.proposals import CLUSTER_DOWN, OUTCOME_UNKNOWN
 from eraft.node.routing.router import FROZEN

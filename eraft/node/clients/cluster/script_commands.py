@@ -10,9 +10,9 @@ from eraft import limits
 from eraft._impl import apply, hashing, resp
 from eraft.fast_syntax import READ, WRITE
 from eraft.node.clients.cluster import keyless_scripts
-from eraft.node.clients.cluster.paused_router import Paused
 from eraft.node.clients.cluster.shard_reads import SettledRead
 from eraft.node.clients.connection import Connection, PendingScript
+from eraft.node.clients.paused_router import Paused
 from eraft.node.execution import reading
 from eraft.node.execution.invocation import Invocation
 from eraft.node.execution.write_sets import WriteSetRequest

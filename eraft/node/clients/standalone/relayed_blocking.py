@@ -39,7 +39,9 @@ class _RelayedBlocked(Blocked):
         return self._service.relays.queue(self._connection.session.database, kind)
 
     def _step(self) -> None:
-        if self._request.resolve_ids is not None:
+        if self._service.context.pause.stops(self._spec.kind is Kind.WRITE):
+            self._service.waiting.hold(self)
+        elif self._request.resolve_ids is not None:
             self._probe()
         elif self._wait is None and (self._has_tried or self._spec.kind is Kind.WRITE):
             self._enter()

@@ -13,6 +13,7 @@ from eraft import databases, limits
 from eraft._impl import resp
 from eraft.node.clients.cluster.keyspace_scans import Flushes
 from eraft.node.clients.connection import Connection
+from eraft.node.clients.paused_router import Paused
 from eraft.node.execution.invocation import Invocation
 from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import KINDS, LONG_READS, READS, WRITES
@@ -20,7 +21,7 @@ from eraft.node.relay.relay_queue import PendingScripts, RelayQueue
 from eraft.node.replica.proposals import CLUSTER_DOWN
 from eraft.node.session.reply_queue import PendingReply
 from eraft.shardkv.command_table import tags, validation
-from eraft.shardkv.command_table.specs import CommandSpec, Kind, spec_of
+from eraft.shardkv.command_table.specs import CommandSpec, Kind
 from eraft.shardkv.errors import Aborted
 from eraft.shardkv.watching import Watched
 
@@ -117,7 +118,9 @@ def enter(
         queue = service.relays.queue(database, own)
     else:
         queue = service.relays.for_long_reads(database)
-    if connection.replies.writing not in (0, queue.mark):
+    if service.context.pause.stops(kind == WRITES and "readonly" not in spec.flags):
+        connection.hold_for_route(spec, args, since_s, Paused())
+    elif connection.replies.writing not in (0, queue.mark):
         connection.hold_for_replies(spec, args)
     elif not queue.batch.full:
         return queue
@@ -158,7 +161,4 @@ def send_to_write_set(
     wrapper.append(relay_frames.encode_command(command))
     if texts and len(wrapper[-1]) + sum(map(len, texts.values())) > limits.ENTRY_COMMAND_BYTES:
         raise Aborted(_TOO_LARGE)  # a leader that lacks the scripts gets all in one frame
-    pending = send(connection, queue, wrapper, since_s, PendingScripts)
-    pending.texts, pending.reads_only = list(texts.values()), "readonly" in spec_of(command).flags
-    if pending.reads_only:
-        queue.wake()  # it may pass paused writes
+    send(connection, queue, wrapper, since_s, PendingScripts).texts = list(texts.values())
