@@ -7,8 +7,10 @@ import os
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any, Final
 
+from eraft.cli.files import text_files
 from eraft.cli.files.toml_file import EXPECTED
 from eraft.errors import ConfigError
+from eraft.node.options import Setting
 
 _PREFIX: Final = "ERAFT_"
 _TRUTHS: Final = {
@@ -29,13 +31,15 @@ def text(name: str) -> str:
     return os.environ.get(variable(name), "").strip()  # a file of them may have Windows' line ends
 
 
-def read(kinds: Mapping[str, type]) -> dict[str, Any]:
+def read(settings: Mapping[str, Setting]) -> dict[str, Any]:
     """Return the settings whose variables are not empty; ConfigError names a wrong one."""
-    return {name: _typed(name, kind) for name, kind in kinds.items() if text(name)}
+    return {name: _typed(name, it) for name, it in settings.items() if text(name)}
 
 
-def _typed(name: str, kind: type) -> Any:
-    given = text(name)
+def _typed(name: str, setting: Setting) -> Any:
+    given, kind = text(name), setting.kind
+    if setting.is_path:
+        return text_files.path(given)
     try:
         return _TRUTHS[given.lower()] if kind is bool else kind(given)
     except (KeyError, ValueError):

@@ -1,54 +1,42 @@
 """A node's settings, from a TOML file and from flags. Flags override the file."""
 
 import argparse
-import ast
 import difflib
-import inspect
-from collections.abc import Iterator, Mapping
-from dataclasses import asdict
+from collections.abc import Mapping
 from functools import partial
-from itertools import pairwise
-from typing import Any, Final, get_type_hints
+from typing import Any, Final
 
 from eraft.cli import address
 from eraft.cli.files import text_files, toml_file
 from eraft.errors import ConfigError
 from eraft.node import skipped_commands
-from eraft.node.options import PORTS, SETTINGS, NodeOptions
+from eraft.node.options import PORTS, SETTINGS, NodeOptions, Setting
 
-KINDS: Final = {name: it for name, it in get_type_hints(NodeOptions).items() if name in SETTINGS}
-DEFAULTS: Final = asdict(NodeOptions(""))
-NUMBERS: Final = [name for name, kind in KINDS.items() if kind in (int, float)]
-ADDRESSES: Final = [name for name, it in SETTINGS.items() if it.metavar == "H:P"]
-_NODE_PATHS: Final = [name for name, it in SETTINGS.items() if it.metavar in ("DIR", "FILE")]
-PATHS: Final = (*_NODE_PATHS, "certs", "password_file")
-"""Settings of `eraft serve` and `eraft up` that are paths."""
+ADDRESSES: Final = tuple(name for name, it in SETTINGS.items() if it.takes == "H:P")
+PATHS: Final = tuple(name for name, it in SETTINGS.items() if it.is_path)
+TLS_FILES: Final = ("tls_cert", "tls_key", "tls_ca")
 
 
-def _read_help() -> Iterator[tuple[str, str]]:
-    """Yield each setting with its docstring as a phrase. Only the source has those of fields."""
-    declaration = ast.parse(inspect.getsource(NodeOptions)).body[0]
-    for statements in pairwise(ast.iter_child_nodes(declaration)):
-        match statements:
-            case ast.AnnAssign(ast.Name(name)), ast.Expr(ast.Constant(str(text))):
-                yield name, text[0].lower() + text[1:].removesuffix(".")
-
-
-HELP: Final = dict(_read_help())
-
-
-def add_flags(parser: argparse.ArgumentParser, without: tuple[str, ...] = ()) -> None:
-    """Add a flag for each setting, numbers last; the namespace has only the given flags."""
-    for name in sorted((it for it in SETTINGS if it not in without), key=lambda it: it in NUMBERS):
-        setting, text = SETTINGS[name], HELP[name].replace("%", "%%")
-        add = partial(parser.add_argument, flag(name), default=argparse.SUPPRESS)
-        if KINDS[name] is bool:
-            add(action="store_true", help=text)
+def add_flags(
+    parser: argparse.ArgumentParser,
+    settings: Mapping[str, Setting] = SETTINGS,
+    without: tuple[str, ...] = (),
+) -> None:
+    """Add a flag for each setting; the namespace has only the flags that are given."""
+    for name, it in settings.items():
+        if name in without:
+            continue
+        add = partial(parser.add_argument, dest=name, default=argparse.SUPPRESS)
+        text = it.text.replace("%", "%%") + (it.zero and f"; 0 for {it.zero}")
+        if it.default is True:
+            add(flag(f"no_{name}"), action="store_false", help=f"do not {text}")
+        elif it.kind is bool:
+            add(flag(name), action="store_true", help=text)
         else:
+            text += f" (default {it.default})" if it.default != "" else ""
+            form = str(it.takes or "NAME") if it.kind is str else "N"
             add(
-                type=text_files.path if name in PATHS else KINDS[name],
-                metavar="N" if name in NUMBERS else "|".join(setting.choices) or setting.metavar,
-                help=text if DEFAULTS[name] == "" else f"{text} (default {DEFAULTS[name]})",
+                flag(name), type=text_files.path if it.is_path else it.kind, metavar=form, help=text
             )
 
 
@@ -64,7 +52,7 @@ def flag_words(name: str, value: object) -> list[str]:
 
 def given_flags(args: argparse.Namespace) -> dict[str, Any]:
     """Return the settings that were given as flags."""
-    return {name: value for name, value in vars(args).items() if name in KINDS}
+    return {name: value for name, value in vars(args).items() if name in SETTINGS}
 
 
 def load(path: str | None, flags: Mapping[str, Any]) -> NodeOptions:
@@ -87,8 +75,9 @@ def load(path: str | None, flags: Mapping[str, Any]) -> NodeOptions:
     return options
 
 
-def read_file(path: str, kinds: Mapping[str, type] = KINDS) -> dict[str, Any]:
+def read_file(path: str, settings: Mapping[str, Setting] = SETTINGS) -> dict[str, Any]:
     """Return the settings in a TOML file; ConfigError for unknown names and wrong types."""
+    kinds = {name: it.kind for name, it in settings.items()}
     values = toml_file.read(path, kinds)
     for name, value in values.items():
         if name not in kinds:
@@ -97,8 +86,9 @@ def read_file(path: str, kinds: Mapping[str, type] = KINDS) -> dict[str, Any]:
             if isinstance(value, dict):
                 hint = f": settings have no sections, so remove the line [{name}]"
             raise ConfigError(f"{path}: unknown key {name!r}{hint}; known keys: {', '.join(kinds)}")
-        found = _typed(path, name, value, kinds[name])
-        values[name] = text_files.path_beside(found, path) if name in PATHS and found else found
+        values[name] = _typed(path, name, value, kinds[name])
+        if value and settings[name].is_path:
+            values[name] = text_files.path_beside(value, path)
     return values
 
 
@@ -118,48 +108,49 @@ def _typed(path: str, name: str, value: Any, kind: type) -> Any:
 def check(options: NodeOptions, named: Mapping[str, str]) -> None:
     """Refuse values with which a node cannot run; `named` has the source of each."""
     named = {name: named.get(name, name) for name in SETTINGS}
-    for name, value in asdict(options).items():
-        _check_value(name, value, named[name])
+    for name, setting in SETTINGS.items():
+        _check_value(name, setting, getattr(options, name), named[name])
     if options.peers_at:
-        listed = address.named(options.peers_at, named["peers_at"], "NODE_ID=HOST:PEERPORT")
+        what = named["peers_at"]
+        listed = address.named(options.peers_at, what, "NODE_ID=HOST:PEERPORT")
         for index, (name, where) in enumerate(listed):
-            address.parse(where, named["peers_at"])
+            address.parse(where, what)
             if name in dict(listed[:index]):
-                raise ConfigError(f"{named['peers_at']}: {name} is listed twice")
+                raise ConfigError(f"{what}: {name} is listed twice")
     skipped_commands.parse(options.skip_commands, named["skip_commands"])
-    bound: dict[str, str] = {}
-    for name in PORTS:
-        text = getattr(options, name)
-        if text and not text.endswith(":0") and bound.setdefault(text, name) != name:
-            raise ConfigError(f"{named[name]}: {text} is already the {bound[text]} address")
+    bound = [getattr(options, name) for name in PORTS]
+    for n, text in enumerate(bound):
+        if text and text in bound[:n] and not text.endswith(":0"):
+            other = PORTS[bound.index(text)]
+            raise ConfigError(f"{named[PORTS[n]]}: {text} is already the {other} address")
     _check_tls(options, named)
     if options.election_ticks <= options.heartbeat_ticks:
         raise ConfigError(
-            f"{named['election_ticks']}: {options.election_ticks} has to be more than "
-            f"heartbeat_ticks, which is {options.heartbeat_ticks}: otherwise every "
+            f"{named['election_ticks']}: {options.election_ticks} has to be "
+            f"more than heartbeat_ticks, which is {options.heartbeat_ticks}: otherwise every "
             "heartbeat comes too late"
         )
 
 
-def _check_value(name: str, value: Any, source: str) -> None:
-    """Refuse a value that the declaration of its setting does not allow."""
-    setting = SETTINGS[name]
-    if name in ADDRESSES and (value or name in ("peer", "admin")):
-        address.parse(value, source, port_zero=name in PORTS)
-    if setting.choices and value not in setting.choices:
-        raise ConfigError(f"{source}: {value!r} is not {' or '.join(setting.choices)}")
-    minimum = 0 if setting.share else setting.min
-    if name in NUMBERS and not minimum <= value <= setting.max:  # refuses NaN too
-        raise ConfigError(f"{source}: {value} is not from {minimum} to {setting.max}")
-    if setting.share and 0 < value < setting.min:
-        hint = "0 stands for a share of the machine's memory"
-        raise ConfigError(f"{source}: {value} is less than {setting.min}; {hint}")
+def _check_value(name: str, setting: Setting, value: Any, what: str) -> None:
+    if isinstance(setting.takes, tuple):
+        minimum, maximum = setting.takes
+        if setting.zero and 0 < value < minimum:
+            raise ConfigError(
+                f"{what}: {value} is less than {minimum}; 0 stands for {setting.zero}"
+            )
+        minimum = 0 if setting.zero else minimum
+        if not minimum <= value <= maximum:  # refuses NaN too
+            raise ConfigError(f"{what}: {value} is not from {minimum} to {maximum}")
+    elif "|" in setting.takes and value not in setting.takes.split("|"):
+        raise ConfigError(f"{what}: {value!r} is not {setting.takes.replace('|', ' or ')}")
+    elif name in ADDRESSES and (value or name in ("peer", "admin")):
+        address.parse(value, what, port_zero=name in PORTS)
 
 
 def _check_tls(options: NodeOptions, named: Mapping[str, str]) -> None:
-    files = ("tls_cert", "tls_key", "tls_ca")
-    given = [name for name in files if getattr(options, name)]
-    missing = [name for name in files if name not in given]
+    given = [name for name in TLS_FILES if getattr(options, name)]
+    missing = [name for name in TLS_FILES if name not in given]
     if given and missing:
         raise ConfigError(f"{named[given[0]]} needs {' and '.join(missing)} too")
     for name in ("client_tls", "tls_only", "tls_client_certs"):

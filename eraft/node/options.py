@@ -1,11 +1,10 @@
-"""The settings of a node, each declared once: as a field of `NodeOptions`.
+"""The settings of one node.
 
-Flags, the TOML file, the environment, CONFIG GET and the table in docs/operations.md follow from
-a field's type, its `Setting`, its default and its docstring, which is the help.
+Flags, keys of the file, variables, CONFIG GET and docs/reference.md follow from these declarations.
 """
 
-from dataclasses import KW_ONLY, dataclass, fields
-from typing import Annotated, Final
+from dataclasses import KW_ONLY, dataclass, field, fields
+from typing import Any, Final, TypeVar, cast
 
 from eraft import limits
 from eraft.limits import KIB, MIB
@@ -14,25 +13,31 @@ PORTS: Final = ("client", "client_tls", "peer", "admin", "http")
 """The ports that a node can have; `peer` and `admin` it must have."""
 _GIB: Final = 1024 * MIB
 _TIB: Final = 1024 * _GIB
+_T = TypeVar("_T")
 
 
 @dataclass(slots=True, frozen=True)
 class Setting:
-    """The properties of a setting that its type does not tell. A number has to have bounds."""
+    """The declaration of a setting."""
 
-    min: float = 0
-    max: float = 0
-    share: bool = False
-    """Whether 0 is accepted too, and stands for a share of the machine's memory."""
-    choices: tuple[str, ...] = ()
-    metavar: str = "NAME"
-    """The form of a text. H:P is checked as an address; DIR and FILE are expanded as paths."""
+    kind: type
+    text: str
+    takes: str | tuple[float, float] = ""
+    """The min and max of a number, or the form of a string as `--help` shows it.
+    `H:P` is checked as an address and `a|b` as a choice; `DIR` and `FILE` are paths."""
+    default: Any = ""
+    zero: str = ""
+    """The meaning of 0, if that is accepted below the min."""
     redis: bytes = b""
     """The name under which CONFIG GET shows the value."""
 
+    @property
+    def is_path(self) -> bool:
+        return self.takes in ("DIR", "FILE")
 
-_Address = Annotated[str, Setting(metavar="H:P")]
-_File = Annotated[str, Setting(metavar="FILE")]
+
+def _setting(default: _T, text: str, takes: str | tuple[float, float] = "", **more: Any) -> _T:
+    return field(default=default, metadata=dict(more, default=default, text=text, takes=takes))
 
 
 @dataclass(slots=True, frozen=True)
@@ -40,93 +45,91 @@ class NodeOptions:
     """The settings of one node; all other values are fixed in `eraft.limits`.
 
     Addresses are host:port; a port of 0 takes a free one. "" means that there is no such port.
-    Instead of a share of the memory, a node in a program of your own takes a fixed size.
+    Where `eraft serve` takes a share of the memory, a node in a program of your own takes a fixed
+    size. `peers_at` is dialled if a node does not answer at its address in the config table.
     """
 
-    data_dir: Annotated[str, Setting(metavar="DIR", redis=b"dir")]
-    """The node's data directory, made by `eraft init`."""
+    data_dir: str = field(
+        metadata={"text": "data directory, made by `eraft init`", "takes": "DIR", "redis": b"dir"}
+    )
     # Programs give these by position too, so their order never changes.
-    client: _Address = "127.0.0.1:6379"
-    """Address for Redis clients without TLS; '' for none."""
-    peer: _Address = "127.0.0.1:16379"
-    """Address for the other nodes."""
-    admin: _Address = "127.0.0.1:26379"
-    """Address for `eraft status` and `eraft meta`."""
-    advertise_client: _Address = ""
-    """Address that clients are told, if it differs from the bound one."""
-    advertise_peer: _Address = ""
-    """Address that other nodes are told, if it differs from the bound one."""
-    advertise_admin: _Address = ""
-    """Address that `eraft status` is told, if it differs from the bound one."""
-    tick_s: Annotated[float, Setting(0.001, 10)] = limits.TICK_S
-    """Length of a Raft tick in seconds."""
-    election_ticks: Annotated[int, Setting(2, 1000)] = limits.ELECTION_TICKS
-    """Ticks without a leader until an election; drawn from n to 2n."""
-    heartbeat_ticks: Annotated[int, Setting(1, 999)] = limits.HEARTBEAT_TICKS
-    """Ticks between two heartbeats."""
-    check_ticks: Annotated[int, Setting(1, 10_000_000)] = limits.CHECK_TICKS
-    """Ticks between two comparisons of the replicas of a group."""
-    balance_interval_s: Annotated[float, Setting(0.1, 86400)] = limits.BALANCE_INTERVAL_S
-    """Seconds between two checks whether leaders are spread evenly, over nodes, then machines."""
-    segment_size_bytes: Annotated[int, Setting(64 * KIB, _GIB)] = limits.SEGMENT_SIZE_BYTES
-    """Size of a segment of the write-ahead log; less on a small disk."""
-    log_tail_bytes: Annotated[int, Setting(64 * KIB, _GIB)] = limits.LOG_TAIL_BYTES
-    """Log entries kept in memory for slow followers, of all groups."""
-    log_retention_bytes: Annotated[int, Setting(MIB, _TIB)] = limits.LOG_RETENTION_BYTES
-    """Log kept on disk for followers that were away, while there is room; less on a small disk."""
-    free_disk_bytes: Annotated[int, Setting(MIB, _TIB)] = limits.FREE_DISK_BYTES
-    """All writes are refused while less than this is free; less on a small disk."""
-    connections: Annotated[int, Setting(1, 10**6, redis=b"maxclients")] = limits.CLIENT_CONNECTIONS
-    """Max client connections at the same time."""
-    value_size_bytes: Annotated[
-        int, Setting(KIB, limits.LARGEST_VALUE_BYTES, redis=b"proto-max-bulk-len")
-    ] = limits.LARGEST_VALUE_BYTES
-    """Size of the largest value."""
+    client: str = _setting("127.0.0.1:6379", "address for clients without TLS; '' for none", "H:P")
+    peer: str = _setting("127.0.0.1:16379", "address for the other nodes", "H:P")
+    admin: str = _setting("127.0.0.1:26379", "address for `eraft status` and `eraft meta`", "H:P")
+    advertise_client: str = _setting("", "address that clients are told, if it differs", "H:P")
+    advertise_peer: str = _setting("", "address that other nodes are told, if it differs", "H:P")
+    advertise_admin: str = _setting("", "address that `eraft status` is told, if it differs", "H:P")
+    tick_s: float = _setting(limits.TICK_S, "length of a Raft tick in seconds", (0.001, 10))
+    election_ticks: int = _setting(
+        limits.ELECTION_TICKS, "ticks without a leader until an election; from n to 2n", (2, 1000)
+    )
+    heartbeat_ticks: int = _setting(limits.HEARTBEAT_TICKS, "ticks between heartbeats", (1, 999))
+    check_ticks: int = _setting(
+        limits.CHECK_TICKS, "ticks between comparisons of the replicas of a group", (1, 10_000_000)
+    )
+    balance_interval_s: float = _setting(
+        limits.BALANCE_INTERVAL_S, "seconds between checks of the spread of leaders", (0.1, 86400)
+    )
+    segment_size_bytes: int = _setting(
+        limits.SEGMENT_SIZE_BYTES, "size of a log segment; less on a small disk", (64 * KIB, _GIB)
+    )
+    log_tail_bytes: int = _setting(
+        limits.LOG_TAIL_BYTES, "log in memory for slow followers, of all groups", (64 * KIB, _GIB)
+    )
+    log_retention_bytes: int = _setting(
+        limits.LOG_RETENTION_BYTES,
+        "log kept on disk for followers that were away; less on a small disk",
+        (MIB, _TIB),
+    )
+    free_disk_bytes: int = _setting(
+        limits.FREE_DISK_BYTES, "free space that any write needs; less on a small disk", (MIB, _TIB)
+    )
+    connections: int = _setting(
+        limits.CLIENT_CONNECTIONS, "max client connections", (1, 1_000_000), redis=b"maxclients"
+    )
+    value_size_bytes: int = _setting(
+        limits.LARGEST_VALUE_BYTES,
+        "size of the largest value",
+        (KIB, limits.LARGEST_VALUE_BYTES),
+        redis=b"proto-max-bulk-len",
+    )
     _: KW_ONLY
-    client_tls: _Address = ""
-    """Address for Redis clients with TLS; none without it."""
-    http: _Address = ""
-    """Address for /metrics, /health and /ready; none without it."""
-    advertise_client_tls: _Address = ""
-    """Address that clients with TLS are told, if it differs."""
-    advertise_http: _Address = ""
-    """Address of the HTTP port that others are told, if it differs."""
-    machine: str = ""
-    """Name of the machine; replicas of a group belong on different ones."""
-    zone: str = ""
-    """Name of the room, building or region; replicas of a group belong in different ones."""
-    tls_cert: _File = ""
-    """This node's certificate, made by `eraft certs`; with it, the node speaks TLS too."""
-    tls_key: _File = ""
-    """The key of tls_cert."""
-    tls_ca: _File = ""
-    """The certificate of the cluster's CA."""
-    tls_only: bool = False
-    """Refuse peers, operators and visitors that speak no TLS."""
-    tls_client_certs: bool = False
-    """Let clients with TLS in only with a certificate of the cluster."""
-    client_memory_bytes: Annotated[
-        int, Setting(limits.COMMAND_SIZE_BYTES, _TIB, redis=b"maxmemory-clients")
-    ] = limits.CLIENT_MEMORY_BYTES
-    """Max memory for unfinished commands and unread replies, of all clients."""
-    log_format: Annotated[str, Setting(choices=("text", "json"))] = "text"
-    """Text, or json with one object a line."""
-    insecure: bool = False
-    """Let other machines in without TLS, and without a password as long as there is none."""
-    cache_bytes: Annotated[
-        int, Setting(limits.MIN_CACHE_BYTES, limits.MAX_CACHE_BYTES, share=True)
-    ] = 0
-    """Max memory for cached rows and blocks; 0 for a share of the machine's."""
-    peers_at: Annotated[str, Setting(metavar="ID=H:P,...")] = ""
-    """Where to dial nodes or machines that do not answer at their addresses in the config table."""
-    loopback: bool = False
-    """Serve clients, operators and HTTP at 127.0.0.1 too."""
-    script_time_s: Annotated[float, Setting(0.1, 600)] = limits.LONG_SCRIPT_S
-    """Seconds of CPU time after which a script ends without any effect."""
-    command_memory_bytes: Annotated[int, Setting(limits.MIN_BUDGET_BYTES, _TIB, share=True)] = 0
-    """Max memory that one command may take; 0 for a share of the machine's."""
-    skip_commands: Annotated[str, Setting(metavar="GROUP:INDEX:NUMBER,...")] = ""
-    """Logged commands that stop their group and are not to be executed."""
+    client_tls: str = _setting("", "address for clients with TLS; none without it", "H:P")
+    http: str = _setting("", "address for /metrics, /health and /ready; none without it", "H:P")
+    advertise_client_tls: str = _setting("", "address told to TLS clients, if it differs", "H:P")
+    advertise_http: str = _setting("", "HTTP address that others are told, if it differs", "H:P")
+    machine: str = _setting("", "name of the machine; replicas of a group belong on different ones")
+    zone: str = _setting("", "room, building or region; replicas belong in different ones")
+    tls_cert: str = _setting("", "this node's certificate, made by `eraft certs`", "FILE")
+    tls_key: str = _setting("", "the key of tls_cert", "FILE")
+    tls_ca: str = _setting("", "the certificate of the cluster's CA", "FILE")
+    tls_only: bool = _setting(False, "refuse peers, operators and visitors that speak no TLS")
+    tls_client_certs: bool = _setting(False, "TLS clients need a certificate of the cluster")
+    client_memory_bytes: int = _setting(
+        limits.CLIENT_MEMORY_BYTES,
+        "max memory for unfinished commands and unread replies",
+        (limits.COMMAND_SIZE_BYTES, _TIB),
+        redis=b"maxmemory-clients",
+    )
+    log_format: str = _setting("text", "text, or json with one object a line", "text|json")
+    insecure: bool = _setting(False, "let other machines in without a password while there is none")
+    cache_bytes: int = _setting(
+        0,
+        "max memory for cached rows and blocks",
+        (limits.MIN_CACHE_BYTES, limits.MAX_CACHE_BYTES),
+        zero="a share of the machine's memory",
+    )
+    peers_at: str = _setting("", "where nodes or machines are now, if all have moved", "ID=H:P,...")
+    loopback: bool = _setting(False, "serve clients, operators and HTTP at 127.0.0.1 too")
+    script_time_s: float = _setting(
+        limits.LONG_SCRIPT_S, "CPU seconds after which a script ends without any effect", (0.1, 600)
+    )
+    command_memory_bytes: int = _setting(
+        0, "max memory that one command may take", (MIB, _TIB), zero="a third of the node's memory"
+    )
+    skip_commands: str = _setting(
+        "", "logged commands that stop their group and are to be skipped", "GROUP:INDEX:NUMBER,..."
+    )
 
     @property
     def election_s(self) -> float:
@@ -134,6 +137,6 @@ class NodeOptions:
         return self.election_ticks * self.tick_s
 
 
-SETTINGS: Final[dict[str, Setting]] = {
-    it.name: getattr(it.type, "__metadata__", [Setting()])[0] for it in fields(NodeOptions)
+SETTINGS: Final = {
+    it.name: Setting(cast(type, it.type), **it.metadata) for it in fields(NodeOptions)
 }

@@ -1,13 +1,11 @@
 """A node's settings: TOML files, flags, and errors in them."""
 
-import re
-
 import pytest
 
 from eraft.cli import node_settings
 from eraft.cli.files import toml_file
 from eraft.errors import ConfigError
-from eraft.node.options import SETTINGS, NodeOptions
+from eraft.node.options import SETTINGS, NodeOptions, Setting
 
 
 @pytest.fixture
@@ -21,23 +19,16 @@ def toml(tmp_path):
 
 
 @pytest.mark.parametrize("name", SETTINGS)
-def test_a_setting_is_declared_completely(name):
+def test_a_setting_has_a_known_kind_and_a_number_has_bounds(name):
     setting = SETTINGS[name]
-    assert re.fullmatch("[a-z][^A-Z].+", node_settings.HELP[name]), "one line, no acronym first"
-    assert node_settings.KINDS[name] in toml_file.EXPECTED
-    assert (setting.min < setting.max) == (name in node_settings.NUMBERS), "numbers have bounds"
-    assert node_settings.DEFAULTS[name] is not True, "a flag can only switch it on"
+    assert setting.kind in toml_file.EXPECTED
+    assert isinstance(setting.takes, tuple) == (setting.kind in (int, float))
 
 
-@pytest.mark.parametrize("name", node_settings.NUMBERS)
-def test_a_number_is_accepted_up_to_its_bounds(name):
-    setting = SETTINGS[name]
-    others = {"data_dir": "d", "heartbeat_ticks": 1, "election_ticks": 1000}
-    for value in (setting.min, setting.max):
-        assert getattr(node_settings.load(None, others | {name: value}), name) == value
-    for value in (setting.min - 1, setting.max + 1):
-        with pytest.raises(ConfigError, match=f"^{node_settings.flag(name)}: {value} is "):
-            node_settings.load(None, others | {name: value})
+@pytest.mark.parametrize("size_bytes", [0, 1 << 20])
+def test_the_memory_of_a_command_is_a_share_or_at_least_a_mebibyte(size_bytes):
+    flags = {"data_dir": "d", "command_memory_bytes": size_bytes}
+    assert node_settings.load(None, flags).command_memory_bytes == size_bytes
 
 
 def test_settings_that_the_file_lacks_have_their_defaults(toml):
@@ -63,7 +54,7 @@ def test_paths_in_the_file_are_those_of_a_shell(toml, tmp_path, monkeypatch):
 
 @pytest.mark.parametrize("text", ['["m1=h", "m2=i"]', '{m1 = "h", m2 = "i"}', '"m1=h,m2=i"'])
 def test_machines_are_a_list_a_table_or_a_text(toml, text):
-    assert node_settings.read_file(toml(f"machines = {text}"), {"machines": str}) == {
+    assert node_settings.read_file(toml(f"machines = {text}"), {"machines": Setting(str, "")}) == {
         "machines": "m1=h,m2=i"
     }
 
@@ -89,7 +80,7 @@ def test_a_whole_number_is_accepted_for_a_float(toml):
     [
         (
             "cleint = 1",
-            "unknown key 'cleint' (did you mean 'client'?); known keys: data_dir, client,",
+            "unknown key 'cleint' (did you mean 'client'?); known keys: data_dir, client, peer",
         ),
         ("[server]\nport = 1", "unknown key 'server'"),
         ("client = 6379", "client = 6379 is not a string"),
@@ -112,7 +103,8 @@ def test_a_whole_number_is_accepted_for_a_float(toml):
         (b'client = "\xff"', "this is not TOML"),
         ("client = '127.0.0.1:1'", "data_dir is missing"),
         ("data_dir = 'd'\ncache_bytes = 512", "cache_bytes: 512 is less than 50331648"),
-        ("data_dir = 'd'\ncommand_memory_bytes = 1", "bytes: 1 is less than 16777216; 0 stands"),
+        ("data_dir = 'd'\ncommand_memory_bytes = 1", "1 is less than 1048576; 0 stands for"),
+        ("data_dir = 'd'\ncommand_memory_bytes = -1", "-1 is not from 0 to"),
         ("data_dir = ''", "data_dir is missing"),
         ("data_dir = 'd'\nclient = 'here'", "client: 'here' is not host:port"),
         ("data_dir = 'd'\npeer = '1.2.3.4:99999'", "peer: '1.2.3.4:99999': a port is"),

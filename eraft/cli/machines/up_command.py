@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from eraft import limits
 from eraft.cli import address, credentials, environment, node_settings
-from eraft.cli.arguments import Commands, add_command, add_mode, positive
+from eraft.cli.arguments import Commands, add_command
 from eraft.cli.files import text_files
 from eraft.cli.machines import capacity
 from eraft.cli.machines.up_settings import Settings, parse_machines, with_port
@@ -21,7 +21,7 @@ from eraft.databases import MODES
 from eraft.errors import ConfigError
 from eraft.metaserver.users import DEFAULT
 from eraft.net.ports.advertised import check_name, unusable
-from eraft.node.options import NodeOptions
+from eraft.node.options import SETTINGS, NodeOptions, Setting
 from eraft.types import is_loopback, is_unspecified, split_address
 
 logger = logging.getLogger("eraft.machine")
@@ -65,71 +65,33 @@ EXAMPLES = """
       --listen 0.0.0.0 --advertise-client 203.0.113.7:6380
 """
 
-_OWN: Final[dict[str, type]] = {
-    "machine": str,
-    "machines": str,
-    "data_dir": str,
-    "cluster_id": str,
-    "mode": str,
-    "nodes": int,
-    "certs": str,
-    "password_file": str,
-    "insecure": bool,
-    "listen": str,
-    "loopback": bool,
-    "advertise_client": str,
-    "advertise_http": str,
+_OWN: Final = {
+    "machine": Setting(str, "the name of this machine (its host name)"),
+    "machines": Setting(str, "all machines; PORT is the first for clients", "NAME=HOST[:PORT],..."),
+    "data_dir": Setting(str, "where the nodes keep their data", "DIR"),
+    "cluster_id": Setting(str, "name of the cluster, as in the certificates", default="eraft"),
+    "mode": Setting(str, "for cluster clients (default), or those of one Redis", "|".join(MODES)),
+    "nodes": Setting(int, f"how many nodes (by CPUs and memory, at most {limits.MACHINE_NODES})"),
+    "certs": Setting(str, "ca.crt, and this machine's certificate and key", "DIR"),
+    "password_file": Setting(str, "the password of the user `default` in a new cluster", "FILE"),
+    "insecure": Setting(bool, "allow ports that others reach without TLS and without a password"),
+    "listen": Setting(str, "where the ports are open (this machine's host in the list)", "HOST"),
+    "loopback": Setting(bool, "listen at 127.0.0.1", default=True),
+    "advertise_client": Setting(str, "the first port for clients, as they reach it", "HOST[:PORT]"),
+    "advertise_http": Setting(str, "the first HTTP port, as browsers reach it", "HOST[:PORT]"),
 }
+"""The settings of the machine itself, which `settings_of` checks."""
 _REQUIRED: Final = ("machines", "data_dir")
-_NOT_FOR_NODES: Final = (
-    *node_settings.ADDRESSES,
-    *("machine", "data_dir", "insecure", "tls_cert", "tls_key", "tls_ca", "tls_only"),
-    *("peers_at", "loopback"),
-)
-_IN_ENVIRONMENT: Final = {
-    name: kind for name, kind in node_settings.KINDS.items() if name not in _NOT_FOR_NODES
-} | _OWN
+_DERIVED: Final = {*node_settings.ADDRESSES, *node_settings.TLS_FILES, "tls_only", "peers_at"}
+"""The settings of a node that follow from those of its machine."""
+_SETTINGS: Final = _OWN | {it: SETTINGS[it] for it in SETTINGS if it not in {*_OWN, *_DERIVED}}
 _OTHER_VARIABLES: Final = ("config", "node")
 
 
 def add_parser(commands: Commands) -> None:
     parser = add_command(commands, "up", run, "run the nodes of this machine", TEXT, EXAMPLES)
     add_config(parser)
-    for flag, metavar, text in (
-        ("--machine", "NAME", "the name of this machine (its host name)"),
-        ("--machines", "NAME=HOST[:PORT],...", "all machines; PORT is the first for clients"),
-        ("--data-dir", "DIR", "where the nodes keep their data"),
-        ("--cluster-id", "NAME", "name of the cluster, as in the certificates (eraft)"),
-        ("--certs", "DIR", "ca.crt, and this machine's certificate and key"),
-        ("--password-file", "FILE", "the password of the user `default` in a new cluster"),
-        ("--listen", "HOST", "where the ports are open (this machine's host in the list)"),
-        ("--advertise-client", "HOST[:PORT]", "the first port for clients, as they reach it"),
-        ("--advertise-http", "HOST[:PORT]", "the first HTTP port, as browsers reach it"),
-    ):
-        kind = text_files.path if metavar in ("DIR", "FILE") else str
-        parser.add_argument(flag, type=kind, default=argparse.SUPPRESS, metavar=metavar, help=text)
-    add_mode(parser, argparse.SUPPRESS)
-    parser.add_argument(
-        "--nodes",
-        type=positive,
-        default=argparse.SUPPRESS,
-        metavar="N",
-        help=f"how many nodes (by processors and memory, at most {limits.MACHINE_NODES})",
-    )
-    parser.add_argument(
-        "--insecure",
-        action="store_true",
-        default=argparse.SUPPRESS,
-        help="allow ports that others reach without TLS and without a password",
-    )
-    parser.add_argument(
-        "--no-loopback",
-        dest="loopback",
-        action="store_false",
-        default=argparse.SUPPRESS,
-        help="leave 127.0.0.1 to other programs",
-    )
-    node_settings.add_flags(parser, without=_NOT_FOR_NODES)
+    node_settings.add_flags(parser, _SETTINGS)
 
 
 def add_config(parser: argparse.ArgumentParser) -> None:
@@ -153,8 +115,9 @@ def run(args: argparse.Namespace) -> int:
     dependencies.check()
     values = read(args)
     settings = settings_of(values)
-    start_logging(str(settings.node_settings.get("log_format", "text")))
-    descriptors.raise_limit(NodeOptions("", **settings.node_settings))
+    options = NodeOptions("", **settings.node_settings)
+    start_logging(options.log_format)
+    descriptors.raise_limit(options)
     for remark in (*remarks(args, values), *_listens_elsewhere(settings)):
         logger.warning("%s", remark)
 
@@ -166,11 +129,13 @@ def run(args: argparse.Namespace) -> int:
 
 def read(args: argparse.Namespace) -> dict[str, Any]:
     """Return the settings from the file, the environment and the flags."""
-    known = {**node_settings.KINDS, **_OWN}
+    known = SETTINGS | _OWN
     values = node_settings.read_file(args.config, known) if args.config else {}
     named = {name: f"{args.config}: {name}" for name in values}
     flags = {name: value for name, value in vars(args).items() if name in known}
-    variables = _from_environment()
+    variables = environment.read(_SETTINGS)
+    if environment.text("user") not in ("", DEFAULT):
+        variables.pop("password_file", None)  # it is that of an operator
     for given, name_of in ((variables, environment.variable), (flags, node_settings.flag)):
         values |= given
         named |= {name: name_of(name) for name in given}
@@ -178,26 +143,16 @@ def read(args: argparse.Namespace) -> dict[str, Any]:
     return values
 
 
-def _from_environment() -> dict[str, Any]:
-    found = environment.read(_IN_ENVIRONMENT)
-    if environment.text("user") not in ("", DEFAULT):
-        found.pop("password_file", None)  # it is that of an operator
-    return {
-        name: text_files.path(it) if name in node_settings.PATHS else it
-        for name, it in found.items()
-    }
-
-
 def _check_node_settings(values: dict[str, Any], named: dict[str, str]) -> None:
     """Refuse settings with which no node could run, before there is a cluster."""
-    tls = dict.fromkeys(("tls_cert", "tls_key", "tls_ca"), str(values.get("certs", "")))
+    tls = dict.fromkeys(node_settings.TLS_FILES, str(values.get("certs", "")))
     options = NodeOptions(**{"data_dir": "", **_node_settings(values), **tls})
     node_settings.check(options, named)
 
 
 def remarks(args: argparse.Namespace, values: dict[str, Any]) -> Iterator[str]:
     """Yield warnings of settings that may not mean what the operator wants."""
-    yield from environment.misspelt([*_IN_ENVIRONMENT, *_OTHER_VARIABLES])
+    yield from environment.misspelt([*_SETTINGS, *_OTHER_VARIABLES])
     file = credentials.mine.from_file
     if file is not None and file.remark:
         yield file.remark
@@ -231,8 +186,8 @@ def settings_of(values: dict[str, Any]) -> Settings:
             )
     machines = parse_machines(values["machines"])
     machine = _own_name(values.get("machine", ""), machines)
-    memory_bytes = values.get("client_memory_bytes", limits.CLIENT_MEMORY_BYTES)
-    fitting = capacity.measure().nodes(memory_bytes, values.get("cache_bytes", 0))
+    options = NodeOptions("", **_node_settings(values))
+    fitting = capacity.measure().nodes(options.client_memory_bytes, options.cache_bytes)
     nodes = values.get("nodes", fitting)
     if not 1 <= nodes <= limits.MACHINE_NODES:
         raise ConfigError(f"--nodes: from 1 to {limits.MACHINE_NODES}")
@@ -243,7 +198,7 @@ def settings_of(values: dict[str, Any]) -> Settings:
         machine=machine,
         machines=machines,
         data_dir=Path(values["data_dir"]).absolute(),
-        cluster=values.get("cluster_id", "eraft"),
+        cluster=values.get("cluster_id", _OWN["cluster_id"].default),
         nodes=nodes,
         certs=Path(values["certs"]).absolute() if values.get("certs") else None,
         password_digest=_password(values.get("password_file", ""), bool(values.get("certs"))),
@@ -251,7 +206,7 @@ def settings_of(values: dict[str, Any]) -> Settings:
         node_settings=_node_settings(values),
         group_per_node="nodes" in values,
         listen=_listen(values.get("listen", "")),
-        loopback=values.get("loopback", True),
+        loopback=values.get("loopback", _OWN["loopback"].default),
         mode=mode,
     )
     found = replace(found, advertised=_advertised(values, found))
@@ -306,11 +261,9 @@ def _password(file: str, has_certificate: bool) -> str:
 
 
 def _node_settings(values: dict[str, Any]) -> dict[str, Any]:
-    found = {
-        name: it for name, it in values.items() if name in node_settings.KINDS and name not in _OWN
-    }
+    found = {name: it for name, it in values.items() if name in SETTINGS and name not in _OWN}
     for name in found:
-        if name in _NOT_FOR_NODES:
+        if name in _DERIVED:
             raise ConfigError(f"{name}: `eraft up` sets it for each node")
     return found
 

@@ -21,7 +21,7 @@ from tests.cli.local import WAIT_S
 from tests.cluster.nodes import Node
 from tests.net.serving import Stream, open_cluster, serving, until
 
-METRICS = Path(__file__).parents[3] / "docs/metrics.md"
+METRICS = Path(__file__).parents[3] / "docs/reference.md"
 GET = b"GET %b HTTP/1.1\r\nHost: x\r\n\r\n"
 
 
@@ -164,9 +164,10 @@ async def test_metrics_tell_what_clients_did(node: Node) -> None:
         assert values["eraft_group_sweeping", "1"] == 0
         assert values["process_resident_memory_bytes",] > limits.MIB
         served = {line.split()[2] for line in text.decode().splitlines() if line[:7] == "# TYPE "}
-        assert {*re.findall(r"^\| `(\w+)`", METRICS.read_text(), re.MULTILINE)} == served
-        of_store = {it.removeprefix("eraft_store_") for it in families if "eraft_store_" in it}
-        assert of_store == {*browser.server.node.store.stats()}
+        stats = {f"eraft_store_{name}" for name in browser.server.node.store.stats()}
+        assert {name for name in families if name.startswith("eraft_store_")} == stats
+        table = METRICS.read_text().partition("## Metrics")[2]
+        assert {*re.findall(r"^\| `(\w+)`", table, re.MULTILINE)} == served
 
 
 HOSTILE = {
