@@ -10,6 +10,7 @@ from typing import Final
 
 from eraft import limits
 from eraft._impl import row_codec as codec
+from eraft.shardkv import internal_errors
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows
 
@@ -34,8 +35,9 @@ CLASSES: Final = {
     "d": b"",
     "n": b"new",
 }
-"""The names of the notifications by their flag, in Redis's order. There are no evictions (e) and
-no modules (d)."""
+"""The declaration of all notifications, by their flag in Redis's order. There are no evictions
+(e) and no modules (d)."""
+DECLARED: Final = frozenset(b" ".join(CLASSES.values()).split())
 ALL_CLASSES: Final = "g$lshzxetd"
 """The meaning of the flag A."""
 CHANNELS: Final = "KE"
@@ -49,6 +51,11 @@ def names_of(flags: str) -> frozenset[bytes]:
         return frozenset()
     classes = flags.replace("A", ALL_CLASSES)
     return frozenset(name for it in classes for name in CLASSES.get(it, b"").split())
+
+
+def report_undeclared(name: bytes) -> None:
+    """Report an internal error, but do not raise it: the command may have changed rows already."""
+    internal_errors.report(b"a notification", LookupError(f"notifications.CLASSES lacks {name!r}"))
 
 
 class Notifier:

@@ -10,10 +10,11 @@ import pytest
 
 from eraft import limits
 from eraft._impl import resp
-from eraft.shardkv import notifications
+from eraft.shardkv import internal_errors, notifications
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, Kind
 from eraft.shardkv.notifications import Notifier
 from eraft.shardkv.shard_state_machine import ShardStateMachine
+from eraft.shardkv.types import collection, keyspace
 from eraft.storage.replica_rows import ReplicaRows
 from tests.hot.parsing import command
 from tests.shardkv import random_commands
@@ -21,6 +22,7 @@ from tests.shardkv.commands.frames import Frame
 from tests.shardkv.commands.redis_server import Connection
 from tests.shardkv.group import Group
 from tests.shardkv.random_types import KEYS, TYPES, mixed, sets
+from tests.sim.internal_errors import answered
 
 COMMANDS = int(os.environ.get("ERAFT_NOTIFIED_COMMANDS", "1000"))
 """Of each type."""
@@ -93,7 +95,7 @@ def test_each_write_notifies_as_in_redis(compare) -> None:
         for notification in compare(args):
             names.add(notification.split()[0])
             writes |= {args[0].upper(), b"|".join(args[:2]).upper()}
-    assert notifications.names_of("EAn") - names <= {b"restore"}  # the next test has that
+    assert notifications.DECLARED - names <= {b"restore"}  # the next test has that
     silent = {name for name, spec in ALL_COMMANDS.items() if spec.kind is Kind.WRITE} - writes
     assert silent - {b"RESTORE"} == {b"XACK", b"ERAFT.FILL", b"ERAFT.RESTORE"}
 
@@ -158,6 +160,27 @@ def test_a_key_expires_once_whichever_command_finds_it(
     group.expire_due()
     expected = ["expired", *names.split() * (flags != "Ex")]
     assert taken(group) == [f"{name} k".encode() for name in expected]
+
+
+@pytest.mark.parametrize(
+    ("line", "name"), [("RENAME k {k}2", b"rename_from"), ("HINCRBYFLOAT h f 1", b"hincrbyfloat")]
+)
+def test_an_undeclared_notification_fails_a_test_but_no_command_of_a_node(
+    monkeypatch: pytest.MonkeyPatch, line: str, name: bytes
+) -> None:
+    def execute() -> object:
+        group = Group()  # notifications are off
+        group.execute("SET", "k", "v")
+        return group.execute(*line.split()), group.dump()
+
+    expected = execute()
+    for module in (collection, keyspace):
+        monkeypatch.setattr(module, "DECLARED", notifications.DECLARED - {name})
+    with pytest.raises(LookupError, match=f"CLASSES lacks {name!r}"):
+        execute()
+    with answered():
+        assert execute() == expected
+        assert internal_errors.counts.total() == 1
 
 
 def test_a_command_that_begins_anew_in_a_fiber_notifies_once(monkeypatch) -> None:

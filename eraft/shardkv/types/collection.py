@@ -14,6 +14,7 @@ from zlib import crc32
 from eraft import features, limits
 from eraft.shardkv.errors import REPLY_TOO_LARGE, CommandError, limit_error
 from eraft.shardkv.glob_patterns import Pattern
+from eraft.shardkv.notifications import DECLARED, report_undeclared
 from eraft.shardkv.types.keyspace import Data, Reply, View
 from eraft.shardkv.types.roots import Root
 from eraft.shardkv.types.value_types import HASHED_BYTES, TreeType
@@ -66,6 +67,8 @@ class Collection:
 
         `new` and `del` follow from the change. Return the collection.
         """
+        if name not in DECLARED:
+            report_undeclared(name)
         self.view.roots.notifications.append((self.root, name))
         return self
 

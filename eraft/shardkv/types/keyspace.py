@@ -9,6 +9,7 @@ from eraft._impl import row_codec as codec
 from eraft._impl import tree
 from eraft.errors import EraftError
 from eraft.shardkv.errors import CommandError
+from eraft.shardkv.notifications import DECLARED, report_undeclared
 from eraft.shardkv.reply_encoder import Encoded, ReplyEncoder
 from eraft.shardkv.types import pages
 from eraft.shardkv.types.budget import OVERHEAD_BYTES, Budget
@@ -394,6 +395,8 @@ class Data(View):
 
     def notify(self, name: bytes, row_key: bytes) -> None:
         """Report a change that is written as a keyspace notification."""
+        if name not in DECLARED:
+            report_undeclared(name)
         if self._rows.notifier is not None:
             self._rows.notifier.notify(self.version, name, row_key)
 
