@@ -27,7 +27,6 @@ class Stopped(ScriptError):
 
     def __init__(self, reason: str) -> None:
         super().__init__(b"ERR Error running script: " + reason.encode())
-        self.reason: Final = reason
 
 
 class Exceeded(Stopped):

@@ -180,11 +180,6 @@ class ShardStateMachine:
         """Return the index of the last FLUSHALL while buckets were exported, 0 without one."""
         return self._moves.flushed(epoch)
 
-    @property
-    def next_expiry_ms(self) -> int:
-        """No expiry index entry is due before this time; `due` moves it forward."""
-        return self._data.expiries.next_ms
-
     def apply(
         self,
         rows: ReplicaRows,

@@ -23,7 +23,7 @@ def reason(lua: Lua, source: str, *args: bytes) -> str:
     """Return why the script is stopped."""
     with pytest.raises(Stopped) as raised:
         run(lua, source, *args)
-    return raised.value.reason
+    return raised.value.text.decode().removeprefix("ERR Error running script: ")
 
 
 @pytest.mark.parametrize("source", ENDLESS.values(), ids=ENDLESS.keys())

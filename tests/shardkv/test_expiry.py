@@ -127,7 +127,7 @@ def test_what_is_due_is_deleted_by_the_log(group: Group) -> None:
     group.execute("SET", "stays", "v")
     group.wall_ms += 99 * S
     assert group.state_machine.due(group.wall_ms, 10) == []
-    assert group.state_machine.next_expiry_ms == START_MS + 100 * S
+    assert group.state_machine._data.expiries.next_ms == START_MS + 100 * S
     group.wall_ms += 20 * S
     first = group.state_machine.due(group.wall_ms, 10)
     assert len(first) == 10
@@ -135,9 +135,9 @@ def test_what_is_due_is_deleted_by_the_log(group: Group) -> None:
     assert group.expire_due() == 20
     assert group.execute("DBSIZE") == 6
     assert len(hints(group)) == 5
-    assert group.state_machine.next_expiry_ms == START_MS + 120 * S
+    assert group.state_machine._data.expiries.next_ms == START_MS + 120 * S
     group.execute("SET", "sooner", "v", "PX", 0 + 1)
-    assert group.state_machine.next_expiry_ms == group.wall_ms + S
+    assert group.state_machine._data.expiries.next_ms == group.wall_ms + S
     group.wall_ms += 1000 * S
     group.expire_due()
     assert group.execute("KEYS", "*") == [b"stays"]

@@ -47,7 +47,7 @@ class Side:
         keys = [codec.data_key(rows.data_prefix, key) for key in KEYS]
         deadlines = [rows.key_index.expiry_ms(key) for key in keys]
         count = rows.key_index.count(b"\1" * 16384, machine.clock_ms)
-        due_ms = machine.next_expiry_ms
+        due_ms = machine._data.expiries.next_ms
         return replies, error, rows.digest, deadlines, count, due_ms, rows.large
 
     def settle(self) -> None:
