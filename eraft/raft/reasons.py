@@ -45,6 +45,6 @@ class Refusal:
     """Who wanted it, 0 for EARLIER_TERM."""
     why: Reason
     term: int
-    """That of the entry, or of the message for HAS_VOTED, HEARS_LEADER and OLD_TERM."""
+    """The term of the entry, or of the message for HAS_VOTED, HEARS_LEADER and OLD_TERM."""
     index: int = 0
     """The entry that this is about, 0 for none: the last one of the peer's log for LOG_BEHIND."""

@@ -13,7 +13,7 @@ _LEAST_S = 1e-6
 
 
 class Pace:
-    """Lets the thread that makes it give way to the event loop, and stops it after `limit_s`.
+    """Lets the thread that makes it yield to the event loop, and stops it after `limit_s`.
 
     Commands in Python take many times as long as in Redis, for which scripts are written. So only
     limits.COMMAND_TIME_SHARE of their time counts. Each of the writes, which `count_writes`
@@ -34,7 +34,7 @@ class Pace:
         self._share = 1.0
 
     def renew(self) -> float:
-        """Give way if it is time; return the seconds until then."""
+        """Yield if it is time; return the seconds until then."""
         left_s = self._slice_began_s + limits.LONG_SLICE_S - thread_time()
         if left_s > _LEAST_S:
             return left_s
@@ -42,7 +42,7 @@ class Pace:
         return limits.LONG_SLICE_S
 
     def end_slice(self) -> None:
-        """Give way."""
+        """Yield to the event loop."""
         self._count(self._share)
         if self._left_s + self._count_writes() * limits.WRITE_TIME_S <= 0:
             raise Stopped(f"it takes more than {self._limit_s:g} s of CPU time (script_time_s)")

@@ -116,7 +116,7 @@ local function as_reply(reply, status, ...)
   return reply
 end
 
--- The same for `redis.call`, which raises errors. They come as flat lists.
+-- Returns a reply for `redis.call`, or raises it if it is an error. Errors come as flat lists.
 local function unless_error(reply, ...)
   if reply == nil then
     reply = as_reply(nil, ...)

@@ -25,7 +25,7 @@ class Page(NamedTuple):
     rows: list[Command]
     """The commands that copy them."""
     cursors: list[bytes]
-    """The cursor behind each of them."""
+    """The cursor behind each row."""
     until: bytes
     """The cursor of the next page."""
     last: bool

@@ -41,9 +41,9 @@ class Span(NamedTuple):
     end: int
     part: Part
     epoch: int = 0
-    """That of their open move, 0 without one."""
+    """The epoch of the buckets' open move, 0 without one."""
     peer: int = 0
-    """The other group of that move."""
+    """The other group of the open move."""
 
 
 def spans(table: ConfigTable, gid: int) -> list[Span]:

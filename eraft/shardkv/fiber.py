@@ -20,7 +20,7 @@ class Cancelled(BaseException):
 
 
 def in_slices(function: Callable[[YieldTurn], T]) -> Generator[None, None, T]:
-    """Call a function, and yield whenever it gives way; return or raise what it does."""
+    """Run a function as a fiber, and yield whenever it yields; return or raise what it does."""
     fiber = _Fiber(function)
     try:
         while fiber.advance():

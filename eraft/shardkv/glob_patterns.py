@@ -64,7 +64,7 @@ class Pattern:
                 return bool(stop.value)
 
     def select(self, keys: list[bytes]) -> Generator[None, None, list[bytes]]:
-        """Return those of a slice of keys that match; pause as `search` does.
+        """Return the keys of a slice that match; pause as `search` does.
 
         Keys that lack the pattern's prefix, or a piece of its other text, need no search.
         """

@@ -29,7 +29,7 @@ class Command(NamedTuple):
     """The commands around it, the outermost first."""
     start: int
     end: int
-    """Its offsets in the payload, or in the argument that contains it."""
+    """The command's offsets in the payload, or in the argument that contains it."""
     commands: bytes | None
     """The encoded commands that it contains, None if it is no container."""
 

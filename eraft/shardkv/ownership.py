@@ -59,7 +59,7 @@ class Run(NamedTuple):
     """The version of the config table that began their last move: 1 after the first assignment, and
     after a recovery the version that the group knew."""
     peer: int = 0
-    """The other group of that move."""
+    """The other group of the move of `epoch`."""
 
 
 class Ownership(shared_state.OwnershipBase):
@@ -123,7 +123,7 @@ class Ownership(shared_state.OwnershipBase):
         return epoch == present or (present < 0 and epoch == self._before_export.get(bucket))
 
     def export(self, run: Run) -> None:
-        """Do the same as `set` for buckets that begin to be exported."""
+        """Set the state of buckets that begin to be exported."""
         for bucket in databases.BUCKET_OF:
             if run.start <= bucket <= run.end:
                 self._before_export[bucket] = self.epoch_of(bucket)

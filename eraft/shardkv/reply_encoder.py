@@ -21,7 +21,7 @@ NO_ROOM: Final = limit_error(
 
 _CONTAINERS: Final = (list, tuple, dict)
 _ITEM_BYTES: Final = 16
-"""That an item counts besides its own bytes."""
+"""The size that an item counts besides its own bytes."""
 _FEW_ITEMS: Final = 64
 """Of a container that may be encoded at once."""
 
@@ -80,7 +80,7 @@ class ReplyEncoder:
             raise
 
     def finish(self, reply: Any) -> Generator[None, None, Any]:
-        """Do the same with a whole reply, unless that is encoded already or no container."""
+        """Encode a whole reply piece by piece, unless it is encoded already or no container."""
         if not isinstance(reply, _CONTAINERS):
             return reply
         items = reply.items() if isinstance(reply, dict) else reply
@@ -100,7 +100,7 @@ class Container:
         self._encoded = Encoded()
         self._count = 0
         self._items: list[Any] = []
-        """Those of the next piece."""
+        """The items of the next piece."""
         self._items_bytes = 0
 
     def extend(self, items: Iterable[Any]) -> Generator[None, None, None]:

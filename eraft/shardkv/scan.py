@@ -92,7 +92,7 @@ def execute_in_database(
     random_u64: int,
     encoder: ReplyEncoder | None = None,
 ) -> Slices:
-    """Do the same as `execute` with a command of OF_BUCKET, on the keys of one database."""
+    """Begin a command of OF_BUCKET on the keys of one database; each step is one slice of work."""
     return _begin(_Database(shard, database, random_u64), args, encoder)
 
 
@@ -208,7 +208,7 @@ class Space:
         ]
         self.runs = sorted(runs, key=lambda run: run.start)
         self.tag = b""
-        """That of a database, which its clients do not see."""
+        """The tag of a database, which its clients do not see."""
         self.store_pauses = 0
         """How often the store has paused, as among tombstones."""
         self.reached = 0

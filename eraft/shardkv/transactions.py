@@ -30,7 +30,7 @@ READ: Final = b"_EXEC_RO"
 ERROR: Final = b"_ERROR"
 """Stands for a command that is answered with its argument, an error."""
 REPLY: Final = b"_REPLY"
-"""The same for any reply, in the form of `reply_codec`. Only standalone mode has it."""
+"""Stands for a command whose reply is its argument, in `reply_codec`. Only in standalone mode."""
 
 
 def _declare(name: bytes, kind: Kind) -> None:

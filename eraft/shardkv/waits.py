@@ -36,7 +36,7 @@ class Condition(Hashable, Protocol):
     """The condition of commands at a key. Those with equal ones compete for the same elements."""
 
     def available(self, view: View, row_key: bytes) -> int:
-        """Return how many elements are there for them; CommandError if they would fail."""
+        """Return how many elements are there for waiters; CommandError if they would fail."""
 
 
 @dataclass(frozen=True, slots=True)

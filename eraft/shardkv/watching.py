@@ -23,7 +23,7 @@ class Watched:
     """Keys of one bucket as they were when a client began to watch them."""
 
     epoch: int
-    """That of the bucket's last move. Another group has another log, and so other versions."""
+    """The epoch of the bucket's last move. Another group has another log, so other versions."""
     versions: dict[bytes, int]
     """By key, as `watch_key` returns it."""
     size_bytes: int

@@ -20,9 +20,9 @@ Piece: TypeAlias = tuple[bytes | None, bytes | None]
 """The first and the last key of a compaction, None for an open end."""
 
 SHARE: Final = 1 / 4
-"""Of garbage, from which a pass is due. So a deletion costs a few rewritten rows."""
+"""The share of garbage from which a pass is due. So a deletion costs a few rewritten rows."""
 SHARE_IF_SHORT: Final = 1 / 32
-"""The same while there is less free space than the database takes."""
+"""The share of garbage from which a pass is due while the database exceeds the free space."""
 
 
 class Usage(NamedTuple):

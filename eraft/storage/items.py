@@ -126,7 +126,7 @@ def encode_conf(conf: ConfState, members: Sequence[ReplicaAddress]) -> bytes:
 
 
 def decode_conf(data: bytes) -> tuple[ConfState, tuple[ReplicaAddress, ...]]:
-    """Return the configuration and the members in such a row; ProtocolError if it is malformed."""
+    """Return the configuration and the members in a row; ProtocolError if it is malformed."""
     try:
         value = orjson.loads(data)
         return _conf_state(value["conf"]), _members(value["members"])

@@ -111,7 +111,7 @@ class ReplicaRows(shared_state.RowsBase):
         self.awaited: dict[bytes, object] = {}
         """The keys of the DATA rows on which clients are blocked."""
         self.signalled: dict[bytes, None] = {}
-        """Those of them whose collections were written, until their clients are woken."""
+        """The awaited keys whose collections were written, until their clients are woken."""
         self.events: defaultdict[int, list[list[bytes]]] = defaultdict(list)
         """By index of their entry: see `shardkv.events`. The replica moves them to its ring."""
         self.marked: list[Range] = []
@@ -124,7 +124,7 @@ class ReplicaRows(shared_state.RowsBase):
         limits.CACHED_ROW_BYTES, as far as they are known. Code that changes `rows` directly has to
         change this too."""
         self.large_rows: set[bytes] | None = None
-        """The same set once it has all of them, after `load_keys`. None if there were ever more
+        """The keys of all large rows, once `load_keys` has run. None if there were ever more
         than limits.LARGE_ROWS, until all keys are deleted at once, as by FLUSHALL."""
         self.token_period = NO_TOKENS
         """The newest period that has idempotency tokens, 0 once all are gone.

@@ -44,7 +44,7 @@ class Staging:
     def __init__(self, batches: Iterator[Batch]) -> None:
         self._batches = batches
         self.batch = next(batches)
-        """The one to be written next."""
+        """The batch to be written next."""
 
     def advance(self) -> bool:
         """Go on after `batch` was written; return False if it was the last one."""

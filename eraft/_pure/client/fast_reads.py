@@ -19,7 +19,7 @@ _OF_STRINGS = (
     ReplyShape.LENGTH,
     ReplyShape.TYPE,
 )
-"""The other shapes are the same for keys of all types."""
+"""The reply shapes that depend on the type of the key."""
 _LAST_TYPE = b"\x0f"
 _STRING = Simple(b"string")
 _NONE = Simple(b"none")

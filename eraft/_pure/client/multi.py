@@ -39,7 +39,7 @@ class Multi(NamedTuple):
     """A transaction or an idempotent request, which the log has as one command."""
 
     names: list[bytes]
-    """Those of all commands that the client has sent."""
+    """The names of all commands that the client has sent."""
     args: list[bytes]
     bucket: int
     calls: list[Call]

@@ -28,7 +28,7 @@ class Oversized:
         self.is_malformed = False
         self._missing = missing
         self._left_bytes = 0
-        """Of the present argument, with the end of its line."""
+        """The rest of the present argument, with the end of its line."""
 
     @property
     def is_complete(self) -> bool:

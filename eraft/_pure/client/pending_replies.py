@@ -41,9 +41,9 @@ class Calls:
     def __init__(self) -> None:
         self.admitted = 0
         self.extended = 0
-        """Those of `admitted` with further keys, or an option without a value."""
+        """Admitted commands with further keys, or an option without a value."""
         self.redirected = 0
-        """Those that another node serves."""
+        """Fast-path commands that another node serves."""
 
 
 class PendingReply:

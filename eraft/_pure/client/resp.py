@@ -13,7 +13,7 @@ connection stays as it is without riding:
 
 - Nothing rides while other reads are unanswered, as no write is admitted then.
 - The log orders riding reads only within their group. So writes to other groups, and all commands
-  that are handed out, wait until these reads are answered.
+  that are returned, wait until these reads are answered.
 - No read of a bucket rides while that moves. The group might reject the read, and execute a later
   write on another bucket. Reads from before the move are logged before its freeze.
 
@@ -95,7 +95,7 @@ QUEUE: Final = -1
 """In place of the number of a write batch: the transaction of this connection."""
 RELAYED_WRITES: Final = 256
 RELAYED_READS: Final = 257
-"""Likewise: the two batches of `Parser.relayed`."""
+"""In place of the number of a write batch: the two batches of `Parser.relayed`."""
 
 # Kinds of items; COMMAND is also one.
 WRITES: Final = 5
@@ -130,7 +130,7 @@ _DOLLAR = ord("$")
 class Parser:
     """The parser of one connection's commands, with the fast path.
 
-    A fast-path command whose bucket has a write batch in `admit` is not handed out as a
+    A fast-path command whose bucket has a write batch in `admit` is not returned as a
     command: a write is appended to the write batch, and a read becomes just its row key.
 
     Args:
@@ -157,7 +157,7 @@ class Parser:
         if inline_limit_bytes < _LINE_LIMIT_MIN_BYTES:
             raise ValueError(f"a line of {inline_limit_bytes} bytes holds no command")
         self.fast = True
-        """Whether fast-path commands are admitted; if not, every command is handed out."""
+        """Whether fast-path commands are admitted; if not, every command is returned."""
         self.stopped = NEED_DATA
         """Why the last call ended: NEED_DATA, COMMAND (the last item; continue with `parse`),
         READS_FIRST (the next command has to wait until reads are answered), BATCH_FULL (the next
@@ -177,7 +177,7 @@ class Parser:
         self.queue: WriteBatch | None = None
         """The connection's transaction, which takes fast-path commands instead of `batches`."""
         self.tag = b""
-        """That of the connection's database if commands are relayed, otherwise empty."""
+        """The tag of the connection's database if commands are relayed, otherwise empty."""
         self.relayed: tuple[WriteBatch, ...] = ()
         """The batches that take its writes and its reads then, instead of `batches`."""
         self.queue_bucket = -1
@@ -186,7 +186,7 @@ class Parser:
         """The pending replies of the connection; without them no read rides."""
         self.reserved_bytes = 0
         """How large the replies to the commands in write batches can become. From
-        limits.RESERVED_REPLY_BYTES on, writes that return a value are handed out, and no read
+        limits.RESERVED_REPLY_BYTES on, writes that return a value are returned, and no read
         rides. The caller resets it when all are answered."""
         self.last_fast_command = b""
         """The name of the last command if it took the fast path, otherwise empty."""
@@ -348,7 +348,7 @@ class Parser:
         return bucket if self.table.allows(call) else -1
 
     def _admit_call(self, call: Call, encoded: bytes, following: _Following) -> bool:
-        """Admit a canonical fast-path command; False if it has to wait or be handed out."""
+        """Admit a canonical fast-path command; False if it has to wait or take the slow path."""
         if self.tag:
             return self._relay(call, encoded, following)
         bucket = self._bucket_of(call)
@@ -384,7 +384,7 @@ class Parser:
         calls.extended += call.extended
 
     def _relay(self, call: Call, encoded: bytes, following: _Following) -> bool:
-        """Do the same as `_admit_call` in standalone mode."""
+        """Admit a command in standalone mode; False if it has to wait or take the slow path."""
         if len(encoded) > limits.KEY_SIZE_BYTES or not self.table.allows(call):  # so tags fit
             return False
         if self.queue is not None:
@@ -427,7 +427,7 @@ class Parser:
     def _read_multi(self, data: bytes | bytearray, pos: int) -> int | None:
         """Admit what begins with the command in `_args`, and return where it ends.
 
-        Return None if it has to wait or be handed out.
+        Return None if it has to wait or take the slow path.
         """
         found = None
         if self.fast and self.queue is None and not self._is_inline:
@@ -466,7 +466,7 @@ class Parser:
         return [b"".join((prefix, _ROW_KEY.pack(bucket, crc32(it)), it)) for it in call.keys]
 
     def _enqueue(self, queue: WriteBatch, bucket: int, encoded: bytes, call: Call) -> bool:
-        """Append a fast-path command to the transaction; False if it has to be handed out."""
+        """Append a fast-path command to the transaction; False if it has to be returned."""
         if (
             call.copies
             or self.queue_bucket not in (-1, bucket)

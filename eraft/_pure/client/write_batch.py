@@ -45,7 +45,7 @@ class WriteBatch:
         self.waiters: list[Waiter] = []
         """Receivers of the replies, in the order of the commands."""
         self.deadline_s = inf
-        """The earliest time by which one of them needs an answer."""
+        """The earliest time by which a command of the batch needs an answer."""
         self._parts: list[bytes] = []
         self._on_waiter = on_waiter
         self._armed = True

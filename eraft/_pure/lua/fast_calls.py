@@ -52,13 +52,13 @@ class CallsBase:
     fast_path_commands: CommandTable | None
     """The fast-path commands that the script may call without further authorization."""
     allowed: frozenset[bytes]
-    """The commands that it may call with any keys."""
+    """The commands that the script may call with any keys."""
     bucket: int
-    """The only one that the script may use."""
+    """The only bucket that the script may use."""
     key: bytes
-    """One of that bucket, once a command has named one."""
+    """A key of the script's bucket, once a command has named one."""
     tag: bytes
-    """That of the script's database, which its keys still need; otherwise empty."""
+    """The tag of the script's database, which its keys still need; otherwise empty."""
     reads_only: bool
     """Whether the present script may not write."""
     writes: WriteBatch

@@ -51,27 +51,27 @@ DIGEST: Final = 8
 SNAPSHOT_REQUEST: Final = 9
 """The receiver of a snapshot asks for chunks: `eraft.node.snapshots.snapshot_frames`."""
 SNAPSHOT_CHUNK: Final = 10
-"""The sender answers with a chunk, see there."""
+"""The sender answers with a chunk: see `snapshot_frames`."""
 SNAPSHOT_END: Final = 11
-"""Either of them ends the transfer, see there."""
+"""Sender or receiver ends the transfer of a snapshot: see `snapshot_frames`."""
 MOVE_PULL: Final = 12
 """The target of a move of buckets asks for rows: `eraft.node.moves.move_frames`."""
 MOVE_PAGE: Final = 13
-"""The source answers with rows, see there."""
+"""The source answers with rows: see `move_frames`."""
 MOVE_WORD: Final = 14
-"""The target says whether it serves the buckets or has given them up, see there."""
+"""The target says whether it serves the buckets or has given them up: see `move_frames`."""
 RELAY: Final = 15
 """Commands of clients for the leader of their database: `eraft.node.relay.relay_frames`."""
 RELAYED: Final = 16
-"""The leader's answer, see there."""
+"""The leader's answer: see `relay_frames`."""
 WAITS: Final = 17
 """Blocking commands begin or end to wait at the leader, or are woken: see there."""
 FOLLOW: Final = 18
 """A node asks the leader of a group for events: `eraft.node.events.event_frames`."""
 EVENTS: Final = 19
-"""The leader's answer, see there."""
+"""The leader's answer: see `event_frames`."""
 CHANNELS: Final = 20
-"""The numbers of a node's subscribers, see there."""
+"""The numbers of a node's subscribers: see `event_frames`."""
 SCRIPTS: Final = 21
 """A change of the script cache, or its confirmation: `eraft.node.commands.script_broadcast`."""
 NEXT_PIECE: Final = 22

@@ -52,7 +52,7 @@ class Copy:
             scan = shard.rows.sliced_scan(*layout.kind_range(generation, layout.DATA))
             self._scan = stack.enter_context(closing(scan))
             self._rows = stack.enter_context(shard.rows.frozen())
-            """The same moment as the scan, for the pages of collections."""
+            """The rows at the moment of the scan, for the pages of collections."""
             self._snapshots = stack.pop_all()
         self._commands = self._read_keys()
         self._error: bytes | None = None

@@ -33,7 +33,7 @@ class Functions:
         self._authenticator = authenticator
         self._libraries: tuple[LibraryRecord, ...] = ()
         self._functions: dict[bytes, CachedFunction] = {}
-        """Those of `_libraries`, by their names in lower case."""
+        """The functions of `_libraries`, by their names in lower case."""
 
     def find(self, name: bytes) -> CachedFunction:
         """Return a function; CommandError if there is none with this name."""

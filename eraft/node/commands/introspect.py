@@ -197,7 +197,7 @@ def _keys(args: Args) -> list[tuple[bytes, KeyUse]] | resp.ReplyError:
         return [] if "no_mandatory_keys" in spec.flags else _NO_KEYS_FOUND
     if spec.kind is not Kind.ONCE or len(args) == _TOKEN_ARGS:
         return keys
-    others = _keys(args[_TOKEN_ARGS:])  # those of the command that it executes
+    others = _keys(args[_TOKEN_ARGS:])  # the keys of the command that it executes
     return others if isinstance(others, resp.ReplyError) else keys + others
 
 

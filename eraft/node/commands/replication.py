@@ -35,7 +35,7 @@ class Master(NamedTuple):
     host: str
     port: int
     up: bool
-    """Whether that node is known to lead now."""
+    """Whether the master's node is known to lead now."""
     silent_s: int
     """How long ago this was known for certain."""
 

@@ -48,7 +48,7 @@ class Scripts:
         self.dry_runs = LongReads(turn)
         """The long scripts that have used no key so far."""
         self.killable_dry_runs: set[DryRun] = set()
-        """Those of them that run or wait, except for transactions without a script."""
+        """The dry runs that run or wait, except for transactions without a script."""
         self.functions = Functions(authenticator)
         self.cache: dict[bytes, Script] = {}
         """By SHA1 in lower-case hexadecimal digits, the most recently used one last."""

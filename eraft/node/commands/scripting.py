@@ -70,7 +70,7 @@ def _load(context: ServerContext, session: Session, args: Args) -> Any:
 
 
 def _broadcast(context: ServerContext, action: int, source: bytes, reply: Any) -> Any:
-    """Return a reply that waits until the other nodes have done the same."""
+    """Return a reply that waits until the other nodes have executed the action."""
     table = context.router.table
     if not table.opened or table.protocol < features.SCRIPT_BROADCAST:
         return reply

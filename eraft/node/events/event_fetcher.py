@@ -29,7 +29,7 @@ from eraft.types import METASERVER_GID
 logger = logging.getLogger("eraft.node")
 
 Handler: TypeAlias = Callable[[int, Event], Iterable[None]]
-"""Hands out an event of a group, and yields between turns; ValueError if it is malformed."""
+"""Delivers an event of a group, and yields between turns; ValueError if it is malformed."""
 
 
 @dataclass(slots=True)
@@ -105,7 +105,7 @@ class EventFetcher:
         self._arrived: dict[int, _Cursor] = {}
         """By group: cursors with an answer that is not delivered."""
         self._blocked: dict[int, _Cursor] = {}
-        """Those that wait for the source of a move instead."""
+        """By group: cursors that wait for the source of a move."""
         self._busy = False
         self._follows_all = False
         self._wanted_s = self._shards_wanted_s = 0.0
@@ -247,7 +247,7 @@ class EventFetcher:
     # Handing out
 
     def _deliver_soon(self) -> None:
-        """Hand out a slice now, and the rest in the next turns."""
+        """Deliver a slice now, and the rest in the next turns."""
         self._unblock()
         if self._arrived and not self._busy:
             self._busy = True
@@ -270,7 +270,7 @@ class EventFetcher:
         self._busy = False
 
     def _deliver(self, gid: int, cursor: _Cursor) -> Generator[None, None, None]:
-        """Hand out the events that have arrived, up to one that has to wait; ask for the next."""
+        """Deliver the events that have arrived, up to one that has to wait; ask for the next."""
         pending, handlers, upto = cursor.events, self.handlers, cursor.request.after
         while pending:
             event = pending.popleft()

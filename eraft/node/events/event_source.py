@@ -27,7 +27,7 @@ class EventSource:
         self._open: dict[int, dict[int, Follow]] = {}
         """By group and node."""
         self._progress_s = turn.now_s
-        """When all of them are answered next, even without events."""
+        """When all waiting requests are answered next, even without events."""
 
     def on_follow(self, node_id: int, body: bytes) -> None:
         """Called with a node's request; ProtocolError if it is malformed."""

@@ -30,7 +30,7 @@ class KeyspaceChannels:
         self._fetcher = fetcher
 
     def on_keys(self, gid: int, event: Event) -> Slices:
-        """Hand out the notifications of an event; ValueError if it is malformed."""
+        """Deliver the notifications of an event; ValueError if it is malformed."""
         _, channels, records = event
         if not self._delivers(gid):
             return

@@ -32,7 +32,7 @@ _DATABASES: Final = {b"%d" % number: number for number in range(databases.DATABA
 _COMMAND_BYTES: Final = 256
 """The memory of a queued command besides its arguments."""
 _ARGUMENT_BYTES: Final = 48
-"""The same for an argument besides its bytes."""
+"""The memory of a queued argument besides its bytes."""
 
 
 class _Command(NamedTuple):
@@ -40,7 +40,7 @@ class _Command(NamedTuple):
     """The time, the database and the client."""
     args: list[bytes]
     monitors: tuple[ConnectedClient, ...]
-    """Those that there were at that time."""
+    """The node's monitors when the command was queued."""
 
 
 class Monitors:

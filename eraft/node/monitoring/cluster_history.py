@@ -21,7 +21,7 @@ class Point(NamedTuple):
     """Commands in the busiest second."""
     read_p50_us: int = 0
     read_p99_us: int = 0
-    """That of the slowest second, as in all 99th percentiles here."""
+    """The read latency of the slowest second, as in all 99th percentiles here."""
     write_p50_us: int = 0
     write_p99_us: int = 0
     sync_p50_us: int = 0

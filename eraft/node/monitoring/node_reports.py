@@ -92,13 +92,13 @@ class Report(NamedTuple):
     vetoes: _GroupTexts = ()
     """The groups without a leader whose replicas there have refused a vote, and why."""
     commits: _Commits = ()
-    """Of the groups led there."""
+    """The commit indexes of the groups that the node leads."""
     reaches: Annotated[tuple[int, ...], array(whole(1, U32), limits.TABLE_NODES)] = ()
     """The other nodes that are up, as seen from there."""
     peer: Annotated[str, partial(schema.address, optional=True)] = ""
-    """Its peer address, which the config table may not have yet."""
+    """The node's peer address, which the config table may not have yet."""
     version: _Text = ""
-    """Its release of eraft; "" from nodes that do not tell it yet."""
+    """The node's release of eraft; "" from nodes that do not tell it yet."""
 
 
 _REPORT = schema.Codec(Report)

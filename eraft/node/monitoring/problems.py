@@ -58,9 +58,9 @@ class GroupState(NamedTuple):
     voters: tuple[int, ...]
     """The nodes of its replicas, without those that join."""
     leader: bool = True
-    """Whether one is known."""
+    """Whether a leader is known."""
     ranges: tuple[BucketRange, ...] = ()
-    """Its buckets."""
+    """The group's buckets."""
     refuses: str = ""
     """The reason for which it takes no writes, "" if it does."""
     changing: bool = False

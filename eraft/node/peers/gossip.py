@@ -60,21 +60,21 @@ class Announcement:
     leads: Annotated[tuple[Lead, ...], array(_LEAD.read_array, limits.TABLE_GROUPS)]
     """`Router.note_leads` decides which of such claims count."""
     clocks: Annotated[tuple[GroupTime, ...], array(_GROUP_TIME.read_array, limits.TABLE_GROUPS)]
-    """Of the groups that it leads, and of those without a leader that it knows."""
+    """The clocks of the groups that the sender leads, or of which it knows no leader."""
     clock: int
     """The wall clock in Unix ms."""
     version: int
-    """That of its config table: a node with an older one requests the newer versions."""
+    """The version of the sender's config table: a node with an older one requests the newer."""
     users: Annotated[int, whole(-1, U63)]
     """The revision of its copy of the users, -1 if it has none."""
     figures: Annotated[LoadStats, _read_stats]
-    """Its load. The name is the key on the wire."""
+    """The sender's load. The name is the key on the wire."""
     full: bool
     """Whether its disk is full."""
     leaving: bool
     """Whether it is about to stop."""
     sizes: Annotated[tuple[DatabaseSize, ...], array(_SIZE.read_array, DATABASES), Since(3)] = ()
-    """Of the databases that it leads."""
+    """The sizes of the databases that the sender leads."""
     refused_rank: Annotated[int, whole(-1, U32), Since(features.WRITE_RANKS)] = -1
     """The highest rank of writes for which its disk has no room; -1 before features.WRITE_RANKS."""
 

@@ -13,7 +13,7 @@ class Peer:
     refusal: str = ""
     """The reason for which the handshake fails, "" if none is known."""
     address: str = ""
-    """Its peer address by its own word, "" if it has not told one."""
+    """The node's peer address by its own word, "" if it has not told one."""
     full: bool = False
     """Whether its disk is full."""
     refused_rank: int | None = None
@@ -22,7 +22,7 @@ class Peer:
     """Whether it is about to stop."""
     stats: LoadStats = UNKNOWN
     wall_ms: int = 0
-    """Its wall clock when it was last heard, 0 before that."""
+    """The node's wall clock when it was last heard, 0 before that."""
     heard_s: float = 0.0
     asked_s: float = -1.0
     """When it was last asked for the config table."""

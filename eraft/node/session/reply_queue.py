@@ -233,7 +233,7 @@ class ClientMemory(shared_state.MemoryBase):
         allowed_bytes = self.limit_bytes - self.limit_bytes // EVICTED_DIVISOR
         count = 0
         first = next(iter(self._queue), None)
-        # Those in the queue may only be waiting for the node.
+        # Connections in the queue may only be waiting for the node.
         for _, _, holder in sorted(
             ((holder not in self._queue, size, holder) for holder, size in self._holders.items()),
             key=lambda it: it[:2],

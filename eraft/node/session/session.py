@@ -80,7 +80,7 @@ class Session(shared_state.SessionBase):
     the same, so the next EXEC answers null."""
     blocked: BlockedCommand | None = None
     subscriptions: tuple[dict[bytes, None], ...] = ()
-    """Its channels, patterns and shard channels; () unless it has any."""
+    """The client's channels, patterns and shard channels; () unless it has any."""
     input_ended: bool = False
     """Whether the client has closed its side. It may be gone, so it gets no blocking pop."""
 

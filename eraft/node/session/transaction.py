@@ -36,7 +36,7 @@ class Transaction:
 
     def __init__(self, account: Account | None) -> None:
         self.account = account
-        """The user who was allowed to call all of them."""
+        """The user who was allowed to call all queued commands."""
         self.refused = False
         """Whether one of the commands was refused, so that none is executed."""
         self.batch = resp.WriteBatch(b"", limits.TRANSACTION_BYTES)
@@ -44,7 +44,7 @@ class Transaction:
         self.scripts: list[list[bytes]] = []
         """The name and the first argument of each command that runs a script."""
         self.cheap = True
-        """Whether all of them only write their own arguments."""
+        """Whether all queued commands only write their own arguments."""
         self._writes = self._scans = False
         self._messages = 0
         self._key: bytes | None = None
@@ -159,16 +159,16 @@ class Transaction:
 
     @cached_property
     def once(self) -> Token | None:
-        """The idempotency token for all of them, if ERAFT.ONCE came first."""
+        """The idempotency token for all queued commands, if ERAFT.ONCE came first."""
         first = next(transactions.split(self.commands), [b""])
         return Token.of(first[1], first[2], self.commands) if first[0] == _ONCE else None
 
     def request(self, watched: Watched | None) -> list[bytes]:
-        """Return the one command that executes all of them, unless it `needs_write_set`."""
+        """Return the one command that executes the transaction, unless it `needs_write_set`."""
         key = self._key
         if key is None and watched is not None:
             key = next(iter(watched.versions))
-        if key is None:  # those of the parser begin with their key
+        if key is None:  # commands from the parser begin with their key
             key = next(it[1] for it in transactions.split(self.commands) if it[0] not in KEYLESS)
         return self.wrap(transactions.EXEC if self.is_logged else transactions.READ, key, watched)
 

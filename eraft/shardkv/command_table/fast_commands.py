@@ -16,7 +16,7 @@ from eraft.types import PROTOCOL
 
 @cache
 def fast_path_commands(protocol: int = PROTOCOL) -> tuple[FastSyntax, ...]:
-    """Return those of a cluster that uses this version, once all command groups are imported."""
+    """Return the fast-path commands of a protocol version, once all command groups are imported."""
     return tuple(_syntax(it) for it in in_order() if it.protocol <= protocol and _is_fast(it))
 
 

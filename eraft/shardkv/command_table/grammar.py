@@ -89,7 +89,7 @@ class Argument(NamedTuple):
     read: Reader | None
     """None for an argument that is taken as it is."""
     code: bytes
-    """Its kind as `FastSyntax` has it, empty if only `read` can check it."""
+    """The argument's kind as `FastSyntax` has it, empty if only `read` can check it."""
 
     @property
     def is_key(self) -> bool:

@@ -76,9 +76,9 @@ class CommandSpec:
     tips: tuple[str, ...] = ()
     """How the clients of a cluster put together the answers of several nodes."""
     key_uses: tuple[KeyUse, KeyUse] = ((), ())
-    """Its effect on the first key, and on all others."""
+    """The command's effect on the first key, and on all others."""
     lesser_use: KeyUse = ()
-    """Its effect without the options in `copies`, if that is another one."""
+    """The command's effect without the options in `copies`, if that is another one."""
     copies: bool | frozenset[bytes] = False
     """Whether a write reads or copies the whole old values of its keys, or the options with which
     it does."""
@@ -186,7 +186,7 @@ ALL_COMMANDS: Final[dict[bytes, CommandSpec]] = {}
 """All commands and subcommands by their full names."""
 
 INTERNAL: Final[dict[bytes, CommandSpec]] = {}
-"""Those that eraft makes of what clients send. No client can call them, and nobody has to know."""
+"""Commands that eraft makes of clients' requests. Clients cannot call them, nor need know them."""
 
 _COLLECTION_GROUPS: Final = frozenset(("hash", "list", "set", "sorted-set", "stream"))
 _CONTAINERS: Final[set[bytes]] = set()

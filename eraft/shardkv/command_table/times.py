@@ -20,7 +20,7 @@ UNITS: Final[Mapping[str, Unit]] = {
     "unix-time-seconds": Unit(1000, relative=False),
     "unix-time-milliseconds": Unit(1, relative=False),
 }
-"""By the name that such an argument has in the syntax of a command."""
+"""The units, by the name that a time argument has in the syntax of a command."""
 
 
 class Time(NamedTuple):
@@ -33,7 +33,7 @@ class Time(NamedTuple):
 
     @staticmethod
     def reader(unit: Unit, command: bytes, kind: str) -> Callable[[bytes], "Time | LateTime"]:
-        """Return the function that reads such an argument.
+        """Return the function that reads a time argument.
 
         Without a kind it has to be positive. `any` also allows 0 and times in the past, and `late`
         leaves all checks to the function of the command.
@@ -72,5 +72,5 @@ class LateTime(NamedTuple):
     read: Callable[[bytes], Time]
 
     def expiry_ms(self, clock_ms: int) -> int:
-        """Return the same as `Time.expiry_ms`; also raises what is wrong with the text."""
+        """Return the expiry time; raises as `Time.expiry_ms` does, and if the text is invalid."""
         return self.read(self.text).expiry_ms(clock_ms)

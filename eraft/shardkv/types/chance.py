@@ -23,12 +23,12 @@ class Chance:
 
     @classmethod
     def of_write(cls, view: View, row_key: bytes, length: int) -> "Chance":
-        """Return that of a logged command on a collection: a write set gets the same one."""
+        """Return the generator of a logged command on a collection, also on a write set."""
         return cls(b"%d %d %b" % (view.clock_ms, length, view.name_of(row_key)))
 
     @classmethod
     def of_read(cls, view: View) -> "Chance":
-        """Return that of a read. The work so far differs between any two of them."""
+        """Return the generator of a read. The work so far differs between any two reads."""
         return cls(b"%d %d" % (view.now_ms, view.work_bytes))
 
     def below(self, count: int) -> int:

@@ -108,7 +108,7 @@ class Form(NamedTuple):
     """Where its bytes begin."""
     end: int
     size_bytes: int
-    """Its size, once it is not compressed."""
+    """The string's size, once it is not compressed."""
 
     def read(self, payload: bytes) -> bytes:
         """Return the string; ProtocolError if it is damaged."""
@@ -151,7 +151,7 @@ def string_at(payload: bytes, pos: int) -> Form:
 
 
 def form_at(payload: bytes, pos: int) -> Form:
-    """Return the same as `string_at`, also for a string that ends behind the payload."""
+    """Return the string whose length is at a position, even if it ends behind the payload."""
     try:
         encoding = payload[pos]
         if encoding in _INTEGERS:

@@ -84,11 +84,11 @@ class View:
         self.now_ms = max(clock_ms, now_ms)
         """The time from which TTLs count."""
         self.tag = b""
-        """That of the database while a relayed command is executed, otherwise empty."""
+        """The tag of the database while a relayed command is executed, otherwise empty."""
         self.replied_bytes = 0
         """The size of the elements that commands have returned, since the owner has reset it."""
         self.encoder: ReplyEncoder | None = None
-        """That of a long read whose reply is bounded only by the memory of clients."""
+        """The encoder of a long read whose reply is bounded only by the memory of clients."""
 
     def find(self, row_key: bytes) -> Found:
         """Return the string at `row_key`, None if it does not exist.
@@ -202,7 +202,7 @@ class View:
 
     @property
     def roots(self) -> Roots:
-        """Those of the present command, which has opened one."""
+        """The roots of the present command, which has opened one."""
         assert self._roots is not None, "the caller has a collection"
         return self._roots
 
@@ -243,7 +243,7 @@ class View:
         """A view has changed nothing."""
 
     def find_short(self, row_key: bytes) -> Found:
-        """Return the same as `find`, but an empty value where it is too large for a number.
+        """Return the string at `row_key`, with an empty value if it is too large for a number.
 
         Raises:
             ClockBehind, CommandError: as `find`.
@@ -292,7 +292,7 @@ class View:
         return self._rows.key_index.absent.get(row_key[: layout.NAME_OFFSET], index + 1) <= index
 
     def string_head(self, row_key: bytes) -> Head:
-        """Return the same as `head` for a string; raises what `find` raises."""
+        """Return the expiry time and size of a string; raises what `find` raises."""
         head = self.head(row_key)
         if head is not None and not is_string(self._known(row_key)[0][0]):
             raise CommandError(WRONG_TYPE)

@@ -28,7 +28,7 @@ class Unmeasured:
         """The row keys to be measured. Only a leader takes them."""
 
     def on_written(self, row_key: bytes, written: tree.Tree) -> None:
-        """Called when such a collection is written."""
+        """Called when a collection with a large element is written."""
         if row_key in self._waits:
             self._count_down(row_key)
         elif len(self._waits) + len(self.due) < limits.MEASURED_KEYS:

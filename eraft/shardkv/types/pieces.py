@@ -71,7 +71,7 @@ class Cutter:
         self.key = key
         self.type = value_type
         self.offset = 0
-        """That of the next piece."""
+        """The offset of the next piece."""
         self._elements: list[Element] = []
         self._size_bytes = 0
 

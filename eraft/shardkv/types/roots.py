@@ -24,7 +24,7 @@ class Root:
     type: TreeType
     tree: tree.Tree
     header: bytes
-    """That of the row which has the tree. Empty for a new tree, which replaces whatever is
+    """The header of the tree's row. Empty for a new tree, which replaces whatever is
     there."""
     old_expiry_ms: int | None
     """The expiry time of the key so far, 0 for none; None if there is no such key."""

@@ -144,9 +144,9 @@ class Extent(NamedTuple):
     """The most that a command can take from a key."""
 
     size_bytes: int
-    """That of a string's row. No element of a collection is larger."""
+    """The size of a string's row. No element of a collection is larger."""
     length: int = 1
-    """That of the items of a collection."""
+    """The number of items of a collection."""
 
 
 def extent_of(head: Head | None) -> Extent:
