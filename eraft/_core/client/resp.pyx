@@ -1,7 +1,7 @@
 """Compiled twin of `eraft._pure.client.resp`, which has the documentation.
 
 A command is first measured, which detects malformed input and allocates nothing.
-Then it is admitted, or its arguments are handed out.
+Then it is admitted, or its arguments are returned.
 """
 
 cimport cython
@@ -57,7 +57,7 @@ cdef enum Outcome:
     ADMITTED
     # Not consumed: a command that has to wait, or a malformed line.
     HELD
-    # To be handed out as a command.
+    # To be returned as a command.
     GENERAL
 
 eraft_checksum_init()
@@ -87,7 +87,7 @@ cdef int64_t _reserved_replies = limits.RESERVED_REPLY_BYTES // limits.CACHED_RO
 cdef Py_ssize_t _reply_charge_bytes = limits.CACHED_ROW_BYTES // limits.COPIES_PER_BYTE
 cdef Py_ssize_t _max_queued = limits.TRANSACTION_COMMANDS
 cdef Multi _command = Multi()  # of any parser: it keeps nothing of it
-cdef Measure _following = Measure(0, 0, 0, LINE_LIMIT_MIN_BYTES)  # likewise
+cdef Measure _following = Measure(0, 0, 0, LINE_LIMIT_MIN_BYTES)  # shared by all parsers
 cdef Py_ssize_t _reads_before_write = limits.READS_BEFORE_WRITE
 cdef dict _missing_key_replies = {int(shape): it for shape, it in MISSING_KEY_REPLIES.items()}
 cdef int64_t _values = ReplyShape.VALUES

@@ -30,7 +30,7 @@ class Batch:
         self.promises: list[tuple[LocalReplica, int, bytes]] = []
         """Acknowledgements of the fast path: replica, node of its leader, and frame."""
         self.answers: dict[int, list[bytes]] = {}
-        """These frames by node, once the record is made. The log writer may take them out, to send
+        """Ack frames by node, once the record is made. The log writer may take them out, to send
         them itself."""
 
     def only_acknowledges(self) -> bool:
