@@ -177,3 +177,12 @@ def test_the_mode_may_come_from_the_environment(monkeypatch):
     monkeypatch.setenv("ERAFT_MODE", "single")
     with pytest.raises(ConfigError, match="'single' is not cluster or standalone"):
         up_command.settings_of(up_command.read(args))
+
+
+@pytest.mark.parametrize(
+    ("flag", "text"),
+    [("--zone", "Room 1"), ("--cluster-id", "a b"), ("--machines", "m1=127.0.0.1,m/2=127.0.0.2")],
+)
+def test_a_name_that_other_machines_would_refuse_is_refused_at_the_start(flag, text):
+    with pytest.raises(ConfigError, match=f"^{flag}: only letters, digits"):
+        settings("--machine", "m1", "--machines", "m1=127.0.0.1", "--data-dir", "d", flag, text)
