@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import argparse
 import asyncio
+import time
 from collections import Counter
 from functools import partial
 from itertools import chain
-from typing import Any
+from typing import Any, Final
 
 import orjson
 
@@ -21,7 +22,7 @@ from eraft.cli.arguments import (
     positive,
     seconds,
 )
-from eraft.cli.lifecycle import config_table, move_progress
+from eraft.cli.lifecycle import config_table, move_progress, processes
 from eraft.cli.lifecycle.member_changes import Members, Target
 from eraft.cli.lifecycle.replica_placement import (
     Change,
@@ -37,6 +38,9 @@ from eraft.cli.status import status_report
 from eraft.errors import ProtocolError
 from eraft.types import METASERVER_GID
 
+_REGISTRATION_S: Final = 10.0
+"""The time allowed from `eraft up` on a new machine until its nodes are in the config table."""
+
 TEXT = """
 The machines are those of `eraft up`, or the setting `machine` of `eraft serve`. Every
 command works while clients read and write, and can be repeated after an interruption:
@@ -49,10 +53,13 @@ EXAMPLES = """
   eraft machine replace m2 --node 10.0.0.1:26379    m2 has come back without its data
   eraft machine remove m2 --node 10.0.0.1:26379     m2 does not come back
 """
-BALANCE_TEXT = """
+BALANCE_TEXT = f"""
 Gives each machine its share: as many groups as there are nodes, each with three replicas
 on as many machines and in as many zones if there are so many, evenly spread, and the
 buckets divided between the groups. In standalone mode the databases stay in their groups.
+
+A new machine counts once its nodes have registered. Without --wait-for, the command takes
+at least {_REGISTRATION_S:g} s, so that it includes a machine that has just been started.
 """
 DRAIN_TEXT = """
 Moves all replicas from the nodes of a machine to others. The machine stays in the
@@ -202,10 +209,7 @@ def run_balance(args: argparse.Namespace) -> int:
     with _resumable("balance", args):
         if args.wait_for:
             members.wait(partial(_too_few, members, args.wait_for))
-        _add_groups(members)
-        while changes := next_changes(members.placement(), _machines(members), _zones(members)):
-            _carry_out(members, changes)
-        move_progress.rebalance(members.nodes, "balance")
+        _balance(members, 0 if args.wait_for else min(_REGISTRATION_S, args.timeout_s))
     every = {it["machine"] for it in members.table()["nodes"].values()}
     if silent := sorted(every - {*_machines(members).values()} - {""}):
         names = ", ".join(silent)
@@ -215,14 +219,40 @@ def run_balance(args: argparse.Namespace) -> int:
             " does not come back"
         )
     else:
-        print("each machine has its share")
+        names = ", ".join(sorted(every - {""}))
+        print("each machine has its share" + (names and f": {names}"))
     return 0
+
+
+def _balance(members: Members, patience_s: float) -> None:
+    """Balance, and again if nodes register meanwhile or within `patience_s` from now."""
+    until_s = time.monotonic() + patience_s
+
+    def none_new() -> str:
+        return "" if _learn_nodes(members) - known else "waiting for machines that may be starting"
+
+    while True:
+        known = _learn_nodes(members)
+        _add_groups(members)
+        while changes := next_changes(members.placement(), _machines(members), _zones(members)):
+            _carry_out(members, changes)
+        move_progress.rebalance(members.nodes, "balance")
+        is_early = time.monotonic() < until_s
+        if processes.wait_while(none_new, until_s, members.say) if is_early else none_new():
+            return
+
+
+def _learn_nodes(members: Members) -> set[int]:
+    """Learn the admin addresses of all registered nodes, and return their ids."""
+    nodes = members.table()["nodes"]
+    for node_id, node in nodes.items():
+        members.nodes.know(int(node_id), node["admin"])
+    return {*map(int, nodes)}
 
 
 def _too_few(members: Members, wanted: int) -> str:
     """Return how many nodes serve, "" if those are enough."""
-    for node_id, node in members.table()["nodes"].items():
-        members.nodes.know(int(node_id), node["admin"])
+    _learn_nodes(members)
     count = len(_machines(members))
     return "" if count >= wanted else f"{count} of {wanted} nodes serve"
 

@@ -19,6 +19,7 @@ Run = Callable[..., None]
 @pytest.fixture
 def run(monkeypatch: pytest.MonkeyPatch) -> Run:
     """Return a function that runs an operation of `eraft machine` on a cluster."""
+    monkeypatch.setattr(machine_command, "_REGISTRATION_S", 0)
 
     def run(cluster: Cluster, operation: Callable[[Namespace], int], name: str = "") -> None:
         def begin_anew(machine: str, old: dict[int, Any], removed: list[int]) -> None:
@@ -27,7 +28,7 @@ def run(monkeypatch: pytest.MonkeyPatch) -> Run:
         monkeypatch.setattr(machine_command, "access", lambda args: cluster)
         monkeypatch.setattr(machine_command, "_begin_anew", begin_anew)
         monkeypatch.setattr(move_progress, "rebalance", lambda *_: cluster.ask("REBALANCE"))
-        operation(Namespace(machine=name, node=None, wait_for=None))
+        operation(Namespace(machine=name, node=None, wait_for=None, timeout_s=60))
 
     return run
 
@@ -75,3 +76,16 @@ def test_balance_waits_for_at_least_so_many_nodes_that_serve() -> None:
     cluster.down = {5}
     found = [machine_command._too_few(cluster, wanted) for wanted in (3, 4, 5)]
     assert found == ["", "", "4 of 5 nodes serve"]
+
+
+def test_balance_includes_a_machine_that_registers_late(run: Run, monkeypatch, capsys) -> None:
+    def register(line: str) -> None:
+        if line.startswith("waiting") and not cluster.nodes_of("m4"):
+            cluster.start("m4", 1)
+
+    cluster = Cluster({"m1": 1, "m2": 1, "m3": 1})
+    cluster.say = register
+    monkeypatch.setattr(machine_command, "_REGISTRATION_S", 0.3)
+    run(cluster, machine_command.run_balance)
+    assert any(4 in nodes for nodes in cluster.placement().values())
+    assert "each machine has its share: m1, m2, m3, m4\n" in capsys.readouterr().out
