@@ -34,6 +34,8 @@ _PEER_REFUSAL = b'%c{"error":' % frames.HELLO
 
 _OTHER_COMMANDS = ": try STATUS, "
 """An admin port, unlike a client port, adds this to the error for an unknown command."""
+_UNANSWERED = "the metaserver did not answer in time"
+"""The start of a released error that has no code."""
 UNREADABLE = "Protocol error"
 EARLIER = "this node runs an earlier eraft, which does not know this command; upgrade it first"
 
@@ -58,6 +60,10 @@ class Refused(EraftError):
 
 class Unsupported(Refused):
     """The node runs a release that lacks the command."""
+
+
+class Unanswered(Refused):
+    """The metaserver has not answered the node, as in an election: the outcome is unknown."""
 
 
 class Connection:
@@ -194,6 +200,8 @@ class Connection:
             return rest
         if kind == b"-":
             text = rest.decode(errors="replace").removeprefix("ERR ")
+            if text.startswith(_UNANSWERED):
+                raise Unanswered(text)
             own = self._login is credentials.mine
             raise Refused(text + (_hint(text.partition(" ")[0]) if own else ""))
         if kind not in b":$*" or not rest.lstrip(b"-").isdigit():

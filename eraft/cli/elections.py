@@ -22,6 +22,7 @@ def through_elections(
     attempt: Callable[[], T],
     until: Callable[[T], bool] = lambda _: True,
     timeout_s: float | None = None,
+    retried: type[EraftError] = EraftError,
 ) -> T:
     """Repeat an idempotent attempt until it has an acceptable result or a permanent error.
 
@@ -32,14 +33,14 @@ def through_elections(
         try:
             if until(result := attempt()):
                 return result
-        except EraftError as error:
-            if _is_permanent(error):
+        except retried as error:
+            if is_permanent(error):
                 raise
         time.sleep(_POLL_S)
     return attempt()
 
 
-def _is_permanent(error: EraftError) -> bool:
+def is_permanent(error: EraftError) -> bool:
     """Return whether waiting is sure to be useless. A deposed leader's refusals have no code."""
     return isinstance(error, admin.WrongPort | admin.Unsupported | Cancelled) or (
         isinstance(error, admin.Refused) and str(error).startswith(_FORBIDDEN)

@@ -41,7 +41,7 @@ class _Interrupted(CommandFailed):
     """A copy has broken off after it began, and a new one may succeed."""
 
 
-def _ask_metaserver(nodes: Nodes, *words: str | int) -> Any:
+def ask_metaserver(nodes: Nodes, *words: str | int) -> Any:
     """Send an idempotent META command; wait for the metaserver's leader."""
     return through_elections(partial(nodes.ask, "META", *words), timeout_s=LEADER_S)
 
@@ -56,12 +56,12 @@ def moves_held(nodes: Nodes) -> Iterator[None]:
             with suppress(EraftError):  # the next renewal is still in time
                 nodes.ask("META", "HOLD", HOLD_S)
 
-    _ask_metaserver(nodes, "HOLD", HOLD_S)
+    ask_metaserver(nodes, "HOLD", HOLD_S)
     thread = threading.Thread(target=prolong, daemon=True)
     thread.start()
     patience_s = 0.0  # a failure or Ctrl-C waits for no election
     try:
-        while _ask_metaserver(nodes, "QUERY")["moves"]:
+        while ask_metaserver(nodes, "QUERY")["moves"]:
             time.sleep(0.2)
         yield
         patience_s = LEADER_S
@@ -85,7 +85,7 @@ def _release_moves(nodes: Nodes, timeout_s: float) -> None:
 
 def copy_accounts(nodes: Nodes) -> Accounts:
     """Return the users and function libraries, which the metaserver stores."""
-    return Accounts.from_dict(_ask_metaserver(nodes, "USERS"))
+    return Accounts.from_dict(ask_metaserver(nodes, "USERS"))
 
 
 def leaders(nodes: Nodes) -> dict[int, str]:

@@ -7,6 +7,7 @@ import secrets
 import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
+from functools import partial
 from typing import Final
 
 from eraft.cli import admin
@@ -15,7 +16,7 @@ from eraft.cli.backups import archive, clock_offsets, group_copies
 from eraft.cli.backups.command_reader import Command
 from eraft.cli.backups.command_sender import CommandSender
 from eraft.cli.credentials import Credentials, mine
-from eraft.cli.elections import through_elections
+from eraft.cli.elections import is_permanent, through_elections
 from eraft.cli.nodes import Nodes
 from eraft.cli.status import status_report
 from eraft.errors import EraftError
@@ -63,18 +64,18 @@ def reserved(nodes: Nodes) -> Iterator[tuple[CommandSender, admin.Connection]]:
     interrupted = accounts.only.startswith(_USER)
     if not accounts.only:
         _refuse_keys(_count_keys(nodes))  # before clients notice anything
-    digest = hashlib.sha256(password).hexdigest()
+    rules = ("reset", "on", f"#{hashlib.sha256(password).hexdigest()}", "~*", "+@all")
     for name in (checker, user):
-        nodes.ask("META", "SETUSER", name, "reset", "on", f"#{digest}", "~*", "+@all")
+        group_copies.ask_metaserver(nodes, "SETUSER", name, *rules)
     # The restore may change the passwords of other operators.
     with logged_in(nodes.first, user, password) as operator:
         _reserve(nodes, operator, user if interrupted else checker)
         before = [name for name in accounts.users if name.startswith((_CHECK_USER, _USER))]
         if before:
-            operator.call("META", "DELUSER", *before)  # stops earlier runs
+            _change_users(operator, "DELUSER", *before)  # stops earlier runs
         keys = _count_keys(nodes)
         if keys and not interrupted:
-            operator.call("META", "DELUSER", checker, user)
+            _delete_own_users(operator, checker, user)
             _refuse_keys(keys)
         _reserve(nodes, operator, user)
         with closing(CommandSender(addresses, mode, user, password)) as sender:
@@ -83,7 +84,25 @@ def reserved(nodes: Nodes) -> Iterator[tuple[CommandSender, admin.Connection]]:
                 keys = _count_keys(nodes)
             yield sender, operator
             with _awaiting_release(nodes, user, password):
-                operator.call("META", "DELUSER", checker, user)
+                _delete_own_users(operator, checker, user)
+
+
+def _change_users(operator: admin.Connection, *words: str | bytes) -> None:
+    """Send an idempotent META command until the metaserver answers. Other errors are final."""
+    send = partial(operator.call, "META", *words)
+    through_elections(send, timeout_s=group_copies.LEADER_S, retried=admin.Unanswered)
+
+
+def _delete_own_users(operator: admin.Connection, *users: str) -> None:
+    """Delete the users of this run, among them the user of `operator`."""
+    try:
+        operator.call("META", "DELUSER", *users)
+    except admin.Unanswered:
+        try:
+            _change_users(operator, "DELUSER", *users)
+        except admin.Refused as error:
+            if not is_permanent(error):  # otherwise an unanswered attempt has deleted the user
+                raise
 
 
 def _refuse_keys(keys: int) -> None:
@@ -93,7 +112,7 @@ def _refuse_keys(keys: int) -> None:
 
 def _reserve(nodes: Nodes, operator: admin.Connection, user: str) -> None:
     """Reserve the cluster for a user; return when all nodes enforce that."""
-    operator.call("META", "RESERVE", user)
+    _change_users(operator, "RESERVE", user)
     deadline_s = time.monotonic() + _KNOWN_S
     while True:
         report = status_report.gather(dict(nodes.addresses))
@@ -185,7 +204,7 @@ def _restore_accounts(
         through_elections(lambda: sender.call("CONFIG", "SET", "notify-keyspace-events", flags))
     # The password of `default` comes last: the operator may need it for a rerun.
     for name, user in sorted(accounts.users.items(), key=lambda it: it[0] == DEFAULT):
-        operator.call("META", "SETUSER", name.encode("latin-1"), *_rules(user))
+        _change_users(operator, "SETUSER", name.encode("latin-1"), *_rules(user))
 
 
 def _rules(user: User) -> list[bytes]:

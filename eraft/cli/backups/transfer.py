@@ -213,7 +213,7 @@ def _sender(nodes: Nodes, addresses: dict[str, str], mode: str) -> Iterator[Comm
         rules += ("+eraft.fill", "+eraft.once", "+del", "+function|load", "+config|get")
     if mode == STANDALONE:
         rules.append("+eraft.stored")
-    nodes.ask("META", "SETUSER", user, "reset", "on", f"#{digest}", *rules)
+    group_copies.ask_metaserver(nodes, "SETUSER", user, "reset", "on", f"#{digest}", *rules)
     sender = CommandSender(addresses, mode, user, password)
     try:
         for where in addresses.values():

@@ -11,6 +11,8 @@ from eraft.cli import admin
 from eraft.cli.backups import backup_command, group_copies, restoring, transfer
 from eraft.cli.backups.meter import Meter
 from eraft.cli.nodes import Nodes
+from eraft.metaserver.users import Accounts
+from eraft.node.table.meta_client import NO_METASERVER
 from tests.net.serving import serving_tls
 
 HOLD = ("META", "HOLD", group_copies.HOLD_S)
@@ -60,5 +62,33 @@ def test_a_silent_metaserver_spoils_no_copy(answering, monkeypatch, capsys, tmp_
     async def serve() -> None:
         async with serving_tls(tmp_path) as server:
             await asyncio.to_thread(check, Electing({1: server.options.admin}))
+
+    uvloop.run(serve())
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("takes_effect", [False, True])
+def test_a_restore_repeats_each_change_of_users(answering, monkeypatch, tmp_path, takes_effect):
+    silent = answering(f"-ERR {NO_METASERVER}\r\n".encode())
+    call, seen = admin.Connection.call, set()
+
+    def silent_once(connection: admin.Connection, *words: str) -> admin.Reply:
+        if words in seen or {"SETUSER", "RESERVE", "DELUSER"}.isdisjoint(words):
+            return call(connection, *words)
+        seen.add(words)
+        if takes_effect:
+            call(connection, *words)
+        return admin.ask(silent, *words)
+
+    def check(nodes: Nodes) -> None:
+        accounts = Accounts().with_user("shop", ["on"])
+        restoring.restore(nodes, [], lambda: accounts)
+        found = group_copies.copy_accounts(nodes)
+        assert (found.only, found.users) == ("", accounts.users)
+
+    async def serve() -> None:
+        async with serving_tls(tmp_path) as server:
+            monkeypatch.setattr(admin.Connection, "call", silent_once)
+            await asyncio.to_thread(check, Nodes({1: server.options.admin}))
 
     uvloop.run(serve())
