@@ -44,7 +44,7 @@ _ESCAPES: Final = {
     **{byte: f"\\x{byte:02x}" for byte in (*range(0x20), *range(0x7F, 0x100))},
     **{ord(char): f"\\{char}" for char in '"\\'},
 }
-"""Those that redis-cli reads between double quotes."""
+"""The escapes that redis-cli reads between double quotes."""
 _WORD: Final = re.compile(rb"[A-Z_.|]+")
 _LATER: Final = (
     "if %s or a later command is a script, its writes may rest on the effect of this one"

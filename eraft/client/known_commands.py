@@ -10,9 +10,9 @@ from redis.utils import str_if_bytes
 
 _TOKEN_BYTES: Final = 16
 _SCRIPTS: Final = ("eval", "evalsha", "fcall")
-"""They may write, but do not have that flag."""
+"""Commands that may write, but lack the flag `write`."""
 _MAY_BLOCK: Final = "xreadgroup"
-"""It blocks only with the option BLOCK."""
+"""The command that blocks only with the option BLOCK."""
 
 
 class _FirstKey(NamedTuple):

@@ -10,7 +10,7 @@ class Outcome(StrEnum):
     WAITS = "waits"
     DONE = "done"
     REFUSED = "refused"
-    """It was not executed, and never will be."""
+    """The request was not executed, and never will be."""
     UNKNOWN = "unknown"
     """No answer will come. A write may be committed all the same."""
 

@@ -48,7 +48,7 @@ def changed(before: ConfState, conf: ConfState) -> str:
 
 
 def appended(raft: RaftReplica, indexes: Iterable[int]) -> str:
-    """Return that a leader begins the second step of a change with these entries, if so."""
+    """Return the sentence for entries that begin the second step of a change, if these do."""
     if raft.role is Role.LEADER and any(label_of(raft.log, it) == LEAVE for it in indexes):
         return f"Node {{}} begins the second step: it adds “{LEAVE}” to its log."
     return ""

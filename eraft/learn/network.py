@@ -13,7 +13,7 @@ MESSAGE_MS = (27, 33)
 
 @dataclass(frozen=True)
 class Frame:
-    """What the leaders of two groups tell each other about buckets that move."""
+    """A message between the leaders of two groups about buckets that move."""
 
     sender: int
     to: int
@@ -29,7 +29,7 @@ class Letter:
     message: Message | Frame
     takes_ms: int
     way: list[tuple[int, int]]
-    """When it was how far, in milliseconds of its way. It moves evenly from point to point."""
+    """The letter's path as points (time, milliseconds travelled), with even speed between them."""
     state: str = "travels"
     """`travels`, `held`, `lost` or `arrived`."""
 
@@ -39,7 +39,7 @@ class Letter:
         return frozenset((self.message.sender, self.message.to))
 
     def halt(self, at_ms: int, state: str) -> None:
-        """End its way, or this part of it, where it is at this moment."""
+        """Stop the letter at its present position, for good or for a while."""
         end_ms, end = self.way[-1]
         if self.state == "travels":
             self.way.pop()
@@ -58,7 +58,7 @@ class Network:
     """The least and the most that a message takes."""
     cuts: set[frozenset[int]] = field(default_factory=set)
     letters: list[Letter] = field(default_factory=list)
-    """All that were ever sent."""
+    """All letters that were ever sent."""
     _arrivals: dict[tuple[int, int], int] = field(default_factory=dict)
     """By sender and receiver: when the last message arrives, which no later one overtakes."""
 

@@ -29,12 +29,12 @@ VERBS: dict[str, tuple[int, Callable[..., None]]] = {
     "hold": (1, World.hold),
     "move": (1, ShardWorld.move),
 }
-"""What people can do, and how many nodes it takes: `hold` takes a message instead, and `move` a
+"""The user's actions with their number of nodes: `hold` takes a message instead, and `move` a
 group."""
 
 
 class Click(NamedTuple):
-    """What a person does at a moment: in a link `420-cut-1-2`, for example."""
+    """A user's action at a moment: in a link `420-cut-1-2`, for example."""
 
     at_ms: int
     verb: str

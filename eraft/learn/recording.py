@@ -1,4 +1,4 @@
-"""What a page needs to show a run: plain data, from which it draws every moment."""
+"""The recording of a run: data from which the page draws every moment."""
 
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
@@ -30,7 +30,7 @@ WORDS = {
     MessageKind.READ_INDEX: ("read?", ""),
     MessageKind.READ_INDEX_REPLY: ("read", "no"),
 }
-"""What each kind of message says, and what if it refuses something. A sign of life says nothing."""
+"""The label of each kind of message, and of its refusal. A heartbeat has none."""
 
 
 def word_of(message: Message | Frame) -> str:

@@ -1,4 +1,4 @@
-"""What is said about each event. All reasons are those that the core gives.
+"""The sentences about each event. All reasons are those that the core gives.
 
 `story.Event` explains the patterns.
 """
@@ -29,7 +29,7 @@ NOTHING_TO_COMPACT = "Node {} has nothing to compact now."
 
 
 def beginning(leaders: Sequence[int], others: Sequence[int]) -> str:
-    """Who leads when a scene begins, for people who see no picture."""
+    """Name the leaders when a scene begins, for people who see no picture."""
     parts = [
         (leaders, "[leads|lead]."),
         (others, "[follows|follow]." if leaders else "[has|have] no leader yet."),
@@ -38,14 +38,14 @@ def beginning(leaders: Sequence[int], others: Sequence[int]) -> str:
 
 
 def asked(text: str, *, leads: bool) -> str:
-    """What a node does with a write that it takes, or with a read if `text` is empty."""
+    """Describe how a node takes a write, or a read if `text` is empty."""
     if text:
         return WRITES.format(text)
     return ASKS_MAJORITY if leads else ASKS_LEADER
 
 
 def redirected(text: str, leader_id: int) -> str:
-    """What a node that does not lead does with a write."""
+    """Describe how a node that does not lead answers a write."""
     wish = f"A client asks node {{}} to write {text}, but node {{}} does not lead."
     if leader_id:
         return f"{wish} It sends the client to node {leader_id}."
@@ -63,7 +63,7 @@ def answers(x: str) -> str:
 
 
 def unanswered(text: str) -> str:
-    """What it means for a client that a node will never answer it."""
+    """Describe the outcome for a client that never gets an answer."""
     if not text:
         return "A client gets no answer from node {}. It can read x again."
     return f"A client gets no answer from node {{}}, and cannot know whether {text} was written."

@@ -71,7 +71,7 @@ class ShardNode(Node):
 
     @property
     def unanswered(self) -> list[str]:
-        """Those of which no client will ever know that."""
+        """The writes whose outcome no client will ever know."""
         return self._ended(Outcome.UNKNOWN)
 
     def _ended(self, outcome: Outcome) -> list[str]:

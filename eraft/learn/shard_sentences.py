@@ -1,4 +1,4 @@
-"""What is said about buckets that move, and about clients that look for them."""
+"""The sentences about buckets that move, and about clients that look for them."""
 
 from eraft._impl import frames
 from eraft.learn.entries import name_of
@@ -22,17 +22,17 @@ STATES = {
     State.OWNED: "Group {gid} has all changes. It serves the bucket from now on.",
     State.GONE: "Group {gid} hears that group {peer} serves the bucket, and deletes its own copy.",
 }
-"""What it means that a group has a bucket in a new state."""
+"""The sentence for each new state of a bucket in a group."""
 
 
 def wanted(bucket: int, gid: int, *, changed: bool) -> str:
-    """What an operator wants, and whether that is new to the config table."""
+    """Describe an operator's request, and whether that is new to the config table."""
     wish = f"An operator wants bucket {bucket}, the one with x, in group {gid}."
     return f"{wish} {'The config table notes that.' if changed else 'It is there, or on its way.'}"
 
 
 def copied(gid: int, rows: int, *, again: bool) -> str:
-    """What a group has got of a bucket that it imports, perhaps not for the first time."""
+    """Describe the rows of a bucket that a group has imported, perhaps not for the first time."""
     keys = "1 key" if rows == 1 else f"{rows} keys"
     return f"Group {gid} has copied {keys}{', changed since the first copy' if again else ''}."
 
@@ -42,12 +42,12 @@ def _wish(text: str) -> str:
 
 
 def moved(text: str, node_id: int) -> str:
-    """What a node does with a client for which it is the wrong one."""
+    """Describe how a node redirects a client."""
     return f"Node {{}} sends the client that wants to {_wish(text)} to node {node_id}."
 
 
 def held(text: str, *, frozen: bool) -> str:
-    """What a node does with a client that nobody can serve now."""
+    """Describe how a node holds a client that nobody can serve now."""
     why = "nobody serves the bucket now" if frozen else "it knows no leader that has the bucket"
     return f"Node {{}} lets the client that wants to {_wish(text)} wait: {why}."
 

@@ -1,4 +1,4 @@
-"""What has happened, in sentences."""
+"""The events of a run, in sentences."""
 
 import re
 from collections.abc import Iterable

@@ -27,7 +27,7 @@ class _Nodes(dict[int, Node]):
 
 
 class World:
-    """What scenes and people can do. Nodes are called by their numbers, from 1 on.
+    """The actions of scenes and users. Nodes are called by their numbers, from 1 on.
 
     A run depends only on the arguments and on what is done when. All times are in milliseconds.
     """

@@ -68,7 +68,7 @@ def ranges_of(owners: Iterable[int]) -> Iterable[BucketRange]:
 
 
 def joined(ranges: Iterable[BucketRange]) -> tuple[BucketRange, ...]:
-    """Return the same ranges, which are in order, with neighbours of one group as one range."""
+    """Return sorted ranges with the neighbours of one group merged."""
     found: list[BucketRange] = []
     for item in ranges:
         if found and found[-1].gid == item.gid and found[-1].end + 1 == item.start:

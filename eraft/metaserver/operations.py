@@ -397,9 +397,9 @@ class LoadLibraries(AccountsChange):
 
     libraries: Libraries
     replaces: bool = False
-    """Whether they replace libraries with the same names."""
+    """Whether the new libraries replace old ones with the same names."""
     alone: bool = False
-    """Whether all others are deleted."""
+    """Whether all other libraries are deleted."""
 
     def change(self, accounts: Accounts) -> Accounts:
         return accounts.with_libraries(self.libraries, replaces=self.replaces, alone=self.alone)

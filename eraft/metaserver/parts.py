@@ -96,7 +96,7 @@ class Group:
     starts with all of them as voters. Any other replica starts without members and waits for its
     first snapshot."""
     joining: _ReplicaIds = ()
-    """Those of `replicas` that the leader has not reported as voters yet."""
+    """The ids of the `replicas` that the leader has not reported as voters yet."""
     leaving: Annotated[tuple[ReplicaAddress, ...], array(REPLICA.read, limits.GROUP_LEAVING)] = ()
     """Replicas that are no longer wanted, but may still be members. The table forgets them once
     the leader reports that they are out, and a replica that no table names is destroyed."""

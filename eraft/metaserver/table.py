@@ -89,7 +89,7 @@ class ConfigTable(TableFields):
         )
 
     def with_owners(self, owners: Sequence[int]) -> "ConfigTable":
-        """Return the same table with these owners, one gid (or UNOWNED) per bucket."""
+        """Return a copy of the table with these owners, one gid (or UNOWNED) per bucket."""
         return replace(self, buckets=_merged(owners))
 
     def owners(self) -> list[int]:
@@ -123,7 +123,7 @@ class ConfigTable(TableFields):
         return found
 
     def with_wanted_owners(self, owners: Sequence[int]) -> "ConfigTable":
-        """Return the same table with these wanted owners, one gid per bucket."""
+        """Return a copy of the table with these wanted owners, one gid per bucket."""
         return replace(
             self,
             wanted=differences(

@@ -70,7 +70,7 @@ class User:
     any_password: bool = False
     """Whether the user needs no password, and any password is accepted."""
     passwords: Texts = ()
-    """Their SHA-256 digests."""
+    """The SHA-256 digests of the passwords."""
     commands: Texts = (_NONE,)
     """Rules such as +get, -config|set and +@read; the last one about a command counts."""
     keys: Texts = ()

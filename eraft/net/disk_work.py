@@ -31,7 +31,7 @@ logger = logging.getLogger("eraft")
 
 
 class Disk(NamedTuple):
-    """What a node has open in its data directory."""
+    """The open parts of a node's data directory."""
 
     directory: DataDirectory
     files: DiskFiles

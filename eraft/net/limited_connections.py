@@ -21,7 +21,7 @@ class LimitedConnections(Generic[C]):
     def __init__(self, limit: int) -> None:
         self._limit = limit
         self._connections: dict[C, None] = {}
-        """The one that was silent longest is the first."""
+        """The connections, least recently active first."""
 
     def __iter__(self) -> Iterator[C]:
         return iter(self._connections)

@@ -28,7 +28,7 @@ def is_network_error(error: object) -> bool:
 
 
 class NodeConnection:
-    """What all connections of a node have in common."""
+    """The base of all connections of a node."""
 
     def __init__(self, shell: Shell) -> None:
         self.shell = shell
@@ -43,7 +43,7 @@ class NodeConnection:
         raise NotImplementedError
 
     def close_on_error(self, error: Exception) -> None:
-        """Apply the rule to an error that came up in a callback of this connection."""
+        """End the connection after an error in a callback; a broken invariant stops the node."""
         if stops_node(error):
             self.shell.fail(error)
         elif not is_network_error(error):
@@ -59,7 +59,7 @@ T = TypeVar("T")
 def closes_on_error(
     callback: Callable[Concatenate[C, P], T],
 ) -> Callable[Concatenate[C, P], T | None]:
-    """A callback of a connection, under the rule."""
+    """Wrap a callback of a connection, so that its errors go to `close_on_error`."""
 
     @functools.wraps(callback)
     def guarded(connection: C, /, *args: P.args, **kwargs: P.kwargs) -> T | None:

@@ -83,7 +83,7 @@ class NodePorts:
         self.accepts: dict[str, Accept] = {
             name: acceptor.accept for name, acceptor in self._acceptors.items()
         }
-        """What takes the new connections of each port."""
+        """The callback for the new connections of each port."""
         self.clients: ClientAcceptor | None = None
         if client_limit is not None:
             self.clients = ClientAcceptor(shell, traffic, certificates, client_limit)

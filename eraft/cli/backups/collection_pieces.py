@@ -40,7 +40,7 @@ def assembled(batches: Iterable[list[Command]], name: str) -> Iterator[list[Comm
 class _Assembly:
     def __init__(self) -> None:
         self.key = b""
-        """That of the last command."""
+        """The key of the last command."""
         self._importer = Importer()
         self._expected: tuple[bytes, bytes, int] | None = None
         """Key, type and offset of the piece that has to come next."""

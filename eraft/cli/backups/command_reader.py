@@ -65,7 +65,7 @@ class Command(NamedTuple):
     key: bytes
     data: bytes
     name: bytes = b""
-    """As `commands` yields it, in upper case; empty for a SET."""
+    """The command's name in upper case; empty for a SET."""
     begins_key: bool = True
     ends_key: bool = True
     """Neither is true of a piece in the middle of a collection."""

@@ -28,7 +28,7 @@ _PIPELINE: Final = 4096
 _RETRY_TIMEOUT_S: Final = 60.0
 """How long failed commands are retried: less than limits.TOKEN_MS."""
 _REMOVAL_TIMEOUT_S: Final = 5.0
-"""The same for the removal of an incomplete key, when the command has failed already."""
+"""How long the removal of an incomplete key is retried, when the command has failed already."""
 _THREADS: Final = 16
 _RETRYABLE: Final = ("MOVED", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "MISCONF", "TIMEOUT")
 """Error codes after which a command is retried. One that makes a whole key is idempotent."""

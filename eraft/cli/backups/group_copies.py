@@ -31,7 +31,7 @@ LEADER_S: Final = 60.0
 """The wait for a leader. With slow disks, each round of an election takes several syncs."""
 _RETRIES: Final = 5
 _RETRY_S: Final = 1.0
-"""Before the second attempt, and three times as long before each further one."""
+"""The delay before the second attempt at a copy; tripled for each further one."""
 _AT_ONCE: Final = 8
 
 Write = Callable[[bytes], object]

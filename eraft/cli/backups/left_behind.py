@@ -12,7 +12,7 @@ class Reason(NamedTuple):
     """Why keys stay behind, or cannot be used."""
 
     keys: str
-    """Follows their number, as in "3 keys of type array"."""
+    """The words after the number of keys, as in "3 keys of type array"."""
     advice: str
 
 
@@ -51,7 +51,7 @@ class LeftBehind:
 
     def __init__(self) -> None:
         self.notes: set[str] = set()
-        """About anything but whole keys."""
+        """Remarks about anything but whole keys."""
         self._counts: Counter[Reason] = Counter()
         self._examples: dict[Reason, str] = {}
 

@@ -34,7 +34,7 @@ class Source(NamedTuple):
     first: Callable[[bytes], tuple[str | bytes | int, ...]]
     """Returns the first command for a key. Most keys need no other, so many share a pipeline."""
     elements: Callable[[Ask, bytes, Any], Iterator[Element]]
-    """Yields the elements of a key, from the reply to that command on."""
+    """Yields the elements of a key, starting with the reply to `first`."""
 
 
 def _scanned(command: str, elements: Callable[[list[bytes]], Iterator[Element]]) -> Source:

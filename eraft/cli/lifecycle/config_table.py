@@ -46,7 +46,7 @@ def unused_machines(table: Table) -> list[str]:
 
 
 def unregistered(table: Table, node_ids: list[int]) -> list[int]:
-    """Return those of the nodes that the metaserver does not know yet."""
+    """Return the given nodes that the metaserver does not know yet."""
     return [it for it in node_ids if not table["nodes"].get(str(it), {}).get("store_id")]
 
 

@@ -74,7 +74,7 @@ class Report:
     zone: Annotated[str, schema.Since(1)] = ""
     """Told only to machines that ask for it: earlier releases refuse unknown fields."""
     mode: Mode = CLUSTER
-    """That of its plan, or else that of its settings."""
+    """The mode in the machine's plan, or else in its settings."""
 
 
 REPORT = Codec(Report)

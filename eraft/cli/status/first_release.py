@@ -12,12 +12,12 @@ from eraft.metaserver.table import ConfigTable
 
 
 def is_earlier(node: Status) -> bool:
-    """Return whether the status is that of such a node."""
+    """Return whether a status comes from a node of b6acc8a."""
     return "error" not in node and "http" not in node
 
 
 def table(where: str, answer_s: float) -> Status:
-    """Return the config table that such a node gets from the metaserver, in its present form."""
+    """Return the metaserver's config table through a node of b6acc8a, in the present format."""
     try:
         found = admin.ask(where, "META", "QUERY", answer_s=answer_s)
     except EraftError as error:

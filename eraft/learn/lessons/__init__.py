@@ -1,4 +1,4 @@
-"""What eraft teaches, in this order."""
+"""The lessons of `eraft learn`, in order."""
 
 from eraft.learn.lessons import basics, elections, failures, growth, sharding
 

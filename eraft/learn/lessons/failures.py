@@ -1,4 +1,4 @@
-"""What failures leave behind, and how it is put right."""
+"""Lessons on failures and recovery."""
 
 from eraft.learn.registry import lesson
 from eraft.learn.world import World

@@ -30,7 +30,7 @@ class ClientAcceptor:
         self.limit = limit
         """How many clients may be connected."""
         self._accepted: deque[PlainTransport] = deque()
-        """Those that are not served yet."""
+        """Accepted connections that are not served yet."""
         self._handshakes = Handshakes()
         self._loop = asyncio.get_running_loop()
         self._loop.add_reader(traffic.sockets.fileno(), shell.take_requests)

@@ -42,9 +42,9 @@ class RespConnection(NodeConnection, sockets.Endpoint, asyncio.BufferedProtocol)
         self.traffic = traffic
         self._addr = ""
         self.open = False
-        """Whether it has a socket and a conversation."""
+        """Whether the connection has a socket and a conversation."""
         self.full_buffers = 0
-        """How often it has filled the receive buffer since it last had to wait for others."""
+        """How often the connection has filled the receive buffer since it waited for others."""
         self._aborting = False
         self._discarded_bytes = 0
         self._reply_check: asyncio.TimerHandle | None = None
@@ -325,7 +325,7 @@ class Traffic:
         self.sockets = sockets.Sockets(self.receive_buffer)
         """The sockets of clients."""
         self.clients: dict[ClientConnection, None] = {}
-        """All that were accepted: a TLS handshake may still be under way."""
+        """All accepted connections: a TLS handshake may still be under way."""
         self.operators = LimitedConnections[RespConnection](limits.ADMIN_CONNECTIONS)
         self.lingering = Lingering()
         self.paused: set[RespConnection] = set()
@@ -335,7 +335,7 @@ class Traffic:
         self.full_buffers = 0
         """How often the receive buffer was filled since the last turn."""
         self._stalled: dict[ClientConnection, tuple[tuple[int, ...], float]] = {}
-        """Clients that make no progress, with their state and since when it is the same."""
+        """Clients that make no progress, with their state and the time of its last change."""
 
     def __iter__(self) -> Iterator[RespConnection]:
         return (it for it in (*self.clients, *self.operators) if it.open)

@@ -6,7 +6,7 @@ POLICY = (
     "default-src 'none'; connect-src 'self'; style-src 'unsafe-inline'; script-src 'unsafe-inline';"
     " frame-ancestors 'none'"
 )
-"""The Content-Security-Policy of such a page: it may ask only its own server."""
+"""The Content-Security-Policy of a self-contained page, which may ask only its own server."""
 
 ELEMENTS = Path(__file__).with_name("console") / "elements.js"
 """The script that all pages share."""

@@ -131,7 +131,7 @@ class WebConnection(NodeConnection, asyncio.Protocol):
 
     @property
     def busy(self) -> bool:
-        """Whether it waits for an answer."""
+        """Whether the connection waits for an answer."""
         return self._answering
 
     def abort(self) -> None:

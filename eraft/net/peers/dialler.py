@@ -98,7 +98,7 @@ class _Handshake(asyncio.Protocol):
         self._factory = factory
         self._records = records
         self.outcome: asyncio.Future[Exception | None] = asyncio.get_running_loop().create_future()
-        """Why it has failed, None if it has not."""
+        """The error of the TLS handshake, None after success."""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)

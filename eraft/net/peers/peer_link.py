@@ -45,7 +45,7 @@ class PeerLink(NodeConnection, asyncio.Protocol):
         self._diallers: dict[str, Dialler] = {}
         """By address: where the node may be."""
         self._failures = 0
-        """Of dials since the last connection; they try one address after the other."""
+        """Failed dials since the last connection; they try one address after the other."""
         self._transport: asyncio.Transport | None = None
         self._wire: wal_writer.Wire | None = None
         """Sends what can leave at once."""
@@ -70,7 +70,7 @@ class PeerLink(NodeConnection, asyncio.Protocol):
 
     @property
     def unsent_bytes(self) -> int:
-        """How much waits until the other node takes it."""
+        """The size of the write buffer."""
         return 0 if self._transport is None else self._transport.get_write_buffer_size()
 
     def send(self, data: list[bytes]) -> None:

@@ -81,7 +81,7 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
 
     @property
     def unsent_bytes(self) -> int:
-        """How much waits until the other node takes it."""
+        """The size of the write buffer."""
         return self._transport.get_write_buffer_size()
 
     def abort(self) -> None:

@@ -53,7 +53,7 @@ class Certificates:
         self.peers: ssl.SSLContext
         """For incoming peer connections."""
         self.operators: ssl.SSLContext
-        """For the admin and HTTP ports, where a certificate stands for a password."""
+        """The context of the admin and HTTP ports, where a certificate stands for a password."""
         self.clients: ssl.SSLContext
         self.dialling: ssl.SSLContext
         """For outgoing peer connections."""

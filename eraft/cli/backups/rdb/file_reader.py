@@ -22,7 +22,7 @@ class FileReader(dump_format.Reader):
         self.unsupported: Reason | None = None
         """Why eraft cannot hold the present value. Only reading it to its end finds the next."""
         self.notes: set[str] = set()
-        """As in `LeftBehind`."""
+        """Remarks about data that is not imported, other than whole keys."""
         self.on_progress: Callable[[int], None] = lambda _size_bytes: None
         self._file = file
         self._start, self._end = span.start, span.stop

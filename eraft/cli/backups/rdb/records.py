@@ -66,7 +66,7 @@ class Key(NamedTuple):
     expiry_ms: int
     """0 for none."""
     type: TreeType | None
-    """As in `values.Encoding`."""
+    """None for a string, and for a type that eraft lacks."""
     elements: Iterator[Element]
     """Valid until the next record. Raises Unsupported if eraft cannot hold the key."""
 
