@@ -7,6 +7,7 @@ import contextlib
 import signal
 import sys
 from collections.abc import Callable, Iterator
+from math import inf
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 from eraft.cli import output
@@ -129,10 +130,15 @@ def add_mode(parser: argparse.ArgumentParser, default: str | None = None) -> Non
     )
 
 
-def positive(text: str) -> int:
-    if not (text.isascii() and text.isdigit() and int(text)):
-        raise argparse.ArgumentTypeError(f"{text} is not a positive whole number")
+def whole(text: str, what: str, minimum: int = 0, maximum: float = inf) -> int:
+    """Parse an argument that is a whole number; the error says that it is not `what`."""
+    if not (text.isascii() and text.isdigit() and minimum <= int(text) <= maximum):
+        raise argparse.ArgumentTypeError(f"{text} is not {what}")
     return int(text)
+
+
+def positive(text: str) -> int:
+    return whole(text, "a positive whole number", minimum=1)
 
 
 def seconds(text: str) -> float:

@@ -13,7 +13,7 @@ from typing import BinaryIO
 from urllib.parse import urlsplit
 
 from eraft.cli import admin, output, progress_line
-from eraft.cli.arguments import CommandFailed, Commands, add_command, interruptible, positive
+from eraft.cli.arguments import CommandFailed, Commands, add_command, interruptible, positive, whole
 from eraft.cli.backups import (
     archive,
     clock_offsets,
@@ -99,9 +99,7 @@ def add_parser(commands: Commands) -> None:
 
 
 def _database(text: str) -> int:
-    if not (text.isascii() and text.isdigit()):
-        raise argparse.ArgumentTypeError(f"{text} is not the number of a database")
-    return int(text)
+    return whole(text, "the number of a database")
 
 
 def run_export(args: argparse.Namespace) -> int:

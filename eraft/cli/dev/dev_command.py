@@ -12,7 +12,7 @@ from typing import Final
 import orjson
 
 from eraft import limits
-from eraft.cli.arguments import Commands, add_command, add_json, interruptible
+from eraft.cli.arguments import Commands, add_command, add_json, interruptible, whole
 from eraft.cli.files import text_files
 from eraft.cli.local_cluster.cluster_file import HOST
 from eraft.cli.local_cluster.free_ports import PORTS_BELOW, is_free
@@ -44,7 +44,7 @@ def add_parser(commands: Commands) -> None:
     parser = add_command(commands, "dev", run, "one node for development", TEXT, EXAMPLES)
     parser.add_argument(
         "--port",
-        type=_port,
+        type=lambda text: whole(text, f"a port from 0 to {_MAX_PORT}", maximum=_MAX_PORT),
         default=PORT,
         metavar="P",
         help="the port for clients, 0 for a free one (default %(default)s)",
@@ -53,12 +53,6 @@ def add_parser(commands: Commands) -> None:
         "--dir", type=text_files.path, metavar="DIR", help="keep the data in this directory"
     )
     add_json(parser)
-
-
-def _port(text: str) -> int:
-    if not (text.isascii() and text.isdigit() and int(text) <= _MAX_PORT):
-        raise argparse.ArgumentTypeError(f"{text} is not a port from 0 to {_MAX_PORT}")
-    return int(text)
 
 
 def run(args: argparse.Namespace) -> int:

@@ -17,7 +17,7 @@ from eraft.cli.lifecycle.member_changes import Members
 from eraft.cli.nodes import Nodes, add_nodes, named_nodes, runnable
 from eraft.cli.status import database_status, move_status
 from eraft.cli.table import move_operations
-from eraft.cli.table.meta_request import ask, change, show
+from eraft.cli.table.meta_request import ask, change, sends, show
 from eraft.databases import MODES
 
 START_S = 10.0
@@ -95,12 +95,17 @@ def add_parser(commands: Commands) -> None:
             flag, type=positive, nargs="+", default=[], metavar="node_id", help=f"nodes that {what}"
         )
     forget = add_command(
-        inner, "forget", run_forget, "remove a node without replicas; its id is never used again"
+        inner,
+        "forget",
+        sends("FORGET", "node_id"),
+        "remove a node without replicas; its id is never used again",
     )
     forget.add_argument("node_id", type=positive)
-    mode = add_command(inner, "mode", run_mode, "choose the mode, before `open`", MODE_TEXT)
+    mode = add_command(
+        inner, "mode", sends("MODE", "mode"), "choose the mode, before `open`", MODE_TEXT
+    )
     mode.add_argument("mode", choices=MODES)
-    opened = add_command(inner, "open", run_open, "split the buckets between the groups, once")
+    add_command(inner, "open", sends("OPEN"), "split the buckets between the groups, once")
     query = add_command(inner, "query", run_query, "show a version of the table")
     query.add_argument(
         "version", type=int, nargs="?", metavar="VERSION", help="default: the newest"
@@ -126,17 +131,8 @@ def add_parser(commands: Commands) -> None:
         metavar="HOST:ADMINPORT",
         help="admin address of the node that gets the table",
     )
-    for operation in (
-        join,
-        replicas,
-        forget,
-        mode,
-        opened,
-        query,
-        log,
-        adopt,
-        *move_operations.add_parsers(inner),
-    ):
+    move_operations.add_parsers(inner)
+    for operation in inner.choices.values():
         add_json(operation)
         if operation is not adopt:
             add_nodes(operation)
@@ -201,18 +197,6 @@ def run_replicas(args: argparse.Namespace) -> int:
     _wait_registered(args, args.add)
     words = [args.gid, "ADD", *args.add, "REMOVE", *args.remove]
     return change(args, "REPLICAS", *words)
-
-
-def run_forget(args: argparse.Namespace) -> int:
-    return change(args, "FORGET", args.node_id)
-
-
-def run_mode(args: argparse.Namespace) -> int:
-    return change(args, "MODE", args.mode)
-
-
-def run_open(args: argparse.Namespace) -> int:
-    return change(args, "OPEN")
 
 
 def run_adopt(args: argparse.Namespace) -> int:

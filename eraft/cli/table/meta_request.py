@@ -9,7 +9,7 @@ from typing import Any
 import orjson
 
 from eraft.cli import admin
-from eraft.cli.arguments import CommandFailed
+from eraft.cli.arguments import CommandFailed, Run
 from eraft.cli.nodes import Nodes, named_nodes, runnable
 from eraft.cli.status import status_report
 from eraft.errors import EraftError
@@ -38,6 +38,11 @@ def _why_silent(nodes: Nodes) -> str:
 def change(args: argparse.Namespace, name: str, *words: str | int) -> int:
     """Send a META command that changes the config table, and print its answer."""
     return show(args, name.lower(), ask(named_nodes(args), name, *words))
+
+
+def sends(name: str, *fields: str) -> Run:
+    """Return a subcommand that only sends META `name` with these fields of its arguments."""
+    return lambda args: change(args, name, *(getattr(args, field) for field in fields))
 
 
 def show(args: argparse.Namespace, name: str, answer: Any) -> int:

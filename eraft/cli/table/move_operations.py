@@ -10,12 +10,19 @@ import orjson
 
 from eraft import limits
 from eraft.cli import admin
-from eraft.cli.arguments import CommandFailed, Commands, add_command, if_interrupted, positive
+from eraft.cli.arguments import (
+    CommandFailed,
+    Commands,
+    add_command,
+    if_interrupted,
+    positive,
+    whole,
+)
 from eraft.cli.elections import through_elections
 from eraft.cli.lifecycle import move_progress
 from eraft.cli.nodes import Nodes, named_nodes
 from eraft.cli.status import move_status, status_report
-from eraft.cli.table.meta_request import ask, change, show
+from eraft.cli.table.meta_request import ask, sends, show
 from eraft.databases import STANDALONE
 from eraft.errors import ConfigError, EraftError, ProtocolError
 from eraft.metaserver import meta_command, operations
@@ -49,13 +56,15 @@ under way is cancelled as a whole, unless it is completed before that.
 """
 
 
-def add_parsers(inner: Commands) -> list[argparse.ArgumentParser]:
-    """Add the parsers of all operations on buckets, and return them."""
+def add_parsers(inner: Commands) -> None:
+    """Add the parsers of all operations on buckets."""
     leave = add_command(inner, "leave", run_leave, "move a group's buckets away", LEAVE_TEXT)
     leave.add_argument("gid", type=positive, metavar="GID")
     move = add_command(inner, "move", run_move, "move buckets to a group", MOVE_TEXT)
     move.add_argument("gid", type=positive, metavar="GID")
-    weight = add_command(inner, "weight", run_weight, "set a group's share for `rebalance`")
+    weight = add_command(
+        inner, "weight", sends("WEIGHT", "gid", "weight"), "set a group's share for `rebalance`"
+    )
     weight.add_argument("gid", type=positive, metavar="GID")
     weight.add_argument("weight", type=positive, metavar="N")
     rebalance = add_command(
@@ -78,16 +87,17 @@ def add_parsers(inner: Commands) -> list[argparse.ArgumentParser]:
         parser.add_argument(
             "--wait", action="store_true", help="return only when the buckets have moved"
         )
-    pause = add_command(inner, "pause", run_pause, "begin no new moves; those under way go on")
-    resume = add_command(inner, "resume", run_resume, "begin new moves again")
-    rate = add_command(inner, "rate", run_rate, "limit how fast buckets are copied")
+    add_command(inner, "pause", sends("PAUSE"), "begin no new moves; those under way go on")
+    add_command(inner, "resume", sends("RESUME"), "begin new moves again")
+    rate = add_command(
+        inner, "rate", sends("RATE", "bytes_per_s"), "limit how fast buckets are copied"
+    )
     rate.add_argument(
         "bytes_per_s",
-        type=_bytes_per_s,
+        type=lambda text: whole(text, "a whole number of bytes per second"),
         metavar="BYTES_PER_S",
         help="for all groups that a node leads together, 0 for no limit",
     )
-    return [leave, move, weight, rebalance, cancel, pause, resume, rate]
 
 
 def _buckets(text: str) -> str:
@@ -112,12 +122,6 @@ def _named_buckets(args: argparse.Namespace) -> list[int]:
     if has_database and move_progress.read_table(named_nodes(args)).mode != STANDALONE:
         raise ConfigError("a cluster in cluster mode has no databases: name buckets")
     return buckets
-
-
-def _bytes_per_s(text: str) -> int:
-    if not (text.isascii() and text.isdigit()):
-        raise argparse.ArgumentTypeError(f"{text} is not a whole number of bytes per second")
-    return int(text)
 
 
 def run_leave(args: argparse.Namespace) -> int:
@@ -193,22 +197,6 @@ def _leaderless(nodes: Nodes) -> list[str]:
             awaiting -= {group["gid"] for group in groups if status_report.leader_of(group)}
             return [f"group {gid} has no leader: its new buckets wait" for gid in sorted(awaiting)]
     return []
-
-
-def run_weight(args: argparse.Namespace) -> int:
-    return change(args, "WEIGHT", args.gid, args.weight)
-
-
-def run_pause(args: argparse.Namespace) -> int:
-    return change(args, "PAUSE")
-
-
-def run_resume(args: argparse.Namespace) -> int:
-    return change(args, "RESUME")
-
-
-def run_rate(args: argparse.Namespace) -> int:
-    return change(args, "RATE", args.bytes_per_s)
 
 
 def measured(known: Nodes, by: str) -> list[int]:
