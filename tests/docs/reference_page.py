@@ -27,7 +27,7 @@ TEMPLATE = """# Settings and metrics
 
 [Metrics](metrics.md) tells how to read them, and has queries.
 
-| name | type | labels | meaning |
+| name | type | label | meaning |
 |-|-|-|-|
 {metrics}"""
 
@@ -51,17 +51,10 @@ def _values(setting: Setting) -> str:
 
 
 def _metrics() -> Iterator[str]:
-    world = opened(nodes=1)
-    # A failed and a rejected command: only samples tell the labels.
-    client = world.connect(1)
-    for command in ("SET k v", "LPOP k", "GET"):
-        client.send(command)
-        world.settle()
-    node = world.nodes[1]
+    node = opened(nodes=1).nodes[1]
     for it in metrics.families(node, Watch(node)):
         name = f"{it.name}_total" if it.type == "counter" else it.name
-        labels = sorted({label for sample in it.samples for label in sample.labels} - {"le"})
-        yield _row(_code(name), it.type, ", ".join(map(_code, labels)), it.documentation)
+        yield _row(_code(name), it.type, _code(it.label), it.documentation)
 
 
 def _code(text: str) -> str:

@@ -24,11 +24,7 @@ _UNITS: Final = {
 
 
 class InvalidValue(Exception):
-    """An invalid value for a setting."""
-
-    def __init__(self, why: bytes) -> None:
-        super().__init__(why)
-        self.why = why
+    """An invalid value for a setting. Its argument is the reason, as bytes."""
 
 
 Read: TypeAlias = Callable[[bytes], bytes]
@@ -87,12 +83,13 @@ def notification_flags(value: bytes) -> bytes:
     return flags.replace(ALL_CLASSES, "A").encode()
 
 
-def output_limits(normal: bytes, former: bytes, why: bytes) -> Read:
+def output_limits(limit_bytes: int) -> Read:
     """Read the output buffer limits by client class: hard limit, soft limit and soft seconds.
 
-    The limit of `normal` clients is fixed; `why` says so. The `former` one of earlier releases
+    The limit of `normal` clients is fixed at `limit_bytes`; that of earlier releases
     stands for it. No client is a replica, so any limit is accepted for these.
     """
+    normal, former = b"%d 0 0" % limit_bytes, b"%d 0 0" % limits.CLIENT_OUTPUT_BYTES
     size, seconds = number(memory=True), number()
     pubsub = limits.SUBSCRIBER_OUTPUT_BYTES, limits.SUBSCRIBER_SOFT_BYTES, limits.SUBSCRIBER_SOFT_S
 
@@ -112,7 +109,7 @@ def output_limits(normal: bytes, former: bytes, why: bytes) -> Read:
                 text = b"Error in hard, soft or soft_seconds setting in buffer limit configuration."
                 raise InvalidValue(text) from None
         if found[b"normal"] not in (normal, former):
-            raise InvalidValue(why)
+            raise InvalidValue(b"each client's replies may take %d bytes" % limit_bytes)
         found[b"normal"] = normal
         return b" ".join(b"%b %b" % it for it in found.items())
 

@@ -33,14 +33,12 @@ from eraft.types import split_address
 NOTIFICATIONS: Final = b"notify-keyspace-events"
 """The one setting of the whole cluster. The metaserver keeps it, so `Settings` only checks it."""
 
-_MAX_CLIENTS: Final = SETTINGS["connections"].redis
 _INT_MAX: Final = 2**31 - 1
 _UINT_MAX: Final = 2**32 - 1
 _NO_EVICTION: Final = b"a node evicts no keys: it refuses writes when its disk is full"
 _NO_DUMPS: Final = b"there are no dumps: each write is in the log on disk before its reply"
 _LOGGED: Final = b"each write is in the log on disk before its reply"
 _REPLICATED: Final = b"each write is on a majority of the group's nodes before its reply"
-_FIXED: Final = b"can't set immutable config"
 
 _LOG_LEVELS: Final = {
     b"debug": logging.DEBUG,
@@ -62,26 +60,31 @@ class _Setting:
     read: Read = bytes
     why: bytes = b""
     """Why the setting accepts no other value, empty if it does."""
+    alias: bytes = b""
+    """The name in earlier versions of Redis."""
 
 
 _size = number(memory=True)
+_int = number(-_INT_MAX - 1, _INT_MAX)
+_count = number(0, _INT_MAX)
+_positive = number(1, _INT_MAX)
 
 _TAKEN: Final = {
     # Encodings of values in memory
-    b"hash-max-listpack-entries": _Setting(b"512", number()),
-    b"hash-max-listpack-value": _Setting(b"64", _size),
+    b"hash-max-listpack-entries": _Setting(b"512", number(), alias=b"hash-max-ziplist-entries"),
+    b"hash-max-listpack-value": _Setting(b"64", _size, alias=b"hash-max-ziplist-value"),
     b"hll-sparse-max-bytes": _Setting(b"3000", _size),
-    b"list-compress-depth": _Setting(b"0", number(0, _INT_MAX)),
-    b"list-max-listpack-size": _Setting(b"-2", number(-_INT_MAX - 1, _INT_MAX)),
+    b"list-compress-depth": _Setting(b"0", _count),
+    b"list-max-listpack-size": _Setting(b"-2", _int, alias=b"list-max-ziplist-size"),
     b"set-max-intset-entries": _Setting(b"512", number()),
     b"stream-node-max-bytes": _Setting(b"4096", _size),
     b"stream-node-max-entries": _Setting(b"100", number()),
-    b"zset-max-listpack-entries": _Setting(b"128", number()),
-    b"zset-max-listpack-value": _Setting(b"64", _size),
+    b"zset-max-listpack-entries": _Setting(b"128", number(), alias=b"zset-max-ziplist-entries"),
+    b"zset-max-listpack-value": _Setting(b"64", _size, alias=b"zset-max-ziplist-value"),
     # Background work
     b"active-expire-effort": _Setting(b"1", number(1, 10)),
     b"activerehashing": _Setting(b"yes", yes_or_no),
-    b"busy-reply-threshold": _Setting(b"5000", number()),
+    b"busy-reply-threshold": _Setting(b"5000", number(), alias=b"lua-time-limit"),
     b"dynamic-hz": _Setting(b"yes", yes_or_no),
     b"latency-tracking": _Setting(b"yes", yes_or_no),
     b"lazyfree-lazy-eviction": _Setting(b"no", yes_or_no),
@@ -95,7 +98,7 @@ _TAKEN: Final = {
     b"aof-rewrite-incremental-fsync": _Setting(b"yes", yes_or_no),
     b"aof-use-rdb-preamble": _Setting(b"yes", yes_or_no),
     b"auto-aof-rewrite-min-size": _Setting(b"67108864", _size),
-    b"auto-aof-rewrite-percentage": _Setting(b"100", number(0, _INT_MAX)),
+    b"auto-aof-rewrite-percentage": _Setting(b"100", _count),
     b"no-appendfsync-on-rewrite": _Setting(b"no", yes_or_no),
     b"rdb-save-incremental-fsync": _Setting(b"yes", yes_or_no),
     b"rdbcompression": _Setting(b"yes", yes_or_no),
@@ -106,44 +109,29 @@ _TAKEN: Final = {
     b"repl-disable-tcp-nodelay": _Setting(b"no", yes_or_no),
     b"repl-diskless-load": _Setting(b"disabled", one_of(b"disabled", b"on-empty-db", b"swapdb")),
     b"repl-diskless-sync": _Setting(b"yes", yes_or_no),
-    b"repl-diskless-sync-delay": _Setting(b"5", number(0, _INT_MAX)),
-    b"repl-ping-replica-period": _Setting(b"10", number(1, _INT_MAX)),
-    b"repl-timeout": _Setting(b"60", number(1, _INT_MAX)),
+    b"repl-diskless-sync-delay": _Setting(b"5", _count),
+    b"repl-ping-replica-period": _Setting(b"10", _positive, alias=b"repl-ping-slave-period"),
+    b"repl-timeout": _Setting(b"60", _positive),
 }
 """Settings that are accepted without any effect, with the defaults of Redis."""
 
-_OLD_NAMES: Final = {
-    b"hash-max-ziplist-entries": b"hash-max-listpack-entries",
-    b"hash-max-ziplist-value": b"hash-max-listpack-value",
-    b"list-max-ziplist-size": b"list-max-listpack-size",
-    b"lua-time-limit": b"busy-reply-threshold",
-    b"min-slaves-to-write": b"min-replicas-to-write",
-    b"repl-ping-slave-period": b"repl-ping-replica-period",
-    b"zset-max-ziplist-entries": b"zset-max-listpack-entries",
-    b"zset-max-ziplist-value": b"zset-max-listpack-value",
-}
-
 
 def _own(options: NodeOptions, client_address: str) -> dict[bytes, _Setting]:
-    """Return the settings that describe eraft."""
+    """Return the settings that describe eraft, other than the fields of `NodeOptions`."""
     host, port = split_address(client_address)
-    value_bytes = options.value_size_bytes
-    fixed = {
-        **{it.redis: _shown(getattr(options, name)) for name, it in SETTINGS.items() if it.redis},
-        b"bind": host.encode(),
-        b"cluster-enabled": b"yes",
-        b"databases": b"1",
-        b"hz": b"%d" % max(1, round(1 / options.tick_s)),
-        b"io-threads": b"1",
-        b"port": b"%d" % port,
-        b"tcp-keepalive": b"%d" % limits.KEEPALIVE_S,
-    }
+    read_output = output_limits(output_limit_bytes(options.client_memory_bytes))
     return {
-        **{name: _Setting(value, why=_FIXED) for name, value in fixed.items()},
+        b"bind": _fixed(host),
+        b"cluster-enabled": _fixed(True),
+        b"databases": _fixed(1),
+        b"hz": _fixed(max(1, round(1 / options.tick_s))),
+        b"io-threads": _fixed(1),
+        b"port": _fixed(port),
+        b"tcp-keepalive": _fixed(limits.KEEPALIVE_S),
         b"activedefrag": _Setting(b"no", yes_or_no, b"there is nothing to defragment"),
         b"appendfsync": _Setting(b"always", one_of(b"everysec", b"always", b"no"), _LOGGED),
         b"appendonly": _Setting(b"yes", yes_or_no, _LOGGED),
-        b"client-output-buffer-limit": _output(output_limit_bytes(options.client_memory_bytes)),
+        b"client-output-buffer-limit": _Setting(read_output(b""), read_output),
         b"cluster-require-full-coverage": _Setting(
             b"no", yes_or_no, b"the slots that have a leader are served"
         ),
@@ -151,32 +139,26 @@ def _own(options: NodeOptions, client_address: str) -> dict[bytes, _Setting]:
             b"0", number(), b"there are no latency events: see SLOWLOG and LATENCY HISTOGRAM"
         ),
         b"loglevel": _Setting(b"notice", one_of(*_LOG_LEVELS)),
-        _MAX_CLIENTS: _clients(options.connections),
         b"maxmemory": _Setting(b"0", _size, _NO_EVICTION),
         b"maxmemory-policy": _Setting(b"noeviction", bytes.lower, _NO_EVICTION),
-        b"min-replicas-to-write": _Setting(b"0", number(0, _INT_MAX), _REPLICATED),
+        b"min-replicas-to-write": _Setting(b"0", _count, _REPLICATED, alias=b"min-slaves-to-write"),
         NOTIFICATIONS: _Setting(b"", notification_flags),
-        SETTINGS["value_size_bytes"].redis: _Setting(
-            b"%d" % value_bytes, number(min(limits.MIB, value_bytes), value_bytes, memory=True)
-        ),
         b"save": _Setting(b"", why=_NO_DUMPS),
         b"slowlog-log-slower-than": _Setting(b"%d" % (limits.SLOW_COMMAND_S * 1e6), number(-1)),
         b"slowlog-max-len": _Setting(
             b"%d" % limits.SLOW_COMMANDS, number(0, limits.SLOW_COMMANDS_MAX)
         ),
-        b"timeout": _Setting(b"0", number(0, _INT_MAX)),
+        b"timeout": _Setting(b"0", _count),
     }
 
 
-def _shown(value: object) -> bytes:
-    return (b"yes" if value else b"no") if isinstance(value, bool) else str(value).encode()
+def _fixed(value: object) -> _Setting:
+    shown = ("yes" if value else "no") if isinstance(value, bool) else str(value)
+    return _Setting(shown.encode(), why=b"can't set immutable config")
 
 
-def _output(limit_bytes: int) -> _Setting:
-    """Return the setting of a node at which each client's replies may take `limit_bytes`."""
-    normal, former = b"%d 0 0" % limit_bytes, b"%d 0 0" % limits.CLIENT_OUTPUT_BYTES
-    read = output_limits(normal, former, b"each client's replies may take %d bytes" % limit_bytes)
-    return _Setting(read(b""), read)
+def _bulk_length(max_bytes: int) -> _Setting:
+    return _Setting(b"%d" % max_bytes, number(min(limits.MIB, max_bytes), max_bytes, memory=True))
 
 
 def _clients(max_clients: int) -> _Setting:
@@ -192,11 +174,19 @@ def _clients(max_clients: int) -> _Setting:
     return _Setting(b"%d" % max_clients, read)
 
 
+_LOWERABLE: Final = {"connections": _clients, "value_size_bytes": _bulk_length}
+"""The fields of `NodeOptions` for which CONFIG SET accepts a lower value. The others are fixed."""
+
+
 class Settings:
     """The settings of a node, with their present values."""
 
     def __init__(self, options: NodeOptions, client_address: str, turn: Turn) -> None:
         self._known = _TAKEN | _own(options, client_address)
+        for name, it in SETTINGS.items():
+            if it.redis:
+                self._known[it.redis] = _LOWERABLE.get(name, _fixed)(getattr(options, name))
+        self._aliases = {it.alias: name for name, it in self._known.items() if it.alias}
         self._changed: dict[bytes, bytes] = {}
         self._turn = turn
         self._on_client_limit: Callable[[int], None] = lambda count: None
@@ -207,7 +197,7 @@ class Settings:
     def values(self) -> dict[bytes, bytes]:
         """The values that CONFIG GET shows, by name."""
         values = {name: it.value for name, it in self._known.items()} | self._changed
-        return values | {old: values[name] for old, name in _OLD_NAMES.items()}
+        return values | {old: values[name] for old, name in self._aliases.items()}
 
     @property
     def idle_s(self) -> int:
@@ -216,13 +206,13 @@ class Settings:
 
     def limit_clients(self, count: int, on_change: Callable[[int], None]) -> None:
         """Set the machine's max number of clients, and a callback for a lower limit."""
-        self._known[_MAX_CLIENTS] = _clients(count)
+        self._known[b"maxclients"] = _clients(count)
         self._on_client_limit = on_change
 
     def check(self, pairs: Sequence[tuple[bytes, bytes]]) -> dict[bytes, bytes] | resp.ReplyError:
         """Return these settings as `change` takes them, or why one of them is refused."""
         changed: dict[bytes, bytes] = {}
-        names = [_OLD_NAMES.get(name.lower(), name.lower()) for name, _ in pairs]
+        names = [self._aliases.get(name.lower(), name.lower()) for name, _ in pairs]
         for index, (name, _) in enumerate(pairs):
             if names[index] not in self._known and names[index] not in _ELSEWHERE:
                 return error(b"Unknown option or number of arguments for CONFIG SET - '%b'", name)
@@ -232,7 +222,7 @@ class Settings:
             try:
                 changed[name] = self._read(name, value)
             except InvalidValue as refusal:
-                return _failed(shown.lower(), refusal.why)
+                return _failed(shown.lower(), refusal.args[0])
         return changed
 
     def change(self, changed: dict[bytes, bytes]) -> None:
@@ -244,7 +234,7 @@ class Settings:
         slower_than_us = int(values[b"slowlog-log-slower-than"])
         turn.slow_s = slower_than_us / 1e6 if slower_than_us >= 0 else inf
         turn.timings.slow.keep(int(values[b"slowlog-max-len"]))
-        self._on_client_limit(int(values[_MAX_CLIENTS]))
+        self._on_client_limit(int(values[b"maxclients"]))
         self.subscriber_limits = self._read_subscriber_limits()
 
     def _read(self, name: bytes, value: bytes) -> bytes:

@@ -1,11 +1,11 @@
-"""The Prometheus metrics of a node. Their table in docs/reference.md is generated from here."""
+"""The Prometheus metrics of a node. The table in docs/reference.md is made from them."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterator, Mapping
 from itertools import accumulate
+from typing import Any
 
-from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily
 from prometheus_client.exposition import generate_latest
 from prometheus_client.metrics_core import Metric
 
@@ -13,13 +13,37 @@ from eraft import IMPL, __version__, limits
 from eraft.node.monitoring import health, last_backup
 from eraft.node.monitoring.cluster_watch import Watch
 from eraft.node.node import Node
+from eraft.node.replica.replica import Replica
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.node.timings import BOUNDS_S, Histogram
 from eraft.node.turn import Job
 from eraft.shardkv import internal_errors
 
+_Value = float | Histogram
+
 _EVENTS = ("connections_refused", "elections_won", "messages_refused", "writes_rejected")
 """Events with a counter from the start: otherwise Prometheus would miss the first one."""
+
+_STORE = {
+    "rows": "RocksDB: rows.",
+    "memory_tables_bytes": "RocksDB: its write buffers.",
+    "table_readers_bytes": "RocksDB: filters and indexes in memory.",
+    "block_cache_bytes": "RocksDB: cached blocks.",
+    "files_bytes": "RocksDB: its files.",
+    "blob_files_bytes": "RocksDB: its files of large values.",
+    "files_level0": "RocksDB: files that are not merged yet.",
+    "flushes_pending": "RocksDB: write buffers that are full and not flushed yet.",
+    "compaction_pending_bytes": "RocksDB: what compactions still have to rewrite.",
+    "write_stopped": "RocksDB: whether it takes no writes.",
+    "stalls_total": "Batches that RocksDB has refused.",
+    "tombstones": "Rows deleted since the last compaction of all rows.",
+    "compaction_steps_left": "Steps left of a compaction of all rows, 0 if none is under way.",
+    "cache_limit_bytes": "The setting `cache_bytes`, or the share of memory that it stands for.",
+    "row_cache_bytes": "Memory of the row cache.",
+    "row_cache_hits_total": "Rows that were found in the row cache.",
+    "row_cache_misses_total": "Rows that were read from RocksDB.",
+}
+"""The statistics of the state store. A store in memory lacks most of them."""
 
 
 class Exposition:
@@ -49,229 +73,175 @@ class Exposition:
             on_done(text)
 
 
-class _Single:
-    """A collector with one family of metrics, for `generate_latest`."""
+class _Family(Metric):
+    """A metric with its present value, or with a value for each value of `label`.
 
-    def __init__(self, family: Metric) -> None:
-        self._family = family
+    It is a counter if its name ends with `_total`. The names `process_...` are those that all
+    programs use; the others get the prefix `eraft_`.
+    """
+
+    def __init__(self, name: str, text: str, value: _Value | Mapping[Any, _Value], label: str = ""):
+        name = name if name.startswith("process_") else f"eraft_{name}"
+        kind = "counter" if name.endswith("_total") else "gauge"
+        super().__init__(name.removesuffix("_total"), text, kind)
+        self.label = label
+        for key, it in sorted(value.items()) if isinstance(value, Mapping) else [("", value)]:
+            labels = {label: str(key)} if label else {}
+            if isinstance(it, Histogram):
+                self._add_histogram(labels, it)
+            else:
+                self.add_sample(name, labels, it)
+
+    def _add_histogram(self, labels: dict[str, str], histogram: Histogram) -> None:
+        self.type = "histogram"
+        for end, count in zip([*BOUNDS_S, "+Inf"], accumulate(histogram.counts), strict=True):
+            self.add_sample(f"{self.name}_bucket", labels | {"le": str(end)}, count)
+        self.add_sample(f"{self.name}_count", labels, sum(histogram.counts))
+        self.add_sample(f"{self.name}_sum", labels, histogram.sum_s)
 
     def collect(self) -> list[Metric]:
-        return [self._family]
+        """Return this family alone, as a collector for `generate_latest`."""
+        return [self]
 
 
 def _render(node: Node, watch: Watch) -> Generator[None, None, bytes]:
     """Return all families as text, one family in each slice."""
     parts = []
     for family in families(node, watch):
-        parts.append(generate_latest(_Single(family)))
+        parts.append(generate_latest(family))
         yield
     return b"".join(parts)
 
 
-def families(node: Node, watch: Watch) -> Iterator[Metric]:
+def families(node: Node, watch: Watch) -> Iterator[_Family]:
+    """Yield all metrics of a node."""
     yield from _process(node)
     yield from _clients(node)
     yield from _disk(node)
     yield from _cluster(node, watch)
     if len(node.replicas) <= limits.METRICS_GROUPS:
-        yield from _groups(node)
+        yield from list(_groups(node))  # read in one slice, so that they agree
 
 
-def _gauge(name: str, text: str, value: float) -> Metric:
-    return GaugeMetricFamily(f"eraft_{name}", text, value)
-
-
-def _counter(name: str, text: str, value: float) -> Metric:
-    return CounterMetricFamily(f"eraft_{name}", text, value)
-
-
-def _counters(name: str, text: str, label: str, values: Mapping[str, int]) -> Metric:
-    family = CounterMetricFamily(f"eraft_{name}", text, labels=[label])
-    for key, value in sorted(values.items()):
-        family.add_metric([key], value)
-    return family
-
-
-def _histogram(name: str, text: str, found: Mapping[str, Histogram], label: str = "") -> Metric:
-    family = HistogramMetricFamily(f"eraft_{name}", text, labels=[label] if label else [])
-    ends = [*map(str, BOUNDS_S), "+Inf"]
-    for key, histogram in found.items():
-        buckets = list(zip(ends, accumulate(histogram.counts), strict=True))
-        family.add_metric([key] if label else [], buckets, histogram.sum_s)
-    return family
-
-
-def _process(node: Node) -> Iterator[Metric]:
+def _process(node: Node) -> Iterator[_Family]:
     context = node.service.context
     usage = context.usage
-    labels = {
-        "version": __version__,
-        "impl": IMPL,
-        "cluster": node.identity.cluster_id,
-        "node": str(node.node_id),
-    }
-    build = GaugeMetricFamily("eraft_build_info", "Always 1.", labels=list(labels))
-    build.add_metric(list(labels.values()), 1)
+    build = _Family("build_info", "Always 1, with the labels cluster, impl, node and version.", 1)
+    build.samples[0].labels.update(
+        version=__version__, impl=IMPL, cluster=node.identity.cluster_id, node=str(node.node_id)
+    )
     yield build
-    yield _gauge("uptime_seconds", "Since the start.", node.turn.now_s - context.started_s)
-    yield _gauge(
+    yield _Family("uptime_seconds", "Since the start.", node.turn.now_s - context.started_s)
+    yield _Family(
         "certificate_expires_seconds",
         "When the certificate, or one in its chain, expires, in Unix time. 0 without one.",
         node.expiry.certificate_s,
     )
-    yield _gauge(
+    yield _Family(
         "authority_expires_seconds",
         "When the CA certificate expires, in Unix time. 0 without one.",
         node.expiry.ca_expires_s,
     )
-    # These have the names that all programs use for them.
-    yield CounterMetricFamily(
-        "process_cpu_seconds", "CPU time.", usage.cpu_user_s + usage.cpu_system_s
-    )
-    yield GaugeMetricFamily("process_resident_memory_bytes", "Resident memory.", usage.memory_bytes)
+    yield _Family("process_cpu_seconds_total", "CPU time.", usage.cpu_user_s + usage.cpu_system_s)
+    yield _Family("process_resident_memory_bytes", "Resident memory.", usage.memory_bytes)
 
 
-def _clients(node: Node) -> Iterator[Metric]:
-    statistics, timings = node.service.statistics, node.turn.timings
-    yield _gauge("clients", "Connected clients.", len(node.service.clients))
-    yield _gauge("clients_held", "Clients that wait for a leader.", node.service.waiting.held)
-    yield _gauge("clients_blocked", "Clients in a blocking command.", node.service.count_waits())
-    yield _gauge(
+def _clients(node: Node) -> Iterator[_Family]:
+    service, statistics, timings = node.service, node.service.statistics, node.turn.timings
+    yield _Family("clients", "Connected clients.", len(service.clients))
+    yield _Family("clients_held", "Clients that wait for a leader.", service.waiting.held)
+    yield _Family("clients_blocked", "Clients in a blocking command.", service.count_waits())
+    yield _Family(
         "client_memory_bytes",
         "Memory for unfinished commands and unread replies.",
-        node.service.memory.held_bytes,
+        service.memory.held_bytes,
     )
-    calls = {name.decode().lower(): count for name, count in statistics.other_calls.items()}
-    calls["plain_write"] = statistics.counters["plain_writes"]
-    yield _counters("commands", "Commands. SET and a few more are one.", "command", calls)
-    rejected, failed = statistics.rejected_calls, statistics.failed_calls
+    calls = {**statistics.other_calls, b"plain_write": statistics.counters["plain_writes"]}
     for name, text, counts in (
-        ("rejected", "Commands that were not executed.", rejected),
-        ("failed", "Commands that were executed and answered with an error.", failed),
+        ("commands", "Commands. SET and a few more are one.", calls),
+        ("commands_rejected", "Commands that were not executed.", statistics.rejected_calls),
+        ("commands_failed", "Commands that were executed, with an error.", statistics.failed_calls),
     ):
         by_name = {command.decode().lower(): count for command, count in counts.items()}
-        yield _counters(f"commands_{name}", text, "command", by_name)
-    yield _counter(
-        "internal_errors", "Exceptions in commands: bugs of eraft.", internal_errors.counts.total()
-    )
+        yield _Family(f"{name}_total", text, by_name, "command")
+    errors = internal_errors.counts.total()
+    yield _Family("internal_errors_total", "Exceptions in commands: bugs of eraft.", errors)
     events = {**dict.fromkeys(_EVENTS, 0), **statistics.counters}
     del events["plain_writes"], events["plain_redirects"]
-    yield _counters("events", "Other events, as in the Stats section of INFO.", "event", events)
-    yield _histogram(
+    yield _Family("events_total", "Other events, as in the Stats section of INFO.", events, "event")
+    yield _Family(
         "command_seconds",
-        "Commands on keys, until they are answered by the leader.",
+        "Commands on keys, `read` or `write`, until the leader answers them.",
         {"read": timings.reads, "write": timings.writes},
         "kind",
     )
 
 
-def _disk(node: Node) -> Iterator[Metric]:
-    timings, journal = node.turn.timings, node.journal
-    for name, text, found in (
-        ("log_sync_seconds", "Records of the log, until they are durable.", timings.log_syncs),
-        ("commit_seconds", "Entries, from proposal to commit.", timings.commits),
-        ("apply_seconds", "What a turn applies and answers.", timings.applies),
-    ):
-        yield _histogram(name, text, {"": found})
-    free_bytes = node.disk_space.free_bytes
-    yield _gauge("disk_free_bytes", "Free space for the data directory.", free_bytes)
-    yield _gauge(
+def _disk(node: Node) -> Iterator[_Family]:
+    timings, journal, space = node.turn.timings, node.journal, node.disk_space
+    yield _Family("log_sync_seconds", "Log records, until they are durable.", timings.log_syncs)
+    yield _Family("commit_seconds", "Entries, from proposal to commit.", timings.commits)
+    yield _Family("apply_seconds", "What a turn applies and answers.", timings.applies)
+    yield _Family("disk_free_bytes", "Free space for the data directory.", space.free_bytes)
+    yield _Family(
         "disk_refused_rank",
         "The highest rank of writes for which the disk has no room: 0 for none, 5 for all.",
-        node.disk_space.refused_rank,
+        space.refused_rank,
     )
-    yield _counter("log_written_bytes", "Written to the log.", journal.logged_bytes)
-    yield _gauge("log_waiting_seconds", "How long the disk has not answered.", journal.busy_s)
+    yield _Family("log_written_bytes_total", "Written to the log.", journal.logged_bytes)
+    yield _Family("log_waiting_seconds", "How long the disk has not answered.", journal.busy_s)
     if not node.quarantined:
-        yield _gauge("log_size_bytes", "Size of the log on disk.", node.log.size_bytes)
-    yield _gauge(
-        "unwritten_rows",
-        "Applied rows that the state store does not have yet.",
-        sum(replica.rows.pending for replica in node.replicas.values()),
-    )
+        yield _Family("log_size_bytes", "Size of the log on disk.", node.log.size_bytes)
+    rows = sum(replica.rows.pending for replica in node.replicas.values())
+    yield _Family("unwritten_rows", "Applied rows that the state store does not have yet.", rows)
     stats = node.store.stats()
-    for make, name, text in (
-        (_counter, "stalls", "Batches that RocksDB has refused."),
-        (_counter, "row_cache_hits", "Rows that were found in the row cache."),
-        (_counter, "row_cache_misses", "Rows that were read from RocksDB."),
-        (_gauge, "row_cache_bytes", "Memory of the row cache."),
-        (_gauge, "cache_limit_bytes", "The setting cache_bytes, or the share that it stands for."),
-        (_gauge, "tombstones", "Rows deleted since the last compaction of all rows."),
-        (_gauge, "compaction_steps_left", "Of a compaction of all rows, 0 if none is under way."),
-        (_gauge, "rows", "RocksDB: rows."),
-        (_gauge, "memory_tables_bytes", "RocksDB: its write buffers."),
-        (_gauge, "table_readers_bytes", "RocksDB: filters and indexes in memory."),
-        (_gauge, "block_cache_bytes", "RocksDB: cached blocks."),
-        (_gauge, "files_bytes", "RocksDB: its files."),
-        (_gauge, "blob_files_bytes", "RocksDB: its files of large values."),
-        (_gauge, "files_level0", "RocksDB: files that are not merged yet."),
-        (_gauge, "flushes_pending", "RocksDB: write buffers that are full and not flushed yet."),
-        (_gauge, "compaction_pending_bytes", "RocksDB: what compactions still have to rewrite."),
-        (_gauge, "write_stopped", "RocksDB: whether it takes no writes."),
-    ):
-        yield make(f"store_{name}", text, stats.get(name, 0))  # a store in memory has only a few
+    for name, text in _STORE.items():
+        yield _Family(f"store_{name}", text, stats.get(name.removesuffix("_total"), 0))
 
 
-def _cluster(node: Node, watch: Watch) -> Iterator[Metric]:
-    yield _gauge("ailments", "Faults that /health reports.", len(health.faults(node)))
-    yield _gauge("obstacles", "Reasons why /ready fails.", len(watch.unready_reasons()))
-    yield _gauge(
+def _cluster(node: Node, watch: Watch) -> Iterator[_Family]:
+    yield _Family("ailments", "Faults that /health reports.", len(health.faults(node)))
+    yield _Family("obstacles", "Reasons for which /ready fails.", len(watch.unready_reasons()))
+    yield _Family(
         "clock_offset_seconds",
         "How far the clock of a group led here is ahead of the wall clocks, at worst.",
         health.worst_clock(node)[0] / 1000,
     )
-    yield _gauge(
+    yield _Family(
         "last_backup_seconds",
         "When the last complete backup began, in Unix time. 0 if none is known.",
         last_backup.read(node.catalog) / 1000,
     )
     others = [node_id for node_id in node.table.nodes if node_id != node.node_id]
     connected = sum(node.peers[node_id].connected for node_id in others)
-    yield _gauge("table_version", "Version of the config table.", node.table.version)
-    yield _gauge("moves", "Open moves of buckets in the whole cluster.", len(node.table.moves))
-    yield _gauge("peers", "Other nodes in the config table.", len(others))
-    yield _gauge("peers_connected", "Other nodes to which there is a connection.", connected)
-    yield _gauge("replicas", "Replicas on this node that take part.", len(node.replicas))
-    yield _gauge("replicas_quarantined", "Replicas that do not take part.", len(node.quarantines))
-    yield _gauge(
-        "groups_led",
-        "Groups that this node leads.",
-        sum(replica.leading for replica in node.replicas.values()),
-    )
-    yield _gauge(
-        "proposals",
-        "Entries that are not applied yet, of all groups that this node leads.",
-        sum(len(replica.proposals.pending) for replica in node.replicas.values()),
-    )
+    yield _Family("table_version", "Version of the config table.", node.table.version)
+    yield _Family("moves", "Open moves of buckets in the whole cluster.", len(node.table.moves))
+    yield _Family("peers", "Other nodes in the config table.", len(others))
+    yield _Family("peers_connected", "Other nodes to which there is a connection.", connected)
+    yield _Family("replicas", "Replicas on this node that take part.", len(node.replicas))
+    yield _Family("replicas_quarantined", "Replicas that do not take part.", len(node.quarantines))
+    led = sum(replica.leading for replica in node.replicas.values())
+    yield _Family("groups_led", "Groups that this node leads.", led)
+    pending = sum(len(replica.proposals.pending) for replica in node.replicas.values())
+    yield _Family("proposals", "Entries that are not applied yet, of all groups led here.", pending)
 
 
-def _groups(node: Node) -> Iterator[Metric]:
-    replicas = sorted(node.replicas.items())
-    stats: dict[str, tuple[str, list[int]]] = {
-        "leads": ("Whether this node leads the group.", [it.leading for _, it in replicas]),
-        "has_leader": (
-            "Whether this node knows the group's leader.",
-            [bool(it.leader_node) for _, it in replicas],
-        ),
-        "commit_index": ("Last committed entry.", [it.raft.commit for _, it in replicas]),
-        "applied_index": ("Last applied entry.", [it.applied for _, it in replicas]),
-        "buckets": (
-            "Buckets that the group serves.",
-            [
-                it.state_machine.ownership.served.count(1) if isinstance(it, ShardReplica) else 0
-                for _, it in replicas
-            ],
-        ),
-        "sweeping": (
-            "Whether this node leads the group, and has pages of deleted elements to delete.",
-            [
-                it.leading and isinstance(it, ShardReplica) and it.state_machine.garbage.pending
-                for _, it in replicas
-            ],
-        ),
-    }
-    for name, (text, values) in stats.items():
-        family = GaugeMetricFamily(f"eraft_group_{name}", text, labels=["group"])
-        for (gid, _), value in zip(replicas, values, strict=True):
-            family.add_metric([str(gid)], value)
-        yield family
+def _groups(node: Node) -> Iterator[_Family]:
+    def each(name: str, text: str, read: Callable[[Replica], int]) -> _Family:
+        values = {gid: read(replica) for gid, replica in node.replicas.items()}
+        return _Family(f"group_{name}", text, values, "group")
+
+    yield each("leads", "Whether this node leads the group.", lambda it: it.leading)
+    yield each("has_leader", "Whether this node knows the leader.", lambda it: bool(it.leader_node))
+    yield each("commit_index", "Last committed entry.", lambda it: it.raft.commit)
+    yield each("applied_index", "Last applied entry.", lambda it: it.applied)
+    yield each(
+        "buckets",
+        "Buckets that the group serves.",
+        lambda it: isinstance(it, ShardReplica) and it.state_machine.ownership.served.count(1),
+    )
+    yield each(
+        "sweeping",
+        "Whether this node leads the group, and has pages of deleted elements to delete.",
+        lambda it: it.leading and isinstance(it, ShardReplica) and it.state_machine.garbage.pending,
+    )
