@@ -39,7 +39,7 @@ from eraft.errors import ProtocolError
 from eraft.types import METASERVER_GID
 
 _REGISTRATION_S: Final = 10.0
-"""The time allowed from `eraft up` on a new machine until its nodes are in the config table."""
+"""The time allowed from `eraft up` on a new machine until its nodes serve."""
 
 TEXT = """
 The machines are those of `eraft up`, or the setting `machine` of `eraft serve`. Every
@@ -225,14 +225,15 @@ def run_balance(args: argparse.Namespace) -> int:
 
 
 def _balance(members: Members, patience_s: float) -> None:
-    """Balance, and again if nodes register meanwhile or within `patience_s` from now."""
+    """Balance, and again if nodes begin to serve meanwhile or within `patience_s` from now."""
     until_s = time.monotonic() + patience_s
+    known: set[int] = set()
 
     def none_new() -> str:
         return "" if _learn_nodes(members) - known else "waiting for machines that may be starting"
 
     while True:
-        known = _learn_nodes(members)
+        known |= _learn_nodes(members)
         _add_groups(members)
         while changes := next_changes(members.placement(), _machines(members), _zones(members)):
             _carry_out(members, changes)
@@ -243,17 +244,15 @@ def _balance(members: Members, patience_s: float) -> None:
 
 
 def _learn_nodes(members: Members) -> set[int]:
-    """Learn the admin addresses of all registered nodes, and return their ids."""
-    nodes = members.table()["nodes"]
-    for node_id, node in nodes.items():
+    """Learn the admin addresses of all registered nodes, and return the nodes that serve."""
+    for node_id, node in members.table()["nodes"].items():
         members.nodes.know(int(node_id), node["admin"])
-    return {*map(int, nodes)}
+    return {*_machines(members)}
 
 
 def _too_few(members: Members, wanted: int) -> str:
     """Return how many nodes serve, "" if those are enough."""
-    _learn_nodes(members)
-    count = len(_machines(members))
+    count = len(_learn_nodes(members))
     return "" if count >= wanted else f"{count} of {wanted} nodes serve"
 
 

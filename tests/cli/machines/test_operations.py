@@ -89,3 +89,13 @@ def test_balance_includes_a_machine_that_registers_late(run: Run, monkeypatch, c
     run(cluster, machine_command.run_balance)
     assert any(4 in nodes for nodes in cluster.placement().values())
     assert "each machine has its share: m1, m2, m3, m4\n" in capsys.readouterr().out
+
+
+def test_balance_includes_a_registered_node_that_serves_late(run: Run, monkeypatch) -> None:
+    cluster = Cluster({"m1": 1, "m2": 1, "m3": 1})
+    cluster.start("m4", 1)
+    cluster.down = {4}
+    cluster.say = lambda line: cluster.down.clear()
+    monkeypatch.setattr(machine_command, "_REGISTRATION_S", 0.3)
+    run(cluster, machine_command.run_balance)
+    assert 4 in cluster.now.groups
