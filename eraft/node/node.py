@@ -208,22 +208,17 @@ class Node:
         channel = Channel(self.node_id, self.outbox)
         self.relays = Relays(turn, self.router, channel, self.authenticator, start, random)
         self.service = Service(
-            turn,
+            self,
             self.router,
-            random,
-            self.options,
             self.counters,
-            authenticator=self.authenticator,
             relays=self.relays,
             availability=self.availability,
-            outbox=self.outbox,
             client_address=self.address.client,
             cluster_id=self.identity.cluster_id,
             pid=pid,
-            peers=self.peers,
         )
         self.events = self.service.events
-        self.batch_server = BatchServer(self.service, self.router)
+        self.batch_server = BatchServer(self.service)
         self.wait_server = WaitServer(turn, self.router, self.relays.messages)
         self.load = LoadMeter(turn, lambda: self.service.statistics.total)
         self.service.context.refuses_writes = lambda: self.disk_space.full

@@ -21,7 +21,6 @@ from eraft.node.clients.attempts import Attempt, PopAttempt, ReadAttempt
 from eraft.node.clients.authorization import authorize
 from eraft.node.clients.cluster import key_commands
 from eraft.node.clients.connection import Connection
-from eraft.node.clients.paused_router import Paused
 from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER
 from eraft.node.routing import router
 from eraft.node.shards.shard_replica import ShardReplica
@@ -273,16 +272,11 @@ class _LocalBlocked(Blocked):
 
     def _route(self) -> ShardReplica | None:
         """Return the leader of the bucket if it is here. Otherwise hold or answer the command."""
-        decision = self._service.router.route(
-            self._bucket,
-            self._turn.now_s,
-            write=self._spec.kind is Kind.WRITE,
-            readonly=False,  # followers have no queue
-            encrypted=self._connection.session.encrypted,
-        )
+        write = self._spec.kind is Kind.WRITE
+        decision = self._connection.route(self._bucket, write, needs_leader=True)
         if isinstance(decision, router.Serve):
             return self._service.batches.shard(decision.gid)
-        if isinstance(decision, Paused):
+        if decision is router.PAUSED:
             self._stuck_s = NEVER
         elif not isinstance(decision, router.Hold) or self._is_late():
             self._answer(decision.reply)

@@ -172,7 +172,7 @@ def _count_call(connection: Connection, name: bytes) -> None:
 
 def _refuse(connection: Connection, args: list[bytes], reply: resp.ReplyError) -> None:
     """Answer a command that is not executed; nor is the transaction that it belongs to."""
-    if reply is validation.CROSSSLOT and not connection.service.context.router.table.opened:
+    if reply is validation.CROSSSLOT and not connection.service.router.table.opened:
         reply = router.NOT_SERVED  # the cluster may turn out to be in standalone mode
     if args[0].upper() == b"EXEC":
         connection.end_transaction()
@@ -281,7 +281,7 @@ _STANDALONE: Final[tuple[dict[bytes, Handler], dict[Kind, Handler]]] = (
         **_HANDLERS,
         Kind.READ: relayed_commands.execute,
         Kind.WRITE: relayed_commands.execute,
-        Kind.KEYSPACE: relayed_commands.on_database,
+        Kind.KEYSPACE: relayed_commands.execute,
         Kind.SCRIPT: relayed_commands.run_script,
     },
 )

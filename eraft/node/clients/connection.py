@@ -25,7 +25,6 @@ from eraft.node.clients.client_states import (
     State,
 )
 from eraft.node.clients.cluster.shard_reads import FastPathReads
-from eraft.node.clients.paused_router import Paused
 from eraft.node.clients.service import Service
 from eraft.node.execution.caller import Caller
 from eraft.node.execution.reading import KeyRead
@@ -186,7 +185,7 @@ class Connection(connection_input.ConnectionInput):
         parser.queue = None if session.transaction is None else session.transaction.batch
         parser.queue_bucket = -1
         parser.admits_multi = self.service.router.logs_transactions and not session.watching
-        session.standalone = self.service.context.router.standalone and not session.stored
+        session.standalone = self.service.router.standalone and not session.stored
         parser.tag = databases.TAGS[session.database] if session.standalone else b""
         if session.standalone:
             queue, database = self.service.relays.queue, session.database
@@ -267,16 +266,15 @@ class Connection(connection_input.ConnectionInput):
         self.session.unwatch()
         self.sync_session()
 
-    def route(self, bucket: int, write: bool) -> router.Decision:
-        """Return where this client's commands on a bucket are served."""
-        session = self.session
-        return self.service.router.route(
-            bucket,
-            self.turn.now_s,
-            write=write,
-            readonly=session.readonly,
-            encrypted=session.encrypted,
+    def route(self, bucket: int, write: bool, needs_leader: bool = False) -> router.Decision:
+        """Return where this client's commands on a bucket are served, or that they are paused."""
+        session, service = self.session, self.service
+        readonly, now_s = session.readonly and not needs_leader, self.turn.now_s
+        decision = service.router.route(
+            bucket, now_s, write=write, readonly=readonly, encrypted=session.encrypted
         )
+        is_paused = type(decision) is router.Serve and service.context.pause.stops(write)
+        return router.PAUSED if is_paused else decision
 
     def may_skip_dispatch(self) -> bool:
         """Return whether dispatch would neither queue, hold nor show an authorized command."""
@@ -417,7 +415,7 @@ class Connection(connection_input.ConnectionInput):
         self, spec: CommandSpec | None, args: list[bytes], since_s: float, decision: router.Hold
     ) -> None:
         """Hold a command until routing may have changed, or refuse it if it is late."""
-        if isinstance(decision, Paused):
+        if decision is router.PAUSED:
             self.hold(spec, args)  # its time to wait for a leader begins after CLIENT PAUSE
         elif self.is_late(since_s):
             self.reply(decision.reply)

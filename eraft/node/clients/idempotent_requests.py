@@ -26,38 +26,24 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
     idempotency.check_length(token)
     inner = validation.lookup(command, connection.service.router.protocol)
     authorize(connection, inner, command)
-    once = idempotency.Token.of(key, token, resp.encode([[inner.name, *command[1:]]], 0, 1, 2))
-    is_keyed = inner.kind in (Kind.READ, Kind.WRITE) and "noscript" not in inner.flags
-    if not (is_keyed or inner.kind is Kind.SCRIPT):
-        raise validation.CommandError(_NO_KEYS)
-    if connection.session.standalone:
-        _relay(connection, once, inner, spec, args, since_s)
-    elif inner.kind is Kind.SCRIPT:
-        validation.check_bucket([key, *validation.keys_of(inner, command)])
-        script = WriteSetRequest(connection.caller, [inner.name, *command[1:]], once)
-        script_commands.submit(connection, script, spec, args, hashing.bucket_of(key), since_s)
-    else:
-        command = validation.admit(inner, command)
-        validation.check_bucket([key, inner.key_of(command)])
-        request = once.command(command)
-        key_commands.execute(connection, spec_of(request), request, since_s)
-
-
-def _relay(
-    connection: Connection,
-    once: idempotency.Token,
-    inner: CommandSpec,
-    spec: CommandSpec,
-    args: list[bytes],
-    since_s: float,
-) -> None:
-    tag = connection.parser.tag
-    once = once._replace(key=tag)
-    if inner.kind is Kind.SCRIPT:
-        command = relayed_commands.admit_script(connection, inner, args[3:])
+    command, tag = [inner.name, *command[1:]], connection.parser.tag
+    once = idempotency.Token.of(tag or key, token, resp.encode([command], 0, 1, 2))
+    if inner.kind is Kind.SCRIPT and tag:
+        validation.check_keys(inner, command, tag)
         if (queue := relayed_commands.enter(connection, WRITES, spec, args, since_s)) is not None:
             request = once.command(command)
             relayed_commands.send_to_write_set(connection, queue, request, [command], since_s)
-    else:
+    elif inner.kind is Kind.SCRIPT:
+        validation.check_bucket([key, *validation.keys_of(inner, command)])
+        script = WriteSetRequest(connection.caller, command, once)
+        script_commands.submit(connection, script, spec, args, hashing.bucket_of(key), since_s)
+    elif inner.kind not in (Kind.READ, Kind.WRITE) or "noscript" in inner.flags:
+        raise validation.CommandError(_NO_KEYS)
+    elif tag:
         command = tags.add(inner, validation.admit(inner, args[3:], tag), tag)
         relayed_commands.write(connection, spec, args, once.command(command), since_s)
+    else:
+        command = validation.admit(inner, args[3:])
+        validation.check_bucket([key, inner.key_of(command)])
+        request = once.command(command)
+        key_commands.execute(connection, spec_of(request), request, since_s)

@@ -44,7 +44,7 @@ def _find_queue(connection: Connection, args: list[bytes]) -> RelayQueue | None:
     ):
         return None
     if not parser.tag and (
-        service.context.router.table.protocol < features.RELAY or _has_unrelayed(connection)
+        service.router.table.protocol < features.RELAY or _has_unrelayed(connection)
     ):
         return None
     queue: RelayQueue = service.relays.queue(connection.session.database, WRITES)
@@ -57,7 +57,7 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
     There SPUBLISH is a write to the bucket of its channel instead, so it scales with the groups.
     """
     session, count = connection.session, connection.service.count_receivers
-    if not connection.service.context.router.table.opened:  # older nodes may know no relay
+    if not connection.service.router.table.opened:  # older nodes may know no relay
         connection.hold_for_route(spec, args, since_s, router.HOLD)
     elif not session.standalone and spec.sharded:
         logged = pubsub.logged(spec, args, args[1], count)

@@ -3,28 +3,22 @@
 from __future__ import annotations
 
 from collections import Counter
-from random import Random
 
-from eraft.node.auth.authenticator import Authenticator
 from eraft.node.clients.blocked_clients import BlockedClients
 from eraft.node.clients.cluster.redirects import Redirects
 from eraft.node.clients.cluster.write_batches import WriteBatches
-from eraft.node.clients.paused_router import PausedRouter
 from eraft.node.clients.waiting_clients import WaitingClients
 from eraft.node.commands.context import ServerContext, Usage
 from eraft.node.commands.statistics import Statistics
 from eraft.node.events.monitors import Monitors
 from eraft.node.events.node_events import NodeEvents
 from eraft.node.events.slow_subscribers import SlowSubscribers
-from eraft.node.options import NodeOptions
-from eraft.node.peers.known import Peers
-from eraft.node.peers.outbox import Outbox
 from eraft.node.relay.relays import Relays
 from eraft.node.routing.availability import Availability
 from eraft.node.routing.router import Router
 from eraft.node.session.connected_client import ConnectedClient
 from eraft.node.session.reply_queue import ClientMemory, ReplyQueue, do_nothing
-from eraft.node.turn import Turn
+from eraft.node.shards.shard_base import ShardHost
 from eraft.shardkv import scan
 
 
@@ -33,27 +27,21 @@ class Service:
 
     def __init__(
         self,
-        turn: Turn,
+        host: ShardHost,
         router: Router,
-        random: Random,
-        options: NodeOptions,
         counters: Counter[str],
         *,
-        authenticator: Authenticator,
         relays: Relays,
         availability: Availability,
-        outbox: Outbox,
         client_address: str,
         cluster_id: str,
         pid: int,
-        peers: Peers,
     ) -> None:
-        self.turn = turn
-        self.router: Router | PausedRouter = router
-        """The router for new commands of clients."""
-        self._router = router
-        self.random = random
-        self.authenticator = authenticator
+        options = host.options
+        self.turn = turn = host.turn
+        self.router = router
+        self.random = random = host.random
+        self.authenticator = authenticator = host.authenticator
         self.value_size_bytes = options.value_size_bytes
         self.batches = WriteBatches()
         self.redirects = Redirects(router)
@@ -73,7 +61,7 @@ class Service:
             router,
             options,
             client_address,
-            outbox,
+            host.outbox,
             authenticator=authenticator,
             availability=availability,
             random=random,
@@ -89,7 +77,7 @@ class Service:
         subscriber_counts, settings = self.context.subscriber_counts, self.context.settings
         slow = SlowSubscribers(turn, self.memory, lambda: settings.subscriber_limits)
         self.events = NodeEvents(
-            turn, router, random, peers, relays.channel, subscriber_counts, slow
+            turn, router, random, host.peers, relays.channel, subscriber_counts, slow
         )
         relays.after_events = self.events.fetcher.after
         self.events.fetcher.on_begun = self.waiting.route_soon
@@ -109,9 +97,7 @@ class Service:
         memory = self.memory
         return client.output_full or (memory.scarce and not memory.admits(replies, reply=True))
 
-    def _on_pause(self, paused: bool) -> None:
-        self.router = PausedRouter(self._router, self.context.pause) if paused else self._router
-        self.batches.pause(paused)
+    def _on_pause(self) -> None:
         self.waiting.route_soon()
         for client in self.clients.values():
             client.sync_session()
@@ -121,7 +107,7 @@ class Service:
 
         In standalone mode these are the commands of this node's clients instead.
         """
-        if self._router.standalone:
+        if self.router.standalone:
             return len(self.relays.waits)
         return sum(len(shard.waits) for shard in self.batches.led)
 

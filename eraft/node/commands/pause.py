@@ -11,8 +11,8 @@ class Pause:
     """Which commands on keys wait, and until when."""
 
     def __init__(self, turn: Turn) -> None:
-        self.on_change: Callable[[bool], None] = lambda paused: None
-        """Called with whether any commands wait from now on."""
+        self.on_change: Callable[[], None] = lambda: None
+        """Called when a pause begins or ends."""
         self._turn = turn
         self._until_s = 0.0
         self._writes = self._reads = False
@@ -26,14 +26,14 @@ class Pause:
         self._until_s = max(self._until_s, self._turn.now_s + duration_s)
         self._writes = True
         self._reads = self._reads or reads
-        self.on_change(True)
+        self.on_change()
 
     def end(self) -> None:
         """Resume all commands."""
         if self._writes:
             self._until_s = 0.0
             self._writes = self._reads = False
-            self.on_change(False)
+            self.on_change()
 
     def tick(self) -> None:
         """End the pause if its time is over."""

@@ -15,7 +15,6 @@ from eraft.node.relay_leader.logged_batch import LoggedBatch
 from eraft.node.relay_leader.read_batch import ReadBatch, RefusedBatch
 from eraft.node.relay_leader.request import Request
 from eraft.node.relay_leader.write_set_batch import WriteSetBatch
-from eraft.node.routing.router import Router
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv import transactions
 
@@ -23,9 +22,9 @@ from eraft.shardkv import transactions
 class BatchServer:
     """Works on one batch at most for each front, database and kind."""
 
-    def __init__(self, service: Service, router: Router) -> None:
+    def __init__(self, service: Service) -> None:
         self._service = service
-        self._router = router
+        self._router = service.router
         self._newest: dict[tuple[int, int, int], AttemptId] = {}
         self._requests: dict[tuple[int, int, int], Request] = {}
         service.relays.channel.handlers[frames.RELAY] = self._on_frame

@@ -12,12 +12,11 @@ from functools import partial
 from typing import Any
 
 from eraft._impl import resp
-from eraft.node.clients.cluster.shard_reads import ScanRead
+from eraft.node.clients.cluster.shard_reads import ReadBase
 from eraft.node.clients.connection import Connection
-from eraft.node.clients.paused_router import Paused
 from eraft.node.clients.service import Service
 from eraft.node.replica.proposals import CLUSTER_DOWN, OUTCOME_UNKNOWN
-from eraft.node.routing.router import FROZEN
+from eraft.node.routing.router import FROZEN, PAUSED
 from eraft.node.session.large_reply import LargeReply
 from eraft.node.session.reply_queue import PendingReply
 from eraft.node.turn import Job
@@ -33,7 +32,7 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
     service, now_s = connection.service, connection.turn.now_s
     write = "write" in spec.flags
     if service.context.pause.stops(write):
-        connection.hold_for_route(spec, args, since_s, Paused())
+        connection.hold_for_route(spec, args, since_s, PAUSED)
     elif connection.reads:
         connection.hold(spec, args)
     elif _frozen(service) and (write or not connection.is_late(since_s)):
@@ -81,7 +80,7 @@ class _KeyspaceRead:
     def begin(self) -> None:
         """Ask each group for a read index."""
         for shard in self._led:
-            shard.read(ScanRead(self._client, self._pending, self.on_read_index, self.on_lost))
+            shard.read(_ReadIndex(self._client, self._pending, self))
         if not self._led:
             self._scan()
 
@@ -91,17 +90,13 @@ class _KeyspaceRead:
         if not self._waiting and not self._ended:
             self._scan()
 
-    def on_lost(self) -> None:
-        """Called when another node leads a group now: the client has to ask that one."""
-        self._answer(CLUSTER_DOWN)
-
     def _scan(self) -> None:
         """Go through the keys, a slice in each turn."""
         service, client = self._client.service, self._client
         state_machines = [shard.state_machine for shard in self._led]
         begin = partial(scan.execute, self._args, state_machines, service.random.getrandbits(64))
         steps = self._large.read(begin, self._pending.protocol)
-        service.turn.start(Job(self._guarded(steps), self._answer, lambda: client.gone))
+        service.turn.start(Job(self._guarded(steps), self.answer, lambda: client.gone))
 
     def _guarded(self, steps: Generator[object, None, Any]) -> Generator[object, None, Any]:
         """Yield the same steps, unless a replica gives up its rows, which may stay torn for good.
@@ -119,7 +114,7 @@ class _KeyspaceRead:
         except Exception as error:
             self._client.replies.close_on_error(error)
 
-    def _answer(self, reply: Any) -> None:
+    def answer(self, reply: Any) -> None:
         if not self._ended:
             self._ended = True
             try:
@@ -142,6 +137,23 @@ class _KeyspaceRead:
     def _fill(self, data: bytes) -> None:
         self._pending.fill(data)
         self._client.on_read_done()
+
+
+class _ReadIndex(ReadBase):
+    """The read index of one group, for a read of all keys."""
+
+    def __init__(self, client: Connection, pending: PendingReply, whole: _KeyspaceRead) -> None:
+        super().__init__(client, pending, after_writes=True)
+        self._whole = whole
+
+    def serve(self, _: object) -> bool:
+        self._whole.on_read_index()
+        return True
+
+    def reroute(self) -> None:
+        self._whole.answer(CLUSTER_DOWN)
+
+    expire = reroute
 
 
 class Flushes:

@@ -12,7 +12,6 @@ from eraft.fast_syntax import READ, WRITE
 from eraft.node.clients.cluster import keyless_scripts
 from eraft.node.clients.cluster.shard_reads import SettledRead
 from eraft.node.clients.connection import Connection, PendingScript
-from eraft.node.clients.paused_router import Paused
 from eraft.node.execution import reading
 from eraft.node.execution.invocation import Invocation
 from eraft.node.execution.write_sets import WriteSetRequest
@@ -121,7 +120,8 @@ def submit(
     turn, batches = connection.turn, connection.service.batches
     since_s = min(since_s, turn.now_s)
     shard = batches.shards[batches.admit[bucket]]
-    if shard is None or (since_s < turn.now_s and connection.is_late(since_s)):
+    is_late = since_s < turn.now_s and connection.is_late(since_s)
+    if shard is None or is_late or not connection.parser.fast:  # as during a pause
         shard = _route(connection, bucket, spec, args, since_s)
         if shard is None:
             return
@@ -134,22 +134,12 @@ def submit(
 def _route(
     connection: Connection, bucket: int, spec: CommandSpec, args: list[bytes], since_s: float
 ) -> ShardReplica | None:
-    """Return the replica that may run a script though its bucket takes no fast-path writes.
-
-    Without such a replica, the script is held or refused.
-    """
-    service = connection.service
-    decision = connection.route(bucket, write=True)  # a read-only script needs the leader, too
-    if (
-        isinstance(decision, Paused)
-        and "readonly" in spec.flags
-        and not service.context.pause.stops(write=False)
-    ):
-        decision = decision.then or decision
+    """Return the replica that may run a script now. Without one, hold or refuse the script."""
+    decision = connection.route(bucket, "readonly" not in spec.flags, needs_leader=True)
     if isinstance(decision, router.Hold):
         connection.hold_for_route(spec, args, since_s, decision)
     elif isinstance(decision, router.Serve):
-        shard = service.batches.shard(decision.gid)
+        shard = connection.service.batches.shard(decision.gid)
         refusal = shard.refusal_of_all or (CLUSTER_DOWN if connection.is_late(since_s) else None)
         if refusal is None:
             return shard

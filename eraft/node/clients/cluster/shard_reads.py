@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from functools import partial
 from typing import Any, Protocol
 
@@ -368,34 +367,3 @@ class SettledRead(ReadBase):
     def reroute(self) -> None:
         """Answer that nothing was executed."""
         self.answer(resp.encode([NOT_APPLIED], 0, 1, self.pending.protocol))
-
-
-class ScanRead(ReadBase):
-    """A read index of one group, for a scan of its rows.
-
-    `on_read_index` is called once the read index is confirmed and applied,
-    `on_lost` if the group is no longer served here, or not in time.
-    """
-
-    __slots__ = ("_on_lost", "_on_read_index")
-
-    def __init__(
-        self,
-        client: ShardClient,
-        pending: PendingReply,
-        on_read_index: Callable[[], None],
-        on_lost: Callable[[], None],
-    ) -> None:
-        super().__init__(client, pending, True)
-        self._on_read_index = on_read_index
-        self._on_lost = on_lost
-
-    def serve(self, shard: ShardBase) -> bool:
-        self._on_read_index()
-        return True
-
-    def expire(self) -> None:
-        self._on_lost()
-
-    def reroute(self) -> None:
-        self._on_lost()

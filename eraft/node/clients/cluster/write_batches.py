@@ -23,16 +23,11 @@ class WriteBatches:
         self.shards: list[ShardReplica | None] = [None]
         self._numbers: dict[int, int] = {}
         """By group."""
-        self._paused = False
 
     def shard(self, gid: int) -> ShardReplica:
         """Return this node's replica of a group."""
-        return self.at(self._numbers[gid])
-
-    def at(self, number: int) -> ShardReplica:
-        """Return the replica with a number that a parser has given."""
-        shard = self.shards[number]
-        assert shard is not None, "the parsers admit commands only to replicas that take part"
+        shard = self.shards[self._numbers[gid]]
+        assert shard is not None, "a replica has a number while it takes part"
         return shard
 
     @property
@@ -66,12 +61,5 @@ class WriteBatches:
         number = self._numbers[shard.gid]
         shard.batch.bucket_states = shard.state_machine.ownership.states
         if number <= limits.WRITE_BATCHES:
-            admits = shard.serving and shard.refusal is None and not self._paused
+            admits = shard.serving and shard.refusal is None
             Router.admit_table(self.admit, number, shard, admits)
-
-    def pause(self, paused: bool) -> None:
-        """Admit no fast-path commands during CLIENT PAUSE: each has to be routed."""
-        self._paused = paused
-        for shard in self.shards:
-            if shard is not None:
-                self.update(shard)

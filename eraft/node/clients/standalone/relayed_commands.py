@@ -13,12 +13,12 @@ from eraft import databases, limits
 from eraft._impl import resp
 from eraft.node.clients.cluster.keyspace_scans import Flushes
 from eraft.node.clients.connection import Connection
-from eraft.node.clients.paused_router import Paused
 from eraft.node.execution.invocation import Invocation
 from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import KINDS, LONG_READS, READS, WRITES
 from eraft.node.relay.relay_queue import PendingScripts, RelayQueue
 from eraft.node.replica.proposals import CLUSTER_DOWN
+from eraft.node.routing.router import PAUSED
 from eraft.node.session.reply_queue import PendingReply
 from eraft.shardkv.command_table import tags, validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind
@@ -32,17 +32,11 @@ _BY_SHA1: Final = (b"EVALSHA", b"EVALSHA_RO")
 
 
 def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
-    """Relay a read or write of keys."""
-    kind = WRITES if spec.kind is Kind.WRITE else READS
-    if (queue := enter(connection, kind, spec, args, since_s)) is not None:
-        send(connection, queue, tags.add(spec, args, connection.parser.tag), since_s)
-
-
-def on_database(
-    connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float
-) -> None:
-    """Relay a command on all keys of the database."""
-    kind = WRITES if "write" in spec.flags else LONG_READS
+    """Relay a read or write of some keys of the database, or of all."""
+    if spec.kind is Kind.KEYSPACE:
+        kind = WRITES if "write" in spec.flags else LONG_READS
+    else:
+        kind = WRITES if spec.kind is Kind.WRITE else READS
     if (queue := enter(connection, kind, spec, args, since_s)) is not None:
         send(connection, queue, tags.add(spec, args, connection.parser.tag), since_s)
 
@@ -84,15 +78,10 @@ def run_script(
     """Relay a script or function. This node caches a text too, for the next leader."""
     if spec.name not in _BY_SHA1:
         Invocation(connection.caller, spec, args)
-    command = admit_script(connection, spec, args)
-    if (queue := enter(connection, WRITES, spec, args, since_s)) is not None:
-        send_to_write_set(connection, queue, command, [command], since_s)
-
-
-def admit_script(connection: Connection, spec: CommandSpec, args: list[bytes]) -> list[bytes]:
-    """Return a command that runs a script as it is relayed; CommandError if it is malformed."""
     validation.check_keys(spec, args, connection.parser.tag)
-    return [spec.name, *args[1:]]
+    if (queue := enter(connection, WRITES, spec, args, since_s)) is not None:
+        command = [spec.name, *args[1:]]
+        send_to_write_set(connection, queue, command, [command], since_s)
 
 
 def write(
@@ -119,7 +108,7 @@ def enter(
     else:
         queue = service.relays.for_long_reads(database)
     if service.context.pause.stops(kind == WRITES and "readonly" not in spec.flags):
-        connection.hold_for_route(spec, args, since_s, Paused())
+        connection.hold_for_route(spec, args, since_s, PAUSED)
     elif connection.replies.writing not in (0, queue.mark):
         connection.hold_for_replies(spec, args)
     elif not queue.batch.full:
