@@ -121,11 +121,10 @@ def add_json(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--json", action="store_true", help="print JSON, for programs")
 
 
-def add_mode(parser: argparse.ArgumentParser, default: str | None = None) -> None:
+def add_mode(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--mode",
         choices=MODES,
-        default=default,
         help="a new cluster is for Redis Cluster clients (default), or for those of a single Redis",
     )
 

@@ -163,6 +163,8 @@ async def test_metrics_tell_what_clients_did(node: Node) -> None:
         assert values["eraft_group_buckets", "1"] == 16384
         assert values["eraft_group_sweeping", "1"] == 0
         assert values["process_resident_memory_bytes",] > limits.MIB
+        of_store = {it.removeprefix("eraft_store_") for it in families if "eraft_store_" in it}
+        assert of_store == {*browser.server.node.store.stats()}
         served = {line.split()[2] for line in text.decode().splitlines() if line[:7] == "# TYPE "}
         stats = {f"eraft_store_{name}" for name in browser.server.node.store.stats()}
         assert {name for name in families if name.startswith("eraft_store_")} == stats
