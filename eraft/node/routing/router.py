@@ -62,7 +62,7 @@ class Refuse:
     reply: resp.ReplyError
 
 
-PAUSED: Final = Hold(resp.ReplyError(b"TRYAGAIN clients are paused"))
+PAUSED = Hold(resp.ReplyError(b"TRYAGAIN clients are paused"))
 HOLD = Hold(CLUSTER_DOWN)
 FROZEN = Hold(TRY_AGAIN)
 Decision: TypeAlias = Serve | Moved | Hold | Refuse
