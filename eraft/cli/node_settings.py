@@ -6,10 +6,9 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Any, Final
 
-from eraft import schema
 from eraft.cli import address
 from eraft.cli.files import text_files, toml_file
-from eraft.errors import ConfigError, ProtocolError
+from eraft.errors import ConfigError
 from eraft.node import skipped_commands
 from eraft.node.options import PORTS, SETTINGS, NodeOptions, Setting
 
@@ -147,16 +146,6 @@ def _check_value(name: str, setting: Setting, value: Any, what: str) -> None:
         raise ConfigError(f"{what}: {value!r} is not {setting.takes.replace('|', ' or ')}")
     elif name in ADDRESSES and (value or name in ("peer", "admin")):
         address.parse(value, what, port_zero=name in PORTS)
-    elif name in ("machine", "zone"):
-        check_name(value, what)
-
-
-def check_name(name: str, what: str) -> None:
-    """Refuse a name that other machines and the metaserver would refuse."""
-    try:
-        schema.name(name, what)
-    except ProtocolError as error:
-        raise ConfigError(str(error)) from error
 
 
 def _check_tls(options: NodeOptions, named: Mapping[str, str]) -> None:

@@ -11,14 +11,14 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
 
-from eraft import limits
+from eraft import limits, schema
 from eraft.cli import address, credentials, environment, node_settings
 from eraft.cli.arguments import Commands, add_command
 from eraft.cli.files import text_files
 from eraft.cli.machines import capacity
 from eraft.cli.machines.up_settings import Settings, parse_machines, with_port
 from eraft.databases import MODES
-from eraft.errors import ConfigError
+from eraft.errors import ConfigError, ProtocolError
 from eraft.metaserver.users import DEFAULT
 from eraft.net.ports.advertised import check_name, unusable
 from eraft.node.options import SETTINGS, NodeOptions, Setting
@@ -210,9 +210,7 @@ def settings_of(values: dict[str, Any]) -> Settings:
         mode=mode,
     )
     found = replace(found, advertised=_advertised(values, found))
-    node_settings.check_name(found.cluster, "--cluster-id")
-    for name in machines:
-        node_settings.check_name(name, "--machines")
+    _check_names(found)
     _check_exposed(found)
     return found
 
@@ -269,6 +267,17 @@ def _node_settings(values: dict[str, Any]) -> dict[str, Any]:
         if name in _DERIVED:
             raise ConfigError(f"{name}: `eraft up` sets it for each node")
     return found
+
+
+def _check_names(settings: Settings) -> None:
+    """Refuse names that other machines and the metaserver would refuse."""
+    try:
+        schema.name(settings.node_settings.get("zone", ""), "--zone")
+        schema.name(settings.cluster, "--cluster-id")
+        for name in settings.machines:
+            schema.name(name, "--machines")
+    except ProtocolError as error:
+        raise ConfigError(str(error)) from error
 
 
 def _check_exposed(settings: Settings) -> None:
