@@ -97,14 +97,33 @@ def test_a_group_that_leaves_is_a_gap_only_if_its_messages_were_not_fetched(fetc
 
 
 @pytest.mark.slow
-def test_a_group_that_joins_is_followed_from_its_first_entry() -> None:
-    world = cluster()
+@pytest.mark.parametrize("mode", MODES)
+def test_a_group_that_joins_is_followed_from_its_first_entry(mode: str) -> None:
+    world = cluster(mode)
     client = subscribed(world, FRONT)
+    repair = lose_events(world, FRONT, 3)  # so the group has messages before its first answer
     assert world.meta(1, "JOIN", "3", "1", "2", "3").startswith(b"$")
     assert world.meta(1, "MOVE", "3", str(databases.BUCKET_OF[0])).startswith(b"$")
     world.until(lambda: gid_of(world) == 3, 2000)
-    publish(world, 1)
-    assert (messages(client), client.closed) == ([b"1"], "")
+    publish(world, 1, 2)
+    assert not client.received
+    repair()
+    world.until(lambda: bool(client.received))
+    publish(world, 3)
+    assert (messages(client), client.closed) == ([b"1", b"2", b"3"], "")
+
+
+@pytest.mark.parametrize("frame_bytes", [1, 250], ids=["one entry", "several entries"])
+def test_a_backlog_beyond_one_frame_arrives_whole(monkeypatch, frame_bytes: int) -> None:
+    monkeypatch.setattr(limits, "EVENTS_FRAME_BYTES", frame_bytes)
+    world = cluster()
+    client, texts = subscribed(world, FRONT), [str(number) * 60 for number in range(7)]
+    repair = lose_events(world, FRONT, gid_of(world))
+    publish(world, *texts)
+    assert not client.received
+    repair()
+    world.until(lambda: texts[-1].encode() in client.received)
+    assert (messages(client), client.closed) == ([*map(str.encode, texts)], "")
 
 
 def test_a_gap_closes_the_subscribers_and_new_ones_are_served(monkeypatch) -> None:
