@@ -80,6 +80,8 @@ class Operation:
     """A read of watched keys, and its reply: the transaction changes nothing once that differs."""
     watch: Operation | None = None
     """The WATCH of the key before a transaction that is known to have been executed."""
+    tag: bytes = b""
+    """The tag of the database in standalone mode. COPY, SORT and MEMORY USAGE depend on it."""
 
     @property
     def reads(self) -> bool:
@@ -152,11 +154,11 @@ def _execute(op: Operation, state: State) -> tuple[Any, State]:
     if not op.args and not op.parts:
         return execute(op.name, op.value, state)
     rows = state[0]
-    if op.watched is not None and model.execute(op.watched[0], rows)[0] != op.watched[1]:
+    if op.watched is not None and model.execute(op.watched[0], rows, op.tag)[0] != op.watched[1]:
         return None, state
     results = []
     for command in op.parts or (op.args,):
-        result, rows = model.execute(command, rows)
+        result, rows = model.execute(command, rows, op.tag)
         results.append(_from_lua(result) if op.in_lua else result)
     return results if op.parts else results[0], (rows, b"")
 

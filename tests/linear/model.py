@@ -7,8 +7,8 @@ from functools import lru_cache
 from typing import TypeAlias
 
 from eraft._impl import row_codec as codec
-from eraft.shardkv.command_table import validation
-from eraft.shardkv.command_table.specs import Kind
+from eraft.shardkv.command_table import tags, validation
+from eraft.shardkv.command_table.specs import Kind, spec_of
 from eraft.shardkv.handlers import READS, WRITES
 from eraft.shardkv.types.keyspace import Data, Reply
 from eraft.storage import rows as layout
@@ -34,10 +34,13 @@ def reads(command: Command) -> bool:
 
 
 @lru_cache(maxsize=10_000)
-def execute(command: Command, rows: Rows) -> tuple[Reply, Rows]:
+def execute(command: Command, rows: Rows, tag: bytes) -> tuple[Reply, Rows]:
     """Return the reply to a command that finds these keys, and the keys afterwards."""
     spec = validation.lookup([*command])
     args = validation.admit(spec, [*command])
+    _DATA.tag = tag
+    if tag:
+        args = tags.add(spec_of(args), args, tag)
     for key, _ in [*_ROWS.scan(*_KEYS)]:
         _ROWS.delete(key)
     for key, row in rows or ():

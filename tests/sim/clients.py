@@ -6,6 +6,7 @@ import re
 from dataclasses import dataclass, field
 from math import inf
 
+from eraft import databases
 from tests.linear.checker import DECLARED, Operation
 from tests.shardkv.random_commands import on_key
 from tests.sim.checks import Violation
@@ -42,8 +43,6 @@ SCRIPTS = 0.2
 """The share of declared commands that a script calls."""
 WRITES = frozenset(("SET", "SETNX", "SETXX", "SETPX", "APPEND", "GETSET"))
 """Commands that write a value."""
-BY_MODE = (b"COPY", b"MEMORY", b"SORT", b"SORT_RO")
-"""Commands with other replies in standalone mode than in the model, which has no databases."""
 MOMENTS_PER_US = 1000
 LIFETIMES_MS = (50, 500, 500, 3000)
 
@@ -167,9 +166,10 @@ class SimulatedClient:
             operation = Operation(name, value, called, connection=connection, place=self._count)
             parts: list[list[bytes]] = []
             if name in DECLARED:
-                args = self._declared(key, reads_only=name == "READ")
+                operation.tag = databases.TAGS[0] if self.world.standalone else b""
+                args = on_key(self.rng, key, reads_only=name == "READ")
                 if self.rng.random() < TRANSACTIONS:
-                    parts = [args, self._declared(key, reads_only=name == "READ")]
+                    parts = [args, on_key(self.rng, key, reads_only=name == "READ")]
                     operation.parts = tuple(map(tuple, parts))
                 else:
                     operation.args = tuple(args)
@@ -194,13 +194,6 @@ class SimulatedClient:
             if name == "FLUSHSOME":
                 self._flushes_twice(operation)
         self._transmit(conversation, said)
-
-    def _declared(self, key: bytes, reads_only: bool) -> list[bytes]:
-        """Draw a command whose reply the model knows."""
-        while True:
-            args = on_key(self.rng, key, reads_only)
-            if not (self.world.standalone and args[0].upper() in BY_MODE):
-                return args
 
     @property
     def _connection(self) -> int:
