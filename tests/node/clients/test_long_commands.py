@@ -8,51 +8,17 @@ from eraft import limits
 from eraft._impl import resp
 from eraft.shardkv.types.value_types import WRONG_TYPE
 from eraft.storage import rows as layout
-from tests.shardkv.types.trees import make_tiny
+from tests.node.clients.long_values import fill
+from tests.node.relay.fronts import replies
 from tests.sim.conversation import Conversation, encoded
 from tests.sim.world import World
-
-MEMBERS = [b"%d" % number for number in range(1000, 1300)]
-
-
-def replies(*values: resp.Reply) -> bytes:
-    return resp.encode(list(values), 0, len(values), 2)
 
 
 @pytest.fixture
 def filled(world: World, client: Conversation, monkeypatch: pytest.MonkeyPatch) -> Conversation:
     """A client of a cluster with a set and a list, on which a turn has time for few elements."""
-    make_tiny(monkeypatch)
-    client.send(encoded(b"SADD", b"{k}set", *MEMBERS), encoded(b"RPUSH", b"{k}list", *MEMBERS))
-    world.settle()
-    for name in ("APPLY_WORK_BYTES", "READ_WORK_BYTES"):
-        monkeypatch.setattr(limits, name, 10 * limits.ELEMENT_WORK_BYTES)
+    fill(client, monkeypatch)
     return world.connect(world.leader(1))
-
-
-def test_reads_behind_a_long_read_keep_their_order_and_others_go_on(
-    world: World, filled: Conversation
-) -> None:
-    other, reads = world.connect(world.leader(1)), [filled]
-    reads += [world.connect(world.leader(1)) for _ in range(2 * limits.LONG_READS)]
-    for reader in reads:
-        reader.send("LLEN {k}list", "LRANGE {k}list 0 -1", "SCARD {k}set", "SADD {k}seen 1")
-    other.send("LINDEX {k}list 0")
-    world.settle()
-    assert other.received == replies(MEMBERS[0])
-    assert {it.received[:-3] for it in reads} == {replies(300, MEMBERS, 300) + b":"}
-
-
-def test_a_long_read_of_a_client_that_has_gone_ends(world: World, filled: Conversation) -> None:
-    node = world.nodes[world.leader(1)]
-    filled.send("SMEMBERS {k}set")
-    while not node.turn.jobs:
-        world.step()
-    before = node.turn.counts.hits
-    node.disconnect(filled.client)
-    world.settle()
-    assert not node.turn.jobs
-    assert node.turn.counts.hits == before, "it would have counted at its end"
 
 
 def test_reads_of_collections_share_a_pipeline_with_others(
@@ -65,16 +31,6 @@ def test_reads_of_collections_share_a_pipeline_with_others(
     assert filled.ask(*reads) == replies(b"v", None, 1.5, [b"v", None], 1)
     assert (counts.hits - before[0], counts.misses - before[1]) == (4, 1)
     assert filled.ask("HLEN {k}h", "HLEN {k}s", "HKEYS {k}h") == replies(1, WRONG_TYPE, [b"f"])
-
-
-def test_a_collection_that_was_seen_expired_stays_so(world: World, filled: Conversation) -> None:
-    filled.ask("HSET h f v", "PEXPIRE h 20")
-    shard = world.nodes[world.leader(1)].replicas[1]
-    expiry_ms = int(filled.ask("PEXPIRETIME h")[1:])
-    world.run_for(30_000)
-    assert shard.clock_ms < expiry_ms
-    assert filled.ask("HGET h f") == replies(None)
-    assert shard.clock_ms >= expiry_ms
 
 
 def test_a_read_with_an_earlier_read_index_sees_no_part_of_a_transaction(
@@ -156,32 +112,6 @@ def test_few_copies_of_a_collection_share_an_entry(world: World, client: Convers
     before = shard.applied
     client.ask(*["COPY {k}list {k}copy REPLACE"] * 100)
     assert shard.applied - before >= 100 * 300_000 // limits.EXPENSIVE_WRITE_BYTES
-
-
-def test_a_read_behind_a_long_one_sees_no_older_state(
-    world: World, filled: Conversation, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(limits, "TRIAL_SLICES", 1)
-    leader = world.leader(1)
-    for _ in range(limits.LONG_READS):
-        world.connect(leader).send("SMEMBERS {k}set")
-    writer, node = world.connect(leader), world.nodes[leader]
-    filled.send(b"".join(encoded(b"LRANGE", b"{k}list", start, b"-1") for start in (b"0", b"-1")))
-    while len(node.turn.jobs) < limits.LONG_READS:
-        world.step()
-    writer.send("RPUSH {k}list new")
-    world.settle()
-    assert filled.received == replies([*MEMBERS, b"new"], [b"new"])
-
-
-def test_the_long_reads_of_a_pipeline_are_answered_one_by_one(
-    world: World, filled: Conversation
-) -> None:
-    world.conditions.turn_us = (5000, 5000)
-    filled.send(encoded(b"LRANGE", b"{k}list", b"0", b"-1") * 20)
-    world.until(lambda: bool(filled.received))
-    assert len(filled.received) < len(replies(MEMBERS)) * 5
-    world.until(lambda: filled.received == replies(MEMBERS) * 20)
 
 
 def test_a_replica_that_retires_ends_the_fiber_of_its_write(

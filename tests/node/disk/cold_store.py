@@ -40,6 +40,12 @@ def cold(slow: bool = True) -> tuple[World, Conversation]:
     """Return a cluster in which KEYS are 1 and only on the disks, and a client of its leader."""
     world = opened()
     client = world.connect(world.leader(1))
+    make_cold(world, client, slow)
+    return world, client
+
+
+def make_cold(world: World, client: Conversation, slow: bool = True) -> None:
+    """Set KEYS to 1, and leave them only on the disks."""
     client.ask(*(encoded(b"SET", key, b"1") for key in KEYS))
     client.received = b""
     world.tick(4)
@@ -47,8 +53,12 @@ def cold(slow: bool = True) -> tuple[World, Conversation]:
         node.writing.write_all()
         node.store.__class__, node.store.waits = ColdStore, 0
         node.store.read_times.slow = slow
-    return world, client
 
 
 def waits(world: World) -> list[int]:
     return [node.store.waits for node in world.nodes.values()]
+
+
+def apply_everywhere(world: World) -> None:
+    replicas = [node.replicas[1] for node in world.nodes.values() if 1 in node.replicas]
+    world.until(lambda: len({it.applied for it in replicas}) == 1)

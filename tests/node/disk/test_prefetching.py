@@ -5,31 +5,8 @@ import pytest
 from eraft import limits
 from eraft.node.clients.cluster.shard_reads import ROWS_PER_FETCH
 from eraft.node.shards.lookahead import Lookahead
-from tests.node.disk.cold_store import KEYS, ColdStore, cold, waits
+from tests.node.disk.cold_store import KEYS, apply_everywhere, cold, waits
 from tests.sim.conversation import encoded
-from tests.sim.world import World
-
-
-def apply_everywhere(world: World) -> None:
-    world.until(lambda: len({node.replicas[1].applied for node in world.nodes.values()}) == 1)
-
-
-@pytest.mark.parametrize(
-    ("commands", "replies"),
-    [
-        ("GET {k}1, GET {k}2, TTL {k}3, GET none", "$1 1 $1 1 :-1 $-1"),
-        ("MGET {k}1 {k}2, BITCOUNT {k}3", "*2 $1 1 $1 1 :3"),
-        ("MULTI, STRLEN {k}1, STRLEN {k}2, EXEC", "+OK +QUEUED +QUEUED *2 :1 :1"),
-        ("INCR {k}1, APPEND {k}2 x, SET {k}3 x GET, EXPIRE {k}4 9", ":2 :2 $1 1 :1"),
-        ("WATCH {k}1, MULTI, INCR {k}2, EXEC", "+OK +OK +QUEUED *1 :2"),
-        ("GET {k}1, INCR {k}1, GET {k}1", "$1 1 :2 $1 2"),
-    ],
-)
-def test_no_node_waits_for_the_disk(commands: str, replies: str) -> None:
-    world, client = cold()
-    assert client.ask(*commands.split(", ")).split() == replies.encode().split()
-    apply_everywhere(world)
-    assert waits(world) == [0, 0, 0]
 
 
 def test_only_the_leader_prefetches_the_row_of_a_riding_read() -> None:
@@ -41,13 +18,6 @@ def test_only_the_leader_prefetches_the_row_of_a_riding_read() -> None:
     assert [it for it, node in world.nodes.items() if node.store.warm] == [client.node_id]
 
 
-def test_writes_that_need_no_old_row_prefetch_nothing() -> None:
-    world, client = cold()
-    assert client.ask("SET {k}1 x", "MSET {k}2 x {k}3 x") == b"+OK\r\n" * 2
-    apply_everywhere(world)
-    assert not any(node.store.warm for node in world.nodes.values())
-
-
 def test_only_the_connection_of_a_cold_read_waits_and_it_sees_no_stale_row() -> None:
     world, client = cold()
     other = world.connect(client.node_id)
@@ -57,14 +27,6 @@ def test_only_the_connection_of_a_cold_read_waits_and_it_sees_no_stale_row() -> 
     assert other.ask("GET {k}2", "MSET {k}1 new {k}2 new") == b"$1\r\n1\r\n+OK\r\n"
     world.tick()
     assert client.received == b"$3\r\nnew\r\n:3\r\n"
-
-
-def test_a_row_is_prefetched_once_even_if_no_cache_keeps_it(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    _, client = cold()
-    monkeypatch.setattr(ColdStore, "cached", {})
-    assert client.ask("GET {k}1", "BITCOUNT {k}2", "INCR {k}3") == b"$1\r\n1\r\n:3\r\n:2\r\n"
 
 
 def test_a_small_read_does_not_wait_for_a_large_one(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -3,29 +3,80 @@
 import pytest
 
 from eraft import limits
+from tests.node.execution.places import ADDRESS, CLUSTER, FRONTS, PLACES, Place
+from tests.node.relay.fronts import answer
+from tests.sim.conversation import Conversation
 from tests.sim.world import World
 
+SCRIPT = "EVAL return(redis.call([[INCR]],KEYS[1])) 1 k"
+DRIFTS = {
+    SCRIPT: ((CLUSTER,), "the entry has the script's first write"),
+    "EVAL_RO return(1) 1 k": ((CLUSTER,), "the wait for the read index is not noted"),
+    "FLUSHDB": ((CLUSTER,), "the entry has FLUSHALL"),
+    "ERAFT.ONCE k t INCR k": (PLACES, "EXEC INCR k in cluster mode, and no arguments at a front"),
+    "PUBLISH news 1": (PLACES, "the entry has no arguments"),
+}
 
-def test_slow_reads_and_writes_are_noted(world: World) -> None:
-    leader = world.leader(1)
-    client, other = world.connect(leader), world.connect(leader)
-    client.send("CLIENT SETNAME app", "SET quick 1")
-    world.until(lambda: client.received.count(b"+OK") == 2)
-    slow = world.nodes[leader].turn.timings.slow
-    assert not slow.found
-    for node_id in {1, 2, 3} - {leader}:
-        world.cut_link(leader, node_id)
-    client.send("SET slow 1")
-    other.send("GET quick", "STRLEN quick")
-    world.tick(4)
-    world.heal()
-    world.until(lambda: len(slow.found) >= 2)
-    found = {tuple(it.args): it for it in slow.found}
-    assert found[b"SET", b"slow", b"1"].name == b"app"
-    assert found[b"SET", b"slow", b"1"].duration_us > 150_000
-    assert (b"GET", b"quick") in found
-    client.send("SLOWLOG LEN", "SLOWLOG RESET", "SLOWLOG LEN")
-    world.until(lambda: client.received.endswith(b":%d\r\n+OK\r\n:0\r\n" % len(found)))
+
+@pytest.fixture
+def client(place: Place) -> Conversation:
+    client = place.connect()
+    client.ask("CLIENT SETNAME app", "SELECT 0" if place.name == CLUSTER else "SELECT 3")
+    return client
+
+
+def delay(place: Place, client: Conversation, *commands: str) -> None:
+    """Send commands while the leader reaches no follower for four ticks, and await the replies."""
+    for node_id in {1, 2, 3} - {place.leader}:
+        place.world.cut_link(place.leader, node_id)
+    client.send(*commands)
+    place.world.tick(4)
+    place.world.heal()
+    answer(place.world, client)
+
+
+def noted(place: Place, node_id: int) -> list[tuple[str, bytes, bytes]]:
+    """Return the command, and the client's address and name, of each entry at a node."""
+    entries = place.query(node_id, "SLOWLOG GET -1")
+    return [(b" ".join(args).decode(), address, name) for *_, args, address, name in entries]
+
+
+def test_only_slow_commands_are_counted_until_a_reset(place: Place, client: Conversation) -> None:
+    client.ask("SET quick 1", "GET quick")
+    delay(place, client, "SET slow 1")
+    ((_, _, duration_us, *_),) = place.query(place.node_id, "SLOWLOG GET")
+    assert duration_us > 150_000
+    assert client.ask("SLOWLOG LEN", "SLOWLOG RESET", "SLOWLOG LEN") == b":1\r\n+OK\r\n:0\r\n"
+
+
+@pytest.mark.parametrize(
+    "command", ["SET k 1 EX 100", "GET k", "MSET k 1 {k}2 2", "SCAN 0", *DRIFTS]
+)
+def test_a_command_is_noted_as_it_was_sent_at_the_node_of_its_client(
+    place: Place, client: Conversation, command: str
+) -> None:
+    delay(place, client, command)
+    assert not any(noted(place, it) for it in place.world.others(place.node_id))
+    if command in DRIFTS:
+        place.expect_failure(*DRIFTS[command])
+    assert noted(place, place.node_id) == [(command, ADDRESS, b"app")]
+
+
+def test_a_transaction_is_noted_with_its_first_command(place: Place, client: Conversation) -> None:
+    delay(place, client, "MULTI", "INCR k", "EXEC")
+    place.expect_failure(FRONTS, "the entry has only EXEC")
+    assert noted(place, place.node_id) == [("EXEC INCR k", ADDRESS, b"app")]
+
+
+def test_the_leader_notes_a_slow_script_once_with_its_client(
+    place: Place, client: Conversation
+) -> None:
+    place.query(place.leader, "CONFIG SET slowlog-log-slower-than 0")
+    client.ask(SCRIPT)
+    callers = [it[1:] for it in noted(place, place.leader) if it[0] == SCRIPT]
+    assert callers
+    place.expect_failure(FRONTS, "a batch does not name its clients: the address is relay:0")
+    assert callers == [(ADDRESS, b"app")]
 
 
 def test_a_slow_change_of_members_is_no_command(

@@ -6,6 +6,8 @@ import pytest
 
 from eraft import limits
 from tests.node.clients.pipelines import pipeline
+from tests.node.execution.places import BARE_FRONT, CLUSTER, Place, only_in
+from tests.node.relay.fronts import answer, replies
 from tests.sim import world as simulated
 from tests.sim.conversation import Conversation, encoded
 from tests.sim.opening import opened
@@ -42,12 +44,12 @@ def once(*command: bytes, token: bytes = b"t") -> bytes:
     ],
 )
 def test_a_repeated_request_gets_the_first_reply(
-    client: Conversation, world: World, sent: bytes, reply: bytes
+    client: Conversation, place: Place, sent: bytes, reply: bytes
 ) -> None:
     assert client.ask(sent + sent) == reply + reply
     value = client.ask("GET k")
     assert client.ask(sent) == reply
-    other = world.connect(world.leader(1))
+    other = place.connect()
     assert other.ask(sent) == reply
     assert other.ask("GET k") == value
 
@@ -90,8 +92,6 @@ def test_a_token_is_for_one_request(client: Conversation) -> None:
         (once(b"WATCH", b"k"), b"ERR ERAFT.ONCE is for commands on keys"),
         (once(b"NOSUCH"), b"ERR unknown command 'NOSUCH'"),
         (once(b"INCR"), b"ERR wrong number of arguments for 'incr' command"),
-        (once(b"INCR", b"other"), b"CROSSSLOT"),
-        (once(b"EVAL", PUSH, b"1", b"other", b"a"), b"CROSSSLOT"),
         (once(b"EVALSHA", b"no", b"0"), b"NOSCRIPT"),
         (once(b"ERAFT.ONCE", b"k", b"t", b"INCR", b"k"), b"ERR ERAFT.ONCE is for commands on keys"),
     ],
@@ -119,21 +119,57 @@ def test_a_token_has_a_sensible_length(client: Conversation, size: int) -> None:
 
 
 def test_the_parser_and_the_connection_mean_the_same_request(
-    client: Conversation, world: World
+    client: Conversation, place: Place
 ) -> None:
     """The parser admits none for a client that watches a key."""
     sent = once(b"incr", b"k")
     assert client.ask(sent) == b":1\r\n"
-    assert world.connect(world.leader(1)).ask("WATCH k", sent) == b"+OK\r\n:1\r\n"
+    assert place.connect().ask("WATCH k", sent) == b"+OK\r\n:1\r\n"
 
 
-def test_a_script_that_is_repeated_at_once_runs_once(world: World) -> None:
+def test_a_script_that_is_repeated_at_once_runs_once(place: Place, world: World) -> None:
     """As by a client that has lost its connection while the first request still waits."""
-    leader = world.leader(1)
-    clients = [world.connect(leader) for _ in range(3)]
-    with world.acting(leader):  # all in one round of the event loop
+    clients = [place.connect() for _ in range(3)]
+    with world.acting(place.node_id):  # all in one round of the event loop
         for client, token in zip(clients, (b"t", b"t", b"other"), strict=True):
             script = b"return redis.call('incr', KEYS[1])"
             client.client.receive(once(b"EVAL", script, b"1", b"k", token=token))
     world.settle()
     assert [client.received for client in clients] == [b":1\r\n", b":1\r\n", b":2\r\n"]
+
+
+def test_only_cluster_mode_needs_the_keys_in_the_bucket_of_the_token(
+    place: Place, client: Conversation
+) -> None:
+    for command in ((b"INCR", b"other"), (b"EVAL", b"return 1", b"1", b"other")):
+        reply = client.ask(once(*command, token=command[0]))
+        assert reply.startswith(b"-CROSSSLOT" if place.name == CLUSTER else b":1\r\n")
+
+
+@only_in(BARE_FRONT)
+@pytest.mark.parametrize(
+    ("token", "first", "rest"), [(b"t", [1], [1, 2]), (b"other", [1, 2, 3], [])]
+)
+def test_a_batch_defers_a_repeated_token_to_the_next_batch(
+    place: Place, client: Conversation, token: bytes, first: list[int], rest: list[int]
+) -> None:
+    world, script = place.world, (b"EVAL", b"return redis.call('incr', KEYS[1])", b"1", b"k")
+    answer(world, client, encoded(*script), "DEL k")  # a new script would end the batch, too
+    world.conditions.network_us = (5000, 5000)
+    arrived: list[bytes] = []
+    client.on_data = lambda: arrived.append(client.received)
+    client.send(once(*script) + once(*script, token=token) + encoded(*script))
+    world.until(lambda: bool(arrived))
+    assert arrived[0] == replies(*first)
+    assert answer(world, client) == replies(*first, *rest)
+
+
+def test_a_script_that_is_aborted_uses_its_token(
+    client: Conversation, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    sent = once(b"EVAL", PUSH, b"1", b"k", b"a" * 200)
+    with monkeypatch.context() as patch:
+        patch.setattr(limits, "TOKEN_REPLIES_BYTES", 150)
+        error = client.ask(sent)
+    assert error.endswith(b"nothing was executed\r\n")
+    assert client.ask(sent, "EXISTS k") == error + b":0\r\n"

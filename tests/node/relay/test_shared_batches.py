@@ -8,7 +8,6 @@ from eraft import IMPL, limits
 from eraft._impl import frames
 from tests.node.relay.fronts import (
     FRONT,
-    OK,
     answer,
     gid_of,
     intercept,
@@ -174,15 +173,6 @@ def test_a_few_scripts_do_not_cut_plain_writes_into_many_entries(world, ask):
 def test_eval_in_a_transaction_caches_its_script_for_the_client(ask):
     ask("MULTI", 'EVAL "return 7" 0', "EXEC")
     assert ask(f"EVALSHA {hashlib.sha1(b'return 7').hexdigest()} 0") == replies(7)
-
-
-@pytest.mark.parametrize("mode", MODES)
-def test_client_pause_stops_no_earlier_write_of_its_connection(mode):
-    world = single(mode)
-    client = world.connect(1)
-    client.send(encoded(b"SET", b"k", b"v") + b"CLIENT PAUSE 60000 WRITE\r\n")
-    world.tick(ticks(2))
-    assert client.received == 2 * OK
 
 
 def test_a_leaders_death_within_a_long_script_is_only_a_slow_reply(world, ask):
