@@ -5,7 +5,11 @@ from __future__ import annotations
 import subprocess
 import sys
 
+import pytest
+
 from tests.trace_command import NOTES
+
+SCRIPT = "EVAL return(redis.call('INCR',KEYS[1])) 1 key"
 
 
 def traced(words: str) -> list[str]:
@@ -38,10 +42,9 @@ def test_a_write_reads_from_top_to_bottom() -> None:
         "leader raft/state.py ReplicaState.take_committed",
         "leader storage/replica_rows.py ReplicaRows.put",
         "leader net/clients/plain_transport.py PlainTransport.write",
-        r"first line of the reply: b'+OK\r\n'",
+        r"reply: b'+OK\r\n'",
     ]
     assert sorted(path, key=calls.index) == path
-    assert {call.split()[2] for call in calls} >= {*NOTES}
     assert len(calls) < 100
 
 
@@ -50,3 +53,26 @@ def test_all_calls_of_a_server_command_are_on_one_node() -> None:
     assert "leader net/shell.py Shell.set_time" in calls
     assert {call.split()[0] for call in calls} == {"leader"}
     assert reply.endswith(r"b'+PONG\r\n'")
+
+
+def test_a_script_in_standalone_mode_passes_all_milestones() -> None:
+    *calls, reply = traced(f"--standalone {SCRIPT}")
+    path = [
+        "front node/relay/relay_queue.py RelayQueue._take",
+        "leader node/execution/write_sets.py WriteSetRequest.execute",
+        "leader node/execution/invocation.py Invocation.run",
+        "leader raft/state.py ReplicaState.take_committed",
+        "front node/relay/relay_queue.py RelayQueue.on_answer",
+        "front net/clients/plain_transport.py PlainTransport.write",
+    ]
+    assert calls[0] == "front net/shell.py Shell.take_requests"
+    assert sorted(path, key=calls.index) == path
+    assert {call.split()[2] for call in calls} >= {*NOTES}
+    assert reply == r"reply: b':1\r\n'"
+
+
+@pytest.mark.parametrize("flag", ["", "--standalone"])
+def test_a_transaction_is_followed_up_to_its_last_reply(flag: str) -> None:
+    *calls, reply = traced(f"{flag} MULTI , INCRBY key -3 , {SCRIPT} , EXEC")
+    assert "leader node/execution/transaction_calls.py run_transaction" in calls
+    assert reply == r"reply: b'+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:-3\r\n:-2\r\n'"

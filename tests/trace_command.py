@@ -3,12 +3,17 @@
 Two real nodes run in this process, with sockets on the loopback interface and logs on disk. A
 client sends the command to the leader, and a profiler records the calls until the reply arrives.
 Each block of the output is one callback of the event loop, or one request to a log writer thread.
-A line shows where the command enters another file, whose folder is its layer. Small functions are
-left out, unless `--all` is the first argument.
+A line shows where the command enters another file, whose folder is its layer. A comma as a word
+of its own separates the commands of a pipeline.
+
+    python -m tests.trace_command --standalone SET key value
+    python -m tests.trace_command MULTI , INCR key , GET key , EXEC
+    python -m tests.trace_command EVAL "return redis.call('INCR', KEYS[1])" 1 key
 """
 
 from __future__ import annotations
 
+import argparse
 import asyncio
 import os
 import sys
@@ -17,6 +22,7 @@ from collections.abc import Iterator
 from contextlib import AsyncExitStack
 from contextvars import ContextVar
 from dataclasses import dataclass, field
+from itertools import groupby
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from types import FrameType
@@ -34,6 +40,9 @@ NOTES: Final = {
     "Sockets.receive": "reads the client's socket",
     "Parser.feed_and_parse": "parses the command",
     "WriteBatch.append": "adds it to the write batch",
+    "RelayQueue._take": "makes a batch for the leader",
+    "WriteSetRequest.execute": "executes it on a write set",
+    "Invocation.run": "runs the script",
     "ReplicaState.propose": "makes the batch an entry",
     "Wire.post": "sends a frame to a node",
     "WriteAheadLog.append": "makes a log record",
@@ -45,11 +54,13 @@ NOTES: Final = {
     "ReplicaState.take_committed": "a majority has it: committed",
     "apply_entries": "applies the entry",
     "ReplicaRows.put": "to RocksDB in a later turn",
+    "RelayQueue.on_answer": "takes the leader's replies",
     "PlainTransport.write": "sends the reply",
 }
 """Remarks on the milestones of a write. These functions are shown whenever they run."""
 MIN_CALLS: Final = 8
 """A function that leads to fewer calls is a detail, unless one is a milestone or a system call."""
+READ_BYTES: Final = 65536
 POLL_S: Final = 0.005
 WAIT_S: Final = 30.0
 
@@ -143,15 +154,19 @@ async def until_idle(shells: list[Shell]) -> None:
             return
 
 
-async def record(command: list[str], directory: Path) -> tuple[list[tuple[str, Call]], bytes]:
-    """Send the command to a new cluster. Return the blocks, each with a role, and the reply."""
+async def record(
+    commands: list[list[bytes]], directory: Path, *, standalone: bool
+) -> tuple[list[tuple[str, Call]], bytes]:
+    """Send commands to a new cluster. Return the blocks, each with a role, and the reply."""
     from eraft.cli import admin
     from eraft.cli.local_cluster.free_ports import PORTS_PER_NODE, choose_base_port
     from eraft.net.ticker import Ticker
     from eraft.node.options import NodeOptions
     from eraft.storage.directory import format_directory
     from tests.cli.local import SEGMENT_SIZE_BYTES
+    from tests.cluster.nodes import command as encode
     from tests.net.serving import Stream, serving, until
+    from tests.sim.commands import parse
 
     recorder, servers, nodes = Recorder(), {}, {}
     for node_id, base in enumerate((port := choose_base_port(2), port + PORTS_PER_NODE), 1):
@@ -169,22 +184,32 @@ async def record(command: list[str], directory: Path) -> tuple[list[tuple[str, C
         threading.setprofile(None)
         first = servers[1].node
         await until(lambda: sum(bool(it.store_id) for it in first.table.nodes.values()) == 2)
-        for words in (("JOIN", 1, 1, 2), ("OPEN",)):
+        mode = "standalone" if standalone else "cluster"
+        for words in (("JOIN", 1, 1, 2), ("MODE", mode), ("OPEN",)):
             await asyncio.to_thread(admin.ask, nodes[1].admin, "META", *words)
         await until(lambda: any(any(it.node.service.batches.admit) for it in servers.values()))
+        await until(
+            lambda: all(it.node.table.opened and it.node.leader_of(1) for it in servers.values())
+        )
         leader = first.leader_of(1)
-        client = await Stream.to(nodes[leader].client)
+        (follower,) = nodes.keys() - {leader}
+        client = await Stream.to(nodes[follower if standalone else leader].client)
+        if standalone:  # a front relays writes only once its start is durable
+            await until(lambda: servers[follower].node.relays.start.number)
         # No heartbeats: all that runs is due to the command.
         with patch.object(Ticker, "_tick") as tick:
             await until(lambda: tick.call_count == len(servers))  # each has had its last tick
             await until_idle([server.shell for server in servers.values()])
             sys.setprofile(recorder.profile)
             recorder.is_on = True
-            reply = await client.ask(*map(os.fsencode, command))
+            client.writer.write(b"".join(encode(*args) for args in commands))
+            reply, head = b"", b"*%d\r\n" % len(commands)
+            while parse(head + reply, 0) is None and not client.reader.at_eof():
+                reply += await client.reader.read(READ_BYTES)
             recorder.is_on = False
             sys.setprofile(None)
         client.writer.close()
-    roles = {node_id: "leader" if node_id == leader else "follower" for node_id in nodes}
+    roles = {leader: "leader", follower: "front" if standalone else "follower"}
     return [(roles[node_id], call) for node_id, call in recorder.blocks], reply
 
 
@@ -194,27 +219,44 @@ def lines_of(call: Call, *, everything: bool, caller: str = "", depth: int = 0) 
         return
     if everything or call.file != caller or call.name in NOTES:
         name = " " * depth + call.name
-        yield f"  {call.file:34}{name:42} {NOTES.get(call.name, '')}".rstrip()
+        yield f"  {call.file:40} {name:42} {NOTES.get(call.name, '')}".rstrip()
         depth += 1
     for inner in call.calls:
         yield from lines_of(inner, everything=everything, caller=call.file, depth=depth)
 
 
-def trace(command: list[str], *, everything: bool) -> Iterator[str]:
+def trace(commands: list[list[bytes]], *, everything: bool, standalone: bool) -> Iterator[str]:
     """Yield the lines to print."""
     os.environ["ERAFT_IMPL"] = "python"  # the profiler does not see compiled functions
     import uvloop
 
     with TemporaryDirectory() as directory:
-        blocks, reply = uvloop.run(asyncio.wait_for(record(command, Path(directory)), WAIT_S))
+        recording = record(commands, Path(directory), standalone=standalone)
+        blocks, reply = uvloop.run(asyncio.wait_for(recording, WAIT_S))
     for role, call in blocks:
         if lines := list(lines_of(call, everything=everything)):
             yield f"{role}:"
             yield from lines
-    yield f"first line of the reply: {reply!r}"
+    yield f"reply: {reply!r}"
+
+
+def main() -> None:
+    """Print the path of the command on the command line."""
+    parser = argparse.ArgumentParser(
+        "python -m tests.trace_command",
+        description=__doc__,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    parser.add_argument("--all", action="store_true", help="also show the small functions")
+    parser.add_argument(
+        "--standalone", action="store_true", help="standalone mode, with the follower as the front"
+    )
+    parser.add_argument("command", nargs=argparse.REMAINDER, help="by default SET key value")
+    args = parser.parse_args()
+    words = map(os.fsencode, args.command or ["SET", "key", "value"])
+    commands = [[*run] for is_comma, run in groupby(words, lambda it: it == b",") if not is_comma]
+    print(*trace(commands, everything=args.all, standalone=args.standalone), sep="\n")
 
 
 if __name__ == "__main__":
-    everything = sys.argv[1:2] == ["--all"]
-    words = sys.argv[1 + everything :] or ["SET", "key", "value"]
-    print(*trace(words, everything=everything), sep="\n")
+    main()
