@@ -111,9 +111,15 @@ def answers(address: str) -> bool:
         return False
 
 
-def alarms(status: str) -> list[str]:
-    """Return the alarms in the output of `eraft status`, but for a busy machine's slow disks."""
-    return [it for it in status.splitlines() if "!!" in it and not SLOW_DISK.search(it)]
+def await_no_alarms(status: Callable[[], str]) -> None:
+    """Wait until `eraft status` has no alarm. Until then it may only have those of slow disks."""
+
+    def is_calm() -> bool:
+        alarms = [it for it in status().splitlines() if "!!" in it]
+        assert all(map(SLOW_DISK.search, alarms)), alarms
+        return not alarms
+
+    wait_until(is_calm, "no disk is slow")
 
 
 def wait_until(condition: Callable[[], Any], what: str) -> Any:

@@ -5,10 +5,12 @@ import shutil
 import signal
 import socket
 import subprocess
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from eraft import limits
 from eraft.cli.lifecycle import processes
 from eraft.cli.local_cluster.free_ports import choose_base_port
 from eraft.cli.main import main
@@ -80,6 +82,7 @@ def ask(operation, *words):
 
 
 def test_sigterm_stops_a_node_cleanly(node):
+    began_s = time.monotonic()
     process = node.start()
     assert read_pid(node.path) == process.pid
     process.send_signal(signal.SIGTERM)
@@ -89,7 +92,9 @@ def test_sigterm_stops_a_node_cleanly(node):
     assert f"serves clients at {node.client}, peers at {node.peer}, admin at {node.admin}" in text
     assert "INFO stopping: SIGTERM" in text
     assert text.splitlines()[-1].endswith("INFO stopped")
-    assert not [it for it in text.splitlines() if "WARNING" in it and not SLOW_DISK.search(it)]
+    for warning in (it for it in text.splitlines() if "WARNING" in it):
+        assert SLOW_DISK.search(warning)
+        assert time.monotonic() - began_s > limits.SLOW_DISK_S, f"too early: {warning}"
 
 
 def test_settings_can_come_from_a_file(node):

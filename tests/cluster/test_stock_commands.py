@@ -18,6 +18,12 @@ def now_ms():
     return time.time_ns() // 1_000_000
 
 
+def assert_expires_in_an_hour(client, key, since_ms):
+    """Check the TTL of a key that got an hour to live after `since_ms`. TTL rounds to seconds."""
+    ttl_s = client.ttl(key)
+    assert (HOUR_MS - (now_ms() - since_ms)) // 1000 <= ttl_s <= 3600
+
+
 def primaries(client):
     return client.get_primaries()
 
@@ -61,10 +67,12 @@ def test_options_of_set(client):
     assert client.set("a", "2", nx=True) is None
     assert client.set("a", "3", xx=True, get=True) == "1"
     assert client.set("b", "1", xx=True) is None
+    since_ms = now_ms()
     assert client.set("a", "4", ex=3600)
     assert 0 < client.pttl("a") <= HOUR_MS
+    assert_expires_in_an_hour(client, "a", since_ms)
     assert client.set("a", "5", keepttl=True)
-    assert 3000 < client.ttl("a") <= 3600
+    assert_expires_in_an_hour(client, "a", since_ms)
     assert client.set("a", "6")
     assert client.ttl("a") == -1
     at_ms = now_ms() + HOUR_MS
@@ -72,15 +80,18 @@ def test_options_of_set(client):
     assert client.pexpiretime("a") == at_ms
     assert client.set("a", "8", exat=at_ms // 1000)
     assert client.expiretime("a") == at_ms // 1000
+    since_ms = now_ms()
     assert client.set("a", "9", px=HOUR_MS)
     assert 0 < client.pttl("a") <= HOUR_MS
+    assert_expires_in_an_hour(client, "a", since_ms)
     assert client.set("a", "10", get=True) == "9"
 
 
 def test_keys_and_their_deadlines(client):
+    since_ms = now_ms()
     assert client.execute_command("SETEX", "a", 3600, "x")
     assert client.execute_command("PSETEX", "b", HOUR_MS, "x")
-    assert 3000 < client.ttl("a") <= 3600
+    assert_expires_in_an_hour(client, "a", since_ms)
     assert client.persist("a")
     assert client.ttl("a") == -1
     assert client.ttl("nothing") == -2
@@ -95,8 +106,9 @@ def test_keys_and_their_deadlines(client):
     assert client.pexpiretime("a") == at_ms
     assert client.getex("a", persist=True) == "x"
     assert client.pttl("a") == -1
+    since_ms = now_ms()
     assert client.getex("a", ex=3600) == "x"
-    assert 3000 < client.ttl("a") <= 3600
+    assert_expires_in_an_hour(client, "a", since_ms)
     assert client.type("a") == "string"
     assert client.type("nothing") == "none"
     assert client.touch("a") == 1

@@ -17,7 +17,7 @@ import eraft
 from eraft import databases
 from eraft.cli import admin
 from eraft.types import PROTOCOL
-from tests.cli.local import SEGMENT_SIZE_BYTES, WAIT_S, Local, alarms, wait_until
+from tests.cli.local import SEGMENT_SIZE_BYTES, WAIT_S, Local, await_no_alarms, wait_until
 
 from .workers import BACKLOG, Workers
 
@@ -132,7 +132,7 @@ def test_the_manual_upgrades_the_previous_release_under_writes(
         status = run(program, "status", *where)
         versions = f"eraft {PREVIOUS_VERSION} on nodes 2, 3; eraft {eraft.__version__} on node 1"
         assert versions in status
-        assert not alarms(status)
+        await_no_alarms(lambda: run(program, "status", *where))
         check_replicas(local, workers)
 
         for name in ("n2", "n3"):

@@ -11,7 +11,7 @@ from redis.cluster import RedisCluster
 
 from tests.chaos.machines import Machines, connected
 from tests.chaos.privileges import real
-from tests.cli.local import WAIT_S, alarms, wait_until
+from tests.cli.local import WAIT_S, await_no_alarms, wait_until
 
 PAGE = (Path(__file__).resolve().parents[2] / "docs/operations.md").read_text()
 SECTION = PAGE.partition("### Most replicas of a group are lost for good")[2].partition("\n### ")[0]
@@ -51,6 +51,6 @@ def test_a_cluster_comes_back_from_one_machine(machines: Machines) -> None:
         "the empty machines wait",
     )
     assert "each machine has its share" in machines.do("1", REPLACE)
-    assert not alarms(machines.do("1", STATUS))
+    await_no_alarms(lambda: machines.do("1", STATUS))
     with RedisCluster(host="10.0.0.2", port=6379, socket_timeout=WAIT_S) as client:
         assert all(client.get(f"key{number}") == b"%d" % number for number in range(KEYS))

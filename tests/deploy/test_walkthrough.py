@@ -11,7 +11,7 @@ import pytest
 
 from tests.chaos.machines import Machines, connected
 from tests.chaos.privileges import real
-from tests.cli.local import alarms, wait_until
+from tests.cli.local import await_no_alarms, wait_until
 from tests.deploy.manual import (
     BACKUP,
     CERTS,
@@ -60,8 +60,8 @@ def test_the_page_ends_with_a_safe_cluster(machines: Machines) -> None:
         machines.do(host, SETTINGS.replace("N=1", f"N={host}"))
         machines.serve(host, UP)
     wait_until(lambda: machines.run("1", STATUS)[0] == 0, f"it serves\n{machines.logs()}")
-    assert "m1" in (status := machines.do("1", STATUS))
-    assert not alarms(status)
+    assert "m1" in machines.do("1", STATUS)
+    await_no_alarms(lambda: machines.do("1", STATUS))
     assert machines.do("2", CLIENTS).split() == ["OK", "hello"]
     login = CLIENTS.splitlines()[0] + "\n"
     assert machines.do("1", login + USER).split() == ["OK"]
