@@ -1,0 +1,52 @@
+"""The version of a watched key means something only between entries, and in one epoch."""
+
+import pytest
+
+from eraft._impl import pending_replies, resp
+from eraft.shardkv import transactions
+from eraft.shardkv.ownership import Run, State
+from eraft.shardkv.types.keyspace import EntryUnfinished
+from eraft.shardkv.watching import Watched
+from eraft.types import BUCKETS
+from tests.hot.parsing import command
+from tests.shardkv.group import Group
+
+
+def owner(epoch: int) -> Group:
+    """Return a group that has all buckets since `epoch`. Its key `k` always has version 2."""
+    group = Group()
+    group.state_machine.ownership.set(Run(0, BUCKETS - 1, State.OWNED, epoch))
+    group.execute("SET", "k", epoch)
+    return group
+
+
+def watch(group: Group) -> Watched:
+    return group.state_machine.read([b"WATCH", b"k"], 0, 0, pending_replies.Counts())
+
+
+def executes(group: Group, watched: Watched) -> bool:
+    transaction = transactions.command(b"_EXEC", b"k", command(b"SET", b"k", b"v"), watched)
+    return group.entry(transaction) == [[resp.OK]]
+
+
+def test_watch_waits_for_the_rest_of_an_entry() -> None:
+    group = owner(1)
+    group.rows.partial = True
+    with pytest.raises(EntryUnfinished):
+        watch(group)
+
+
+def test_the_same_version_in_another_epoch_counts_as_changed() -> None:
+    source, target = owner(1), owner(2)
+    watched = watch(source)
+    assert watched.versions == watch(target).versions
+    assert not executes(target, watched)
+    assert executes(source, watched)
+
+
+def test_a_second_watch_does_not_hide_a_move_since_the_first() -> None:
+    source, target = owner(1), owner(2)
+    watched = watch(source)
+    watched.add(watch(target))
+    assert not executes(target, watched)
+    assert executes(target, watch(target))
