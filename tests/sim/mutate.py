@@ -3,11 +3,12 @@
 Each file in `mutations/` describes a change of the code that breaks one rule. The change is applied
 to a copy of the tree, and seeds are run until one fails. If a module has a compiled twin, the pure
 one is changed. The results are recorded in `mutations/found.json`. A bug that seeds cannot show, or
-only rarely, names a test instead, which has to fail.
+only rarely, names a test, which has to fail. If it has a recorded seed too, `--check` runs the
+test, and the full search runs the seeds.
 
     python -m tests.sim.mutate              all bugs, which takes long; records the results
     python -m tests.sim.mutate --list       each bug, the rule that it breaks, and what finds it
-    python -m tests.sim.mutate --check      begin with the recorded seeds; for a release
+    python -m tests.sim.mutate --check      all bugs, by test or from the recorded seed on
     python -m tests.sim.mutate --check --record    the same, and record the seeds that have drifted
     python -m tests.sim.mutate NAME ...     only these bugs, also with --list or --check
 
@@ -41,9 +42,6 @@ NOTES = DIRECTORY / "found.json"
 SIMULATED = ("eraft", "tests/linear", "tests/shardkv", "tests/sim")
 SEEDS_LIMIT = 5000
 CHECK_LIMIT = 200
-CHECKED_SEEDS = 5
-"""`--check` leaves out bugs that needed more seeds. After a change of the simulator they may take
-much longer to find."""
 
 
 @dataclass(slots=True, frozen=True)
@@ -58,7 +56,7 @@ class Mutation:
     mode: Mode
     """The kind of seeds that can find it."""
     test: str = ""
-    """The test that finds it instead of a seed, as FILE::NAME."""
+    """The test that finds it without a search, as FILE::NAME."""
 
     def broken(self, root: Path) -> dict[str, str]:
         """Return the changed files by path. ValueError if an old text is not there exactly once."""
@@ -115,7 +113,7 @@ def run_broken(mutation: Mutation, *command: str) -> subprocess.CompletedProcess
     """Run a module with its arguments on a broken copy of the tree."""
     with tempfile.TemporaryDirectory(prefix="eraft-mutation-") as directory:
         tree = Path(directory)
-        for part in ("eraft", "tests") if mutation.test else SIMULATED:
+        for part in ("bench", "eraft", "tests") if mutation.test else SIMULATED:
             # Other processes may be writing bytecode, into files with a number at the end.
             ignored = shutil.ignore_patterns("*.c", "*.html", "*.pyc.*", "mutations")
             shutil.copytree(ROOT / part, tree / part, ignore=ignored)
@@ -166,9 +164,10 @@ def check_of(why: str) -> str:
 
 def described(mutation: Mutation, found: Found | None) -> str:
     """Return two lines: what the bug is, then the rule that it breaks and what has found it."""
-    result = f'found by "{found.check}" in seed {found.seed}' if found else "no seed has found it"
-    if mutation.test:
-        result = f"found by {mutation.test}"
+    finders = [mutation.test] if mutation.test else []
+    if found:
+        finders.append(f'"{found.check}" in seed {found.seed}')
+    result = f"found by {' and by '.join(finders)}" if finders else "no seed has found it"
     return f"{mutation.name}: {mutation.what}\n    breaks {mutation.source}; {result}"
 
 
@@ -186,13 +185,6 @@ def main() -> int:
     if unknown := set(args.names) - every.keys():
         parser.error(f"no planted bugs: {' '.join(sorted(unknown))}; --list shows all")
     chosen = [every[name] for name in args.names or every]
-    if args.check:
-        chosen = [
-            mutation
-            for mutation in chosen
-            if mutation.test
-            or (mutation.name in known and known[mutation.name].seeds <= CHECKED_SEEDS)
-        ]
     if args.list:
         for mutation in chosen:
             print(described(mutation, known.get(mutation.name)))
@@ -200,13 +192,13 @@ def main() -> int:
 
     def attempt(mutation: Mutation) -> Found | str | None:
         """Return the seed or the test that finds a bug."""
-        if mutation.test:
+        before = known.get(mutation.name)
+        if mutation.test and (args.check or before is None):
             return mutation.test if fails_its_test(mutation) else None
-        if args.check:
-            before = known[mutation.name]
+        if args.check and before:
             found = hunt(mutation, before.seed, CHECK_LIMIT)
-            return found and replace(found, seeds=before.seeds)  # so it stays among the checked
-        return hunt(mutation, 1, args.seeds)
+            return found and replace(found, seeds=before.seeds)  # only a search from 1 counts them
+        return hunt(mutation, 1, CHECK_LIMIT if args.check else args.seeds)
 
     for part in SIMULATED:  # once, not in each copy
         compileall.compile_dir(ROOT / part, quiet=1)
@@ -216,7 +208,7 @@ def main() -> int:
             failed += found is None
             result = f"seed {found.seed}, {found.check}" if isinstance(found, Found) else found
             print(f"{mutation.name}: {result or 'NOT FOUND'}", flush=True)
-            if not args.check or (args.record and found):
+            if not args.check or (args.record and isinstance(found, Found)):
                 known.pop(mutation.name, None)
                 if isinstance(found, Found):
                     known[mutation.name] = found
