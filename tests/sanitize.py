@@ -24,6 +24,7 @@ TESTS: Final = (
     "tests/node/clients/test_fast_path_rights.py",
     "tests/node/clients/test_script_fast_path.py",
     "tests/node/disk/test_prefetching.py",
+    "tests/node/execution",
     "tests/node/relay/test_all_commands.py",
     "tests/node/relay/test_relayed_transactions.py",
     "tests/node/shards/test_uncached_reads.py",

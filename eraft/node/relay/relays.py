@@ -22,9 +22,8 @@ from eraft.node.relay.starts import Start
 from eraft.node.relay.wait_messages import WaitMessages
 from eraft.node.routing.router import Router
 from eraft.node.session.reply_queue import session_of
+from eraft.node.session.slow_commands import note_slow
 from eraft.node.turn import Turn
-from eraft.shardkv.command_table import tags
-from eraft.shardkv.command_table.specs import ALL_COMMANDS
 
 
 class Relays:
@@ -117,11 +116,7 @@ class Relays:
             return
         if args[0] == relay_frames.AS:
             args = relay_frames.decode_command(args[-1])
-        if (spec := ALL_COMMANDS.get(args[0])) is not None:
-            args = tags.remove(spec, args, databases.TAGS[session.database])
-        else:
-            args = [getattr(waiter, "name", session.last_command)]
-        self.turn.timings.slow.add(self.turn.wall_ms, duration_s, args, session.addr, session.name)
+        note_slow(self.turn, duration_s, args, session)
 
     def _on_answer(self, _node_id: int, body: bytes) -> None:
         head, answer, data, gid, events_index = relay_frames.decode_answer(body)

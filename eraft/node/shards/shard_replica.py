@@ -11,14 +11,13 @@ from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, NOT_APPLIED, Propo
 from eraft.node.replica.read_request import Read
 from eraft.node.session.reply_queue import session_of
 from eraft.node.session.session import Session
+from eraft.node.session.slow_commands import note_slow
 from eraft.node.shards.bucket_loads import Loads
 from eraft.node.shards.proposing import Proposing
 from eraft.node.shards.shard_base import ShardBase, ShardHost
 from eraft.node.shards.wait_queue import WaitQueue
 from eraft.raft.kinds import READ_INDEX
-from eraft.shardkv.command_table.specs import INTERNAL
 from eraft.shardkv.shard_state_machine import NotOwned
-from eraft.shardkv.transactions import parts
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.types import GroupState, HardState, Message
 
@@ -74,7 +73,7 @@ class ShardReplica(ShardBase):
         """Serve reads as every replica does, but those that are little work in one call."""
         waited_s = self.turn.now_s + self.turn.answer_s - reads[0].deadline_s if reads else 0
         if waited_s >= self.turn.slow_s and reads and isinstance(reads[0], _ClientRead):
-            self._note_slow(waited_s, *reads[0].for_slowlog())
+            note_slow(self.turn, waited_s, *reads[0].for_slowlog())
         self.loads.on_reads(reads, self.turn.now_s)
         if self.serving:
             state_machine = self.state_machine
@@ -172,10 +171,4 @@ class ShardReplica(ShardBase):
         if session is None or index < entries.first_index:
             return  # it may be a change of members: no client waits for that
         args = apply.read_command(entries.payload(index), apply.COMMANDS_OFFSET)[0]
-        self._note_slow(duration_s, args, session)
-
-    def _note_slow(self, duration_s: float, args: list[bytes], session: Session) -> None:
-        slow, wall_ms = self.turn.timings.slow, self.turn.wall_ms
-        if args[0] in INTERNAL:  # shown as what the client has sent first
-            args = [b"EXEC", *next(parts(args), ())]
-        slow.add(wall_ms, duration_s, args, session.addr, session.name)
+        note_slow(self.turn, duration_s, args, session)

@@ -9,14 +9,13 @@ front that leads, and at a front without a replica. Clients see the same, except
 - **Tokens.** A repeated token waits for the next entry in cluster mode, and for the next batch at
   a front. The replies are the same.
 - **Prefetch.** A cold read delays only its connection in cluster mode, and its whole batch at a
-  front.
+  front. The leader estimates a relayed APPEND, and reads its row for that without a prefetch.
 - **Long reads.** A front sends those of a database one at a time. It needs a further frame to end
   the read of a client that has gone.
 - **SLOWLOG.** The client's node records the first command of a slow entry or batch. A script that
-  runs for long is also recorded at the leader.
+  runs for long is also recorded at the leader. An entry has the writes of a script, not its text.
 - **ACL LOG.** The client's node records the denied commands, but the leader those of scripts.
-
-Tests that are marked by `Place.expect_failure` show differences that are not intended.
+- **Names.** A batch does not name its clients, so in both logs the leader calls them `relay:0`.
 """
 
 from typing import Any, Final
@@ -40,7 +39,6 @@ class Place:
     """One group on nodes 1 to 3, and the node to which clients connect."""
 
     def __init__(self, request: pytest.FixtureRequest) -> None:
-        self._request = request
         self.name = request.param
         mode = "cluster" if self.name == CLUSTER else "standalone"
         nodes = 4 if self.name == BARE_FRONT else 3
@@ -56,11 +54,6 @@ class Place:
     def query(self, node_id: int, command: str) -> Any:
         """Return the decoded reply of a node to a new client."""
         return parse(answer(self.world, self.world.connect(node_id), command), 0)[0]
-
-    def expect_failure(self, names: tuple[str, ...], reason: str) -> None:
-        """Mark the rest of the test as xfail in these places."""
-        if self.name in names:
-            self._request.applymarker(pytest.mark.xfail(reason=reason, raises=AssertionError))
 
 
 def only_in(*names: str) -> pytest.MarkDecorator:

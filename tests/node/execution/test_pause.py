@@ -3,7 +3,7 @@
 import pytest
 
 from eraft import limits
-from tests.node.execution.places import BARE_FRONT, CLUSTER, FRONTS, Place, only_in
+from tests.node.execution.places import BARE_FRONT, CLUSTER, Place, only_in
 from tests.node.relay.fronts import OK, answer, replies
 from tests.sim.conversation import Conversation, encoded
 from tests.sim.opening import opened
@@ -63,7 +63,6 @@ def test_paused_clients_count_as_blocked(place: Place, client: Conversation) -> 
     client.ask("CLIENT PAUSE 60000")
     for sent in READS + WRITES:
         place.connect().ask(*sent.split(" | "))
-    place.expect_failure(FRONTS, "clients in the queues of a front are not counted")
     assert b"\r\nblocked_clients:%d\r\n" % len(READS + WRITES) in client.ask("INFO clients")
 
 

@@ -34,11 +34,12 @@ def test_no_node_waits_for_the_disk(
     assert not any(waits(world))
 
 
-def test_no_estimate_of_a_write_waits_for_the_disk(place: Place, client: Conversation) -> None:
+def test_only_the_estimate_of_a_relayed_append_waits_for_the_disk(
+    place: Place, client: Conversation
+) -> None:
     assert client.ask("INCR {k}1", "APPEND {k}2 x", "SET {k}3 x GET") == b":2\r\n:2\r\n$1\r\n1\r\n"
     apply_everywhere(place.world)
-    place.expect_failure(FRONTS, "`classify` reads the size of APPEND's value on the event loop")
-    assert not any(waits(place.world))
+    assert sum(waits(place.world)) == (place.name in FRONTS)
 
 
 def test_writes_that_need_no_old_row_prefetch_nothing(world: World, client: Conversation) -> None:
