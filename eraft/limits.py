@@ -30,8 +30,6 @@ ONE_TURN_COMMANDS = 16 * 1024  # writes of a script that replicas apply in one t
 SCRIPTS = 1000  # in a node's script cache, with at most SCRIPTS_BYTES of text together
 SCRIPTS_BYTES = 16 * MIB
 SCRIPT_BROADCAST_S = 0.5  # SCRIPT LOAD and FLUSH wait this long for the other nodes
-SCRIPT_WORK_BYTES = 64 * KIB  # cost of a script, without that of its commands
-CALL_WORK_BYTES = 64 * KIB  # of a command that is left to its declared function
 PART_WORK_BYTES = 8 * KIB  # of reading and answering a command of a transaction on a write set
 FAST_CALLS_BYTES = 1 * MIB  # of work by compiled handlers between two looks at a script's limits
 WRITE_SET_BYTES = 256 * MIB  # of changed rows, beyond which no further command is executed
@@ -43,7 +41,6 @@ ABSENT_KEYS = 64 * 1024  # of watched keys that do not exist, for which a replic
 TOKEN_BYTES = 128  # of an idempotency token
 TOKEN_MS = 120_000  # TTL of an idempotency token and its cached reply, on all replicas alike
 TOKEN_REPLIES_BYTES = 24 * MIB  # of the cached replies of an entry, or of a single list
-TOKEN_FILTER_BYTES = 4 * MIB  # of a node's filter for the tokens of TOKEN_MS
 LCS_BYTES = 8 * KIB  # of the two values that it compares: takes up to 30 ms
 BITOP_BYTES = 32 * MIB  # of its input: takes up to 40 ms. Logs depend on it: never change it
 BITFIELD_OPERATIONS = 1024  # of one command: take up to 10 ms
@@ -60,7 +57,6 @@ CLIENT_OUTPUT_BYTES = 2 * REPLY_SIZE_BYTES  # unread by a client, or CLIENT_MEMO
 CLIENT_MEMORY_BYTES = 512 * MIB  # of all connections: incomplete commands and unread replies
 CLIENT_STALLED_S = 10.0  # that a client may neither send nor read while others wait for its memory
 OWN_PAGES_BYTES = 4 * MIB  # freed blocks of memory from this size on return to the machine at once
-HEAP_SPARE_BYTES = 16 * MIB  # of small freed blocks, kept at the end of a heap for reuse
 HEAP_TRIM_S = 30.0  # after which the free pages of the heap return to the machine
 HEAP_TRIM_LOAD = 0.05  # if the event loop was busy for less than this share of that time
 UNCOUNTED_BYTES = 4 * KIB  # of a connection's memory: up to this size it is not counted
@@ -73,7 +69,6 @@ HALF_CLOSED_S = 10.0  # without a reply, after which a client that sends no more
 UNANSWERED_BYTES = 64 * KIB  # of a connection's reads; with more, it waits for their replies
 RECEIVE_BUFFER_BYTES = 256 * KIB
 SOCKETS_AT_ONCE = 1024  # client sockets that are read in one round of the event loop
-FULL_BUFFERS = 4  # received between two turns, and one more from a few connections
 SCAN_COUNT = 10_000
 CONFIG_PATTERNS = 64
 CONFIG_PATTERNS_BYTES = 4 * KIB  # of all patterns in one CONFIG GET
@@ -98,9 +93,6 @@ STREAM_ENTRY_FIELDS = 60_000
 CONSUMER_NAME_BYTES = 240  # of a group's or a consumer's name
 SWEPT_ROWS = 1024  # of garbage in a tick
 SWEPT_PER_PAGE = 2  # further rows, for each page that was added
-MEASURED_PER_WRITE = 256  # elements
-MEASURE_AFTER_WRITES = 16  # writes, for a collection of any size
-MEASURED_KEYS = 1024  # of a group, that wait to be measured
 SMALL_COLLECTION = 128  # elements, which one call of ZSCAN returns, as in Redis
 SMALL_HASH = 512  # fields, which one call of HSCAN returns
 SMALL_INTEGER_SET = 512  # integers, which one call of SSCAN returns, in order
@@ -111,38 +103,26 @@ SORTED_AT_ONCE = 4 * 1024  # elements: takes 3 ms
 # The relay
 RELAY_BATCH_BYTES = ENTRY_TARGET_BYTES  # of the commands in a batch, and one more
 RELAY_COMMAND_BYTES = RELAY_BATCH_BYTES // 4096  # that a fast-path command counts besides its size
-RELAY_SLOW_COMMAND_BYTES = 4 * KIB  # that a slow-path command counts besides its size
 RELAY_CHECKED_ARGS = 2 * 1024  # of a batch, that the leader checks in Python: takes 10 ms
-RELAY_COUNTED_MESSAGES = 8  # of a transaction; with more, the leader counts their receivers
-RELAY_CACHED_WAITS = 256  # blocking commands that a leader need not check again
-RELAY_CACHED_WAIT_BYTES = 1 * KIB  # of each
 RELAY_RESERVED_BYTES = 16 * MIB  # that the replies to a batch may be expected to have
 RELAY_REPLIES_BYTES = ENTRY_COMMAND_BYTES - MIB  # of a batch's replies and writes
-RELAY_SHARE = 0.85  # of the recent clients, for which a batch lingers
-RELAY_FEW_CLIENTS = 4  # that do not count for that share: so few never wait
-RELAY_LINGER_S = 0.001
 RELAY_BUSY_S = 0.3  # after which a leader tells that it is still at work on a batch
 RELAY_SILENT_S = 1.0  # without any answer, after which a batch is sent again
 RELAY_LONG_QUEUES = 32  # for the long reads of a database: so many clients need not share one
-RELAY_PIECES_KEPT_S = 10.0  # for a front that does not ask for the next piece
-RELAY_BYTES_PER_S = 8 * MIB  # a large batch may take so much longer
 WATCH_SEARCH_BYTES = 16 * MIB  # of entries, in which a new leader looks for a watched key
 WAIT_RENEW_S = 2.0  # after which a node tells the leader again that a client waits
 WAIT_LEASE_S = 3.5 * WAIT_RENEW_S  # without a renewal, after which the leader drops the wait
-WAIT_MESSAGES = 128  # in a frame: take 4 ms
 
 # Blocking commands
 WAIT_KEYS = 4096  # that one command waits for: the leader looks at all of them in one turn
 WAITED_KEYS = 200_000  # of all blocked clients of a node; each takes up to 2 KiB
 WAIT_CHECKS = 16  # keys with waits at which a leader looks in a tick, though nothing was added
-WAKE_TICKS = 2  # for which an element is left to a woken client; then the next one is woken, too
 POP_OUTCOME_S = 7.5  # that a blocking pop waits longer for its outcome once its leader is deposed
 
 # Pub/sub
 SUBSCRIPTIONS_BYTES = 256 * MIB  # of a node; each takes 440 bytes and its name
 SUBSCRIBED_PATTERNS = 10_000  # different ones on a node
 SUBSCRIBED_AT_ONCE = 512  # names of a command in one turn: takes 3 ms
-PATTERN_PREFIX_BYTES = 64  # by which a subscribed pattern is found
 SUBSCRIBER_OUTPUT_BYTES = 32 * MIB  # default of client-output-buffer-limit pubsub: the hard limit
 SUBSCRIBER_SOFT_BYTES = 8 * MIB  # the soft limit
 SUBSCRIBER_SOFT_S = 60
@@ -151,27 +131,19 @@ EVENT_RINGS_BYTES = 64 * MIB  # of all replicas of a node
 EVENT_RING_S = 60.0
 EVENTS_FRAME_BYTES = 1 * MIB  # or the events of one entry
 EVENTS_PROGRESS_S = 0.25  # within which a request is answered, even without events
-EVENTS_WAIT_S = 0.05  # for which the replies to a batch wait for the events before them
 FOLLOW_AGAIN_S = 0.5  # without an answer, after which a request is repeated
 FOLLOW_BACKOFF_S = 2.0  # up to which that time doubles
-FOLLOW_LINGER_S = 60.0  # for which a node follows the groups after its last subscriber
 SUBSCRIBER_COUNTS_BYTES = 64 * MIB  # of other nodes; further names are not counted
-UNFLUSHED_BYTES = 4 * MIB  # of the messages that subscribers collect for one push each
 DELIVERY_WORK_BYTES = 8 * MIB  # in a turn
 PUSH_WORK_BYTES = 128  # of a message for each of its subscribers
-CHANNEL_MATCH_BYTES = 8 * KIB  # of matching a channel with a pattern, without their bytes
-AUTOMATON_WORK_PER_BYTE = 384  # of a channel, for a pattern with `?` or a class
 RECEIVERS_WORK_BYTES = 1 * MIB  # of the patterns that are matched for the reply to PUBLISH
 DELIVERY_LATE_S = 1.0  # of delivery without a pause, after which expensive patterns are looked for
 WASTED_MATCH_BYTES = 512 * MIB  # of failed matches in that time: the costliest subscriber ends
 
 # Keyspace notifications and MONITOR
 ENTRY_NOTIFICATION_BYTES = 16 * MIB  # of one entry; each takes its key and about 10 bytes
-KEYS_EVENT_BYTES = 1 * KIB  # of notifications, after which the next event begins
 PROPAGATION_S = 2.0  # for which a setting of the cluster waits for a node that lacks it
 MONITOR_QUEUE_BYTES = 32 * MIB  # of commands without a line yet; beyond it all monitors end
-MONITOR_PIECE_BYTES = 64 * KIB  # of an argument that is quoted in one step
-MONITOR_WORK_PER_BYTE = 32
 
 # Scripts
 SCRIPT_INSTRUCTIONS = 50_000_000  # on most machines, the time ends first
@@ -182,10 +154,7 @@ TRANSACTION_SCRIPTS = 1000
 TRANSACTION_SCRIPTS_S = 0.1  # of CPU time, for all of them
 SCRIPT_MEMORY_BYTES = 16 * MIB  # of Lua's whole heap: interning more strings can take seconds
 SCRIPT_VARARG_EDITS = 2000  # jumps and uses of `...` in the functions that bytecode.py rewrites
-SCRIPTS_COMPILED = 512  # cached as compiled Lua functions
-LIBRARIES_LOADED = 64  # cached by Lua; others are loaded again when they are called
 SCRIPT_PATTERN_STEPS = 100_000  # of a search in Lua's own matcher, which nothing can stop
-SETTLED_REPLY_BYTES = 1 * KIB  # of a read-only script; later commands wait for more
 SCRIPT_REPLY_ITEMS = 100_000  # of the reply to a command
 SCRIPT_REPLY_DEPTH = 100  # of nested tables in the reply of a script
 SCRIPT_LOG_LINES = 16
@@ -208,18 +177,12 @@ SENTINEL_NAMES = 64  # of the master, under which a switch is published
 PAUSE_S = 2 * 3600  # max duration of CLIENT PAUSE
 DISK_BUSY_S = 0.5  # min stall before a node counts as ill: elections can be faster than disks
 LEADERLESS_S = 3.0  # min time before a group can be recovered: it may elect a leader
-HELD_RESUMED = 512  # of the connections that wait for a leader, at each tick and announcement
 
 # Proposals and the log
 BATCH_LINGER_S = 0.002  # linger between two entries or read index rounds while others are in flight
 APPLY_DELAY_S = 0.010  # by a follower for which nobody waits
 APPLY_AT_ONCE_BYTES = 64 * KIB  # in an append, for which a follower has a turn
 BATCH_COMMIT_S = 0.010  # if commits take longer, the next entries do not linger
-SHARE_LINGER_S = 0.004  # linger of an entry for its group's share of the clients
-SHARE_COMMANDS = 64  # an entry with so many does not linger for that
-SHARE_WINDOW_S = 0.050  # over which that share is averaged
-PROPOSALS_PENDING = 4 * 1024
-WRITE_BATCHES = 255  # write batches of a node that the fast path can address with one byte
 LOG_TAIL_BYTES = 64 * MIB
 APPEND_SIZE_BYTES = ENTRY_TARGET_BYTES
 APPENDS_IN_FLIGHT = 2
@@ -230,20 +193,9 @@ CONF_MEMBERS = 64
 CONF_CHANGES = 64
 CONF_CONTEXT_BYTES = 64 * KIB
 SEGMENT_SIZE_BYTES = 64 * MIB
-DEV_SEGMENT_BYTES = 16 * MIB  # of `eraft dev`, whose start waits for the first segment
 LOG_RETENTION_BYTES = 1024 * MIB
-FLUSH_LOG_BYTES = 64 * MIB  # logged since the last flush: a restart reads this much again
-FLUSH_INTERVAL_S = 600.0
-FLUSH_RETRY_S = 1.0  # after a flush for which the disk had no room
-COMPACT_INTERVAL_S = 20.0  # min time between two compactions that free deleted ranges
 GARBAGE_BYTES = 8 * MIB  # of deleted rows, below which no compaction is made
-GARBAGE_CHECK_S = 5.0  # between two estimates of the deleted rows
-URGENT_PASS_SHARE = 0.1  # of the time, for compactions of a full disk that may free nothing
 THROTTLE_S = 2.0  # for which a node with a nearly full disk applies nothing, to compact first
-COMPACTION_SLICE_GROUPS = 256  # examined for each record, to free old segments
-COMPACTION_SLICE_BYTES = 256 * KIB  # of entries that are read for that
-COMPACTION_SLICE_ROWS = 8  # of the log's index; the entries of one row can be spread over 1 MiB
-COPIED_DIVISOR = 4  # at most 1/4 of the retained log is copies of entries that groups still need
 UNRETAINED_SEGMENTS = 4  # a spare one, one in preparation, and two that wait to be reused
 
 # Full disks; node/disk/disk_budget.py has the marks
@@ -251,8 +203,6 @@ FREE_DISK_BYTES = 256 * MIB
 LARGE_DISK_BYTES = 8192 * MIB  # on a smaller one, log, write buffers and reserve are smaller too
 SMALL_DISK_BYTES = 512 * MIB  # on a smaller one, a few large writes can pass all marks at once
 SMALL_WRITE_BYTES = 1 * KIB  # of a command that is refused later than pushes are
-WRITTEN_BYTES_PER_S = 1024 * MIB  # more than a node fills of its disk
-BORROWED_S = 2.0  # for which a file that is being written or deleted may still count as free
 STORE_STALL_S = 10.0  # for which the store takes no rows, until that is an ailment
 
 # Slow disks
@@ -268,30 +218,17 @@ HOSTED_PAYLOAD_BYTES = COMMAND_SIZE_BYTES
 SNAPSHOT_CHUNK_BYTES = 256 * KIB
 SNAPSHOT_CHUNK_LIMIT_BYTES = ENTRY_SIZE_BYTES  # a row is never split, whatever its size
 SNAPSHOT_WINDOW_BYTES = 4 * SNAPSHOT_CHUNK_BYTES  # sent and not acknowledged by the receiver
-SNAPSHOT_SLICE_ROWS = 512  # read in one turn: takes less than 1 ms
 SNAPSHOT_BYTES_PER_S = 32 * MIB
-SNAPSHOT_BURST_S = 0.1
-SNAPSHOT_OFFER_S = 1.0
-SNAPSHOT_RETRY_S = 0.5
-SNAPSHOT_SILENT_S = 10.0  # until the sender drops a snapshot that its receiver does not ask for
-SNAPSHOT_KEEP_S = 30.0  # until the receiver drops a snapshot that makes no progress
-SNAPSHOT_REFUSALS = 16  # of chunks in a row
 
 # Moving buckets between groups
 MOVE_PAGE_BYTES = 512 * KIB  # read by the source in a turn, or a single larger row
-MOVE_ASKED_BYTES = 8 * MIB  # of pages that are in flight to a group
 MOVE_PAGE_ROWS = 512
 MOVE_CHUNK_BYTES = 96 * KIB  # of an entry: larger ones would delay the writes of clients
 MOVE_FREEZE_BYTES = 256 * KIB  # in the last pass before the source stops serving
 MOVE_PASSES = 8  # after each further one, twice as much may be left when the source stops serving
-MOVE_COMMIT_S = 0.1  # of an entry of the target: if it takes longer, the source keeps serving
 MOVE_ASK_AGAIN_S = 0.5
 MOVE_TELL_AGAIN_S = 0.2
-MOVE_COMMAND_S = 500e-6  # pause after a page, for each client command since the last one
-MOVE_REST_S = 0.2  # max pause after a page
-MOVE_PULL_KEPT_S = 1.0  # for which a source holds a pull that it cannot answer at once
 MOVES_REMEMBERED = 64  # by the leader of their source, for STATUS
-MOVE_BURST_S = 0.1  # for which the rate limit may be exceeded
 
 # Peers
 PEER_FRAME_TARGET_BYTES = 4 * MIB
@@ -303,12 +240,9 @@ PEER_BULK_BYTES = 256 * KIB
 CHANNELS_FRAME_BYTES = PEER_BULK_BYTES // 2  # of subscriber counts: a bulk frame could be overtaken
 PEER_HANDSHAKE_BYTES = 16 * KIB
 PEER_HANDSHAKE_S = 2.0
-PEER_REQUESTS = 8  # frames of one connection in a round of the event loop, without Raft's
-PEER_LASTS_S = 2.0  # before a connection replaces an earlier one of the same node
 UNKNOWN_PEERS = 64  # connections that have not finished their handshake
 REFUSALS_LOGGED = 1024  # different ones within `REFUSALS_AGAIN_S`
 REFUSALS_AGAIN_S = 3600.0  # until the same refusal is logged again
-UNKNOWN_PEER_BYTES = 1 * MIB  # of an incomplete frame before the handshake
 
 # TLS, new connections and the admin port
 HANDSHAKES_AT_ONCE = 64  # per port, except client ports; a further connection ends the oldest
@@ -318,7 +252,6 @@ TLS_ROUND_BYTES = 1 * MIB  # decrypted in one round of the event loop, in equal 
 TLS_HANDSHAKE_S = 10.0
 CERTIFICATE_WARN_S = 14 * 86400.0  # before a certificate expires
 CA_WARN_S = 30 * 86400.0  # before its CA expires
-EXPIRY_AGAIN_S = 86400.0  # until the same warning is logged again
 ACCEPTED_AT_ONCE = 8  # new connections to a port in one round of the event loop
 CLIENTS_ACCEPTED_AT_ONCE = 64  # the kernel drops those that wait; they try again a second later
 CLIENTS_BEGUN_AT_ONCE = 8  # of these are served from that round on
@@ -340,27 +273,18 @@ TABLE_REMOVED_NODES = 64 * 1024
 TABLE_REMOVED_GROUPS = 64 * 1024
 MOVES_OPEN = 64  # at the same time, in the whole cluster
 GROUP_MOVES = 32  # at the same time from one group, and to one; with long ranges only two
-MOVES_PLAN_S = 0.2  # after which the next moves are planned although most of the last are open
 MOVE_BUCKETS = 256  # of one move: larger ranges of buckets take several moves
 MOVE_RANGES = 4 * 1024  # of buckets in one request of an operator
 LOAD_RANGES = 1024  # of buckets, for which an operator's request gives statistics
 GROUP_REPLICAS = 7
 GROUP_LEAVING = 2 * GROUP_REPLICAS  # all others after a recovery, and again after a second one
-PROMOTE_WITHIN_ENTRIES = 128  # max lag of a learner that is promoted to a voter
-RECONCILE_TRANSFERS = 3  # attempts to transfer leadership before a leader removes itself
 GROUP_WEIGHT = 1_000_000
 NAME_CHARS = 64
 HOST_CHARS = 255
-TABLE_FULL_EVERY = 64
-TABLE_KEPT_S = 0.1  # after which each node has logged a version that only moves buckets
-TABLE_KEPT_BYTES_PER_S = 1 * MIB
-TABLE_UPDATE_DIFFS = 64
-TABLE_UPDATE_BYTES = 1 * MIB
 HISTORY_VERSIONS = 32  # in one answer, because the metaserver has to read them all
 HOLD_S = 600  # for which moves can be held at once
 META_REQUEST_BYTES = 64 * KIB
 META_REQUESTS_REMEMBERED = 4 * 1024
-REPLAYS = 64  # of the metaserver's log, to find out why a replica was quarantined
 
 # Machines
 MACHINE_NODES = 16  # on each
@@ -368,9 +292,6 @@ NODE_BYTES = 128 * MIB  # of a node's memory, without CLIENT_MEMORY_BYTES
 MACHINE_REPORT_BYTES = 1 * MIB
 MACHINE_CONNECTIONS = 64
 MACHINE_ASK_S = 5.0
-MACHINE_OPEN_S = 5.0  # for which each machine leaves the opening to those before it
-MACHINE_JOIN_STEPS = 10  # polls for which a joining machine waits for the first one in the list
-MACHINE_STEP_S = 1.0  # between two polls of the other machines
 
 # History of the cluster's last hour
 HISTORY_POINT_S = 10.0
@@ -392,15 +313,12 @@ SLOW_ARG_BYTES = 128
 
 # Backups
 COPY_CHUNK_BYTES = 256 * KIB  # of commands in an answer; a larger one comes alone
-COPY_SLICE_ROWS = 128  # or elements, that a turn reads
-IMPORT_BATCH_BYTES = 1 * MIB  # of whole keys that an import sends together
 RDB_WINDOW_BYTES = 1 * MIB  # of an RDB file in memory, or one larger string
 RDB_BLOCK_BYTES = 64 * MIB  # of a listpack in such a file: a larger one is not read
 ADMIN_REPLY_BYTES = 64 * MIB
 
 # Users
 USERS = 1024
-USERS_UNHEARD_TICKS = 20  # after a start, logins wait so long for another node to tell of changes
 USER_SIZE_BYTES = 16 * KIB  # their rules, in the form in which the metaserver keeps them
 USERS_SIZE_BYTES = 1 * MIB  # of all users together
 LIBRARIES_SIZE_BYTES = 1 * MIB  # of all libraries of functions, as the metaserver keeps them
@@ -433,24 +351,14 @@ ELECTION_TICKS = 10
 HEARTBEAT_TICKS = 2
 CLOCKS_AGREE_MS = 1000  # difference between wall clocks that are still trusted
 CLOCK_OFF_MS = 5000  # between a group's clock and the wall clocks, from which a node warns
-CLOCK_STEER_SHARE = 0.01  # by which a group's clock may run faster or slower than real time
-CLOCK_STEER_S = 10.0  # in which that clock corrects its error, if the share allows it
 LEADS_INTERVAL_S = 1.0
 BALANCE_INTERVAL_S = 10.0  # a node transfers the leadership of at most one group in this time
 STOP_TRANSFER_S = 2.0  # a stop waits this long for leadership transfers and for relayed commands
 SHUT_DOWN_S = 10.0  # after the transfers, a stop waits this long for the disk
 
 # Work per turn of the event loop
-JOB_SLICES = 16
-TICK_REPLICAS = 128  # in one turn; the others have their tick in the next turns
 ACL_KEYS_BYTES = MIB  # of a command's keys, to match against the ACL patterns of a user
-FAST_PATTERNS = 8  # of a user's key patterns other than `~prefix*`, those that the parser matches
-FAST_PATTERN_KEY_BYTES = 1 * KIB  # longer keys are matched on the slow path
-MATCH_WORK_BYTES = 16 * KIB  # of keys that are compared with a pattern in one slice of a job
-SCAN_SLICE_S = 0.002  # in RocksDB, after which a scan may pause
-SCAN_TOMBSTONES = 512  # that RocksDB skips in one call: takes 0.2 ms
 KEYS_LOADED = 512  # at a time into the index of a replica, after a start
-KEYS_LOADED_WORK_BYTES = 3 * MIB  # of loading limits.KEYS_LOADED keys
 ROWS_FETCHED_BYTES = 1 * MIB  # copied from the store at a time, or a single larger row
 MIN_CACHE_BYTES = 48 * MIB  # of `cache_bytes`
 MAX_CACHE_BYTES = 1024 * 1024 * MIB
@@ -461,7 +369,6 @@ CACHE_SEGMENT_BYTES = 128 * KIB  # of the row cache, evicted at a time: takes le
 CACHE_TABLE_BYTES = 4 * MIB  # of the row cache for each of its hash tables, which grow one by one
 CACHE_DELETED_RANGES = 256  # with which a cached row is compared: takes as long as to read it anew
 CACHED_ROW_BYTES = 16 * KIB
-LARGE_ROWS = 64 * 1024  # rows too large for the row cache, whose keys a replica keeps in memory
 COUNTED_ROW_BYTES = 1 * KIB  # from here on, a row that replaces another one counts alone
 WRITE_BEHIND_TICKS = 40  # that rows wait for a larger batch, in which each costs less
 WRITE_TICK_ROWS = 1024  # from here on a tick writes them, and no other replica's: takes 2 ms
@@ -477,8 +384,6 @@ SLICE_ROWS = 4 * 1024  # of a staged write, in one batch: takes 10 ms
 SLICE_BYTES = 1 * MIB
 EXPIRY_INDEX_MS = 1000  # granularity of the expiry index: so a new TTL rarely needs another row
 EXPIRE_BATCH = 512  # of expired keys that are removed in a tick, or as many as are written
-EXPIRE_AT_ONCE = 64  # expired keys in an entry: takes each replica less than 1 ms
-SWEEP_EXPIRY_ENTRIES = 2 * 1024  # of the expiry index, per tick after buckets left: takes 2 ms
 EXPIRE_CHECKS = 8 * 1024  # due expiry index entries checked to find an EXPIRE_BATCH of keys
 APPLY_SLICE_BYTES = 1 * MIB
 
@@ -490,56 +395,35 @@ EXPENSIVE_WRITE_BYTES = COPIES_PER_BYTE * ENTRY_TARGET_BYTES  # in an entry, or 
 COMMAND_WORK_BYTES = 1 * KIB  # of a command that is executed, without its values
 ELEMENT_WORK_BYTES = 4 * KIB  # of an element that the interpreter reads or changes
 TREE_WORK_BYTES = 256 * KIB  # after which a tree gives its command a chance to pause
-STORE_READ_WORK_BYTES = 16 * KIB  # of a read that bypasses the row cache, without its row
 DIGIT_WORK_BYTES = 32  # of a digit that INCRBYFLOAT adds: 1e4900 has 4901
-DUMP_WORK_PER_BYTE = 4  # of the payload of DUMP or RESTORE, for its checksum
 APPLY_WORK_BYTES = COPIES_PER_BYTE * APPLY_SLICE_BYTES  # of the entries that are applied in a turn
-LONG_RECORD_BYTES = 2 * MIB  # a turn that logs this much has no time to apply entries
-PAIR_WORK_BYTES = 4  # of two bytes, one of each value, that LCS compares
 READ_WORK_BYTES = 8 * MIB  # of the reads that are served in a turn
 LARGE_READ_BYTES = 256 * KIB  # after a large read, its connection's next ones come last
 REQUEST_WORK_BYTES = 16 * KIB  # of a request on the slow path, without its reply
 REQUEST_WORK_PER_BYTE = 16  # of a request, or of the reply to a server command
 PATTERN_WORK_PER_BYTE = 2 * KIB  # of a pattern that a node compares with its own names
 ANSWER_WORK_BYTES = 8 * MIB  # of the requests that are started or continued in a turn
-CLIENT_WORK_BYTES = ANSWER_WORK_BYTES // 8  # of the requests of one connection
-LIGHT_INPUT_BYTES = 4 * KIB  # a waiting connection with no more is resumed first
 
 # Prefetching of rows that the page cache does not have
 FAST_READ_S = 50e-6  # a read of a small row that takes longer has probably waited for the disk
 FAST_READ_BYTES_PER_S = 512 * MIB  # a large row may take so much longer than FAST_READ_S
-SLOW_READS_S = 0.004  # of waits for the disk that fast reads have not made up for: prefetch
-PREFETCH_PROBE_TICKS = 10  # between two reads on the event loop, which show if it is still needed
-PREFETCH_TICKS = 100  # in which none of those has waited for the disk: it ends
-DISK_WAIT_WORK_BYTES = 2 * MIB  # of a read for which the event loop has waited
 PREFETCH_THREADS = 8
-PREFETCH_BATCH_ROWS = 16  # that a thread reads in one call, one after the other
-PREFETCH_READS = 64 * 1024  # about one for a client and group; with more, the oldest one expires
 LOOKAHEAD_ROWS = 2 * 1024  # of a replica's committed entries, that wait for a thread
-LOOKAHEAD_COMMANDS = 1024  # and keys, that a replica scans in a turn: takes 2 ms
 
 # Comparing the replicas of a group
 CHECK_TICKS = 100
-CHECK_QUIET_INTERVALS = 60  # between two checks of an idle group
-DIGEST_DISPUTES = 3  # checks without a majority, while a missing replica may still decide
 
 # Between a node and the metaserver
 TABLE_REQUEST_INTERVAL_S = 0.5
-REGISTER_AGAIN_S = 5.0  # after a refusal, which also takes an entry in the metaserver's log
 COPY_WARN_S = 60.0  # for which a node warns after a copy of it has registered
 META_REQUESTS = 256
 META_REQUEST_S = 10.0
-META_RESEND_S = 0.3
 
 # Dialling a peer
 DIAL_FIRST_DELAY_S = 0.05
 DIAL_LAST_DELAY_S = 1.0
-DIAL_TIMEOUT_S = 2.0
-DIAL_HANDSHAKE_S = 10.0  # for the dialled node's handshake: it may be busy
-PEER_UNACKED_S = 3.0
 START_QUIET_S = 10.0  # nodes that have not started yet are not logged as a fault for so long
 KEEPALIVE_S = 60
-MEASURE_INTERVAL_S = 1.0  # of free disk space, memory and CPU time
 
 # Lessons
 LEARN_NODES = 7

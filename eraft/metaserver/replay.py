@@ -14,7 +14,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain, islice
 from typing import NamedTuple
 
-from eraft import limits
 from eraft._impl import entry_log
 from eraft.errors import ProtocolError
 from eraft.metaserver import formats, operations
@@ -24,6 +23,8 @@ from eraft.metaserver.table import ConfigTable
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import MemoryStore, ReplicaRows
 from eraft.types import EntryKind
+
+REPLAYS = 64  # of the metaserver's log, to find out why a replica was quarantined
 
 
 class Digest(NamedTuple):
@@ -87,7 +88,7 @@ def _readings(old: Sequence[int], last_index: int) -> Iterator[range]:
     known = [it for it in reversed(old) if it <= last_index]
     tails = [range(start, last_index + 1) for start in known]
     parts = (range(start, end) for start in known for end in known if start < end)
-    yield from islice(chain([range(0)], tails[: limits.REPLAYS // 2], parts), limits.REPLAYS)
+    yield from islice(chain([range(0)], tails[: REPLAYS // 2], parts), REPLAYS)
 
 
 def _is_first(entries: entry_log.EntryLog, index: int) -> bool:

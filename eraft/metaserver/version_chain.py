@@ -1,6 +1,6 @@
 """The version chain: every version of the config table, each as its difference to the one before.
 
-Every version that limits.TABLE_FULL_EVERY divides is a full copy, and so is the first one of the
+Every version that TABLE_FULL_EVERY divides is a full copy, and so is the first one of the
 chain. So any version is at most that many differences away from a full copy. The metaserver's
 replicas keep the chain in their rows; a node keeps the part that it has seen in rows of its own.
 """
@@ -20,6 +20,9 @@ from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.types import METASERVER_GID
 
+TABLE_FULL_EVERY = 64
+TABLE_UPDATE_DIFFS = 64
+TABLE_UPDATE_BYTES = 1 * limits.MIB
 _NEWEST = b"version"
 _U64 = struct.Struct(">Q")
 _VERSION = b"v"
@@ -68,7 +71,7 @@ class VersionChain:
             )
         if before is None:
             row = _FULL + encode(table)
-        elif table.version % limits.TABLE_FULL_EVERY:
+        elif table.version % TABLE_FULL_EVERY:
             row = _DIFF + encode(Diff.between(before, table))
         else:
             row = _FULL + encode(table)
@@ -79,7 +82,7 @@ class VersionChain:
     def at(self, version: int) -> ConfigTable | None:
         """Return the table at `version`, None if the chain does not have it."""
         bodies: list[bytes] = []
-        for earlier in range(version, max(version - limits.TABLE_FULL_EVERY, -1), -1):
+        for earlier in range(version, max(version - TABLE_FULL_EVERY, -1), -1):
             row = self._rows.get(self._key(earlier))
             if row is None:
                 return None
@@ -129,10 +132,10 @@ class VersionChain:
         return orjson.dumps({"table": table and table.to_dict(), "diffs": []})
 
     def _differences(self, since: int, newest: int) -> list[bytes] | None:
-        if since == 0 or newest - since > limits.TABLE_UPDATE_DIFFS:
+        if since == 0 or newest - since > TABLE_UPDATE_DIFFS:
             return None
         bodies: list[bytes] = []
-        left_bytes = limits.TABLE_UPDATE_BYTES
+        left_bytes = TABLE_UPDATE_BYTES
         for version in range(since + 1, newest + 1):
             body = self._difference(version)
             if body is None or len(body) > left_bytes:
@@ -172,7 +175,7 @@ def follow(table: ConfigTable, update: bytes) -> list[tuple[ConfigTable, ConfigT
         _check_newest(newer)
         return [(newer, None)] if newer.version > table.version else []
     found = [table]
-    for item in schema.sequence(form["diffs"], "table update: diffs", limits.TABLE_UPDATE_DIFFS):
+    for item in schema.sequence(form["diffs"], "table update: diffs", TABLE_UPDATE_DIFFS):
         diff = Diff.from_dict(item)
         if diff.version > found[-1].version:
             found.append(diff.apply(found[-1]))

@@ -7,13 +7,16 @@ import logging
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
-from eraft import limits
 from eraft.errors import StoreStalled
 from eraft.net.shell import Shell
 from eraft.node.disk.disk_budget import DiskBudget
 from eraft.storage.rocks import RocksStore
 
 logger = logging.getLogger("eraft")
+
+COMPACT_INTERVAL_S = 20.0  # min time between two compactions that free deleted ranges
+GARBAGE_CHECK_S = 5.0  # between two estimates of the deleted rows
+URGENT_PASS_SHARE = 0.1  # of the time, for compactions of a full disk that may free nothing
 
 
 class Compactor:
@@ -50,7 +53,7 @@ class Compactor:
             return
         is_urgent = node.turn.throttled or (is_short and now_s >= self._urgent_s)
         if is_awaited or is_urgent or now_s >= self._plan_s:
-            self._plan_s = now_s + limits.GARBAGE_CHECK_S
+            self._plan_s = now_s + GARBAGE_CHECK_S
             if store.plan_compaction(self._budget.copy_bytes(space.free_bytes), is_urgent):
                 self._urgent_s = now_s
         if store.wants_compaction:
@@ -66,8 +69,8 @@ class Compactor:
         error, now_s = future.exception(), self._loop.time()
         self.is_running = False
         self._rested_s = now_s + (now_s - began_s)
-        self._usual_s = now_s + limits.COMPACT_INTERVAL_S
-        self._urgent_s += (now_s - began_s) / limits.URGENT_PASS_SHARE
+        self._usual_s = now_s + COMPACT_INTERVAL_S
+        self._urgent_s += (now_s - began_s) / URGENT_PASS_SHARE
         if isinstance(error, StoreStalled):
             logger.warning("%s", error)
             self._retry_s = self._usual_s

@@ -29,6 +29,8 @@ from eraft.types import METASERVER_GID
 
 logger = logging.getLogger("eraft")
 
+WRITTEN_BYTES_PER_S = 1024 * limits.MIB  # more than a node fills of its disk
+
 
 class Disk(NamedTuple):
     """The open parts of a node's data directory."""
@@ -154,7 +156,7 @@ class DiskWork:
     def tick(self) -> None:
         """Measure the free space if writes could pass a mark within a second."""
         node = self._shell.node
-        near_bytes = self._disk.budget.move_mark_bytes + limits.WRITTEN_BYTES_PER_S
+        near_bytes = self._disk.budget.move_mark_bytes + WRITTEN_BYTES_PER_S
         if node.turn.throttled:
             self._compactor.begin_if_due()
             self._measure_space(is_compacted=not self._compactor.is_running)

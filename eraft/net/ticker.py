@@ -6,7 +6,6 @@ import asyncio
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from eraft import limits
 from eraft.net.clients.connections import Traffic
 from eraft.net.clock import Clock
 from eraft.net.disk_work import DiskWork
@@ -15,6 +14,7 @@ from eraft.net.process import process_usage
 from eraft.net.shell import Shell
 from eraft.node.monitoring.cluster_watch import Watch
 
+MEASURE_INTERVAL_S = 1.0  # of free disk space, memory and CPU time
 if TYPE_CHECKING:
     from eraft.net.tls.certificates import Certificates
 
@@ -69,7 +69,7 @@ class Ticker:
         shell.schedule_if_needed()
         if node.leadership.leaving:
             shell.schedule()
-        if now_s >= self._measured_s + limits.MEASURE_INTERVAL_S:
+        if now_s >= self._measured_s + MEASURE_INTERVAL_S:
             self._measure()
             self._traffic.count_memory()
             self._traffic.end_stalled(node.service.memory, now_s)

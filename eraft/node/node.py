@@ -79,6 +79,8 @@ from eraft.types import METASERVER_GID, GroupState, HardState, NodeAddress
 
 logger = logging.getLogger("eraft.node")
 
+LONG_RECORD_BYTES = 2 * limits.MIB  # a turn that logs this much has no time to apply entries
+
 
 class Node:
     """One node, from start to stop of the process. It is the `ShardHost` of its replicas."""
@@ -472,7 +474,7 @@ class Node:
         if woken:
             outputs.prefetches = self.prefetching.take_batches()
         record = outputs.record
-        is_long = record is not None and len(record.data) >= limits.LONG_RECORD_BYTES
+        is_long = record is not None and len(record.data) >= LONG_RECORD_BYTES
         self._long_turn = is_long and not self._long_turn  # never two turns in a row
         return outputs
 

@@ -7,7 +7,6 @@ from collections import deque
 from collections.abc import Mapping
 from math import ceil
 
-from eraft import limits
 from eraft.node.disk.disk_speed import DiskSpeed
 from eraft.node.disk.prefetching import Prefetching
 from eraft.node.leading.leadership import Leadership
@@ -15,6 +14,8 @@ from eraft.node.replica.replica import Replica
 from eraft.node.replica.replica_host import ReplicaHost
 
 logger = logging.getLogger("eraft.node")
+
+TICK_REPLICAS = 128  # in one turn; the others have their tick in the next turns
 
 
 class Ticking:
@@ -49,7 +50,7 @@ class Ticking:
         """Tick the next replicas; they leave leading to better disks while this one stalls."""
         host, options = self._host, self._host.options
         speed, leaving = self._disk_speed, self._leadership.leaving
-        for _ in range(min(len(self.left), limits.TICK_REPLICAS)):
+        for _ in range(min(len(self.left), TICK_REPLICAS)):
             replica = self.left.popleft()
             if replica.retired:
                 continue

@@ -14,6 +14,7 @@ from eraft.raft import RaftReplica
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.types import Message
 
+JOB_SLICES = 16
 Budget = shared_state.Budget
 
 
@@ -165,8 +166,8 @@ class Turn(shared_state.TurnBase):
         self.jobs.append(job)
 
     def advance_jobs(self) -> None:
-        """Do a slice of each job, but of no more than limits.JOB_SLICES jobs."""
-        for _ in range(min(len(self.jobs), limits.JOB_SLICES)):
+        """Do a slice of each job, but of no more than JOB_SLICES jobs."""
+        for _ in range(min(len(self.jobs), JOB_SLICES)):
             job = self.jobs.popleft()
             if job.advance():
                 self.jobs.append(job)

@@ -24,6 +24,8 @@ from eraft.scripting.values import flatten, integer, unflatten
 
 __all__ = ["Lua"]
 
+SCRIPTS_COMPILED = 512  # cached as compiled Lua functions
+LIBRARIES_LOADED = 64  # cached by Lua; others are loaded again when they are called
 Result = TypeVar("Result")
 Call = Callable[[list[bytes]], resp.Reply]
 Authorize = Callable[[list[bytes]], bool | None]
@@ -259,7 +261,7 @@ class Runtime:
             )
             self._enter(b"load_script", (script.sha1, code.code, code.had_tail_calls))
             compiled[script.sha1] = None
-            if len(compiled) > limits.SCRIPTS_COMPILED:
+            if len(compiled) > SCRIPTS_COMPILED:
                 self._enter(b"forget_script", (compiled.popitem(last=False)[0],))
         else:
             compiled.move_to_end(script.sha1)
@@ -291,7 +293,7 @@ class Runtime:
             Function(name, description, frozenset(flags)) for name, description, flags in found
         ]
         self._libraries[library.sha1] = functions
-        if len(self._libraries) > limits.LIBRARIES_LOADED:
+        if len(self._libraries) > LIBRARIES_LOADED:
             self._enter(b"forget_library", (self._libraries.popitem(last=False)[0],))
         return functions
 

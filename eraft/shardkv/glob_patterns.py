@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 from eraft import limits
 from eraft._impl import row_slices
 
+MATCH_WORK_BYTES = 16 * limits.KIB  # of keys that are compared with a pattern in one slice of a job
 _ANY: Final = (1 << 256) - 1
 """The set of all bytes. A set has bit n if it contains byte n."""
 _STARS: Final = re.compile(rb"\*+")
@@ -82,22 +83,22 @@ class Pattern:
         return found
 
     def search(self, key: bytes) -> Generator[None, None, bool]:
-        """Return whether a key matches; pause after every limits.MATCH_WORK_BYTES of all keys."""
+        """Return whether a key matches; pause after every MATCH_WORK_BYTES of all keys."""
         if not key:
             return self._matches_empty
         if self._texts is not None:
             self._work_bytes += len(key)
-            if self._work_bytes > limits.MATCH_WORK_BYTES:
+            if self._work_bytes > MATCH_WORK_BYTES:
                 self._work_bytes = 0
                 yield
             return _has_texts(key, self._texts)
         masks, stars, end = self._automaton
         state = 1
-        step_bytes = limits.MATCH_WORK_BYTES // _STEP_COST
+        step_bytes = MATCH_WORK_BYTES // _STEP_COST
         for start in range(0, len(key), step_bytes):
             part = key[start : start + step_bytes]
             self._work_bytes += len(part) * _STEP_COST
-            if self._work_bytes > limits.MATCH_WORK_BYTES:
+            if self._work_bytes > MATCH_WORK_BYTES:
                 self._work_bytes = 0
                 yield
             for char in part:

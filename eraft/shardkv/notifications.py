@@ -14,6 +14,7 @@ from eraft.shardkv import internal_errors
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows
 
+KEYS_EVENT_BYTES = 1 * limits.KIB  # of notifications, after which the next event begins
 KEYS: Final = b"keys"
 """The event `channels records`. `channels` has the flags K and E. Each record is a notification:
 `u8 size of the name, u32 size of the key, name, key`."""
@@ -84,7 +85,7 @@ class Notifier:
         self._left_bytes -= len(record)
         if self._left_bytes < 0:
             events.append([KEYS_LOST])
-        elif events and events[-1][0] is KEYS and len(events[-1][2]) < limits.KEYS_EVENT_BYTES:
+        elif events and events[-1][0] is KEYS and len(events[-1][2]) < KEYS_EVENT_BYTES:
             events[-1][2] += record
         else:
             events.append([KEYS, self.channels, record])

@@ -22,6 +22,8 @@ from eraft.shardkv.command_table.validation import keys_with_use
 from eraft.shardkv.errors import CommandError
 from eraft.shardkv.glob_patterns import Pattern, automaton_of
 
+FAST_PATTERNS = 8  # of a user's key patterns other than `~prefix*`, those that the parser matches
+FAST_PATTERN_KEY_BYTES = 1 * limits.KIB  # longer keys are matched on the slow path
 _LITERAL_AND_REST = re.compile(rb"([^*?\[\\]*)(.*)", re.DOTALL)
 _FAST_KEYS: Final = 32
 """A fast-path command has fewer keys."""
@@ -204,10 +206,10 @@ def _key_rule(rule: str) -> _KeyRule:
 
 def _fast_patterns(rules: Sequence[_KeyRule]) -> Iterator[KeyPattern]:
     """Yield the first patterns for the parser. What they do not allow, `authorize` decides."""
-    for rule in [it for it in rules if not it.is_prefix][: limits.FAST_PATTERNS]:
+    for rule in [it for it in rules if not it.is_prefix][:FAST_PATTERNS]:
         # So that the parser admits nothing that `authorize` would refuse as too much work.
         key_bytes = limits.ACL_KEYS_BYTES // (_FAST_KEYS * len(rules)) - _MATCH_BYTES
-        key_bytes = min(key_bytes, limits.FAST_PATTERN_KEY_BYTES)
+        key_bytes = min(key_bytes, FAST_PATTERN_KEY_BYTES)
         masks, stars, end = automaton_of(rule.rest)
         if end <= 1 << PATTERN_ELEMENTS:
             table = array("Q", masks).tobytes()

@@ -4,11 +4,11 @@ The entries are ordered by expiry time, so no range deletion reaches those of a 
 replica deletes them by itself: they prove nothing, and the digest does not cover that.
 """
 
-from eraft import limits
 from eraft.shardkv.ownership import Ownership, State
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows
 
+SWEEP_EXPIRY_ENTRIES = 2 * 1024  # of the expiry index, per tick after buckets left: takes 2 ms
 _BUCKET = slice(layout.PREFIX_BYTES + 8, layout.PREFIX_BYTES + 10)
 
 
@@ -37,7 +37,7 @@ class Sweeper:
         scan = rows.sliced_scan(self._next or start, end)
         self._next = b""
         for looked, (key, row) in enumerate(scan):
-            if row is None or looked == limits.SWEEP_EXPIRY_ENTRIES:
+            if row is None or looked == SWEEP_EXPIRY_ENTRIES:
                 self._next = key
                 break
             if states[int.from_bytes(key[_BUCKET], "big")] == State.GONE:

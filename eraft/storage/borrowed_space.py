@@ -2,7 +2,7 @@
 
 from collections import deque
 
-from eraft import limits
+BORROWED_S = 2.0  # for which a file that is being written or deleted may still count as free
 
 
 class BorrowedSpace:
@@ -20,7 +20,7 @@ class BorrowedSpace:
 
     def on_idle(self, share_bytes: int, now_s: float) -> None:
         """Called with the share while no compaction runs. Its old files may still be there."""
-        while self._shares and self._shares[0][0] <= now_s - limits.BORROWED_S:
+        while self._shares and self._shares[0][0] <= now_s - BORROWED_S:
             self._shares.popleft()
         self._shares.append((now_s, share_bytes))
 

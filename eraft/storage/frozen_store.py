@@ -6,6 +6,8 @@ from eraft import limits
 from eraft.errors import StorageError
 from eraft.storage.cache import Head, first_rows, head_of
 
+STORE_READ_WORK_BYTES = 16 * limits.KIB  # of a read that bypasses the row cache, without its row
+
 
 class FrozenStore:
     """Stands for the store in reads of single rows. They bypass the cache, which others need."""
@@ -20,7 +22,7 @@ class FrozenStore:
         if self._read is None:
             raise StorageError("the snapshot is closed")
         row = self._read(key)
-        self.copied_bytes += limits.STORE_READ_WORK_BYTES + len(row or b"")
+        self.copied_bytes += STORE_READ_WORK_BYTES + len(row or b"")
         return row
 
     def head(self, key: bytes) -> Head | None:

@@ -4,6 +4,8 @@ from collections.abc import Callable
 
 from eraft import limits
 
+SLOW_READS_S = 0.004  # of waits for the disk that fast reads have not made up for: prefetch
+
 
 class ReadTimes:
     """A leaky bucket of the time by which reads from the database were slower than from memory.
@@ -29,8 +31,8 @@ class ReadTimes:
     def add(self, duration_s: float, size_bytes: int) -> None:
         """Count a read that took this long for a row of this size."""
         late_s = duration_s - limits.FAST_READ_S - size_bytes / limits.FAST_READ_BYTES_PER_S
-        self.late_s = max(self.late_s + min(late_s, limits.SLOW_READS_S / 4), 0.0)
-        if late_s > 0 and (self.slow or self.late_s >= limits.SLOW_READS_S):
+        self.late_s = max(self.late_s + min(late_s, SLOW_READS_S / 4), 0.0)
+        if late_s > 0 and (self.slow or self.late_s >= SLOW_READS_S):
             self.slow = self.waited = True
             self.on_wait()
 

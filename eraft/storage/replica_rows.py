@@ -23,6 +23,7 @@ from eraft.types import ConfState, ReplicaAddress
 
 __all__ = ["MemoryStore", "ReplicaRows", "RocksStore", "StateStore"]
 
+LARGE_ROWS = 64 * 1024  # rows too large for the row cache, whose keys a replica keeps in memory
 NO_TOKENS = -1
 """The token period of a group that has never had an idempotency token."""
 _PAUSES_PER_LOAD = 4
@@ -125,7 +126,7 @@ class ReplicaRows(shared_state.RowsBase):
         change this too."""
         self.large_rows: set[bytes] | None = None
         """The keys of all large rows, once `load_keys` has run. None if there were ever more
-        than limits.LARGE_ROWS, until all keys are deleted at once, as by FLUSHALL."""
+        than LARGE_ROWS, until all keys are deleted at once, as by FLUSHALL."""
         self.token_period = NO_TOKENS
         """The newest period that has idempotency tokens, 0 once all are gone.
         `eraft.shardkv.idempotency` keeps this and the filters up to date."""
@@ -447,7 +448,7 @@ class ReplicaRows(shared_state.RowsBase):
 
     def _check_large(self) -> None:
         """Offer `large_rows` once all are known, and forget them if they are too many."""
-        if len(self.large) > limits.LARGE_ROWS:
+        if len(self.large) > LARGE_ROWS:
             self._too_many_large = True
             self.large = set()  # write batches keep the old set until the next tick
         known = self.key_index.cursor is None and not self._too_many_large

@@ -16,6 +16,9 @@ from eraft.storage.index import GroupIndex, LogIndex
 from eraft.storage.items import Item, compact_item, copy_item
 from eraft.storage.segments import Segment
 
+COMPACTION_SLICE_GROUPS = 256  # examined for each record, to free old segments
+COMPACTION_SLICE_BYTES = 256 * limits.KIB  # of entries that are read for that
+COMPACTION_SLICE_ROWS = 8  # of the log's index; the entries of one row can be spread over 1 MiB
 Read = Callable[[int, int, int, int], tuple[bytes, int]]
 """`WriteAheadLog.read`."""
 
@@ -74,13 +77,13 @@ class Compaction:
     def step(self, read: Read) -> list[Item]:
         """Return the next items for the log; call `on_indexed` once the log's index has them.
 
-        A step looks at no more than `limits.COMPACTION_SLICE_GROUPS` groups. It reads no more than
-        `limits.COMPACTION_SLICE_BYTES` of entries and `limits.COMPACTION_SLICE_ROWS` rows of the
+        A step looks at no more than `COMPACTION_SLICE_GROUPS` groups. It reads no more than
+        `COMPACTION_SLICE_BYTES` of entries and `COMPACTION_SLICE_ROWS` rows of the
         index, but at least one row.
         """
         items: list[Item] = []
-        budget_bytes = limits.COMPACTION_SLICE_BYTES
-        for _ in range(limits.COMPACTION_SLICE_GROUPS):
+        budget_bytes = COMPACTION_SLICE_BYTES
+        for _ in range(COMPACTION_SLICE_GROUPS):
             if not self._left or budget_bytes <= 0:
                 break
             group = self._index.groups.get(self._left[-1])
@@ -159,11 +162,11 @@ def _copy(
 
 
 def _cost(row: codec.Row) -> int:
-    """Return how much of `limits.COMPACTION_SLICE_BYTES` the reading of a row takes.
+    """Return how much of `COMPACTION_SLICE_BYTES` the reading of a row takes.
 
     Even a small row has a minimum: a quiet group's entries are few, but far apart in a busy log.
     """
-    return max(row.size_bytes, limits.COMPACTION_SLICE_BYTES // limits.COMPACTION_SLICE_ROWS)
+    return max(row.size_bytes, COMPACTION_SLICE_BYTES // COMPACTION_SLICE_ROWS)
 
 
 def _term(group: GroupIndex, index: int, read: Read) -> int:

@@ -11,9 +11,10 @@ from typing import Final, TypeAlias
 
 from rocksdict import RdictIter, ReadOptions
 
-from eraft import limits
 from eraft.errors import StorageError
 
+SCAN_SLICE_S = 0.002  # in RocksDB, after which a scan may pause
+SCAN_TOMBSTONES = 512  # that RocksDB skips in one call: takes 0.2 ms
 Step: TypeAlias = tuple[bytes, bytes | None]
 """A key and its row. With None it is a chance to pause: all rows before that key have come."""
 
@@ -70,7 +71,7 @@ class SlicedScan:
         RocksDB, which reads them anew at each seek. A new iterator would see another moment."""
         options.set_iterate_upper_bound(self._bound)
         unlimited = iterate(options)
-        options.set_max_skippable_internal_keys(limits.SCAN_TOMBSTONES)
+        options.set_max_skippable_internal_keys(SCAN_TOMBSTONES)
         self._iterators = [iterate(options), unlimited]
         self._steps = self._walk(self._start)
 
@@ -97,8 +98,8 @@ class SlicedScan:
         self._iterators = []
 
     def _walk(self, start: bytes) -> Generator[Step, None, None]:
-        """Yield the rows, and a pause after each limits.SCAN_SLICE_S that was spent on them."""
-        clock, slice_s = self._clock, limits.SCAN_SLICE_S
+        """Yield the rows, and a pause after each SCAN_SLICE_S that was spent on them."""
+        clock, slice_s = self._clock, SCAN_SLICE_S
         # A pause always comes with progress, so callers may begin a new scan at its key.
         paused, deadline_s = start, clock() + slice_s
         window, end = _Window(), self._end

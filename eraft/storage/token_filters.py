@@ -4,6 +4,7 @@ from typing import Final
 
 from eraft import limits
 
+TOKEN_FILTER_BYTES = 4 * limits.MIB  # of a node's filter for the tokens of TOKEN_MS
 PERHAPS: Final = b"\xff"
 """The filter of a period that began before this process: it may have any token."""
 _PERIODS = 4
@@ -24,7 +25,7 @@ class TokenFilters:
         """Return the filter for a group that has no tokens of the period yet."""
         found = self._of_period.get(period)
         if found is None:
-            found = self._of_period[period] = bytearray(limits.TOKEN_FILTER_BYTES)
+            found = self._of_period[period] = bytearray(TOKEN_FILTER_BYTES)
             while len(self._of_period) > _PERIODS:
                 del self._of_period[min(self._of_period)]
         return found

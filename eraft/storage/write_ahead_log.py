@@ -32,6 +32,7 @@ from eraft.storage.segments import (
 )
 from eraft.types import GroupState
 
+COPIED_DIVISOR = 4  # at most 1/4 of the retained log is copies of entries that groups still need
 LOAD_BYTES = 4 * limits.MIB
 LARGE_RECORD_BYTES = 256 * limits.KIB
 """Records of this size fill segments faster than zeros can be written ahead of them."""
@@ -430,7 +431,7 @@ class WriteAheadLog:
                 self._index,
                 first_retained(self._segments, self.retention_bytes),
                 self._current.sequence,
-                self.options.retention_bytes // limits.COPIED_DIVISOR,
+                self.options.retention_bytes // COPIED_DIVISOR,
                 copy=self._copy_due,
             )
             self._compaction_due = self._copy_due = False

@@ -8,12 +8,18 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from eraft import limits
 from eraft.errors import InvariantViolation, ProtocolError
 from eraft.metaserver.initial_table import bootstrap_table
 from eraft.metaserver.parts import Group
 from eraft.metaserver.table import ConfigTable
-from eraft.metaserver.version_chain import VersionChain, check_row, check_rows, follow
+from eraft.metaserver.version_chain import (
+    TABLE_FULL_EVERY,
+    TABLE_UPDATE_DIFFS,
+    VersionChain,
+    check_row,
+    check_rows,
+    follow,
+)
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.types import BUCKETS, NodeAddress, ReplicaAddress
 from tests.metaserver.conftest import BOOTSTRAP_TABLE, content, new_rows
@@ -48,7 +54,7 @@ def _changed(table: ConfigTable, random: Random) -> ConfigTable:
     return replace(table, opened=True).with_owners(owners)
 
 
-HISTORY = history(3 * limits.TABLE_FULL_EVERY + 10)
+HISTORY = history(3 * TABLE_FULL_EVERY + 10)
 
 
 def filled(rows: ReplicaRows, tables: list[ConfigTable]) -> VersionChain:
@@ -131,7 +137,7 @@ def test_an_update_brings_a_node_to_the_newest_version(newest: int, since: int) 
     for table, before in follow(HISTORY[since], update):
         own.append(table, before)
     assert own.latest() == HISTORY[newest]
-    if since and newest - since <= limits.TABLE_UPDATE_DIFFS:
+    if since and newest - since <= TABLE_UPDATE_DIFFS:
         assert [own.at(version) for version in range(newest + 1)] == HISTORY[: newest + 1]
     else:
         assert orjson.loads(update)["diffs"] == []
@@ -156,7 +162,7 @@ def test_a_node_that_knows_only_its_initial_list_gets_a_full_copy(rows: ReplicaR
 def test_a_large_update_is_a_full_copy(rows: ReplicaRows, monkeypatch: pytest.MonkeyPatch) -> None:
     chain = filled(rows, HISTORY[:60])
     assert orjson.loads(chain.update(1))["table"] is None
-    monkeypatch.setattr(limits, "TABLE_UPDATE_BYTES", 2000)
+    monkeypatch.setattr("eraft.metaserver.version_chain.TABLE_UPDATE_BYTES", 2000)
     assert follow(HISTORY[1], chain.update(1)) == [(HISTORY[59], None)]
 
 

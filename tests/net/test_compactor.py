@@ -62,7 +62,7 @@ async def test_a_full_disk_is_not_compacted_while_a_scan_keeps_its_files(tmp_pat
 async def test_compactions_on_suspicion_are_rare_unless_the_node_waits(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(limits, "URGENT_PASS_SHARE", 1e-9)
+    monkeypatch.setattr("eraft.net.compactor.URGENT_PASS_SHARE", 1e-9)
     async with full_disk(tmp_path) as (compactor, store, node):
         assert await compacts(compactor)
         store.write({b"heartbeat": b"1"})
@@ -75,7 +75,7 @@ async def test_compactions_on_suspicion_are_rare_unless_the_node_waits(
 async def test_the_usual_interval_ends_when_writes_are_refused(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(limits, "COMPACT_INTERVAL_S", 1e9)
+    monkeypatch.setattr("eraft.net.compactor.COMPACT_INTERVAL_S", 1e9)
     async with full_disk(tmp_path) as (compactor, store, node):
         node.on_free_disk(ROOM)
         for is_due in (True, False):
@@ -91,7 +91,7 @@ async def test_a_piece_without_room_is_not_repeated_at_once(
     def refuse(_store: RocksStore) -> None:
         raise StoreStalled("test")
 
-    monkeypatch.setattr(limits, "COMPACT_INTERVAL_S", 1e9)
+    monkeypatch.setattr("eraft.net.compactor.COMPACT_INTERVAL_S", 1e9)
     monkeypatch.setattr(RocksStore, "compact", refuse)
     async with full_disk(tmp_path) as (compactor, _, node):
         node.turn.throttled = True

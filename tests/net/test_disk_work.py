@@ -26,7 +26,7 @@ async def test_a_first_start_logs_nothing_like_a_fault(
 async def test_state_counts_as_durable_only_after_a_flush_that_succeeds(
     node: Node, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(limits, "FLUSH_RETRY_S", 0.05)
+    monkeypatch.setattr("eraft.node.disk.flushing.FLUSH_RETRY_S", 0.05)
     flush, done = RocksStore.flush, []
 
     def refuse_first(store: RocksStore) -> None:

@@ -2,7 +2,6 @@
 
 import pytest
 
-from eraft import limits
 from eraft.storage.rocks import RocksStore
 from tests.cluster.nodes import Node
 from tests.net.serving import serving, until
@@ -11,8 +10,8 @@ from tests.net.serving import serving, until
 async def test_the_space_of_deleted_ranges_is_freed(
     node: Node, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(limits, "MEASURE_INTERVAL_S", 0.05)
-    monkeypatch.setattr(limits, "COMPACT_INTERVAL_S", 0.05)
+    monkeypatch.setattr("eraft.net.ticker.MEASURE_INTERVAL_S", 0.05)
+    monkeypatch.setattr("eraft.net.compactor.COMPACT_INTERVAL_S", 0.05)
     compacted: list[list[tuple[bytes, bytes]]] = []
     compact = RocksStore.compact
 

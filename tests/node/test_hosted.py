@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from eraft import limits
 from eraft.errors import NotApplied, NotLeader, OutcomeUnknown, Overloaded
 from eraft.host import hosted
+from eraft.node.replica.replica import PROPOSALS_PENDING
 from eraft.node.shards.hosted_replica import HostedRead, HostedReplica
 from eraft.storage.replica_rows import ReplicaRows
 from tests.sim.conditions import Conditions
@@ -159,7 +159,7 @@ def test_a_read_that_nobody_confirms_is_refused() -> None:
 
 
 @pytest.mark.parametrize(
-    ("size_bytes", "most"), [(0, limits.PROPOSALS_PENDING), (100_000, 1 + (64 << 20) // 100_000)]
+    ("size_bytes", "most"), [(0, PROPOSALS_PENDING), (100_000, 1 + (64 << 20) // 100_000)]
 )
 def test_a_leader_without_a_quorum_takes_a_bounded_amount(size_bytes: int, most: int) -> None:
     world = bootstrapped()

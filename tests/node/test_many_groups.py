@@ -7,7 +7,6 @@ from dataclasses import replace
 
 import pytest
 
-from eraft import limits
 from eraft.node.replica.group_members import Members
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.node.table.meta_replica import MetaReplica
@@ -32,7 +31,7 @@ def test_a_few_replicas_are_ticked_in_a_turn_and_all_in_a_tick(
 ) -> None:
     world = with_groups()
     ticked: Counter[int] = Counter()
-    monkeypatch.setattr(limits, "TICK_REPLICAS", 2)
+    monkeypatch.setattr("eraft.node.ticking.TICK_REPLICAS", 2)
     for kind in (MetaReplica, ShardReplica):
         monkeypatch.setattr(kind, "tick", lambda replica: ticked.update([replica.gid]))
     with world.acting(1):
@@ -48,7 +47,7 @@ def test_a_tick_is_left_out_while_some_replicas_wait_for_the_last_one(
     """Otherwise the last ones would never have theirs on a node with too much to do."""
     world = with_groups()
     ticked: Counter[int] = Counter()
-    monkeypatch.setattr(limits, "TICK_REPLICAS", 2)
+    monkeypatch.setattr("eraft.node.ticking.TICK_REPLICAS", 2)
     for kind in (MetaReplica, ShardReplica):
         monkeypatch.setattr(kind, "tick", lambda replica: ticked.update([replica.gid]))
     with world.acting(1) as node:

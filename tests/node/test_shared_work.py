@@ -8,7 +8,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from eraft import limits
 from eraft._impl import hashing
 from eraft.node.turn import Turn
 from tests.sim.conditions import Conditions
@@ -59,9 +58,9 @@ def load(clients: int) -> tuple[int, int]:
 
 @pytest.mark.slow
 def test_groups_in_step_make_fewer_entries_for_as_many_writes(monkeypatch) -> None:
-    monkeypatch.setattr(limits, "SHARE_WINDOW_S", 0.005)
+    monkeypatch.setattr("eraft.node.shards.pacing.SHARE_WINDOW_S", 0.005)
     replies, entries = load(30)
-    monkeypatch.setattr(limits, "SHARE_COMMANDS", 0)
+    monkeypatch.setattr("eraft.node.shards.pacing.SHARE_COMMANDS", 0)
     replies_alone, entries_alone = load(30)
     assert replies > 0.9 * replies_alone
     assert replies / entries > 1.1 * replies_alone / entries_alone

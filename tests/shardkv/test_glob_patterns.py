@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from eraft import limits
-from eraft.shardkv.glob_patterns import Pattern
+from eraft.shardkv.glob_patterns import MATCH_WORK_BYTES, Pattern
 from tests.shardkv.group import finish
 
 
@@ -95,7 +95,7 @@ def test_a_key_is_read_once_and_in_slices(pattern: bytes) -> None:
 
     key = Key(b"a" * limits.KEY_SIZE_BYTES)
     slices = sum(1 for _ in Pattern(pattern).search(key))
-    assert slices >= len(key) // limits.MATCH_WORK_BYTES
+    assert slices >= len(key) // MATCH_WORK_BYTES
     assert Key.read_bytes == len(key)
 
 

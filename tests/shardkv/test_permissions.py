@@ -10,7 +10,7 @@ from eraft import limits
 from eraft._impl import resp
 from eraft.metaserver.users import User
 from eraft.shardkv.command_table.specs import ALL_COMMANDS
-from eraft.shardkv.permissions import Denied, Permissions
+from eraft.shardkv.permissions import FAST_PATTERN_KEY_BYTES, Denied, Permissions
 from eraft.types import PROTOCOL
 from tests.hot.parsing import Connection, command
 from tests.shardkv import random_commands
@@ -59,8 +59,8 @@ def allowed_by(*rules: str) -> Permissions:
         ("~exact", "GET exactly", False),
         ("~" + "p" * 100 + "?" * 63, "GET " + "p" * 163, True),
         ("~" + "?" * 64, "GET " + "p" * 64, False),
-        ("~*x", "GET " + "x" * limits.FAST_PATTERN_KEY_BYTES, True),
-        ("~*x", "GET x" + "x" * limits.FAST_PATTERN_KEY_BYTES, False),
+        ("~*x", "GET " + "x" * FAST_PATTERN_KEY_BYTES, True),
+        ("~*x", "GET x" + "x" * FAST_PATTERN_KEY_BYTES, False),
     ],
     ids=lambda value: str(value)[:20],
 )

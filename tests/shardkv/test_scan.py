@@ -297,7 +297,7 @@ def test_the_reply_to_keys_is_bounded(group: Group) -> None:
 
 
 def test_keys_among_tombstones_are_found_in_short_slices(tmp_path: Path, monkeypatch) -> None:
-    monkeypatch.setattr(limits, "SCAN_TOMBSTONES", 8)
+    monkeypatch.setattr("eraft.storage.sliced_scan.SCAN_TOMBSTONES", 8)
     monkeypatch.setattr(scan, "SCAN_PAUSES", 5)
     store = RocksStore(str(tmp_path))
     store.read_times.clock = itertools.count().__next__  # each step takes long

@@ -262,7 +262,9 @@ def test_a_command_on_many_large_values_is_done_in_several_turns(
 def test_a_command_on_a_large_row_gets_its_turn_although_others_read(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(limits, "LARGE_ROWS", 0)  # so compiled code does not know which are large
+    monkeypatch.setattr(
+        "eraft.storage.replica_rows.LARGE_ROWS", 0
+    )  # so compiled code does not know which are large
     store = RocksStore(str(tmp_path / "state"))
     group = Group(store)
     for key in ("k", "other"):

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from eraft import limits
 from eraft.metaserver.parts import Group
 from eraft.metaserver.table import ConfigTable
+from eraft.node.leading.reconcile import PROMOTE_WITHIN_ENTRIES
 from eraft.node.node import Node
 from eraft.node.replica.replica import Replica
 from eraft.types import ConfState
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from tests.sim.checks import Checks
     from tests.sim.world import World
 
-BEHIND_ENTRIES = 2 * limits.PROMOTE_WITHIN_ENTRIES
+BEHIND_ENTRIES = 2 * PROMOTE_WITHIN_ENTRIES
 """A learner lacks fewer entries when it becomes a voter. Twice the limit, as the leader may apply
 some more entries in the same turn."""
 

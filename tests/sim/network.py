@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 from eraft import limits
 from eraft._impl import frames
 from eraft.errors import ProtocolError
+from eraft.net.peers.peer_link import PEER_UNACKED_S
 from eraft.node.peers import handshake
 from eraft.node.peers.handshake import Forget
 
@@ -27,7 +28,7 @@ UNRELIABLE = frozenset(
 ) | {frames.NEXT_PIECE}
 """The kinds of frames that may be lost, doubled or late on a sound connection."""
 ASKED_AGAIN_US = (1_000, 15_000_000)
-UNACKED_US = int(limits.PEER_UNACKED_S * 1e6)
+UNACKED_US = int(PEER_UNACKED_S * 1e6)
 
 
 class Link:

@@ -9,8 +9,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from eraft import limits
 from eraft._impl import row_codec as codec
+from eraft.node.shards.group_clock import CLOCK_STEER_SHARE
 from eraft.node.shards.shard_replica import ShardReplica
 from tests.sim.check_state import Violation
 from tests.sim.clients import Histories, shown
@@ -226,7 +226,7 @@ class PipeliningClients:
             return
         read = self._pipelines.after_expiry(key)
         self._expiry_reads[id(read)] = ExpiryRead(read, node_id, leader.raft.term, expiry_ms)
-        min_rate = self._world.clock_rate[node_id] * (1 - limits.CLOCK_STEER_SHARE)
+        min_rate = self._world.clock_rate[node_id] * (1 - CLOCK_STEER_SHARE)
         delay_us = int((max(0, expiry_ms - leader.now_ms) + 1) * 1000 / min_rate)
         self._world.later(delay_us, 0, self._send, client, node_id, [read])
 

@@ -11,6 +11,7 @@ from eraft import databases, limits
 from eraft._impl import row_codec as codec
 from eraft.node.node import Node
 from eraft.node.peers import handshake
+from eraft.node.snapshots.receiving import SNAPSHOT_KEEP_S
 from eraft.storage.snapshots import generations
 from tests.linear.checker import explain_all
 from tests.sim.availability import AvailabilityCheck
@@ -32,7 +33,7 @@ from tests.sim.workload import SMALL_LIMITS, Workload
 from tests.sim.world import TICK_US, World
 
 CALM_TICKS = 400
-LEFT_OVER_TICKS = CALM_TICKS + int(limits.SNAPSHOT_KEEP_S / limits.TICK_S)
+LEFT_OVER_TICKS = CALM_TICKS + int(SNAPSHOT_KEEP_S / limits.TICK_S)
 """Chunks of a snapshot whose sender was removed from the cluster are kept for a while."""
 CALM_FLUSH_US = (10_000, 100_000)
 """Short, as a snapshot may wait for two flushes, and another snapshot may follow."""

@@ -1,7 +1,6 @@
 """The estimate of the disk space that a compaction has borrowed."""
 
-from eraft import limits
-from eraft.storage.borrowed_space import BorrowedSpace
+from eraft.storage.borrowed_space import BORROWED_S, BorrowedSpace
 
 
 def test_a_loss_counts_as_borrowed_up_to_the_size_of_a_compaction() -> None:
@@ -14,7 +13,7 @@ def test_a_loss_counts_as_borrowed_up_to_the_size_of_a_compaction() -> None:
 def test_a_loss_that_lasts_without_a_compaction_is_not_borrowed() -> None:
     borrowed = BorrowedSpace(100)
     borrowed.on_idle(1000, 0.0)
-    borrowed.on_idle(960, limits.BORROWED_S / 2)
+    borrowed.on_idle(960, BORROWED_S / 2)
     assert borrowed.estimate(960) == 40
-    borrowed.on_idle(960, limits.BORROWED_S)
+    borrowed.on_idle(960, BORROWED_S)
     assert borrowed.estimate(960) == 0

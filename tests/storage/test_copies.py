@@ -4,7 +4,6 @@ from typing import Any
 
 import pytest
 
-from eraft import limits
 from eraft.errors import InvariantViolation
 from eraft.storage import index, write_ahead_log
 from eraft.storage.entry_reader import read_entries
@@ -16,6 +15,7 @@ from eraft.storage.items import (
     node_item,
     tombstone_item,
 )
+from eraft.storage.retention import COMPACTION_SLICE_ROWS
 from eraft.storage.segments import segment_name
 from eraft.storage.write_ahead_log import WriteAheadLog
 from eraft.types import HardState
@@ -64,7 +64,7 @@ def test_a_busy_group_that_is_behind_is_not_copied(new_log: NewLog) -> None:
 def test_what_is_too_much_to_copy_stays(
     new_log: NewLog, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr(limits, "COPIED_DIVISOR", RETAINED * SEGMENT // 1000)
+    monkeypatch.setattr("eraft.storage.write_ahead_log.COPIED_DIVISOR", RETAINED * SEGMENT // 1000)
     files, log = new_log(log_options(**OPTIONS))
     for number in range(1, 11):
         write(log, entries_item(2, number, entry(number, 900)))
@@ -80,7 +80,7 @@ def test_the_copies_of_all_groups_are_limited_together(
     new_log: NewLog, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Copies count for as long as they are needed; otherwise two groups would be copied in turn."""
-    monkeypatch.setattr(limits, "COPIED_DIVISOR", 1)
+    monkeypatch.setattr("eraft.storage.write_ahead_log.COPIED_DIVISOR", 1)
     files, log = new_log(log_options(**OPTIONS))
     size = (RETAINED - 2) * SEGMENT // 10
     for gid in (1, 2):
@@ -101,7 +101,7 @@ def test_what_is_copied_for_one_record_is_limited(
     new_log: NewLog, monkeypatch: pytest.MonkeyPatch, busy: bool
 ) -> None:
     """However much a group has in the segments to free; each slice is durable by itself."""
-    monkeypatch.setattr(limits, "COMPACTION_SLICE_BYTES", 2000)
+    monkeypatch.setattr("eraft.storage.retention.COMPACTION_SLICE_BYTES", 2000)
     retention = 40 * SEGMENT
     files, log = new_log(log_options(segment_size_bytes=SEGMENT, retention_bytes=retention))
     stuck = [entry(number, 900) for number in range(1, 41)]
@@ -135,7 +135,7 @@ def test_what_is_copied_for_one_record_is_limited(
 def test_a_group_that_goes_while_it_is_copied_does_not_stop_the_others(
     new_log: NewLog, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(limits, "COMPACTION_SLICE_BYTES", 2000)
+    monkeypatch.setattr("eraft.storage.retention.COMPACTION_SLICE_BYTES", 2000)
     retention = 40 * SEGMENT
     files, log = new_log(log_options(segment_size_bytes=SEGMENT, retention_bytes=retention))
     for number in range(1, 41):
@@ -186,7 +186,7 @@ def test_of_quiet_groups_few_rows_are_read_for_one_record(
         reads.clear()
         write(log, node_item(b"idle"))
         prepare(log, files)
-        assert len(reads) <= limits.COMPACTION_SLICE_ROWS
+        assert len(reads) <= COMPACTION_SLICE_ROWS
         records += 1
         assert records < 1000
 
@@ -194,7 +194,7 @@ def test_of_quiet_groups_few_rows_are_read_for_one_record(
 def test_of_many_groups_few_are_looked_at_for_one_record(
     new_log: NewLog, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(limits, "COMPACTION_SLICE_GROUPS", 20)
+    monkeypatch.setattr("eraft.storage.retention.COMPACTION_SLICE_GROUPS", 20)
     size = 100_000
     files, log = new_log(log_options(segment_size_bytes=size, retention_bytes=2 * size))
     gids = range(3, 303)

@@ -11,7 +11,6 @@ from dataclasses import dataclass, field, replace
 
 import pytest
 
-from eraft import limits
 from eraft._impl import entry_log
 from eraft.storage.items import (
     Item,
@@ -280,9 +279,11 @@ class Lives:
 def test_power_cuts_between_any_two_steps(first_seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     for seed in range(first_seed, first_seed + SEEDS_A_TEST):
         lives = Lives(seed)
-        monkeypatch.setattr(limits, "COPIED_DIVISOR", lives.rng.choice((1, 1, 4)))
+        monkeypatch.setattr(
+            "eraft.storage.write_ahead_log.COPIED_DIVISOR", lives.rng.choice((1, 1, 4))
+        )
         slice_bytes = lives.rng.choice((1, 500, 2000, 1 << 30))
-        monkeypatch.setattr(limits, "COMPACTION_SLICE_BYTES", slice_bytes)
+        monkeypatch.setattr("eraft.storage.retention.COMPACTION_SLICE_BYTES", slice_bytes)
         for _ in range(8):
             lives.live()
         lives.open(lives.files)

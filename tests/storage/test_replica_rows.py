@@ -408,7 +408,7 @@ def test_the_keys_of_large_rows_are_known_once_all_rows_are_loaded(
     rows.put(key[5], large)
     rows.delete_range(key[3], key[5])
     assert rows.large_rows == {key[0], key[5]}
-    monkeypatch.setattr(limits, "LARGE_ROWS", 1)
+    monkeypatch.setattr("eraft.storage.replica_rows.LARGE_ROWS", 1)
     rows.write()
     rows.delete(key[5])
     rows.write()

@@ -10,6 +10,7 @@ import pytest
 from eraft import limits
 from eraft.storage import snapshots
 from eraft.storage.replica_rows import MemoryStore, ReplicaRows, RocksStore
+from eraft.storage.sliced_scan import SCAN_SLICE_S
 from eraft.storage.snapshots import SnapshotSink, SnapshotSource
 from eraft.types import ConfState, GroupState, ReplicaAddress
 
@@ -19,7 +20,7 @@ END = b"\xff\xff"
 @pytest.fixture
 def rocks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[RocksStore]:
     """A store whose scans give up after 8 tombstones, and pause whenever they can."""
-    monkeypatch.setattr(limits, "SCAN_TOMBSTONES", 8)
+    monkeypatch.setattr("eraft.storage.sliced_scan.SCAN_TOMBSTONES", 8)
     store = RocksStore(str(tmp_path))
     store.read_times.clock = count().__next__
     yield store
@@ -101,7 +102,7 @@ def test_a_snapshot_crosses_tombstones_although_its_sink_asks_again_and_again(
 
 def test_the_times_of_quick_rows_add_up_to_a_pause(rocks: RocksStore) -> None:
     rocks.write({b"%d" % n: b"row" for n in range(10)})
-    rocks.read_times.clock = count(step=0.3 * limits.SCAN_SLICE_S).__next__
+    rocks.read_times.clock = count(step=0.3 * SCAN_SLICE_S).__next__
     assert sum(row is None for _, row in rocks.sliced_scan(b"", END)) == 2
 
 

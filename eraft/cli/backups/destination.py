@@ -17,6 +17,7 @@ from eraft.shardkv.types import row_commands
 from eraft.shardkv.types.elements import Element
 from eraft.shardkv.types.pieces import Cutter, Piece
 
+IMPORT_BATCH_BYTES = 1 * limits.MIB  # of whole keys that an import sends together
 _HYPERLOGLOG: Final = (b"HYLL\0\0\0\0", b"HYLL\1\0\0\0")
 """How the strings begin in which Redis keeps a dense and a sparse HyperLogLog."""
 
@@ -78,7 +79,7 @@ class Destination:
         elif command.begins_key and command.ends_key:
             self._batch.append(self._tagged(command))
             self._batch_bytes += len(command.data)
-            if self._batch_bytes >= limits.IMPORT_BATCH_BYTES:
+            if self._batch_bytes >= IMPORT_BATCH_BYTES:
                 self.flush()
         else:
             self._send_piece(command)

@@ -23,6 +23,7 @@ from eraft.errors import ConfigError
 from eraft.node.options import NodeOptions
 from eraft.types import NodeAddress
 
+DEV_SEGMENT_BYTES = 16 * limits.MIB  # of `eraft dev`, whose start waits for the first segment
 TEXT = """
 Runs one node in the foreground, in standalone mode: any Redis client on this machine
 can use it as a single Redis. The port opens when the node serves. Ctrl-C or SIGTERM
@@ -87,7 +88,7 @@ def _options(path: str, port: int) -> NodeOptions:
         # A single voter has no leader to wait for.
         election_ticks=2,
         heartbeat_ticks=1,
-        segment_size_bytes=limits.DEV_SEGMENT_BYTES,
+        segment_size_bytes=DEV_SEGMENT_BYTES,
     )
     # The caches stay small: the machine is its user's.
     return replace(capacity.with_shares(options), cache_bytes=0)

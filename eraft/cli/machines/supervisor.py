@@ -41,6 +41,9 @@ from eraft.databases import CLUSTER
 from eraft.errors import ConfigError, EraftError, ProtocolError
 from eraft.storage.directory import format_directory
 
+MACHINE_OPEN_S = 5.0  # for which each machine leaves the opening to those before it
+MACHINE_JOIN_STEPS = 10  # polls for which a joining machine waits for the first one in the list
+MACHINE_STEP_S = 1.0  # between two polls of the other machines
 if TYPE_CHECKING:
     from eraft.net.tls.certificates import Certificates
 
@@ -219,7 +222,7 @@ class Supervisor:
 
     async def _pause(self) -> None:
         """Wait before the next step, and load renewed certificates."""
-        await asyncio.sleep(limits.MACHINE_STEP_S)
+        await asyncio.sleep(MACHINE_STEP_S)
         if self._certificates is not None:
             self._certificates.refresh()
             credentials.mine.context = self._certificates.dialling
@@ -259,7 +262,7 @@ class Supervisor:
     async def _join(self, by: str, *, is_first: bool) -> bool:
         # Machines that join at the same time get different node ids only if they ask the same one.
         self._passed_over = 0 if is_first else self._passed_over + 1
-        if 0 < self._passed_over <= limits.MACHINE_JOIN_STEPS:
+        if 0 < self._passed_over <= MACHINE_JOIN_STEPS:
             self._wait(Wait(f"a machine before {by} in the list does not answer"))
             return False
         request = {"ask": "join", "nodes": self._settings.nodes}
@@ -307,7 +310,7 @@ class Supervisor:
 
     async def _open(self, plan: Plan) -> None:
         """Wait until the cluster is open. The machines try to open it one after the other."""
-        await asyncio.sleep(sorted(plan.node_ids).index(self._name) * limits.MACHINE_OPEN_S)
+        await asyncio.sleep(sorted(plan.node_ids).index(self._name) * MACHINE_OPEN_S)
         loop = asyncio.get_running_loop()
         quiet_until_s = loop.time() + limits.START_QUIET_S
         while why := await asyncio.to_thread(self._prevents_opening, plan):

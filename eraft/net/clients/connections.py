@@ -24,6 +24,8 @@ from eraft.node.session.reply_queue import ClientMemory
 
 logger = logging.getLogger("eraft.net")
 
+FULL_BUFFERS = 4  # received between two turns, and one more from a few connections
+
 
 class RespConnection(NodeConnection, sockets.Endpoint, asyncio.BufferedProtocol):
     """The socket's side of a RESP connection, which writes replies once a turn.
@@ -365,7 +367,7 @@ class Traffic:
         """
         connection.full_buffers += 1
         self.full_buffers += 1
-        if self.full_buffers < limits.FULL_BUFFERS:
+        if self.full_buffers < FULL_BUFFERS:
             return False
         if connection.full_buffers * limits.RECEIVE_BUFFER_BYTES <= limits.LARGEST_VALUE_BYTES:
             self.waiting_to_read.appendleft(connection)
@@ -377,7 +379,7 @@ class Traffic:
     def resume_reading(self) -> None:
         """Resume reading from some connections that had to wait for others."""
         self.full_buffers = 0
-        for _ in range(min(len(self.waiting_to_read), limits.FULL_BUFFERS)):
+        for _ in range(min(len(self.waiting_to_read), FULL_BUFFERS)):
             self.waiting_to_read.popleft().resume_reading()
 
     # Memory

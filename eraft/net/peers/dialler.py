@@ -8,11 +8,11 @@ import ssl
 from collections.abc import Callable
 from typing import cast
 
-from eraft import limits
 from eraft._impl import tls_records
 from eraft.net.ports.lookup import look_up
 from eraft.types import split_address
 
+DIAL_TIMEOUT_S = 2.0
 Factory = Callable[[tls_records.RecordLayer | None], asyncio.BaseProtocol]
 """Returns the protocol of a connection. With TLS it gets the record layer, and encrypts itself."""
 
@@ -37,7 +37,7 @@ class Dialler:
         for target in self._targets:
             records = None if context is None else tls_records.RecordLayer(context, host)
             try:
-                async with asyncio.timeout(limits.DIAL_TIMEOUT_S):
+                async with asyncio.timeout(DIAL_TIMEOUT_S):
                     await _connect(factory, target, port, records)
             except ssl.SSLError:
                 raise
@@ -56,7 +56,7 @@ class Dialler:
     async def _resolve(self, host: str) -> None:
         if self._lookup is None:
             self._lookup = look_up(host)
-        done, _ = await asyncio.wait((self._lookup,), timeout=limits.DIAL_TIMEOUT_S)
+        done, _ = await asyncio.wait((self._lookup,), timeout=DIAL_TIMEOUT_S)
         if not done:
             return
         lookup, self._lookup = self._lookup, None

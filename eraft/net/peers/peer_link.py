@@ -26,6 +26,8 @@ from eraft.node.faults import Code, Fault
 from eraft.node.peers import addresses, handshake
 from eraft.types import NodeAddress, split_address
 
+DIAL_HANDSHAKE_S = 10.0  # for the dialled node's handshake: it may be busy
+PEER_UNACKED_S = 3.0
 if TYPE_CHECKING:
     from eraft.net.tls.certificates import Certificates
 
@@ -167,7 +169,7 @@ class PeerLink(NodeConnection, asyncio.Protocol):
             self._report(Fault(f"cannot be reached at {address}: {why}", code), is_refusal=of_tls)
         else:
             deadline = asyncio.get_running_loop().call_later(
-                limits.DIAL_HANDSHAKE_S, self._expect_handshake, address
+                DIAL_HANDSHAKE_S, self._expect_handshake, address
             )
             try:
                 await self._lost.wait()
@@ -214,7 +216,7 @@ class PeerLink(NodeConnection, asyncio.Protocol):
         # After a cut the kernel sends again in ever longer intervals, up to minutes: dial instead.
         connected = self._transport.get_extra_info("socket")
         connected.setsockopt(
-            socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, int(limits.PEER_UNACKED_S * 1000)
+            socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, int(PEER_UNACKED_S * 1000)
         )
         self._wire = wal_writer.Wire(connected.fileno(), self, transport, self._records)
         self._reader = frames.FrameReader(limits.PEER_HANDSHAKE_BYTES)

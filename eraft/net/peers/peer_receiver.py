@@ -23,6 +23,10 @@ from eraft.node.replica.fast_path import FastPath
 
 logger = logging.getLogger("eraft.peers")
 
+PEER_REQUESTS = 8  # frames of one connection in a round of the event loop, without Raft's
+PEER_LASTS_S = 2.0  # before a connection replaces an earlier one of the same node
+UNKNOWN_PEER_BYTES = 1 * limits.MIB  # of an incomplete frame before the handshake
+
 
 class PeerReceivers:
     """All connections that other nodes have made."""
@@ -50,7 +54,7 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
     Its peer is unknown until it has made the handshake as a node of the config table. There
     are few such connections, they may send little, and end soon if they are silent.
     If that node has a connection already, the new peer stays unknown until the old
-    connection has ended, or the new one has lasted limits.PEER_LASTS_S: others can
+    connection has ended, or the new one has lasted PEER_LASTS_S: others can
     replay a handshake. Until then long frames wait, so that unknown peers hold little
     memory.
     """
@@ -125,7 +129,7 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
 
     def _take_relayed(self, fast_path: FastPath, arrived: list[tuple[int, bytes]]) -> None:
         """Take the frames of the relay and of events without a turn, as the requests of clients."""
-        if self._hello is not None and len(arrived) <= limits.PEER_REQUESTS:
+        if self._hello is not None and len(arrived) <= PEER_REQUESTS:
             while arrived and arrived[0][0] in FOR_CLIENTS:
                 self.shell.set_time()
                 self._receivers.inbound.take(self._hello.node_id, *arrived[0])
@@ -144,7 +148,7 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
             raise
         self._unfinished_bytes = len(data) + (0 if arrived else self._unfinished_bytes)
         self.take(arrived)
-        if self._unknown and self._unfinished_bytes > limits.UNKNOWN_PEER_BYTES:
+        if self._unknown and self._unfinished_bytes > UNKNOWN_PEER_BYTES:
             self._wait_until_known()
 
     def _wait_until_known(self) -> None:
@@ -167,7 +171,7 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
                 else:
                     inbound.take(self._hello.node_id, kind, body)
                     requests += kind != frames.RAFT
-                    if requests == limits.PEER_REQUESTS:
+                    if requests == PEER_REQUESTS:
                         self._take_later(arrived, self._hello)
                         break
         except ProtocolError as error:
@@ -197,7 +201,7 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
         self.opened_ms = node.turn.wall_ms
         self._deadline.cancel()
         self._forget = node.handshakes.keep(found, self._hang_up)
-        self._lasts_at = asyncio.get_running_loop().time() + limits.PEER_LASTS_S
+        self._lasts_at = asyncio.get_running_loop().time() + PEER_LASTS_S
         self._confirm(found)
         self._transport.write(
             handshake.encode(node.identity, found.node_id, found.channel, node.table.protocol)
@@ -207,7 +211,7 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
     def _confirm(self, found: handshake.Hello) -> None:
         """Make this the connection of its node and channel, unless another one still is."""
         known = found.node_id in self.shell.node.table.nodes
-        self._reader.limit_bytes = limits.PEER_FRAME_BYTES if known else limits.UNKNOWN_PEER_BYTES
+        self._reader.limit_bytes = limits.PEER_FRAME_BYTES if known else UNKNOWN_PEER_BYTES
         before = self._receivers.known.get(found.link)
         if known and (before is None or asyncio.get_running_loop().time() >= self._lasts_at):
             self._unknown = False

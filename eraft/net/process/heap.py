@@ -8,6 +8,7 @@ import time
 
 from eraft import limits
 
+HEAP_SPARE_BYTES = 16 * limits.MIB  # of small freed blocks, kept at the end of a heap for reuse
 _M_TRIM_THRESHOLD = -1
 _M_MMAP_THRESHOLD = -3
 _TUNABLES = "GLIBC_TUNABLES"
@@ -34,7 +35,7 @@ def reuse_blocks() -> None:
     mallopt = getattr(ctypes.CDLL(None), "mallopt", None)
     if mallopt is not None:
         mallopt(_M_MMAP_THRESHOLD, limits.OWN_PAGES_BYTES)
-        mallopt(_M_TRIM_THRESHOLD, limits.HEAP_SPARE_BYTES)
+        mallopt(_M_TRIM_THRESHOLD, HEAP_SPARE_BYTES)
 
 
 def trim_when_idle(busy_before_s: float = 0.0) -> None:

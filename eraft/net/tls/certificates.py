@@ -12,7 +12,6 @@ from typing import Final
 from cryptography import x509
 from cryptography.x509.oid import NameOID
 
-from eraft import limits
 from eraft.errors import ConfigError
 from eraft.net.tls.certificate_chain import Chain, longest
 from eraft.node.options import NodeOptions
@@ -21,6 +20,7 @@ from eraft.types import cluster_name
 
 logger = logging.getLogger("eraft.net")
 
+EXPIRY_AGAIN_S = 86400.0  # until the same warning is logged again
 FILES: Final = ("tls_cert", "tls_key", "tls_ca")
 
 
@@ -81,7 +81,7 @@ class Certificates:
         now_s = time.time()
         self.expiry = self._chain.expiry(now_s)
         if now_s >= self._warn_at_s:
-            self._warn_at_s = now_s + limits.EXPIRY_AGAIN_S
+            self._warn_at_s = now_s + EXPIRY_AGAIN_S
             for warning in self.expiry.warnings:
                 logger.warning("%s", warning)
 

@@ -23,6 +23,7 @@ from eraft.shardkv.types.pieces import Cutter
 from eraft.shardkv.types.value_types import TreeType, type_of
 from eraft.storage import rows as layout
 
+COPY_SLICE_ROWS = 128  # or elements, that a turn reads
 _BUCKET = slice(layout.PREFIX_BYTES, layout.PREFIX_BYTES + 2)
 _SHOWN_BYTES = 60
 _DAMAGED = b"the key %b has lost elements, as its group was recovered while it moved: delete it"
@@ -90,7 +91,7 @@ class Copy:
     def _read_keys(self) -> Generator[bytes | None, None, None]:
         """Yield all commands, and None where a turn ends."""
         for number, (row_key, row) in enumerate(self._scan, 1):
-            if row is None or not number % limits.COPY_SLICE_ROWS:
+            if row is None or not number % COPY_SLICE_ROWS:
                 yield None
             if row is None or not self._is_copied(row_key, row):
                 continue
@@ -116,7 +117,7 @@ class Copy:
             if piece := cutter.add(element):
                 yield row_commands.encode(piece.command())
             self._elements += 1
-            if not self._elements % limits.COPY_SLICE_ROWS:
+            if not self._elements % COPY_SLICE_ROWS:
                 yield None
         yield row_commands.encode(cutter.finish(collection.root.expiry_ms).command())
 

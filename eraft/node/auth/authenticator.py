@@ -24,6 +24,7 @@ from eraft.types import is_loopback, split_address
 
 logger = logging.getLogger("eraft.access")
 
+USERS_UNHEARD_TICKS = 20  # after a start, logins wait so long for another node to tell of changes
 OnAnswer = Callable[[dict[str, Any]], None]
 """Gets {"ok": ...} or {"error": text}."""
 Ask = Callable[[Operation, OnAnswer], None]
@@ -92,7 +93,7 @@ class Authenticator:
         Logins and functions wait."""
         self._behind_s = 0.0
         """Since when this node is behind."""
-        self._unheard_ticks = limits.USERS_UNHEARD_TICKS if has_peers else 0
+        self._unheard_ticks = USERS_UNHEARD_TICKS if has_peers else 0
         """How long this node still waits for the first message of another node."""
         self.only = b""
         """The one user whose clients are admitted while a backup is restored, b"" for all."""

@@ -40,6 +40,8 @@ from eraft.shardkv.watching import Watched
 
 logger = logging.getLogger("eraft.node")
 
+CLIENT_WORK_BYTES = limits.ANSWER_WORK_BYTES // 8  # of the requests of one connection
+LIGHT_INPUT_BYTES = 4 * limits.KIB  # a waiting connection with no more is resumed first
 ARGUMENT_BYTES = 48
 """The memory of an argument besides its bytes."""
 _WATCHED_KEY_BYTES = 112
@@ -161,7 +163,7 @@ class Connection(connection_input.ConnectionInput):
     @property
     def has_little_input(self) -> bool:
         """Whether the connection is resumed before those with long pipelines."""
-        return self.input_bytes <= limits.LIGHT_INPUT_BYTES
+        return self.input_bytes <= LIGHT_INPUT_BYTES
 
     def count_memory(self, unsent_bytes: int) -> None:
         """Update the memory of this connection; the shell has `unsent_bytes` of it."""
@@ -293,7 +295,7 @@ class Connection(connection_input.ConnectionInput):
     def parse_input(self) -> None:
         """Parse and admit buffered input, until it ends or the connection has to wait."""
         parser, replies, budget = self.parser, self.replies, self.turn.answer_budget
-        stop_bytes = max(budget.left_bytes - limits.CLIENT_WORK_BYTES, 0)
+        stop_bytes = max(budget.left_bytes - CLIENT_WORK_BYTES, 0)
         while self.awaits is None and not self.closed and not self.output_full:
             large = replies.size_bytes > limits.REPLY_PIECE_BYTES
             if budget.left_bytes <= stop_bytes or (large and replies.output):

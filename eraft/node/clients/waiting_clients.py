@@ -6,7 +6,6 @@ from collections import deque
 from itertools import islice
 from typing import Protocol
 
-from eraft import limits
 from eraft.node.clients.cluster.redirects import Redirects
 from eraft.node.clients.cluster.rejected_writes import Rejected
 from eraft.node.clients.cluster.rerouted_reads import ReroutedReads
@@ -15,6 +14,8 @@ from eraft.node.clients.cluster.write_batches import WriteBatches
 from eraft.node.routing.router import Router
 from eraft.node.session.reply_queue import PendingReply
 from eraft.node.turn import Turn
+
+HELD_RESUMED = 512  # of the connections that wait for a leader, at each tick and announcement
 
 
 class Resumable(Protocol):
@@ -148,13 +149,13 @@ class WaitingClients:
     def route_again(self) -> None:
         """Resume held connections and reads, as routing may have changed.
 
-        Of the connections only limits.HELD_RESUMED are resumed, those that have waited longest:
+        Of the connections only HELD_RESUMED are resumed, those that have waited longest:
         most of them have to wait again.
         """
         self._redirects.check(self._turn.now_s)
         self.readmit()
         if self._held:
-            held = dict.fromkeys(islice(self._held, limits.HELD_RESUMED))
+            held = dict.fromkeys(islice(self._held, HELD_RESUMED))
             for client in held:
                 del self._held[client]
             self.resuming = self._resume_each(held) | self.resuming

@@ -10,6 +10,10 @@ from eraft.node.disk.writing import Writing
 from eraft.node.turn import LocalReplica, Turn
 from eraft.types import GroupState
 
+FLUSH_LOG_BYTES = 64 * limits.MIB  # logged since the last flush: a restart reads this much again
+FLUSH_INTERVAL_S = 600.0
+FLUSH_RETRY_S = 1.0  # after a flush for which the disk had no room
+
 
 class Flushing:
     """Has the store flushed whenever so much was logged that a restart would take long.
@@ -49,7 +53,7 @@ class Flushing:
 
     def fit(self, log_retention_bytes: int) -> None:
         """Flush so often that the log can keep to this retention."""
-        self._limit_bytes = min(limits.FLUSH_LOG_BYTES, log_retention_bytes // 4)
+        self._limit_bytes = min(FLUSH_LOG_BYTES, log_retention_bytes // 4)
 
     def call_flushed(self, call: Callable[[], None]) -> None:
         """Flush soon, and call back when the store's current rows are durable."""
@@ -66,9 +70,7 @@ class Flushing:
             return True
         logged_bytes = self._journal.logged_bytes - self._flushed_bytes
         age_s = self._turn.now_s - self._flushed_s
-        return logged_bytes >= self._limit_bytes or (
-            logged_bytes > 0 and age_s >= limits.FLUSH_INTERVAL_S
-        )
+        return logged_bytes >= self._limit_bytes or (logged_bytes > 0 and age_s >= FLUSH_INTERVAL_S)
 
     def begin(self) -> bool:
         """Begin a flush if one is due; return whether it is. `on_finished` has to follow."""
@@ -115,6 +117,6 @@ class Flushing:
         """Called when the disk is too full for the flush: it is tried again later."""
         self._running = False
         self._wanted = True
-        self._retry_s = self._turn.now_s + limits.FLUSH_RETRY_S
+        self._retry_s = self._turn.now_s + FLUSH_RETRY_S
         self._released = []
         self._calls, self._calls_running = self._calls_running + self._calls, []

@@ -13,6 +13,12 @@ from eraft.node.prefetches import Prefetch, PrefetchBatch
 from eraft.node.turn import Turn
 from eraft.storage.replica_rows import StateStore
 
+PREFETCH_PROBE_TICKS = 10  # between two reads on the event loop, which show if it is still needed
+PREFETCH_TICKS = 100  # in which none of those has waited for the disk: it ends
+DISK_WAIT_WORK_BYTES = 2 * limits.MIB  # of a read for which the event loop has waited
+PREFETCH_BATCH_ROWS = 16  # that a thread reads in one call, one after the other
+PREFETCH_READS = 64 * 1024  # about one for a client and group; with more, the oldest one expires
+
 
 class Prefetching:
     """Decides which rows the threads read next, and when reads are no longer slow.
@@ -26,7 +32,7 @@ class Prefetching:
         self._store = store
         self._times = store.read_times
         self._times.on_wait = self._on_wait
-        self._reads: deque[Prefetch] = deque(maxlen=limits.PREFETCH_READS)
+        self._reads: deque[Prefetch] = deque(maxlen=PREFETCH_READS)
         self._entries: deque[Prefetch] = deque()
         """Each replica's lookahead wants about limits.LOOKAHEAD_ROWS at most."""
         self._idle_threads = limits.PREFETCH_THREADS
@@ -61,9 +67,9 @@ class Prefetching:
         """End the prefetching if no probe has waited for the disk for a while."""
         if self._times.slow:
             self._fast_ticks += 1
-            if self._fast_ticks % limits.PREFETCH_PROBE_TICKS == 0:
+            if self._fast_ticks % PREFETCH_PROBE_TICKS == 0:
                 self._probe_due = True
-            if self._fast_ticks >= limits.PREFETCH_TICKS:
+            if self._fast_ticks >= PREFETCH_TICKS:
                 self._fast_ticks, self._probe_due = 0, False
                 self._times.reset()
 
@@ -103,7 +109,7 @@ class Prefetching:
         batch.keys.append(key)
         batch.prefetches.append(prefetch)
         # A thread holds all rows of its batch in memory.
-        batch.full = is_large or len(batch.keys) >= limits.PREFETCH_BATCH_ROWS
+        batch.full = is_large or len(batch.keys) >= PREFETCH_BATCH_ROWS
 
     def _probe(self, key: bytes) -> None:
         """Read a row on the event loop, to learn whether the disk is still needed.
@@ -121,8 +127,8 @@ class Prefetching:
 
         The wait counts as work, so that a turn has only a few of them.
         """
-        self._turn.answer_budget.left_bytes -= limits.DISK_WAIT_WORK_BYTES
-        self._turn.read_budget.left_bytes -= limits.DISK_WAIT_WORK_BYTES
+        self._turn.answer_budget.left_bytes -= DISK_WAIT_WORK_BYTES
+        self._turn.read_budget.left_bytes -= DISK_WAIT_WORK_BYTES
 
     def on_prefetched(self, batch: PrefetchBatch) -> None:
         """Called when a thread has read a batch, or failed to."""

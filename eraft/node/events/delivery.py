@@ -18,6 +18,7 @@ from eraft.node.session.session import Session
 from eraft.node.turn import Job, Turn
 from eraft.shardkv.pubsub import Scope
 
+UNFLUSHED_BYTES = 4 * limits.MIB  # of the messages that subscribers collect for one push each
 Slices: TypeAlias = Generator[None, None, None]
 
 _BODY: Final = b"$%d\r\n%b\r\n$%d\r\n%b\r\n"
@@ -137,7 +138,7 @@ class Delivery:
             subscriber.unsent.append(push)
 
     def _end_slice(self) -> Slices:
-        if self._unsent_bytes > limits.UNFLUSHED_BYTES:
+        if self._unsent_bytes > UNFLUSHED_BYTES:
             yield from self.flush()
         is_late = self._turn.now_s - self._begun_s > limits.DELIVERY_LATE_S
         if is_late and self._wasted_bytes > limits.WASTED_MATCH_BYTES:

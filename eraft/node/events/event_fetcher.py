@@ -28,6 +28,8 @@ from eraft.types import METASERVER_GID
 
 logger = logging.getLogger("eraft.node")
 
+EVENTS_WAIT_S = 0.05  # for which the replies to a batch wait for the events before them
+FOLLOW_LINGER_S = 60.0  # for which a node follows the groups after its last subscriber
 Handler: TypeAlias = Callable[[int, Event], Iterable[None]]
 """Delivers an event of a group, and yields between turns; ValueError if it is malformed."""
 
@@ -131,14 +133,14 @@ class EventFetcher:
     def after(self, gid: int, index: int, callback: Callable[[], None]) -> None:
         """Call back once no event of a group up to `index` is still to be delivered here.
 
-        Faults and expensive subscribers delay that by no more than limits.EVENTS_WAIT_S, and only
+        Faults and expensive subscribers delay that by no more than EVENTS_WAIT_S, and only
         once until these events are delivered: all writes of a database queue behind the callback.
         """
         cursor = self._cursors.get(gid)
         if cursor is None or not cursor.overdue <= cursor.delivered < index:
             callback()
         else:
-            cursor.waiters.append((index, self._turn.now_s + limits.EVENTS_WAIT_S, callback))
+            cursor.waiters.append((index, self._turn.now_s + EVENTS_WAIT_S, callback))
 
     def give_up(self, why: str) -> None:
         """Close all subscribers, as they would miss events, and follow no group any longer."""
@@ -194,10 +196,10 @@ class EventFetcher:
             self._wanted_s = now_s
         if shards:
             self._shards_wanted_s = now_s
-        if now_s - self._wanted_s > limits.FOLLOW_LINGER_S:
+        if now_s - self._wanted_s > FOLLOW_LINGER_S:
             self._follows_all = False
         if not self._follows_all:
-            keeps_shards = now_s - self._shards_wanted_s <= limits.FOLLOW_LINGER_S
+            keeps_shards = now_s - self._shards_wanted_s <= FOLLOW_LINGER_S
             for gid, cursor in list(self._cursors.items()):
                 if not (keeps_shards and cursor.has_shard_channels):
                     self._drop(gid)

@@ -21,6 +21,8 @@ from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import CommandSpec
 from eraft.shardkv.errors import CommandError
 
+MONITOR_PIECE_BYTES = 64 * limits.KIB  # of an argument that is quoted in one step
+MONITOR_WORK_PER_BYTE = 32
 _REDACTED: Final = b"(redacted)"
 _ESCAPES: Final = dict(zip(b'\\"\n\r\t\a\b', '\\"nrtab', strict=True))
 _QUOTED: Final = [
@@ -109,7 +111,7 @@ class Monitors:
                 client.evict("commands come faster than MONITOR can show them", at_once=True)
 
     def _quote(self, head: bytes, args: list[bytes]) -> Generator[None, None, bytes]:
-        line, step = bytearray(head), limits.MONITOR_PIECE_BYTES
+        line, step = bytearray(head), MONITOR_PIECE_BYTES
         for arg in args:
             line += b' "'
             for start in range(0, len(arg) or 1, step):
@@ -118,7 +120,7 @@ class Monitors:
                     self._left_bytes = limits.DELIVERY_WORK_BYTES
                 piece = arg[start : start + step].decode("latin-1")
                 line += piece.translate(_QUOTED).encode()
-                self._left_bytes -= (len(piece) + _ARGUMENT_BYTES) * limits.MONITOR_WORK_PER_BYTE
+                self._left_bytes -= (len(piece) + _ARGUMENT_BYTES) * MONITOR_WORK_PER_BYTE
             line += b'"'
         line += b"\r\n"
         return bytes(line)

@@ -9,6 +9,9 @@ from functools import cached_property
 from eraft import limits
 from eraft.shardkv.glob_patterns import Pattern
 
+PATTERN_PREFIX_BYTES = 64  # by which a subscribed pattern is found
+CHANNEL_MATCH_BYTES = 8 * limits.KIB  # of matching a channel with a pattern, without their bytes
+AUTOMATON_WORK_PER_BYTE = 384  # of a channel, for a pattern with `?` or a class
 _SPECIAL = re.compile(rb"[*?\[\\]")
 _NEEDS_AUTOMATON = re.compile(rb"[?\[\\]")
 _AUTOMATON_BYTES = 12 * limits.KIB
@@ -24,18 +27,14 @@ class ChannelPattern:
     def __init__(self, text: bytes) -> None:
         self.text = text
         self._work_per_byte = (
-            limits.AUTOMATON_WORK_PER_BYTE
-            if _NEEDS_AUTOMATON.search(text)
-            else _SEARCH_WORK_PER_BYTE
+            AUTOMATON_WORK_PER_BYTE if _NEEDS_AUTOMATON.search(text) else _SEARCH_WORK_PER_BYTE
         )
         self._work_bytes = compiled_bytes(text) * _COMPILE_WORK_PER_BYTE
 
     @cached_property
     def compiled(self) -> Pattern:
         """The pattern for matching."""
-        self._work_bytes = (
-            limits.CHANNEL_MATCH_BYTES + self.text.count(b"*") * limits.PUSH_WORK_BYTES
-        )
+        self._work_bytes = CHANNEL_MATCH_BYTES + self.text.count(b"*") * limits.PUSH_WORK_BYTES
         return Pattern(self.text)
 
     def work_bytes(self, channel: bytes) -> int:
@@ -83,4 +82,4 @@ def compiled_bytes(text: bytes) -> int:
 
 
 def _prefix(text: bytes) -> bytes:
-    return _SPECIAL.split(text[: limits.PATTERN_PREFIX_BYTES], 1)[0]
+    return _SPECIAL.split(text[:PATTERN_PREFIX_BYTES], 1)[0]

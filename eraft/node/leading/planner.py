@@ -5,7 +5,6 @@ from __future__ import annotations
 import logging
 from typing import Any
 
-from eraft import limits
 from eraft.metaserver.operations import Plan
 from eraft.metaserver.planning import next_moves
 from eraft.metaserver.table import ConfigTable
@@ -16,12 +15,14 @@ from eraft.node.turn import Turn
 
 logger = logging.getLogger("eraft.moves")
 
+MOVES_PLAN_S = 0.2  # after which the next moves are planned although most of the last are open
+
 
 class Planner:
     """Requests many moves at a time, whenever the table or the known leaders have changed.
 
     The time of a decision grows with the number of wanted buckets. So while moves are open, the
-    next decision waits until half of them have ended, or for limits.MOVES_PLAN_S.
+    next decision waits until half of them have ended, or for MOVES_PLAN_S.
     """
 
     def __init__(self, turn: Turn, router: Router, meta: MetaClient) -> None:
@@ -58,7 +59,7 @@ class Planner:
         found = next_moves(table, reachable, held=held)
         self._say(found.waits)
         self._enough = (len(table.moves) + len(found.plans)) // 2
-        self._again_s = self._turn.now_s + limits.MOVES_PLAN_S
+        self._again_s = self._turn.now_s + MOVES_PLAN_S
         self._asking = len(found.plans)
         for plan in found.plans:
             self._open(plan)

@@ -17,7 +17,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from eraft import limits
 from eraft.errors import RequestError
 from eraft.metaserver.operations import Query, Settle
 from eraft.metaserver.parts import Group
@@ -29,6 +28,9 @@ from eraft.raft.confchange import Change, ChangeKind
 from eraft.types import ConfState
 
 logger = logging.getLogger("eraft.reconcile")
+
+PROMOTE_WITHIN_ENTRIES = 128  # max lag of a learner that is promoted to a voter
+RECONCILE_TRANSFERS = 3  # attempts to transfer leadership before a leader removes itself
 
 
 @dataclass(slots=True, frozen=True)
@@ -116,7 +118,7 @@ def _named(group: Group, replica_id: int) -> str:
 def _caught_up(now: Situation, replica_id: int) -> bool:
     """Return whether the learner is near enough to the leader to vote without delaying commits."""
     matched = now.matched.get(replica_id, 0)
-    near = matched + limits.PROMOTE_WITHIN_ENTRIES >= now.last_index
+    near = matched + PROMOTE_WITHIN_ENTRIES >= now.last_index
     return matched > 0 and near and replica_id in now.reachable
 
 
@@ -272,7 +274,7 @@ class Reconciler:
         replica = self._replica
         self._say(step.what)
         try:
-            if step.transfer_to and self._transfers < limits.RECONCILE_TRANSFERS:
+            if step.transfer_to and self._transfers < RECONCILE_TRANSFERS:
                 self._transfers += 1
                 replica.raft.transfer_leadership(step.transfer_to)
                 replica.turn.touch(replica)

@@ -22,6 +22,7 @@ from eraft.shardkv.ownership import MARKED, Run, State
 
 logger = logging.getLogger("eraft.moves")
 
+MOVE_PULL_KEPT_S = 1.0  # for which a source holds a pull that it cannot answer at once
 _GIVEN_UP = (State.FROZEN, State.GONE)
 
 
@@ -74,7 +75,7 @@ class Exporter:
         if not pull.copied:  # later passes are not throttled: fewer changes, a shorter freeze
             served = self._shard.loads.total + pull.served
             from_s = self._paces.setdefault(pull.epoch, Pace(served, now_s)).next_s(served, now_s)
-        until_s = from_s + limits.MOVE_PULL_KEPT_S
+        until_s = from_s + MOVE_PULL_KEPT_S
         self._pulls[pull.epoch] = _PendingPull(pull, node_id, from_s, until_s)
 
     def on_word(self, word: Word) -> None:

@@ -25,6 +25,8 @@ from eraft.shardkv.types import pages, row_commands
 
 logger = logging.getLogger("eraft.moves")
 
+MOVE_ASKED_BYTES = 8 * limits.MIB  # of pages that are in flight to a group
+MOVE_COMMIT_S = 0.1  # of an entry of the target: if it takes longer, the source keeps serving
 _ROW_COMMANDS = {
     b"SET": 3,
     b"_PUT": 4,
@@ -69,7 +71,7 @@ def may_freeze(record: Import, commit_s: float) -> bool:
     """
     late = record.passes - limits.MOVE_PASSES
     small = record.last_bytes <= limits.MOVE_FREEZE_BYTES << max(late, 0)
-    return record.copied and small and (late >= 0 or commit_s <= limits.MOVE_COMMIT_S)
+    return record.copied and small and (late >= 0 or commit_s <= MOVE_COMMIT_S)
 
 
 def check_rows(commands: bytes, start: int, end: int) -> None:
@@ -260,7 +262,7 @@ class Importer:
         elif self._takes_rows(epoch) and (freeze or self._allowed(record, epoch)):
             size_bytes = record.last_bytes if freeze else limits.MOVE_PAGE_BYTES
             urgent = freeze or record.frozen  # nobody serves the buckets meanwhile
-            if not urgent and self._asked_bytes + size_bytes > limits.MOVE_ASKED_BYTES:
+            if not urgent and self._asked_bytes + size_bytes > MOVE_ASKED_BYTES:
                 return  # older moves come first
             pull = Pull(
                 epoch,

@@ -19,6 +19,7 @@ from eraft.node.snapshots.rate import Rate
 from eraft.node.table.catalog import Catalog
 from eraft.node.table.meta_client import MetaClient
 
+MOVE_BURST_S = 0.1  # for which the rate limit may be exceeded
 _MESSAGES: dict[int, type[Pull | Page | Word]] = {
     frames.MOVE_PULL: Pull,
     frames.MOVE_PAGE: Page,
@@ -140,7 +141,7 @@ class Mover:
         if bytes_per_s != self._bytes_per_s:
             self._bytes_per_s = bytes_per_s
             now_s = self._host.turn.now_s
-            self._rate = Rate(bytes_per_s, limits.MOVE_BURST_S, now_s) if bytes_per_s else None
+            self._rate = Rate(bytes_per_s, MOVE_BURST_S, now_s) if bytes_per_s else None
 
     def _deliver(self, node_id: int, message: Pull | Page | Word) -> None:
         """Deliver a message to the source or the target, if its group is led here."""

@@ -1,6 +1,7 @@
 """Throttling of a move, so that it leaves time for clients."""
 
-from eraft import limits
+MOVE_COMMAND_S = 500e-6  # pause after a page, for each client command since the last one
+MOVE_REST_S = 0.2  # max pause after a page
 
 
 class Pace:
@@ -17,8 +18,8 @@ class Pace:
 
     def next_s(self, served: int, now_s: float) -> float:
         """Called with each pull; return when its page may be read."""
-        meanwhile_s = (served - self._served) * limits.MOVE_COMMAND_S
-        rest_s = min(meanwhile_s, now_s - self._from_s, limits.MOVE_REST_S)
+        meanwhile_s = (served - self._served) * MOVE_COMMAND_S
+        rest_s = min(meanwhile_s, now_s - self._from_s, MOVE_REST_S)
         self._served = served
         self._from_s = now_s + max(rest_s, 0.0)
         return self._from_s

@@ -35,6 +35,11 @@ from eraft.node.session.reply_queue import PendingReply
 from eraft.node.turn import Turn
 from eraft.shardkv.errors import parse_int
 
+RELAY_SLOW_COMMAND_BYTES = 4 * limits.KIB  # that a slow-path command counts besides its size
+RELAY_SHARE = 0.85  # of the recent clients, for which a batch lingers
+RELAY_FEW_CLIENTS = 4  # that do not count for that share: so few never wait
+RELAY_LINGER_S = 0.001
+RELAY_BYTES_PER_S = 8 * limits.MIB  # a large batch may take so much longer
 _DONE: Final = Answer.DONE
 
 
@@ -138,7 +143,7 @@ class RelayQueue:
     def add(self, args: list[bytes], waiter: Sender) -> None:
         """Add a command. Only a short one may be added while the batch is full."""
         self.batch.add(args)
-        self.batch.charge(limits.RELAY_SLOW_COMMAND_BYTES)
+        self.batch.charge(RELAY_SLOW_COMMAND_BYTES)
         self.batch.enqueue(waiter)
 
     def withdraw(self, waiter: Sender) -> None:
@@ -260,7 +265,7 @@ class RelayQueue:
                 commands = relay_frames.PIECES[first.protocol] + commands
         users = front.authenticator.revision
         body = relay_frames.encode_request(attempt, users, commands, scripts)
-        silent_s = limits.RELAY_SILENT_S + len(body) / limits.RELAY_BYTES_PER_S
+        silent_s = limits.RELAY_SILENT_S + len(body) / RELAY_BYTES_PER_S
         flight.leader, flight.resend_s = leader, self._turn.now_s + silent_s
         front.channel.send(leader, frames.RELAY, body)
 
@@ -380,7 +385,7 @@ class RelayQueue:
             return
         pieces.add(piece)
         if left_bytes:
-            silent_s = limits.RELAY_SILENT_S + len(piece) / limits.RELAY_BYTES_PER_S
+            silent_s = limits.RELAY_SILENT_S + len(piece) / RELAY_BYTES_PER_S
             flight.wants_piece, flight.resend_s = True, self._turn.now_s + silent_s
             self._turn.touch(self)
             self._on_long(flight)
@@ -403,8 +408,8 @@ class RelayQueue:
         self._flight = None
         flight.drop_pieces()
         clients = len(flight.waiters) + len(self.batch.waiters)
-        self._share = (clients - limits.RELAY_FEW_CLIENTS) * limits.RELAY_SHARE
-        self._linger_until_s = self._turn.now_s + limits.RELAY_LINGER_S
+        self._share = (clients - RELAY_FEW_CLIENTS) * RELAY_SHARE
+        self._linger_until_s = self._turn.now_s + RELAY_LINGER_S
         if flight.attempts > 1:
             longest_s = limits.HOLD_LONGEST_S - limits.RELAY_SILENT_S
             self._delay_s = min(self._turn.now_s - flight.alive_s, longest_s)

@@ -8,6 +8,8 @@ from eraft.node.peers.channel import Channel
 from eraft.node.relay import relay_frames
 from eraft.node.turn import Turn
 
+WAIT_MESSAGES = 128  # in a frame: take 4 ms
+
 
 class WaitMessages:
     """The WAITS frames of a node, as front and as leader."""
@@ -33,7 +35,7 @@ class WaitMessages:
             body = bytearray()
             for count, message in enumerate(messages, 1):
                 body += message
-                if count == limits.WAIT_MESSAGES or len(body) > limits.PEER_BULK_BYTES:
+                if count == WAIT_MESSAGES or len(body) > limits.PEER_BULK_BYTES:
                     break
             del messages[:count]
             if messages:

@@ -18,6 +18,8 @@ from eraft.shardkv.errors import CommandError
 from eraft.shardkv.transactions import KEYLESS
 from eraft.shardkv.waits import BLOCKING_COMMANDS, BlockingRequest
 
+RELAY_CACHED_WAITS = 256  # blocking commands that a leader need not check again
+RELAY_CACHED_WAIT_BYTES = 1 * limits.KIB  # of each
 _SMALL_VALUES = resp.WriteBatch(b"", 0)
 _SMALL_VALUES.large_rows = set()
 
@@ -40,11 +42,11 @@ def read_next(scanner: relayed.Scanner, commands: bytes) -> list[bytes]:
 
 def read_blocking(command: bytes, tag: bytes) -> BlockingRequest:
     """Return what an encoded command waits for; ProtocolError unless it blocks."""
-    is_small = len(command) <= limits.RELAY_CACHED_WAIT_BYTES
+    is_small = len(command) <= RELAY_CACHED_WAIT_BYTES
     return (_read_blocking if is_small else _read_blocking.__wrapped__)(command, tag)
 
 
-@lru_cache(limits.RELAY_CACHED_WAITS)  # a worker sends the same one for each job
+@lru_cache(RELAY_CACHED_WAITS)  # a worker sends the same one for each job
 def _read_blocking(command: bytes, tag: bytes) -> BlockingRequest:
     args = decode_command(command)
     Checker(tag, (Kind.READ, Kind.WRITE)).check(args)

@@ -25,6 +25,7 @@ from eraft.shardkv.reply_encoder import ReplyEncoder
 from eraft.shardkv.shard_state_machine import Steps
 from eraft.shardkv.watching import Watched
 
+RELAY_PIECES_KEPT_S = 10.0  # for a front that does not ask for the next piece
 _KINDS: Final = (Kind.READ, Kind.KEYSPACE)
 
 
@@ -166,7 +167,7 @@ class ReadBatch(Request):
         if self._pieces is not None and offset == self._sent_bytes and not self.closed:
             piece = self._pieces.take()
             self._sent_bytes += len(piece)
-            self.deadline_s = self.turn.now_s + limits.RELAY_PIECES_KEPT_S
+            self.deadline_s = self.turn.now_s + RELAY_PIECES_KEPT_S
             left_bytes = self._pieces.size_bytes
             self.closed = not left_bytes
             self._send(Answer.PIECE, relay_frames.encode_piece(offset, left_bytes, piece))

@@ -28,11 +28,12 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from enum import IntEnum
 
-from eraft import limits
 from eraft.errors import Diverged, ProtocolError
 from eraft.raft.quorum import VoteResult, vote_result
 from eraft.types import ConfState
 
+CHECK_QUIET_INTERVALS = 60  # between two checks of an idle group
+DIGEST_DISPUTES = 3  # checks without a majority, while a missing replica may still decide
 # Little-endian. A check's payload: u8 verdict, u64 index, u32 digest. A
 # report's body: u32 gid, u64 replica id, u64 index, u32 digest.
 _CHECK = struct.Struct("<BQI")
@@ -201,7 +202,7 @@ class DigestChecks:
         quiet = (
             applied == noted.index
             and found.keys() >= set(conf.members)
-            and self._age_ticks < limits.CHECK_QUIET_INTERVALS * self._interval_ticks
+            and self._age_ticks < CHECK_QUIET_INTERVALS * self._interval_ticks
         )
         wanted = interval_over and not quiet
         if not differ and not wanted:
@@ -209,7 +210,7 @@ class DigestChecks:
         check = self._verdict(found, conf)
         if check.verdict is Verdict.NONE and differ and interval_over:
             self._disputes += 1
-            if self._disputes == limits.DIGEST_DISPUTES:
+            if self._disputes == DIGEST_DISPUTES:
                 check = Check(Verdict.NO_MAJORITY, noted.index, 0)
         elif check.verdict is Verdict.AGREED:
             self._disputes = 0

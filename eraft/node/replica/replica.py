@@ -33,6 +33,7 @@ from eraft.storage.snapshots import SnapshotSink
 from eraft.storage.state_machine import StateMachine
 from eraft.types import GroupState, HardState, Message
 
+PROPOSALS_PENDING = 4 * 1024
 _HARD_STATE, _ENTRIES, _pack_hard_state = wal.HARD_STATE, wal.ENTRIES, HARD_STATE_LAYOUT.pack
 
 
@@ -129,7 +130,7 @@ class Replica:
         """Whether proposals have to wait because too many entries are unapplied, or `reserved`."""
         return (
             self.reserved
-            or len(self.proposals.pending) >= limits.PROPOSALS_PENDING
+            or len(self.proposals.pending) >= PROPOSALS_PENDING
             or self.proposals.pending_bytes >= limits.UNAPPLIED_BYTES
             or self.entries.size_bytes >= 2 * self.raft.config.tail_bytes
             or self.raft.overloaded

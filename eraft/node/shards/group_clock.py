@@ -10,7 +10,9 @@ from eraft import limits
 from eraft._impl import shared_state
 from eraft.node.peers.clocks import Span
 
-_STEER_MS_PER_S = 1000 * limits.CLOCK_STEER_SHARE
+CLOCK_STEER_SHARE = 0.01  # by which a group's clock may run faster or slower than real time
+CLOCK_STEER_S = 10.0  # in which that clock corrects its error, if the share allows it
+_STEER_MS_PER_S = 1000 * CLOCK_STEER_SHARE
 """By how many ms a second a leader's clock may run faster or slower than time passes."""
 
 
@@ -56,6 +58,4 @@ class GroupClock(shared_state.ClockBase):
             self.is_set = latest_ms - earliest_ms <= limits.CLOCKS_AGREE_MS
         off_ms = min(max(ms, earliest_ms), latest_ms) - ms
         self._ms, self._at_s = ms, now_s
-        self._rate = 1000 + min(
-            max(off_ms / limits.CLOCK_STEER_S, -_STEER_MS_PER_S), _STEER_MS_PER_S
-        )
+        self._rate = 1000 + min(max(off_ms / CLOCK_STEER_S, -_STEER_MS_PER_S), _STEER_MS_PER_S)

@@ -14,6 +14,8 @@ from eraft.node.replica.replica import Replica
 from eraft.raft.kinds import COMMANDS
 from eraft.shardkv.keys_read import keys_read
 
+LOOKAHEAD_COMMANDS = 1024  # and keys, that a replica scans in a turn: takes 2 ms
+
 
 class Lookahead:
     """Scans the entries ahead of the applied index, for one generation of a replica's rows.
@@ -46,7 +48,7 @@ class Lookahead:
     def _scan(self, committed: int) -> None:
         """Prefetch the rows of the next commands, unless enough are under way."""
         replica, rows = self._replica, self._rows
-        left, left_bytes = limits.LOOKAHEAD_COMMANDS, limits.APPLY_SLICE_BYTES
+        left, left_bytes = LOOKAHEAD_COMMANDS, limits.APPLY_SLICE_BYTES
         ahead = sum(prefetch.left for _, prefetch in self._waiting)
         while self._scanned < committed and ahead < limits.LOOKAHEAD_ROWS:
             if left <= 0 or left_bytes <= 0:

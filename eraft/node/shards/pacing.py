@@ -17,6 +17,9 @@ from eraft.node.disk.journal import Journal
 from eraft.node.replica.proposals import Waiter
 from eraft.node.turn import LocalReplica, Turn
 
+SHARE_LINGER_S = 0.004  # linger of an entry for its group's share of the clients
+SHARE_COMMANDS = 64  # an entry with so many does not linger for that
+SHARE_WINDOW_S = 0.050  # over which that share is averaged
 _HEADROOM: Final = 1.4
 """The ratio of a share to the mean number of waiters at the group. Clients spend some of their
 time elsewhere, so with the mean itself entries would leave early, and the groups drift apart."""
@@ -42,13 +45,13 @@ class Pacing:
         turn, journal, waiters = self._turn, self._journal, len(batch.waiters)
         if (
             waiters >= self.share
-            or batch.count >= limits.SHARE_COMMANDS
+            or batch.count >= SHARE_COMMANDS
             or batch.full
             or turn.now_s >= min(self._until_s, self._proposed_s + limits.BATCH_COMMIT_S)
             or (journal.next.items and not in_flight and 2 * waiters >= self.share)
         ):
             return False
-        self._until_s = min(self._until_s, turn.now_s + limits.SHARE_LINGER_S)
+        self._until_s = min(self._until_s, turn.now_s + SHARE_LINGER_S)
         batch.rearm(0)
         turn.linger(self._replica, self._until_s)
         journal.want_record[self._replica.gid] = self._replica
@@ -63,7 +66,7 @@ class Pacing:
         if period_s > 0:
             is_shared = journal.appends > self._appends + 1
             seen = self._measure(batch.waiters, commit_s, period_s) if is_shared else 0.0
-            self.share += (seen - self.share) * min(1.0, period_s / limits.SHARE_WINDOW_S)
+            self.share += (seen - self.share) * min(1.0, period_s / SHARE_WINDOW_S)
         self._proposed_s, self._appends, self._until_s = now_s, journal.appends, inf
         journal.want_record.pop(self._replica.gid, None)
 

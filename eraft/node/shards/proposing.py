@@ -18,6 +18,8 @@ from eraft.node.shards.shard_base import NoReply, ShardBase
 from eraft.node.turn import Turn
 from eraft.shardkv import group_config, idempotency
 
+EXPIRE_AT_ONCE = 64  # expired keys in an entry: takes each replica less than 1 ms
+
 
 class Proposing:
     """Makes one entry of the write batch, and of the scripts and expensive writes that wait."""
@@ -254,7 +256,7 @@ class Proposing:
         All at once would delay the commands of clients, while nobody waits for these.
         """
         shard = self.replica
-        limit = min(self._removals, max(limits.EXPIRE_AT_ONCE, self._removals // 8))
+        limit = min(self._removals, max(EXPIRE_AT_ONCE, self._removals // 8))
         commands = shard.state_machine.due(shard.now_ms, limit) if limit else []
         self._removals = self._removals - len(commands) if commands else 0
         commands += shard.state_machine.garbage.take()

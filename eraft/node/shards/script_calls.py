@@ -29,6 +29,7 @@ from eraft.shardkv.watching import changed, watched_keys
 from eraft.shardkv.write_set import WriteSet
 from eraft.types import PROTOCOL
 
+CALL_WORK_BYTES = 64 * limits.KIB  # of a command that is left to its declared function
 _UNKNOWN: Final = b"Unknown Redis command called from script: '%b'"
 _NONE: Final[frozenset[bytes]] = frozenset()
 _ARITY: Final = error(b"Wrong number of args calling Redis command from script")
@@ -204,7 +205,7 @@ class ScriptCalls(fast_calls.CallsBase):
         if data is None:
             raise Aborted(_FOUND if self.bucket >= 0 else _NO_BUCKET % spec.name)
         try:
-            data.work(limits.CALL_WORK_BYTES + data.fast_bytes - data.fast.left_bytes)
+            data.work(CALL_WORK_BYTES + data.fast_bytes - data.fast.left_bytes)
             data.fast.left_bytes = data.fast_bytes
             if self.protocol < features.LONG_SCRIPTS and self.work_bytes > self.work_limit_bytes:
                 raise Aborted(_TOO_MUCH % self.work_limit_bytes)

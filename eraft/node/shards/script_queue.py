@@ -24,6 +24,7 @@ from eraft.node.shards.shard_base import TICK, NoReply, ShardBase
 from eraft.shardkv import idempotency
 from eraft.shardkv.write_set import WriteSet, new_write_set
 
+SCRIPT_WORK_BYTES = 64 * limits.KIB  # cost of a script, without that of its commands
 Outcome: TypeAlias = "tuple[bytes, list[bytes] | None, bool]"
 """The encoded reply of a script, its command for the log, and whether its writes are dropped."""
 
@@ -196,7 +197,7 @@ class ScriptQueue:
         reply, command, is_dropped = outcome
         writes = calls.writes.count + calls.later_writes
         work_bytes = calls.work_bytes + writes * limits.COMMAND_WORK_BYTES
-        shard.turn.answer_budget.left_bytes -= limits.SCRIPT_WORK_BYTES + work_bytes + len(reply)
+        shard.turn.answer_budget.left_bytes -= SCRIPT_WORK_BYTES + work_bytes + len(reply)
         if (
             data.large
             and writes

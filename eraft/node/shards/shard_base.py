@@ -31,6 +31,7 @@ from eraft.shardkv.write_ranks import Rank
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.types import GroupState, HardState
 
+KEYS_LOADED_WORK_BYTES = 3 * limits.MIB  # of loading limits.KEYS_LOADED keys
 TICK = (b"_TICK",)
 
 
@@ -150,7 +151,7 @@ class ShardBase(Replica):
             while rows.key_index.cursor is not None:
                 if not budget.spent:  # by other groups that do the same
                     rows.load_keys(limits.KEYS_LOADED)
-                    budget.left_bytes -= limits.KEYS_LOADED_WORK_BYTES
+                    budget.left_bytes -= KEYS_LOADED_WORK_BYTES
                 yield
 
         if rows.key_index.cursor is not None:

@@ -23,6 +23,8 @@ from eraft.shardkv.errors import INT64_MAX, CommandError
 from eraft.shardkv.types.keyspace import View
 from eraft.shardkv.waits import BlockingRequest, Condition, Unblocked
 
+WAKE_TICKS = 2  # for which an element is left to a woken client; then the next one is woken, too
+
 
 class WaitingClient(Protocol):
     """The origin of a wait, which lies above the data groups."""
@@ -224,7 +226,7 @@ class WaitQueue:
                 self._contended[row_key] = None
                 return
             self._wake(wait)
-            if self._ticks - wait.woken_tick < limits.WAKE_TICKS:
+            if self._ticks - wait.woken_tick < WAKE_TICKS:
                 available -= wait.demand
 
     def _wake(self, wait: Wait) -> None:

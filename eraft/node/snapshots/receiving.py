@@ -7,7 +7,6 @@ from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from eraft import limits
 from eraft.errors import ProtocolError, StoreStalled
 from eraft.node.disk.flushing import Flushing
 from eraft.node.replica.disk_space import DiskSpace
@@ -19,6 +18,10 @@ from eraft.raft import SnapshotOffer
 from eraft.storage.snapshots import SnapshotSink
 
 logger = logging.getLogger("eraft.snapshots")
+
+SNAPSHOT_RETRY_S = 0.5
+SNAPSHOT_KEEP_S = 30.0  # until the receiver drops a snapshot that makes no progress
+SNAPSHOT_REFUSALS = 16  # of chunks in a row
 
 
 @dataclass(slots=True)
@@ -110,7 +113,7 @@ class SnapshotReceiver:
             incoming.again = True
             incoming.refusals += 1
             self._refuse(transfer.gid, error)
-            if incoming.refusals >= limits.SNAPSHOT_REFUSALS:
+            if incoming.refusals >= SNAPSHOT_REFUSALS:
                 self._give_up(incoming, "too much of it is wrong")
             return
         if not taken:
@@ -131,11 +134,11 @@ class SnapshotReceiver:
         """Ask again for chunks that were lost, and give up snapshots that make no progress."""
         now_s = self._turn.now_s
         for incoming in list(self._incoming.values()):
-            if now_s - incoming.progress_s > limits.SNAPSHOT_KEEP_S and not incoming.sink.complete:
+            if now_s - incoming.progress_s > SNAPSHOT_KEEP_S and not incoming.sink.complete:
                 self._give_up(incoming, "nothing more arrives")
             elif incoming.again:
                 self._ask(incoming, again=True)
-            elif now_s - incoming.asked_s >= limits.SNAPSHOT_RETRY_S:
+            elif now_s - incoming.asked_s >= SNAPSHOT_RETRY_S:
                 self._ask(incoming, again=not incoming.sink.complete)
 
     def forget(self, gid: int) -> None:

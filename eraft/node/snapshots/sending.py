@@ -19,6 +19,11 @@ from eraft.storage.snapshots import ROWS_PER_CHECK, Cursor, SnapshotSource
 
 logger = logging.getLogger("eraft.snapshots")
 
+SNAPSHOT_SLICE_ROWS = 512  # read in one turn: takes less than 1 ms
+SNAPSHOT_BURST_S = 0.1
+SNAPSHOT_OFFER_S = 1.0
+SNAPSHOT_SILENT_S = 10.0  # until the sender drops a snapshot that its receiver does not ask for
+
 
 @dataclass(slots=True)
 class _Outgoing:
@@ -58,7 +63,7 @@ class SnapshotSender:
         self._wanted: dict[tuple[int, int], None] = {}
         self._current: _Outgoing | None = None
         self._stalled = False
-        self._rate = Rate(limits.SNAPSHOT_BYTES_PER_S, limits.SNAPSHOT_BURST_S, host.turn.now_s)
+        self._rate = Rate(limits.SNAPSHOT_BYTES_PER_S, SNAPSHOT_BURST_S, host.turn.now_s)
 
     @property
     def progress(self) -> dict[str, int] | None:
@@ -99,11 +104,11 @@ class SnapshotSender:
         if self._over(current):
             logger.info("group %d: no longer the leader, its snapshot ends", current.transfer.gid)
             self._end()
-        elif self._turn.now_s - current.heard_s > limits.SNAPSHOT_SILENT_S:
+        elif self._turn.now_s - current.heard_s > SNAPSHOT_SILENT_S:
             self._failed(current, "the receiver is silent")
         elif self._wanted and not self._peers[current.node_id].connected:
             self._failed(current, "the connection is lost, and others wait")
-        elif self._turn.now_s - max(current.heard_s, current.offered_s) >= limits.SNAPSHOT_OFFER_S:
+        elif self._turn.now_s - max(current.heard_s, current.offered_s) >= SNAPSHOT_OFFER_S:
             self._offer(current)
 
     @property
@@ -128,7 +133,7 @@ class SnapshotSender:
             or not self._rate.allows(self._turn.now_s)
         ):
             return False
-        looks = iter(range(limits.SNAPSHOT_SLICE_ROWS // ROWS_PER_CHECK - 1))
+        looks = iter(range(SNAPSHOT_SLICE_ROWS // ROWS_PER_CHECK - 1))
         number = current.source.cursor.number
         chunk = current.source.advance(lambda: next(looks, None) is not None)
         if chunk is not None:

@@ -26,6 +26,10 @@ from eraft.types import PROTOCOL, NodeAddress
 
 logger = logging.getLogger("eraft.table")
 
+TABLE_KEPT_S = 0.1  # after which each node has logged a version that only moves buckets
+TABLE_KEPT_BYTES_PER_S = 1 * limits.MIB
+REGISTER_AGAIN_S = 5.0  # after a refusal, which also takes an entry in the metaserver's log
+
 
 def known(table: ConfigTable) -> ConfigTable:
     """Return a version of the table; TooOld if the cluster uses what this program does not know."""
@@ -209,7 +213,7 @@ class Catalog:
             return
         table, self._to_log = self._to_log.to_json(), None
         self._log(table)
-        pause_s = max(limits.TABLE_KEPT_S, len(table) / limits.TABLE_KEPT_BYTES_PER_S)
+        pause_s = max(TABLE_KEPT_S, len(table) / TABLE_KEPT_BYTES_PER_S)
         self._log_s = self._turn.now_s + pause_s
 
     def _log(self, table: bytes) -> None:
@@ -265,7 +269,7 @@ class Catalog:
         self._registering = False
         refusal = str(answer.get("error", ""))
         if refusal:
-            self._register_s = self._turn.now_s + limits.REGISTER_AGAIN_S
+            self._register_s = self._turn.now_s + REGISTER_AGAIN_S
         if refusal and refusal != self.refusal:
             logger.error("this node is not registered yet: %s", refusal)
         self.refusal = refusal

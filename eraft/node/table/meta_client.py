@@ -20,6 +20,7 @@ from eraft.node.routing.router import Router
 from eraft.node.turn import Turn
 from eraft.types import METASERVER_GID
 
+META_RESEND_S = 0.3
 Answer = dict[str, Any]
 OnAnswer = Callable[[Answer], None]
 """Gets {"ok": ...} or {"error": text}."""
@@ -112,7 +113,7 @@ class MetaClient:
                 del self._requests[request_id]
                 request.on_answer({"error": _SILENT if request.reads else NO_METASERVER})
             elif request.send_s <= now_s:
-                request.send_s = now_s + limits.META_RESEND_S
+                request.send_s = now_s + META_RESEND_S
                 self._send(request_id, request)
 
     def on_leader_changed(self) -> None:

@@ -16,6 +16,7 @@ from eraft.shardkv.types.elements import FORMS
 from eraft.shardkv.types.keyspace import Data, Reply, View
 from eraft.shardkv.types.value_types import STRING, WRONG_TYPE, TreeType
 
+DUMP_WORK_PER_BYTE = 4  # of the payload of DUMP or RESTORE, for its checksum
 _BUSY_KEY = resp.ReplyError(b"BUSYKEY Target key name already exists.")
 _NO_TTL = error(b"Invalid TTL value, must be >= 0")
 _NO_IDLE_TIME = error(b"Invalid IDLETIME value, must be >= 0")
@@ -101,7 +102,7 @@ def dump(view: View, key: bytes) -> Reply:
         payload = dump_format.dump(view.part(key, 0, head[1]))
     else:
         return WRONG_TYPE
-    view.add_work(len(payload) * limits.DUMP_WORK_PER_BYTE)
+    view.add_work(len(payload) * DUMP_WORK_PER_BYTE)
     return payload
 
 
@@ -115,7 +116,7 @@ def dump(view: View, key: bytes) -> Reply:
     use="OW update",
     reaches=lambda key, ttl, payload: dump_format.size_of(payload),
     work=lambda old_bytes, key, ttl, payload: (
-        len(payload) * limits.DUMP_WORK_PER_BYTE + dump_format.size_of(payload)
+        len(payload) * DUMP_WORK_PER_BYTE + dump_format.size_of(payload)
     ),
     check=_admit_payload,
     check_protocol=_check_protocol,
@@ -139,7 +140,7 @@ def restore(
     ttl_ms = to_int(ttl)
     if ttl_ms < 0:
         return _NO_TTL
-    data.add_work(len(payload) * limits.DUMP_WORK_PER_BYTE)
+    data.add_work(len(payload) * DUMP_WORK_PER_BYTE)
     if dump_format.is_newer(payload) or not dump_format.is_intact(payload):
         return _NOT_INTACT
     if dump_format.size_of(payload) > limits.VALUE_SIZE_BYTES:
@@ -168,7 +169,7 @@ def _load(data: Data, key: bytes, payload: bytes) -> Collection:
 
     def on_read(size_bytes: int) -> None:
         gather(data, size_bytes)
-        data.work(limits.ELEMENT_WORK_BYTES + size_bytes * limits.DUMP_WORK_PER_BYTE)
+        data.work(limits.ELEMENT_WORK_BYTES + size_bytes * DUMP_WORK_PER_BYTE)
 
     form = FORMS[ENCODINGS[payload[0]].type]
     made: Collection = form.kind.replace(data, key)

@@ -7,6 +7,7 @@ from eraft.shardkv.command_table.specs import CommandGroup
 from eraft.shardkv.errors import CommandError, error, limit_error
 from eraft.shardkv.types.keyspace import Reply, View
 
+PAIR_WORK_BYTES = 4  # of two bytes, one of each value, that LCS compares
 _LENGTH_AND_INDEXES = error(b"If you want both the length and indexes, please just use IDX.")
 _NO_STRINGS = error(b"The specified keys must contain string values")
 _TOO_LONG = limit_error(b"LCS takes two values of at most %d bytes together" % limits.LCS_BYTES)
@@ -24,9 +25,7 @@ _comparison = CommandGroup("string", "string")
     differs=f"the two values may have {limits.LCS_BYTES} bytes together, because other clients wait"
     " meanwhile",
     # As if both were equally long.
-    work=lambda size_bytes, *_: (
-        min(size_bytes, limits.LCS_BYTES) ** 2 // 4 * limits.PAIR_WORK_BYTES
-    ),
+    work=lambda size_bytes, *_: min(size_bytes, limits.LCS_BYTES) ** 2 // 4 * PAIR_WORK_BYTES,
 )
 def lcs(view: View, key1: bytes, key2: bytes, *, least: int = 0, **options: Any) -> Reply:
     try:
@@ -42,7 +41,7 @@ def lcs(view: View, key1: bytes, key2: bytes, *, least: int = 0, **options: Any)
         view.part(key, 0, size) if size else b""
         for key, size in zip((key1, key2), sizes, strict=True)
     )
-    view.add_work(len(first) * len(second) * limits.PAIR_WORK_BYTES)
+    view.add_work(len(first) * len(second) * PAIR_WORK_BYTES)
     runs = common_runs(first, second)
     length = sum(count for _, _, count in runs)
     if "idx" in options:

@@ -9,10 +9,12 @@ after a number of writes, or of ticks, that grows with its elements.
 
 from typing import Final
 
-from eraft import limits
 from eraft._impl import tree
 from eraft.storage import rows as layout
 
+MEASURED_PER_WRITE = 256  # elements
+MEASURE_AFTER_WRITES = 16  # writes, for a collection of any size
+MEASURED_KEYS = 1024  # of a group, that wait to be measured
 MEASURE: Final = b"_MEASURE"
 
 
@@ -31,8 +33,8 @@ class Unmeasured:
         """Called when a collection with a large element is written."""
         if row_key in self._waits:
             self._count_down(row_key)
-        elif len(self._waits) + len(self.due) < limits.MEASURED_KEYS:
-            wait = limits.MEASURE_AFTER_WRITES + len(written) // limits.MEASURED_PER_WRITE
+        elif len(self._waits) + len(self.due) < MEASURED_KEYS:
+            wait = MEASURE_AFTER_WRITES + len(written) // MEASURED_PER_WRITE
             self._waits[row_key] = wait
 
     def tick(self) -> None:

@@ -116,7 +116,7 @@ def test_a_copy_has_the_pages_of_its_moment(queue: Group) -> None:
 def test_a_copy_reads_a_collection_in_slices(queue: Group, monkeypatch: pytest.MonkeyPatch) -> None:
     assert max(map(len, [*answers(begin_copy(queue))][:-1])) < 3 * limits.COPY_CHUNK_BYTES
     monkeypatch.setattr(limits, "COPY_CHUNK_BYTES", limits.MIB)
-    monkeypatch.setattr(limits, "COPY_SLICE_ROWS", 10)
+    monkeypatch.setattr("eraft.node.admin.copy_command.COPY_SLICE_ROWS", 10)
     assert len(list(begin_copy(queue).read())) == 5
 
 

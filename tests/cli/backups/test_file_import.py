@@ -44,7 +44,7 @@ class Importing:
 
 @pytest.fixture
 def importing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Importing:
-    monkeypatch.setattr(limits, "IMPORT_BATCH_BYTES", 1)
+    monkeypatch.setattr("eraft.cli.backups.destination.IMPORT_BATCH_BYTES", 1)
     monkeypatch.setattr(limits, "COPY_CHUNK_BYTES", 1000)
     monkeypatch.setattr(limits, "RDB_WINDOW_BYTES", 1000)
     return Importing(tmp_path / "f")

@@ -7,13 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from eraft import limits
 from eraft.cli import admin, credentials
 from eraft.cli.local_cluster.free_ports import choose_base_port
 from eraft.cli.machines import port, record
 from eraft.cli.machines.agreement import Plan
 from eraft.cli.machines.record import Record
-from eraft.cli.machines.supervisor import Supervisor
+from eraft.cli.machines.supervisor import MACHINE_JOIN_STEPS, Supervisor
 from eraft.cli.machines.up_settings import Settings
 from eraft.errors import ConfigError
 from tests.cli.machines.fake_cluster import Cluster
@@ -77,9 +76,9 @@ def test_a_machine_joins_by_a_later_one_only_if_the_first_stays_silent(tmp_path:
 
     async def steps() -> list[bool]:
         with closing(port.serve(second, member._answer, None, "shop")):
-            return [await joining._step() for _ in range(limits.MACHINE_JOIN_STEPS + 1)]
+            return [await joining._step() for _ in range(MACHINE_JOIN_STEPS + 1)]
 
-    assert asyncio.run(steps()) == [False] * limits.MACHINE_JOIN_STEPS + [True]
+    assert asyncio.run(steps()) == [False] * MACHINE_JOIN_STEPS + [True]
 
 
 def test_a_machine_that_restarts_or_joins_has_the_mode_of_its_cluster(tmp_path: Path) -> None:

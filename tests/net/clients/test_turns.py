@@ -10,7 +10,7 @@ from itertools import pairwise
 import pytest
 
 from eraft import limits
-from eraft.net.clients.connections import RespConnection
+from eraft.net.clients.connections import FULL_BUFFERS, RespConnection
 from eraft.net.clients.plain_transport import PlainTransport
 from eraft.node.node import Node as ServedNode
 from eraft.node.replica import proposals
@@ -18,7 +18,7 @@ from tests.cli.local import WAIT_S
 from tests.cluster.nodes import Node, command
 from tests.net.serving import Stream, open_cluster, serving, until
 
-SENDERS = 3 * limits.FULL_BUFFERS
+SENDERS = 3 * FULL_BUFFERS
 APPENDS = 40
 UNFINISHED = command("ECHO", bytes(16 * limits.RECEIVE_BUFFER_BYTES))[:-1]
 
@@ -52,7 +52,7 @@ async def test_between_turns_only_a_few_busy_senders_are_read_from(
         for stream in streams:
             stream.writer.close()
     assert sum(again) > SENDERS
-    assert max(again) < 2 * limits.FULL_BUFFERS
+    assert max(again) < 2 * FULL_BUFFERS
 
 
 async def test_a_pipeline_is_answered_to_its_end_although_nothing_more_is_sent(node: Node) -> None:

@@ -85,7 +85,7 @@ def test_a_slow_name_service_is_asked_once_and_stops_nothing(
         dialler.close()
 
     monkeypatch.setattr(socket, "getaddrinfo", getaddrinfo)
-    monkeypatch.setattr(limits, "DIAL_TIMEOUT_S", 0.01)
+    monkeypatch.setattr("eraft.net.peers.dialler.DIAL_TIMEOUT_S", 0.01)
     asyncio.run(main())
 
 

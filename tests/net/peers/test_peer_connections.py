@@ -14,6 +14,7 @@ import pytest
 
 from eraft import limits
 from eraft._impl import frames
+from eraft.net.peers.peer_receiver import PEER_REQUESTS
 from eraft.node.options import NodeOptions
 from eraft.node.peers import handshake
 from eraft.storage.directory import Identity
@@ -68,14 +69,14 @@ async def test_a_node_that_asks_for_much_gets_a_little_at_a_time(
         stream.reset()
     assert [body for _, body in taken] == bodies
     # The last of what has come and the first of what comes next can be in one round.
-    assert max(Counter(number for number, _ in taken).values()) < 2 * limits.PEER_REQUESTS
+    assert max(Counter(number for number, _ in taken).values()) < 2 * PEER_REQUESTS
 
 
 async def test_a_silent_peer_is_dialled_again(
     options: NodeOptions, other: socket.socket, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The node that had the address may be at another one by now."""
-    monkeypatch.setattr(limits, "DIAL_HANDSHAKE_S", 0.05)
+    monkeypatch.setattr("eraft.net.peers.peer_link.DIAL_HANDSHAKE_S", 0.05)
     async with serving(options):
         accepted = [(await asyncio.to_thread(other.accept))[0] for _ in range(5)]  # by two links
         for connection in accepted:
@@ -85,7 +86,7 @@ async def test_a_silent_peer_is_dialled_again(
 async def test_a_dialled_peer_can_send_no_more_than_a_handshake(
     options: NodeOptions, other: socket.socket, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(limits, "DIAL_HANDSHAKE_S", 3600.0)
+    monkeypatch.setattr("eraft.net.peers.peer_link.DIAL_HANDSHAKE_S", 3600.0)
     async with serving(options):
         accepted, _ = await asyncio.to_thread(other.accept)
         accepted.settimeout(WAIT_S)
@@ -104,7 +105,7 @@ async def test_a_long_frame_waits_until_its_connection_has_the_place_of_its_node
     options: NodeOptions, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Others can repeat a greeting: only one connection may hold much in the name of a node."""
-    monkeypatch.setattr(limits, "PEER_LASTS_S", 0.5)
+    monkeypatch.setattr("eraft.net.peers.peer_receiver.PEER_LASTS_S", 0.5)
     taken: list[tuple[int, int]] = []
     async with serving(options) as server:
 

@@ -81,7 +81,7 @@ def test_a_copy_has_the_rows_that_a_stalled_store_lacks() -> None:
 def test_a_copy_ends_with_an_error_before_it_takes_the_room_of_workers(
     first: Rank, then: Rank, survives: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(limits, "COPY_SLICE_ROWS", 1)
+    monkeypatch.setattr("eraft.node.admin.copy_command.COPY_SLICE_ROWS", 1)
     world = opened(nodes=1)
     world.connect(1).ask("RPUSH q a b c d e f")
     node, found = world.nodes[1], []

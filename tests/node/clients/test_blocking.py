@@ -5,6 +5,7 @@ import pytest
 from eraft import limits
 from eraft._impl import hashing, resp
 from eraft.node.shards import wait_queue
+from eraft.node.shards.wait_queue import WAKE_TICKS
 from eraft.shardkv.command_table.specs import COMMANDS
 from eraft.shardkv.waits import BLOCKING_COMMANDS
 from tests.node.clients.pipelines import pipeline, redis_says
@@ -160,7 +161,7 @@ def test_a_waiter_that_does_not_read_is_passed_over(world: World, client: Conver
     first, second = blocked(world, "BLPOP k 0", "BLPOP k 0")
     first.client.output_full = True
     client.ask("RPUSH k a")
-    world.tick(limits.WAKE_TICKS)
+    world.tick(WAKE_TICKS)
     assert (first.received, second.received) == (b"", popped("k", "a"))
 
 
@@ -409,7 +410,7 @@ def test_waiters_follow_their_bucket_to_another_group_on_their_node() -> None:
 def test_waiters_keep_their_order_over_a_freeze(
     world: World, client: Conversation, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(limits, "HELD_RESUMED", 2)
+    monkeypatch.setattr("eraft.node.clients.waiting_clients.HELD_RESUMED", 2)
     waiters = blocked(world, *["BLPOP k 0"] * 5)
     propose(world, "_EXPORT 99 2 0 16383", "_FREEZE 99")
     world.tick()

@@ -2,7 +2,6 @@
 
 import pytest
 
-from eraft import limits
 from eraft.node.routing import router
 from eraft.storage import rows as layout
 from tests.node.clients.steering import propose
@@ -21,7 +20,7 @@ def hints(world: World, node_id: int) -> int:
 def test_their_deadlines_are_deleted_on_every_node_also_after_a_restart(
     world: World, client: Conversation, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(limits, "SWEEP_EXPIRY_ENTRIES", 7)
+    monkeypatch.setattr("eraft.shardkv.sweeping.SWEEP_EXPIRY_ENTRIES", 7)
     assert client.ask(*(f"SET key{n} v EX 1000" for n in range(KEYS))) == b"+OK\r\n" * KEYS
     world.tick(1)
     propose(world, "_EXPORT 99 2 0 8000", "_FREEZE 99", "_RELEASE 99")
@@ -67,7 +66,7 @@ def test_flushall_is_refused_if_keys_are_on_their_way_for_long(world: World) -> 
 def test_many_clients_that_wait_are_little_work_at_a_time(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(limits, "HELD_RESUMED", 3)
+    monkeypatch.setattr("eraft.node.clients.waiting_clients.HELD_RESUMED", 3)
     leader = world.leader(1)
     propose(world, "_EXPORT 99 2 0 16383", "_FREEZE 99")
     world.settle()

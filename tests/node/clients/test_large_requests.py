@@ -242,7 +242,7 @@ def test_a_fault_between_two_pieces_leaves_no_trace(cluster, small_pieces, fault
 @RELAYED
 def test_a_leader_keeps_the_pieces_while_a_slow_front_asks(cluster, small_pieces, monkeypatch):
     cluster.fill()
-    monkeypatch.setattr(limits, "RELAY_PIECES_KEPT_S", 0.2)
+    monkeypatch.setattr("eraft.node.relay_leader.read_batch.RELAY_PIECES_KEPT_S", 0.2)
     cluster.world.conditions.network_us = (20_000, 20_000)  # all pieces take three times as long
     assert cluster.ask("LRANGE {k}l 0 -1") == replies(MEMBERS)
 

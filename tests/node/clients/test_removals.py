@@ -27,7 +27,7 @@ def stored(world: World) -> int:
 @pytest.mark.slow
 def test_expired_keys_do_not_pile_up(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "EXPIRE_BATCH", 10)
-    monkeypatch.setattr(limits, "EXPIRE_AT_ONCE", 10)
+    monkeypatch.setattr("eraft.node.shards.proposing.EXPIRE_AT_ONCE", 10)
     for tick in range(50):
         write(world, tick * 50, 50, 1)
         world.tick()

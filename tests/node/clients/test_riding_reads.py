@@ -190,7 +190,7 @@ def test_no_read_of_a_large_value_rides(world: World, client: Conversation) -> N
 def test_large_values_do_not_look_small_when_they_become_too_many(
     monkeypatch: pytest.MonkeyPatch, world: World, client: Conversation
 ) -> None:
-    monkeypatch.setattr(limits, "LARGE_ROWS", 0)
+    monkeypatch.setattr("eraft.storage.replica_rows.LARGE_ROWS", 0)
     client.ask(pipeline(f"SET k {'x' * limits.CACHED_ROW_BYTES}"))
     world.nodes[world.leader(1)].replicas[1].rows.write()
     log = Log(world)

@@ -263,7 +263,7 @@ def test_an_entry_has_no_more_scripts_than_fit_into_a_turn(
 ) -> None:
     replica = world.nodes[world.leader(1)].replicas[1]
     before = replica.entries.last_index
-    monkeypatch.setattr(limits, "SCRIPT_WORK_BYTES", 1024 * limits.MIB)
+    monkeypatch.setattr("eraft.node.shards.script_queue.SCRIPT_WORK_BYTES", 1024 * limits.MIB)
     clients = send_at_once(world, 3)
     world.settle()
     assert [client.received for client in clients] == [b":1\r\n", b":2\r\n", b":3\r\n"]

@@ -4,7 +4,6 @@ from collections.abc import Callable
 
 import pytest
 
-from eraft import limits
 from eraft.node.replica.member_changes import change_members
 from eraft.raft.confchange import Change, ChangeKind, Transition
 from tests.node.clients.steering import keys_of
@@ -27,7 +26,7 @@ def test_a_group_that_was_saturated_goes_on_while_another_one_has_the_log(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     world = opened(groups=2, nodes=1)
-    monkeypatch.setattr(limits, "PROPOSALS_PENDING", 1)
+    monkeypatch.setattr("eraft.node.replica.replica.PROPOSALS_PENDING", 1)
     first, second, third = (world.connect(1) for _ in range(3))
     (here,), (there,) = keys_of(world, 1, 1), keys_of(world, 2, 1)
     proposals = world.nodes[1].replicas[1].proposals

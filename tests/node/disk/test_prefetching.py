@@ -4,6 +4,7 @@ import pytest
 
 from eraft import limits
 from eraft.node.clients.cluster.shard_reads import ROWS_PER_FETCH
+from eraft.node.disk import prefetching
 from eraft.node.shards.lookahead import Lookahead
 from tests.node.disk.cold_store import KEYS, apply_everywhere, cold, waits
 from tests.sim.conversation import encoded
@@ -30,7 +31,7 @@ def test_only_the_connection_of_a_cold_read_waits_and_it_sees_no_stale_row() -> 
 
 
 def test_a_small_read_does_not_wait_for_a_large_one(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(limits, "PREFETCH_BATCH_ROWS", 1)
+    monkeypatch.setattr("eraft.node.disk.prefetching.PREFETCH_BATCH_ROWS", 1)
     world, client = cold()
     world.conditions.read_us = (1_000, 1_000)
     other = world.connect(client.node_id)
@@ -43,7 +44,7 @@ def test_a_small_read_does_not_wait_for_a_large_one(monkeypatch: pytest.MonkeyPa
 def test_a_late_read_is_refused_and_its_other_rows_are_dropped(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(limits, "PREFETCH_BATCH_ROWS", 1)
+    monkeypatch.setattr("eraft.node.disk.prefetching.PREFETCH_BATCH_ROWS", 1)
     world, client = cold()
     world.conditions.read_us = (3_000_000, 3_000_000)
     client.send(encoded(b"MGET", *KEYS))
@@ -57,7 +58,9 @@ def test_a_late_read_is_refused_and_its_other_rows_are_dropped(
 def test_a_read_that_shared_the_prefetch_of_a_late_one_gets_its_own(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(limits, "PREFETCH_PROBE_TICKS", limits.PREFETCH_TICKS)
+    monkeypatch.setattr(
+        "eraft.node.disk.prefetching.PREFETCH_PROBE_TICKS", prefetching.PREFETCH_TICKS
+    )
     monkeypatch.setattr("tests.sim.disk_work.WARM_SHARE", 1)
     world, client = cold()
     reads = world.nodes[client.node_id].replicas[1].reads
@@ -76,7 +79,7 @@ def test_a_read_that_shared_the_prefetch_of_a_late_one_gets_its_own(
 
 def test_few_prefetches_wait_while_all_threads_hang(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "PREFETCH_THREADS", 0)
-    monkeypatch.setattr(limits, "PREFETCH_READS", 2)
+    monkeypatch.setattr("eraft.node.disk.prefetching.PREFETCH_READS", 2)
     world, client = cold()
     queue = world.nodes[client.node_id].prefetching._reads
     clients = [world.connect(client.node_id) for _ in range(3)]
@@ -92,7 +95,7 @@ def test_the_prefetch_of_an_entry_is_dropped_once_it_is_applied(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(limits, "PREFETCH_THREADS", 0)
-    monkeypatch.setattr(limits, "PREFETCH_TICKS", 2)
+    monkeypatch.setattr("eraft.node.disk.prefetching.PREFETCH_TICKS", 2)
     world, client = cold()
     node = world.nodes[client.node_id]
     for number in (1, 2):
@@ -125,7 +128,7 @@ def test_prefetching_begins_in_the_middle_of_the_work(name: bytes, max_waits: in
 
 
 def test_an_entry_is_scanned_in_several_turns(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(limits, "LOOKAHEAD_COMMANDS", 7)
+    monkeypatch.setattr("eraft.node.shards.lookahead.LOOKAHEAD_COMMANDS", 7)
     monkeypatch.setattr(limits, "LOOKAHEAD_ROWS", 2)
     world, client = cold()
     assert client.ask(b"".join(encoded(b"INCR", key) for key in KEYS)) == b":2\r\n" * len(KEYS)
@@ -147,8 +150,8 @@ def test_few_large_entries_are_scanned_in_a_turn(monkeypatch: pytest.MonkeyPatch
 def test_prefetching_goes_on_while_probes_wait_and_then_ends(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(limits, "PREFETCH_PROBE_TICKS", 2)
-    monkeypatch.setattr(limits, "PREFETCH_TICKS", 5)
+    monkeypatch.setattr("eraft.node.disk.prefetching.PREFETCH_PROBE_TICKS", 2)
+    monkeypatch.setattr("eraft.node.disk.prefetching.PREFETCH_TICKS", 5)
     world, client = cold()
     store = world.nodes[client.node_id].store
     for key in KEYS[:10]:
@@ -162,7 +165,7 @@ def test_prefetching_goes_on_while_probes_wait_and_then_ends(
 def test_prefetching_ends_although_some_reads_are_preempted(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(limits, "PREFETCH_TICKS", 5)
+    monkeypatch.setattr("eraft.node.disk.prefetching.PREFETCH_TICKS", 5)
     world, client = cold()
     times = world.nodes[client.node_id].store.read_times
     for _ in range(5):

@@ -191,7 +191,7 @@ def test_replies_wait_for_the_messages_before_them() -> None:
 
 
 def test_nothing_is_asked_without_subscribers_and_rings_are_emptied(monkeypatch) -> None:
-    monkeypatch.setattr(limits, "FOLLOW_LINGER_S", 0.2)
+    monkeypatch.setattr("eraft.node.events.event_fetcher.FOLLOW_LINGER_S", 0.2)
     monkeypatch.setattr(limits, "EVENT_RING_S", 0.2)
     world = cluster()
     client = subscribed(world, FRONT)

@@ -8,9 +8,15 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from eraft import limits
 from eraft.metaserver.parts import Group
-from eraft.node.leading.reconcile import DONE, Situation, Step, next_step, report
+from eraft.node.leading.reconcile import (
+    DONE,
+    PROMOTE_WITHIN_ENTRIES,
+    Situation,
+    Step,
+    next_step,
+    report,
+)
 from eraft.raft.confchange import Change, ChangeKind, ConfChange, changed, leave_joint
 from eraft.types import ConfState, ReplicaAddress
 
@@ -58,7 +64,7 @@ def test_a_new_replica_learns_first() -> None:
 
 def test_a_learner_waits_until_it_has_caught_up() -> None:
     conf = voters(1, 2, 3, learners=(4,))
-    near = limits.PROMOTE_WITHIN_ENTRIES
+    near = PROMOTE_WITHIN_ENTRIES
     assert not step(REPLACE, conf, behind={4: near + 1}).changes
     assert step(REPLACE, conf, behind={4: near}).changes
     found = step(REPLACE, conf, unreachable={4})

@@ -168,7 +168,9 @@ def test_frozen_buckets_do_not_wait_for_the_rows_of_other_moves(
         if not client.client.replies.head:
             client.send(*(f"SET {{{KEY}}}{number} 1" for number in range(10)))
         world.run_for(50)
-    monkeypatch.setattr(limits, "MOVE_ASKED_BYTES", 0)  # others have asked for as much as they may
+    monkeypatch.setattr(
+        "eraft.node.moves.move_target.MOVE_ASKED_BYTES", 0
+    )  # others have asked for as much as they may
     world.until(lambda: owner(world) == 3 - source)
 
 

@@ -6,7 +6,7 @@ from eraft import limits
 from eraft._impl import hashing, resp
 from eraft.errors import ProtocolError
 from eraft.metaserver.parts import Move
-from eraft.node.moves.move_target import Step, check_rows, may_freeze, next_step
+from eraft.node.moves.move_target import MOVE_COMMIT_S, Step, check_rows, may_freeze, next_step
 from eraft.shardkv.bucket_transfer import Import
 from eraft.shardkv.ownership import Run, State
 
@@ -36,7 +36,7 @@ def test_the_source_freezes_once_little_is_left_and_the_target_is_quick() -> Non
     small = Import(copied=True, passes=1, last_bytes=limits.MOVE_FREEZE_BYTES)
     large = Import(copied=True, passes=1, last_bytes=limits.MOVE_FREEZE_BYTES + 1)
     assert may_freeze(small, 0.01)
-    assert not may_freeze(small, 2 * limits.MOVE_COMMIT_S)
+    assert not may_freeze(small, 2 * MOVE_COMMIT_S)
     assert not may_freeze(large, 0.01)
     assert not may_freeze(Import(), 0.01)
 

@@ -4,6 +4,7 @@ import pytest
 
 from eraft import limits
 from eraft._impl import resp
+from eraft.node.relay.relay_queue import RELAY_LINGER_S
 from tests.node.relay.fronts import FRONT, OK, answer, replies, shard_of
 from tests.sim.conversation import encoded
 from tests.sim.world import World
@@ -190,5 +191,5 @@ def test_a_batch_lingers_only_for_many_clients(world, count, lingers):
     world.settle()
     assert all(client.received for client in clients)
     assert bool(clients[0].ask("INCR n")) != lingers
-    world.run_for(round(2e6 * limits.RELAY_LINGER_S))
+    world.run_for(round(2e6 * RELAY_LINGER_S))
     assert clients[0].received.endswith(replies(count + 1))

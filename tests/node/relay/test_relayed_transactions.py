@@ -6,6 +6,7 @@ from eraft import limits
 from eraft._impl import frames
 from eraft.node.relay import relay_frames
 from eraft.node.relay_leader.batch_admission import Admission
+from eraft.node.session.transaction import RELAY_COUNTED_MESSAGES
 from eraft.shardkv import transactions
 from tests.node.relay.fronts import FRONT, OK, answer, intercept, release, replies, shard_of
 from tests.sim.conversation import encoded
@@ -98,14 +99,12 @@ def test_the_leader_estimates_only_pops_that_may_be_large(world, ask):
         assert bool(Admission(shard_of(world), b"{db0}", pop).cost_bytes) == is_estimated
 
 
-@pytest.mark.parametrize(
-    "count", [limits.RELAY_COUNTED_MESSAGES, limits.RELAY_COUNTED_MESSAGES + 1]
-)
+@pytest.mark.parametrize("count", [RELAY_COUNTED_MESSAGES, RELAY_COUNTED_MESSAGES + 1])
 def test_a_few_messages_need_no_write_set(world, count):
     sent = intercept(world, FRONT, frames.RELAY)
     world.connect(FRONT).ask("MULTI", "SET k v", *["PUBLISH news m"] * count, "EXEC")
     admission = Admission(shard_of(world), b"{db0}", relay_frames.decode_request(sent[0][1])[2])
-    assert admission.needs_write_set == (count > limits.RELAY_COUNTED_MESSAGES)
+    assert admission.needs_write_set == (count > RELAY_COUNTED_MESSAGES)
 
 
 @pytest.mark.parametrize("other", ["PING", "SET k v", "APPEND k v", "INCRBYFLOAT n 1"])

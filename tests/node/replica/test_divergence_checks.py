@@ -4,12 +4,18 @@ from __future__ import annotations
 
 import pytest
 
-from eraft import limits
 from eraft._impl import frames
 from eraft.errors import Diverged, ProtocolError
 from eraft.node.inbound import Inbound
 from eraft.node.monitoring import node_status
-from eraft.node.replica.divergence import Check, DigestChecks, DigestReport, Verdict
+from eraft.node.replica.divergence import (
+    CHECK_QUIET_INTERVALS,
+    DIGEST_DISPUTES,
+    Check,
+    DigestChecks,
+    DigestReport,
+    Verdict,
+)
 from eraft.types import ConfState
 from tests.node.replica.diverging import append, group_of, plant
 from tests.sim.conditions import Conditions
@@ -131,7 +137,7 @@ def test_of_two_the_third_decides_if_it_comes_in_time(world: World, returns: boo
         assert quarantined(world, gid) == [victim]
     else:
         world.checks.diverged.add(leader)
-        world.tick((limits.DIGEST_DISPUTES + 1) * CHECK_TICKS)
+        world.tick((DIGEST_DISPUTES + 1) * CHECK_TICKS)
         assert quarantined(world, gid) == sorted({leader, victim})
 
 
@@ -186,7 +192,7 @@ def test_a_quiet_group_is_checked_less_often_once_all_were_compared(world: World
     before = leader.applied
     world.tick(4 * CHECK_TICKS)
     assert leader.applied == before
-    world.tick(limits.CHECK_QUIET_INTERVALS * CHECK_TICKS)
+    world.tick(CHECK_QUIET_INTERVALS * CHECK_TICKS)
     assert leader.applied == before + 1
     world.crash(next(node_id for node_id in world.ids if node_id != world.leader(gid)))
     append(world, gid, b"a")

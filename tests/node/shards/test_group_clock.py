@@ -6,9 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from eraft import limits
 from eraft.node.peers.clocks import UNBOUNDED_MS, UNKNOWN, agreed
-from eraft.node.shards.group_clock import GroupClock
+from eraft.node.shards.group_clock import CLOCK_STEER_SHARE, GroupClock
 
 START_MS = 1_700_000_000_000
 HOUR_MS = 3_600_000
@@ -83,7 +82,7 @@ def test_time_passes_as_fast_as_it_says_whatever_the_wall_clocks_do(
         assert time_ms >= latest_ms
         latest_ms = time_ms
         passed_ms = (now_s - 1000) * 1000
-        most_ms = limits.CLOCK_STEER_SHARE * passed_ms + 1 + 2 * changes
+        most_ms = CLOCK_STEER_SHARE * passed_ms + 1 + 2 * changes
         assert abs(time_ms - START_MS - passed_ms) <= most_ms
 
 

@@ -7,6 +7,7 @@ import pytest
 
 from eraft import limits
 from eraft.shardkv.types.budget import EXCEEDED
+from eraft.shardkv.types.measuring import MEASURE_AFTER_WRITES
 from eraft.types import PROTOCOL
 from tests.sim import world as simulated
 from tests.sim.conversation import Conversation, encoded
@@ -63,7 +64,7 @@ def test_nothing_new_is_logged_until_the_upgrade_is_finished(
         world.until(lambda: world.ready(0) and world.ready(1))
     shard, client = world.nodes[world.leader(1)].replicas[1], world.connect(world.leader(1))
     client.ask("RPUSH l " + "x" * 20_000 + " " + "y" * 1000, "LPOP l")
-    world.tick(2 * limits.MEASURE_AFTER_WRITES)
+    world.tick(2 * MEASURE_AFTER_WRITES)
     assert (logged(world), len(shard.rows.large)) == ({(3, limits.GATHERED_BYTES)}, 1)
     world.until(lambda: world.meta(1, "UPGRADE", "4").startswith(b"$"))
     world.until(lambda: logged(world) == {(4, limits.GATHERED_BYTES)} and not shard.rows.large)

@@ -15,6 +15,7 @@ from eraft.node.replica.read_queue import ReadQueue
 from eraft.node.replica.replica import Replica
 from eraft.node.shards.bucket_loads import Loads
 from eraft.node.shards.group_clock import GroupClock
+from eraft.node.shards.pacing import SHARE_COMMANDS, SHARE_LINGER_S
 from eraft.node.shards.proposing import Proposing
 from eraft.node.turn import Turn
 
@@ -184,7 +185,7 @@ def lingers_with(shard: Shard, waiters: int) -> bool:
 def test_beside_other_groups_an_entry_lingers_for_its_share_of_the_clients(shard: Shard) -> None:
     paced(shard, 10)
     assert [lingers_with(shard, more) for more in (1, 9, 3)] == [True, True, False]
-    assert shard.turn.linger_until_s == shard.turn.now_s + limits.SHARE_LINGER_S
+    assert shard.turn.linger_until_s == shard.turn.now_s + SHARE_LINGER_S
 
 
 @pytest.mark.parametrize(
@@ -215,7 +216,7 @@ def test_it_does_not_linger_for_a_share_if_that_gains_nothing(shard: Shard, reas
     elif reason == "full":
         shard.batch.charge(1 << 20)
     elif reason == "many":
-        for _ in range(limits.SHARE_COMMANDS):
+        for _ in range(SHARE_COMMANDS):
             shard.batch.add([b"A"])
     else:
         getattr(shard, reason).waiting.append(reason)
@@ -226,7 +227,7 @@ def test_a_client_that_is_left_alone_lingers_only_a_few_times(shard: Shard) -> N
     paced(shard, 10)
     lingered = 0
     while lingers_with(shard, 1):
-        shard.turn.now_s += limits.SHARE_LINGER_S
+        shard.turn.now_s += SHARE_LINGER_S
         assert not shard.proposing.lingers_for_share()
         shard.proposing.propose()
         lingered += 1

@@ -4,6 +4,7 @@ import pytest
 
 from eraft import limits
 from eraft._impl import row_codec as codec
+from eraft.shardkv.types.measuring import MEASURE_AFTER_WRITES
 from eraft.shardkv.types.value_types import extent_of
 from eraft.storage import rows as layout
 from tests.shardkv.types.trees import make_tiny
@@ -53,12 +54,12 @@ def test_a_queue_is_expensive_only_while_it_has_a_large_job(mode: str) -> None:
     leader = world.leader(1)
     client, shard = world.connect(leader), world.nodes[leader].replicas[1]
     client.ask("RPUSH q " + "job " * 2000, encoded(b"LPUSH", b"q", LARGE))
-    world.tick(3 * limits.MEASURE_AFTER_WRITES)
+    world.tick(3 * MEASURE_AFTER_WRITES)
     assert largest_bytes(world, b"q") == {len(LARGE)}
     client.ask("LPOP q")
     index = shard.applied
     assert client.ask(*["LPOP q"] * 1000) == b"$3\r\njob\r\n" * 1000
-    assert shard.applied - index < 3 * limits.MEASURE_AFTER_WRITES
+    assert shard.applied - index < 3 * MEASURE_AFTER_WRITES
     world.until(lambda: largest_bytes(world, b"q") == {limits.ITEM_BYTES})
 
 

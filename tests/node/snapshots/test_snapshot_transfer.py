@@ -11,6 +11,8 @@ from eraft import limits
 from eraft._impl import frames
 from eraft.node.inbound import Inbound
 from eraft.node.node import Node
+from eraft.node.snapshots.receiving import SNAPSHOT_KEEP_S
+from eraft.node.snapshots.sending import SNAPSHOT_SILENT_S
 from eraft.node.snapshots.snapshot_frames import Transfer
 from eraft.raft.confchange import Change, ChangeKind
 from eraft.storage import rows as layout
@@ -242,11 +244,11 @@ def test_a_sender_that_vanishes_for_long_is_given_up() -> None:
     for other in world.ids:
         if other != victim:
             world.cut_link(victim, other)
-    ticks = int((limits.SNAPSHOT_SILENT_S + 1) / limits.TICK_S)
+    ticks = int((SNAPSHOT_SILENT_S + 1) / limits.TICK_S)
     world.tick(ticks)
     assert world.nodes[sender].sending._current is None
     assert node.receiving._incoming
-    world.tick(int((limits.SNAPSHOT_KEEP_S + 1 - limits.SNAPSHOT_SILENT_S) / limits.TICK_S))
+    world.tick(int((SNAPSHOT_KEEP_S + 1 - SNAPSHOT_SILENT_S) / limits.TICK_S))
     assert not node.receiving._incoming
     world.heal()
     catch_up(world, victim)

@@ -5,7 +5,7 @@ import pytest
 from eraft import limits
 from eraft._impl import resp
 from eraft._impl import row_codec as codec
-from eraft.shardkv.types.measuring import MEASURE
+from eraft.shardkv.types.measuring import MEASURE, MEASURE_AFTER_WRITES, MEASURED_PER_WRITE
 from eraft.shardkv.types.value_types import extent_of
 from tests.shardkv.group import Group
 from tests.shardkv.types.trees import check_trees, make_tiny
@@ -39,12 +39,12 @@ def test_other_keys_are_left_alone(group: Group) -> None:
 
 def test_a_longer_collection_is_measured_more_seldom(group: Group) -> None:
     unmeasured = group.state_machine.unmeasured
-    group.execute("RPUSH", "k", LARGE, *range(10 * limits.MEASURED_PER_WRITE + 100))
+    group.execute("RPUSH", "k", LARGE, *range(10 * MEASURED_PER_WRITE + 100))
     writes = 0
     while not unmeasured.due:
         group.execute("RPOP", "k")
         writes += 1
-    assert writes == 1 + limits.MEASURE_AFTER_WRITES + 10
+    assert writes == 1 + MEASURE_AFTER_WRITES + 10
     assert (unmeasured.take(), unmeasured.take()) == ([[MEASURE, b"k"]], [])
 
 

@@ -22,6 +22,7 @@ from eraft.shardkv.watching import Watched
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.storage.rows import NAME_OFFSET
 
+SETTLED_REPLY_BYTES = 1 * limits.KIB  # of a read-only script; later commands wait for more
 ROWS_PER_FETCH = 64
 
 
@@ -349,7 +350,7 @@ class SettledRead(ReadBase):
     def __init__(self, client: ShardClient, pending: PendingReply, data: bytes) -> None:
         super().__init__(client, pending, after_writes=False)
         self._data = data
-        self._is_large = len(self._data) > limits.SETTLED_REPLY_BYTES
+        self._is_large = len(self._data) > SETTLED_REPLY_BYTES
         if self._is_large:
             client.begin_read()
 

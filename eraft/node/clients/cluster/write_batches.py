@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from eraft import limits
 from eraft._impl import resp
 from eraft.node.routing.router import Router
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.types import BUCKETS
+
+WRITE_BATCHES = 255  # write batches of a node that the fast path can address with one byte
 
 
 class WriteBatches:
@@ -60,6 +61,6 @@ class WriteBatches:
         """Admit fast-path writes to exactly the buckets that the replica serves now."""
         number = self._numbers[shard.gid]
         shard.batch.bucket_states = shard.state_machine.ownership.states
-        if number <= limits.WRITE_BATCHES:
+        if number <= WRITE_BATCHES:
             admits = shard.serving and shard.refusal is None
             Router.admit_table(self.admit, number, shard, admits)
