@@ -159,7 +159,7 @@ class ShardStateMachine:
             measuring.MEASURE: self._measure,
             pages.COPY: self._copy_page,
             group_config.CONFIG: partial(group_config.execute, rows),
-            b"_OWN": self._own,
+            b"_OWN": partial(ownership.own, self.ownership),
             b"_TICK": self._tick,
             b"_CHUNK": self._chunk,
             **dict.fromkeys(bucket_transfer.COMMANDS, self._move),
@@ -544,9 +544,6 @@ class ShardStateMachine:
         self._data.remove(row_key, row_expiry_ms)
         self._data.notify(b"expired", row_key)
         return 1
-
-    def _own(self, args: list[bytes]) -> Reply:
-        return ownership.own(self.ownership, args)
 
     def _move(self, args: list[bytes]) -> Reply:
         """Execute a command that begins or ends a move of buckets, or freezes them."""

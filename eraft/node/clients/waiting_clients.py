@@ -93,7 +93,7 @@ class WaitingClients:
     ) -> None:
         """Route reads again that a replica was to serve, but could not."""
         client.wait_for_reads()
-        rerouted = ReroutedReads(client, pending, commands, client.session.readonly, self._turn)
+        rerouted = ReroutedReads(client, pending, commands, self._turn)
         # Routing may keep choosing the same replica until the new leader is known,
         # so retry only once per tick.
         (self._unroutable if rerouted.again else self.rerouted).append(rerouted)

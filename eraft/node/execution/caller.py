@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from functools import partial
 
 from eraft.node.commands.client_subcommands import describe
@@ -12,15 +13,13 @@ from eraft.shardkv.command_table.specs import CommandSpec
 from eraft.shardkv.permissions import Denied
 
 
+@dataclass(slots=True)
 class Caller:
     """A session at this node: that of a connection, or one for the clients of a front."""
 
-    __slots__ = ("context", "monitors", "session")
-
-    def __init__(self, context: ServerContext, monitors: Monitors, session: Session) -> None:
-        self.context = context
-        self.monitors = monitors
-        self.session = session
+    context: ServerContext
+    monitors: Monitors
+    session: Session
 
     def authorize(
         self, spec: CommandSpec, args: list[bytes], where: bytes = b"lua"

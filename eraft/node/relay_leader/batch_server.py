@@ -59,12 +59,10 @@ class BatchServer:
             self._requests[key] = batch
             try:
                 self._write(batch, users, texts)
-            except ProtocolError as error:
-                batch.close_on_error(error)
-                if front != self._router.node_id:  # here it would stop the node
-                    raise
             except Exception as error:
                 batch.close_on_error(error)
+                if isinstance(error, ProtocolError) and front != self._router.node_id:
+                    raise  # closes the peer's connection; from this node, it would stop the node
         else:
             reads = self._requests[key] = ReadBatch(self._service, shard, front, attempt, commands)
             reads.begin()

@@ -211,9 +211,7 @@ class ReadBatch(Request):
         """Let the front ask again."""
         self.answer(Answer.AGAIN)
 
-    def expire(self) -> None:
-        """Let the front ask again: it knows how long its clients wait."""
-        self.reroute()
+    expire = reroute  # the front knows how long its clients wait
 
 
 class RefusedBatch(ReadBatch):

@@ -109,14 +109,15 @@ class ExpensiveWrites:
 
         They have to reach the new owner before it serves others.
         """
-        served = self._shard.state_machine.ownership.served
-        self.waiting = deque(sorted(self.waiting, key=lambda it: served[_bucket_of(it[0])]))
+        self.waiting = deque(sorted(self.waiting, key=lambda it: self._is_served(it[0])))
 
     @property
     def outdated(self) -> bool:
         """Whether a write on a bucket that has moved away waits."""
-        served = self._shard.state_machine.ownership.served
-        return bool(self.waiting) and not served[_bucket_of(self.waiting[0][0])]
+        return bool(self.waiting) and not self._is_served(self.waiting[0][0])
+
+    def _is_served(self, args: list[bytes]) -> bool:
+        return self._shard.serves(validation.bucket_of_command(spec_of(args), args))
 
     def on_proposed(self, index: int) -> None:
         """Called when the writes taken last are in the entry at `index`."""
@@ -210,8 +211,3 @@ def _unless_bug(estimate: Callable[..., Iterable[T]], args: list[bytes], *more: 
     except internal_errors.BUGS as bug:
         internal_errors.report(args[0], bug)
         return []
-
-
-def _bucket_of(args: list[bytes]) -> int:
-    """Return the bucket of an expensive write."""
-    return validation.bucket_of_command(spec_of(args), args)

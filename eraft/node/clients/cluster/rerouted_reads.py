@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from itertools import chain
-from typing import Any
 
 from eraft import limits
 from eraft._impl import resp
@@ -17,21 +16,13 @@ from eraft.shardkv.command_table.specs import spec_of
 
 
 class ReroutedReads:
-    """Reads with one pending reply, routed again until each is served, redirected or refused.
-
-    With `readonly` followers may serve them.
-    """
+    """Reads with one pending reply, routed again until each is served, redirected or refused."""
 
     def __init__(
-        self,
-        client: ShardClient,
-        pending: PendingReply,
-        commands: list[list[bytes]],
-        readonly: bool,
-        turn: Turn,
+        self, client: ShardClient, pending: PendingReply, commands: list[list[bytes]], turn: Turn
     ) -> None:
         self.client = client
-        self._readonly = readonly
+        self._readonly = client.session.readonly
         self._pending = pending
         self._commands = commands
         self._deadline_s = min(turn.now_s + turn.hold_s, pending.deadline_s)
@@ -131,8 +122,7 @@ class _Part(PendingReply):
         self._replies.add_piece(self._number, piece)
 
     def fail(self, error: resp.ReplyError) -> None:
-        replies: list[Any] = [error]
-        self.fill(resp.encode(replies, 0, 1, self.protocol))
+        self.fill(resp.encode([error], 0, 1, self.protocol))
 
     def fill(self, data: bytes) -> None:
         if self.data is None:
