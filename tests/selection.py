@@ -1,6 +1,6 @@
 """The markers `slow` and `downloads`, which decide the make targets that run a test.
 
-`make check` leaves out `slow` tests: those that start processes, or take more than about half a
+`make check` leaves out `slow` tests: those that start processes, or take more than a fifth of a
 second with all their cases. `make test` leaves out only `downloads`, which `make test-clients`
 runs, and the tests that need the container image, which `make test-containers` runs.
 A test that starts a process or an installer without its marker fails.

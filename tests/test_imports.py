@@ -22,6 +22,7 @@ def imported_tests(source: str) -> set[str]:
     return names & TESTS
 
 
+@pytest.mark.slow
 def test_no_file_imports_a_test() -> None:
     found = {
         str(path.relative_to(ROOT)): names

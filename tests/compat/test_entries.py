@@ -32,6 +32,7 @@ def changed(name: str, number: int, entry: Entry) -> str:
     return f"{what}\n{WHAT_TO_DO}"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("implementation", [compiled, pure], ids=["compiled", "pure"])
 @pytest.mark.parametrize("name", [name for name in GROUPS if METASERVER not in name])
 def test_entries_of_data_groups_keep_their_effect(
@@ -48,6 +49,7 @@ def test_entries_of_data_groups_keep_their_effect(
             group.rows.write()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", [name for name in GROUPS if METASERVER in name])
 def test_entries_of_the_metaserver_keep_their_effect(name: str) -> None:
     """Its replies count too: it remembers them."""

@@ -54,6 +54,7 @@ def test_a_replica_that_misread_some_entries_in_between_gets_the_right_state() -
     assert rebuilt(rows.digest, RIGHT).digest == RIGHT
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("agreed", MISREAD.values())
 def test_a_right_replica_follows_a_majority_that_misread_the_log(agreed: int) -> None:
     rows = rebuilt(RIGHT, agreed)
@@ -78,6 +79,7 @@ def test_without_entries_of_the_first_format_nothing_was_misread() -> None:
     assert content(rebuilt(later[-1].digest, None, later)) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("misread", [False, True])
 def test_without_the_first_entries_the_rows_have_to_be_right(misread: bool) -> None:
     entries, machine, rows = logged(ENTRIES), MetaStateMachine(BOOTSTRAP_TABLE), new_rows()

@@ -208,6 +208,7 @@ def test_members_the_same_split_does_no_harm_with_joint_consensus():
     assert text_of("members").count("x=1 is on 3 of 5 new voters and 1 of 3 old ones.") == 1
 
 
+@pytest.mark.slow
 def test_no_lesson_has_more_events_than_people_follow():
     assert max(len(play(it).recording.trace()["events"]) for it in LESSONS.values()) <= 40
 

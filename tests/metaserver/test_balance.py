@@ -18,6 +18,7 @@ from eraft.types import BUCKETS
 weights = st.dictionaries(st.integers(1, 2**32 - 1), st.integers(1, 10**6), min_size=1, max_size=40)
 
 
+@pytest.mark.slow
 @settings(deadline=None)
 @given(weights)
 def test_every_share_is_within_one_bucket_of_the_ideal(weights: dict[int, int]) -> None:
@@ -48,6 +49,7 @@ def test_each_group_gets_one_range_of_buckets(weights: dict[int, int]) -> None:
     assert ranges_of == [(gid, count) for gid, count in sorted(shares(weights).items()) if count]
 
 
+@pytest.mark.slow
 @settings(deadline=None)
 @given(weights)
 def test_a_heavier_group_never_gets_less(weights: dict[int, int]) -> None:

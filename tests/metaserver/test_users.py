@@ -38,6 +38,7 @@ _rules = st.one_of(
 )
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(st.sampled_from(["default", "a", "\xff"]), _rules), max_size=20))
 def test_accounts_are_read_as_they_were_written(changes: list[tuple[str, str]]) -> None:
     accounts = Accounts()

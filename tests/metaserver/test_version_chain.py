@@ -93,6 +93,7 @@ def _version_key(rows: ReplicaRows, table: ConfigTable) -> bytes:
     return rows.data_prefix + b"v" + table.version.to_bytes(8, "big")
 
 
+@pytest.mark.slow
 def test_a_chain_may_begin_anew_at_a_later_version(rows: ReplicaRows) -> None:
     chain = filled(rows, HISTORY[:5])
     chain.append(HISTORY[70], None)

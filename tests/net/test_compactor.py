@@ -45,6 +45,7 @@ async def compacts(compactor: Compactor) -> bool:
     return is_due
 
 
+@pytest.mark.slow
 async def test_a_full_disk_is_not_compacted_while_a_scan_keeps_its_files(tmp_path: Path) -> None:
     async with full_disk(tmp_path) as (compactor, store, node):
         scan = store.sliced_scan(b"", b"z")
@@ -59,6 +60,7 @@ async def test_a_full_disk_is_not_compacted_while_a_scan_keeps_its_files(tmp_pat
         assert await compacts(compactor)
 
 
+@pytest.mark.slow
 async def test_compactions_on_suspicion_are_rare_unless_the_node_waits(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -72,6 +74,7 @@ async def test_compactions_on_suspicion_are_rare_unless_the_node_waits(
         assert not await compacts(compactor)
 
 
+@pytest.mark.slow
 async def test_the_usual_interval_ends_when_writes_are_refused(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -7,6 +7,7 @@ from tests.cluster.nodes import Node
 from tests.net.serving import serving, until
 
 
+@pytest.mark.slow
 async def test_the_space_of_deleted_ranges_is_freed(
     node: Node, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -38,6 +38,7 @@ def test_the_code_decides_and_not_the_words() -> None:
     assert advice.NodeState(refusal=Fault("wiped", Code.FORMATTED_AGAIN)).has_lost(1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("change", "code"),
     [

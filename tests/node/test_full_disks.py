@@ -93,6 +93,7 @@ def with_jobs(mode: str) -> tuple[World, Conversation]:
     return world, client
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.parametrize("short", Rank)
 def test_below_a_mark_its_rank_and_the_lower_ones_are_refused(mode: str, short: Rank) -> None:
@@ -126,6 +127,7 @@ def test_a_pipeline_gets_errors_only_for_its_refused_commands(mode: str) -> None
     assert lines == [b"a", b"-MISCONF", b"-MISCONF", b":7", b"h"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.parametrize(
     "push", [b"RPUSH {q}new a", b"EVAL return(redis.call('RPUSH',KEYS[1],1)) 1 {q}new"]
@@ -162,6 +164,7 @@ def test_only_moves_of_elements_differ_from_the_denyoom_flag_of_redis() -> None:
     assert growing ^ flagged == {b"LMOVE", b"BLMOVE", b"RPOPLPUSH", b"BRPOPLPUSH"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", MODES)
 def test_copies_of_large_elements_leave_the_reserve_alone(mode: str) -> None:
     world, client = with_jobs(mode)
@@ -176,6 +179,7 @@ def test_copies_of_large_elements_leave_the_reserve_alone(mode: str) -> None:
     world.until(lambda: job in answer(world, client, "RPOP {q}large"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", MODES)
 def test_the_writes_of_a_transaction_need_room_together_on_a_quorum(mode: str) -> None:
     world, client = with_jobs(mode)

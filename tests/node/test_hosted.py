@@ -158,6 +158,7 @@ def test_a_read_that_nobody_confirms_is_refused() -> None:
     assert isinstance(answers.found[0], NotApplied)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("size_bytes", "most"), [(0, PROPOSALS_PENDING), (100_000, 1 + (64 << 20) // 100_000)]
 )

@@ -188,6 +188,7 @@ def test_entries_that_cannot_be_applied_take_out_one_replica(name: str) -> None:
         others_continue_and_nothing_is_lost(world, row_keys)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", HARMLESS)
 def test_entries_that_change_nothing(name: str) -> None:
     with cluster() as world:
@@ -250,6 +251,7 @@ def test_a_claim_to_lead_in_a_term_that_never_was_misroutes_for_a_moment_only() 
         world.until(lambda: asked.leader_of(gid) == leader, ticks=45)
 
 
+@pytest.mark.slow
 def test_the_log_does_not_grow_with_a_replica_that_was_taken_out() -> None:
     """Also one of which nothing was flushed since the start."""
     small = Conditions(segment_bytes=16 * 1024, retention_bytes=64 * 1024)

@@ -51,6 +51,7 @@ def test_in_the_search_for_keys_it_is_the_reply(
     assert connect(world).ask("ZDIFF 1 k", "INCR k") == ERROR + b":1\r\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["estimate", "sizes_of_all", "filled_keys"])
 def test_in_an_estimate_the_write_is_executed(
     world: World, monkeypatch: pytest.MonkeyPatch, name: str

@@ -18,6 +18,7 @@ def set_command(key: bytes, value: bytes) -> bytes:
     return b"*3\r\n$3\r\nSET\r\n$%d\r\n%b\r\n$%d\r\n%b\r\n" % (len(key), key, len(value), value)
 
 
+@pytest.mark.slow
 def test_followers_whose_disks_stall_do_not_fill_the_leader_s_memory() -> None:
     """They answer heartbeats, so it goes on to lead, and its clients give up and try again."""
     world = opened()

@@ -325,6 +325,7 @@ def test_figure_8(seed: int) -> None:
     check_figure_8(net)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_figure_8_unreliable(seed: int) -> None:
     net = Network(5, 50 + seed, UNRELIABLE, election_ticks=4, heartbeat_ticks=1)

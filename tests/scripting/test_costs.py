@@ -36,6 +36,7 @@ def run(source: str) -> object:
     return Lua().run(Script.of(source.encode()), [], [], lambda words: None)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("source", "thousands"), COSTS.values(), ids=COSTS)
 def test_an_ordinary_script_takes_few_instructions(
     monkeypatch: pytest.MonkeyPatch, source: str, thousands: int
@@ -44,6 +45,7 @@ def test_an_ordinary_script_takes_few_instructions(
     assert run(f"{source} return 1") == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("item", ["n", "n % 40 > 0 and n", "n ~= 7 and n or nil"])
 @pytest.mark.parametrize("size", [0, 1, 2, 24, 25, 26, 300])
 def test_items_move_as_in_lua(item: str, size: int) -> None:

@@ -113,6 +113,7 @@ def test_the_operands_of_a_long_constructor_are_not_taken_for_instructions(lua: 
     assert run(lua, source) == [2] * 30_000 + [3]
 
 
+@pytest.mark.slow
 def test_the_name_of_a_chunk_survives_collections_in_the_parser() -> None:
     """CVE-2025-49844."""
     strings = "".join(f"a = '{n:0200}' " for n in range(10_000))

@@ -47,6 +47,7 @@ def test_seeds_differ() -> None:
     assert replay(1, impl="python", hash_seed=0) != replay(3, impl="python", hash_seed=0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_memory_and_rocks(seed: int, tmp_path: Path) -> None:
     """Also if rows go to the store at different times, and in another generation."""

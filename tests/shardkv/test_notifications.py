@@ -110,6 +110,7 @@ def test_restore_notifies_as_in_redis(compare, redis: Connection, make: str) -> 
         compare([b"RESTORE", b"k", ttl, payload, *options])
 
 
+@pytest.mark.slow
 def test_notifications_change_neither_replies_nor_rows_nor_the_digest() -> None:
     rng, on = random.Random(2), notifying()
     off = Group(wall_ms=on.wall_ms)

@@ -21,6 +21,7 @@ def judged(rule: str, *keys: bytes) -> Denied | None:
     return permissions.authorize(ALL_COMMANDS[b"DEL"], [b"DEL", *keys])
 
 
+@pytest.mark.slow
 def test_keys_are_compared_with_patterns_up_to_a_limit() -> None:
     keys = [b"a%06d" % number for number in range(100_000)]
     assert judged("~a*", *keys) is None
@@ -75,6 +76,7 @@ def test_the_parser_admits_nothing_that_is_too_much_work_for_the_slow_path() -> 
     assert not parser_admits(permissions, args)
 
 
+@pytest.mark.slow
 def test_the_parser_admits_only_what_the_rules_allow() -> None:
     rng, admitted = random.Random(1), 0
     everybody = allowed_by("~*")

@@ -2,6 +2,8 @@
 
 import random
 
+import pytest
+
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, Kind
 from tests.shardkv.random_commands import command, only_on_collections
@@ -31,6 +33,7 @@ def test_every_command_and_option_comes_in_a_form_that_is_admitted() -> None:
     assert declared - seen == set()
 
 
+@pytest.mark.slow
 def test_every_command_on_collections_comes_from_the_module_of_its_type() -> None:
     declared = {
         name

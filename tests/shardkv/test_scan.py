@@ -149,6 +149,7 @@ def execute(groups: list[Group], *args: bytes, random_u64: int = 0) -> object:
     return finish(scan.execute(list(args), [group.state_machine for group in groups], random_u64))
 
 
+@pytest.mark.slow
 def test_a_node_scans_the_buckets_in_order_whichever_group_owns_them() -> None:
     """Three groups in one store that own every third bucket, in runs of a few."""
     store = MemoryStore()

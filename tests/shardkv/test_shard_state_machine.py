@@ -210,6 +210,7 @@ def test_the_reply_to_mget_is_bounded(group: Group) -> None:
     assert isinstance(group.execute("MGET", *["k"] * (count + 1)), resp.ReplyError)
 
 
+@pytest.mark.slow
 def test_the_replies_to_the_writes_of_an_entry_are_bounded(group: Group) -> None:
     count = limits.ENTRY_REPLY_BYTES // limits.VALUE_SIZE_BYTES
     group.execute("SET", "k", bytes(limits.VALUE_SIZE_BYTES))
@@ -217,6 +218,7 @@ def test_the_replies_to_the_writes_of_an_entry_are_bounded(group: Group) -> None
     assert [isinstance(reply, resp.ReplyError) for reply in replies] == [False] * count + [True]
 
 
+@pytest.mark.slow
 def test_of_values_that_do_not_fit_into_a_reply_mget_reads_few(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -233,6 +235,7 @@ def test_of_values_that_do_not_fit_into_a_reply_mget_reads_few(
     store.close()
 
 
+@pytest.mark.slow
 def test_a_command_on_many_large_values_is_done_in_several_turns(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

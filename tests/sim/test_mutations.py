@@ -10,6 +10,7 @@ from tests.sim.mutate import ROOT, Found, Mutation, check_of, described, mutatio
 MUTATIONS = mutations()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mutation", MUTATIONS.values(), ids=list(MUTATIONS))
 def test_a_planted_bug_applies_to_the_code(mutation: Mutation) -> None:
     for path, text in mutation.broken(ROOT).items():

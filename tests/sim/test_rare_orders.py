@@ -56,6 +56,7 @@ def test_a_rejected_transaction_keeps_its_condition_in_the_new_group() -> None:
     assert ask_behind_a_freeze(world, client, "MULTI", "INCR k", "EXEC").endswith(b"*-1\r\n")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(1, 7))
 def test_a_postponed_read_is_not_overtaken(seed: int) -> None:
     """Only in some schedules would the second read be answered first."""

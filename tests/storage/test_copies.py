@@ -96,6 +96,7 @@ def test_the_copies_of_all_groups_are_limited_together(
     assert log.groups[2].first_sequence < 10
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("busy", [True, False])
 def test_what_is_copied_for_one_record_is_limited(
     new_log: NewLog, monkeypatch: pytest.MonkeyPatch, busy: bool

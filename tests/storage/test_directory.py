@@ -182,6 +182,7 @@ def test_a_damaged_identity(data: Path, changes: dict[str, object]) -> None:
         open_directory(str(data))
 
 
+@pytest.mark.slow
 def test_an_identity_that_is_cut_or_something_else(data: Path) -> None:
     text = (data / "identity.json").read_bytes().rstrip()
     cut = [text[:end] for end in range(len(text))]

@@ -169,6 +169,7 @@ def test_zeros_from_any_byte_on(built: Built) -> None:
             assert recovered(built.image | {name: cut}) == expected, (name, end)
 
 
+@pytest.mark.slow
 def test_a_file_cut_at_any_byte_is_refused(built: Built) -> None:
     for segment in built.log._segments.values():
         name, data = segment.file.name, built.image[segment.file.name]

@@ -36,6 +36,7 @@ def compacts(store: RocksStore, free_bytes: int = ROOM, is_urgent: bool = False)
     return is_due
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("value_bytes", [1024, 64 * 1024], ids=["tables", "blobs"])
 @pytest.mark.parametrize("restart", [False, True], ids=["running", "restarted"])
 def test_four_fifths_come_back(
@@ -68,6 +69,7 @@ def test_few_deletions_count_only_on_a_full_disk_or_by_request(tmp_path: Path, m
     store.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("value_bytes", [1024, limits.MIB], ids=["tables", "blobs"])
 @pytest.mark.parametrize("restart", [False, True], ids=["running", "restarted"])
 def test_overwritten_rows_come_back_once_writes_are_refused(
@@ -99,6 +101,7 @@ def test_a_few_large_rows_among_many_small_ones_count_by_their_size(tmp_path: Pa
     store.close()
 
 
+@pytest.mark.slow
 def test_deleted_small_rows_do_not_rewrite_the_large_ones(tmp_path: Path) -> None:
     store, _ = filled(tmp_path, 24, limits.MIB)
     store.garbage.count_large_rows(24)
@@ -108,6 +111,7 @@ def test_deleted_small_rows_do_not_rewrite_the_large_ones(tmp_path: Path) -> Non
     store.close()
 
 
+@pytest.mark.slow
 def test_with_little_room_blobs_are_copied_in_several_passes(tmp_path: Path) -> None:
     store, keys = filled(tmp_path, 480, 64 * limits.KIB)
     store.garbage.count_large_rows(None)

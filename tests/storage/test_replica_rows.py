@@ -106,6 +106,7 @@ def test_rocksdb_keeps_what_was_flushed(tmp_path: Path) -> None:
     again.close()
 
 
+@pytest.mark.slow
 def test_a_stalled_batch_is_not_written_and_can_be_written_again(tmp_path: Path) -> None:
     store = RocksStore(str(tmp_path / "db"))
     rng = random.Random(7)

@@ -88,6 +88,7 @@ def reads_a_block(store: RocksStore, read: Callable[[], object]) -> bool:
     return store.stats()["block_cache_bytes"] > before
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("earlier", [open_as_defaults, open_as_earlier_releases])
 def test_files_of_earlier_releases_get_a_filter_once(
     tmp_path: Path, earlier: Callable[[Path], Rdict]

@@ -33,6 +33,7 @@ def random_key(random: Random) -> bytes:
     return prefix + random.randbytes(random.randint(0, 3)).replace(b"\xff", b"\0")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8))
 def test_the_rows_are_those_of_a_plain_scan_at_its_moment(rocks: RocksStore, seed: int) -> None:
     random, rows = Random(seed), ReplicaRows(rocks, 1)

@@ -142,6 +142,7 @@ def test_one_record_may_supersede_its_own_entries(new_log: NewLog) -> None:
         assert one.read(1, 1, 4, 1000) == (entries(2, b"A", b"B") + entries(3, b"d", b"e"), 4)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
 def test_reading_back_is_what_memory_would_give(new_log: NewLog, seed: int) -> None:
     rng = random.Random(seed)

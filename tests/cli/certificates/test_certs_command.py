@@ -37,6 +37,7 @@ def greet(certs: Path, name: str, host: str) -> None:
                 waiting = True
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("given", "used"),
     [

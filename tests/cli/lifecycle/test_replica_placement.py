@@ -31,6 +31,7 @@ def check(groups: dict[int, list[int]], machine_of: dict[int, str]) -> None:
         assert len(used) == min(len(nodes), len({*machine_of.values()}))
 
 
+@pytest.mark.slow
 @settings(deadline=None)
 @given(machines)
 def test_new_clusters_have_a_group_for_each_node(counts: list[int]) -> None:
@@ -44,6 +45,7 @@ def test_new_clusters_have_a_group_for_each_node(counts: list[int]) -> None:
         assert max(load.values()) - min(load.values()) <= 1
 
 
+@pytest.mark.slow
 @settings(deadline=None)
 @given(machines)
 def test_new_clusters_can_have_a_group_for_each_machine(counts: list[int]) -> None:
@@ -86,6 +88,7 @@ def test_replicas_leave_for_another_machine_if_there_is_one() -> None:
     assert replica_placement.successor(groups, 1, 5, {1: "a", 3: "b"}) is None
 
 
+@pytest.mark.slow
 @settings(deadline=None)
 @given(machines, machines)
 def test_small_clusters_that_grow_get_all_their_replicas(
@@ -122,6 +125,7 @@ def check_zones(groups: dict[int, list[int]], zone_of: dict[int, str]) -> None:
         assert not vital(nodes, zone_of), f"group {gid} is in {[zone_of[it] for it in nodes]}"
 
 
+@pytest.mark.slow
 @settings(deadline=None)
 @given(zones, st.booleans())
 def test_a_new_cluster_survives_the_loss_of_any_zone(zones, per_node: bool) -> None:

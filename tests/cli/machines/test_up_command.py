@@ -109,6 +109,7 @@ def test_a_misspelt_variable_is_named_and_others_are_not(remarks, monkeypatch):
     assert remarks(".") == ["the variable ERAFT_DATADIR is ignored: did you mean ERAFT_DATA_DIR?"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("user", "is_set"), [("", True), ("default", True), ("default\r", True), ("ops", False)]
 )
@@ -139,6 +140,7 @@ def test_listening_and_advertising_are_apart():
     assert not settings(*flags, "--no-loopback").node(5, 0)["loopback"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("flags", "error"),
     [

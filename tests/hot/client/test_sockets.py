@@ -289,6 +289,7 @@ def test_records_that_leave_in_parts_are_encrypted_once(
     assert received == data
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("server", [limits.RECEIVE_BUFFER_BYTES], indirect=True)
 def test_clients_share_what_is_decrypted_in_a_round(
     server: Server, twin: Any, tmp_path: Path

@@ -89,6 +89,7 @@ def test_a_row_is_compared_with_a_limited_number_of_ranges(cache: Any, excess: i
     assert [key in cache for key in (b"deleted", b"idle", b"used")] == [False, not excess, True]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("limit_bytes", [0, 3 * SEGMENT, 3 * limits.CACHE_TABLE_BYTES])
 def test_a_cache_never_differs_from_its_store(twin: Any, limit_bytes: int) -> None:
     rng = random.Random(limit_bytes)

@@ -74,6 +74,7 @@ def sizes(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> No
         make_tiny(monkeypatch)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("order", ["random", "rising", "falling"])
 @pytest.mark.parametrize("number", [1, 4])
 def test_a_map_is_as_a_dict(sizes: None, order: str, number: int) -> None:
@@ -102,6 +103,7 @@ def test_a_map_is_as_a_dict(sizes: None, order: str, number: int) -> None:
             assert sorted(sides[0].everything()) == sorted(model.items())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_a_sequence_is_as_a_list(sizes: None, seed: int) -> None:
     rng, model = random.Random(seed), list[bytes]()
@@ -217,6 +219,7 @@ def test_a_tree_is_collected_with_the_view_that_counts_its_work(twin: Any) -> No
     assert kept() is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_both_measure_the_largest_value_that_is_left(sizes: None, seed: int) -> None:
     rng, sides = random.Random(seed), [Stored(twin, 2) for twin in TWINS]

@@ -40,6 +40,7 @@ def test_quorum_index(twin: Any, indexes: list[int], expected: int) -> None:
     assert twin.commit.quorum_index(tuple(indexes)) == expected
 
 
+@pytest.mark.slow
 def test_quorum_index_against_the_oracle(twin: Any) -> None:
     rng = random.Random(1)
     for _ in range(10_000):

@@ -70,6 +70,7 @@ def test_the_writer_writes_in_order_and_reports(bell: int, fd: int, writer: Any)
         writer.submit(fd, 0, b"", 71)
 
 
+@pytest.mark.slow
 def test_a_large_request_is_written_whole(bell: int, fd: int, writer: Any) -> None:
     data = random.Random(1).randbytes(9_000_001)
     writer.submit(fd, 4096, data, 1)

@@ -31,6 +31,7 @@ def test_values_stay_the_same(twin: Twin, lua: LuaRuntime, values: list[Any]) ->
     assert returned == (tuple(values) if len(values) > 1 else (values or [None])[0])
 
 
+@pytest.mark.slow
 def test_an_error_of_lua_is_raised_and_leaves_nothing(twin: Twin, lua: LuaRuntime) -> None:
     calls = twin.lua_calls.Calls(lua)
     fail = calls.enter(lua.execute(b"return function(text) error(text, 0) end"))

@@ -99,6 +99,7 @@ def expression(rng, depth=0):
     return "{" + ",".join(items + rng.sample(FIELDS, rng.random() < 0.2)) + "}"
 
 
+@pytest.mark.slow
 def test_whole_and_damaged_messages_are_unpacked_alike(same_reply):
     rng = Random(1)
     for _ in range(1000):

@@ -152,6 +152,7 @@ def test_malformed_messages(twin: Any, message: str, body: bytes) -> None:
         twin.frames.decode_messages(body)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(5))
 def test_frames_arrive_in_any_pieces(twin: Any, seed: int) -> None:
     rng = random.Random(seed)

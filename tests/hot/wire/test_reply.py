@@ -150,6 +150,7 @@ def test_a_batch_is_full_at_its_limit(twin: Any) -> None:
         assert batch.full is full
 
 
+@pytest.mark.slow
 def test_a_batch_never_outgrows_an_entry(twin: Any) -> None:
     batch = twin.resp.WriteBatch(PREFIXES[0], 1)
     room = limits.ENTRY_SIZE_BYTES - 8

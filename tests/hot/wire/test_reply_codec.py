@@ -33,6 +33,7 @@ def replies_of(resp):
     )
 
 
+@pytest.mark.slow
 @given(data=st.data())
 def test_a_cached_reply_is_the_same_to_clients_of_both_protocols(twin, data) -> None:
     reply = data.draw(replies_of(twin.resp))
@@ -45,6 +46,7 @@ def test_a_cached_reply_is_the_same_to_clients_of_both_protocols(twin, data) -> 
     assert pure.encode(pure.decode(kept)) == kept
 
 
+@pytest.mark.slow
 @given(parts=st.lists(st.sampled_from([*b"* % & $ = : - _ 0 1 2 99".split(), b"\r\n"])))
 def test_other_bytes_are_malformed_or_a_reply(twin, parts: list[bytes]) -> None:
     with suppress(ProtocolError):

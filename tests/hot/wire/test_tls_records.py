@@ -43,6 +43,7 @@ def test_what_follows_close_notify_is_dropped_and_replies_still_leave(
     assert decrypted(client, server.encrypt(b"reply")) == b"reply"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("place", [0, 3, 6, -1])
 def test_a_changed_record_is_refused(pair: tuple[Any, Any], place: int) -> None:
     client, server = pair

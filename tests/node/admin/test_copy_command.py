@@ -69,6 +69,7 @@ def test_a_copy_has_the_rows_that_a_stalled_store_lacks() -> None:
     assert commands(world) == b"*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n1\r\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("first", "then", "survives"),
     [

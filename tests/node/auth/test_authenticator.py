@@ -239,6 +239,7 @@ def test_a_command_that_waits_needs_the_permissions_of_its_turn(world: World, co
 LIBRARY = b"#!lua name=l\nredis.register_function('f', function() return '%b' end)"
 
 
+@pytest.mark.slow
 def test_a_node_gets_newer_users_and_functions_without_the_metaserver() -> None:
     world = opened(nodes=6, replicas=3, members=3)
     admin = world.connect(4)

@@ -71,6 +71,7 @@ def test_every_blocking_command_has_its_condition() -> None:
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "push", "expected"),
     [

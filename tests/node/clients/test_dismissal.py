@@ -20,6 +20,7 @@ def test_a_node_that_is_cut_off_closes_idle_and_blocked_connections() -> None:
     assert world.connect(alone).ask("RPUSH jobs 1", "LLEN jobs") == b":1\r\n:1\r\n"
 
 
+@pytest.mark.slow
 def test_a_node_that_hears_only_a_follower_sends_its_clients_away() -> None:
     world = opened(mode="standalone")
     alone = world.others(world.leader(1))[0]
@@ -38,6 +39,7 @@ def test_cluster_mode_closes_nothing() -> None:
     assert not client.closed
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("line", ["INCR n", "EVAL \"return redis.call('INCR', 'n')\" 0"])
 def test_a_node_that_stops_first_answers_what_it_has_taken(line: str) -> None:
     world = opened(mode="standalone")

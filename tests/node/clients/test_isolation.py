@@ -33,6 +33,7 @@ def test_a_deposed_leader_does_not_answer_a_script_that_only_reads(
     assert client.received.startswith(OK + b"-TRYAGAIN")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "write",
     [b"SET k mine\r\n", b"SETRANGE k 0 mine\r\n", script("SET k mine")],
@@ -51,6 +52,7 @@ def test_exec_waits_for_a_watch_in_the_same_pipeline(
     assert client.received == OK + OK + b"+QUEUED\r\n*-1\r\n$6\r\ntheirs\r\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("offset_ms", [-HOUR_MS, 0, HOUR_MS])
 def test_scripts_run_on_the_clock_of_their_group(
     world: World, client: Conversation, offset_ms: int

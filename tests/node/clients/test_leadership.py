@@ -25,6 +25,7 @@ def test_all_nodes_hear_at_once_who_leads_now(world: World, gid: int) -> None:
     assert world.ready(gid)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("election_ticks", [3, limits.ELECTION_TICKS, 40])
 def test_commands_are_held_for_as_long_as_an_election_takes(election_ticks: int) -> None:
     world = opened(seed=3, conditions=Conditions(election_ticks=election_ticks))

@@ -105,6 +105,7 @@ def test_a_transaction_that_cannot_return_a_list_does_not_delete_it(
     assert client.ask(f"LLEN {key}") == replies(300)
 
 
+@pytest.mark.slow
 def test_few_copies_of_a_collection_share_an_entry(world: World, client: Conversation) -> None:
     """Their rows stay in memory until its end."""
     client.ask(encoded(b"RPUSH", b"{k}list", *[bytes(10_000)] * 30))

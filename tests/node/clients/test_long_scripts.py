@@ -136,6 +136,7 @@ def test_it_ends_without_effect_after_its_time(world: World, client: Conversatio
     assert answer(world, client, "EXISTS k") == b":0\r\n"
 
 
+@pytest.mark.slow
 def test_a_command_on_many_elements_gives_way(monkeypatch: pytest.MonkeyPatch) -> None:
     world = opened(nodes=1)
     client = world.connect(1)
@@ -214,6 +215,7 @@ def test_it_has_more_room(monkeypatch: pytest.MonkeyPatch, limit: str, body: str
     assert client.ask("RPUSH k a b c", script(body, b"k")) == b":3\r\n:3\r\n"
 
 
+@pytest.mark.slow
 def test_a_short_script_that_names_no_key_is_refused_without_a_leader() -> None:
     world = reopened(1, 3, 1, Conditions())
     client = world.connect(world.leader(1))

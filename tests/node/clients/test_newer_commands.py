@@ -40,6 +40,7 @@ def test_transactions_and_scripts_wait_for_version_2(monkeypatch: pytest.MonkeyP
             assert client.ask(command).startswith(b"-ERR unknown command")
 
 
+@pytest.mark.slow
 def test_a_newer_write_takes_the_fast_path_once_the_upgrade_is_finished(
     monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest
 ) -> None:

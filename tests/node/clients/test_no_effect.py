@@ -71,6 +71,7 @@ def test_a_script_cannot_catch_a_limit(client: Conversation, body: str) -> None:
     assert client.ask("GET {k}a") == UNCHANGED
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("body", REFUSALS)
 def test_a_script_that_ends_at_a_refusal_has_no_effect(client: Conversation, body: str) -> None:
     for sent in ([script(body)], ["MULTI", script(body), "EXEC"]):
@@ -113,6 +114,7 @@ def test_the_next_script_does_not_see_the_dropped_writes(
     assert other.ask() == UNCHANGED
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "commands",
     [
@@ -169,6 +171,7 @@ def test_a_limit_on_arguments_discards_the_transaction(client: Conversation) -> 
     assert client.ask("GET {k}a") == UNCHANGED
 
 
+@pytest.mark.slow
 def test_writes_and_a_cached_reply_have_to_fit_into_one_entry(client: Conversation) -> None:
     sets = [encoded(b"SET", key, bytes(7 * limits.MIB)) for key in (b"{k}a", b"{k}b")]
     reads = ["GETRANGE {k}large 0 8000000"] * 3

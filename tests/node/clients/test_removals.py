@@ -34,6 +34,7 @@ def test_expired_keys_do_not_pile_up(world: World, monkeypatch: pytest.MonkeyPat
     assert stored(world) < 25 * 50  # they may stay for a second, which is 13 ticks
 
 
+@pytest.mark.slow
 def test_entries_remove_few_keys_each(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     removed = []
     replica = world.nodes[world.leader(1)].replicas[1]

@@ -48,6 +48,7 @@ def test_a_mixed_pipeline_is_one_entry(world: World, client: Conversation) -> No
     assert log.entries == ["GET TTL SET GET EXISTS PTTL DEL"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("write", "reads", "absent", "present"),
     [
@@ -93,6 +94,7 @@ def test_a_deposed_leader_answers_no_riding_read(world: World, client: Conversat
     assert client.received == refusal % b"read" + refusal % b"write"
 
 
+@pytest.mark.slow
 def test_the_outcome_of_a_riding_read_is_never_unknown(world: World, client: Conversation) -> None:
     world.stalled.update(world.others(world.leader(1)))
     client.send(pipeline("SET k 1, GET k"))

@@ -89,6 +89,7 @@ def test_only_a_known_script_with_keys_takes_the_fast_path(client: Conversation)
     assert script_commands.find_ready(client.client, args) is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("rules", "ready"),
     [

@@ -87,6 +87,7 @@ def test_a_script_sees_the_writes_before_it(client: Conversation) -> None:
     assert replies == b"+OK\r\n:6\r\n:7\r\n$1\r\n7\r\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "script",
     [
@@ -105,6 +106,7 @@ def test_a_script_does_not_overtake_a_flush(
     assert client.ask("GET k") == b"$1\r\n1\r\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("call", ["'get', 'k'", "'mget', 'k', 'k'", "'strlen', 'k'"])
 def test_a_key_that_a_script_has_seen_expired_is_expired_in_the_log(
     world: World, client: Conversation, call: str

@@ -151,6 +151,7 @@ def test_expiry_is_seen_at_once_and_stays(world: World, client: Conversation) ->
     assert client.ask("DBSIZE", "EXISTS a", "TTL a") == b":0\r\n:0\r\n:-2\r\n"
 
 
+@pytest.mark.slow
 def test_dbsize_and_flushall_cover_all_groups_of_a_node() -> None:
     world = opened(groups=2)
     world.until(lambda: world.ready(1) and world.ready(2))

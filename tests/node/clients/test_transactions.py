@@ -105,6 +105,7 @@ def test_the_size_of_a_transaction_has_a_limit(
     assert replies.endswith(b"because of previous errors.\r\n:0\r\n")
 
 
+@pytest.mark.slow
 def test_the_reply_to_a_transaction_has_a_limit(client: Conversation) -> None:
     client.ask(encoded(b"SET", b"a", bytes(limits.VALUE_SIZE_BYTES)))
     replies = client.ask("MULTI", "SET {a}b 1", *["GET a"] * 10, "EXEC", "EXISTS {a}b")

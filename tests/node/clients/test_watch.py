@@ -78,6 +78,7 @@ def test_a_key_that_the_replica_has_forgotten_counts_as_changed(
     assert client.ask(*WRITES).endswith(NULL)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ending", ["UNWATCH", "MULTI | DISCARD", "RESET", "MULTI | EXEC x"])
 def test_the_end_of_a_watch_does_not_overtake_it(
     client: Conversation, other: Conversation, ending: str
@@ -102,6 +103,7 @@ def test_a_transaction_that_was_sent_behind_a_failed_watch_is_not_executed(
     assert client.received.endswith(NULL if pipelined else b"*1\r\n:1\r\n")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("behind", ["", "at once", "later"])
 def test_a_watch_that_no_quorum_confirms_counts_only_for_what_was_sent_before_its_error(
     world: World, client: Conversation, behind: str

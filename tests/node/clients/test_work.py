@@ -22,6 +22,7 @@ def small_budgets(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "APPLY_WORK_BYTES", 3 * len(LARGE))
 
 
+@pytest.mark.slow
 def test_a_light_write_waits_for_one_expensive_write_at_most(world: World) -> None:
     leader = world.leader(1)
     heavy = [world.connect(leader) for _ in range(10)]
@@ -48,6 +49,7 @@ def test_short_commands_that_copy_a_large_value_go_into_entries_of_their_own(
     assert replica.applied - before == 21
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("renaming", ["RENAME {k}old k", "MULTI|RENAME {k}old k|EXEC"])
 def test_copies_of_a_collection_that_is_being_renamed_go_into_entries_of_their_own(
     world: World, client: Conversation, renaming: str

@@ -165,6 +165,7 @@ def test_no_dump_is_too_large() -> None:
     assert reply == b"-ERR all libraries have 1048576 bytes at most\r\n"
 
 
+@pytest.mark.slow
 def test_all_nodes_have_a_library_whatever_happens() -> None:
     world = opened(nodes=5, replicas=3, members=0)
     away, asked = 5, 4

@@ -24,6 +24,7 @@ def test_a_replica_names_its_master() -> None:
     assert found == [b"slave", address, 6379, b"connected", 0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("nodes", "certain"), [(1, 0), (2, 1), (3, 1), (4, 2), (5, 2)])
 def test_wait_counts_the_replicas_that_certainly_have_a_write(nodes: int, certain: int) -> None:
     world = opened(nodes=nodes)

@@ -49,6 +49,7 @@ def test_all_nodes_have_loaded_or_flushed_before_the_reply(
     assert seen == [[1, 1, 1], [0, 0, 0]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("own", ["SCRIPT LOAD return", "EVAL return 0"])
 @pytest.mark.parametrize("order", [1, -1])
 def test_a_node_of_a_cluster_keeps_its_own_script_when_another_flushes(
@@ -91,6 +92,7 @@ def test_a_silent_node_only_delays_script_load(world: World, client: Conversatio
     world.until(lambda: client.received.startswith(b"$40"), ticks=15)
 
 
+@pytest.mark.slow
 def test_a_malformed_frame_about_scripts_is_refused(world: World) -> None:
     for body in (b"", b"\0", b"\7" + bytes(8)):
         with pytest.raises(ProtocolError):

@@ -125,6 +125,7 @@ def test_with_a_threshold_of_0_the_slowlog_has_reads_writes_and_all_others() -> 
     assert slow.found[0].args == [b"EVAL", b"return{}", b"1", b"k"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("timeout_s", [0, 3])
 def test_idle_connections_end_after_the_timeout(timeout_s: int) -> None:
     world = opened()

@@ -84,6 +84,7 @@ def test_patterns_of_sort_need_the_right_to_read_all_keys(client: Conversation) 
     assert client.ask("SORT_RO l GET secret*") == client.ask(script) == b"*1\r\n$1\r\nx\r\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("mode", "line", "advice"),
     [

@@ -20,6 +20,7 @@ def write(scenario: Scenario, seconds: float) -> None:
         scenario.execute([("APPEND", scenario.key)], 20.0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("nodes", [1, 3])
 @pytest.mark.parametrize("sync_us", [550_000, 1_100_000])
 def test_the_leader_stays_if_all_disks_are_slow(nodes: int, sync_us: int) -> None:
@@ -36,6 +37,7 @@ def test_the_leader_stays_if_all_disks_are_slow(nodes: int, sync_us: int) -> Non
     scenario.check_outcome()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2, 3])
 @pytest.mark.parametrize("sync_us", [550_000, 2_000_000])
 def test_an_election_ends_on_slow_disks(seed: int, sync_us: int) -> None:
@@ -77,6 +79,7 @@ def test_a_slow_leader_does_not_step_down_for_a_node_that_is_down() -> None:
     assert (scenario.leader, scenario.term) == before
 
 
+@pytest.mark.slow
 def test_balancing_gives_no_group_to_a_slow_disk() -> None:
     world, leader = led_by_one()
     world.conditions.measures_disks = True

@@ -56,6 +56,7 @@ def test_endless_overwrites_leave_a_small_log() -> None:
     assert value(world, 1) is not None
 
 
+@pytest.mark.slow
 def test_a_follower_that_was_away_for_less_than_the_retention_catches_up() -> None:
     world = opened(conditions=Conditions(retention_bytes=4 * RETENTION))
     overwrite(world, 20)
@@ -67,6 +68,7 @@ def test_a_follower_that_was_away_for_less_than_the_retention_catches_up() -> No
     world.until(lambda: value(world, away) == value(world, world.leader(1)))
 
 
+@pytest.mark.slow
 def test_a_restart_finds_most_of_it_applied() -> None:
     """What is applied again is bounded by what is logged between two flushes."""
     world = opened(conditions=Conditions(retention_bytes=RETENTION))
@@ -79,6 +81,7 @@ def test_a_restart_finds_most_of_it_applied() -> None:
         assert rows.applied()[0] > applied - 2 * (RETENTION // 4) // 50_000
 
 
+@pytest.mark.slow
 def test_what_a_crash_during_a_flush_needs_is_in_the_log() -> None:
     """A flush that never ends releases nothing, however much is logged meanwhile."""
     world = opened(conditions=Conditions(retention_bytes=RETENTION))

@@ -31,6 +31,7 @@ def world(monkeypatch: pytest.MonkeyPatch) -> World:
     return world
 
 
+@pytest.mark.slow
 def test_turns_finish_it_without_a_tick_and_then_apply_the_next_entry(world: World) -> None:
     rows = world.nodes[1].replicas[1].rows
     client = world.connect(1)

@@ -37,6 +37,7 @@ def test_each_bucket_has_a_key() -> None:
     assert [hashing.bucket_of(pubsub.key_in(it)) for it in range(BUCKETS)] == [*range(BUCKETS)]
 
 
+@pytest.mark.slow
 def test_counts_recover_from_a_lost_frame_a_crash_and_a_restart(world: World) -> None:
     def counts(count: int) -> bool:
         return ask(world, "PUBSUB NUMSUB news") == replies([b"news", count])
@@ -71,6 +72,7 @@ def test_channels_beyond_the_limit_of_counts_are_delivered_but_not_counted(
     assert messages(client) == [b"2"]
 
 
+@pytest.mark.slow
 def test_many_names_take_several_turns_and_leave_nothing_behind(world: World) -> None:
     names = [b"channel:%d" % number for number in range(3000)]
     client = world.connect(2)

@@ -38,6 +38,7 @@ def denial(entry: dict[bytes, bytes]) -> bytes:
     return b"%(context)b %(reason)b %(object)b" % entry
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("sent", "denied"),
     [
@@ -58,6 +59,7 @@ def test_the_node_of_the_client_logs_a_command(
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("sent", "denied"),
     [

@@ -11,6 +11,7 @@ from tests.sim.conversation import encoded
 from tests.sim.opening import opened
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "command", [(b"EVAL",), (b"EVAL", b"return 1", b"5"), (b"_EXEC",), (b"_EXEC", b"", b"", b"x")]
 )

@@ -49,6 +49,7 @@ def test_commands_wait_until_the_pause_ends(place: Place, world: World, mode: st
     assert not any(b"\n-" in b"\n" + client.received for client in clients.values())
 
 
+@pytest.mark.slow
 def test_a_transaction_with_scripts_that_waits_still_watches(place: Place, world: World) -> None:
     client, other = (place.connect() for _ in range(2))
     client.ask("WATCH a")
@@ -66,6 +67,7 @@ def test_paused_clients_count_as_blocked(place: Place, client: Conversation) -> 
     assert b"\r\nblocked_clients:%d\r\n" % len(READS + WRITES) in client.ask("INFO clients")
 
 
+@pytest.mark.slow
 def test_a_pause_ends_by_itself(place: Place, world: World) -> None:
     client = place.connect()
     client.send("SET a 1", "CLIENT PAUSE 2000", "SET a 2", "GET a")
@@ -75,6 +77,7 @@ def test_a_pause_ends_by_itself(place: Place, world: World) -> None:
     assert client.received == b"+OK\r\n" * 3 + b"$1\r\n2\r\n"
 
 
+@pytest.mark.slow
 def test_the_commands_of_a_connection_keep_their_order(place: Place, world: World) -> None:
     operator, client = place.connect(), place.connect()
     operator.ask("CLIENT PAUSE 60000 WRITE")
@@ -87,6 +90,7 @@ def test_the_commands_of_a_connection_keep_their_order(place: Place, world: Worl
     assert client.received == b"$-1\r\n" + counted + b":1\r\n+OK\r\n:0\r\n"
 
 
+@pytest.mark.slow
 def test_a_second_pause_only_adds_to_the_first(place: Place, world: World) -> None:
     operator, client = place.connect(), place.connect()
     operator.ask("CLIENT PAUSE 4000 ALL", "CLIENT PAUSE 1 WRITE")
@@ -161,6 +165,7 @@ def test_a_read_only_script_passes_the_paused_writes_of_others(
     assert not writer.received
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("write", ["INCR a", SCRIPT])
 def test_a_read_only_script_waits_for_the_paused_write_of_its_connection(
     place: Place, client: Conversation, write: str

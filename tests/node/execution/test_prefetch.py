@@ -15,6 +15,7 @@ def _cold(world: World, client: Conversation) -> None:
     make_cold(world, client)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("commands", "replies"),
     [
@@ -62,6 +63,7 @@ def test_the_leader_does_not_wait_for_the_rows_of_a_script(
     assert not any(waits(world))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("read_us", [1_000, 9_000_000])
 def test_a_script_runs_although_its_rows_stay_cold(
     world: World, client: Conversation, read_us: int, monkeypatch: pytest.MonkeyPatch
@@ -73,6 +75,7 @@ def test_a_script_runs_although_its_rows_stay_cold(
     assert client.received == b":1\r\n"
 
 
+@pytest.mark.slow
 def test_a_script_is_not_late_because_its_client_reads_late(
     world: World, client: Conversation
 ) -> None:
@@ -89,6 +92,7 @@ def test_a_script_is_not_late_because_its_client_reads_late(
     assert client.received == b":1\r\n:2\r\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "sent",
     [

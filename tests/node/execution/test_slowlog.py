@@ -44,6 +44,7 @@ def test_only_slow_commands_are_counted_until_a_reset(place: Place, client: Conv
     assert client.ask("SLOWLOG LEN", "SLOWLOG RESET", "SLOWLOG LEN") == b":1\r\n+OK\r\n:0\r\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "command",
     ["SET k 1 EX 100", "GET k", "MSET k 1 {k}2 2", "SCAN 0", "PUBLISH news 1", *IN_CLUSTER_MODE],

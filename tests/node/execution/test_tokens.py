@@ -107,6 +107,7 @@ def test_in_a_transaction_the_token_comes_first(client: Conversation) -> None:
     assert replies.endswith(b"because of previous errors.\r\n$-1\r\n")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [0, limits.TOKEN_BYTES + 1])
 def test_a_token_has_a_sensible_length(client: Conversation, size: int) -> None:
     error = b"-ERR a token has 1 to 128 bytes\r\n"

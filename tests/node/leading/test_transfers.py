@@ -92,6 +92,7 @@ def test_leaders_spread_over_the_nodes() -> None:
     assert [world.nodes[1].replicas[gid].raft.term for gid in (1, 2, 3)] == terms
 
 
+@pytest.mark.slow
 def test_leaders_spread_while_another_group_has_lost_its_majority() -> None:
     world, leader = led_by_one()
     lost = leader % 3 + 1

@@ -50,6 +50,7 @@ def test_nodes_of_other_versions_know_the_fields_of_reports() -> None:
     assert Report._fields == sent
 
 
+@pytest.mark.slow
 def test_an_outage_is_noted_from_its_begin_to_its_end() -> None:
     cluster = Watched(1)
     watch = cluster.watches[1]
@@ -113,6 +114,7 @@ def test_moves_are_counted_from_their_begin_to_their_end() -> None:
     assert watch.events[0].problem.what == "8192 buckets were on the move"
 
 
+@pytest.mark.slow
 def test_moves_that_end_between_two_seconds_are_counted() -> None:
     cluster = Watched(1)
     watch = cluster.watches.pop(1)

@@ -6,6 +6,8 @@ import json
 from dataclasses import replace
 from typing import Any
 
+import pytest
+
 from eraft import limits
 from eraft.metaserver.parts import Move
 from eraft.node.monitoring.node_reports import MoveProgress, Report
@@ -17,6 +19,7 @@ def overview(cluster: Watched) -> Any:
     return json.loads(Overview(cluster.world.nodes[1], cluster.watches[1]).body())
 
 
+@pytest.mark.slow
 def test_a_fault_that_a_crash_cut_short_stays_so_when_the_node_is_back() -> None:
     cluster = Watched(1, 2)
     cluster.world.nodes[2].on_free_disk(1)

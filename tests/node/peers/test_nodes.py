@@ -16,6 +16,7 @@ CHECKS = 3
 """Comparisons of the replicas in 220 ticks, at most."""
 
 
+@pytest.mark.slow
 def test_a_node_that_founded_nothing_registers_and_hosts_groups() -> None:
     world = World(nodes=5, members=3)
     world.until(lambda: all(len(node.table.nodes) == 5 for node in world.nodes.values()))
@@ -28,6 +29,7 @@ def test_a_node_that_founded_nothing_registers_and_hosts_groups() -> None:
     world.until(lambda: client.received == b"+OK\r\n$1\r\n1\r\n")
 
 
+@pytest.mark.slow
 def test_a_refused_registration_is_not_asked_for_all_the_time(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -44,6 +46,7 @@ def test_a_refused_registration_is_not_asked_for_all_the_time(
     world.until(lambda: 4 in world.nodes[1].table.nodes, 400)
 
 
+@pytest.mark.slow
 def test_no_power_cut_leads_back_before_the_config_table_that_a_node_has_acted_on() -> None:
     """Otherwise it would admit a wiped or removed node that it has refused before."""
     world = World(conditions=Conditions(flush_us=(300_000, 300_000)))

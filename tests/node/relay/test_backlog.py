@@ -40,6 +40,7 @@ def test_the_memory_is_free_once_the_client_is_gone(world, ask, stalled):
     assert held_bytes(world) == 0
 
 
+@pytest.mark.slow
 def test_the_memory_is_free_once_the_command_has_timed_out(world, stalled):
     intercept(world, FRONT, frames.RELAY)
     world.connect(FRONT).ask("INCR n")

@@ -83,6 +83,7 @@ def test_watch_sees_the_writes_of_other_nodes(world, ask):
     assert b"two databases" in ask("WATCH w", "SELECT 1", "MULTI", "INCR n", "EXEC")
 
 
+@pytest.mark.slow
 def test_a_script_sees_the_names_of_its_client(ask):
     script = b"redis.call('RPUSH', 'made', KEYS[1], KEYS[2]) return redis.call('BLPOP', 'made', 0)"
     got = ask("SELECT 2", encoded(b"EVAL", script, b"2", b"a", b"b"), "LPOP made")
@@ -183,6 +184,7 @@ def test_a_node_that_does_not_know_the_mode_takes_nothing_for_database_0():
     assert client.closed
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("count", "lingers"), [(5, False), (20, True)])
 def test_a_batch_lingers_only_for_many_clients(world, count, lingers):
     clients = [world.connect(FRONT) for _ in range(count)]

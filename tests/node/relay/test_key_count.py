@@ -2,6 +2,8 @@
 
 from random import Random
 
+import pytest
+
 from eraft.shardkv import scan
 from tests.node.relay.fronts import replies
 
@@ -9,6 +11,7 @@ CHANGES = ("SET {} v", "SET {} v PX 1", "SET {} v EX 99", "DEL {}", "PEXPIREAT {
 DIFFERENCE = "EVAL return(redis.call([[dbsize]])-#redis.call([[keys]],[[*]])) 0"
 
 
+@pytest.mark.slow
 def test_it_agrees_with_a_scan_whatever_the_transaction_has_changed(world, ask):
     random = Random(1)
     ask("SELECT 4", "SET other v", "SELECT 0")

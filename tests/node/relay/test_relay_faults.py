@@ -28,6 +28,7 @@ INCREMENTS = [
 OUTAGE_TICKS = round(limits.HOLD_LONGEST_S / limits.TICK_S) + 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("commands", INCREMENTS)
 @pytest.mark.parametrize("fault", ["death", "move", "silence"])
 def test_a_batch_whose_answer_is_lost_is_not_executed_again(world, ask, commands, fault):
@@ -44,6 +45,7 @@ def test_a_batch_whose_answer_is_lost_is_not_executed_again(world, ask, commands
     assert answer(world, client, "GET n").endswith(replies(2, b"2"))
 
 
+@pytest.mark.slow
 def test_a_batch_that_has_timed_out_cannot_come_behind_a_later_one(world, ask):
     late = intercept(world, FRONT, frames.RELAY)
     assert ask("SET k old") == b"-TIMEOUT outcome unknown\r\n"
@@ -56,6 +58,7 @@ def test_a_batch_that_has_timed_out_cannot_come_behind_a_later_one(world, ask):
     assert ask("GET k") == replies(b"new")
 
 
+@pytest.mark.slow
 def test_a_command_that_never_left_is_known_to_have_no_effect(world, ask):
     intercept(world, FRONT, frames.RELAY)
     world.connect(FRONT).ask("SET first 1")
@@ -64,6 +67,7 @@ def test_a_command_that_never_left_is_known_to_have_no_effect(world, ask):
     assert ask("SET other 1", "EXISTS k first") == OK + replies(0)
 
 
+@pytest.mark.slow
 def test_a_front_that_starts_again_with_an_earlier_clock_is_heard(world, ask):
     for _ in range(3):
         ask("INCR n")
@@ -74,6 +78,7 @@ def test_a_front_that_starts_again_with_an_earlier_clock_is_heard(world, ask):
     assert answer(world, world.connect(FRONT), "INCR n") == replies(4)
 
 
+@pytest.mark.slow
 def test_a_pop_outlasts_an_outage_and_loses_nothing(world, ask):
     ask("RPUSH l a")
     waiter = world.connect(FRONT)
@@ -84,6 +89,7 @@ def test_a_pop_outlasts_an_outage_and_loses_nothing(world, ask):
     assert answer(world, waiter) == replies([b"l", b"a"])
 
 
+@pytest.mark.slow
 def test_a_pop_is_not_repeated_for_a_client_that_has_hung_up(world, ask):
     ask("RPUSH l a")
     waiter, lost = world.connect(FRONT), intercept(world, FRONT, frames.RELAY)
@@ -95,6 +101,7 @@ def test_a_pop_is_not_repeated_for_a_client_that_has_hung_up(world, ask):
     assert ask("RPUSH l b") == replies(2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["death", "move"])
 def test_waits_keep_their_order_at_a_new_leader(world, ask, fault):
     fronts = world.others(leader_of(world))[::-1]
@@ -114,6 +121,7 @@ def test_waits_keep_their_order_at_a_new_leader(world, ask, fault):
         assert answer(world, waiter) == replies([b"l", b"%d" % number])
 
 
+@pytest.mark.slow
 def test_a_lost_wake_is_made_up_for(world, ask):
     waiter, lost = world.connect(FRONT), intercept(world, leader_of(world), frames.WAITS)
     waiter.ask("BLPOP l 0")
@@ -123,6 +131,7 @@ def test_a_lost_wake_is_made_up_for(world, ask):
     assert answer(world, waiter) == replies([b"l", b"a"])
 
 
+@pytest.mark.slow
 def test_the_waits_of_a_silent_front_end(world):
     world.connect(FRONT).ask("BLPOP l 0")
     intercept(world, FRONT, frames.WAITS)
@@ -130,6 +139,7 @@ def test_the_waits_of_a_silent_front_end(world):
     world.until(lambda: not len(shard_of(world).waits))
 
 
+@pytest.mark.slow
 def test_full_disks_refuse_writes_and_no_reads(world, ask):
     for node_id in world.ids:
         with world.acting(node_id) as node:
@@ -138,6 +148,7 @@ def test_full_disks_refuse_writes_and_no_reads(world, ask):
     assert ask("GET k") == replies(None)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("changes", [["SET ww 1"], ["SET w 1", "DEL w"], ["SET w 1", "FLUSHDB"]])
 @pytest.mark.parametrize("fault", ["death", "export", "move"])
 def test_only_a_change_of_an_absent_key_fails_its_transaction(
@@ -179,6 +190,7 @@ def test_a_later_watch_hides_no_change_of_an_absent_key_from_a_new_leader(world,
     assert ask("MULTI", "INCR n", "EXEC").endswith(b"*-1\r\n")
 
 
+@pytest.mark.slow
 def test_a_write_that_took_effect_is_not_refused_for_its_second_attempt(world, ask):
     ask("INCR n")
     leader, client = leader_of(world), world.connect(FRONT)
@@ -194,6 +206,7 @@ def test_a_write_that_took_effect_is_not_refused_for_its_second_attempt(world, a
     assert answer(world, client) == replies(2)
 
 
+@pytest.mark.slow
 def test_no_write_leaves_a_front_before_its_start_is_durable(world, monkeypatch):
     world.crash(FRONT)
     monkeypatch.setattr(Flushing, "call_flushed", lambda *_: None)

@@ -55,6 +55,7 @@ def test_a_client_that_does_not_read_gets_no_more_and_delays_nobody(world, ask):
     assert answer(world, stalled) == replies(*[VALUE] * 30)
 
 
+@pytest.mark.slow
 def test_a_long_read_delays_only_its_own_connection(world, ask, monkeypatch):
     members = [b"%d" % it for it in range(3000)]
     ask(encoded(b"RPUSH", b"l", *members))
@@ -112,6 +113,7 @@ def test_malformed_and_foreign_writes_are_not_logged(world, ask):
     assert ask("SET k v") == OK
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "commands"),
     [
@@ -130,6 +132,7 @@ def test_commands_that_are_checked_as_they_run_are_refused(world, kind, commands
     assert shard_of(world).rows.digest == digest
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [frames.RELAY, frames.RELAYED, frames.WAITS])
 def test_a_malformed_frame_ends_the_connection(world, kind):
     wait = encoded(b"SLEEP", b"1", b"16", b"0", b"x")
@@ -154,6 +157,7 @@ def test_no_key_of_a_wait_that_has_ended_counts_for_the_limit(ask, monkeypatch):
         assert ask("BLPOP a b 0.2") == b"*-1\r\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("limit", "per_pop"),
     [("RELAY_RESERVED_BYTES", limits.CACHED_ROW_BYTES), ("RELAY_CHECKED_ARGS", 3)],

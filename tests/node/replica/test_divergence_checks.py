@@ -98,6 +98,7 @@ def test_what_waits_at_a_leader_that_is_quarantined_is_answered(world: World) ->
     assert quarantined(world, gid) == [leader]
 
 
+@pytest.mark.slow
 def test_three_states_stop_the_group_and_no_other(world: World) -> None:
     for node_id in world.ids:
         gid = plant(world, node_id, b"a", b"wrong %d" % node_id)
@@ -120,6 +121,7 @@ def test_three_states_stop_the_group_and_no_other(world: World) -> None:
     assert world.leader(gid) == 0 and quarantined(world, gid) == found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("returns", [True, False])
 def test_of_two_the_third_decides_if_it_comes_in_time(world: World, returns: bool) -> None:
     gid = group_of(world, b"a")
@@ -185,6 +187,7 @@ def test_the_metaservers_group_is_checked_too(world: World) -> None:
     assert world.meta(leader, "JOIN", "10", "1", "2", "3").startswith(b"$")
 
 
+@pytest.mark.slow
 def test_a_quiet_group_is_checked_less_often_once_all_were_compared(world: World) -> None:
     gid = group_of(world, b"a")
     world.tick(4 * CHECK_TICKS)

@@ -466,6 +466,7 @@ def test_entries_are_logged_with_the_commit_index_that_came_with_them(
     assert follower.node.log.groups[GROUP].hard_state.commit == follower.raft.last_index - 1
 
 
+@pytest.mark.slow
 @every_path
 def test_no_torn_record_leaves_both_steps_of_a_change_without_their_commit_index(
     path: bool,

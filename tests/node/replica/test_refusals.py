@@ -7,6 +7,7 @@ import pytest
 from tests.sim.opening import opened
 
 
+@pytest.mark.slow
 def test_a_refusal_is_logged_once_until_there_is_a_leader(caplog: pytest.LogCaptureFixture) -> None:
     world = opened()
     leader = world.leader(1)

@@ -130,6 +130,7 @@ def test_a_node_that_lacks_the_entry_skips_it_from_its_next_start(world: World) 
     assert_recovered(world)
 
 
+@pytest.mark.slow
 def test_a_node_that_gets_a_snapshot_needs_no_setting(world: World) -> None:
     away = world.others(world.leader(1))[0]
     generation = world.nodes[away].replicas[1].rows.generation
@@ -184,6 +185,7 @@ def test_the_entry_is_named_if_a_compiled_handler_raises_within_a_run(
     assert f"group 1 is stuck at entry {index}." in caplog.text
 
 
+@pytest.mark.slow
 def test_an_entry_of_several_turns_is_logged(
     world: World, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:

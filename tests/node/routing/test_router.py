@@ -378,6 +378,7 @@ EVENTS = st.lists(
 )
 
 
+@pytest.mark.slow
 @given(EVENTS, st.sampled_from([0, 7, 8, LAST]))
 def test_whatever_happens(events: list[tuple[object, ...]], bucket: int) -> None:
     """Only a serving owner serves; no client is sent to this node, to a dead one or nowhere."""

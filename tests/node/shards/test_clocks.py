@@ -58,6 +58,7 @@ def right(lifetime: float, ttl_s: int = TTL_S) -> bool:
     return abs(lifetime - ttl_s) <= ttl_s / 100 + 2 * TICK_S
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("hours", [-3, 3])
 def test_on_a_leader_whose_clock_is_wrong(hours: int) -> None:
     world = opened()
@@ -67,6 +68,7 @@ def test_on_a_leader_whose_clock_is_wrong(hours: int) -> None:
     assert ask(world, 1, "DBSIZE") == b":0\r\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("hours", [-3, 3])
 def test_while_all_clocks_are_set_to_another_time(hours: int) -> None:
     world = opened()
@@ -79,6 +81,7 @@ def _jump(world: World, hours: int) -> None:
         world.wall_offset_ms[node_id] = world.wall_offset_ms.get(node_id, 0) + hours * HOUR_MS
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("hours", [-3, 3])
 def test_with_a_new_leader_whose_clock_is_wrong(hours: int) -> None:
     world = opened()
@@ -157,6 +160,7 @@ def test_the_time_for_which_all_nodes_were_down_counts() -> None:
     assert ask(world, world.leader(1), "TTL other") in (b":3600\r\n", b":3599\r\n")
 
 
+@pytest.mark.slow
 def test_time_goes_on_where_it_was_if_the_clocks_are_behind_after_a_restart() -> None:
     world = opened()
     _restart_all(world)

@@ -48,6 +48,7 @@ step = st.tuples(
 )
 
 
+@pytest.mark.slow
 @given(st.lists(step, max_size=40))
 def test_time_passes_as_fast_as_it_says_whatever_the_wall_clocks_do(
     steps: list[tuple[float, str, int, int | None]],

@@ -31,6 +31,7 @@ def write(world: World, keys: int) -> None:
     assert client.received == b"+OK\r\n" * 3 * keys
 
 
+@pytest.mark.slow
 def test_keys_count_at_once_where_they_are_led() -> None:
     world = opened()
     leader = world.leader(1)

@@ -37,6 +37,7 @@ def test_all_replicas_go_by_the_setting_of_the_leader() -> None:
     assert world.connect(world.leader(1)).ask("SORT l STORE l") == b":10\r\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("spare_mib", "budget_mib"), [(800, 256), (700, 128), (1, 16)])
 def test_the_smallest_disk_caps_the_budget_while_its_node_is_there(
     spare_mib: int, budget_mib: int

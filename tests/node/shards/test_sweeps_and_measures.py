@@ -24,6 +24,7 @@ def count_pages(world: World) -> int:
     return len(list(rows.scan(*layout.kind_range(rows.generation, layout.PAGE))))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("removal", ["DEL {key}", "SET {key} v PX 1", "PEXPIRE {key} 1"])
 def test_the_garbage_of_small_collections_does_not_pile_up(
     monkeypatch: pytest.MonkeyPatch, removal: str
@@ -48,6 +49,7 @@ def largest_bytes(world: World, key: bytes) -> set[int]:
     return {extent_of(head).size_bytes for head in heads}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", ["cluster", "standalone"])
 def test_a_queue_is_expensive_only_while_it_has_a_large_job(mode: str) -> None:
     world = opened(mode=mode)

@@ -609,6 +609,7 @@ def test_the_memory_of_a_key(group: Group) -> None:
     assert group.execute(b"MEMORY", b"USAGE", b"key", b"SAMPLES", b"-1") == SYNTAX_ERROR
 
 
+@pytest.mark.slow
 def test_the_work_of_one_command_is_bounded(group: Group) -> None:
     keys = ["k"] * limits.COMMAND_KEYS
     assert group.execute("EXISTS", *keys) == 0

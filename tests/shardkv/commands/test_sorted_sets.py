@@ -115,6 +115,7 @@ def test_members_that_are_only_counted_or_skipped_are_not_read(args: str) -> Non
     assert work_of(group, "ZRANGE", "k", 0, -1) > 10 * work_of(group, *args.split())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "args",
     [

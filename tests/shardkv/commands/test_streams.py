@@ -242,6 +242,7 @@ def test_commands_on_many_entries_take_several_turns(
     assert {it[3] for it in run(group, "XPENDING s g - + 99")} == {3}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("line", ["XTRIM s MAXLEN 1", "XGROUP DESTROY s g", "XPENDING s g"])
 def test_the_work_of_these_does_not_grow_with_the_entries(line: str) -> None:
     def work_bytes(count: int) -> int:

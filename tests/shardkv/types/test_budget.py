@@ -83,6 +83,7 @@ CHANGING = [
 ]
 
 
+@pytest.mark.slow
 def test_a_command_beyond_the_budget_changes_nothing_and_succeeds_with_a_larger_one(
     filled: Group,
 ) -> None:
@@ -170,6 +171,7 @@ def test_pages_that_an_earlier_entry_has_changed_count_again(filled: Group) -> N
         assert filled.entry(change, *copies("a", "b", "c")) == [0, 1, 1, EXCEEDED]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("plain", [False, True])
 def test_a_script_counts_as_its_entry_will(filled: Group, plain: bool) -> None:
     filled.configure(2 * LIST_BYTES)

@@ -166,6 +166,7 @@ def test_a_command_that_fails_has_changed_nothing(
 # Moves
 
 
+@pytest.mark.slow
 def test_a_move_takes_pages_and_garbage_along_while_they_change(filled: Group) -> None:
     source, target, rng = filled, Group(own=None), random.Random(1)
     mover = Mover(5, FIRST, LAST, source, target)
@@ -323,6 +324,7 @@ def test_a_long_read_shows_one_moment(
     group.rows.store.close()
 
 
+@pytest.mark.slow
 def test_a_transaction_of_many_small_changes_takes_several_turns(filled: Group) -> None:
     pushes = command(b"RPUSH", KEY.encode(), bytes(10_000)) + command(b"LPOP", KEY.encode())
     count = 2 * limits.APPLY_WORK_BYTES // 10_000
