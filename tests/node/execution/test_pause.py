@@ -184,3 +184,12 @@ def test_a_paused_leader_serves_other_fronts(place: Place, client: Conversation)
     place.query(place.leader, "CLIENT PAUSE 60000")
     assert client.ask("INCR a", SCRIPT) == replies(1, 2)
     assert client.ask("GET a") == replies(b"2")
+
+
+def test_a_blocking_pop_waits_as_a_write(place: Place, client: Conversation) -> None:
+    operator = place.connect()
+    operator.ask("RPUSH jobs x", "CLIENT PAUSE 60000 WRITE")
+    assert not client.ask("BLPOP jobs 0")
+    assert operator.ask("LLEN jobs") == replies(1)
+    operator.ask("CLIENT UNPAUSE")
+    assert client.received == replies([b"jobs", b"x"])

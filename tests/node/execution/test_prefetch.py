@@ -106,3 +106,18 @@ def test_the_rows_of_a_script_within_a_request_are_prefetched(
 ) -> None:
     assert client.ask(sent).endswith(b":2\r\n")
     assert not any(waits(world))
+
+
+def test_a_leader_that_steps_down_keeps_no_parked_script(
+    place: Place, world: World, client: Conversation
+) -> None:
+    node = world.nodes[place.leader]
+    node.prefetching.take_batches = list  # no thread gets to the rows
+    client.ask(SCRIPT)
+    (prefetch,) = node.prefetching._reads
+    assert prefetch.is_wanted()
+    with world.acting(place.leader):
+        node.replicas[1].raft.step_down("the test asks for it")
+        node.turn.touch(node.replicas[1])
+    world.settle()
+    assert not prefetch.is_wanted()

@@ -174,3 +174,13 @@ def test_a_script_that_is_aborted_uses_its_token(
         error = client.ask(sent)
     assert error.endswith(b"nothing was executed\r\n")
     assert client.ask(sent, "EXISTS k") == error + b":0\r\n"
+
+
+@pytest.mark.parametrize("name", ["ECHO", "PING"])
+def test_an_echo_that_is_too_large_to_cache_aborts_its_transaction(
+    client: Conversation, name: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(limits, "TOKEN_REPLIES_BYTES", 100)
+    received = client.ask("MULTI", "ERAFT.ONCE k t", "INCR k", f"{name} {'x' * 100}", "EXEC")
+    assert b"the limit with a token" in received
+    assert client.ask("EXISTS k") == b":0\r\n"
