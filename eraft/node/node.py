@@ -171,9 +171,7 @@ class Node:
         self.leadership = Leadership(
             self, self.router, self.gossip, self.disk_space, self.disk_speed, self.replicas
         )
-        self.ticking = Ticking(
-            self, self.leadership, self.disk_speed, self.prefetching, self.replicas
-        )
+        self.ticking = Ticking(self, self.leadership, self.disk_speed, self.replicas)
         self.meta = MetaClient(self.turn, self.router, self.outbox, self.random, self.request_meta)
         self.catalog = Catalog(
             ReplicaRows(self.store, NODE_GENERATION),

@@ -8,7 +8,6 @@ from collections.abc import Mapping
 from math import ceil
 
 from eraft.node.disk.disk_speed import DiskSpeed
-from eraft.node.disk.prefetching import Prefetching
 from eraft.node.leading.leadership import Leadership
 from eraft.node.replica.replica import Replica
 from eraft.node.replica.replica_host import ReplicaHost
@@ -26,13 +25,11 @@ class Ticking:
         host: ReplicaHost,
         leadership: Leadership,
         disk_speed: DiskSpeed,
-        prefetching: Prefetching,
         replicas: Mapping[int, Replica],
     ) -> None:
         self._host = host
         self._leadership = leadership
         self._disk_speed = disk_speed
-        self._prefetching = prefetching
         self._replicas = replicas
         self._ticks = 0
         self.left: deque[Replica] = deque()
@@ -49,20 +46,18 @@ class Ticking:
     def advance(self) -> None:
         """Tick the next replicas; they leave leading to better disks while this one stalls."""
         host, options = self._host, self._host.options
+        busy_s = host.journal.busy_s
+        stalled = busy_s > options.election_s
         speed, leaving = self._disk_speed, self._leadership.leaving
         for _ in range(min(len(self.left), TICK_REPLICAS)):
             replica = self.left.popleft()
             if replica.retired:
                 continue
-            busy_s = host.journal.busy_s
-            if replica.leading and replica.applied < replica.raft.commit:  # the log may be idle
-                busy_s = max(busy_s, self._prefetching.busy_s)
-            stalled = busy_s > options.election_s
             yields = stalled and speed.most_are_better(replica.members.voter_nodes, busy_s)
             replica.raft.may_campaign = not (yields or leaving)
             if yields and replica.leading:
                 logger.warning(
-                    "group %d: stepping down, this node has been waiting for the disk for %.1f s",
+                    "group %d: stepping down, the log has been waiting for the disk for %.1f s",
                     replica.gid,
                     busy_s,
                 )

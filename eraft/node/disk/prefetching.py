@@ -39,14 +39,6 @@ class Prefetching:
         self._fast_ticks = 0
         """For how long no probe has waited for the disk."""
         self._probe_due = False
-        self._progress_s = turn.now_s
-        """When a thread last finished a batch, or the first one began."""
-
-    @property
-    def busy_s(self) -> float:
-        """For how long threads have been reading without finishing a batch."""
-        is_idle = self._idle_threads == limits.PREFETCH_THREADS
-        return 0.0 if is_idle else self._turn.now_s - self._progress_s
 
     def for_read(self, prefetch: Prefetch) -> None:
         """Queue the rows of a client's read."""
@@ -87,8 +79,6 @@ class Prefetching:
             if not batch.full:
                 growing.append(batch)
         batches = [batch for batch in batches if batch.keys]
-        if self._idle_threads == limits.PREFETCH_THREADS:
-            self._progress_s = self._turn.now_s
         self._idle_threads -= len(batches)
         return batches
 
@@ -133,7 +123,6 @@ class Prefetching:
     def on_prefetched(self, batch: PrefetchBatch) -> None:
         """Called when a thread has read a batch, or failed to."""
         self._idle_threads += 1
-        self._progress_s = self._turn.now_s
         for prefetch in batch.prefetches:
             prefetch.left -= 1
             if not prefetch.left and prefetch.is_wanted():

@@ -46,7 +46,7 @@ class ShardReplica(ShardBase):
         self.expensive, self.scripts = self.proposing.expensive, self.proposing.scripts
         self.refusal_of = self.expensive.refusal_of
         self.waits = WaitQueue(self)
-        self._ownership = -1
+        self._ownership = self._applied_at_tick = -1
         self.wake_at = NEVER
         """The applied index at which a move can resume."""
         self.loads = Loads(self.turn.now_s)
@@ -61,7 +61,15 @@ class ShardReplica(ShardBase):
             self.proposing.maintain()
             self.waits.tick()
             self.scripts.end_prefetches()
+            self._probe_disk()
         super().tick()
+
+    def _probe_disk(self) -> None:
+        """Log an entry while a committed one waits for its rows: an idle log shows no stall."""
+        is_stuck = self._applied_at_tick == self.applied < self.raft.commit
+        self._applied_at_tick = self.applied
+        if is_stuck and self.read_times.slow and not (self.host.journal.busy_s or self.refusal):
+            self.want_clock()
 
     def expire(self) -> None:
         self.proposing.expire(CLUSTER_DOWN)

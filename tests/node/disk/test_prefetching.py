@@ -174,12 +174,15 @@ def test_prefetching_ends_although_some_reads_are_preempted(
     assert not times.slow
 
 
-def test_a_leader_steps_down_if_the_rows_of_a_committed_entry_do_not_come() -> None:
+@pytest.mark.parametrize("stalls", [False, True])
+def test_a_leader_that_waits_for_rows_steps_down_only_if_its_disk_stalls(stalls: bool) -> None:
     world, client = cold()
     replica = world.nodes[client.node_id].replicas[1]
     world.conditions.read_us = (9_000_000, 9_000_000)
     client.send(encoded(b"INCR", KEYS[0]))
-    world.tick(limits.ELECTION_TICKS - 1)
-    assert replica.leading and replica.applied < replica.raft.commit
-    world.tick(4)
-    assert not replica.leading
+    world.tick(3)
+    assert replica.applied < replica.raft.commit
+    if stalls:
+        world.stalled.add(client.node_id)
+    world.tick(limits.ELECTION_TICKS + 4)
+    assert replica.leading != stalls

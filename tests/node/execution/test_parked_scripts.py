@@ -1,10 +1,13 @@
 """The prefetch for a request on a write set skips no check, and is little work."""
 
+from collections import Counter
+
 import pytest
 
 from eraft._impl import frames
 from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import WRITES, Answer
+from eraft.node.relay_leader.write_set_batch import WriteSetBatch
 from eraft.shardkv import keys_read
 from tests.node.relay.fronts import deliver, intercept
 from tests.sim.conversation import encoded
@@ -30,10 +33,14 @@ def test_a_malformed_request_is_refused_while_reads_are_slow(command) -> None:
 
 
 @pytest.mark.slow
-def test_a_batch_is_not_searched_for_keys_again_with_each_short_list(monkeypatch) -> None:
+def test_only_the_beginning_of_a_batch_is_searched_for_keys(monkeypatch) -> None:
     world, seen, original = opened(mode="standalone"), [], keys_read.keys_read
     clients = [world.connect(world.leader(1)) for _ in range(40)]
-    monkeypatch.setattr(keys_read, "keys_read", lambda *it: seen.append(1) or original(*it))
+    batches, row_keys = [None], WriteSetBatch.row_keys
+    monkeypatch.setattr(WriteSetBatch, "row_keys", lambda it: batches.append(it) or row_keys(it))
+    monkeypatch.setattr(
+        keys_read, "keys_read", lambda *it: seen.append(batches[-1]) or original(*it)
+    )
     for client in clients:
         client.ask("MULTI", 500 * encoded(b"GET", b"k"), 'EVAL "return 1" 0')
         client.received = b""
@@ -41,5 +48,4 @@ def test_a_batch_is_not_searched_for_keys_again_with_each_short_list(monkeypatch
     for client in clients:
         client.send("EXEC")
     world.until(lambda: all(it.received for it in clients))
-    searched = len(seen)
-    assert searched <= 3 * 500 * len(clients)
+    assert 500 <= max(Counter(seen).values()) <= 8 * 500
