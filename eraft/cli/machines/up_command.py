@@ -15,7 +15,7 @@ from eraft import limits, schema
 from eraft.cli import address, credentials, environment, node_settings
 from eraft.cli.arguments import Commands, add_command
 from eraft.cli.files import text_files
-from eraft.cli.machines import capacity
+from eraft.cli.machines import capacity, record
 from eraft.cli.machines.up_settings import Settings, parse_machines, with_port
 from eraft.databases import MODES
 from eraft.errors import ConfigError, ProtocolError
@@ -277,7 +277,9 @@ def _check_names(settings: Settings) -> None:
         for name in settings.machines:
             schema.name(name, "--machines")
     except ProtocolError as error:
-        raise ConfigError(str(error)) from error
+        if record.read(settings.data_dir) is None:
+            raise ConfigError(str(error)) from error
+        logger.warning("%s", error)  # registered nodes serve all the same, so an upgrade goes on
 
 
 def _check_exposed(settings: Settings) -> None:

@@ -188,9 +188,9 @@ def describe(context: ServerContext, session: Session) -> bytes:
     "Lets the commands of all clients of a node wait",
     flags="admin",
     differs="ALL means commands on keys: the node goes on to answer the others itself, so that"
-    " CLIENT UNPAUSE reaches it. Scripts on keys wait as writes do, except with `_RO`. Commands"
-    " that are under way go on. The time has a limit of two hours. Expired keys are removed"
-    " meanwhile, and other nodes notice nothing",
+    " CLIENT UNPAUSE reaches it. Scripts on keys wait as writes do, except with `_RO` outside"
+    " MULTI. Commands that are under way go on. The time has a limit of two hours. Expired keys are"
+    " removed meanwhile, and other nodes notice nothing",
 )
 def _pause(context: ServerContext, _session: Session, args: Args) -> Any:
     if len(args) > 4:

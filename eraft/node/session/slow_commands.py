@@ -18,8 +18,9 @@ def note_slow(turn: Turn, duration_s: float, args: list[bytes], session: Session
 
 def _as_sent(args: list[bytes], tag: bytes) -> list[bytes]:
     if args[0] in INTERNAL:
-        first = _as_sent(next(transactions.split(args[-1]), [b""]), tag)
-        return first if args[0] == ONCE else [b"EXEC", *first]
+        parts = (it for it in transactions.split(args[-1]) if it[0] != b"ERAFT.ONCE")
+        first = _as_sent(next(parts, [b""]), tag)
+        return first if args[0] == ONCE or not first else [b"EXEC", *first]
     if args[0] in pubsub.LOGGED:
         return [args[0][1:], *args[2:4]]
     return tags.remove(ALL_COMMANDS[args[0]], args, tag) if args[0] in ALL_COMMANDS else []

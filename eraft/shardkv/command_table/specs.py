@@ -354,18 +354,16 @@ class CommandGroup:
 
 
 class CollectionCommands(CommandGroup):
-    """The commands on one type of collections, which came with version 3 of the protocols."""
+    """The commands on one type of collections. A new one declares its own `protocol`."""
 
     def read(self, line: str, since: str, summary: str, **facts: Any) -> Callable[[F], F]:
-        facts.setdefault("shape", ReplyShape.CALL)
-        return super().read(line, since, summary, protocol=features.COLLECTIONS, **facts)
+        facts = {"protocol": features.COLLECTIONS, "shape": ReplyShape.CALL, **facts}
+        return super().read(line, since, summary, **facts)
 
     def write(self, line: str, since: str, summary: str, **facts: Any) -> Callable[[F], F]:
         # The parser has to look at the size of the elements that a write returns.
-        copies = "elements" in facts
-        return super().write(
-            line, since, summary, protocol=features.COLLECTIONS, copies=copies, **facts
-        )
+        facts = {"protocol": features.COLLECTIONS, "copies": "elements" in facts, **facts}
+        return super().write(line, since, summary, **facts)
 
 
 def _help(_context: object, _session: object, args: list[bytes]) -> list[resp.Simple]:

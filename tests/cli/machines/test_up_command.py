@@ -5,7 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from eraft.cli.machines import capacity, up_command
+from eraft.cli.machines import capacity, record, up_command
+from eraft.cli.machines.agreement import Plan
 from eraft.cli.main import build_parser
 from eraft.errors import ConfigError
 from eraft.limits import MIB
@@ -188,3 +189,10 @@ def test_the_mode_may_come_from_the_environment(monkeypatch):
 def test_a_name_that_other_machines_would_refuse_is_refused_at_the_start(flag, text):
     with pytest.raises(ConfigError, match=f"^{flag}: only letters, digits"):
         settings("--machine", "m1", "--machines", "m1=127.0.0.1", "--data-dir", "d", flag, text)
+
+
+def test_a_machine_that_has_data_only_warns_of_its_zone(tmp_path, caplog):
+    record.write(tmp_path, record.Record("m1", Plan("c:1", {"m1": (1,)}, {1: "h:1"}), founded=True))
+    flags = "--machine", "m1", "--machines", "m1=127.0.0.1", "--data-dir", str(tmp_path)
+    assert settings(*flags, "--zone", "Room 1").node_settings["zone"] == "Room 1"
+    assert "--zone: only letters, digits" in caplog.text

@@ -63,8 +63,11 @@ def test_a_command_is_noted_without_its_token(place: Place, client: Conversation
     assert noted(place, place.node_id) == [("INCR k", ADDRESS, b"app")]
 
 
-def test_a_transaction_is_noted_with_its_first_command(place: Place, client: Conversation) -> None:
-    delay(place, client, "MULTI", "INCR k", "EXEC")
+@pytest.mark.parametrize("token", [[], ["ERAFT.ONCE k t"]])
+def test_a_transaction_is_noted_with_its_first_command(
+    place: Place, client: Conversation, token
+) -> None:
+    delay(place, client, "MULTI", *token, "INCR k", "EXEC")
     assert noted(place, place.node_id) == [("EXEC INCR k", ADDRESS, b"app")]
 
 
