@@ -17,6 +17,8 @@ from tests.sim.internal_errors import raise_internal_errors
 
 pytest_plugins = ["tests.client_sockets", "tests.selection"]
 
+LONGEST = ("cluster", "clients", "sim", "fuzz", "deploy")
+"""These directories come first, so that no worker is left alone with one at the end."""
 RUN_PORTS = "ERAFT_TEST_PORTS"
 MEMORY_BYTES = (4000 if "ASAN_OPTIONS" in os.environ else 400) * 1024 * 1024
 """ASan keeps freed memory in quarantine, so a collection would follow every test."""
@@ -69,6 +71,7 @@ def pytest_report_header() -> str:
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """One worker of pytest-xdist takes all tests of a directory: they share clusters."""
+    items.sort(key=lambda item: item.path.parent.name not in LONGEST)
     for item in items:
         item.add_marker(pytest.mark.xdist_group(item.path.parent.name))
 
