@@ -25,12 +25,24 @@ MEMORY_BYTES = (4000 if "ASAN_OPTIONS" in os.environ else 400) * 1024 * 1024
 
 
 def pytest_configure() -> None:
-    signal.signal(
-        signal.SIGTERM, signal.default_int_handler
-    )  # as Ctrl-C does, so that tests clean up
+    _take_signals()
     guard.start()
     raise_internal_errors()
     os.environ[PORTS_VARIABLE] = _ports_of_worker()
+
+
+def pytest_runtest_setup() -> None:
+    """Take the signals back from a node that an earlier test has run in this process.
+
+    uvloop leaves its handlers behind when it closes, and these ignore the signals.
+    """
+    _take_signals()
+
+
+def _take_signals() -> None:
+    """Let SIGTERM interrupt as Ctrl-C does, so that tests clean up."""
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, signal.default_int_handler)
 
 
 class NotCompiled:
