@@ -7,6 +7,8 @@ import json
 import os
 import shutil
 import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Self
 
@@ -34,11 +36,12 @@ class Browser:
         )
         os.close(its_input)
         os.close(its_output)
-        self._count = 0
+        self._count = self._loads = 0
         self._session: dict[str, str] = {}
         target = self.call("Target.createTarget", url="about:blank")["targetId"]
         attached = self.call("Target.attachToTarget", targetId=target, flatten=True)
         self._session = {"sessionId": attached["sessionId"]}
+        self.call("Page.enable")
 
     def __enter__(self) -> Self:
         return self
@@ -55,18 +58,28 @@ class Browser:
         message = {"id": self._count, "method": method, "params": params, **self._session}
         self._commands.write(json.dumps(message).encode() + b"\0")
         while True:
-            answer = json.loads(self._read())
+            answer = self._read()
             if answer.get("id") == self._count:
                 assert "error" not in answer, answer
                 found: dict[str, Any] = answer["result"]
                 return found
 
-    def _read(self) -> bytes:
+    def _read(self) -> dict[str, Any]:
         found = bytearray()
         while (byte := self._answers.read(1)) != b"\0":
             assert byte, "the browser has ended"
             found += byte
-        return bytes(found)
+        message: dict[str, Any] = json.loads(found)
+        self._loads += message.get("method") == "Page.loadEventFired"
+        return message
+
+    @contextmanager
+    def navigating(self) -> Iterator[None]:
+        """Wait for the page that the block opens: the one that it replaces answers nothing."""
+        loads = self._loads
+        yield
+        while self._loads == loads:
+            self._read()
 
     def open(self, url: str, width: int = 1400, scheme: str = "light") -> None:
         """Open a page in a window of this width."""

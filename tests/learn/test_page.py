@@ -89,7 +89,8 @@ def test_next_goes_through_all_lessons(browser, address):
             press(browser, "Next")
             assert now(browser) == text
         if name != [*LESSONS][-1]:
-            press(browser, "Next lesson")
+            with browser.navigating():
+                press(browser, "Next lesson")
 
 
 @pytest.mark.parametrize("width", [320, 390, 768, 1400])
