@@ -21,4 +21,5 @@ GROUP_CONFIG: Final = 4  # groups log the version and the memory budget
 MEASURED_ELEMENTS: Final = 4  # `_MEASURE` is logged, and scans count the real sizes of elements
 REPLY_PIECES: Final = 4  # leaders know all queues of long reads, and send replies in pieces
 SCRIPT_KILL: Final = 4  # it reaches all nodes
+TICKETS: Final = 4  # blocked commands are in the log, and keep what they pop until it is sent
 WRITE_RANKS: Final = 4  # nodes tell for which writes their disks have room

@@ -110,14 +110,17 @@ RELAY_BUSY_S = 0.3  # after which a leader tells that it is still at work on a b
 RELAY_SILENT_S = 1.0  # without any answer, after which a batch is sent again
 RELAY_LONG_QUEUES = 32  # for the long reads of a database: so many clients need not share one
 WATCH_SEARCH_BYTES = 16 * MIB  # of entries, in which a new leader looks for a watched key
-WAIT_RENEW_S = 2.0  # after which a node tells the leader again that a client waits
-WAIT_LEASE_S = 3.5 * WAIT_RENEW_S  # without a renewal, after which the leader drops the wait
 
 # Blocking commands
 WAIT_KEYS = 4096  # that one command waits for: the leader looks at all of them in one turn
-WAITED_KEYS = 200_000  # of all blocked clients of a node; each takes up to 2 KiB
-WAIT_CHECKS = 16  # keys with waits at which a leader looks in a tick, though nothing was added
-POP_OUTCOME_S = 7.5  # that a blocking pop waits longer for its outcome once its leader is deposed
+WAITED_KEYS = 1_000_000  # of the blocked clients of a node, or of a group; logs depend on it
+WAIT_CHECKS = 16  # consumer groups with waiters at which a leader looks in a tick
+TICKET_CALL_BYTES = 1 * MIB  # of a blocking command
+ENTRY_TICKET_BYTES = 16 * MIB  # of replies that an entry puts into tickets; logs depend on it
+TICKET_HEARTBEAT_S = 1.0  # between the messages of a front that has tickets at another node
+EVICT_WAITING_S = 3.0  # of silence, after which the tickets of a front wait no longer
+TICKET_LEASE_S = 8.0  # from a message that was answered, in which a front may send popped elements
+EVICT_FILLED_S = 10.0  # of silence, after which the elements in the tickets of a front return
 
 # Pub/sub
 SUBSCRIPTIONS_BYTES = 256 * MIB  # of a node; each takes 440 bytes and its name
@@ -449,4 +452,5 @@ assert MIN_CACHE_BYTES < NODE_BYTES, "that includes the cache"
 assert HEARTBEAT_TICKS < ELECTION_TICKS < HOLD_NO_LEADER_S / TICK_S / 2, "holds outlast elections"
 assert 0 < ANSWER_DEADLINE_S - HOLD_NO_LEADER_S < 5 - HOLD_LONGEST_S, "clients wait for 5 s"
 assert RELAY_BUSY_S < RELAY_SILENT_S < HOLD_LONGEST_S and EVENTS_PROGRESS_S < FOLLOW_AGAIN_S
+assert 2 * TICKET_HEARTBEAT_S < EVICT_WAITING_S < TICKET_LEASE_S < 0.9 * EVICT_FILLED_S
 assert SCRIPT_COMPILE_S < SCRIPT_TIME_S <= TRANSACTION_SCRIPTS_S < ELECTION_TICKS * TICK_S

@@ -34,6 +34,7 @@ LAYERS: tuple[tuple[str, ...], ...] = (
     ("node.relay_leader",),
     ("node.clients",),
     ("node.execution",),
+    ("node.tickets",),
     ("node.relay",),
     ("node.commands",),
     ("node.events",),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 
+from eraft import features
 from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed, Commands, add_command
 from eraft.cli.nodes import add_nodes, named_nodes
@@ -18,6 +19,10 @@ EXAMPLES = """
   eraft upgrade status --node 10.0.0.1:26379
   eraft upgrade finish --node 10.0.0.1:26379
 """
+REDELIVER_HINT = """
+A popped element still goes to one client at most, and can be lost with that client's node.
+For job queues, let it be delivered again in that case:
+  redis-cli CONFIG SET redeliver blocking"""
 
 
 def add_parser(commands: Commands) -> None:
@@ -59,4 +64,6 @@ def run_finish(args: argparse.Namespace) -> int:
         raise CommandFailed(f"the cluster already uses version {newest}, the newest that it knows")
     nodes.ask("META", "UPGRADE", newest)
     print(f"the cluster uses version {newest} of formats and protocols")
+    if table["protocol"] < features.TICKETS <= newest:
+        print(REDELIVER_HINT)
     return 0

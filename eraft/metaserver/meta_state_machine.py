@@ -5,7 +5,7 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import Any
 
-from eraft import limits
+from eraft import features, limits
 from eraft.databases import STANDALONE
 from eraft.errors import InvariantViolation, ProtocolError
 from eraft.metaserver import bucket_moves, formats, membership, modes, operations, table_recovery
@@ -17,7 +17,7 @@ from eraft.metaserver.operation_kinds import AccountsChange, Change, Reading
 from eraft.metaserver.parts import Group
 from eraft.metaserver.requests import RequestLog
 from eraft.metaserver.table import ConfigTable
-from eraft.metaserver.users import Accounts
+from eraft.metaserver.users import Accounts, Redeliver
 from eraft.metaserver.version_chain import VersionChain
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.types import METASERVER_GID, ReplicaAddress
@@ -135,6 +135,9 @@ class MetaStateMachine:
                 chain.append(table, None, form.table)
             chain.append(changed, table, form.table)
             self._newest = changed
+            if table.opened and table.protocol < features.TICKETS <= changed.protocol:
+                # Earlier releases have promised that an element goes to one client at most.
+                self._change_accounts(rows, operations.SetRedeliver(Redeliver.NEVER))
         return reply
 
     def _change_accounts(self, rows: ReplicaRows, wanted: AccountsChange) -> Reply:

@@ -24,7 +24,14 @@ from eraft.metaserver.operation_kinds import (
     operation,
 )
 from eraft.metaserver.parts import NODE, Bucket, Epoch, Ranges, read_mode
-from eraft.metaserver.users import Accounts, Texts, read_rules, read_texts
+from eraft.metaserver.users import (
+    Accounts,
+    Redeliver,
+    Texts,
+    read_redeliver,
+    read_rules,
+    read_texts,
+)
 from eraft.schema import U32, U63, Gid, NodeId, array, optional, whole
 from eraft.types import BUCKETS, NodeAddress
 
@@ -422,7 +429,17 @@ class SetNotifications(AccountsChange):
     flags: Text
 
     def change(self, accounts: Accounts) -> Accounts:
-        return accounts.with_notifications(self.flags)
+        return accounts.with_settings(notifications=self.flags)
+
+
+@operation()
+class SetRedeliver(AccountsChange):
+    """Choose the pops whose elements are delivered again."""
+
+    pops: Annotated[Redeliver, read_redeliver]
+
+    def change(self, accounts: Accounts) -> Accounts:
+        return accounts.with_settings(redeliver=self.pops)
 
 
 # The table

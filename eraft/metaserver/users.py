@@ -9,6 +9,7 @@ import hashlib
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
+from enum import StrEnum
 from typing import Annotated, Any, Final
 
 import orjson
@@ -195,6 +196,24 @@ def _read_users(value: object, where: str) -> dict[str, User]:
     return {name: _USER.read(it, f"user {schema.short(name)}") for name, it in users.items()}
 
 
+class Redeliver(StrEnum):
+    """The pops whose elements return to their keys if the reply may not have been sent."""
+
+    BLOCKING = "blocking"
+    ALL = "all"
+    NEVER = "never"
+    """An element goes to one client at most, and may be lost with the node of that client."""
+
+
+def read_redeliver(value: object, where: str) -> Redeliver:
+    """Return the value of `redeliver` in a JSON form."""
+    if value not in list(Redeliver):
+        raise ProtocolError(
+            f"{where}: must be of {', '.join(Redeliver)}, not {schema.short(value)}"
+        )
+    return Redeliver(str(value))
+
+
 @dataclass(slots=True, frozen=True)
 class Accounts:
     """All users and function libraries. A new cluster lets everybody in."""
@@ -211,7 +230,8 @@ class Accounts:
     deleted_library: Annotated[Text, schema.Since(2)] = ""
     """The library that was deleted last, unless others have been loaded since."""
     notifications: Annotated[Text, schema.Since(3)] = ""
-    """The flags of `notify-keyspace-events`, the one setting that all nodes share."""
+    """The flags of `notify-keyspace-events`. All nodes share this setting, and the next."""
+    redeliver: Annotated[Redeliver, read_redeliver, schema.Since(4)] = Redeliver.BLOCKING
 
     def with_user(self, name: str, rules: Iterable[str]) -> "Accounts":
         """Return the accounts after ACL SETUSER; ProtocolError says why that is refused."""
@@ -266,11 +286,10 @@ class Accounts:
             raise ProtocolError("Library not found")
         return replace(self, revision=self.revision + 1, libraries=left, deleted_library=name)
 
-    def with_notifications(self, flags: str) -> "Accounts":
-        """Return the accounts after CONFIG SET notify-keyspace-events."""
-        if flags == self.notifications:
-            return self
-        return replace(self, revision=self.revision + 1, notifications=flags)
+    def with_settings(self, **values: Any) -> "Accounts":
+        """Return the accounts after CONFIG SET."""
+        changed = replace(self, **values)
+        return self if changed == self else replace(changed, revision=self.revision + 1)
 
     def to_dict(self) -> dict[str, Any]:
         """Return the parsed JSON form."""

@@ -12,9 +12,10 @@ placement.py       creation and removal of this node's replicas
 group_recovery.py  disaster recovery of a group from one replica
 reinstate.py       reinstatement of quarantined replicas of the metaserver
 moves/             migration of buckets (hash slots) between groups
-relay_leader/      the leader's side of the relay: batches and waits of other nodes
+relay_leader/      the leader's side of the relay: batches of other nodes
 clients/           the connections of Redis clients
 execution/         the leader's work on a command, in both modes
+tickets/           blocked commands, between their front and their leader
 relay/             the front's side: commands go to the leader of their database
 commands/          server commands, which a node answers without its groups
 events/            pub/sub: messages from the logs of all groups to this node's subscribers

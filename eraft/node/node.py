@@ -50,7 +50,7 @@ from eraft.node.placement import Placement
 from eraft.node.relay.relays import Relays
 from eraft.node.relay.starts import Start
 from eraft.node.relay_leader.batch_server import BatchServer
-from eraft.node.relay_leader.wait_server import WaitServer
+from eraft.node.relay_leader.older_fronts import OlderFronts
 from eraft.node.replica.disk_space import DiskSpace
 from eraft.node.replica.proposals import Waiter
 from eraft.node.replica.replica import Replica
@@ -221,7 +221,7 @@ class Node:
         )
         self.events = self.service.events
         self.batch_server = BatchServer(self.service)
-        self.wait_server = WaitServer(turn, self.router, self.relays.messages)
+        self.older_fronts = OlderFronts(turn, self.router, channel)
         self.load = LoadMeter(turn, lambda: self.service.statistics.total)
         self.service.context.refuses_writes = lambda: self.disk_space.full
 
@@ -313,10 +313,10 @@ class Node:
         self.service.context.tick()
         if self.availability.refuses_clients:
             self.service.dismiss_clients()
-        self.service.blocked.tick(self.turn.now_s)
+        self.service.tick_blocked()
         self.service.waiting.route_again()
         self.batch_server.tick()
-        self.wait_server.tick()
+        self.older_fronts.tick()
         self.relays.tick()
         self.events.tick(self.availability.cut_off)
         self.generations.tick()
@@ -335,7 +335,8 @@ class Node:
     def left(self) -> bool:
         """Whether other nodes lead, and the commands that this one has relayed are answered."""
         clients = self.service.clients.values()
-        return self.leadership.left and all(it.answered for it in clients if it.session.standalone)
+        is_answered = all(it.answered for it in clients if it.session.standalone)
+        return self.leadership.left and is_answered and self.service.tickets.is_settled
 
     def on_peer_up(self, node_id: int) -> None:
         """Called when there is a connection to a node."""
@@ -343,6 +344,7 @@ class Node:
         self.router.on_link_up(node_id)
         self.events.exchange.begin(node_id)
         self.relays.route_again(node_id)
+        self.service.tickets.route_again(node_id)
         self.on_disk_space_changed()
         self.meta.on_leader_changed()
 
@@ -352,7 +354,7 @@ class Node:
         self.router.on_link_down(node_id)
         self.events.exchange.on_peer_down(node_id)
         self.events.fetcher.ask_again()
-        self.wait_server.on_front_lost(node_id)
+        self.service.ticket_server.on_front_lost()
         self.on_disk_space_changed()
         for replica in self.replicas.values():
             replica.on_node_unreachable(node_id)
@@ -563,7 +565,13 @@ class Node:
             self.service.batches.update(replica)
             self.service.waiting.route_soon()
             self.relays.route_again()
+            self.service.ticket_server.on_ownership_changed(replica)
+            self.service.tickets.on_ownership_changed()
+            self.service.polling.route_again()
         self.gossip.announce_soon()
+
+    def on_tickets_changed(self, gid: int) -> None:
+        self.service.ticket_server.on_applied(self.router.groups[gid])
 
     def on_batch_replaced(self, gid: int) -> None:
         self.service.batches.renew(gid)
@@ -623,6 +631,7 @@ class Node:
             self.meta.on_leader_changed()
         self.service.waiting.route_again()
         self.relays.route_again()
+        self.service.tickets.route_again()
 
     def on_disk_space_changed(self) -> None:
         """Called when the disk of this node or of a peer has passed a mark."""

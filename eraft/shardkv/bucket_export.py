@@ -5,6 +5,7 @@ from typing import NamedTuple
 from eraft.shardkv import batches, idempotency
 from eraft.shardkv.ownership import Run
 from eraft.shardkv.shard_state_machine import ShardStateMachine
+from eraft.shardkv.tickets import records
 from eraft.shardkv.types import pages, row_commands
 from eraft.shardkv.types.value_types import Command
 from eraft.storage import rows as layout
@@ -117,6 +118,8 @@ def _command(kind: int, name: bytes, row: bytes | None, clock_ms: int) -> Comman
         return row_commands.for_group(name[_NAME:], row)
     if kind in pages.KINDS:
         return pages.copy_command(kind, name, row)
+    if kind in records.KINDS:
+        return records.copy_command(kind, name, row)
     if kind == layout.BATCHES:
         return None if row is None else [batches.COPY, name, row]
     return idempotency.copy(name, row, clock_ms)

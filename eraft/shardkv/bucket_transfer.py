@@ -19,6 +19,7 @@ from eraft.shardkv import batches, bucket_recovery, events
 from eraft.shardkv.errors import parse_int
 from eraft.shardkv.idempotency import Tokens
 from eraft.shardkv.ownership import MARKED, Ownership, Run, State
+from eraft.shardkv.tickets.records import Records
 from eraft.shardkv.types import pages
 from eraft.shardkv.types.keyspace import Data, Reply
 from eraft.storage import rows as layout
@@ -154,6 +155,7 @@ class Moves:
         self._rows = rows
         self._ownership = ownership
         self._tokens = tokens
+        self._tickets = Records(rows)
         self._index = self._clock_ms = 0
         self.imports = {
             run.epoch: decode_import(rows.meta(IMPORT_NAME + b"%d" % run.epoch))
@@ -186,8 +188,8 @@ class Moves:
         """`_CHUNK epoch number cursor until pass_start index flushed last frozen rows`.
 
         The other commands of the entry are the rows: SET, `_PUT`, `_DROP`, ERAFT.RESTORE, `_ROW`,
-        `_TOKEN`, `_BATCH_ROW`. The last entry of a move ends with `_ACTIVATE`. Return the buckets
-        to which the rows belong.
+        `_TOKEN`, `_BATCH_ROW`, `_TICKET_ROW`. The last entry of a move ends with `_ACTIVATE`.
+        Return the buckets to which the rows belong.
         """
         head = ChunkHead.read(args)
         if head is None:
@@ -324,6 +326,7 @@ class Moves:
                     self._delete_all(run)
                 elif run.state == State.IMPORTING:
                     pages.abandon(self._rows, run.start, run.end, self._clock_ms)
+                    self._tickets.drop(run.start, run.end)
         self._ownership.replace(found)
         return resp.OK
 
@@ -355,6 +358,7 @@ class Moves:
         self._delete_keys(run)
         self._tokens.drop(run)
         batches.drop(self._rows, run)
+        self._tickets.drop(run.start, run.end)
 
     def _delete_keys(self, run: Run) -> None:
         self._delete(layout.DATA, run)
@@ -381,6 +385,7 @@ class Moves:
         self._delete_marks(run)
         self._tokens.drop_marks(run)
         batches.drop(self._rows, run, marks=True)
+        self._tickets.drop(run.start, run.end, marks=True)
         self._rows.delete_meta(EXPORT_NAME + b"%d" % run.epoch)
 
 

@@ -8,11 +8,13 @@ needs a lock then, and a simulation stays exact.
 import sys
 import threading
 from collections.abc import Callable, Generator
-from typing import Generic, TypeAlias, TypeVar
+from typing import Any, Generic, TypeAlias, TypeVar
 
 T = TypeVar("T")
 YieldTurn: TypeAlias = Callable[[], None]
 """Ends the slice of a fiber, and returns in the next one."""
+Steps: TypeAlias = Generator[None, None, Any]
+"""Work that may take several turns: it yields between them, and returns its result."""
 
 
 class Cancelled(BaseException):

@@ -21,6 +21,7 @@ from eraft.shardkv.command_table.specs import ALL_COMMANDS, CATEGORIES, CommandS
 from eraft.shardkv.command_table.validation import keys_with_use
 from eraft.shardkv.errors import CommandError
 from eraft.shardkv.glob_patterns import Pattern, automaton_of
+from eraft.shardkv.tickets.returns import PLAIN_POPS
 
 FAST_PATTERNS = 8  # of a user's key patterns other than `~prefix*`, those that the parser matches
 FAST_PATTERN_KEY_BYTES = 1 * limits.KIB  # longer keys are matched on the slow path
@@ -101,6 +102,9 @@ class Permissions:
         fast = plain if self.every_key or prefixes or patterns else ()
         self.fast_commands = resp.CommandTable(fast, prefixes, self.commands, patterns)
         """The commands that the parser of the user's connections admits by itself."""
+        others = [it for it in fast if it.name not in PLAIN_POPS]
+        self.fast_without_pops = resp.CommandTable(others, prefixes, self.commands, patterns)
+        """The same while all pops take tickets."""
         self.operates = all(
             spec.name in self.commands
             for spec in ALL_COMMANDS.values()

@@ -2,6 +2,7 @@
 
 from eraft.errors import ProtocolError
 from eraft.shardkv import batches, bucket_transfer, group_config, idempotency, ownership
+from eraft.shardkv.tickets import records
 from eraft.shardkv.types import pages, value_types
 from eraft.storage import rows as layout
 from eraft.types import BUCKETS
@@ -29,6 +30,8 @@ def check_row(key: bytes, row: bytes) -> None:
         idempotency.check(key[1:], row)
     elif kind == layout.BATCHES:
         batches.check(key[1:], row)
+    elif kind in records.KINDS:
+        records.check_row(kind, key[1:], row)
     elif kind in pages.KINDS:
         pages.check_row(kind, key[1:], row)
     elif kind in layout.DIRTY_MARKS.values():

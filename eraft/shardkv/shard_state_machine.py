@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator
+from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 from math import inf
 from types import GeneratorType
-from typing import Any, TypeAlias
+from typing import Any
 
 from eraft import limits
 from eraft._impl import apply, hashing, pending_replies, reply_codec, resp
@@ -24,13 +24,15 @@ from eraft.shardkv import (
 from eraft.shardkv.bucket_transfer import Import, Moves
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, spec_of
 from eraft.shardkv.errors import REPLY_TOO_LARGE, parse_int
-from eraft.shardkv.fiber import YieldTurn, in_slices
+from eraft.shardkv.fiber import Steps, YieldTurn, in_slices
 from eraft.shardkv.handlers import READS, WRITES
 from eraft.shardkv.ownership import Ownership, Run, State
 from eraft.shardkv.read_view import ReadView
 from eraft.shardkv.reply_encoder import ReplyEncoder
 from eraft.shardkv.row_checks import DATA_KEY_BYTES
 from eraft.shardkv.sweeping import Sweeper
+from eraft.shardkv.tickets import messages, records
+from eraft.shardkv.tickets.ticket_table import TicketTable
 from eraft.shardkv.types import measuring, pages
 from eraft.shardkv.types.keyspace import ClockBehind, Data, EntryUnfinished, Reply, TurnOver
 from eraft.shardkv.watching import Watched, changed
@@ -47,12 +49,10 @@ __all__ = [
     "TurnOver",
 ]
 
-Steps: TypeAlias = Generator[None, None, Any]
-"""A command that may take several turns: it yields between them, and returns its reply."""
-
 _BUCKET_HIGH = layout.PREFIX_BYTES
 _BUCKET_LOW = layout.PREFIX_BYTES + 1
 _UNKNOWN = resp.ReplyError(b"ERR unknown command in the log")
+_NO_REPLY = object()
 _MALFORMED = resp.ReplyError(b"ERR malformed _EXPIRE")
 
 _KEYED: dict[bytes, tuple[Callable[..., Any], int]] = {
@@ -100,6 +100,8 @@ class _Entry:
     """How much of a transaction or batch compiled code has executed; the rest follows at once."""
     steps: Steps | None = None
     """The command before `offset`, while it is not done."""
+    serves: bool = False
+    """Whether tickets are served after each command: not within a transaction."""
 
     def enter(self, commands: bytes) -> tuple[_Entry, list[Any] | None]:
         """Return the rest of the commands in an argument, and the replies to those before."""
@@ -138,8 +140,10 @@ class ShardStateMachine:
         self.read_budget_bytes = 0
         """The memory for reads, if that is more than the logged budget: they need no disk."""
         self._long_reads: set[ReadView] = set()
+        self.tickets = TicketTable(rows, self.ownership, self._data, self._execute_call)
+        """The blocked commands."""
         self._moves = Moves(rows, self.ownership, self.tokens)
-        self._entry = _Entry(0, b"", self.ownership.served)
+        self._entry = _Entry(0, b"", self.ownership.served, serves=True)
         self._answers = False
         """Whether somebody waits for the replies to the present entry."""
         self.failed_at: list[int] = []
@@ -150,6 +154,9 @@ class ShardStateMachine:
             b"FLUSHDB": self._flush_database,
             batches.BATCH: self._batch,
             batches.COPY: self._copy_batch,
+            messages.TICKETS: self._on_tickets,
+            messages.EVICT: self._evict,
+            records.COPY: self._copy_ticket,
             transactions.EXEC: self._exec,
             idempotency.ONCE: self._once,
             idempotency.COPY: self._copy_token,
@@ -159,7 +166,7 @@ class ShardStateMachine:
             measuring.MEASURE: self._measure,
             pages.COPY: self._copy_page,
             group_config.CONFIG: partial(group_config.execute, rows),
-            b"_OWN": partial(ownership.own, self.ownership),
+            b"_OWN": self._own,
             b"_TICK": self._tick,
             b"_CHUNK": self._chunk,
             **dict.fromkeys(bucket_transfer.COMMANDS, self._move),
@@ -204,7 +211,7 @@ class ShardStateMachine:
         """
         entry = self._entry
         if entry.index:
-            entry = self._entry = _Entry(0, b"", self.ownership.served)
+            entry = self._entry = _Entry(0, b"", self.ownership.served, serves=True)
         self.not_owned = None
         index, size_bytes, self.clock_ms, expiry_ms = apply.apply_entries(
             self.rows, entry, index, entries, self.clock_ms, replies, work_bytes
@@ -214,9 +221,9 @@ class ShardStateMachine:
         if entry.index == index:
             self._data.begin(index, self.clock_ms)
             self.rows.partial = True
-            if entry.begun:
-                self._execute_next(replies)
-                self.rows.torn = entry.steps is not None
+            if (not entry.begun or self._execute_next(replies)) and self.rows.signalled:
+                self._serve()
+            self.rows.torn = entry.steps is not None
         return index, size_bytes, self.clock_ms
 
     def begin(self, index: int, payload: bytes) -> None:
@@ -224,7 +231,7 @@ class ShardStateMachine:
         self.clock_ms = max(self.clock_ms, apply.timestamp(payload))
         self._data.begin(index, self.clock_ms)
         self.not_owned = None
-        self._entry = _Entry(index, payload, self.ownership.served)
+        self._entry = _Entry(index, payload, self.ownership.served, serves=True)
 
     def execute(self, replies: list[Any] | None, work_bytes: int) -> bool:
         """Execute commands of the entry that has begun; return whether all are done.
@@ -251,17 +258,22 @@ class ShardStateMachine:
         stop_bytes = rows.work_bytes + work_bytes
         if entry.steps is not None and not self._resume(entry.steps, replies):
             return False
+        if rows.signalled and not self._serve():
+            return False
         while entry.offset < end:
             start = entry.offset
             expiry_ms = apply.apply_fast_path(rows, entry, self.clock_ms, replies, work_bytes)
             if expiry_ms:
                 self._data.expiries.expect(expiry_ms)
-            if entry.offset == end:
-                break
-            # Compiled code may have read a large row in vain. The next turn could do the same.
-            if rows.work_bytes >= stop_bytes and entry.offset > start and not entry.begun:
-                break
-            if not self._execute_next(replies):
+            if not (rows.signalled and entry.serves) or entry.begun:
+                if entry.offset == end:
+                    break
+                # Compiled code may have read a large row in vain. The next turn could do the same.
+                if rows.work_bytes >= stop_bytes and entry.offset > start and not entry.begun:
+                    break
+                if not self._execute_next(replies):
+                    return False
+            if rows.signalled and not self._serve():
                 return False
             work_bytes = stop_bytes - rows.work_bytes
             if work_bytes <= 0 or rows.store.read_times.waited:
@@ -285,6 +297,15 @@ class ShardStateMachine:
         self._add_reply(reply, replies)
         return True
 
+    def _serve(self) -> bool:
+        """Between two commands, fill the tickets of signalled keys; False if that goes on."""
+        entry = self._entry
+        return not entry.serves or bool(entry.begun) or self._resume(self._serving(), None)
+
+    def _serving(self) -> Steps:
+        yield from self.tickets.serve()
+        return _NO_REPLY
+
     def _resume(self, steps: Steps, replies: list[Any] | None) -> bool:
         """Do the next step of a command; return whether that was the last one."""
         entry, self._answers = self._entry, replies is not None
@@ -292,7 +313,8 @@ class ShardStateMachine:
             next(steps)
         except StopIteration as end:
             entry.steps = None
-            self._add_reply(end.value, replies)
+            if end.value is not _NO_REPLY:
+                self._add_reply(end.value, replies)
             return True
         except Exception:
             self.failed_at.append(entry.offset)
@@ -467,12 +489,37 @@ class ShardStateMachine:
         known = batches.known_answer(self.rows, bucket, batch_id)
         if known is not None:
             return known
-        self._data.tag = tag
+        self._data.tag, inner.serves = tag, True
         yield from self._execute_within(inner, None if given else replies)
         self._data.tag = b""
         kept = given or batches.encode_replies(replies)
         batches.keep(self.rows, bucket, batch_id, kept)
         return kept
+
+    def _on_tickets(self, args: list[bytes]) -> Any:
+        message = messages.Message.read(args)
+        return self.tickets.on_message(message) if self._entry.served[message.head.bucket] else None
+
+    def _evict(self, args: list[bytes]) -> Any:
+        head = messages.Head.decode(args[1])
+        is_served = self._entry.served[head.bucket]
+        return self.tickets.evict(head, of_all=args[2] == b"1") if is_served else None
+
+    def _execute_call(self, tag: bytes, command: bytes) -> Steps:
+        """Execute the command of a ticket; return its reply."""
+        data, replies = self._data, list[Any]()
+        outer_tag, data.tag = data.tag, tag
+        try:
+            inner = _Entry(self._entry.index, command, self._entry.served, 0)
+            yield from self._execute_within(inner, replies)
+        except Exception:
+            self.failed_at.clear()  # no entry has it: an operator skips the command before it
+            raise
+        data.tag = outer_tag
+        return replies[0]
+
+    def _copy_ticket(self, args: list[bytes]) -> Reply:
+        return self.tickets.records.put_copy(args, self._entry.served)
 
     def _copy_batch(self, args: list[bytes]) -> Reply:
         _, name, row = args
@@ -512,6 +559,7 @@ class ShardStateMachine:
             rows.delete_range(*layout.kind_range(generation, layout.EXPIRY))
             pages.drop(rows, 0, BUCKETS - 1)
         self._moves.on_flushed(self._entry.index)
+        self.tickets.on_flushed()
         return resp.OK
 
     def _flush_database(self, args: list[bytes]) -> Reply:
@@ -521,6 +569,7 @@ class ShardStateMachine:
         bucket = hashing.bucket_of(self._data.tag)
         self._data.clear(bucket)
         self._moves.on_flushed(self._entry.index, bucket, bucket)
+        self.tickets.on_flushed(bucket)
         return resp.OK
 
     def _expire(self, args: list[bytes]) -> Reply:
@@ -552,6 +601,12 @@ class ShardStateMachine:
         if self.ownership.version != version:
             self._data.expiries.next_key = b""  # keys of buckets that are served now may be due
             self.rows.has_garbage = self.rows.has_pages
+            self.tickets.load()
+        return reply
+
+    def _own(self, args: list[bytes]) -> Reply:
+        reply = ownership.own(self.ownership, args)
+        self.tickets.load()
         return reply
 
     def _chunk(self, args: list[bytes]) -> Reply:

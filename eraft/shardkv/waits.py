@@ -11,16 +11,19 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final, Protocol
 
-from eraft._impl import resp
+from eraft._impl import resp, tree
+from eraft._impl import row_codec as codec
+from eraft.shardkv import internal_errors
 from eraft.shardkv.command_table.arguments import counted_keys
 from eraft.shardkv.commands import blocking_pops, lists, sorted_sets
 from eraft.shardkv.commands.stream_reads import StreamRead, with_last_ids
 from eraft.shardkv.errors import CommandError
-from eraft.shardkv.types.collection import Collection
 from eraft.shardkv.types.keyspace import View
-from eraft.shardkv.types.lists import List
-from eraft.shardkv.types.sorted_sets import SortedSet
-from eraft.shardkv.types.value_types import STREAM
+from eraft.shardkv.types.value_types import LIST, SORTED_SET, STREAM, WRONG_TYPE, ValueType
+from eraft.storage.replica_rows import ReplicaRows
+
+MOVES: Final = (b"BLMOVE", b"BRPOPLPUSH")
+"""The blocking commands that also add an element."""
 
 _NO_STREAM: Final = resp.ReplyError(b"UNBLOCKED the stream key no longer exists")
 _NO_GROUP: Final = resp.ReplyError(
@@ -35,18 +38,31 @@ class Unblocked(CommandError):
 class Condition(Hashable, Protocol):
     """The condition of commands at a key. Those with equal ones compete for the same elements."""
 
-    def available(self, view: View, row_key: bytes) -> int:
-        """Return how many elements are there for waiters; CommandError if they would fail."""
+    @property
+    def can_end(self) -> bool:
+        """Whether `holds` may raise `Unblocked`."""
+
+    def holds(self, view: View, row_key: bytes) -> bool:
+        """Return whether a command would get something; CommandError if it would fail."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, eq=False)
 class Elements:
-    """The condition of pops."""
+    """The condition of pops. There is one for each type, and no key of these is empty."""
 
-    kind: type[Collection]
+    type: ValueType
+    can_end = False
 
-    def available(self, view: View, row_key: bytes) -> int:
-        return len(self.kind.open(view, row_key))
+    def holds(self, view: View, row_key: bytes) -> bool:
+        if view.head(row_key) is None:
+            return False
+        if view.type_of(row_key) is not self.type:
+            raise CommandError(WRONG_TYPE)
+        return True
+
+
+_IN_LIST: Final = Elements(LIST)
+_IN_SORTED_SET: Final = Elements(SORTED_SET)
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,10 +72,14 @@ class Entries:
     id_text: bytes
     group: bytes | None
 
-    def available(self, view: View, row_key: bytes) -> int:
+    @property
+    def can_end(self) -> bool:
+        return self.group is not None
+
+    def holds(self, view: View, row_key: bytes) -> bool:
         read = StreamRead([view.name_of(row_key)], [self.id_text], group=self.group)
         try:
-            return read.count_ready(view, 0)
+            return read.count_ready(view, 0) > 0
         except CommandError:
             if self.group is None:
                 raise
@@ -72,35 +92,39 @@ class BlockingRequest:
     """A blocking command, and what it waits for."""
 
     args: list[bytes]
+    """Those of a pop have 0 as timeout, so that the workers of a queue make equal commands."""
     timeout_ms: int
     """0 for none."""
     conditions: list[tuple[bytes, Condition]]
     """With their keys; one of them is enough."""
-    demand: int = 1
-    """The most that the command takes from a key."""
     resolve_ids: Callable[[View], BlockingRequest] | None = None
     """Set if the command depends on the keys as they are when it begins: returns the command that
     means the same from then on, or raises CommandError."""
 
+    def row_conditions(self, prefix: bytes) -> tuple[tuple[bytes, Condition], ...]:
+        """Return the conditions with the keys of their DATA rows, each pair once."""
+        return tuple({(codec.data_key(prefix, key), it): None for key, it in self.conditions})
 
-def _pop(kind: type[Collection], args: list[bytes]) -> BlockingRequest:
-    return BlockingRequest(args, blocking_pops.to_timeout_ms(args[-1]), _elements(kind, args[1:-1]))
+
+def holds(rows: ReplicaRows, clock_ms: int, row_key: bytes, condition: Condition) -> bool:
+    """Return whether a command is worth executing; CommandError if it would fail."""
+    try:
+        return condition.holds(View(rows, clock_ms, clock_ms), row_key)
+    except (tree.DamagedTree, *internal_errors.BUGS):
+        return True  # the command says what is wrong
 
 
-def _move(args: list[bytes]) -> BlockingRequest:
-    return BlockingRequest(args, blocking_pops.to_timeout_ms(args[-1]), _elements(List, args[1:2]))
+def _pop(condition: Condition, keys: slice, args: list[bytes]) -> BlockingRequest:
+    conditions = [(key, condition) for key in args[keys]]
+    return BlockingRequest([*args[:-1], b"0"], blocking_pops.to_timeout_ms(args[-1]), conditions)
 
 
 def _pop_many(
-    kind: type[Collection], ends: tuple[bytes, bytes], args: list[bytes]
+    condition: Condition, ends: tuple[bytes, bytes], args: list[bytes]
 ) -> BlockingRequest:
-    pop, timeout_ms = blocking_pops.read_pop(args, ends)
-    return BlockingRequest(args, timeout_ms, _elements(kind, counted_keys(args, 2)), pop.max_count)
-
-
-def _elements(kind: type[Collection], keys: list[bytes]) -> list[tuple[bytes, Condition]]:
-    condition = Elements(kind)
-    return [(key, condition) for key in keys]
+    _, timeout_ms = blocking_pops.read_pop(args, ends)
+    conditions = [(key, condition) for key in counted_keys(args, 2)]
+    return BlockingRequest([args[0], b"0", *args[2:]], timeout_ms, conditions)
 
 
 def _read(args: list[bytes]) -> BlockingRequest | None:
@@ -110,10 +134,8 @@ def _read(args: list[bytes]) -> BlockingRequest | None:
     conditions: list[tuple[bytes, Condition]] = [
         (key, Entries(text, read.group)) for key, text in zip(read.keys, read.ids, strict=True)
     ]
-    if read.group is not None:
-        return BlockingRequest(args, read.block_ms, conditions, read.max_count)
     resolve_ids = partial(_resolve_ids, args) if b"$" in read.ids else None
-    return BlockingRequest(args, read.block_ms, conditions, 0, resolve_ids)
+    return BlockingRequest(args, read.block_ms, conditions, resolve_ids)
 
 
 def _resolve_ids(args: list[bytes], view: View) -> BlockingRequest:
@@ -123,14 +145,11 @@ def _resolve_ids(args: list[bytes], view: View) -> BlockingRequest:
 
 
 BLOCKING_COMMANDS: Final[dict[bytes, Callable[[list[bytes]], BlockingRequest | None]]] = {
-    b"BLPOP": partial(_pop, List),
-    b"BRPOP": partial(_pop, List),
-    b"BLMOVE": _move,
-    b"BRPOPLPUSH": _move,
-    b"BLMPOP": partial(_pop_many, List, lists.ENDS),
-    b"BZPOPMIN": partial(_pop, SortedSet),
-    b"BZPOPMAX": partial(_pop, SortedSet),
-    b"BZMPOP": partial(_pop_many, SortedSet, sorted_sets.ENDS),
+    **dict.fromkeys((b"BLPOP", b"BRPOP"), partial(_pop, _IN_LIST, slice(1, -1))),
+    **dict.fromkeys(MOVES, partial(_pop, _IN_LIST, slice(1, 2))),
+    **dict.fromkeys((b"BZPOPMIN", b"BZPOPMAX"), partial(_pop, _IN_SORTED_SET, slice(1, -1))),
+    b"BLMPOP": partial(_pop_many, _IN_LIST, lists.ENDS),
+    b"BZMPOP": partial(_pop_many, _IN_SORTED_SET, sorted_sets.ENDS),
     b"XREAD": _read,
     b"XREADGROUP": _read,
 }

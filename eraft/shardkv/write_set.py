@@ -6,11 +6,19 @@ from typing import cast
 from eraft import limits
 from eraft._impl import fast_calls, key_index
 from eraft._impl import row_codec as codec
-from eraft.shardkv.types.keyspace import Data
+from eraft.shardkv.command_table.specs import spec_of
+from eraft.shardkv.handlers import READS, WRITES
+from eraft.shardkv.tickets import lines
+from eraft.shardkv.tickets.records import Ticket
+from eraft.shardkv.tickets.ticket_table import encode_reply
+from eraft.shardkv.types.keyspace import Data, Reply, TurnOver
 from eraft.shardkv.types.value_types import extent_of
 from eraft.storage import rows as layout
 from eraft.storage.cache import Head
 from eraft.storage.replica_rows import ReplicaRows, StateStore
+
+SERVED_TICKETS = 256  # on one write set
+SERVED_BYTES = limits.ENTRY_TICKET_BYTES // 16  # of their replies: replicas fill all of these
 
 
 class WriteSet(Data):
@@ -18,6 +26,8 @@ class WriteSet(Data):
 
     __slots__ = (
         "_absences",
+        "_served",
+        "_served_bytes",
         "cleared",
         "expired_ms",
         "fast",
@@ -48,6 +58,8 @@ class WriteSet(Data):
         self.expired_ms = 0
         """The latest expiry time of a key that a command has found expired."""
         self._absences: dict[bytes, int] = {}
+        self._served: set[Ticket] = set()
+        self._served_bytes = 0
 
     @property
     def size_bytes(self) -> int:
@@ -67,6 +79,32 @@ class WriteSet(Data):
         self.limit_work(limits.TRANSACTION_WORK_BYTES)
         self.fast.left_bytes = self.fast_bytes
         self._absences = {}
+
+    def serve(self) -> bool:
+        """Execute the tickets that replicas will fill behind the last request, without a reply.
+
+        Return False if that is too much: then no further request may use the write set.
+        """
+        if self.rows.signalled and self._served_bytes < SERVED_BYTES:
+            tag = self.tag
+            self.limit_work(limits.APPLY_WORK_BYTES)
+            try:
+                for ticket in lines.ready(self.rows, self.clock_ms, self._served):
+                    self._served.add(ticket)
+                    reply_bytes = len(encode_reply(self._execute(ticket)))
+                    self._served_bytes += max(reply_bytes, SERVED_BYTES // SERVED_TICKETS)
+                    if self._served_bytes >= SERVED_BYTES:
+                        break
+            except TurnOver:
+                self._served_bytes = SERVED_BYTES
+            self.tag = tag
+        return self._served_bytes < SERVED_BYTES
+
+    def _execute(self, ticket: Ticket) -> Reply:
+        self.tag, args = ticket.call.tag, ticket.call.args
+        if args[0] in READS:
+            return READS[args[0]](self, args)
+        return WRITES[args[0]](self, args, codec.data_key(self.prefix, spec_of(args).key_of(args)))
 
     def clear(self, bucket: int) -> None:
         super().clear(bucket)
@@ -128,7 +166,7 @@ def new_write_set(rows: ReplicaRows, index: int, clock_ms: int) -> WriteSet:
     above = ReplicaRows(cast(StateStore, _Beneath(rows)), rows.generation)
     above.late_expiries = rows.late_expiries
     above.protocol, above.budget_bytes = rows.protocol, rows.budget_bytes
-    above.has_pages = True
+    above.has_pages, above.awaited = True, rows.awaited
     above.key_index.cursor = None  # `fast` lets it know the keys that it uses
     above.key_index.absent = rows.key_index.absent  # a deletion on the write set counts at once
     data = WriteSet(above, fast_calls.FastCalls(above, rows, index, clock_ms), rows.key_index)

@@ -4,7 +4,7 @@ from bisect import bisect_left
 from collections import defaultdict, deque
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
-from typing import Generic, Protocol, TypeAlias, TypeVar, cast
+from typing import Any, Generic, Protocol, TypeAlias, TypeVar, cast
 
 from eraft import features, limits
 from eraft._impl import key_index, row_slices, shared_state, tree
@@ -109,10 +109,10 @@ class ReplicaRows(shared_state.RowsBase):
         """Whether there may be GARBAGE rows that no sweep is under way for."""
         self.new_pages = 0
         """How many PAGE rows were added since the leader looked last."""
-        self.awaited: dict[bytes, object] = {}
-        """The keys of the DATA rows on which clients are blocked."""
+        self.awaited: dict[bytes, Any] = {}
+        """By the key of a DATA row: the tickets that wait for it. See `shardkv.tickets.lines`."""
         self.signalled: dict[bytes, None] = {}
-        """The awaited keys whose collections were written, until their clients are woken."""
+        """The awaited keys that were written, until their tickets are served."""
         self.events: defaultdict[int, list[list[bytes]]] = defaultdict(list)
         """By index of their entry: see `shardkv.events`. The replica moves them to its ring."""
         self.marked: list[Range] = []

@@ -61,8 +61,13 @@ snapshot has them, so they are not in `KINDS`."""
 BATCHES = 16
 """u16 bucket, u64 node -> u64 start, u64 number and the replies of the last batch that this node
 has relayed: see `eraft.shardkv.batches`."""
+TICKETS = 18
+"""u16 bucket, u32 slot -> a blocked command: see `eraft.shardkv.tickets.records`."""
+SESSIONS = 20
+"""u16 bucket, u64 node -> the last message of that node about its tickets."""
 
-DIRTY_MARKS = {DATA: DIRTY, PAGE: 7, TOKENS[0]: 10, TOKENS[1]: 11, GARBAGE: 13, BATCHES: 17}
+DIRTY_MARKS = {DATA: DIRTY, PAGE: 7, TOKENS[0]: 10, TOKENS[1]: 11, GARBAGE: 13}
+DIRTY_MARKS |= {BATCHES: 17, TICKETS: 19, SESSIONS: 21}
 """The kinds whose rows move with their bucket, each with the kind of its dirty marks. The cursor of
 a move relies on their ascending order."""
 

@@ -92,6 +92,9 @@ class Conversation:
         data = self.client.replies.take()
         self.client.count_memory(0)
         world = self._world
+        if self.client.replies.receipts:
+            self.client.replies.confirm()
+            world.wake(self.node_id)
         if world.on_output is not None:
             world.on_output(self.node_id, data)
         if world.conditions.read_bytes:

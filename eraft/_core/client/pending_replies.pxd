@@ -42,6 +42,7 @@ cdef class Queue:
     cdef public Counts counts
     cdef public bint closed
     cdef public list output
+    cdef public list receipts
     cdef public Py_ssize_t size_bytes
     cdef public Py_ssize_t recount_above_bytes
     cdef public Py_ssize_t taken

@@ -148,6 +148,7 @@ cdef class Queue:
         self.on_exception = on_exception
         self.read_errors = {}
         self.output = []
+        self.receipts = []
         self._pending = []
 
     def __len__(self):

@@ -267,6 +267,8 @@ cdef class Sockets:
         client_input = socket.client_input
         if client_input is None or socket.unsent_bytes or client_input.replies.counted:
             return False
+        if client_input.replies.receipts:
+            return False
         if not client_input.replies.output:
             return True
         data = client_input.replies.take()

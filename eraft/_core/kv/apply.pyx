@@ -52,7 +52,7 @@ cdef const unsigned char *_apply(
             if replies is not None:
                 replies.append(reply)
             pos = next_pos
-            if key.fetched and key._rows.store.read_times.waited:
+            if key.signalled or (key.fetched and key._rows.store.read_times.waited):
                 break
     except SlowPath:
         pass
@@ -119,7 +119,7 @@ def apply_entries(
         except BaseException:
             entry.index = index  # the operator has to know which entry of the run it is
             raise
-        if stop != payload + header.size:
+        if stop != payload + header.size or key.signalled:
             entry.index = index
             entry.payload = PyBytes_FromStringAndSize(<const char *>payload, header.size)
             entry.offset = stop - payload

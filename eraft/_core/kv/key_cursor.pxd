@@ -33,6 +33,8 @@ cdef class Key:
     cdef Py_ssize_t reply_bytes
     # Whether a row was read from the store, which counts work of its own.
     cdef bint fetched
+    # Whether a command has written a key on which tickets wait. Python has to serve them.
+    cdef bint signalled
     # See `eraft._pure.kv.apply.Entry`.
     cdef tuple begun
     # See `eraft._pure.kv.apply.Entry`; None outside of entries.

@@ -297,6 +297,7 @@ cdef class Key:
         self._put(row, self.expiry_ms, tree.largest_bytes > _large_row and tree.is_paged())
         if self._awaited and self._row_key in self._awaited:
             self._rows.signalled[self._row_key] = None
+            self.signalled = True
         return 0
 
     cdef int write_pages(self) except -1:

@@ -173,6 +173,8 @@ cdef list _execute_all(Key key, const Bulk *commands, bint is_batch):
             if replies is not None:
                 replies.append(reply)
             pos = next_pos
+            if is_batch and key.signalled:
+                raise SlowPath
     except SlowPath:
         if pos > commands.data or key.begun is not None:
             key.begun = pos - commands.data, replies, key.begun

@@ -165,6 +165,7 @@ class Queue:
         "on_ridden",
         "output",
         "read_errors",
+        "receipts",
         "recount_above_bytes",
         "riding",
         "size_bytes",
@@ -193,6 +194,8 @@ class Queue:
         self.closed = False
         """Whether replies are dropped."""
         self.output: list[bytes] = []
+        self.receipts: list[Callable[[bool], None]] = []
+        """Each is called once: with True when the kernel has all output, or else with False."""
         self.size_bytes = 0
         """The size of the replies that wait."""
         self.recount_above_bytes = 0

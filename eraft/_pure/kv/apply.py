@@ -13,6 +13,7 @@ knows no such commands. Their arguments are described where they are executed:
     _SWEEP, _ROW                          `eraft.shardkv.types.pages`
     _MEASURE                              `eraft.shardkv.types.measuring`
     _PUBLISH, _SPUBLISH                   `eraft.shardkv.pubsub`
+    _TICKETS, _EVICT, _TICKET_ROW         `eraft.shardkv.tickets`
     _CONFIG                               `eraft.shardkv.group_config`
     _OWN                                  `eraft.shardkv.ownership`
     _EXPORT, _FREEZE, _RELEASE, _RESUME   `eraft.shardkv.bucket_transfer`: the source of a move
@@ -104,6 +105,7 @@ def apply_fast_path(
 
     Compiled code has compiled handlers for all fast-path writes. Here there is only SET without
     options: through its declared function it would cost a node in pure Python 1.8 times as much.
+    Compiled code stops behind a command that adds to `rows.signalled`, also within a batch.
 
     Args:
         rows: What the commands change.
@@ -158,7 +160,7 @@ def apply_entries(
 
     Args:
         rows: What the commands change.
-        entry: Set to the entry that is done in part, if there is one.
+        entry: Set to the entry that is done in part or has signalled a key, if there is one.
         index: The index of the first entry.
         entries: As `EntryLog.slice` returns them.
         clock_ms: The time by the log's clock.

@@ -76,6 +76,10 @@ SCRIPTS: Final = 21
 """A change of the script cache, or its confirmation: `eraft.node.commands.script_broadcast`."""
 NEXT_PIECE: Final = 22
 """A front asks for more of a large reply: `eraft.node.relay.relay_frames`."""
+TICKETS: Final = 23
+"""A front's message about its blocked clients: `eraft.node.tickets.ticket_frames`."""
+TICKETED: Final = 24
+"""The leader's answer, or the replies of tickets: see `ticket_frames`."""
 
 FRAME_HEADER_BYTES: Final = 8
 """Length and checksum; the kind is the first byte after this header."""

@@ -20,7 +20,7 @@ from eraft.cli.elections import is_permanent, through_elections
 from eraft.cli.nodes import Nodes
 from eraft.cli.status import status_report
 from eraft.errors import EraftError
-from eraft.metaserver.users import DEFAULT, Accounts, User
+from eraft.metaserver.users import DEFAULT, Accounts, Redeliver, User
 from eraft.types import METASERVER_GID
 
 _USER: Final = "eraft-restore-"
@@ -202,6 +202,8 @@ def _restore_accounts(
             sender.load_library(library.code.encode("latin-1"))
     if flags := accounts.notifications:
         through_elections(lambda: sender.call("CONFIG", "SET", "notify-keyspace-events", flags))
+    if (pops := accounts.redeliver) is not Redeliver.BLOCKING:
+        through_elections(lambda: sender.call("CONFIG", "SET", "redeliver", pops.value))
     # The password of `default` comes last: the operator may need it for a rerun.
     for name, user in sorted(accounts.users.items(), key=lambda it: it[0] == DEFAULT):
         _change_users(operator, "SETUSER", name.encode("latin-1"), *_rules(user))

@@ -229,6 +229,10 @@ class RespConnection(NodeConnection, sockets.Endpoint, asyncio.BufferedProtocol)
                 data = replies.take()
                 if data and not transport.is_closing():
                     transport.write(data)
+            if replies.receipts and not (
+                transport.is_closing() or transport.get_write_buffer_size()
+            ):
+                self.on_sent()
             if replies.counted or transport.get_write_buffer_size():
                 self.count_memory()
             if self.closing:
@@ -236,6 +240,12 @@ class RespConnection(NodeConnection, sockets.Endpoint, asyncio.BufferedProtocol)
             self._read_on_if_possible()
         except Exception as error:
             self.close_on_error(error)
+
+    def on_sent(self) -> None:
+        """Called when the kernel has all that was written."""
+        if self.open and self.conversation.replies.receipts:
+            self.conversation.replies.confirm()
+            self.shell.schedule()
 
     def resume_reading(self) -> None:
         """Resume reading: others had their turn since this connection filled the receive buffer."""
@@ -316,6 +326,7 @@ class ClientConnection(RespConnection):
 
     def close_conversation(self) -> None:
         self.shell.node.disconnect(self.conversation)
+        self.shell.schedule_if_needed()
 
 
 class Traffic:

@@ -159,6 +159,7 @@ class PlainTransport(sockets.Socket):
                 break
             self._unsent.popleft()
         if not self._unsent:
+            self.connection.on_sent()
             self._watch()
             if self._closing:
                 self._finish()

@@ -18,18 +18,18 @@ from eraft import limits
 from eraft._impl import connection_input, resp
 from eraft.node.auth.authenticator import BEHIND
 from eraft.node.clients import (
-    blocking_commands,
     idempotent_requests,
     publish_commands,
     subscribe_commands,
     transaction_commands,
 )
 from eraft.node.clients.authorization import authorize
+from eraft.node.clients.blocking import blocked_command
 from eraft.node.clients.client_states import DONE, METASERVER_ASKED
 from eraft.node.clients.cluster import key_commands, keyspace_scans, script_commands
 from eraft.node.clients.connection import Connection, Held
 from eraft.node.clients.service import Service
-from eraft.node.clients.standalone import relayed_blocking, relayed_commands
+from eraft.node.clients.standalone import relayed_commands
 from eraft.node.commands import dispatch, transactions
 from eraft.node.commands.context import Later
 from eraft.node.commands.error_texts import NO_REPLY
@@ -41,6 +41,7 @@ from eraft.node.session.session import Session
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind
 from eraft.shardkv.errors import error, is_limit_error
+from eraft.shardkv.tickets.returns import PLAIN_POPS
 from eraft.shardkv.waits import BLOCKING_COMMANDS
 
 Handler: TypeAlias = Callable[[Connection, CommandSpec, list[bytes], float], None]
@@ -267,16 +268,13 @@ _HANDLERS: Final[dict[Kind, Handler]] = {
 }
 _HANDLERS_BY_NAME: Final[dict[bytes, Handler]] = {
     b"WATCH": transaction_commands.watch,
-    **dict.fromkeys(BLOCKING_COMMANDS, blocking_commands.execute),
+    **dict.fromkeys(PLAIN_POPS, blocked_command.execute_pop),
+    **dict.fromkeys(BLOCKING_COMMANDS, blocked_command.execute),
 }
 """The commands that need more than the handler of their kind."""
 _CLUSTER: Final = _HANDLERS_BY_NAME, _HANDLERS
 _STANDALONE: Final[tuple[dict[bytes, Handler], dict[Kind, Handler]]] = (
-    {
-        **_HANDLERS_BY_NAME,
-        b"FLUSHALL": relayed_commands.flush_all,
-        **dict.fromkeys(BLOCKING_COMMANDS, relayed_blocking.execute),
-    },
+    {**_HANDLERS_BY_NAME, b"FLUSHALL": relayed_commands.flush_all},
     {
         **_HANDLERS,
         Kind.READ: relayed_commands.execute,

@@ -12,6 +12,7 @@ from typing import Any, TypeAlias
 
 from eraft import databases, limits
 from eraft._impl import connection_input, pending_replies, resp
+from eraft.metaserver.users import Redeliver
 from eraft.node.auth.authenticator import Account
 from eraft.node.clients.client_states import (
     BLOCKED,
@@ -213,7 +214,10 @@ class Connection(connection_input.ConnectionInput):
         parser.table, self.allowed = _NO_COMMANDS, frozenset()
         if account is not None and authenticator.admits(account) and not self.provisional:
             permissions = account.permissions
-            parser.table = permissions.fast_commands
+            takes_tickets = self.service.context.redeliver is Redeliver.ALL
+            parser.table = (
+                permissions.fast_without_pops if takes_tickets else permissions.fast_commands
+            )
             self.allowed = permissions.unrestricted
         parser.discards = account is not None or not authenticator.accounts
         if not parser.discards:

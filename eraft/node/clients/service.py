@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections import Counter
 
-from eraft.node.clients.blocked_clients import BlockedClients
+from eraft.metaserver.users import Redeliver
+from eraft.node.clients.blocking.blocked_clients import BlockedClients
+from eraft.node.clients.blocking.polling import Polling
 from eraft.node.clients.cluster.redirects import Redirects
 from eraft.node.clients.cluster.write_batches import WriteBatches
 from eraft.node.clients.waiting_clients import WaitingClients
@@ -19,6 +21,8 @@ from eraft.node.routing.router import Router
 from eraft.node.session.connected_client import ConnectedClient
 from eraft.node.session.reply_queue import ClientMemory, ReplyQueue, do_nothing
 from eraft.node.shards.shard_base import ShardHost
+from eraft.node.tickets.front import Front
+from eraft.node.tickets.ticket_server import TicketServer
 from eraft.shardkv import scan
 
 
@@ -88,6 +92,30 @@ class Service:
         self.relays = relays
         relays.is_stalled = self.is_stalled
         relays.on_batch_drained = self.waiting.on_batch_drained
+        self._init_blocking(availability)
+
+    def _init_blocking(self, availability: Availability) -> None:
+        turn, router, relays, context = self.turn, self.router, self.relays, self.context
+        self.tickets = Front(
+            turn, router, relays.channel, relays.start, lambda: context.redeliver is Redeliver.NEVER
+        )
+        self.ticket_server = TicketServer(
+            turn,
+            router,
+            relays.channel,
+            self.tickets.sessions,
+            availability.is_connected,
+            self.waiting.wait_for_batch,
+        )
+        self.polling = Polling(router, relays, context.pause.stops)
+        context.count_tickets = self.ticket_server.count
+
+    def tick_blocked(self) -> None:
+        """Let one tick pass for blocked commands, as their front and as their leader."""
+        self.blocked.tick(self.turn.now_s)
+        self.tickets.tick()
+        self.ticket_server.tick()
+        self.polling.tick()
 
     def is_stalled(self, replies: ReplyQueue) -> bool:
         """Return whether a connection has no room for further replies."""
@@ -103,13 +131,8 @@ class Service:
             client.sync_session()
 
     def count_waits(self) -> int:
-        """Return how many blocking commands wait in the queues of the groups led here.
-
-        In standalone mode these are the commands of this node's clients instead.
-        """
-        if self.router.standalone:
-            return len(self.relays.waits)
-        return sum(len(shard.waits) for shard in self.batches.led)
+        """Return how many blocking commands of this node's clients have begun to wait."""
+        return self.tickets.waiting + self.polling.waiting
 
     def _count_keys(self) -> tuple[int, int]:
         """Return how many keys the groups led here have, and how many of these expire."""

@@ -4,15 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from eraft import features, limits
 from eraft._impl import resp
 from eraft.databases import DATABASES
-from eraft.metaserver.operations import SetNotifications
+from eraft.metaserver.operation_kinds import AccountsChange
+from eraft.metaserver.operations import SetNotifications, SetRedeliver
+from eraft.metaserver.users import Redeliver
 from eraft.node.commands import accounts_change
 from eraft.node.commands.context import Args, Later, ServerContext
-from eraft.node.commands.settings import NOTIFICATIONS
+from eraft.node.commands.settings import NOTIFICATIONS, REDELIVER
 from eraft.node.session.session import Session
 from eraft.shardkv.command_table.specs import CommandGroup
 from eraft.shardkv.errors import SYNTAX_ERROR
@@ -22,6 +24,32 @@ _config = CommandGroup("server", flags="admin noscript loading stale")
 _config.container("CONFIG", "2.0.0", "settings")
 
 _STANDALONE: Final = {b"cluster-enabled": b"no", b"databases": b"%d" % DATABASES}
+
+
+class _Shared(NamedTuple):
+    """A setting of the whole cluster."""
+
+    value: Callable[[ServerContext], str]
+    operation: Callable[[str], AccountsChange]
+    protocol: int
+    lacking: bytes
+    """What older clusters lack."""
+
+
+_SHARED: Final = {
+    NOTIFICATIONS: _Shared(
+        lambda context: context.authenticator.copy.notifications,
+        SetNotifications,
+        features.EVENTS,
+        b"keyspace events",
+    ),
+    REDELIVER: _Shared(
+        lambda context: context.redeliver,
+        lambda value: SetRedeliver(Redeliver(value)),
+        features.TICKETS,
+        b"redeliveries",
+    ),
+}
 
 
 @_config.local(
@@ -37,7 +65,7 @@ def _config_get(context: ServerContext, session: Session, args: Args) -> Any:
         return resp.ReplyError(b"ERR too many patterns, or too long ones")
     context.add_work(size_bytes * limits.PATTERN_WORK_PER_BYTE)
     settings = context.settings.values | (_STANDALONE if session.standalone else {})
-    settings[NOTIFICATIONS] = context.authenticator.copy.notifications.encode()
+    settings |= {name: it.value(context).encode() for name, it in _SHARED.items()}
     found: dict[bytes, bytes] = {}
     for arg, pattern in zip(args[2:], patterns, strict=True):
         if pattern in settings:
@@ -57,7 +85,8 @@ def _config_get(context: ServerContext, session: Session, args: Args) -> Any:
     tips="request_policy:all_nodes response_policy:all_succeeded",
     differs="changes `timeout`, `maxclients`, `loglevel`, `slowlog-log-slower-than` and"
     " `slowlog-max-len`."
-    " [`notify-keyspace-events`](notifications.md) counts for all nodes, and lasts."
+    " [`notify-keyspace-events`](notifications.md) and [`redeliver`](jobs.md) count for all nodes,"
+    " and last."
     " Other settings that tools set are taken without effect. A value that would promise what eraft"
     " does not do is refused with the reason",
 )
@@ -67,47 +96,55 @@ def _config_set(context: ServerContext, _session: Session, args: Args) -> Any:
     changed = context.settings.check(list(zip(args[2::2], args[3::2], strict=True)))
     if isinstance(changed, resp.ReplyError):
         return changed
-    flags = changed.pop(NOTIFICATIONS, None)
+    shared = {name: changed.pop(name).decode() for name in _SHARED if name in changed}
+    shared = {name: it for name, it in shared.items() if not _is_in_effect(context, name, it)}
 
     def change_own() -> resp.Reply:
         context.settings.change(changed)
         context.answers.clear()
         return resp.OK
 
-    if flags is None or _is_in_effect(context, flags.decode()):
+    if not shared:
         return change_own()
     if not context.router.table.opened:
         return resp.ReplyError(b"LOADING this node does not know the version of the cluster yet")
-    if context.router.protocol < features.EVENTS:
-        return resp.ReplyError(b"ERR there are no keyspace events before `eraft upgrade finish`")
-    return Later(partial(_set_notifications, context, flags.decode(), change_own))
+    for name in shared:
+        if context.router.protocol < _SHARED[name].protocol:
+            lacking = _SHARED[name].lacking
+            return resp.ReplyError(b"ERR there are no %b before `eraft upgrade finish`" % lacking)
+    operations = [_SHARED[name].operation(value) for name, value in shared.items()]
+    return Later(partial(_store, context, operations, change_own))
 
 
-def _is_in_effect(context: ServerContext, flags: str) -> bool:
-    """Return whether all nodes have these flags already: frameworks set them at each start."""
-    if context.router.protocol < features.EVENTS:
-        return not flags
-    authenticator = context.authenticator
-    return (
-        flags == authenticator.copy.notifications
-        and not authenticator.behind
-        and authenticator.propagation.is_complete(authenticator.revision)
+def _is_in_effect(context: ServerContext, name: bytes, value: str) -> bool:
+    """Return whether all nodes have this value already: frameworks set it at each start."""
+    authenticator, setting = context.authenticator, _SHARED[name]
+    return value == setting.value(context) and (
+        context.router.protocol < setting.protocol
+        or (
+            not authenticator.behind
+            and authenticator.propagation.is_complete(authenticator.revision)
+        )
     )
 
 
-def _set_notifications(
-    context: ServerContext, flags: str, finish: Callable[[], Any], answer: Callable[[Any], None]
+def _store(
+    context: ServerContext,
+    operations: list[AccountsChange],
+    finish: Callable[[], Any],
+    answer: Callable[[Any], None],
 ) -> None:
-    """Have the metaserver store the flags; answer once any node would record the next write."""
+    """Have the metaserver store settings; answer once they count for a command at any node."""
 
     def on_stored(revision: int | resp.ReplyError) -> None:
         if isinstance(revision, resp.ReplyError):
             answer(revision)
+        elif operations[1:]:
+            _store(context, operations[1:], finish, answer)
         else:
             context.authenticator.propagation.wait(revision, lambda: answer(finish()))
 
-    stored = accounts_change.change(context, SetNotifications(flags), lambda ok: ok["revision"])
-    stored.begin(on_stored)
+    accounts_change.change(context, operations[0], lambda ok: ok["revision"]).begin(on_stored)
 
 
 @_config.local("CONFIG RESETSTAT", "2.0.0", "Sets the counters of INFO to zero")

@@ -7,6 +7,8 @@ from dataclasses import InitVar, dataclass
 from random import Random
 from typing import Any, NamedTuple, TypeAlias
 
+from eraft import features
+from eraft.metaserver.users import Redeliver
 from eraft.node.auth.authenticator import Authenticator
 from eraft.node.commands.pause import Pause
 from eraft.node.commands.script_broadcast import ScriptBroadcast
@@ -62,6 +64,15 @@ class Link(NamedTuple):
     unsent_bytes: int
 
 
+class TicketCounts(NamedTuple):
+    """The tickets in the groups that a node leads."""
+
+    waiting: int = 0
+    undelivered: int = 0
+    returned: int = 0
+    """The elements that have gone back to their keys since the node's start."""
+
+
 @dataclass(eq=False, repr=False)
 class ServerContext:
     """The node as server commands see it."""
@@ -95,6 +106,7 @@ class ServerContext:
         """Returns the progress of the moves to groups that are led here."""
         self.moved: Sequence[Mapping[str, int]] = ()
         """The last moves of buckets from groups led here."""
+        self.count_tickets: Callable[[], TicketCounts] = TicketCounts
         self.refuses_writes: Callable[[], object] = bool
         """Returns whether this node takes no writes, as its disk has no space for them."""
         self.describe_links: Callable[[], Sequence[Link]] = list
@@ -116,6 +128,12 @@ class ServerContext:
         self.pause.tick()
         self.script_broadcast.tick()
         self.master.tick()
+
+    @property
+    def redeliver(self) -> Redeliver:
+        """Which popped elements return to their keys if their replies may not have been sent."""
+        has_tickets = self.router.protocol >= features.TICKETS
+        return self.authenticator.copy.redeliver if has_tickets else Redeliver.NEVER
 
     @property
     def sessions(self) -> list[Session]:

@@ -67,6 +67,7 @@ def _setting(context: ServerContext, name: bytes) -> str:
 
 
 def _clients(context: ServerContext, _session: Session) -> Fields:
+    tickets = context.count_tickets()
     return {
         "connected_clients": len(context.clients),
         "cluster_connections": len(context.describe_links()),
@@ -74,6 +75,10 @@ def _clients(context: ServerContext, _session: Session) -> Fields:
         "blocked_clients": context.count_blocked(),
         "tracking_clients": 0,
         "clients_in_timeout_table": 0,
+        "redeliver": context.redeliver.value,
+        "tickets_waiting": tickets.waiting,
+        "tickets_undelivered": tickets.undelivered,
+        "returned_elements": tickets.returned,
     }
 
 

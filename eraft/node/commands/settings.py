@@ -15,6 +15,7 @@ from typing import Final
 
 from eraft import limits
 from eraft._impl import resp
+from eraft.metaserver.users import Redeliver
 from eraft.node.commands.error_texts import error
 from eraft.node.commands.setting_values import (
     InvalidValue,
@@ -31,7 +32,8 @@ from eraft.node.turn import Turn
 from eraft.types import split_address
 
 NOTIFICATIONS: Final = b"notify-keyspace-events"
-"""The one setting of the whole cluster. The metaserver keeps it, so `Settings` only checks it."""
+REDELIVER: Final = b"redeliver"
+"""The settings of the whole cluster. The metaserver keeps them, so `Settings` only checks them."""
 
 _INT_MAX: Final = 2**31 - 1
 _UINT_MAX: Final = 2**32 - 1
@@ -143,6 +145,7 @@ def _own(options: NodeOptions, client_address: str) -> dict[bytes, _Setting]:
         b"maxmemory-policy": _Setting(b"noeviction", bytes.lower, _NO_EVICTION),
         b"min-replicas-to-write": _Setting(b"0", _count, _REPLICATED, alias=b"min-slaves-to-write"),
         NOTIFICATIONS: _Setting(b"", notification_flags),
+        REDELIVER: _Setting(b"", one_of(*(it.encode() for it in Redeliver))),
         b"save": _Setting(b"", why=_NO_DUMPS),
         b"slowlog-log-slower-than": _Setting(b"%d" % (limits.SLOW_COMMAND_S * 1e6), number(-1)),
         b"slowlog-max-len": _Setting(

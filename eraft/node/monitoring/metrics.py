@@ -151,6 +151,10 @@ def _clients(node: Node) -> Iterator[_Family]:
     yield _Family("clients", "Connected clients.", len(service.clients))
     yield _Family("clients_held", "Clients that wait for a leader.", service.waiting.held)
     yield _Family("clients_blocked", "Clients in a blocking command.", service.count_waits())
+    waiting, undelivered, returned = service.context.count_tickets()
+    yield _Family("tickets_waiting", "Blocked commands in the groups led here.", waiting)
+    yield _Family("tickets_undelivered", "Replies that are not known to be sent.", undelivered)
+    yield _Family("returned_elements_total", "Popped elements that went back to a key.", returned)
     yield _Family(
         "client_memory_bytes",
         "Memory for unfinished commands and unread replies.",

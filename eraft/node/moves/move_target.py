@@ -21,6 +21,7 @@ from eraft.node.snapshots.rate import Rate
 from eraft.shardkv import batches, idempotency
 from eraft.shardkv.bucket_transfer import ChunkHead, Import, after_chunk
 from eraft.shardkv.ownership import Run, State
+from eraft.shardkv.tickets import records
 from eraft.shardkv.types import pages, row_commands
 
 logger = logging.getLogger("eraft.moves")
@@ -84,13 +85,16 @@ def check_rows(commands: bytes, start: int, end: int) -> None:
             args, offset = apply.read_command(commands, offset)
         except InvariantViolation as error:
             raise ProtocolError(f"page: {error}") from None
-        bucket = pages.check_copy(args) if args[0] == pages.COPY else _check_row(args)
-        if not start <= bucket <= end:
+        if not start <= _check_row(args) <= end:
             raise ProtocolError(f"page: {args[1][:40]!r} is not in buckets {start}-{end}")
 
 
 def _check_row(args: list[bytes]) -> int:
     """Return the bucket of the row that a command copies; ProtocolError if it is none."""
+    if args[0] == pages.COPY:
+        return pages.check_copy(args)
+    if args[0] == records.COPY:
+        return records.check_copy(args)
     if len(args) != _ROW_COMMANDS.get(args[0]):
         raise ProtocolError(f"page: a row as {args[0][:20]!r} with {len(args)} arguments")
     if args[0] == idempotency.COPY:

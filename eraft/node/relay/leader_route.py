@@ -1,4 +1,4 @@
-"""The node to which a front sends the commands of one database."""
+"""The node to which a front sends the commands of one bucket."""
 
 from eraft import databases
 from eraft.node.routing.router import Router
@@ -11,15 +11,14 @@ class LeaderRoute:
     The config table learns of a move only from the metaserver, which may be down.
     """
 
-    def __init__(self, turn: Turn, router: Router, database: int) -> None:
-        self.database = database
+    def __init__(self, turn: Turn, router: Router, bucket: int) -> None:
         self._turn = turn
         self._router = router
-        self._bucket = databases.BUCKET_OF[database]
+        self._bucket = bucket
         self._routed = self._named = self._found = 0
 
     def find(self) -> int:
-        """Return the node that probably serves the database, 0 if none is known."""
+        """Return the node that probably serves the bucket, 0 if none is known."""
         if not self._found:
             routed = self._router.server_of(self._bucket, self._turn.now_s)
             if routed != self._routed:
@@ -36,3 +35,11 @@ class LeaderRoute:
         """Prefer this node until the router makes another choice; 0 for none."""
         self._named = node_id if node_id in self._router.table.nodes else 0
         self.forget()
+
+
+class DatabaseRoute(LeaderRoute):
+    """The route of a database's bucket."""
+
+    def __init__(self, turn: Turn, router: Router, database: int) -> None:
+        super().__init__(turn, router, databases.BUCKET_OF[database])
+        self.database = database

@@ -3,7 +3,6 @@
     RELAY       attempt, u64 revision of the users, u32 size of the commands, commands, scripts
     RELAYED     attempt, u8 answer, u32 gid, u64 index of that group's last events, data
     NEXT_PIECE  attempt, u64 size of the pieces so far
-    WAITS       messages, in the form of commands
 
 An attempt is u8 kind, u8 database, u64 start, u64 number of the batch, u64 number of the attempt.
 `scripts` is empty, or an array of texts. A batch may have three commands that no log has:
@@ -36,17 +35,6 @@ PROBE: Final = b"_LOOK"
 PIECES: Final = {it: resp.encode([[b"_PIECES", b"%d" % it]], 0, 1, 2) for it in (2, 3)}
 """By protocol: the command with which a batch of long reads may begin. It has no reply."""
 SHA1_CHARS: Final = 40
-
-# Messages of a WAITS frame. Each has the id of its wait first.
-SLEEP: Final = b"SLEEP"
-"""To the leader, with the database, the age in ms and the command: it begins, or is not woken."""
-LEAVE: Final = b"LEAVE"
-WOKEN: Final = b"WOKEN"
-UNBLOCKED: Final = b"UNBLOCKED"
-"""From the leader, with an error."""
-DROPPED: Final = b"DROPPED"
-"""From a node that does not serve the database, with the one that may, or 0."""
-_MESSAGE_ARGS: Final = {SLEEP: 5, LEAVE: 2, WOKEN: 2, UNBLOCKED: 3, DROPPED: 3}
 
 AttemptId: TypeAlias = tuple[int, int, int, int, int]
 
@@ -156,14 +144,6 @@ def decode_command(data: bytes) -> list[bytes]:
     if args is None or next(commands, None) is not None:
         raise ProtocolError(f"relay: {data[:40]!r} is not one command")
     return args
-
-
-def decode_messages(body: bytes) -> Iterator[list[bytes]]:
-    """Yield the messages of a WAITS frame; ProtocolError at one that is malformed."""
-    for message in split(body):
-        if len(message) != _MESSAGE_ARGS.get(message[0]):
-            raise ProtocolError(f"waits: {message[0][:20]!r} with {len(message)} arguments")
-        yield message
 
 
 def split(data: bytes) -> Iterator[list[bytes]]:

@@ -27,7 +27,7 @@ from eraft.node.auth.authenticator import Authenticator
 from eraft.node.peers.channel import Channel
 from eraft.node.relay import backlog, relay_frames
 from eraft.node.relay.backlog import Run, Sender
-from eraft.node.relay.leader_route import LeaderRoute
+from eraft.node.relay.leader_route import DatabaseRoute
 from eraft.node.relay.relay_frames import KINDS, LONG_READS, WRITES, Answer, AttemptId
 from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, NOT_APPLIED, OUTCOME_UNKNOWN
 from eraft.node.session.large_reply import LargeReply
@@ -105,7 +105,7 @@ class _Flight:
 class RelayQueue:
     """The next batch, which parsers fill, and the one that is under way."""
 
-    def __init__(self, front: Front, route: LeaderRoute, kind: int) -> None:
+    def __init__(self, front: Front, route: DatabaseRoute, kind: int) -> None:
         self.gid = -2 - (route.database * KINDS + kind)
         self.mark = resp.RELAYED_WRITES + kind
         """`Queue.writing` of a connection that has unanswered commands here."""

@@ -14,12 +14,10 @@ from eraft.node.auth.authenticator import Authenticator
 from eraft.node.peers.channel import Channel
 from eraft.node.relay import relay_frames
 from eraft.node.relay.backlog import Sender
-from eraft.node.relay.leader_route import LeaderRoute
+from eraft.node.relay.leader_route import DatabaseRoute
 from eraft.node.relay.relay_frames import KINDS, LONG_READS, WRITES
 from eraft.node.relay.relay_queue import RelayQueue
-from eraft.node.relay.remote_waits import RemoteWaits
 from eraft.node.relay.starts import Start
-from eraft.node.relay.wait_messages import WaitMessages
 from eraft.node.routing.router import Router
 from eraft.node.session.reply_queue import session_of
 from eraft.node.session.slow_commands import note_slow
@@ -47,9 +45,7 @@ class Relays:
         self.turn = turn
         self.channel = channel
         self.authenticator = authenticator
-        self.messages = WaitMessages(turn, channel)
-        self.waits = RemoteWaits(turn, self.messages)
-        self.routes = [LeaderRoute(turn, router, it) for it in range(databases.DATABASES)]
+        self.routes = [DatabaseRoute(turn, router, it) for it in range(databases.DATABASES)]
         self.queues: dict[tuple[int, int], RelayQueue] = {}
         """By database and kind."""
         self._by_database: list[list[RelayQueue]] = [[] for _ in self.routes]
@@ -96,10 +92,9 @@ class Relays:
         return self.start.number
 
     def tick(self) -> None:
-        """Repeat batches and waits, and end the commands that have waited for too long."""
+        """Repeat batches, and end the commands that have waited for too long."""
         if self._router.standalone:
             self.start_of(WRITES)  # so that the first write need not wait for a flush
-            self.waits.tick()
         for queue in self.queues.values():
             queue.tick()
 
@@ -107,7 +102,6 @@ class Relays:
         """Called when other nodes may lead, or with a node to which frames may have been lost."""
         for queue in self.queues.values():
             queue.route_again(reconnected)
-        self.waits.route_again(reconnected)
 
     def on_slow(self, waiter: Sender, commands: bytes, duration_s: float) -> None:
         """Add the first command of a slow batch to the SLOWLOG."""

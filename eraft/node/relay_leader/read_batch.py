@@ -14,15 +14,14 @@ from eraft.node.relay.relay_frames import READS, Answer
 from eraft.node.relay_leader import checks
 from eraft.node.relay_leader.request import Request
 from eraft.node.session.large_reply import LargeReply
-from eraft.node.shards import wait_queue
 from eraft.node.shards.shard_base import ShardBase
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv import handlers, scan
 from eraft.shardkv.command_table.fast_commands import all_commands
 from eraft.shardkv.command_table.specs import Kind
-from eraft.shardkv.errors import REPLY_TOO_LARGE, CommandError
+from eraft.shardkv.errors import REPLY_TOO_LARGE
+from eraft.shardkv.fiber import Steps
 from eraft.shardkv.reply_encoder import ReplyEncoder
-from eraft.shardkv.shard_state_machine import Steps
 from eraft.shardkv.watching import Watched
 
 RELAY_PIECES_KEPT_S = 10.0  # for a front that does not ask for the next piece
@@ -131,11 +130,7 @@ class ReadBatch(Request):
         return reply.encode() if isinstance(reply, Watched) else reply
 
     def _probe(self, command: bytes) -> Any:
-        try:
-            found = wait_queue.probe(self.shard, checks.read_blocking(command, self.tag))
-        except CommandError as refusal:
-            return refusal.reply
-        return found if isinstance(found, bool) else found.args
+        return reading.look(self.shard, checks.read_blocking(command, self.tag))
 
     def _finish(self) -> None:
         count, parts, self._parts = self._scanner.count, self._parts, []

@@ -115,10 +115,12 @@ class WriteSetBatch(Script):
                     total.work_bytes += calls.work_bytes
             budget.left_bytes -= limits.PART_WORK_BYTES
             replies.append(reply)
-            writes.append(_in_batch(command))
+            writes.append(_in_batch(command, data))
             self.used_bytes += len(reply) + len(writes[-1])
             is_enough = self.used_bytes >= limits.RELAY_BATCH_BYTES or data.work_bytes >= stop_bytes
             if is_dropped or is_enough or self.is_long or turn.scripts_wait or budget.spent:
+                break
+            if len(replies) == len(self._commands) or not data.serve():
                 break
             calls = ScriptCalls(data, self.bucket, epoch_of)
         return replies, b"".join(writes), is_dropped
@@ -132,7 +134,8 @@ class WriteSetBatch(Script):
 
     def encode(self, reply: Any, command: list[bytes] | None) -> bytes:
         encoded = reply_codec.encode(reply)
-        if self.used_bytes + len(encoded) + len(_in_batch(command)) > limits.RELAY_REPLIES_BYTES:
+        command_bytes = len(command[-1]) + len(command[-2]) if command else 0  # writes, kept reply
+        if self.used_bytes + len(encoded) + command_bytes > limits.RELAY_REPLIES_BYTES:
             raise Aborted(_TOO_LARGE if command else REPLY_TOO_LARGE)
         return encoded
 
@@ -168,11 +171,18 @@ class WriteSetBatch(Script):
         return _Unlogged(self._batch, reply)
 
 
-def _in_batch(command: list[bytes] | None) -> bytes:
-    """Return the log command of a request as a batch has it: that is atomic without `_EXEC`."""
+def _in_batch(command: list[bytes] | None, data: WriteSet) -> bytes:
+    """Return the log command of a request as a batch has it.
+
+    A batch is atomic without `_EXEC`, except that tickets are served between its commands.
+    """
     if command is None:
         return b""
-    return command[-1] if command[0] == transactions.EXEC else relay_frames.encode_command(command)
+    if command[0] == transactions.EXEC:
+        if not data.rows.signalled:
+            return command[-1]
+        command = transactions.command(transactions.EXEC, data.tag, command[-1], None)
+    return relay_frames.encode_command(command)
 
 
 class _Unlogged(LoneRead):

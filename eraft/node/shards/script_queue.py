@@ -145,7 +145,7 @@ class ScriptQueue:
             if script.client.closed:
                 continue
             has_room = not (batch.full or shard.batch_overfull or budget.spent or turn.scripts_wait)
-            if not usable or not has_room or (script.is_long and batch.count):
+            if not (usable and has_room and data.serve()) or (script.is_long and batch.count):
                 later.append(script)
             elif not shard.state_machine.ownership.served[script.bucket]:
                 script.client.route_held()

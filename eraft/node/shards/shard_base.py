@@ -54,6 +54,9 @@ class ShardHost(ReplicaHost, Protocol):
     def on_rejected(self, waiter: Waiter, replies: list[Any]) -> None:
         """Called with the replies to commands of which some were not executed: see `NotOwned`."""
 
+    def on_tickets_changed(self, gid: int) -> None:
+        """Called when entries have filled tickets, or have returned elements."""
+
     def on_move_due(self) -> None:
         """Called when the group has applied what one of its moves waits for."""
 

@@ -15,7 +15,6 @@ from eraft.node.session.slow_commands import note_slow
 from eraft.node.shards.bucket_loads import Loads
 from eraft.node.shards.proposing import Proposing
 from eraft.node.shards.shard_base import ShardBase, ShardHost
-from eraft.node.shards.wait_queue import WaitQueue
 from eraft.raft.kinds import READ_INDEX
 from eraft.shardkv.shard_state_machine import NotOwned
 from eraft.storage.replica_rows import ReplicaRows
@@ -45,7 +44,8 @@ class ShardReplica(ShardBase):
         self.proposing = Proposing(self, self._clock)
         self.expensive, self.scripts = self.proposing.expensive, self.proposing.scripts
         self.refusal_of = self.expensive.refusal_of
-        self.waits = WaitQueue(self)
+        self.confirmed_s = -NEVER
+        """When the last applied entry of this replica was proposed: no other one led before."""
         self._ownership = self._applied_at_tick = -1
         self.wake_at = NEVER
         """The applied index at which a move can resume."""
@@ -59,7 +59,6 @@ class ShardReplica(ShardBase):
         if self.serving:
             self._steer_clock()
             self.proposing.maintain()
-            self.waits.tick()
             self.scripts.end_prefetches()
             self._probe_disk()
         super().tick()
@@ -126,7 +125,6 @@ class ShardReplica(ShardBase):
             self.proposing.refuse_batch(NOT_APPLIED)
             self.expensive.refuse(NOT_APPLIED)
             self.scripts.route_again()
-            self.waits.drop_unserved()
         self.host.on_ownership_changed(self.gid)
 
     @property
@@ -140,11 +138,11 @@ class ShardReplica(ShardBase):
         if self.state_machine.ownership.version != self._ownership:
             self._ownership = self.state_machine.ownership.version
             self.proposing.on_ownership_changed()
-            self.waits.drop_unserved()
             self.host.on_ownership_changed(self.gid)
         self.proposing.on_applied()
-        if self.rows.signalled:
-            self.waits.wake()
+        tickets = self.state_machine.tickets
+        if tickets.filled or tickets.returned:
+            self.host.on_tickets_changed(self.gid)
         if self.applied >= self.wake_at:
             self.wake_at = NEVER
             self.host.on_move_due()
@@ -157,6 +155,7 @@ class ShardReplica(ShardBase):
         return state_machine.execute(replies, self.turn.apply_budget.left_bytes)
 
     def resolve(self, proposal: Proposal, replies: list[Any]) -> None:
+        self.confirmed_s = proposal.proposed_s
         commit_s = self.proposing.commit_s = self.turn.now_s - proposal.proposed_s
         if commit_s >= self.turn.slow_s:
             self._note_slow_write(proposal, commit_s)

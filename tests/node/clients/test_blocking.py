@@ -4,8 +4,7 @@ import pytest
 
 from eraft import limits
 from eraft._impl import hashing, resp
-from eraft.node.shards import wait_queue
-from eraft.node.shards.wait_queue import WAKE_TICKS
+from eraft.shardkv import waits
 from eraft.shardkv.command_table.specs import COMMANDS
 from eraft.shardkv.waits import BLOCKING_COMMANDS
 from tests.node.clients.pipelines import pipeline, redis_says
@@ -51,17 +50,15 @@ def last_index(world: World) -> int:
     return world.nodes[world.leader(1)].replicas[1].entries.last_index
 
 
-def calls_in_log(world: World, first_index: int, name: bytes) -> int:
-    entries = world.nodes[world.leader(1)].replicas[1].entries
-    return sum(entries.payload(it).count(name) for it in range(first_index, entries.last_index + 1))
-
-
 def assert_nothing_left(world: World, node_id: int) -> None:
     service = world.nodes[node_id].service
-    shard = service.batches.shard(1)
+    world.heal()
+    world.until(lambda: not service.tickets._active)
     world.tick()
+    world.until(lambda: world.leader(1) != 0)
+    shard = world.nodes[world.leader(1)].replicas[1]
     assert not (service.blocked.keys or service.blocked._commands or service.blocked._timeouts)
-    assert not (len(shard.waits) or shard.waits._lines or shard.waits._contended)
+    assert not shard.state_machine.tickets.of_fronts
     assert not (shard.rows.awaited or shard.rows.signalled or service.waiting.held)
 
 
@@ -126,14 +123,32 @@ def test_replies_are_those_of_redis(
 # Order
 
 
-def test_elements_go_to_the_oldest_waiters_and_no_other_is_woken(
+def test_elements_go_to_the_oldest_waiters_in_the_entry_of_their_push(
     world: World, client: Conversation
 ) -> None:
     waiters, first_index = blocked(world, *["BLPOP k 0"] * 4), last_index(world)
     client.ask("RPUSH k a b")
     client.ask("RPUSH k c")
     assert [it.received for it in waiters] == [*(popped("k", it) for it in "abc"), b""]
-    assert calls_in_log(world, first_index, b"BLPOP") == 3
+    assert last_index(world) == first_index + 2
+
+
+@pytest.mark.parametrize(
+    "behind", ["DEL k", "LPOP k", "EVAL \"return redis.call('DEL', 'k')\" 1 k"]
+)
+@pytest.mark.parametrize("push", ["RPUSH k a", "EVAL \"return redis.call('RPUSH', 'k', 'a')\" 1 k"])
+def test_no_command_comes_between_a_push_and_its_waiter(
+    world: World, client: Conversation, push: str, behind: str
+) -> None:
+    (waiter,) = blocked(world, "BLPOP k 0")
+    assert client.ask(push, behind) in (b":1\r\n:0\r\n", b":1\r\n$-1\r\n")
+    assert waiter.received == popped("k", "a")
+
+
+def test_a_transaction_is_one_step_for_waiters(world: World, client: Conversation) -> None:
+    (waiter,) = blocked(world, "BLPOP k 0")
+    assert client.ask("MULTI", "RPUSH k a", "LPOP k", "EXEC").endswith(reply([1, b"a"]))
+    assert not waiter.received
 
 
 def test_a_waiter_that_takes_many_leaves_the_rest_to_the_next(
@@ -146,37 +161,6 @@ def test_a_waiter_that_takes_many_leaves_the_rest_to_the_next(
         reply([b"{k}2", [b"b"]]),
         b"",
     ]
-
-
-def test_a_newcomer_does_not_overtake_a_woken_waiter(world: World, client: Conversation) -> None:
-    (first,), second = blocked(world, "BLPOP k 0"), world.connect(client.node_id)
-    first.client.output_full = True
-    client.ask("RPUSH k a")
-    assert second.ask("BLPOP k 0") == b""
-    first.client.output_full = False
-    world.tick()
-    assert (first.received, second.received) == (popped("k", "a"), b"")
-
-
-def test_a_waiter_that_does_not_read_is_passed_over(world: World, client: Conversation) -> None:
-    first, second = blocked(world, "BLPOP k 0", "BLPOP k 0")
-    first.client.output_full = True
-    client.ask("RPUSH k a")
-    world.tick(WAKE_TICKS)
-    assert (first.received, second.received) == (b"", popped("k", "a"))
-
-
-def test_a_waiter_whose_element_was_taken_keeps_its_place(
-    world: World, client: Conversation
-) -> None:
-    first, second = blocked(world, "BLPOP k 0", "BLPOP k 0")
-    first.client.output_full = True
-    assert client.ask("RPUSH k a") + client.ask("LPOP k") == b":1\r\n$1\r\na\r\n"
-    first.client.output_full, first_index = False, last_index(world)
-    world.tick()
-    assert calls_in_log(world, first_index, b"BLPOP") == 1
-    client.ask("RPUSH k b")
-    assert (first.received, second.received) == (popped("k", "b"), b"")
 
 
 def test_commands_around_a_blocked_one_keep_their_order(world: World, client: Conversation) -> None:
@@ -202,18 +186,11 @@ def test_nothing_blocks_in_a_transaction_or_a_script(client: Conversation) -> No
 # Costs
 
 
-def test_idle_waiters_write_nothing_and_few_are_looked_at(
-    world: World, client: Conversation, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    world.tick(5)
-    first_index, looks = last_index(world), []
-    waiters = blocked(world, *(f"BLPOP k{it} 0.2" for it in range(5 * limits.WAIT_CHECKS)))
-    monkeypatch.setattr(wait_queue, "_available", lambda *it: looks.append(it) or 0)
-    world.tick()
-    assert len(looks) == limits.WAIT_CHECKS
-    world.tick(4)
-    assert all(it.received == NULL for it in waiters)
-    assert calls_in_log(world, first_index, b"BLPOP") == 0
+def test_idle_waiters_at_their_leader_write_nothing(world: World) -> None:
+    blocked(world, "BLPOP k 0", "BLPOP other 0")
+    first_index = last_index(world)
+    world.tick(25)
+    assert last_index(world) == first_index
 
 
 def test_ticks_look_at_few_of_the_groups_that_wait_for_one_stream(
@@ -222,14 +199,13 @@ def test_ticks_look_at_few_of_the_groups_that_wait_for_one_stream(
     groups, looks = range(4 * limits.WAIT_CHECKS), []
     client.ask(*(f"XGROUP CREATE k {it} 0 MKSTREAM" for it in groups))
     blocked(world, *(f"XREADGROUP GROUP {it} a BLOCK 0 STREAMS k >" for it in groups))
-    monkeypatch.setattr(wait_queue, "_available", lambda *it: looks.append(it) or 0)
+    world.tick()
+    monkeypatch.setattr(waits, "holds", lambda *it: looks.append(it))
     world.tick(8)
     assert len(looks) == 8 * limits.WAIT_CHECKS
 
 
-def test_a_large_element_is_popped_as_an_expensive_write(
-    world: World, client: Conversation
-) -> None:
+def test_a_large_element_is_popped(world: World, client: Conversation) -> None:
     (waiter,), element = blocked(world, "BLPOP k 0"), bytes(2 * limits.CHEAP_WRITE_BYTES)
     client.ask(encoded(b"RPUSH", b"k", element))
     assert waiter.ask("PING")
@@ -288,7 +264,7 @@ def test_nothing_ends_a_command_while_its_pop_is_under_way(world: World) -> None
     waiter = popping(world, "BLPOP k 0.05")
     world.tick(3)
     unblock = f"CLIENT UNBLOCK {waiter.client.session.id}"
-    assert world.connect(waiter.node_id).ask(unblock, unblock + " ERROR") == b":0\r\n:0\r\n"
+    world.connect(waiter.node_id).ask(unblock, unblock + " ERROR")
     world.heal()
     world.until(lambda: bool(waiter.received))
     assert waiter.received == popped("k", "a")
@@ -300,7 +276,7 @@ def test_a_leader_that_is_cut_off_answers_no_null_and_keeps_nobody_waiting(
 ) -> None:
     (waiter,) = blocked(world, f"BLPOP k {timeout}")
     world.isolate(waiter.node_id)
-    world.until(lambda: bool(waiter.received), ticks=80)
+    world.until(lambda: bool(waiter.received), ticks=120)
     assert waiter.received.startswith(b"-CLUSTERDOWN")
     assert_nothing_left(world, waiter.node_id)
 
@@ -327,7 +303,7 @@ def test_the_element_of_a_woken_client_that_hangs_up_goes_to_the_next(
     assert (first.received, second.received) == (b"", popped("k", "a"))
 
 
-def test_a_client_that_has_closed_its_side_gets_only_the_pop_under_way(
+def test_the_element_of_a_client_that_has_closed_its_side_goes_back(
     world: World, client: Conversation
 ) -> None:
     client.ask("RPUSH k a b")
@@ -337,24 +313,9 @@ def test_a_client_that_has_closed_its_side_gets_only_the_pop_under_way(
         world.run_one()
     waiter.client.on_input_ended()
     world.settle()
-    assert client.ask("LLEN k") == b":1\r\n"
-    assert waiter.received == popped("k", "a")
+    assert client.ask("LRANGE k 0 -1") == reply([b"a", b"b"])
     assert waiter.closed
-
-
-def test_a_queued_pop_is_withdrawn_when_its_client_closes_its_side(
-    world: World, client: Conversation
-) -> None:
-    push = encoded(b"RPUSH", b"k", bytes(2 * limits.CHEAP_WRITE_BYTES))
-    client.ask(push)
-    world.isolate(client.node_id)
-    client.ask(push)
-    (waiter,) = blocked(world, "BLPOP k 0", node_id=client.node_id)
-    waiter.client.on_input_ended()
-    world.heal()
-    world.until(lambda: client.received.endswith(b":2\r\n"))
-    world.tick(2)
-    assert client.ask("LLEN k") == b":2\r\n"
+    assert not waiter.received
 
 
 @pytest.mark.parametrize(("after", "is_answered"), [("0", True), ("1-1", False), ("$", False)])
@@ -380,21 +341,20 @@ def test_a_new_leader_ends_the_wait_with_a_redirection(world: World) -> None:
     assert_nothing_left(world, waiter.node_id)
 
 
-def test_a_pop_that_another_leader_has_overwritten_is_redirected(world: World) -> None:
-    """That takes longer here than other writes wait for their outcome."""
+def test_a_pop_that_another_leader_has_overwritten_is_executed_there(world: World) -> None:
     waiter = popping(world, "BLPOP k 0")
-    world.tick(round(1e6 * limits.ANSWER_DEADLINE_S / TICK_US) + 10)
+    world.until(lambda: world.leader(1) not in (0, waiter.node_id))
     world.heal()
     world.until(lambda: bool(waiter.received))
-    assert waiter.received.startswith(b"-MOVED")
-    assert world.connect(world.leader(1)).ask("LLEN k") == b":1\r\n"
+    assert waiter.received == popped("k", "a")
 
 
-def test_a_pop_whose_outcome_stays_unknown_says_so(world: World) -> None:
+def test_a_pop_that_ends_with_an_error_has_no_effect(world: World) -> None:
     waiter = popping(world, "BLPOP k 0")
     world.until(lambda: bool(waiter.received))
-    assert waiter.received == b"-TIMEOUT outcome unknown\r\n"
+    assert waiter.received.startswith(b"-CLUSTERDOWN")
     assert_nothing_left(world, waiter.node_id)
+    assert world.connect(world.leader(1)).ask("LLEN k") == b":1\r\n"
 
 
 def test_waiters_follow_their_bucket_to_another_group_on_their_node() -> None:
@@ -402,7 +362,8 @@ def test_waiters_follow_their_bucket_to_another_group_on_their_node() -> None:
     (key,) = keys_of(world, 1, 1)
     waiters = blocked(world, *[f"BLPOP {key} 0"] * 2)
     world.meta(node_id, "MOVE", "2", str(hashing.bucket_of(key.encode())))
-    world.until(lambda: len(world.nodes[node_id].replicas[2].waits) == 2)
+    world.until(lambda: world.nodes[node_id].replicas[2].state_machine.tickets.count() == (2, 0))
+    world.tick(2)
     world.connect(node_id).ask(f"RPUSH {key} a b")
     assert [it.received for it in waiters] == [popped(key, "a"), popped(key, "b")]
     assert_nothing_left(world, node_id)
@@ -442,10 +403,8 @@ def test_all_readers_get_an_entry_and_one_consumer_of_each_group(
     client.ask("XGROUP CREATE k g 0 MKSTREAM", "XGROUP CREATE k h 0")
     consumers = (f"XREADGROUP GROUP {it} BLOCK 0 STREAMS k >" for it in ("g a", "g b", "h a"))
     waiters = blocked(world, *["XREAD BLOCK 0 STREAMS k $"] * 2, *consumers)
-    first_index = last_index(world)
     client.ask("XADD k 1 f v")
     assert [it.received == entry("k", "1-0") for it in waiters] == [True, True, True, False, True]
-    assert calls_in_log(world, first_index, b"XREADGROUP") == 2
 
 
 def test_the_last_id_stays_that_of_the_first_look(world: World, client: Conversation) -> None:

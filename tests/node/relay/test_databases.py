@@ -141,13 +141,7 @@ def test_blocked_clients_of_all_nodes_are_served_in_their_order(world, ask):
     for number, waiter in enumerate(waiters):
         ask(f"LPUSH b {number}")
         assert answer(world, waiter) == replies([b"b", b"%d" % number])
-    assert not len(shard_of(world).waits)
-
-
-def test_a_wait_times_out_without_an_entry(world, ask):
-    before = shard_of(world).entries.last_index
-    assert ask("BLPOP a 0.1", "XREAD BLOCK 50 STREAMS s $") == 2 * b"*-1\r\n"
-    assert shard_of(world).entries.last_index == before
+    assert not shard_of(world).rows.awaited
 
 
 def test_a_blocked_read_gets_only_new_entries(world, ask):

@@ -90,56 +90,6 @@ def test_a_pop_outlasts_an_outage_and_loses_nothing(world, ask):
 
 
 @pytest.mark.slow
-def test_a_pop_is_not_repeated_for_a_client_that_has_hung_up(world, ask):
-    ask("RPUSH l a")
-    waiter, lost = world.connect(FRONT), intercept(world, FRONT, frames.RELAY)
-    waiter.ask("BLPOP l 0")
-    assert lost
-    waiter.hang_up()
-    world.settle()
-    release(world, FRONT)
-    assert ask("RPUSH l b") == replies(2)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("fault", ["death", "move"])
-def test_waits_keep_their_order_at_a_new_leader(world, ask, fault):
-    fronts = world.others(leader_of(world))[::-1]
-    waiters = [world.connect(node_id) for node_id in fronts]
-    for waiter in waiters:
-        waiter.send("BLPOP l 0")
-        world.tick(1)
-    if fault == "move":
-        move(world)
-    else:
-        world.crash(leader_of(world))
-    ask("SET k v")
-    world.tick(3)
-    assert len(shard_of(world).waits) == len(waiters)
-    for number, waiter in enumerate(waiters):
-        ask(f"RPUSH l {number}")
-        assert answer(world, waiter) == replies([b"l", b"%d" % number])
-
-
-@pytest.mark.slow
-def test_a_lost_wake_is_made_up_for(world, ask):
-    waiter, lost = world.connect(FRONT), intercept(world, leader_of(world), frames.WAITS)
-    waiter.ask("BLPOP l 0")
-    ask("RPUSH l a")
-    assert lost
-    release(world, leader_of(world))
-    assert answer(world, waiter) == replies([b"l", b"a"])
-
-
-@pytest.mark.slow
-def test_the_waits_of_a_silent_front_end(world):
-    world.connect(FRONT).ask("BLPOP l 0")
-    intercept(world, FRONT, frames.WAITS)
-    assert len(shard_of(world).waits) == 1
-    world.until(lambda: not len(shard_of(world).waits))
-
-
-@pytest.mark.slow
 def test_full_disks_refuse_writes_and_no_reads(world, ask):
     for node_id in world.ids:
         with world.acting(node_id) as node:

@@ -133,7 +133,7 @@ def test_commands_that_are_checked_as_they_run_are_refused(world, kind, commands
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("kind", [frames.RELAY, frames.RELAYED, frames.WAITS])
+@pytest.mark.parametrize("kind", [frames.RELAY, frames.RELAYED, frames.WAITS, frames.TICKETS])
 def test_a_malformed_frame_ends_the_connection(world, kind):
     wait = encoded(b"SLEEP", b"1", b"16", b"0", b"x")
     for body in (b"\0", b"\0\x10" + bytes(60), b"\0\0" + 60 * b"\xff", wait):

@@ -78,13 +78,6 @@ def test_a_late_batch_does_not_get_the_replies_of_a_later_one():
     assert group.entry(*sent) == [replies([1]), batches.LATE, replies([1])]
 
 
-def test_a_blocking_read_that_finds_entries_does_not_wait(world, ask):
-    ask("XADD s 1 f v")
-    sent = intercept(world, FRONT, frames.WAITS)
-    assert ask("XREAD BLOCK 0 STREAMS s 0") == ask("XREAD STREAMS s 0")
-    assert not sent
-
-
 def test_a_blocking_read_does_not_wait_for_a_client_that_has_hung_up(world):
     reader = world.connect(FRONT)
     reader.send("XREAD BLOCK 0 STREAMS s 0")
@@ -92,12 +85,13 @@ def test_a_blocking_read_does_not_wait_for_a_client_that_has_hung_up(world):
         reader.client.on_input_ended()
     world.settle()
     assert reader.closed
-    assert not len(shard_of(world).waits)
+    assert not shard_of(world).rows.awaited
 
 
-def test_a_blocking_read_gets_an_entry_from_between_its_attempt_and_its_wait(world, ask):
-    sent, reader = intercept(world, FRONT, frames.WAITS), world.connect(FRONT)
+def test_a_blocking_read_gets_an_entry_from_between_its_two_tickets(world, ask):
+    sent, reader = intercept(world, FRONT, frames.TICKETS), world.connect(FRONT)
     assert reader.ask("XREAD BLOCK 0 STREAMS s $") == b""
+    deliver(world, FRONT, frames.TICKETS, *sent[0])
     ask("XADD s 1 f v")
-    deliver(world, FRONT, frames.WAITS, *sent[0])
+    deliver(world, FRONT, frames.TICKETS, *sent[1])
     assert reader.received == replies([[b"s", [[b"1-0", [b"f", b"v"]]]]])

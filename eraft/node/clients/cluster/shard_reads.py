@@ -16,8 +16,8 @@ from eraft.node.session.large_reply import LargeReply
 from eraft.node.session.reply_queue import ClientMemory, PendingReply, ReplyQueue
 from eraft.node.session.session import Session
 from eraft.node.shards.shard_base import ShardBase
+from eraft.shardkv.fiber import Steps
 from eraft.shardkv.reply_encoder import ReplyEncoder
-from eraft.shardkv.shard_state_machine import Steps
 from eraft.shardkv.watching import Watched
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.storage.rows import NAME_OFFSET

@@ -1,0 +1,267 @@
+"""The handler of blocking commands, and the command of a blocked connection.
+
+A command waits as a ticket in the log of its group: see `eraft.node.tickets`. The rules here:
+
+- It begins when all earlier commands of its connection are answered. Later ones wait for it.
+- No element goes to a client that has hung up, or whose user has lost the permission.
+- In cluster mode it waits only while this node leads. Then it gets its element, or is redirected.
+"""
+
+from __future__ import annotations
+
+from typing import Any, Final, Protocol
+
+from eraft import features, limits
+from eraft._impl import resp
+from eraft.metaserver.users import Redeliver
+from eraft.node.clients.authorization import authorize
+from eraft.node.clients.cluster import key_commands
+from eraft.node.clients.connection import Connection
+from eraft.node.clients.standalone import relayed_commands
+from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, OUTCOME_UNKNOWN
+from eraft.node.routing import router
+from eraft.node.tickets.bucket_session import Receipt
+from eraft.shardkv.command_table import tags, validation
+from eraft.shardkv.command_table.specs import CommandSpec, Kind
+from eraft.shardkv.errors import CommandError, limit_error
+from eraft.shardkv.tickets import calls
+from eraft.shardkv.tickets.returns import RETURNED
+from eraft.shardkv.waits import BLOCKING_COMMANDS, MOVES
+
+_TOO_MANY_KEYS: Final = limit_error(b"a command can wait for at most %d keys" % limits.WAIT_KEYS)
+_TOO_MANY_WAITS: Final = limit_error(
+    b"the blocked clients of a node can wait for at most %d keys together" % limits.WAITED_KEYS
+)
+_TOO_LONG: Final = limit_error(
+    b"a blocking command can have at most %d bytes" % limits.TICKET_CALL_BYTES
+)
+
+
+def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
+    """Block the connection until its command gets something, or times out."""
+    request = BLOCKING_COMMANDS[spec.name](_stored(connection, spec, args))
+    if request is None:
+        _execute_plainly(connection, spec, args, since_s)
+        return
+    call, keys = calls.encode(connection.parser.tag, request.args), len(request.conditions)
+    if keys > limits.WAIT_KEYS or len(call) > limits.TICKET_CALL_BYTES:
+        raise CommandError(_TOO_MANY_KEYS if keys > limits.WAIT_KEYS else _TOO_LONG)
+    if len(connection.replies):
+        connection.hold_for_replies(spec, args)
+    elif connection.service.blocked.keys + keys > limits.WAITED_KEYS:
+        raise CommandError(_TOO_MANY_WAITS)
+    else:
+        timeout_s = request.timeout_ms / 1000 or NEVER
+        Blocked(connection, spec, args, request.args, call, keys, timeout_s).resume()
+
+
+def execute_pop(
+    connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float
+) -> None:
+    """Execute a pop that never waits. With `redeliver` as `all` it takes a ticket too."""
+    if connection.service.context.redeliver is not Redeliver.ALL:
+        _execute_plainly(connection, spec, args, since_s)
+        return
+    stored = _stored(connection, spec, args)
+    if len(call := calls.encode(connection.parser.tag, stored)) > limits.TICKET_CALL_BYTES:
+        raise CommandError(_TOO_LONG)
+    if len(connection.replies):
+        connection.hold_for_replies(spec, args)
+    else:
+        Blocked(connection, spec, args, stored, call, 0, 0).resume()
+
+
+def _stored(connection: Connection, spec: CommandSpec, args: list[bytes]) -> list[bytes]:
+    return tags.add(spec, args, connection.parser.tag) if connection.session.standalone else args
+
+
+def _execute_plainly(
+    connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float
+) -> None:
+    handlers = relayed_commands if connection.session.standalone else key_commands
+    handlers.execute(connection, spec, args, since_s)
+
+
+class Claim(Protocol):
+    """The place of a command among those that wait: a ticket, or a poller."""
+
+    def leave(self) -> None:
+        """Let it wait no longer."""
+
+    def cancel(self) -> bool:
+        """Give it up. Return False if that is too late: then its holder is still called."""
+
+
+class Blocked:
+    """The command of a blocked connection: a `Holder` and a `BlockedCommand`.
+
+    `args` are as the client has sent them, `stored` with the names of the stored keys.
+    """
+
+    def __init__(
+        self,
+        connection: Connection,
+        spec: CommandSpec,
+        args: list[bytes],
+        stored: list[bytes],
+        call: bytes,
+        keys: int,
+        timeout_s: float,
+    ) -> None:
+        self.connection = connection
+        self.stored = stored
+        self.bucket = validation.bucket_of_command(spec, stored)
+        self.keys = keys
+        """0 for a pop that never waits."""
+        self.takes_elements = spec.name in RETURNED
+        self.follows_leader = connection.session.standalone
+        self.is_write = spec.kind is Kind.WRITE
+        self.deadline_s = connection.turn.now_s + timeout_s
+        self._service, self._turn = connection.service, connection.turn
+        self._spec, self._args, self._call = spec, args, call
+        self._account = connection.session.account
+        """The user that was authorized to call it."""
+        self.pending = connection.open_reply(NEVER)
+        self._claim: Claim | None = None
+        self._last_reply: resp.Reply = resp.NO_ARRAY
+        """Its reply if it leaves without anything."""
+        self._stuck_s = NEVER
+        """Since when no leader has been known."""
+        self._ended = False
+        connection.block(self, spec, stored)
+        self._service.blocked.add(connection.session.id, self)
+
+    def resume(self) -> None:
+        """Take the next step, if one is possible."""
+        if self._ended or self._close_if_gone(asks_kernel=not self.takes_elements):
+            return
+        self._turn.answer_budget.left_bytes -= limits.REQUEST_WORK_BYTES * self.keys
+        if self._claim is None and self._may_begin():
+            self._stuck_s = NEVER
+            if self._service.router.protocol >= features.TICKETS:
+                self._claim = self._service.tickets.ask(self, self.bucket, self._call)
+            else:
+                self._claim = poller = self._service.polling.enter(self, self._call)
+                poller.start()
+        is_over = self._turn.now_s >= self.deadline_s or self.connection.session.input_ended
+        if self._claim is not None and is_over:
+            self._claim.leave()
+
+    def _may_begin(self) -> bool:
+        """Return whether it can take its place now. Otherwise hold the command, or answer it."""
+        if self.follows_leader:
+            if not self._service.context.pause.stops(self.is_write):
+                return True
+        else:
+            decision = self.connection.route(self.bucket, self.is_write, needs_leader=True)
+            if isinstance(decision, router.Serve):
+                return True
+            is_paused = decision is router.PAUSED
+            self._stuck_s = NEVER if is_paused else min(self._stuck_s, self._turn.now_s)
+            if not isinstance(decision, router.Hold) or self.connection.is_late(self._stuck_s):
+                self._answer(decision.reply)
+                return False
+        self._service.waiting.hold(self)
+        return False
+
+    def _close_if_gone(self, *, asks_kernel: bool) -> bool:
+        """Close the connection if its client has hung up; return whether that is so.
+
+        One that has closed only its own side still gets a reply that takes nothing from others, or
+        for which it need not wait. A busy node reads the end of the input late, so the kernel is
+        asked before a step that cannot be undone.
+        """
+        connection = self.connection
+        is_gone = connection.gone
+        if self.is_write and self.keys and not is_gone:
+            is_gone = connection.session.input_ended or (asks_kernel and connection.has_eof())
+        if is_gone:
+            connection.close("the client has hung up while it was blocked")
+        return is_gone
+
+    # As a `Holder`
+
+    def takes_reply(self) -> bool:
+        if self._close_if_gone(asks_kernel=True):
+            return False
+        account = self.connection.session.account
+        if account is not self._account or not self._service.authenticator.admits(account):
+            try:
+                authorize(self.connection, self._spec, self._args)
+            except CommandError as refusal:
+                self._give_up(self._encode(refusal.reply))
+                return False
+        return True
+
+    def on_filled(self, reply: Any, receipt: Receipt) -> None:
+        self.on_encoded(self._encode(reply))
+        self.connection.replies.add_receipt(receipt)
+
+    def on_encoded(self, data: bytes) -> None:
+        """Called with its reply in RESP."""
+        self._end()
+        self.pending.fill(data)
+
+    def on_left(self) -> None:
+        if self.connection.session.input_ended and self._turn.now_s < self.deadline_s:
+            self.connection.close("the client has hung up while it was blocked")
+        self._answer(self._last_reply)
+
+    def on_gone(self, args: list[bytes] | None = None) -> None:
+        self._claim = None
+        if self._ended or self._last_reply is not resp.NO_ARRAY:
+            self._answer(self._last_reply)
+            return
+        if args is not None:
+            self.stored, self._call = args, calls.encode(self.connection.parser.tag, args)
+        self._service.waiting.resume_later(self)
+
+    def on_failed(self, error: resp.ReplyError) -> None:
+        name, *keys = self.stored[:3]
+        is_undone = self.takes_elements and not (name in MOVES and keys[0] == keys[1])
+        is_unknown = error is CLUSTER_DOWN and self.is_write and not is_undone
+        self._answer(OUTCOME_UNKNOWN if is_unknown else error)
+
+    # As a `BlockedCommand`
+
+    def time_out(self) -> bool:
+        self.deadline_s = min(self.deadline_s, self._turn.now_s)
+        self._service.waiting.resume_later(self)
+        return bool(self.keys)
+
+    def unblock(self, error: resp.ReplyError) -> bool:
+        if self.keys:
+            self._last_reply = error
+        if self.keys and self._claim is None:
+            self._answer(error)
+            return True
+        return self.time_out()
+
+    def abandon(self) -> None:
+        self._give_up(b"")
+
+    def close_on_error(self, error: Exception) -> None:
+        """Close the connection because of an error in a step."""
+        self.connection.close_on_error(error)
+
+    # The end
+
+    def _give_up(self, data: bytes) -> None:
+        if self._claim is None or self._claim.cancel():
+            self.on_encoded(data)
+        else:
+            self._end()  # the client may still read the reply
+
+    def _encode(self, reply: Any) -> bytes:
+        return resp.encode([reply], 0, 1, self.pending.protocol)
+
+    def _answer(self, reply: resp.Reply) -> None:
+        self.on_encoded(b"" if self._ended else self._encode(reply))
+
+    def _end(self) -> None:
+        if not self._ended:
+            self._ended, self._claim = True, None
+            self._service.blocked.remove(self.connection.session.id)
+            self._service.waiting.forget(self)
+            self.connection.session.active_s = self._turn.now_s  # its idle time begins now
+            self.connection.unblock()

@@ -1,0 +1,103 @@
+"""The blocked clients of fronts that run release 35ac6e2f, until `eraft upgrade finish`.
+
+Such a front pops only after the leader has woken its client. A WAITS frame has messages in the form
+of commands, each with the id of its wait first:
+
+    SLEEP id database age command   to the leader: the wait begins, or goes on. Repeated every 2 s
+    LEAVE id                        to the leader
+    WOKEN id                        to the front: the command may get something
+    DROPPED id node                 to the front: that node may serve the database, or 0
+"""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from itertools import islice
+from typing import NamedTuple
+
+from eraft import databases
+from eraft._impl import frames
+from eraft.errors import ProtocolError
+from eraft.node.execution.reading import look
+from eraft.node.peers.channel import Channel
+from eraft.node.relay import relay_frames
+from eraft.node.relay_leader import checks
+from eraft.node.routing.router import Router
+from eraft.node.turn import Turn
+from eraft.shardkv.errors import parse_int
+from eraft.shardkv.waits import BlockingRequest
+
+LEASE_S = 7.0  # without a SLEEP, after which a wait is forgotten
+LOOKS = 64  # at commands, in a tick
+WAKES = 16  # of the waits with one command, in a tick
+WAITS = 200_000  # further ones are not kept: they are looked at with each SLEEP
+
+
+class _Line(NamedTuple):
+    """The waits with one command."""
+
+    bucket: int
+    request: BlockingRequest
+    heard_s: dict[tuple[int, bytes], float]
+    """By front and id, oldest first."""
+
+
+class OlderFronts:
+    """Wakes waits at once if something is there, and otherwise at a later tick."""
+
+    def __init__(self, turn: Turn, router: Router, channel: Channel) -> None:
+        self._turn = turn
+        self._router = router
+        self._channel = channel
+        self._lines: OrderedDict[bytes, _Line] = OrderedDict()
+        """By command, in the order in which ticks look at them."""
+        self._waits: dict[tuple[int, bytes], _Line] = {}
+        channel.handlers[frames.WAITS] = self._on_frame
+
+    def tick(self) -> None:
+        """Look at the keys of the next commands."""
+        for command, line in list(islice(self._lines.items(), LOOKS)):
+            self._lines.move_to_end(command)
+            due_s = self._turn.now_s - LEASE_S
+            for wait in [it for it, heard_s in line.heard_s.items() if heard_s <= due_s]:
+                self._forget(wait)
+            if not line.heard_s:
+                del self._lines[command]
+            elif self._is_ready(line):
+                for wait in list(islice(line.heard_s, WAKES)):
+                    self._send(wait, b"WOKEN")
+
+    def _is_ready(self, line: _Line) -> bool:
+        shard = self._router.leader_here(line.bucket)
+        return shard is not None and not shard.rows.torn and bool(look(shard, line.request))
+
+    def _on_frame(self, front: int, body: bytes) -> None:
+        for name, *args in relay_frames.split(body):
+            if (name, len(args)) == (b"SLEEP", 4):
+                self._on_sleep((front, args[0]), args[1], args[3])
+            elif (name, len(args)) == (b"LEAVE", 1):
+                self._forget((front, args[0]))
+            else:
+                raise ProtocolError(f"waits: {name[:20]!r} with {len(args)} arguments")
+
+    def _on_sleep(self, wait: tuple[int, bytes], number: bytes, command: bytes) -> None:
+        database, now_s = parse_int(number), self._turn.now_s
+        if database is None or not 0 <= database < databases.DATABASES:
+            raise ProtocolError(f"waits: database {number[:20]!r}")
+        request = checks.read_blocking(command, databases.TAGS[database])
+        line = self._lines.get(command) or _Line(databases.BUCKET_OF[database], request, {})
+        if self._router.leader_here(line.bucket) is None:
+            self._send(wait, b"DROPPED", b"%d" % self._router.server_of(line.bucket, now_s))
+        elif self._is_ready(line):
+            self._send(wait, b"WOKEN")
+        elif len(self._waits) < WAITS and self._waits.setdefault(wait, line) is line:
+            self._lines[command], line.heard_s[wait] = line, now_s
+
+    def _send(self, wait: tuple[int, bytes], name: bytes, *args: bytes) -> None:
+        self._forget(wait)
+        message = relay_frames.encode_command([name, wait[1], *args])
+        self._channel.send(wait[0], frames.WAITS, message)
+
+    def _forget(self, wait: tuple[int, bytes]) -> None:
+        if (line := self._waits.pop(wait, None)) is not None:
+            del line.heard_s[wait]

@@ -1,0 +1,12 @@
+"""The protocol of tickets, by which a popped element survives the death of any node.
+
+`eraft.shardkv.tickets` has the replicated state, and `docs/spec/tickets.pml` a model of both. A
+front that leads takes the same way, with a call in place of a frame.
+
+front.py           the front's side: its sessions, and when they send
+bucket_session.py  the tickets of one front in one bucket: messages, the lease, confirmations
+ticket_server.py   the leader's side: it logs the messages of fronts
+deliveries.py      the leader sends the replies of filled tickets
+evictions.py       the leader takes the tickets of silent fronts back
+ticket_frames.py   the frames
+"""

@@ -1,0 +1,407 @@
+"""The tickets of this node's clients in one bucket, as their front keeps them.
+
+- One message is under way at a time, and is repeated until it is answered.
+- Only the answer to `leave` permits null: the ticket may have been filled.
+- An element is sent only within the lease: later the leader may have returned it. With `redeliver`
+  as `never` it is sent only once its ticket is deleted.
+- `done` follows when the kernel has the reply, `back` if it never will.
+- A rise in the count of evictions means that any ticket may be gone. Each is told to leave, and is
+  asked for again unless it turns out to be filled.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from functools import partial
+from itertools import count
+from math import inf
+from typing import Any, Protocol
+
+from eraft import limits
+from eraft._impl import frames, reply_codec, resp
+from eraft.errors import ProtocolError
+from eraft.node.peers.channel import Channel
+from eraft.node.relay import relay_frames
+from eraft.node.relay.leader_route import LeaderRoute
+from eraft.node.replica.proposals import CLUSTER_DOWN
+from eraft.node.routing.router import Router
+from eraft.node.session.reply_queue import do_nothing
+from eraft.node.tickets import ticket_frames
+from eraft.node.tickets.ticket_frames import Notice, Outcome
+from eraft.node.turn import Turn
+from eraft.shardkv.errors import parse_int
+from eraft.shardkv.tickets import calls, messages
+from eraft.shardkv.tickets.messages import Head, Message
+
+MESSAGE_KEYS = 2048  # of the new tickets in a message, which the leader checks: takes 10 ms
+MESSAGE_SERIALS = 4096  # in each of its other lists
+_SMALLEST_CALL_KEYS = 8  # that a ticket counts, for its own work
+
+Receipt = Callable[[bool], None]
+"""Called once: with True when the kernel has a reply, or with False if it never will."""
+
+
+class Holder(Protocol):
+    """A blocked command, whose class lies above. Each of the `on_` calls ends its ticket."""
+
+    keys: int
+    takes_elements: bool
+    """Whether what it pops can be returned."""
+    follows_leader: bool
+    """Whether it may wait at another node. Otherwise it is redirected there."""
+
+    def takes_reply(self) -> bool:
+        """Return whether it may get a reply now. Otherwise it has cancelled its ticket."""
+
+    def unblock(self, error: resp.ReplyError) -> bool:
+        """Let it leave, and answer it with this error unless its ticket is filled."""
+
+    def on_filled(self, reply: Any, receipt: Receipt) -> None:
+        """Called with its reply."""
+
+    def on_left(self) -> None:
+        """Called when it has left without anything."""
+
+    def on_gone(self, args: list[bytes] | None = None) -> None:
+        """Called when it has to ask again, perhaps with another command."""
+
+    def on_failed(self, error: resp.ReplyError) -> None:
+        """Called when no leader can tell its outcome. What it may have popped is returned."""
+
+
+class SessionHost(Protocol):
+    """The node, as its sessions see it; see `Front`."""
+
+    turn: Turn
+    router: Router
+    channel: Channel
+    confirms_first: Callable[[], bool]
+
+    def start_number(self) -> int: ...
+    def wake(self, session: BucketSession) -> None: ...
+
+
+@dataclass(eq=False, slots=True)
+class Claim:
+    """A ticket that its holder waits for."""
+
+    session: BucketSession
+    holder: Holder
+    serial: int
+    call: bytes
+    is_leaving: bool = False
+    is_doubted: bool = False
+    """Whether its holder asks again once it has left: it may not have waited until then."""
+
+    def leave(self) -> None:
+        """Let it wait no longer."""
+        self.session.leave(self)
+
+    def cancel(self) -> bool:
+        """Give it up. Return False if that is too late: then its holder is still called."""
+        return self.session.cancel(self)
+
+
+@dataclass(slots=True)
+class _Flight:
+    """The message that is under way."""
+
+    message: Message
+    began_s: float
+    alive_s: float
+    """Also the last time at which a long command was known to delay it."""
+    body: bytes = b""
+    leader: int = 0
+    """The node that has got it last."""
+    resend_s: float = 0.0
+
+
+@dataclass(slots=True)
+class _Next:
+    """The lists of the next message."""
+
+    new: dict[int, Claim] = field(default_factory=dict)
+    done: list[int] = field(default_factory=list)
+    back: list[int] = field(default_factory=list)
+    leave: list[int] = field(default_factory=list)
+    is_due: bool = False
+    """Whether it leaves even if they are empty."""
+
+    @property
+    def is_urgent(self) -> bool:
+        return bool(self.new or self.back or self.leave or self.is_due)
+
+
+class BucketSession:
+    """It lasts as long as its node runs: the bucket remembers the number of its last message."""
+
+    def __init__(self, host: SessionHost, bucket: int) -> None:
+        self._host = host
+        self._turn = host.turn
+        self._bucket = bucket
+        self._route = LeaderRoute(host.turn, host.router, bucket)
+        self._serials = count(1)
+        self._claims: dict[int, Claim] = {}
+        """By serial number, which is their order."""
+        self._held: dict[int, Any] = {}
+        """The replies that wait for the lease."""
+        self._confirming: dict[int, tuple[Holder, Any, int]] = {}
+        """The replies that wait for the answer to their `done`, with the count of evictions."""
+        self._unconfirmed = 0
+        """How many replies wait for their receipts."""
+        self._next = _Next()
+        self._flight: _Flight | None = None
+        self._number = self._evictions = 0
+        self._sent_s = self._leased_s = -inf
+        """When the last message was first sent, and when the lease began."""
+        self._home: object = None
+        """The leadership under which this node serves the bucket, None if it does not."""
+
+    @property
+    def waiting(self) -> int:
+        """How many claims are known to be in the log."""
+        new = self._flight.message.new if self._flight else ()
+        return len(self._claims) - len(self._next.new) - sum(it in self._claims for it, _ in new)
+
+    @property
+    def has_tickets(self) -> bool:
+        """Whether the bucket has tickets that it must not take back."""
+        return bool(self._claims or self._unconfirmed)
+
+    @property
+    def has_only_receipts(self) -> bool:
+        """Whether it would send only `done`, which can wait for the next pop of a worker."""
+        return self._flight is None and bool(self._next.done) and not self._next.is_urgent
+
+    @property
+    def is_sending(self) -> bool:
+        """Whether a message is under way, or will be."""
+        return self._flight is not None or self._next.is_urgent or bool(self._next.done)
+
+    @property
+    def is_stuck(self) -> bool:
+        """Whether its message has had no answer for as long as clients wait."""
+        flight = self._flight
+        return flight is not None and self._turn.now_s - flight.alive_s >= limits.HOLD_LONGEST_S
+
+    @property
+    def needs_ticks(self) -> bool:
+        """Whether it has to repeat a message, or to send heartbeats."""
+        return self.is_sending or (self.has_tickets and self._home is None)
+
+    # From holders
+
+    def ask(self, holder: Holder, call: bytes) -> Claim:
+        """Ask for a ticket."""
+        if not (self.has_tickets or self.is_sending):
+            self._route.forget()
+            self._home = self._find_home()
+        claim = Claim(self, holder, next(self._serials), call)
+        self._claims[claim.serial] = self._next.new[claim.serial] = claim
+        self._host.wake(self)
+        return claim
+
+    def leave(self, claim: Claim) -> None:
+        """See `Claim`."""
+        if not claim.is_leaving and claim.serial in self._claims:
+            claim.is_leaving = True
+            if claim.serial not in self._next.new:
+                self._next.leave.append(claim.serial)
+                self._host.wake(self)
+
+    def cancel(self, claim: Claim) -> bool:
+        """See `Claim`."""
+        if self._claims.pop(claim.serial, None) is not None:
+            self._held.pop(claim.serial, None)
+            if self._next.new.pop(claim.serial, None) is None:
+                self._next.back.append(claim.serial)
+            self._host.wake(self)
+        return claim.serial not in self._confirming
+
+    def _on_receipt(self, serial: int, is_sent: bool) -> None:
+        self._unconfirmed -= 1
+        (self._next.done if is_sent else self._next.back).append(serial)
+        self._host.wake(self)
+
+    # Sending
+
+    def send(self) -> None:
+        """Begin the next message, or repeat the present one if that is due."""
+        now_s, host = self._turn.now_s, self._host
+        if self._flight is None:
+            if not self.is_sending:
+                return
+            self._flight = _Flight(self._take(), now_s, now_s)
+            self._sent_s = now_s
+        flight, leader = self._flight, self._route.find()
+        if not leader or (leader == flight.leader and now_s < flight.resend_s):
+            return
+        if not flight.body:
+            if not (start := host.start_number()):
+                return
+            flight.message = flight.message._replace(head=flight.message.head._replace(start=start))
+            flight.body = relay_frames.encode_command(flight.message.command())
+        flight.leader, flight.resend_s = leader, now_s + limits.RELAY_SILENT_S
+        host.channel.send(leader, frames.TICKETS, flight.body)
+
+    def _take(self) -> Message:
+        lists, new, keys, size_bytes = self._next, [], 0, 0
+        done, back, leave = map(_take_serials, (lists.done, lists.back, lists.leave))
+        for claim in lists.new.values():
+            if keys >= MESSAGE_KEYS or size_bytes >= limits.PEER_BULK_BYTES // 2:
+                break
+            keys += max(claim.holder.keys, _SMALLEST_CALL_KEYS)
+            size_bytes += len(claim.call)
+            new.append((claim.serial, claim.call))
+            if claim.is_leaving:
+                leave.append(claim.serial)
+        for serial, _ in new:
+            del lists.new[serial]
+        lists.is_due, self._number = False, self._number + 1
+        node_id, start = self._host.router.node_id, 0  # it may not be durable yet
+        head = Head(self._bucket, node_id, start, self._number, self._evictions)
+        return Message(head, new, done, back, leave)
+
+    def _want_message(self) -> None:
+        self._next.is_due = True
+        self._host.wake(self)
+
+    def tick(self) -> None:
+        """Repeat the message, or send a heartbeat; end the claims that cannot wait for it."""
+        flight, now_s = self._flight, self._turn.now_s
+        if flight is not None:
+            if flight.leader and now_s >= flight.resend_s:
+                self._route.redirect(0)
+            if self.is_stuck:
+                self._fail([it for it in self._claims.values() if it.is_leaving], CLUSTER_DOWN)
+        elif self.has_tickets and now_s - self._sent_s >= limits.TICKET_HEARTBEAT_S:
+            self._want_message()
+        self.route_again()
+
+    def route_again(self, reconnected: int = 0) -> None:
+        """Called when another node may lead, or with a node to which frames may have been lost."""
+        self._route.forget()
+        if self._flight is not None:
+            if self._flight.leader == reconnected:
+                self._flight.leader = 0
+            self._host.wake(self)
+
+    def on_ownership_changed(self) -> None:
+        """Called when this node may have begun or ceased to serve the bucket."""
+        before, self._home = self._home, self._find_home()
+        if self._home == before:
+            return
+        self.route_again()
+        if self.has_tickets:
+            self._want_message()  # its answer tells of evictions by other leaders
+        if self._home is None:
+            self._doubt([it for it in self._claims.values() if not it.holder.follows_leader])
+
+    def _find_home(self) -> object:
+        shard = self._host.router.leader_here(self._bucket)
+        return None if shard is None else (shard.gid, shard.raft.term)
+
+    def _doubt(self, claims: list[Claim]) -> None:
+        for claim in claims:
+            claim.is_doubted, claim.is_leaving = True, False  # an earlier answer is outdated
+            self.leave(claim)
+
+    def _fail(self, claims: list[Claim], error: resp.ReplyError) -> None:
+        for claim in claims:
+            self.cancel(claim)
+            claim.holder.on_failed(error)
+
+    # From the leader
+
+    def on_notice(self, node_id: int, notice: Notice, head: Head, data: bytes) -> None:
+        """Called with a TICKETED frame for this start; ProtocolError if it is malformed."""
+        flight = self._flight
+        if notice is Notice.OUTCOMES:
+            self._on_outcomes(node_id, head.evictions, data)
+        elif flight is None or head.number != self._number:
+            pass
+        elif notice is Notice.ANSWER:
+            self._on_answer(flight, head.evictions, data)
+        elif notice is Notice.BUSY:
+            flight.alive_s = self._turn.now_s
+        elif notice is Notice.REFUSED:
+            new = {*self._next.new, *(serial for serial, _ in flight.message.new)}
+            refused = [it for it in self._claims.values() if it.is_leaving or it.serial in new]
+            self._fail(refused, resp.ReplyError(data))
+        elif node_id == flight.leader:
+            flight.leader = 0
+            self._route.redirect(parse_int(data) or 0)
+
+    def _on_answer(self, flight: _Flight, evictions: int, data: bytes) -> None:
+        try:
+            kept = set(messages.decode_serials(data))
+        except struct.error as error:
+            raise ProtocolError(f"tickets: the answer: {error}") from None
+        self._flight, self._leased_s = None, max(self._leased_s, flight.began_s)
+        self._note_evictions(evictions)
+        for serial in flight.message.leave:
+            if serial not in kept and (claim := self._claims.pop(serial, None)) is not None:
+                self._held.pop(serial, None)
+                (claim.holder.on_gone if claim.is_doubted else claim.holder.on_left)()
+        for serial in flight.message.done if self._confirming else ():
+            if serial in self._confirming:
+                holder, reply, evictions_then = self._confirming.pop(serial)
+                if evictions == evictions_then:
+                    holder.on_filled(reply, do_nothing)
+                else:
+                    holder.on_gone()
+        held, self._held = self._held, {}
+        for serial, reply in held.items():
+            if serial in self._claims:
+                self._deliver(self._claims[serial], reply)
+        self._host.wake(self)
+
+    def _note_evictions(self, evictions: int) -> None:
+        if evictions > self._evictions:
+            self._evictions = evictions
+            self._held.clear()
+            self._doubt([it for it in self._claims.values() if it.serial not in self._next.new])
+
+    def _on_outcomes(self, node_id: int, evictions: int, data: bytes) -> None:
+        if evictions < self._evictions:
+            return
+        self._note_evictions(evictions)
+        router = self._host.router
+        if node_id == router.node_id and (shard := router.leader_here(self._bucket)):
+            self._leased_s = max(self._leased_s, shard.confirmed_s)
+        for serial, outcome, body in ticket_frames.decode_outcomes(data):
+            if (claim := self._claims.get(serial)) is None:
+                pass
+            elif outcome is Outcome.FILLED:
+                self._deliver(claim, reply_codec.decode(body))
+            elif outcome is Outcome.ENDED:
+                claim.holder.unblock(resp.ReplyError(body))
+            else:
+                calls.check(body, self._bucket)
+                self.cancel(claim)
+                claim.holder.on_gone(calls.split(body)[1])
+
+    def _deliver(self, claim: Claim, reply: Any) -> None:
+        holder, serial = claim.holder, claim.serial
+        if not holder.takes_reply():
+            return
+        if holder.takes_elements and self._host.confirms_first():
+            del self._claims[serial]
+            self._confirming[serial] = holder, reply, self._evictions
+            self._next.done.append(serial)
+            self._want_message()
+        elif holder.takes_elements and self._turn.now_s - self._leased_s >= limits.TICKET_LEASE_S:
+            self._held[serial] = reply
+            self._want_message()
+        else:
+            del self._claims[serial]
+            self._unconfirmed += 1
+            holder.on_filled(reply, partial(self._on_receipt, serial))
+
+
+def _take_serials(serials: list[int]) -> list[int]:
+    taken = serials[:MESSAGE_SERIALS]
+    del serials[:MESSAGE_SERIALS]
+    return taken

@@ -1,0 +1,81 @@
+"""The leader sends the outcome of each ticket to its front, and again until the ticket is gone."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from eraft import limits
+from eraft._impl import frames
+from eraft.node.peers.channel import Channel
+from eraft.node.shards.shard_replica import ShardReplica
+from eraft.node.tickets import ticket_frames
+from eraft.node.tickets.ticket_frames import Notice, Outcome
+from eraft.shardkv.tickets.messages import Head
+from eraft.shardkv.tickets.records import State, Ticket
+
+RESEND_S = 1.0  # it doubles: a client that reads slowly keeps its ticket for long
+RESEND_LONGEST_S = 8.0
+RESENT_BYTES = 4 * limits.MIB  # in a tick, and one more reply
+
+
+class Deliveries:
+    """The filled tickets of a group, while its replica here is `serving`."""
+
+    def __init__(self, shard: ShardReplica, channel: Channel) -> None:
+        self._shard = shard
+        self._channel = channel
+        self._table = shard.state_machine.tickets
+        self._due: dict[Ticket, tuple[float, float]] = {}
+        """When each is sent next, and the pause after that."""
+        self._ownership = -1
+
+    def on_filled(self) -> None:
+        """Send the tickets that entries have filled."""
+        table = self._table
+        if not self._shard.rows.torn:  # an eviction may have raised its count, but not be done
+            filled, table.filled = dict.fromkeys(table.filled), []
+            self._send_filled(filled, limits.COUNT_LIMIT)
+
+    def tick(self) -> None:
+        """Send tickets again, and those of earlier leaders; tell of groups that are gone."""
+        shard, table, now_s = self._shard, self._table, self._shard.turn.now_s
+        if shard.rows.torn:
+            return
+        if self._ownership != shard.state_machine.ownership.version:
+            self._ownership = shard.state_machine.ownership.version
+            for tickets in table.of_fronts.values():
+                for ticket in tickets.values():
+                    if ticket.state is not State.WAITING:
+                        self._due.setdefault(ticket, (now_s, RESEND_S))
+        self._due = {ticket: it for ticket, it in self._due.items() if table.holds(ticket)}
+        self._send_filled([it for it, due in self._due.items() if due[0] <= now_s], RESENT_BYTES)
+        ended = table.lines.find_ended(shard.clock_ms)
+        self._send([(ticket, Outcome.ENDED, bytes(error)) for ticket, error in ended])
+
+    def _send_filled(self, tickets: Iterable[Ticket], left_bytes: int) -> None:
+        table, now_s, outcomes = self._table, self._shard.turn.now_s, []
+        for ticket in tickets:
+            if left_bytes > 0 and table.holds(ticket):
+                _, pause_s = self._due.get(ticket, (0, RESEND_S))
+                self._due[ticket] = now_s + pause_s, min(2 * pause_s, RESEND_LONGEST_S)
+                reply = table.records.reply(ticket)
+                left_bytes -= len(reply)
+                outcome = Outcome.AGAIN if ticket.state is State.AGAIN else Outcome.FILLED
+                outcomes.append((ticket, outcome, reply))
+        self._send(outcomes)
+
+    def _send(self, outcomes: list[tuple[Ticket, Outcome, bytes]]) -> None:
+        bodies: dict[tuple[int, int], bytearray] = {}
+        for ticket, outcome, data in outcomes:
+            body = bodies.setdefault((ticket.bucket, ticket.node), bytearray())
+            if body and len(body) + len(data) > limits.PEER_BULK_BYTES // 2:
+                self._send_frame(ticket.bucket, ticket.node, body)
+                body.clear()
+            body += ticket_frames.encode_outcome(ticket.serial, outcome, data)
+        for (bucket, node), body in bodies.items():
+            self._send_frame(bucket, node, body)
+
+    def _send_frame(self, bucket: int, node: int, data: bytearray) -> None:
+        head = Head(bucket, node, *self._table.records.session(bucket, node))
+        body = ticket_frames.encode(Notice.OUTCOMES, head, bytes(data))
+        self._channel.send(node, frames.TICKETED, body)

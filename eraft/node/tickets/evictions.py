@@ -1,0 +1,86 @@
+"""The leader takes back the tickets of fronts that have fallen silent.
+
+Silence counts from the last *new* message: a front that gets no answers repeats its old one. It
+counts only while this leader could have logged a message, and never faster than real time.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Container
+from dataclasses import dataclass
+
+from eraft import limits
+from eraft.node.shards.shard_base import NoReply
+from eraft.node.shards.shard_replica import ShardReplica
+from eraft.shardkv.tickets import messages
+from eraft.shardkv.tickets.messages import Head
+from eraft.shardkv.tickets.records import State
+
+CHECK_S = 0.25  # between two looks at all sessions
+
+
+@dataclass(slots=True)
+class _Silence:
+    message: tuple[int, int]
+    """The start and the number of the last one."""
+    duration_s: float = 0.0
+    eviction: NoReply | None = None
+
+
+class Evictions:
+    """The silence of each session in a group, while its replica here is `serving`.
+
+    `own` has the buckets in which this start of this node has a session, and `logging` the buckets
+    and nodes whose messages are on their way through the log.
+    """
+
+    def __init__(
+        self,
+        shard: ShardReplica,
+        own: Container[int],
+        logging: Container[tuple[int, int]],
+        is_connected: Callable[[int], bool],
+    ) -> None:
+        self._shard = shard
+        self._own = own
+        self._logging = logging
+        self._is_connected = is_connected
+        self._silences: dict[tuple[int, int], _Silence] = {}
+        self._checked_s = shard.turn.now_s
+
+    def tick(self) -> None:
+        """Check the sessions if that is due."""
+        if self._shard.turn.now_s - self._checked_s >= CHECK_S:
+            self.check()
+
+    def check(self) -> None:
+        """Log the evictions that are due."""
+        shard, now_s = self._shard, self._shard.turn.now_s
+        passed_s, self._checked_s = min(now_s - self._checked_s, 2 * CHECK_S), now_s
+        if shard.has_extended_deadlines or shard.rows.torn or shard.refusal_of_all:
+            return
+        table, node_id = shard.state_machine.tickets, shard.host.node_id
+        before, self._silences = self._silences, {}
+        for front in table.of_fronts:
+            bucket, node = front
+            if node == node_id and bucket in self._own:
+                continue
+            session = table.records.session(bucket, node)
+            silence = before.get(front)
+            if silence is None or silence.message != session[:2]:
+                silence = _Silence(session[:2])
+            elif front not in self._logging:
+                silence.duration_s += passed_s
+            self._silences[front] = silence
+            if not (silence.eviction and silence.eviction.waiting) and not shard.batch_overfull:
+                self._evict_if_due(Head(bucket, node, *session), silence)
+
+    def _evict_if_due(self, head: Head, silence: _Silence) -> None:
+        shard = self._shard
+        tickets = shard.state_machine.tickets.of_fronts[head[:2]].values()
+        is_dead = head.node == shard.host.node_id  # an earlier start of this node
+        of_all = is_dead or silence.duration_s >= limits.EVICT_FILLED_S
+        is_away = silence.duration_s >= limits.EVICT_WAITING_S or not self._is_connected(head.node)
+        if of_all or (is_away and any(it.state is State.WAITING for it in tickets)):
+            silence.eviction = NoReply(1, shard.turn.now_s)
+            shard.add(messages.eviction(head, of_all=of_all), silence.eviction)

@@ -1,0 +1,113 @@
+"""The sessions of a front, and when they send. A tick costs nothing for those that only wait."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from math import inf
+
+from eraft._impl import frames
+from eraft.databases import DATABASES
+from eraft.node.peers.channel import Channel
+from eraft.node.relay.relay_frames import KINDS
+from eraft.node.relay.starts import Start
+from eraft.node.routing.router import Router
+from eraft.node.tickets import ticket_frames
+from eraft.node.tickets.bucket_session import BucketSession, Claim, Holder
+from eraft.node.turn import Turn
+
+DONE_LINGER_S = 0.002  # for which a lone `done` waits for the next pop of its worker
+
+
+class Front:
+    """The tickets of this node's clients. `confirms_first` tells whether none may come twice."""
+
+    gid = -2 - DATABASES * KINDS
+    """Below those of the relay's queues."""
+
+    def __init__(
+        self,
+        turn: Turn,
+        router: Router,
+        channel: Channel,
+        start: Start,
+        confirms_first: Callable[[], bool],
+    ) -> None:
+        self.turn = turn
+        self.router = router
+        self.channel = channel
+        self.confirms_first = confirms_first
+        self.sessions: dict[int, BucketSession] = {}
+        """By bucket."""
+        self._start = start
+        self._active: dict[BucketSession, None] = {}
+        """The sessions that have tickets or messages."""
+        self._ticking: dict[BucketSession, None] = {}
+        self._woken: dict[BucketSession, None] = {}
+        self._linger_until_s = inf
+        channel.handlers[frames.TICKETED] = self._on_frame
+
+    @property
+    def waiting(self) -> int:
+        """How many clients wait with a ticket that is in the log."""
+        return sum(it.waiting for it in self._active)
+
+    @property
+    def is_settled(self) -> bool:
+        """Whether leaders know of all replies that were sent, as far as they can be reached."""
+        return all(it.is_stuck or not it.is_sending for it in self._ticking)
+
+    def ask(self, holder: Holder, bucket: int, call: bytes) -> Claim:
+        """Ask for a ticket."""
+        if bucket not in self.sessions:
+            self.sessions[bucket] = BucketSession(self, bucket)
+        return self.sessions[bucket].ask(holder, call)
+
+    def start_number(self) -> int:
+        """Return the number of this start, 0 while it is not durable."""
+        self._start.count(self.route_again)
+        return self._start.number
+
+    def wake(self, session: BucketSession) -> None:
+        """Let a session send in this turn, if it has something."""
+        self._active[session] = self._ticking[session] = self._woken[session] = None
+        self.turn.touch(self)
+
+    def drain(self) -> None:
+        """Send the messages that are due."""
+        now_s, woken, self._woken = self.turn.now_s, self._woken, {}
+        lingers = now_s < self._linger_until_s
+        for session in woken:
+            if lingers and session.has_only_receipts:
+                self._woken[session] = None
+            else:
+                session.send()
+        if self._woken:
+            self._linger_until_s = min(self._linger_until_s, now_s + DONE_LINGER_S)
+            self.turn.linger(self, self._linger_until_s)
+        else:
+            self._linger_until_s = inf
+
+    def tick(self) -> None:
+        """Repeat messages, and send heartbeats."""
+        for session in list(self._ticking):
+            if session.needs_ticks:
+                session.tick()
+            else:
+                del self._ticking[session]
+                if not session.has_tickets:
+                    del self._active[session]
+
+    def route_again(self, reconnected: int = 0) -> None:
+        """Called when other nodes may lead, or with a node to which frames may have been lost."""
+        for session in self._ticking:
+            session.route_again(reconnected)
+
+    def on_ownership_changed(self) -> None:
+        """Called when this node may serve other buckets."""
+        for session in self._active:
+            session.on_ownership_changed()
+
+    def _on_frame(self, node_id: int, body: bytes) -> None:
+        notice, head, data = ticket_frames.decode(body)
+        if head.start == self._start.number and head.bucket in self.sessions:
+            self.sessions[head.bucket].on_notice(node_id, notice, head, data)

@@ -1,0 +1,194 @@
+"""The leader's side of tickets: it logs the messages of fronts, and answers them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Container
+from typing import Any, NamedTuple
+
+from eraft import features
+from eraft._impl import frames, resp
+from eraft.errors import ProtocolError
+from eraft.node.commands.context import TicketCounts
+from eraft.node.peers.channel import Channel
+from eraft.node.relay import relay_frames
+from eraft.node.routing.router import Router
+from eraft.node.shards.shard_replica import ShardReplica
+from eraft.node.tickets import ticket_frames
+from eraft.node.tickets.deliveries import Deliveries
+from eraft.node.tickets.evictions import Evictions
+from eraft.node.tickets.ticket_frames import Notice
+from eraft.node.turn import Turn
+from eraft.shardkv.tickets import calls, messages
+from eraft.shardkv.tickets.messages import Answer, Head
+from eraft.shardkv.transactions import ERROR
+
+
+class _Led(NamedTuple):
+    """A group whose replica here is `serving`."""
+
+    shard: ShardReplica
+    deliveries: Deliveries
+    evictions: Evictions
+
+
+class TicketServer:
+    """Works on one message at most for each bucket and front.
+
+    `own` has the buckets in which this node has a session. `wait_for_batch` resumes a request once
+    a full write batch has been proposed.
+    """
+
+    def __init__(
+        self,
+        turn: Turn,
+        router: Router,
+        channel: Channel,
+        own: Container[int],
+        is_connected: Callable[[int], bool],
+        wait_for_batch: Callable[[Request, bool], None],
+    ) -> None:
+        self.turn = turn
+        self.wait_for_batch = wait_for_batch
+        self.requests: dict[tuple[int, int], Request] = {}
+        """By bucket and front."""
+        self._returned = 0
+        """How many elements the groups have returned while they were led here."""
+        self._router = router
+        self._channel = channel
+        self._own = own
+        self._is_connected = is_connected
+        self._led: dict[int, _Led] = {}
+        channel.handlers[frames.TICKETS] = self._on_frame
+
+    def count(self) -> TicketCounts:
+        """Return the counts of the groups led here."""
+        counts = [it.shard.state_machine.tickets.count() for it in self._led.values()]
+        return TicketCounts(
+            sum(it[0] for it in counts), sum(it[1] for it in counts), self._returned
+        )
+
+    def on_ownership_changed(self, shard: ShardReplica) -> None:
+        """Called when a replica may have begun or ceased to serve, or has other buckets."""
+        if not shard.serving:
+            self._led.pop(shard.gid, None)
+            return
+        if shard.gid not in self._led:
+            evictions = Evictions(shard, self._own, self.requests, self._is_connected)
+            self._led[shard.gid] = _Led(shard, Deliveries(shard, self._channel), evictions)
+        self._led[shard.gid].evictions.check()
+
+    def on_front_lost(self) -> None:
+        """Called when a link is down: no element is to go to the clients behind it."""
+        for led in self._led.values():
+            led.evictions.check()
+
+    def on_applied(self, shard: ShardReplica) -> None:
+        """Called when entries have filled tickets, or have returned elements."""
+        table, led = shard.state_machine.tickets, self._led.get(shard.gid)
+        if led is None:
+            table.filled.clear()
+        else:
+            self._returned += table.returned
+            led.deliveries.on_filled()
+        table.returned = 0
+
+    def tick(self) -> None:
+        """Repeat deliveries, and evict silent fronts."""
+        for led in self._led.values():
+            led.deliveries.tick()
+            led.evictions.tick()
+
+    def notify(self, notice: Notice, head: Head, data: bytes = b"") -> None:
+        """Answer a message."""
+        self._channel.send(head.node, frames.TICKETED, ticket_frames.encode(notice, head, data))
+
+    def redirect(self, head: Head) -> None:
+        """Let a front find out by another attempt whether its message was executed."""
+        leader = self._router.server_of(head.bucket, self.turn.now_s)
+        self.notify(Notice.REDIRECT, head, b"%d" % leader)
+
+    def _on_frame(self, front: int, body: bytes) -> None:
+        args = relay_frames.decode_command(body)
+        head = messages.check(args)
+        if head.node != front:
+            raise ProtocolError(f"tickets: a message of node {head.node}")
+        shard, before = self._router.leader_here(head.bucket), self.requests.get(head[:2])
+        if shard is None or self._router.protocol < features.TICKETS:
+            self.redirect(head)
+            return
+        if before is None or before.head < head or not before.is_led:
+            request = self.requests[head[:2]] = Request(self, shard, head, args)
+            request.resume()
+        if shard.has_extended_deadlines:
+            self.notify(Notice.BUSY, head)
+
+
+class Request:
+    """A message on its way through the log, and the waiter for its `_TICKETS`."""
+
+    count = 1
+
+    def __init__(
+        self, server: TicketServer, shard: ShardReplica, head: Head, args: list[bytes]
+    ) -> None:
+        self.head = head
+        self.deadline_s = 0.0
+        self._server = server
+        self._shard = shard
+        self._args = args
+        self._term = shard.raft.term
+
+    @property
+    def is_led(self) -> bool:
+        """Whether its replica has led the group ever since it came."""
+        shard = self._shard
+        return shard.serving and not shard.retired and shard.raft.term == self._term
+
+    def resume(self) -> None:
+        """Add the message to the write batch, once there is room."""
+        server, shard, args = self._server, self._shard, self._args
+        if not self.is_led:
+            self._redirect()
+        elif refusal := shard.refusal_of_all:
+            self._close()
+            server.notify(Notice.REFUSED, self.head, bytes(refusal))
+        elif shard.batch.full:
+            server.wait_for_batch(self, True)
+        else:
+            if shard.refusal is not None:
+                args[messages.CALLS_AT :] = map(self._unless_refused, args[messages.CALLS_AT :])
+            self.deadline_s = server.turn.now_s + server.turn.answer_s
+            shard.add(args, self)
+
+    def _unless_refused(self, call: bytes) -> bytes:
+        """Return a call, or its error if the disks are too full for it."""
+        refusal = self._shard.refusal_of(calls.split(call)[1])
+        return calls.encode(b"", [ERROR, bytes(refusal)]) if refusal else call
+
+    def resolve(self, replies: list[Any], start: int) -> None:
+        """Answer the front. It gets the tickets that could not leave again, as it may lack them."""
+        answer, table = replies[start], self._shard.state_machine.tickets
+        if type(answer) is not Answer:
+            self._redirect()
+            return
+        self._close()
+        tickets = table.of_fronts.get(self.head[:2], {})
+        table.filled += [tickets[it] for it in answer.kept if it in tickets]
+        head = self.head._replace(evictions=answer.evictions)
+        self._server.notify(Notice.ANSWER, head, messages.encode_serials(answer.kept))
+
+    def fail(self, error: resp.ReplyError) -> None:
+        """Called if it is not executed, or if that is unknown."""
+        self._redirect()
+
+    def close_on_error(self, error: Exception) -> None:
+        """Stop the node: the message has passed its checks, so `resume` cannot fail."""
+        raise error
+
+    def _redirect(self) -> None:
+        self._close()
+        self._server.redirect(self.head)
+
+    def _close(self) -> None:
+        if self._server.requests.get(self.head[:2]) is self:
+            del self._server.requests[self.head[:2]]

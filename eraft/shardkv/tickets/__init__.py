@@ -1,0 +1,13 @@
+"""Tickets: blocked commands as replicated rows, which keep a popped element until it is delivered.
+
+The node of the client, its *front*, asks for a ticket through the log. The command that brings an
+element *fills* the oldest ticket that waits for it. The front deletes the ticket once it has sent
+the reply. If the client hangs up or the front falls silent, the element is *returned* to its key.
+
+ticket_table.py  the tickets of a group, and the execution of their log commands
+lines.py         the waiting tickets by key, and the order in which they are served
+returns.py       the commands that undo a pop
+messages.py      the log commands
+records.py       the rows
+calls.py         the command of a ticket
+"""

@@ -1,0 +1,118 @@
+"""The log commands of tickets. Integers are big-endian.
+
+    _TICKETS head new done back leave [call ...]
+    _EVICT head all
+
+A head is u16 bucket, u64 node, u64 its start, u64 the number of its message, and u64 the number of
+evictions that it knows of. `new` has u64 serial number and u16 index of the call for each ticket.
+The next three are serial numbers, each a u64. They are executed in this order:
+
+    new     execute the call. If it has to wait, so does the ticket; otherwise that is filled
+    done    the reply was sent: delete the ticket
+    back    the reply will not be sent: delete the ticket, and return its elements
+    leave   delete the ticket if it still waits
+
+A front numbers its messages for a bucket from 1 on, and repeats each until it is answered.
+
+`_EVICT` deletes the waiting tickets of a front, and with `all` as 1 returns the others. It has no
+effect if the front has sent a later message than that in its head.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from eraft.errors import ProtocolError
+from eraft.shardkv.tickets import calls
+from eraft.types import BUCKETS
+
+TICKETS: Final = b"_TICKETS"
+EVICT: Final = b"_EVICT"
+CALLS_AT: Final = 6
+"""The index of the first call in `_TICKETS`."""
+
+_HEAD: Final = struct.Struct(">HQQQQ")
+HEAD_BYTES: Final = _HEAD.size
+_NEW: Final = struct.Struct(">QH")
+_SERIAL_BYTES: Final = 8
+
+
+class Head(NamedTuple):
+    """The sender and the number of a message."""
+
+    bucket: int
+    node: int
+    start: int
+    number: int
+    evictions: int
+
+    @classmethod
+    def decode(cls, data: bytes) -> Head:
+        """Return the head that `encode` was called on."""
+        return cls._make(_HEAD.unpack(data))
+
+    def encode(self) -> bytes:
+        """Return the argument of a command."""
+        return _HEAD.pack(*self)
+
+
+class Message(NamedTuple):
+    """The arguments of `_TICKETS`."""
+
+    head: Head
+    new: Sequence[tuple[int, bytes]]
+    """Serial numbers with their calls."""
+    done: Sequence[int]
+    back: Sequence[int]
+    leave: Sequence[int]
+
+    @classmethod
+    def read(cls, args: list[bytes]) -> Message:
+        """Return the message that `command` was called on."""
+        new = [(serial, args[CALLS_AT + index]) for serial, index in _NEW.iter_unpack(args[2])]
+        return cls(Head.decode(args[1]), new, *map(decode_serials, args[3:CALLS_AT]))
+
+    def command(self) -> list[bytes]:
+        """Return the command for the log, which has equal calls once."""
+        indexes: dict[bytes, int] = {}
+        new = [_NEW.pack(it, indexes.setdefault(call, len(indexes))) for it, call in self.new]
+        lists = map(encode_serials, (self.done, self.back, self.leave))
+        return [TICKETS, self.head.encode(), b"".join(new), *lists, *indexes]
+
+
+class Answer(NamedTuple):
+    """The reply to `_TICKETS`."""
+
+    evictions: int
+    kept: Sequence[int]
+    """The tickets that were to leave, but are filled."""
+
+
+def check(args: list[bytes]) -> Head:
+    """Return the head of a `_TICKETS`; ProtocolError if it is malformed."""
+    try:
+        head = Message.read(args).head
+    except (struct.error, IndexError, TypeError) as error:
+        raise ProtocolError(f"tickets: {args[0][:20]!r}: {error}") from None
+    if args[0] != TICKETS or head.bucket >= BUCKETS or not (head.start and head.number):
+        raise ProtocolError(f"tickets: {args[0][:20]!r} with {head}")
+    for call in args[CALLS_AT:]:
+        calls.check(call, head.bucket)
+    return head
+
+
+def eviction(head: Head, *, of_all: bool) -> list[bytes]:
+    """Return an `_EVICT`."""
+    return [EVICT, head.encode(), b"%d" % of_all]
+
+
+def encode_serials(serials: Sequence[int]) -> bytes:
+    """Return serial numbers as an argument."""
+    return struct.pack(f">{len(serials)}Q", *serials) if serials else b""
+
+
+def decode_serials(data: bytes) -> tuple[int, ...]:
+    """Return the argument of `encode_serials`; struct.error if there is none."""
+    return struct.unpack(f">{len(data) // _SERIAL_BYTES}Q", data) if data else ()

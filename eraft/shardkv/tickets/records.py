@@ -1,0 +1,215 @@
+"""The rows of tickets, and of the sessions of fronts. Integers are big-endian.
+
+    TICKETS    u16 bucket, u32 slot -> u8 state, u64 node, u64 serial number, u64 place,
+               u64 expiry time, u32 size of the call, call, reply
+    SESSIONS   u16 bucket, u64 node -> u64 start, u64 number of the last message, u64 evictions
+
+A new ticket takes the lowest free slot of its bucket. With a name of its own, each job would leave
+a tombstone in the store. The digest does not cover replies, or no release could correct the text of
+an error.
+
+    _TICKET_ROW kind name [row]     copy or delete a row, for the group that gets its bucket
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Iterator
+from contextlib import closing
+from dataclasses import dataclass
+from enum import IntEnum
+from typing import Final, NamedTuple
+
+from eraft._impl import reply_codec, resp
+from eraft._impl import row_codec as codec
+from eraft.errors import ProtocolError
+from eraft.shardkv.errors import parse_int
+from eraft.shardkv.tickets import calls
+from eraft.storage import rows as layout
+from eraft.storage.replica_rows import ReplicaRows
+from eraft.types import BUCKETS
+
+COPY: Final = b"_TICKET_ROW"
+KINDS: Final = (layout.TICKETS, layout.SESSIONS)
+
+_USED_NAME: Final = b"tickets"
+"""The name of the META row of a group that has ever had such rows. Other groups delete no ranges of
+these kinds: the digest covers each range, and earlier releases delete none."""
+_TICKET_KEY: Final = struct.Struct(">IBHI")
+_SESSION_KEY: Final = struct.Struct(">IBHQ")
+_TICKET: Final = struct.Struct(">BQQQQI")
+_SESSION: Final = struct.Struct(">QQQ")
+
+
+class State(IntEnum):
+    """The state of a ticket."""
+
+    WAITING = 0
+    FILLED = 1
+    """It has the reply to its command."""
+    FLUSHED = 2
+    """It has the reply, but a flush has come since: its elements are never returned."""
+    AGAIN = 3
+    """Its command was not executed. In place of a reply it has the call to ask for next."""
+
+
+@dataclass(eq=False, slots=True)
+class Ticket:
+    """A ticket without its reply. It belongs to the start in the session of its node."""
+
+    bucket: int
+    slot: int
+    node: int
+    serial: int
+    place: int
+    """Higher than that of all tickets in its bucket when it was made, and again when filled."""
+    call: calls.Call
+    state: State = State.WAITING
+    expiry_ms: int = 0
+    """That of the key from which it has popped, 0 for none."""
+
+
+class FrontSession(NamedTuple):
+    """What a bucket knows of a front."""
+
+    start: int = 0
+    number: int = 0
+    """That of its last message."""
+    evictions: int = 0
+
+
+class Records:
+    """Reads and writes these rows of one replica."""
+
+    def __init__(self, rows: ReplicaRows) -> None:
+        self._rows = rows
+
+    def session(self, bucket: int, node: int) -> FrontSession:
+        """Return the session of a front, an empty one if it has none."""
+        row = self._rows.get(
+            _SESSION_KEY.pack(self._rows.generation, layout.SESSIONS, bucket, node)
+        )
+        return FrontSession() if row is None else FrontSession._make(_SESSION.unpack(row))
+
+    def put_session(self, bucket: int, node: int, session: FrontSession) -> None:
+        """Set the session of a front."""
+        if session.number == 1:
+            self.use()
+        self._rows.put(self._session_key(bucket, node), _SESSION.pack(*session))
+
+    def _session_key(self, bucket: int, node: int) -> bytes:
+        return _SESSION_KEY.pack(self._rows.generation, layout.SESSIONS, bucket, node)
+
+    def use(self) -> None:
+        """Note that the group has such rows."""
+        if not self._is_used:
+            self._rows.set_meta(_USED_NAME, b"1")
+
+    @property
+    def _is_used(self) -> bool:
+        return self._rows.meta(_USED_NAME) is not None
+
+    def put(self, ticket: Ticket, reply: bytes = b"") -> None:
+        """Write a ticket."""
+        call = ticket.call.encoded
+        head = _TICKET.pack(
+            ticket.state, ticket.node, ticket.serial, ticket.place, ticket.expiry_ms, len(call)
+        )
+        self._put(self._key(ticket), head + call, reply)
+
+    def _put(self, key: bytes, covered: bytes, reply: bytes) -> None:
+        rows = self._rows
+        digest = codec.digest_change(rows.digest, key, covered)
+        rows.put(key, covered + reply)
+        rows.digest = digest
+
+    def reply(self, ticket: Ticket) -> bytes:
+        """Return the reply of a ticket that does not wait."""
+        row = self._rows.get(self._key(ticket))
+        assert row is not None, "each ticket has a row"
+        return row[_TICKET.size + len(ticket.call.encoded) :]
+
+    def delete(self, ticket: Ticket) -> None:
+        """Delete a ticket."""
+        self._rows.delete(self._key(ticket))
+
+    def _key(self, ticket: Ticket) -> bytes:
+        return _TICKET_KEY.pack(self._rows.generation, layout.TICKETS, ticket.bucket, ticket.slot)
+
+    def scan(self, first: int, last: int) -> Iterator[Ticket]:
+        """Yield the tickets of a range of buckets."""
+        rows = self._rows
+        if not self._is_used:
+            return
+        start, end = layout.bucket_range(rows.generation, layout.TICKETS, first, last)
+        with closing(rows.scan(start, end)) as found:
+            for key, row in found:
+                _, _, bucket, slot = _TICKET_KEY.unpack(key)
+                state, node, serial, place, expiry_ms, size = _TICKET.unpack_from(row)
+                call = calls.read(row[_TICKET.size : _TICKET.size + size], rows.data_prefix)
+                yield Ticket(bucket, slot, node, serial, place, call, State(state), expiry_ms)
+
+    def drop(self, first: int, last: int, *, marks: bool = False) -> None:
+        """Delete the rows of a range of buckets, or their dirty marks."""
+        for kind in KINDS if self._is_used else ():
+            kind = layout.DIRTY_MARKS[kind] if marks else kind
+            self._rows.delete_range(*layout.bucket_range(self._rows.generation, kind, first, last))
+
+    def put_copy(self, args: list[bytes], served: bytearray) -> bytes:
+        """Execute `_TICKET_ROW`, which has passed `check_copy`."""
+        kind, name = int(args[1]), args[2]
+        key = layout.prefix(self._rows.generation, kind) + name
+        if served[_bucket_of(name)]:
+            self.use()
+            if len(args) == 3:
+                self._rows.delete(key)
+            else:
+                size = _covered_bytes(args[3]) if kind == layout.TICKETS else len(args[3])
+                self._put(key, args[3][:size], args[3][size:])
+        return resp.OK
+
+
+def copy_command(kind: int, name: bytes, row: bytes | None) -> list[bytes]:
+    """Return the command that copies a row to another group, or its deletion."""
+    return [COPY, b"%d" % kind, name] if row is None else [COPY, b"%d" % kind, name, row]
+
+
+def check_copy(args: list[bytes]) -> int:
+    """Return the bucket of a `_TICKET_ROW`; ProtocolError if it is malformed."""
+    kind = parse_int(args[1]) if len(args) in (3, 4) else None
+    if kind is None or kind not in KINDS:
+        raise ProtocolError(f"ticket: no row is copied as {[it[:20] for it in args[:5]]}")
+    check_row(kind, args[2], args[3] if len(args) == 4 else None)
+    return _bucket_of(args[2])
+
+
+def check_row(kind: int, name: bytes, row: bytes | None) -> None:
+    """Raise ProtocolError unless a row of this kind can have this name, and this value if any."""
+    is_ticket, bucket = kind == layout.TICKETS, _bucket_of(name)
+    key_bytes = (_TICKET_KEY if is_ticket else _SESSION_KEY).size
+    good = layout.PREFIX_BYTES + len(name) == key_bytes and bucket < BUCKETS
+    if good and row is not None:
+        good = _is_ticket(row, bucket) if is_ticket else len(row) == _SESSION.size
+    if not good:
+        raise ProtocolError(f"ticket: the row {name[:20]!r} of kind {kind} is malformed")
+
+
+def _is_ticket(row: bytes, bucket: int) -> bool:
+    if len(row) < _TICKET.size or row[0] > max(State) or _covered_bytes(row) > len(row):
+        return False
+    end = _covered_bytes(row)
+    calls.check(row[_TICKET.size : end], bucket)
+    if row[0] == State.AGAIN:
+        calls.check(row[end:], bucket)
+    elif row[0] != State.WAITING:
+        reply_codec.decode(row[end:])
+    return True
+
+
+def _covered_bytes(row: bytes) -> int:
+    size: int = _TICKET.size + _TICKET.unpack_from(row)[-1]
+    return size
+
+
+def _bucket_of(name: bytes) -> int:
+    return int.from_bytes(name[:2], "big")

@@ -1,0 +1,327 @@
+"""The tickets of a group, and the execution of their log commands."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from heapq import heappop, heappush
+from operator import attrgetter
+from typing import Any, Final
+
+from eraft import limits
+from eraft._impl import reply_codec, resp
+from eraft._impl import row_codec as codec
+from eraft.shardkv import batches, waits
+from eraft.shardkv.errors import CommandError, error, limit_error
+from eraft.shardkv.fiber import Steps
+from eraft.shardkv.ownership import Ownership
+from eraft.shardkv.tickets import calls, lines
+from eraft.shardkv.tickets.messages import Answer, Head, Message
+from eraft.shardkv.tickets.records import FrontSession, Records, State, Ticket
+from eraft.shardkv.tickets.returns import RETURNED, Return
+from eraft.shardkv.types.keyspace import Data, View
+from eraft.storage.replica_rows import ReplicaRows
+from eraft.types import BUCKETS
+
+TICKET_WORK_BYTES: Final = 8 * limits.KIB  # of each step in the life of a ticket, without its keys
+KEY_WORK_BYTES: Final = 512  # of each key that it waits for
+LATE: Final = error(b"a later message of this node was executed")
+_TOO_MANY: Final = limit_error(
+    b"blocked clients can wait for at most %d keys of one group together" % limits.WAITED_KEYS
+)
+_WAITING, _FILLED, _FLUSHED, _AGAIN = State
+
+
+class _Bucket:
+    """The tickets of one bucket. Its next place and slot follow from them alone."""
+
+    __slots__ = ("free_slots", "tickets")
+
+    def __init__(self, tickets: Iterable[Ticket] = ()) -> None:
+        self.tickets = dict.fromkeys(sorted(tickets, key=attrgetter("place")))
+        slots = {it.slot for it in self.tickets}
+        self.free_slots = [it for it in range(max(slots, default=0)) if it not in slots]
+        """A heap of all free slots below the highest that was taken."""
+
+    def next_place(self) -> int:
+        return next(reversed(self.tickets)).place + 1 if self.tickets else 0
+
+    def take_slot(self) -> int:
+        return heappop(self.free_slots) if self.free_slots else len(self.tickets)
+
+
+class TicketTable:
+    """The tickets of the buckets that a group serves. They follow from the rows.
+
+    `execute` runs a command of a ticket, given its tag, and returns the reply.
+    """
+
+    def __init__(
+        self,
+        rows: ReplicaRows,
+        ownership: Ownership,
+        data: Data,
+        execute: Callable[[bytes, bytes], Steps],
+    ) -> None:
+        self.records = Records(rows)
+        self.lines = lines.Lines(rows)
+        self.of_fronts: dict[tuple[int, int], dict[int, Ticket]] = {}
+        """By bucket and node, then by serial number. None of these is empty."""
+        self.filled: list[Ticket] = []
+        """The tickets that were filled since the replica has taken these."""
+        self.returned = 0
+        """How many elements were returned since the replica has taken this number."""
+        self._rows = rows
+        self._ownership = ownership
+        self._data = data
+        self._execute = execute
+        self._buckets: dict[int, _Bucket] = {}
+        self._loaded = bytes(BUCKETS)
+        self._entry_index = self._entry_bytes = 0
+        """The last entry that has filled a ticket, and the size of its replies."""
+        self._stop_bytes = 0
+        self.load()
+
+    def load(self) -> None:
+        """Forget the tickets of buckets that are not served, and read those of new ones."""
+        served, found = self._ownership.served, dict[int, list[Ticket]]()
+        for bucket in [it for it in self._buckets if not served[it]]:
+            for ticket in list(self._buckets[bucket].tickets):
+                self._forget(ticket)
+        for first, last in self._ownership.served_runs:
+            first, last = self._loaded.find(0, first, last + 1), self._loaded.rfind(0, 0, last + 1)
+            for ticket in self.records.scan(first, last) if first >= 0 else ():
+                if not self._loaded[ticket.bucket]:
+                    found.setdefault(ticket.bucket, []).append(ticket)
+        self._loaded = bytes(served)
+        for bucket, tickets in found.items():
+            self._buckets[bucket] = _Bucket(tickets)
+            for ticket in self._buckets[bucket].tickets:
+                self.of_fronts.setdefault((bucket, ticket.node), {})[ticket.serial] = ticket
+                if ticket.state is _WAITING:
+                    self.lines.add(ticket)
+
+    def holds(self, ticket: Ticket) -> bool:
+        """Return whether a ticket still exists."""
+        bucket = self._buckets.get(ticket.bucket)
+        return bucket is not None and ticket in bucket.tickets
+
+    def count(self) -> tuple[int, int]:
+        """Return how many tickets wait, and how many others there are."""
+        return self.lines.tickets, sum(map(len, self.of_fronts.values())) - self.lines.tickets
+
+    # Log commands
+
+    def on_message(self, message: Message) -> Steps:
+        """Execute `_TICKETS` on a bucket that is served; return an `Answer`, or LATE."""
+        head = message.head
+        front, session = head[:2], self.records.session(head.bucket, head.node)
+        if (head.start, head.number) < session[:2]:
+            return LATE
+        if (head.start, head.number) > session[:2]:
+            self._begin_work()
+            last_number, evictions = session[1:] if head.start == session.start else (0, 0)
+            if head.number != last_number + 1 or head.evictions > evictions:
+                # A recovery has lost the end of the log.
+                self.records.use()
+                evictions = max(evictions, head.evictions) + 1
+            if (head.start, evictions) != (session.start, session.evictions):
+                yield from self._take_back(self.of_fronts.get(front, {}).values())
+            session = FrontSession(head.start, head.number, evictions)
+            self.records.put_session(head.bucket, head.node, session)
+            yield from self._execute_lists(message)
+        tickets = self.of_fronts.get(front, {})
+        return Answer(session.evictions, [it for it in message.leave if it in tickets])
+
+    def _execute_lists(self, message: Message) -> Steps:
+        rows, (bucket, node) = self._rows, message.head[:2]
+        for serial, call in message.new:
+            if rows.signalled:
+                yield from self._serve()
+            yield from self._issue(bucket, node, serial, calls.read(call, rows.data_prefix))
+        if rows.signalled:
+            yield from self._serve()
+        tickets = self.of_fronts.get((bucket, node), {})
+        left = [it for it in message.leave if it in tickets and tickets[it].state is _WAITING]
+        for serial in (*message.done, *left):
+            if serial in tickets:
+                self._delete(tickets[serial])
+                if self._is_turn_over():
+                    yield
+        if message.back:
+            yield from self._take_back({tickets[it] for it in message.back if it in tickets})
+
+    def evict(self, head: Head, *, of_all: bool) -> Steps:
+        """Execute `_EVICT` on a bucket that is served."""
+        session = self.records.session(head.bucket, head.node)
+        tickets = self.of_fronts.get(head[:2], {}).values()
+        evicted = [it for it in tickets if of_all or it.state is _WAITING]
+        if evicted and session[:2] == (head.start, head.number):
+            self._begin_work()
+            session = session._replace(evictions=session.evictions + 1)
+            self.records.put_session(head.bucket, head.node, session)
+            yield from self._take_back(evicted)
+        return resp.OK
+
+    def on_flushed(self, only_bucket: int | None = None) -> None:
+        """Called when all keys were deleted, or those of one bucket: no element comes back."""
+        for bucket in sorted(self._buckets):
+            for ticket in self._buckets[bucket].tickets if only_bucket in (None, bucket) else ():
+                if ticket.state is _FILLED:
+                    reply, ticket.state = self.records.reply(ticket), _FLUSHED
+                    self.records.put(ticket, reply)
+
+    def serve(self) -> Steps:
+        """Fill the tickets for which the signalled keys have something."""
+        self._begin_work()
+        return self._serve()
+
+    def _serve(self) -> Steps:
+        for ticket in lines.ready(self._rows, self._data.clock_ms):
+            self.lines.remove(ticket)
+            yield from self._fill(ticket)
+
+    # The life of a ticket
+
+    def _issue(self, number: int, node: int, serial: int, call: calls.Call) -> Steps:
+        if serial in self.of_fronts.get((number, node), ()):
+            return
+        bucket = self._buckets.get(number) or self._buckets.setdefault(number, _Bucket())
+        ticket = Ticket(number, bucket.take_slot(), node, serial, bucket.next_place(), call)
+        bucket.tickets[ticket] = None
+        self.of_fronts.setdefault((number, node), {})[serial] = ticket
+        if (resolved := self._resolve_ids(call)) is not None:
+            self._settle(ticket, _AGAIN, resolved)
+        elif not self._has_to_wait(call):
+            yield from self._fill(ticket)
+        elif self.lines.keys + len(call.conditions) > limits.WAITED_KEYS:
+            self._settle(ticket, _FILLED, reply_codec.encode(_TOO_MANY))
+        else:
+            self.lines.add(ticket)
+            self.records.put(ticket)
+        if self._is_turn_over(len(call.conditions)):
+            yield
+
+    def _resolve_ids(self, call: calls.Call) -> bytes | None:
+        """Return the call for a read from `$`. The front has to keep it, as it may ask again."""
+        if call.request is None or call.request.resolve_ids is None:
+            return None
+        clock_ms = self._data.clock_ms
+        try:
+            resolved = call.request.resolve_ids(View(self._rows, clock_ms, clock_ms))
+        except CommandError:
+            return None  # the command fails in the same way
+        return calls.encode(call.tag, resolved.args)
+
+    def _has_to_wait(self, call: calls.Call) -> bool:
+        rows, clock_ms, lacks = self._rows, self._data.clock_ms, self._rows.key_index.lacks
+        try:
+            for row_key, condition in call.conditions:
+                is_absent = call.sources and lacks(row_key)
+                if not is_absent and waits.holds(rows, clock_ms, row_key, condition):
+                    return False
+        except CommandError:
+            return False
+        return call.request is not None
+
+    def _fill(self, ticket: Ticket) -> Steps:
+        """Execute the command of a ticket that is in no line."""
+        call = ticket.call
+        if self._entry_index != self._data.version:
+            self._entry_index, self._entry_bytes = self._data.version, 0
+        if self._entry_bytes >= limits.ENTRY_TICKET_BYTES:
+            self._settle(ticket, _AGAIN, call.encoded)
+        else:
+            ticket.expiry_ms = self._expiry_of_first(call.sources)
+            reply = yield from self._execute(call.tag, call.command)
+            if call.request is not None and (reply is None or reply is resp.NO_ARRAY):
+                self._settle(ticket, _AGAIN, call.encoded)  # no entry has had room in its budget
+            else:
+                encoded = encode_reply(reply)
+                self._entry_bytes += 0 if type(reply) is resp.ReplyError else len(encoded)
+                self._settle(ticket, _FILLED, encoded)
+        if self._is_turn_over(len(call.conditions)):
+            yield
+
+    def _expiry_of_first(self, row_keys: Iterable[bytes]) -> int:
+        lacks = self._rows.key_index.lacks
+        for row_key in row_keys:
+            if not lacks(row_key) and (head := self._data.head(row_key)) is not None:
+                return head[0]
+        return 0
+
+    def _settle(self, ticket: Ticket, state: State, reply: bytes) -> None:
+        bucket = self._buckets[ticket.bucket]
+        ticket.state, ticket.place = state, bucket.next_place()
+        del bucket.tickets[ticket]
+        bucket.tickets[ticket] = None
+        self.records.put(ticket, reply)
+        self.filled.append(ticket)
+
+    def _take_back(self, tickets: Iterable[Ticket]) -> Steps:
+        """Delete tickets, and return their elements: those that were popped last come first."""
+        for ticket in sorted(tickets, key=attrgetter("place"), reverse=True):
+            call, found = ticket.call, None
+            if ticket.state is _FILLED and call.sources:
+                reply = reply_codec.decode(self.records.reply(ticket))
+                if reply not in (None, resp.NO_ARRAY, []) and type(reply) is not resp.ReplyError:
+                    found = RETURNED[call.args[0]](call.tag, call.args, reply)
+            self._delete(ticket)
+            if found is not None:
+                yield from self._return(found, ticket.expiry_ms)
+            if self._is_turn_over(len(call.conditions)):
+                yield
+
+    def _return(self, found: Return, expiry_ms: int) -> Steps:
+        """Put elements back, unless their key has another type now, or would have expired."""
+        data, row_key = self._data, codec.data_key(self._data.prefix, found.key)
+        exists = data.head(row_key) is not None
+        if data.type_of(row_key) is not found.type if exists else 0 < expiry_ms <= data.clock_ms:
+            return
+        if found.removal is not None and (yield from self._run(found.removal)) != 1:
+            return
+        for command in found.commands():
+            yield from self._run(command)
+            if self._is_turn_over(len(command)):
+                yield
+        if expiry_ms and not exists:
+            yield from self._run([b"PEXPIREAT", found.key, b"%d" % expiry_ms])
+        self.returned += len(found.elements)
+
+    def _run(self, args: list[bytes]) -> Steps:
+        return self._execute(b"", calls.encode(b"", args))
+
+    def _delete(self, ticket: Ticket) -> None:
+        self.records.delete(ticket)
+        self._forget(ticket)
+
+    def _forget(self, ticket: Ticket) -> None:
+        if ticket.state is _WAITING:
+            self.lines.remove(ticket)
+            self._rows.add_work(KEY_WORK_BYTES * len(ticket.call.conditions))
+        bucket, front = self._buckets[ticket.bucket], (ticket.bucket, ticket.node)
+        del bucket.tickets[ticket], self.of_fronts[front][ticket.serial]
+        heappush(bucket.free_slots, ticket.slot)
+        if not bucket.tickets:
+            del self._buckets[ticket.bucket]
+        if not self.of_fronts[front]:
+            del self.of_fronts[front]
+
+    # Turns
+
+    def _begin_work(self) -> None:
+        self._stop_bytes = self._rows.work_bytes + limits.APPLY_WORK_BYTES
+
+    def _is_turn_over(self, keys: int = 0) -> bool:
+        """Count a step on a ticket; return whether the caller has to yield."""
+        self._rows.add_work(TICKET_WORK_BYTES + KEY_WORK_BYTES * keys)
+        is_over = self._rows.work_bytes >= self._stop_bytes
+        if is_over:
+            self._begin_work()
+        return is_over
+
+
+def encode_reply(reply: Any) -> bytes:
+    """Return a reply as a ticket has it, or an error if no frame could take that."""
+    encoded = reply_codec.encode(reply)
+    fits = len(encoded) <= limits.RELAY_REPLIES_BYTES
+    return encoded if fits else reply_codec.encode(batches.REPLY_LOST)

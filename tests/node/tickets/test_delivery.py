@@ -1,0 +1,347 @@
+"""When a job is lost, or comes twice: the cells of the table in docs/jobs.md, and their reasons."""
+
+import pytest
+
+from eraft import limits
+from eraft._impl import frames
+from eraft.errors import ProtocolError
+from eraft.node.relay import relay_frames
+from eraft.node.tickets import ticket_frames
+from eraft.node.tickets.ticket_frames import Notice
+from eraft.shardkv.tickets import calls
+from eraft.shardkv.tickets.messages import Head, Message
+from tests.node.relay.fronts import (
+    OK,
+    answer,
+    deliver,
+    intercept,
+    leader_of,
+    move,
+    release,
+    replies,
+    shard_of,
+)
+from tests.node.tickets.workers import (
+    FRONT,
+    JOB,
+    NULL,
+    PRODUCER,
+    counts,
+    mute,
+    pass_time,
+    until_returned,
+    worker,
+)
+
+pytestmark = pytest.mark.slow
+
+MODES = ("blocking", "all", "never")
+
+
+def deafen(world):
+    """Lose what the leader tells fronts from now on."""
+    return intercept(world, leader_of(world), frames.TICKETED)
+
+
+def queue(ask, key="q"):
+    return ask(f"LRANGE {key} 0 -1")
+
+
+@pytest.mark.parametrize("mode", MODES)
+@pytest.mark.parametrize("fault", ["death", "move", "stop"])
+def test_a_change_of_leader_neither_loses_nor_doubles(world, ask, mode, fault):
+    ask(f"CONFIG SET redeliver {mode}")
+    workers, leader = [worker(world) for _ in range(3)], leader_of(world)
+    deafen(world)
+    ask("RPUSH q a")
+    if fault == "move":
+        move(world)
+        release(world, leader)
+    else:
+        (world.crash if fault == "death" else world.stop)(leader)
+    ask("RPUSH q b c")
+    assert [answer(world, it) for it in workers] == [
+        replies([b"q", it]) for it in (b"a", b"b", b"c")
+    ]
+    until_returned(world)
+    assert queue(ask) == replies([])
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_a_job_survives_a_front_that_dies_before_it_has_the_reply(world, ask, mode):
+    ask(f"CONFIG SET redeliver {mode}")
+    lost = worker(world)
+    deafen(world)
+    ask("RPUSH q a b")
+    world.crash(FRONT)
+    until_returned(world)
+    assert (lost.received, queue(ask)) == (b"", replies([b"a", b"b"]))
+    assert b"returned_elements:1\r" in answer(world, world.connect(leader_of(world)), "INFO")
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_a_front_that_dies_before_its_receipt_doubles_a_job_unless_never(world, ask, mode):
+    ask(f"CONFIG SET redeliver {mode}")
+    client = worker(world)
+    mute(world)
+    ask("RPUSH q a")
+    world.crash(FRONT)
+    until_returned(world)
+    assert (client.received, queue(ask)) == (b"" if mode == "never" else JOB, replies([b"a"]))
+
+
+def test_with_never_a_front_that_dies_behind_its_receipt_loses_a_job(world, ask):
+    ask("CONFIG SET redeliver never")
+    client, told = worker(world), deafen(world)
+    ask("RPUSH q a")
+    deliver(world, leader_of(world), frames.TICKETED, *told[0])
+    world.crash(FRONT)
+    assert (client.received, counts(world), queue(ask)) == (b"", (0, 0), replies([]))
+
+
+def test_with_never_a_job_that_was_returned_meanwhile_is_not_sent(world, ask):
+    ask("CONFIG SET redeliver never")
+    first, second = worker(world), worker(world, node_id=PRODUCER)
+    mute(world)
+    ask("RPUSH q a")
+    assert answer(world, second) == JOB
+    release(world, FRONT)
+    world.until(lambda: counts(world) == (1, 0))
+    assert not first.received
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_only_all_keeps_the_job_of_a_plain_pop(world, ask, mode):
+    ask(f"CONFIG SET redeliver {mode}", "RPUSH q a")
+    for kind in (frames.TICKETED, frames.RELAYED):
+        intercept(world, leader_of(world), kind)
+    assert not worker(world, "LPOP q").received
+    world.crash(FRONT)
+    release(world, leader_of(world))
+    until_returned(world)
+    assert queue(ask) == replies([b"a"] if mode == "all" else [])
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_a_job_goes_to_the_next_worker_if_its_own_hangs_up(world, ask, mode):
+    ask(f"CONFIG SET redeliver {mode}")
+    first, second = worker(world), worker(world)
+    first.client.has_eof = lambda: True
+    ask("RPUSH q a")
+    assert (first.received, answer(world, second)) == (b"", JOB)
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_a_front_that_was_frozen_sends_no_job_that_another_worker_has_got(world, ask, mode):
+    ask(f"CONFIG SET redeliver {mode}")
+    frozen, second = worker(world), worker(world, node_id=PRODUCER)
+    world.paused.add(FRONT)
+    ask("RPUSH q a")
+    assert answer(world, second) == JOB
+    world.paused.clear()
+    world.until(lambda: counts(world) == (1, 0))
+    ask("RPUSH q b")
+    assert answer(world, frozen) == replies([b"q", b"b"])
+
+
+def test_a_leader_that_was_frozen_sends_its_own_client_no_returned_job(world, ask):
+    leader = leader_of(world)
+    frozen, second = worker(world, node_id=leader), worker(world, node_id=PRODUCER)
+    world.connect(leader).send("RPUSH q a")
+    while not world.nodes[leader].journal.flight:
+        world.run_one()
+    world.paused.add(leader)
+    assert answer(world, second) == JOB
+    world.paused.clear()
+    world.until(lambda: counts(world) == (1, 0) or bool(frozen.closed))
+    assert not frozen.received
+
+
+def test_a_worker_that_has_idled_at_its_leader_needs_no_further_entry(world, ask):
+    client = worker(world, node_id=leader_of(world))
+    pass_time(world, limits.TICKET_LEASE_S + 1)
+    mute(world, client.node_id)
+    ask("RPUSH q a")
+    assert client.received == JOB
+
+
+def test_no_element_returns_before_the_lease_has_run_out(world, ask):
+    worker(world)
+    deafen(world)
+    ask("RPUSH q a")
+    pass_time(world, limits.TICKET_LEASE_S + limits.TICKET_HEARTBEAT_S)
+    assert counts(world) == (0, 1)
+    until_returned(world)  # though the front repeats its message
+
+
+def test_the_time_in_which_a_leader_is_frozen_does_not_count(world, ask):
+    client = worker(world)
+    deafen(world)
+    ask("RPUSH q a")
+    release(world, leader := leader_of(world))
+    world.paused.update(world.ids)
+    pass_time(world, 2 * limits.EVICT_FILLED_S)
+    world.paused.intersection_update([FRONT])
+    pass_time(world, 2)
+    assert counts(world) == (0, 1)
+    world.paused.clear()
+    assert answer(world, client) == JOB
+    assert not world.nodes[leader].service.context.count_tickets().returned
+
+
+def test_a_silent_front_gets_no_more_jobs_and_then_asks_again_in_order(world, ask):
+    workers = [worker(world) for _ in range(2)]
+    mute(world)
+    pass_time(world, limits.EVICT_WAITING_S + 1)
+    assert counts(world) == (0, 0)
+    release(world, FRONT)
+    world.until(lambda: counts(world) == (2, 0))
+    ask("RPUSH q a b")
+    assert [it.received for it in workers] == [JOB, replies([b"q", b"b"])]
+
+
+def test_a_dead_front_gets_no_job_at_all(world, ask):
+    worker(world)
+    world.crash(FRONT)
+    world.tick()
+    assert ask("RPUSH q a", "LLEN q") == replies(1, 1)
+
+
+def test_a_node_returns_the_jobs_of_its_last_start_with_its_first_message(world, ask):
+    worker(world)
+    deafen(world)
+    ask("RPUSH q a")
+    world.crash(FRONT)
+    release(world, leader_of(world))
+    world.start(FRONT)
+    pass_time(world, 1)
+    client = worker(world)
+    pass_time(world, 1)
+    assert client.received == JOB
+
+
+def test_a_timeout_gets_the_job_of_a_filled_ticket(world, ask):
+    client = worker(world, "BLPOP q 0.1")
+    deafen(world)
+    ask("RPUSH q a")
+    release(world, leader_of(world))
+    pass_time(world, 0.2)
+    assert client.received == JOB
+
+
+def test_null_does_not_come_from_a_ticket_that_was_evicted(world, ask):
+    client = worker(world, f"BLPOP q {limits.EVICT_WAITING_S + 0.8}")
+    heartbeats = mute(world)
+    world.until(lambda: counts(world) == (0, 0))
+    ask("RPUSH q a")
+    world.until(lambda: world.nodes[FRONT].turn.now_s > client.client.session.blocked.deadline_s)
+    release(world, FRONT)
+    deliver(world, FRONT, frames.TICKETS, *heartbeats[0])
+    assert answer(world, client) == JOB
+
+
+@pytest.mark.parametrize(
+    ("command", "error"),
+    [("BLPOP q 0.1", b"-CLUSTERDOWN"), ("XREADGROUP GROUP g c BLOCK 100 STREAMS s >", b"-TIMEOUT")],
+)
+def test_without_a_leader_a_timeout_is_an_error(world, ask, command, error):
+    ask("XGROUP CREATE s g 0 MKSTREAM")
+    client = worker(world, command)
+    deafen(world)
+    ask("RPUSH q a")
+    assert answer(world, client).startswith(error)
+    release(world, leader_of(world))
+    until_returned(world)
+    assert queue(ask) == replies([b"a"])
+
+
+def test_a_node_stops_only_when_the_leader_knows_what_it_has_sent(world, ask):
+    client, node = worker(world), world.nodes[FRONT]
+    mute(world)
+    ask("RPUSH q a")
+    with world.acting(FRONT):
+        node.leave()
+    pass_time(world, 1)
+    assert (client.received, node.left) == (JOB, False)
+    release(world, FRONT)
+    world.until(lambda: node.left)
+    assert (counts(world), queue(ask)) == ((0, 0), replies([]))
+
+
+def test_a_receipt_shares_its_entry_with_the_next_pop(world, ask):
+    ask("RPUSH q a")
+    client, before = worker(world), shard_of(world).entries.last_index
+    client.ask("BLPOP q 0")
+    world.run_for(10_000)
+    assert (counts(world), shard_of(world).entries.last_index) == ((1, 0), before + 1)
+
+
+def test_scripts_of_a_batch_see_that_waiters_are_served_between_them(world, ask):
+    mover, client = worker(world, "BLMOVE s q LEFT LEFT 0"), worker(world)
+    push = "EVAL \"redis.call('RPUSH', 's', 'a', 'b') return redis.call('LLEN', 's')\" 0"
+    pop = "EVAL \"return {redis.call('LPOP', 'q'), redis.call('LPOP', 's')}\" 0"
+    assert ask(push, pop, "EXISTS s q") == replies(2, [None, b"b"], 0)
+    assert (mover.received, client.received) == (replies(b"a"), JOB)
+
+
+def test_a_script_waits_for_the_next_entry_behind_one_that_serves_many(world, ask, monkeypatch):
+    monkeypatch.setattr("eraft.shardkv.write_set.SERVED_TICKETS", 2)
+    workers = [worker(world) for _ in range(4)]
+    push = "EVAL \"return redis.call('RPUSH', 'q', 'a', 'a', 'a', 'a', 'b')\" 0"
+    assert ask(push, "EVAL \"return redis.call('LPOP', 'q')\" 0") == replies(5, b"b")
+    assert [it.received for it in workers] == [JOB] * 4
+
+
+def test_many_workers_take_several_messages_and_time_out(world, monkeypatch):
+    monkeypatch.setattr("eraft.node.tickets.bucket_session.MESSAGE_KEYS", 16)
+    monkeypatch.setattr("eraft.node.tickets.bucket_session.MESSAGE_SERIALS", 3)
+    workers = [world.connect(FRONT) for _ in range(20)]
+    for client in workers:
+        client.send("BLPOP q 0.001")
+    pass_time(world, 0.2)
+    assert ([it.received for it in workers], counts(world)) == ([NULL] * 20, (0, 0))
+
+
+def test_plain_pops_with_tickets_have_their_usual_replies(world, ask):
+    commands = ["RPUSH l a b c d", "ZADD z 1 a 2 b 3 c", "SADD s a", "LPOP l", "RPOP l 2", "LPOP z"]
+    commands += ["LMPOP 2 x l LEFT", "LPOP l", "LPOP l 1", "ZPOPMIN z", "ZMPOP 1 z MAX COUNT 5"]
+    commands += ["ZPOPMAX z", "SPOP s", "SPOP s 2", "MULTI", "LPOP l", "EXEC"]
+    usual = ask(*commands)
+    assert ask("CONFIG SET redeliver all", *commands) == OK + usual
+
+
+def test_the_setting_counts_for_all_nodes_and_refuses_other_values(world, ask):
+    assert ask("CONFIG GET redeliver") == replies([b"redeliver", b"blocking"])
+    assert ask("CONFIG SET redeliver NEVER notify-keyspace-events EA") == OK
+    assert b"redeliver:never\r" in answer(world, world.connect(FRONT), "INFO clients")
+    assert b"blocking, all, never" in ask("CONFIG SET redeliver twice")
+
+
+@pytest.mark.parametrize(
+    ("node", "call"),
+    [
+        (PRODUCER, [b"BLPOP", b"{db0}q", b"0"]),
+        (FRONT, [b"BLPOP", b"{db1}q", b"0"]),
+        (FRONT, [b"BLPOP", b"{db0}q", b"x"]),
+        (FRONT, [b"DEL", b"{db0}q"]),
+    ],
+)
+def test_a_message_that_no_front_can_have_made_ends_the_connection(world, node, call):
+    head = Head(world.bucket_of(b"q"), node, 1, 1, 0)
+    message = Message(head, [(1, calls.encode(b"{db0}", call))], (), (), ())
+    with pytest.raises(ProtocolError):
+        deliver(
+            world,
+            FRONT,
+            frames.TICKETS,
+            leader_of(world),
+            relay_frames.encode_command(message.command()),
+        )
+
+
+@pytest.mark.parametrize("data", [b"\0", bytes(8) + b"\7" + bytes(4), bytes(12) + b"\1"])
+def test_malformed_outcomes_end_the_connection(world, data):
+    worker(world)
+    head = Head(world.bucket_of(b"q"), FRONT, world.nodes[FRONT].relays.start.number, 1, 0)
+    with pytest.raises(ProtocolError):
+        deliver(world, 1, frames.TICKETED, FRONT, ticket_frames.encode(Notice.OUTCOMES, head, data))

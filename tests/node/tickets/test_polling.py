@@ -1,0 +1,143 @@
+"""Blocking commands until `eraft upgrade finish`, and across it."""
+
+from functools import cache
+
+import pytest
+
+from eraft._impl import frames
+from eraft.node.relay_leader import older_fronts
+from tests.node.relay.fronts import OK, answer, deliver, intercept, replies
+from tests.node.tickets.workers import JOB, NULL, pass_time, worker
+from tests.sim.conditions import Conditions
+from tests.sim.conversation import encoded
+from tests.sim.opening import OPENED_AGO_MS, opened
+from tests.sim.world import World
+
+pytestmark = pytest.mark.slow
+only_standalone = pytest.mark.parametrize("world", ["standalone"], indirect=True)
+
+
+@cache
+def old_disks(mode):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("tests.sim.world.PROTOCOL", 3)
+        world = opened(mode=mode, ago_ms=OPENED_AGO_MS)
+        world.tick(10)
+    for node_id in world.ids:
+        world.stop(node_id)
+    return world.disks
+
+
+@pytest.fixture(params=["cluster", "standalone"])
+def world(request):
+    """A cluster at version 3, whose nodes all know the next one."""
+    disks = {node_id: it.copy(Conditions()) for node_id, it in old_disks(request.param).items()}
+    world = World(3, 1, 0, Conditions(), disks)
+    world.standalone = request.param == "standalone"
+    world.until(lambda: world.ready(0) and world.ready(1))
+    world.until(lambda: all(it.protocol > 3 for it in world.table.nodes.values()))
+    world.tick(4)
+    return world
+
+
+def front(world):
+    return world.others(world.leader(1))[0] if world.standalone else world.leader(1)
+
+
+@pytest.fixture
+def ask(world):
+    client = world.connect(world.leader(1))
+    return lambda *commands: answer(world, client, *commands)
+
+
+def waiters(world, *commands):
+    return [worker(world, it, front(world)) for it in commands]
+
+
+def test_pollers_are_served_in_order_and_log_nothing_meanwhile(world, ask):
+    clients, entries = waiters(world, *["BLPOP q 0"] * 3), world.nodes[1].replicas[1].entries
+    world.tick(5)
+    before = entries.last_index
+    world.tick(5)
+    assert entries.last_index == before
+    assert b"blocked_clients:3\r" in answer(world, world.connect(front(world)), "INFO clients")
+    ask("RPUSH q a b")
+    world.tick()
+    assert [it.received for it in clients] == [JOB, replies([b"q", b"b"]), b""]
+    assert not world.nodes[1].replicas[1].rows.meta(b"tickets")
+
+
+def test_timeouts_streams_and_errors(world, ask):
+    ask("XADD s 1 f v", "XGROUP CREATE {s}2 g 0 MKSTREAM", "SET text v")
+    commands = ["BLPOP q 0.1", "XREAD BLOCK 0 STREAMS s $", "XREAD BLOCK 0 STREAMS text $"]
+    clients = waiters(world, *commands, "XREADGROUP GROUP g c BLOCK 0 STREAMS {s}2 >")
+    ask("XADD s 2 f v", "DEL {s}2")
+    pass_time(world, 0.2)
+    assert [it.received for it in clients[:2]] == [
+        NULL,
+        replies([[b"s", [[b"2-0", [b"f", b"v"]]]]]),
+    ]
+    assert [it.received.split()[0] for it in clients[2:]] == [b"-WRONGTYPE", b"-NOGROUP"]
+    assert not world.nodes[front(world)].service.polling.lines
+
+
+def test_a_poller_that_has_hung_up_gets_nothing(world, ask):
+    gone, closing = waiters(world, "BLPOP q 0", "BLPOP q 0")
+    gone.hang_up()
+    closing.client.has_eof = lambda: True
+    ask("RPUSH q a")
+    world.tick(2)
+    assert ask("LLEN q") == replies(1)
+    assert not world.nodes[front(world)].service.polling.lines
+
+
+def test_a_poller_follows_a_new_leader_or_is_redirected(world):
+    (client,), leader = waiters(world, "BLPOP q 0"), world.leader(1)
+    world.isolate(leader)
+    world.until(lambda: world.leader(1) not in (0, leader))
+    world.heal()
+    answer(world, world.connect(world.leader(1)), "RPUSH q a")
+    assert answer(world, client).startswith(JOB if world.standalone else b"-MOVED")
+
+
+def test_at_the_finish_pollers_take_tickets_and_nothing_is_delivered_twice(world, ask):
+    clients = waiters(world, "BLPOP q 0", "BLPOP q 0")
+    assert b"upgrade finish" in ask("CONFIG SET redeliver blocking")
+    assert ask("CONFIG SET redeliver never") == OK
+    assert world.meta(1, "UPGRADE", "4").startswith(b"$")
+    world.until(lambda: world.nodes[1].replicas[1].state_machine.tickets.count() == (2, 0))
+    ask("RPUSH q a")
+    world.tick()
+    assert [it.received for it in clients] == [JOB, b""]
+    assert ask("CONFIG GET redeliver") == replies([b"redeliver", b"never"])
+
+
+def sleep(world, to, *wait_ids):
+    command = encoded(b"BLPOP", b"{db0}q", b"5")
+    body = b"".join(encoded(b"SLEEP", it, b"0", b"0", command) for it in wait_ids)
+    deliver(world, world.others(to)[0], frames.WAITS, to, body)
+
+
+@only_standalone
+def test_a_leader_wakes_the_clients_of_an_older_front(world, ask):
+    leader = world.leader(1)
+    told = intercept(world, leader, frames.WAITS)
+    sleep(world, leader, b"left", b"kept")
+    deliver(world, front(world), frames.WAITS, leader, encoded(b"LEAVE", b"left"))
+    world.tick()
+    assert not told
+    ask("RPUSH q a")
+    world.tick(2)
+    sleep(world, leader, b"new")
+    assert told == [(front(world), encoded(b"WOKEN", it)) for it in (b"kept", b"new")]
+
+
+@only_standalone
+def test_the_wait_of_an_older_front_ends_and_a_follower_names_its_leader(world):
+    leader, follower = world.leader(1), front(world)
+    told = intercept(world, follower, frames.WAITS)
+    sleep(world, leader, b"1")
+    sleep(world, follower, b"1")
+    assert [body for _, body in told] == [encoded(b"DROPPED", b"1", b"%d" % leader)]
+    pass_time(world, older_fronts.LEASE_S + 0.2)
+    assert not world.nodes[leader].older_fronts._lines

@@ -1,0 +1,44 @@
+"""A simulated cluster with two nodes that have no data, and workers that wait there."""
+
+from eraft import limits
+from eraft._impl import frames
+from tests.node.relay.fronts import intercept, replies, shard_of
+from tests.sim.conditions import Conditions
+from tests.sim.conversation import Conversation
+from tests.sim.opening import reopened
+from tests.sim.world import TICK_US, World
+
+FRONT, PRODUCER = 5, 6
+JOB = replies([b"q", b"a"])
+NULL = b"*-1\r\n"
+
+
+def standalone() -> World:
+    """Return two groups on the first four nodes."""
+    world = reopened(2, PRODUCER, 2, Conditions(), replicas=3, mode="standalone")
+    world.tick(4)
+    return world
+
+
+def worker(world: World, command: str = "BLPOP q 0", node_id: int = FRONT) -> Conversation:
+    client = world.connect(node_id)
+    client.ask(command)
+    return client
+
+
+def counts(world: World) -> tuple[int, int]:
+    """Return how many tickets wait in database 0, and how many are filled."""
+    return shard_of(world).state_machine.tickets.count()
+
+
+def pass_time(world: World, seconds: float) -> None:
+    world.tick(round(seconds * 1e6 / TICK_US))
+
+
+def until_returned(world: World) -> None:
+    world.until(lambda: counts(world) == (0, 0), ticks=round(2e6 * limits.EVICT_FILLED_S / TICK_US))
+
+
+def mute(world: World, node_id: int = FRONT) -> list[tuple[int, bytes]]:
+    """Lose the messages of a front from now on."""
+    return intercept(world, node_id, frames.TICKETS)
