@@ -46,6 +46,7 @@ from eraft.metaserver.operations import (
     Reserve,
     Resume,
     SetNotifications,
+    SetRedeliver,
     Settle,
     SetUser,
     Upgrade,
@@ -53,6 +54,7 @@ from eraft.metaserver.operations import (
     encode,
 )
 from eraft.metaserver.table import ConfigTable
+from eraft.metaserver.users import Redeliver
 from eraft.shardkv import idempotency, transactions
 from eraft.shardkv.types import dump_format
 from eraft.types import PROTOCOL, NodeAddress
@@ -166,6 +168,7 @@ def standalone_mode(table: Callable[[], ConfigTable]) -> Iterator[Operation]:
     yield from (Mode("standalone"), Join(1, (1, 2, 3)), Join(2, (3, 2, 1)), Open(), Mode("cluster"))
     assert table().mode == "standalone"
     yield from (SetNotifications("AKE"), Join(3, (1,)), Rebalance(), Leave(1), SetNotifications(""))
+    yield from map(SetRedeliver, Redeliver)
 
 
 def metaservers() -> list[Entry]:

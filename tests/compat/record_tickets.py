@@ -1,0 +1,47 @@
+"""The entries of tickets, for `record.py`."""
+
+from eraft.shardkv.tickets import calls, messages
+from eraft.shardkv.tickets.messages import Head, Message
+from tests.compat.entries import Entry
+from tests.compat.record_batches import BUCKET, TAG, batch, encoded
+from tests.compat.recorded import Recorded
+from tests.shardkv.mover import Mover
+
+WAITING = (
+    "BLPOP #a #l 0 | BLMOVE #l #a LEFT RIGHT 0 | BRPOP #l 0 | BLMPOP 0 1 #l RIGHT COUNT 2"
+    " | BZPOPMIN #z 0 | BZMPOP 0 1 #z MAX | XREAD BLOCK 0 STREAMS #s 0 | XREAD BLOCK 0 STREAMS #s $"
+    " | XREADGROUP GROUP g c BLOCK 0 STREAMS #s > | BLPOP #none 0 | SPOP #set 2 | BLPOP #set 0"
+)
+WRITES = "RPUSH #l a b c d e f | PEXPIRE #l 9000 | ZADD #z 1 a 2.5 b | XADD #s 1 f v"
+
+
+def message(head: Head, line: str = "", done=(), back=(), leave=()) -> list[bytes]:
+    commands = [it.encode().replace(b"#", TAG).split() for it in line.split("|") if it]
+    new = [(100 * head.number + at, calls.encode(TAG, it)) for at, it in enumerate(commands)]
+    return Message(head, new, done, back, leave).command()
+
+
+def tickets() -> list[Entry]:
+    """Tickets that are filled, confirmed, moved, returned, evicted and flushed."""
+    source, target = Recorded("source of tickets"), Recorded("target of tickets", own=None)
+    heads = [Head(BUCKET, 1, 1, number, 0) for number in range(6)]
+    source.entry(batch(1, 1, 1, encoded("XGROUP CREATE #s g 0 MKSTREAM | SADD #set 1 2 3")))
+    source.entry(message(heads[1], WAITING), message(heads[1]._replace(node=2), WAITING))
+    move = Mover(2, BUCKET, BUCKET, source, target)
+    move.begin()
+    move.copy(limit_rows=3)
+    source.entry(batch(1, 1, 2, encoded(WRITES)))
+    source.entry(message(heads[2], "", [100], [102], [103, 109]), message(heads[1], WAITING))
+    move.freeze()
+    source.entry(message(heads[3], WAITING))
+    move.copy()
+    move.activate()
+    move.release()
+    target.entry(messages.eviction(heads[1]._replace(node=2), of_all=False))
+    target.entry(messages.eviction(heads[2], of_all=True), message(heads[3], WAITING))
+    target.entry(message(heads[5], WAITING), message(heads[1]._replace(start=2), WAITING))
+    target.entry(batch(1, 1, 3, encoded("FLUSHDB")), message(heads[1]._replace(start=3)))
+    return source.entries + target.entries
+
+
+PARTS = (tickets,)
