@@ -32,7 +32,7 @@ from eraft.shardkv.reply_encoder import ReplyEncoder
 from eraft.shardkv.row_checks import DATA_KEY_BYTES
 from eraft.shardkv.sweeping import Sweeper
 from eraft.shardkv.tickets import messages, records
-from eraft.shardkv.tickets.ticket_table import TicketTable
+from eraft.shardkv.tickets.ticket_table import NO_REPLY, TicketTable
 from eraft.shardkv.types import measuring, pages
 from eraft.shardkv.types.keyspace import ClockBehind, Data, EntryUnfinished, Reply, TurnOver
 from eraft.shardkv.watching import Watched, changed
@@ -52,7 +52,6 @@ __all__ = [
 _BUCKET_HIGH = layout.PREFIX_BYTES
 _BUCKET_LOW = layout.PREFIX_BYTES + 1
 _UNKNOWN = resp.ReplyError(b"ERR unknown command in the log")
-_NO_REPLY = object()
 _MALFORMED = resp.ReplyError(b"ERR malformed _EXPIRE")
 
 _KEYED: dict[bytes, tuple[Callable[..., Any], int]] = {
@@ -300,11 +299,7 @@ class ShardStateMachine:
     def _serve(self) -> bool:
         """Between two commands, fill the tickets of signalled keys; False if that goes on."""
         entry = self._entry
-        return not entry.serves or bool(entry.begun) or self._resume(self._serving(), None)
-
-    def _serving(self) -> Steps:
-        yield from self.tickets.serve()
-        return _NO_REPLY
+        return not entry.serves or bool(entry.begun) or self._resume(self.tickets.serve(), None)
 
     def _resume(self, steps: Steps, replies: list[Any] | None) -> bool:
         """Do the next step of a command; return whether that was the last one."""
@@ -313,7 +308,7 @@ class ShardStateMachine:
             next(steps)
         except StopIteration as end:
             entry.steps = None
-            if end.value is not _NO_REPLY:
+            if end.value is not NO_REPLY:
                 self._add_reply(end.value, replies)
             return True
         except Exception:
@@ -507,7 +502,8 @@ class ShardStateMachine:
 
     def _execute_call(self, tag: bytes, command: bytes) -> Steps:
         """Execute the command of a ticket; return its reply."""
-        data, replies = self._data, list[Any]()
+        replies: list[Any] = []
+        data = self._data
         outer_tag, data.tag = data.tag, tag
         try:
             inner = _Entry(self._entry.index, command, self._entry.served, 0)

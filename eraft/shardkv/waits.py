@@ -16,10 +16,12 @@ from eraft._impl import row_codec as codec
 from eraft.shardkv import internal_errors
 from eraft.shardkv.command_table.arguments import counted_keys
 from eraft.shardkv.commands import blocking_pops, lists, sorted_sets
+from eraft.shardkv.commands.stream_groups import open_group
 from eraft.shardkv.commands.stream_reads import StreamRead, with_last_ids
 from eraft.shardkv.errors import CommandError
 from eraft.shardkv.types.keyspace import View
-from eraft.shardkv.types.value_types import LIST, SORTED_SET, STREAM, WRONG_TYPE, ValueType
+from eraft.shardkv.types.streams import Stream
+from eraft.shardkv.types.value_types import LIST, SORTED_SET, STREAM, WRONG_TYPE, ValueType, type_of
 from eraft.storage.replica_rows import ReplicaRows
 
 MOVES: Final = (b"BLMOVE", b"BRPOPLPUSH")
@@ -42,7 +44,7 @@ class Condition(Hashable, Protocol):
     def can_end(self) -> bool:
         """Whether `holds` may raise `Unblocked`."""
 
-    def holds(self, view: View, row_key: bytes) -> bool:
+    def holds(self, rows: ReplicaRows, clock_ms: int, row_key: bytes) -> bool:
         """Return whether a command would get something; CommandError if it would fail."""
 
 
@@ -53,10 +55,13 @@ class Elements:
     type: ValueType
     can_end = False
 
-    def holds(self, view: View, row_key: bytes) -> bool:
-        if view.head(row_key) is None:
+    def holds(self, rows: ReplicaRows, clock_ms: int, row_key: bytes) -> bool:
+        if (head := rows.head(row_key)) is None:
             return False
-        if view.type_of(row_key) is not self.type:
+        flags, _, expiry_ms = codec.decode_header(head[0])
+        if 0 < expiry_ms <= clock_ms:
+            return False
+        if type_of(flags) is not self.type:
             raise CommandError(WRONG_TYPE)
         return True
 
@@ -76,10 +81,16 @@ class Entries:
     def can_end(self) -> bool:
         return self.group is not None
 
-    def holds(self, view: View, row_key: bytes) -> bool:
-        read = StreamRead([view.name_of(row_key)], [self.id_text], group=self.group)
+    def holds(self, rows: ReplicaRows, clock_ms: int, row_key: bytes) -> bool:
+        view = View(rows, clock_ms, clock_ms)
         try:
-            return read.count_ready(view, 0) > 0
+            if self.group is None:
+                last_id = StreamRead([view.name_of(row_key)], [self.id_text]).position(view, 0)
+                stream = Stream.open(view, row_key)
+            else:
+                group = open_group(view, row_key, self.group)
+                stream, last_id = group.stream, group.last_id
+            return last_id < stream.state.last_id and stream.count_between(last_id + 1) > 0
         except CommandError:
             if self.group is None:
                 raise
@@ -109,7 +120,7 @@ class BlockingRequest:
 def holds(rows: ReplicaRows, clock_ms: int, row_key: bytes, condition: Condition) -> bool:
     """Return whether a command is worth executing; CommandError if it would fail."""
     try:
-        return condition.holds(View(rows, clock_ms, clock_ms), row_key)
+        return condition.holds(rows, clock_ms, row_key)
     except (tree.DamagedTree, *internal_errors.BUGS):
         return True  # the command says what is wrong
 

@@ -1,7 +1,8 @@
 """Command dispatch on the slow path: lookup, authorization, and the handler of each kind.
 
 The parser admits fast-path commands to their groups by itself, `script_commands.py` most scripts,
-and `publish_commands.py` most messages. All other commands come here.
+`publish_commands.py` most messages, and `blocked_command.py` the pops that workers repeat. All
+other commands come here.
 
 A handler is a function of the connection, the command, and the time when its turn came. It answers
 (`Connection.reply`), passes on a pending reply (`open_reply`), or holds the command (`hold`). A
@@ -285,7 +286,10 @@ _STANDALONE: Final[tuple[dict[bytes, Handler], dict[Kind, Handler]]] = (
 )
 
 _CALLBACKS: Final = connection_input.Callbacks(
-    on_command=partial(script_commands.admit_or, partial(publish_commands.admit_or, _on_command)),
+    on_command=partial(
+        script_commands.admit_or,
+        partial(publish_commands.admit_or, partial(blocked_command.admit_or, _on_command)),
+    ),
     on_oversized=_on_oversized,
     on_protocol_error=_on_protocol_error,
     on_redirected=_on_redirected,

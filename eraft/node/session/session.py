@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 from enum import Enum
-from typing import Protocol
+from typing import Any, Protocol
 
 from eraft._impl import resp, shared_state
 from eraft.databases import CLUSTER, STANDALONE
@@ -65,6 +65,8 @@ class Session(shared_state.SessionBase):
     stored: bool = False
     """Whether the client has asked for the stored keys, as in cluster mode."""
     last_command: bytes = b""
+    last_plan: Any = None
+    """That of its last blocking command, which a worker repeats; its class lies above."""
     reply_mode: ReplyMode = ReplyMode.ON
     closing: bool = False
     encrypted: bool = False

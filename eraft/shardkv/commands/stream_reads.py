@@ -141,18 +141,6 @@ class StreamRead:
         """Return the `position` of each key."""
         return [self.position(view, index) for index in paced(view, range(len(self.keys)))]
 
-    def count_ready(self, view: View, index: int) -> int:
-        """Return how many entries a key has for this reader; raises as `position`.
-
-        A read of pending entries counts as one, since it is answered even without any.
-        """
-        key, behind = row_codec.data_key(view.prefix, self.keys[index]), self.position(view, index)
-        if self.group is not None:
-            if behind != _NEW:
-                return 1
-            behind = open_group(view, key, self.group).last_id
-        return Stream.open(view, key).count_between(behind + 1)
-
 
 def with_last_ids(view: View, args: list[bytes]) -> list[bytes]:
     """Return a command whose every `$` is the present last id; raises as `StreamRead.position`."""

@@ -23,6 +23,9 @@ from eraft.storage.replica_rows import ReplicaRows
 
 Line: TypeAlias = OrderedDict[Ticket, None]
 """The tickets with one condition at one key, oldest first."""
+_Candidate: TypeAlias = tuple[int, int, bytes, Condition, Line]
+"""The place of a line's first ticket, and a number that tells equal places apart."""
+_numbers = count()
 
 
 class Lines:
@@ -86,40 +89,36 @@ def ready(rows: ReplicaRows, clock_ms: int, served: Container[Ticket] = ()) -> I
     The caller executes each before it asks for the next, and takes it out of its lines or adds it
     to `served`.
     """
-    heap: list[tuple[int, int, bytes, Condition, Line]] = []
-    numbers = count()
-
-    def first(line: Line) -> Ticket | None:
-        for ticket in line:
-            if ticket not in served:
-                return ticket
-        return None
-
-    def push_signalled() -> None:
-        for row_key in rows.signalled:
-            for condition, line in rows.awaited.get(row_key, {}).items():
-                if (ticket := first(line)) is not None:
-                    heappush(heap, (ticket.place, next(numbers), row_key, condition, line))
-
-    push_signalled()
-    rows.signalled.clear()
+    heap: list[_Candidate] = []
+    _push_signalled(rows, heap, served)
     while heap:
-        place, number, row_key, condition, line = heappop(heap)
-        ticket = first(line)
+        place, _, row_key, condition, line = heappop(heap)
+        ticket = _first(line, served)
         if ticket is not None and ticket.place == place:
-            if not _holds(rows, clock_ms, row_key, condition):
-                continue
+            try:
+                if not waits.holds(rows, clock_ms, row_key, condition):
+                    continue
+            except CommandError:
+                continue  # as in Redis, a ticket waits until the key has its type
             yield ticket
             if ticket.call.args[0] in waits.MOVES:  # no other command adds an element
-                push_signalled()
+                _push_signalled(rows, heap, served)
             rows.signalled.clear()
-            ticket = first(line)
+            ticket = _first(line, served)
         if ticket is not None:
-            heappush(heap, (ticket.place, number, row_key, condition, line))
+            heappush(heap, (ticket.place, next(_numbers), row_key, condition, line))
 
 
-def _holds(rows: ReplicaRows, clock_ms: int, row_key: bytes, condition: Condition) -> bool:
-    try:
-        return waits.holds(rows, clock_ms, row_key, condition)
-    except CommandError:
-        return False  # as in Redis, a ticket waits until the key has its type
+def _push_signalled(rows: ReplicaRows, heap: list[_Candidate], served: Container[Ticket]) -> None:
+    for row_key in rows.signalled:
+        for condition, line in rows.awaited.get(row_key, {}).items():
+            if (ticket := _first(line, served)) is not None:
+                heappush(heap, (ticket.place, next(_numbers), row_key, condition, line))
+    rows.signalled.clear()
+
+
+def _first(line: Line, served: Container[Ticket]) -> Ticket | None:
+    for ticket in line:
+        if ticket not in served:
+            return ticket
+    return None

@@ -24,6 +24,7 @@ from eraft.types import BUCKETS
 
 TICKET_WORK_BYTES: Final = 8 * limits.KIB  # of each step in the life of a ticket, without its keys
 KEY_WORK_BYTES: Final = 512  # of each key that it waits for
+NO_REPLY: Final = object()
 LATE: Final = error(b"a later message of this node was executed")
 _TOO_MANY: Final = limit_error(
     b"blocked clients can wait for at most %d keys of one group together" % limits.WAITED_KEYS
@@ -171,7 +172,7 @@ class TicketTable:
                     self.records.put(ticket, reply)
 
     def serve(self) -> Steps:
-        """Fill the tickets for which the signalled keys have something."""
+        """Fill the tickets for which the signalled keys have something; return NO_REPLY."""
         self._begin_work()
         return self._serve()
 
@@ -179,6 +180,7 @@ class TicketTable:
         for ticket in lines.ready(self._rows, self._data.clock_ms):
             self.lines.remove(ticket)
             yield from self._fill(ticket)
+        return NO_REPLY
 
     # The life of a ticket
 
@@ -216,8 +218,10 @@ class TicketTable:
         rows, clock_ms, lacks = self._rows, self._data.clock_ms, self._rows.key_index.lacks
         try:
             for row_key, condition in call.conditions:
-                is_absent = call.sources and lacks(row_key)
-                if not is_absent and waits.holds(rows, clock_ms, row_key, condition):
+                # Streams are slow to open, and nothing is there for a group with a waiter.
+                is_awaited = condition.can_end and condition in rows.awaited.get(row_key, ())
+                is_empty = is_awaited or (call.sources and lacks(row_key))
+                if not is_empty and waits.holds(rows, clock_ms, row_key, condition):
                     return False
         except CommandError:
             return False

@@ -205,6 +205,19 @@ def test_ticks_look_at_few_of_the_groups_that_wait_for_one_stream(
     assert len(looks) == 8 * limits.WAIT_CHECKS
 
 
+def test_a_repeated_command_is_checked_as_the_first_one_was() -> None:
+    world = opened(nodes=1)
+    client = world.connect(1)
+    client.ask("ACL SETUSER app on >secret ~* +@all", "RPUSH k a b c d")
+    worker = world.connect(client.node_id)
+    assert worker.ask("AUTH app secret", "BLPOP k 0") == OK + popped("k", "a")
+    assert worker.ask("blpop k 0") + worker.ask("BRPOP k 0") == popped("k", "b") + popped("k", "d")
+    assert worker.ask("MULTI") + worker.ask("BRPOP k 0") == OK + b"+QUEUED\r\n"
+    client.ask("ACL SETUSER app resetkeys")
+    assert worker.ask("DISCARD") + worker.ask("BRPOP k 0")[:7] == OK + b"-NOPERM"
+    assert b"cmdstat_blpop:calls=2," in client.ask("INFO commandstats")
+
+
 def test_a_large_element_is_popped(world: World, client: Conversation) -> None:
     (waiter,), element = blocked(world, "BLPOP k 0"), bytes(2 * limits.CHEAP_WRITE_BYTES)
     client.ask(encoded(b"RPUSH", b"k", element))

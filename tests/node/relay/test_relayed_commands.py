@@ -58,6 +58,12 @@ def test_a_blocking_pop_is_executed_in_its_database(ask):
     assert ask(f"SELECT {LAST}", "RPUSH l a", "BLPOP l 0") == OK + replies(1, [b"l", b"a"])
 
 
+def test_a_repeated_blocking_pop_follows_select(ask):
+    ask("RPUSH l a a", f"SELECT {LAST}", "RPUSH l b")
+    got = [ask(it) for it in ("BLPOP l 0", "SELECT 0", "BLPOP l 0")]
+    assert got == [replies([b"l", b"b"]), OK, replies([b"l", b"a"])]
+
+
 def test_a_request_with_a_token_gets_the_tag_also_as_an_array(ask):
     request = encoded(b"ERAFT.ONCE", b"n", b"token", b"INCR", b"n")
     assert ask(request, request, "GET n") == replies(1, 1, b"1")

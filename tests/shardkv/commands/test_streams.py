@@ -8,8 +8,9 @@ import pytest
 from eraft import limits
 from eraft._impl import apply, resp, row_codec, tree
 from eraft._pure.kv import apply as pure
-from eraft.shardkv.commands.stream_reads import StreamRead, with_last_ids
-from eraft.shardkv.errors import REPLY_TOO_LARGE, CommandError, is_limit_error
+from eraft.shardkv import waits
+from eraft.shardkv.commands.stream_reads import with_last_ids
+from eraft.shardkv.errors import REPLY_TOO_LARGE, is_limit_error
 from eraft.shardkv.types.keyspace import View
 from eraft.storage import rows as layout
 from tests.shardkv.group import START_MS, Group, encode
@@ -265,9 +266,13 @@ def test_a_waiting_reader_learns_its_ids_and_what_is_ready(group: Group) -> None
     view = View(group.rows, START_MS, START_MS)
     args = with_last_ids(view, b"XREAD BLOCK 50 STREAMS s s {s}t $ 1 $".split())
     assert args == b"XREAD BLOCK 50 STREAMS s s {s}t 3-0 1 0-0".split()
-    read = StreamRead.parse(args)
-    assert (read.block_ms, [read.count_ready(view, it) for it in range(3)]) == (50, [0, 2, 0])
-    read = StreamRead.parse(b"XREADGROUP GROUP g c STREAMS s s {s}t > 9 >".split())
-    assert (read.block_ms, [read.count_ready(view, it) for it in range(2)]) == (None, [2, 1])
-    with pytest.raises(CommandError, match="NOGROUP"):
-        read.count_ready(view, 2)
+
+    def holding(args):
+        conditions = waits.BLOCKING_COMMANDS[args[0]](args).row_conditions(view.prefix)
+        return (waits.holds(group.rows, START_MS, *it) for it in conditions)
+
+    assert list(holding(args)) == [False, True, False]
+    in_groups = holding(b"XREADGROUP GROUP g c BLOCK 0 STREAMS s {s}t > >".split())
+    assert next(in_groups)
+    with pytest.raises(waits.Unblocked):
+        next(in_groups)

@@ -9,13 +9,14 @@ A command waits as a ticket in the log of its group: see `eraft.node.tickets`. T
 
 from __future__ import annotations
 
-from typing import Any, Final, Protocol
+from typing import Any, Final, NamedTuple, Protocol
 
 from eraft import features, limits
 from eraft._impl import resp
 from eraft.metaserver.users import Redeliver
 from eraft.node.clients.authorization import authorize
 from eraft.node.clients.cluster import key_commands
+from eraft.node.clients.cluster.script_commands import Dispatch
 from eraft.node.clients.connection import Connection
 from eraft.node.clients.standalone import relayed_commands
 from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, OUTCOME_UNKNOWN
@@ -28,6 +29,7 @@ from eraft.shardkv.tickets import calls
 from eraft.shardkv.tickets.returns import RETURNED
 from eraft.shardkv.waits import BLOCKING_COMMANDS, MOVES
 
+_WRITE: Final = Kind.WRITE
 _TOO_MANY_KEYS: Final = limit_error(b"a command can wait for at most %d keys" % limits.WAIT_KEYS)
 _TOO_MANY_WAITS: Final = limit_error(
     b"the blocked clients of a node can wait for at most %d keys together" % limits.WAITED_KEYS
@@ -37,38 +39,90 @@ _TOO_LONG: Final = limit_error(
 )
 
 
+class Plan(NamedTuple):
+    """An admitted command that takes a ticket."""
+
+    spec: CommandSpec
+    args: list[bytes]
+    """As the client has sent them."""
+    tag: bytes
+    stored: list[bytes]
+    """With the names of the stored keys."""
+    call: bytes
+    bucket: int
+    keys: int
+    """How many it waits for; 0 for a pop that never waits."""
+    timeout_s: float
+
+
+def admit_or(dispatch: Dispatch, connection: Connection, args: list[bytes]) -> None:
+    """Begin the blocking command that a worker repeats, or pass a command to the dispatch."""
+    plan = connection.session.last_plan
+    if (
+        plan is None
+        or args[1:] != plan.args[1:]
+        or args[0].upper() != plan.spec.name
+        or plan.spec.name not in connection.allowed
+        or plan.tag != connection.parser.tag
+        or not connection.may_skip_dispatch()
+        or len(connection.replies)
+        or not _has_room(connection, plan)
+    ):
+        dispatch(connection, args)
+    else:
+        connection.count_fast_call(plan.spec.name, limits.REQUEST_WORK_BYTES)
+        Blocked(connection, plan).resume()
+
+
 def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
     """Block the connection until its command gets something, or times out."""
     request = BLOCKING_COMMANDS[spec.name](_stored(connection, spec, args))
     if request is None:
         _execute_plainly(connection, spec, args, since_s)
         return
-    call, keys = calls.encode(connection.parser.tag, request.args), len(request.conditions)
-    if keys > limits.WAIT_KEYS or len(call) > limits.TICKET_CALL_BYTES:
-        raise CommandError(_TOO_MANY_KEYS if keys > limits.WAIT_KEYS else _TOO_LONG)
-    if len(connection.replies):
-        connection.hold_for_replies(spec, args)
-    elif connection.service.blocked.keys + keys > limits.WAITED_KEYS:
-        raise CommandError(_TOO_MANY_WAITS)
-    else:
-        timeout_s = request.timeout_ms / 1000 or NEVER
-        Blocked(connection, spec, args, request.args, call, keys, timeout_s).resume()
+    if (keys := len(request.conditions)) > limits.WAIT_KEYS:
+        raise CommandError(_TOO_MANY_KEYS)
+    plan = _plan(connection, spec, args, request.args, keys, request.timeout_ms / 1000 or NEVER)
+    connection.session.last_plan = plan if len(plan.call) <= calls.CACHED_CALL_BYTES else None
+    _begin(connection, plan)
 
 
 def execute_pop(
     connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float
 ) -> None:
     """Execute a pop that never waits. With `redeliver` as `all` it takes a ticket too."""
-    if connection.service.context.redeliver is not Redeliver.ALL:
-        _execute_plainly(connection, spec, args, since_s)
-        return
-    stored = _stored(connection, spec, args)
-    if len(call := calls.encode(connection.parser.tag, stored)) > limits.TICKET_CALL_BYTES:
-        raise CommandError(_TOO_LONG)
-    if len(connection.replies):
-        connection.hold_for_replies(spec, args)
+    if connection.service.context.redeliver is Redeliver.ALL:
+        _begin(connection, _plan(connection, spec, args, _stored(connection, spec, args), 0, 0))
     else:
-        Blocked(connection, spec, args, stored, call, 0, 0).resume()
+        _execute_plainly(connection, spec, args, since_s)
+
+
+def _plan(
+    connection: Connection,
+    spec: CommandSpec,
+    args: list[bytes],
+    stored: list[bytes],
+    keys: int,
+    timeout_s: float,
+) -> Plan:
+    tag = connection.parser.tag
+    if len(call := calls.encode(tag, stored)) > limits.TICKET_CALL_BYTES:
+        raise CommandError(_TOO_LONG)
+    bucket = validation.bucket_of_command(spec, stored)
+    return Plan(spec, args, tag, stored, call, bucket, keys, timeout_s)
+
+
+def _begin(connection: Connection, plan: Plan) -> None:
+    if len(connection.replies):
+        connection.hold_for_replies(plan.spec, plan.args)
+    elif _has_room(connection, plan):
+        Blocked(connection, plan).resume()
+    else:
+        raise CommandError(_TOO_MANY_WAITS)
+
+
+def _has_room(connection: Connection, plan: Plan) -> bool:
+    return connection.service.blocked.keys + plan.keys <= limits.WAITED_KEYS
 
 
 def _stored(connection: Connection, spec: CommandSpec, args: list[bytes]) -> list[bytes]:
@@ -93,32 +147,17 @@ class Claim(Protocol):
 
 
 class Blocked:
-    """The command of a blocked connection: a `Holder` and a `BlockedCommand`.
+    """The command of a blocked connection: a `Holder` and a `BlockedCommand`."""
 
-    `args` are as the client has sent them, `stored` with the names of the stored keys.
-    """
-
-    def __init__(
-        self,
-        connection: Connection,
-        spec: CommandSpec,
-        args: list[bytes],
-        stored: list[bytes],
-        call: bytes,
-        keys: int,
-        timeout_s: float,
-    ) -> None:
+    def __init__(self, connection: Connection, plan: Plan) -> None:
+        spec, self._args, _, self.stored, self._call, self.bucket, self.keys, timeout_s = plan
         self.connection = connection
-        self.stored = stored
-        self.bucket = validation.bucket_of_command(spec, stored)
-        self.keys = keys
-        """0 for a pop that never waits."""
+        self._spec = spec
         self.takes_elements = spec.name in RETURNED
         self.follows_leader = connection.session.standalone
-        self.is_write = spec.kind is Kind.WRITE
+        self.is_write = spec.kind is _WRITE
         self.deadline_s = connection.turn.now_s + timeout_s
         self._service, self._turn = connection.service, connection.turn
-        self._spec, self._args, self._call = spec, args, call
         self._account = connection.session.account
         """The user that was authorized to call it."""
         self.pending = connection.open_reply(NEVER)
@@ -128,7 +167,7 @@ class Blocked:
         self._stuck_s = NEVER
         """Since when no leader has been known."""
         self._ended = False
-        connection.block(self, spec, stored)
+        connection.block(self, spec, self.stored)
         self._service.blocked.add(connection.session.id, self)
 
     def resume(self) -> None:
