@@ -70,6 +70,7 @@ UNANSWERED_BYTES = 64 * KIB  # of a connection's reads; with more, it waits for 
 RECEIVE_BUFFER_BYTES = 256 * KIB
 SOCKETS_AT_ONCE = 1024  # client sockets that are read in one round of the event loop
 SCAN_COUNT = 10_000
+OPEN_SCANS = 4096  # cursors of SCAN for which a node in cluster mode remembers the groups
 CONFIG_PATTERNS = 64
 CONFIG_PATTERNS_BYTES = 4 * KIB  # of all patterns in one CONFIG GET
 PATTERN_SIZE_BYTES = 1 * KIB

@@ -315,6 +315,7 @@ class Node:
             self.service.dismiss_clients()
         self.service.tick_blocked()
         self.service.waiting.route_again()
+        self.service.masters.check()
         self.batch_server.tick()
         self.older_fronts.tick()
         self.relays.tick()
@@ -582,6 +583,9 @@ class Node:
     def on_rejected(self, waiter: Waiter, replies: list[Any]) -> None:
         self.counters["writes_rejected"] += 1
         self.service.waiting.on_rejected(Rejected(waiter, replies, self.turn))
+
+    def on_deposed(self, gid: int) -> None:
+        self.service.waiting.redirect_writes(self.router.groups[gid])
 
     def on_move_due(self) -> None:
         self.mover.woken = True

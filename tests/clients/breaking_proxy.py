@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import socket
 import threading
 from collections import Counter
@@ -12,6 +13,7 @@ from socketserver import BaseRequestHandler, ThreadingTCPServer
 from typing import Self
 
 CHUNK_BYTES = 65536
+_MOVED = re.compile(rb"(-MOVED \d+ )([\d.]+):(\d+)\r\n")
 
 
 class Proxy(ThreadingTCPServer):
@@ -41,7 +43,7 @@ class Link(BaseRequestHandler):
         """Pass data on until one side closes, or the connection is cut."""
         with suppress(OSError):
             while (data := source.recv(CHUNK_BYTES)) and not self.server.proxies.cuts(what):
-                target.sendall(data)
+                target.sendall(self.server.proxies.remapped(data))
         for end in (source, target):
             with suppress(OSError):
                 end.shutdown(socket.SHUT_RDWR)
@@ -78,6 +80,15 @@ class Proxies:
             return False
         self.lost[what] += 1
         return True
+
+    def remapped(self, data: bytes) -> bytes:
+        """Let redirections name the proxies: redis-py applies `address_remap` only to slots."""
+
+        def to_proxy(moved: re.Match[bytes]) -> bytes:
+            host, port = self.of((moved[2].decode(), int(moved[3])))
+            return b"%b%b:%d\r\n" % (moved[1], host.encode(), port)
+
+        return _MOVED.sub(to_proxy, data)
 
     def of(self, node: tuple[str, int]) -> tuple[str, int]:
         """Return the address of a node's proxy, as redis-py wants it for `address_remap`."""

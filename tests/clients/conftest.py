@@ -14,9 +14,7 @@ from tests.cluster.nodes import Cluster
 def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     cluster = Cluster(tmp_path_factory.mktemp("clients") / "cluster")
     try:
-        # Otherwise leaders are rebalanced seconds after a restart, amid a later test. Its FLUSHALL
-        # would miss a master, and redis-py would follow a MOVED past its proxies.
-        started = cluster.start("--nodes", 3, "--balance-interval-s", 3600)
+        started = cluster.start("--nodes", 3)
         assert started.returncode == 0, started.stderr
         yield cluster
     finally:

@@ -7,6 +7,8 @@ from collections import Counter
 from eraft.metaserver.users import Redeliver
 from eraft.node.clients.blocking.blocked_clients import BlockedClients
 from eraft.node.clients.blocking.polling import Polling
+from eraft.node.clients.cluster.masters import Masters
+from eraft.node.clients.cluster.open_scans import OpenScans
 from eraft.node.clients.cluster.redirects import Redirects
 from eraft.node.clients.cluster.write_batches import WriteBatches
 from eraft.node.clients.waiting_clients import WaitingClients
@@ -60,6 +62,8 @@ class Service:
         self.relayed_replies.spared = True
         self.clients: dict[int, ConnectedClient] = {}
         """By id, oldest first."""
+        self.masters = Masters(router, self.clients)
+        self.scans = OpenScans()
         self.context = ServerContext(
             turn,
             router,

@@ -6,6 +6,7 @@ from collections import deque
 from itertools import islice
 from typing import Protocol
 
+from eraft.node.clients.cluster.deposed_requests import Deposed, take_writes
 from eraft.node.clients.cluster.redirects import Redirects
 from eraft.node.clients.cluster.rejected_writes import Rejected
 from eraft.node.clients.cluster.rerouted_reads import ReroutedReads
@@ -13,6 +14,7 @@ from eraft.node.clients.cluster.shard_reads import ShardClient
 from eraft.node.clients.cluster.write_batches import WriteBatches
 from eraft.node.routing.router import Router
 from eraft.node.session.reply_queue import PendingReply
+from eraft.node.shards.shard_replica import ShardReplica
 from eraft.node.turn import Turn
 
 HELD_RESUMED = 512  # of the connections that wait for a leader, at each tick and announcement
@@ -52,7 +54,7 @@ class WaitingClients:
         """Reads that are routed again once a tick."""
         self.rerouted: deque[ReroutedReads] = deque()
         """Reads to route now, in this turn or the next ones."""
-        self._rejected: list[Rejected] = []
+        self._rejected: list[Rejected | Deposed] = []
         """Writes that their groups have rejected, in the order of the groups' logs."""
 
     @property
@@ -98,10 +100,14 @@ class WaitingClients:
         # so retry only once per tick.
         (self._unroutable if rerouted.again else self.rerouted).append(rerouted)
 
-    def on_rejected(self, rejected: Rejected) -> None:
+    def on_rejected(self, rejected: Rejected | Deposed) -> None:
         """Send rejected writes to the groups that serve them now, as soon as possible."""
         self._rejected.append(rejected)
         self._turn.wake()
+
+    def redirect_writes(self, shard: ShardReplica) -> None:
+        """Redirect the writes that wait at a replica, once its group has another leader."""
+        self._rejected += take_writes(shard)
 
     def readmit(self) -> None:
         """Send rejected writes to the groups that serve them now.

@@ -32,7 +32,7 @@ def view(context: ServerContext, session: Session) -> ClusterView:
     tips="nondeterministic_output",
 )
 def _slots(context: ServerContext, session: Session, _args: Args) -> Any:
-    return view(context, session).slots()
+    return view(context, session).slots(demotes_masters=session.is_redis_py)
 
 
 @_cluster.local(

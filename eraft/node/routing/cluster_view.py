@@ -11,6 +11,7 @@ resolve.
 """
 
 import hashlib
+from collections import Counter
 from collections.abc import Mapping
 from typing import Any
 
@@ -65,13 +66,28 @@ class ClusterView:
         """The role of this node: `master` or `replica`."""
         return "master" if self._router.node_id in self._masters else "replica"
 
-    def slots(self) -> list[Any]:
-        """CLUSTER SLOTS: each range with its nodes, the master of its group first."""
+    def slots(self, *, demotes_masters: bool = False) -> list[Any]:
+        """CLUSTER SLOTS: each range with its nodes, the master of its group first.
+
+        A client that `demotes_masters` takes a master for a replica in all its groups after a MOVED
+        to a replica of one range, and leaves it out of FLUSHALL and SCAN. So it sees the replicas
+        of a master of several groups only at the first bucket of each. That is enough to know all
+        nodes when the master dies.
+        """
         found = []
+        groups_by_master = Counter(self._group_masters.values())
         for start, end, gid in self._table.buckets:
-            nodes = self._nodes(gid)
-            if nodes:
-                found.append([start, end, *(self._endpoint(node_id) for node_id in nodes)])
+            nodes = [self._endpoint(node_id) for node_id in self._nodes(gid)]
+            is_shared = groups_by_master[self._group_masters[gid]] > 1
+            if demotes_masters and is_shared and len(nodes) > 1:
+                alone = start
+                if start == self._owned[gid][0].start:
+                    found.append([start, start, *nodes])
+                    alone += 1
+                if alone <= end:
+                    found.append([alone, end, nodes[0]])
+            elif nodes:
+                found.append([start, end, *nodes])
         return found
 
     def shards(self) -> list[dict[bytes, Any]]:

@@ -111,6 +111,11 @@ class Session(shared_state.SessionBase):
         return bool(self.subscriptions) and self.protocol == 2
 
     @property
+    def is_redis_py(self) -> bool:
+        """Whether the client has named redis-py as its library, alone or below another one."""
+        return self.lib_name.startswith(b"redis-py")
+
+    @property
     def watching(self) -> bool:
         """Whether the next transaction depends on a WATCH."""
         return self.watched is not None or self.watch_failed

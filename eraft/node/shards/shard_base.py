@@ -57,6 +57,9 @@ class ShardHost(ReplicaHost, Protocol):
     def on_tickets_changed(self, gid: int) -> None:
         """Called when entries have filled tickets, or have returned elements."""
 
+    def on_deposed(self, gid: int) -> None:
+        """Called when the replica has ceased to serve, before it refuses the writes that wait."""
+
     def on_move_due(self) -> None:
         """Called when the group has applied what one of its moves waits for."""
 

@@ -122,6 +122,7 @@ class ShardReplica(ShardBase):
             self._steer_clock()
         else:
             self._clock.steer(UNKNOWN, self.turn.now_s)  # it may be long until a node leads
+            self.host.on_deposed(self.gid)
             self.proposing.refuse_batch(NOT_APPLIED)
             self.expensive.refuse(NOT_APPLIED)
             self.scripts.route_again()

@@ -30,6 +30,22 @@ def lead(world: World, gid: int, node_id: int) -> None:
     raise AssertionError(f"node {node_id} does not become leader")
 
 
+def begin_transfer(world: World, gid: int, node_id: int) -> None:
+    """Let the leader of a group begin to transfer its leadership to this node."""
+    with world.acting(world.leader(gid)) as node:
+        replica = node.replicas[gid]
+        replica.raft.transfer_leadership(world.nodes[node_id].replicas[gid].replica_id)
+        node.turn.touch(replica)
+
+
+def transfer(world: World, gid: int, node_id: int) -> None:
+    """Transfer the leadership of a group, unless this node has it, and let all nodes notice."""
+    if world.leader(gid) != node_id:
+        begin_transfer(world, gid, node_id)
+        world.until(lambda: world.leader(gid) == node_id and world.ready(gid))
+        world.tick()
+
+
 def led_by_one() -> tuple[World, int]:
     """Return a cluster of two groups, and the node that leads both."""
     world = opened(groups=2)

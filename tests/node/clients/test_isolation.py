@@ -30,7 +30,7 @@ def test_a_deposed_leader_does_not_answer_a_script_that_only_reads(
     assert world.nodes[deposed].replicas[1].serving
     world.heal()
     world.until(lambda: client.received != OK)
-    assert client.received.startswith(OK + b"-TRYAGAIN")
+    assert client.received.startswith(OK + b"-MOVED")
 
 
 @pytest.mark.slow

@@ -145,7 +145,7 @@ def test_a_node_that_leaves_transfers_its_groups() -> None:
     world.tick()
     *answers, last = client.received.split(b"\r\n")[:-1]
     assert last.startswith(b"-MOVED ")
-    assert all(it == b"+OK" or it.startswith((b"-MOVED ", b"-TRYAGAIN ")) for it in answers)
+    assert all(it == b"+OK" or it.startswith(b"-MOVED ") for it in answers)
     assert all(world.leader(gid) not in (0, leader) for gid in (0, 1, 2))
     world.tick(100)
     assert all(world.leader(gid) != leader for gid in (0, 1, 2)), "it takes nothing back"

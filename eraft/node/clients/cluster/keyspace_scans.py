@@ -1,7 +1,8 @@
 """Commands on all keys of this node, such as SCAN, DBSIZE and FLUSHALL.
 
 A read first gets the read index of each group that the node leads. Then it goes through their
-keys, a slice in each turn.
+keys, a slice in each turn. If a group gets another leader meanwhile, the node reads it as a
+follower. `masters.py` sees to it that the client asks all nodes that lead.
 """
 
 from __future__ import annotations
@@ -12,43 +13,68 @@ from functools import partial
 from typing import Any
 
 from eraft._impl import resp
+from eraft.node.clients.cluster import masters
 from eraft.node.clients.cluster.shard_reads import ReadBase
 from eraft.node.clients.connection import Connection
 from eraft.node.clients.service import Service
-from eraft.node.replica.proposals import CLUSTER_DOWN, OUTCOME_UNKNOWN
-from eraft.node.routing.router import FROZEN, PAUSED
+from eraft.node.replica.proposals import CLUSTER_DOWN, NOT_APPLIED, OUTCOME_UNKNOWN
+from eraft.node.routing.router import FROZEN, HOLD, PAUSED
 from eraft.node.session.large_reply import LargeReply
 from eraft.node.session.reply_queue import PendingReply
+from eraft.node.shards.shard_replica import ShardReplica
 from eraft.node.turn import Job
 from eraft.shardkv import scan
+from eraft.shardkv.command_table.arguments import scan_cursor
 from eraft.shardkv.command_table.specs import CommandSpec
 from eraft.shardkv.ownership import State
+from eraft.shardkv.reply_encoder import ReplyEncoder
+from eraft.shardkv.shard_state_machine import ShardStateMachine
 
 READ_ONLY = resp.ReplyError(b"READONLY You can't write against a read only replica.")
+SCAN_LOST = resp.ReplyError(b"ERR a group of this scan has left the node, scan again from cursor 0")
 
 
 def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
     """Execute a command over the groups that this node leads, or hold it."""
     service, now_s = connection.service, connection.turn.now_s
     write = "write" in spec.flags
+    cursor = _cursor_of(args)
+    shards = _covered(service, cursor)
+    asks_all_masters = not cursor and (write or spec.name in scan.OF_BUCKET)
     if service.context.pause.stops(write):
         connection.hold_for_route(spec, args, since_s, PAUSED)
     elif connection.reads:
         connection.hold(spec, args)
-    elif _frozen(service) and (write or not connection.is_late(since_s)):
+    elif shards is None:
+        connection.reply(SCAN_LOST)
+    elif asks_all_masters and not service.masters.are_settled(now_s):
+        connection.hold_for_route(spec, args, since_s, HOLD)
+    elif asks_all_masters and service.masters.take_change(connection.session):
+        connection.reply(masters.CHANGED)
+    elif _frozen(shards) and (write or not connection.is_late(since_s)):
         connection.hold_for_route(spec, args, since_s, FROZEN)
     elif write:
         _flush(service, connection.open_reply(now_s), args)
     else:
         connection.reads += 1
-        _KeyspaceRead(connection, connection.open_reply(now_s), args).begin()
+        _KeyspaceRead(connection, connection.open_reply(now_s), args, shards).begin()
 
 
-def _frozen(service: Service) -> bool:
+def _cursor_of(args: list[bytes]) -> int:
+    """Return the cursor of a SCAN, and 0 for any other command."""
+    return scan_cursor(args[1]) if args[0] == b"SCAN" else 0
+
+
+def _covered(service: Service, cursor: int) -> list[ShardReplica] | None:
+    """Return the replicas that lead, or that a scan has read so far; None if one is gone."""
+    local = service.router.groups
+    gids = service.scans.groups(cursor) | {shard.gid for shard in service.batches.led}
+    return [local[gid] for gid in sorted(gids)] if gids <= local.keys() else None
+
+
+def _frozen(shards: list[ShardReplica]) -> bool:
     """Return whether keys move between groups now: neither group would show or delete them."""
-    return any(
-        State.FROZEN in shard.state_machine.ownership.states for shard in service.batches.led
-    )
+    return any(State.FROZEN in shard.state_machine.ownership.states for shard in shards)
 
 
 def _flush(service: Service, pending: PendingReply, args: list[bytes]) -> None:
@@ -68,21 +94,52 @@ def _flush(service: Service, pending: PendingReply, args: list[bytes]) -> None:
 class _KeyspaceRead:
     """A read of all keys, from its read indexes to its reply."""
 
-    def __init__(self, client: Connection, pending: PendingReply, args: list[bytes]) -> None:
+    def __init__(
+        self,
+        client: Connection,
+        pending: PendingReply,
+        args: list[bytes],
+        shards: list[ShardReplica],
+    ) -> None:
         self._client = client
         self._pending = pending
         self._args = args
-        self._led = client.service.batches.led
-        self._waiting = len(self._led)
+        self._shards = shards
+        self._waiting = len(shards)
+        self._unasked = shards
+        """The replicas that have yet to be asked for a read index."""
+        self._begun_s = client.turn.now_s
         self._ended = False
         self._large = LargeReply(client.replies)
 
     def begin(self) -> None:
         """Ask each group for a read index."""
-        for shard in self._led:
-            shard.read(_ReadIndex(self._client, self._pending, self))
-        if not self._led:
+        self._ask()
+        if not self._shards:
             self._scan()
+
+    def _ask(self) -> None:
+        shards, self._unasked = self._unasked, []
+        for shard in shards:
+            shard.read(_ReadIndex(self._client, self._pending, self, shard))
+
+    def on_read_index_lost(self, shard: ShardReplica) -> None:
+        """Called when a replica gets no read index, as its group is between two leaders."""
+        if not self._ended:
+            self._unasked.append(shard)
+            self._client.wait_for_reads()
+            self._client.service.waiting.hold(self)
+
+    def resume(self) -> None:
+        """Ask again for the read indexes that were lost, unless that has taken too long."""
+        if self._client.is_late(self._begun_s):
+            self.answer(CLUSTER_DOWN)
+        elif not self._ended:
+            self._ask()
+
+    def close_on_error(self, error: Exception) -> None:
+        """End the client's connection because of an error in `resume`."""
+        self._client.replies.close_on_error(error)
 
     def on_read_index(self) -> None:
         """Called when one group's read index is confirmed and applied."""
@@ -93,17 +150,27 @@ class _KeyspaceRead:
     def _scan(self) -> None:
         """Go through the keys, a slice in each turn."""
         service, client = self._client.service, self._client
-        state_machines = [shard.state_machine for shard in self._led]
-        begin = partial(scan.execute, self._args, state_machines, service.random.getrandbits(64))
+        state_machines = [shard.state_machine for shard in self._shards]
+        begin = partial(self._execute, state_machines, service.random.getrandbits(64))
         steps = self._large.read(begin, self._pending.protocol)
         service.turn.start(Job(self._guarded(steps), self.answer, lambda: client.gone))
+
+    def _execute(
+        self, state_machines: list[ShardStateMachine], random_u64: int, encoder: ReplyEncoder
+    ) -> Generator[Any, None, Any]:
+        """Execute the command, and remember the groups of a SCAN for its next call."""
+        reply: Any = yield from scan.execute(self._args, state_machines, random_u64, encoder)
+        if self._args[0] == b"SCAN" and type(reply) is list:
+            service, gids = self._client.service, frozenset(it.gid for it in self._shards)
+            service.scans.advance(_cursor_of(self._args), int(reply[0]), gids, service.turn.now_s)
+        return reply
 
     def _guarded(self, steps: Generator[object, None, Any]) -> Generator[object, None, Any]:
         """Yield the same steps, unless a replica gives up its rows, which may stay torn for good.
 
         An error in them closes the client's connection.
         """
-        scanned = [(shard, shard.rows) for shard in self._led]
+        scanned = [(shard, shard.rows) for shard in self._shards]
         try:
             with closing(steps):
                 while not any(shard.has_given_up(rows) for shard, rows in scanned):
@@ -142,18 +209,22 @@ class _KeyspaceRead:
 class _ReadIndex(ReadBase):
     """The read index of one group, for a read of all keys."""
 
-    def __init__(self, client: Connection, pending: PendingReply, whole: _KeyspaceRead) -> None:
+    def __init__(
+        self, client: Connection, pending: PendingReply, whole: _KeyspaceRead, shard: ShardReplica
+    ) -> None:
         super().__init__(client, pending, after_writes=True)
         self._whole = whole
+        self._shard = shard
 
     def serve(self, _: object) -> bool:
         self._whole.on_read_index()
         return True
 
     def reroute(self) -> None:
-        self._whole.answer(CLUSTER_DOWN)
+        self._whole.on_read_index_lost(self._shard)
 
-    expire = reroute
+    def expire(self) -> None:
+        self._whole.answer(CLUSTER_DOWN)
 
 
 class Flushes:
@@ -180,4 +251,8 @@ class Flushes:
             self._pending.resolve(replies, start)
 
     def fail(self, error: resp.ReplyError) -> None:
-        self._pending.fail(error if self._alone else OUTCOME_UNKNOWN)
+        if not self._alone:
+            error = OUTCOME_UNKNOWN
+        elif error is NOT_APPLIED:  # after TRYAGAIN a client would ask only this node again
+            error = masters.CHANGED
+        self._pending.fail(error)

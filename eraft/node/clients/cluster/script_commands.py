@@ -10,6 +10,7 @@ from eraft import limits
 from eraft._impl import apply, hashing, resp
 from eraft.fast_syntax import READ, WRITE
 from eraft.node.clients.cluster import keyless_scripts
+from eraft.node.clients.cluster.deposed_requests import Deposed
 from eraft.node.clients.cluster.shard_reads import SettledRead
 from eraft.node.clients.connection import Connection, PendingScript
 from eraft.node.execution import reading
@@ -175,7 +176,11 @@ class ClientScript(Script):
         return pending if self.request.once else ScriptReply(pending, reply)
 
     def settled(self, reply: bytes) -> SettledRead:
-        return SettledRead(self.client, self.client.open_held(), reply)
+        pending = self.client.open_held()
+        return SettledRead(self.client, pending, reply, partial(self._redirect, pending))
+
+    def _redirect(self, pending: PendingReply) -> None:
+        self.client.service.waiting.on_rejected(Deposed(pending, [self.bucket], self.client.turn))
 
 
 class ScriptReply:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
 from typing import Any, Protocol
 
@@ -10,7 +11,7 @@ from eraft._impl import apply, connection_input, fast_reads, pending_replies, re
 from eraft.fast_syntax import CALL_OFFSET, ReplyShape, range_of
 from eraft.node.execution import reading
 from eraft.node.execution.reading import Deferred, KeyRead
-from eraft.node.replica.proposals import CLUSTER_DOWN, NOT_APPLIED
+from eraft.node.replica.proposals import CLUSTER_DOWN
 from eraft.node.replica.read_request import ReadClient
 from eraft.node.session.large_reply import LargeReply
 from eraft.node.session.reply_queue import ClientMemory, PendingReply, ReplyQueue
@@ -345,10 +346,14 @@ class SettledRead(ReadBase):
     reply is large: those of a pipeline would take too much memory.
     """
 
-    __slots__ = ("_data", "_is_large")
+    __slots__ = ("_data", "_is_large", "_redirect")
 
-    def __init__(self, client: ShardClient, pending: PendingReply, data: bytes) -> None:
+    def __init__(
+        self, client: ShardClient, pending: PendingReply, data: bytes, redirect: Callable[[], None]
+    ) -> None:
+        """`redirect` has the pending reply filled if the node no longer leads."""
         super().__init__(client, pending, after_writes=False)
+        self._redirect = redirect
         self._data = data
         self._is_large = len(self._data) > SETTLED_REPLY_BYTES
         if self._is_large:
@@ -366,5 +371,7 @@ class SettledRead(ReadBase):
         return True
 
     def reroute(self) -> None:
-        """Answer that nothing was executed."""
-        self.answer(resp.encode([NOT_APPLIED], 0, 1, self.pending.protocol))
+        """Send the client to the next leader: nothing was executed."""
+        self._redirect()
+        if self._is_large:
+            self.client.on_read_done()

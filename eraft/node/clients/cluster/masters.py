@@ -1,0 +1,73 @@
+"""Changes of masters, and the connections whose clients may not know of them.
+
+A client sends FLUSHALL or SCAN to each node that it takes for a master. These commands name no
+bucket, so no MOVED corrects its list. docs/architecture.md says why an error has to do that.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Final
+
+from eraft._impl import resp
+from eraft.node.routing.router import Router
+from eraft.node.session.session import Session
+from eraft.node.shards.shard_replica import ShardReplica
+
+CHANGED: Final = resp.ReplyError(b"CLUSTERDOWN The masters have changed, read the slots again")
+
+
+class Masters:
+    """The masters of the groups that own buckets, as this node shows them to clients."""
+
+    def __init__(self, router: Router, client_ids: Collection[int]) -> None:
+        self._router = router
+        self._client_ids = client_ids
+        self._buckets: object = None
+        """The ranges of the config table from which `_gids` follows."""
+        self._gids: set[int] = set()
+        self._masters: dict[int, int] = {}
+        """By group, at the last check."""
+        self._outdated: set[int] = set()
+        """The connections that were open at the last change, and have not been told of it."""
+
+    def check(self) -> None:
+        """Note a change after which a client could miss a group.
+
+        The client does not ask a node that has become a master. And it may have asked the new
+        leader of a group already when it comes to the old one.
+        """
+        router = self._router
+        if router.standalone:
+            return
+        if router.table.buckets is not self._buckets:
+            self._buckets = router.table.buckets
+            self._gids = {item.gid for item in router.table.buckets}
+        before, now = self._masters, {gid: router.master(gid) for gid in self._gids}
+        self._masters = now
+        if before and now != before:
+            has_new_master = not {*now.values()} <= {*before.values()}
+            has_lost = any(before.get(gid) == router.node_id != now[gid] for gid in now)
+            if has_new_master or has_lost:
+                self._outdated = set(self._client_ids)
+
+    def are_settled(self, now_s: float) -> bool:
+        """Return whether each group with a replica here has a known leader that means to stay."""
+        self.check()
+        shards = self._router.groups.values()
+        return all(self._is_settled(it, now_s) for it in shards if it.gid in self._gids)
+
+    def _is_settled(self, shard: ShardReplica, now_s: float) -> bool:
+        if shard.leading:
+            return shard.serving and shard.proposes
+        return self._router.leader(shard.gid, now_s) not in (0, self._router.node_id)
+
+    def take_change(self, session: Session) -> bool:
+        """Return whether a client has to be told CHANGED; it is told once for each change.
+
+        redis-py then reads the slots, and asks all masters again. Other clients may only pass the
+        error on, also if their list of masters is right.
+        """
+        is_outdated = session.id in self._outdated
+        self._outdated.discard(session.id)
+        return is_outdated and session.is_redis_py

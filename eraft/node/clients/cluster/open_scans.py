@@ -1,0 +1,53 @@
+"""The groups of the SCANs that are under way at this node.
+
+A scan keeps its groups when they get other leaders: the client may be done with those nodes, or
+may never ask them. The cursor has no room for groups, and a client may send each call over another
+connection. So the node remembers the groups by the cursor.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from eraft import limits
+
+SHARED_S = 60.0  # an older scan counts as abandoned once another one comes to its cursor
+
+
+class _Scans(NamedTuple):
+    """The scans that have got the same cursor. Each goes on with the groups of all."""
+
+    gids: frozenset[int]
+    number: int
+    answered_s: float
+
+
+_NONE = _Scans(frozenset(), 0, 0.0)
+
+
+class OpenScans:
+    """The last limits.OPEN_SCANS cursors that clients have got and not used."""
+
+    def __init__(self) -> None:
+        self._by_cursor: dict[int, _Scans] = {}
+        """Oldest first."""
+
+    def groups(self, cursor: int) -> frozenset[int]:
+        """Return the groups that the scan with this cursor has covered so far."""
+        return self._by_cursor.get(cursor, _NONE).gids
+
+    def advance(self, cursor: int, next_cursor: int, gids: frozenset[int], now_s: float) -> None:
+        """Note that a call with `cursor` has covered these groups, and returned `next_cursor`."""
+        by_cursor = self._by_cursor
+        used = by_cursor.get(cursor, _NONE)
+        if used.number > 1:
+            by_cursor[cursor] = used._replace(number=used.number - 1)
+        else:
+            by_cursor.pop(cursor, None)
+        if next_cursor:
+            others = by_cursor.pop(next_cursor, _NONE)
+            if now_s - others.answered_s > SHARED_S:
+                others = _NONE
+            by_cursor[next_cursor] = _Scans(gids | others.gids, others.number + 1, now_s)
+            if len(by_cursor) > limits.OPEN_SCANS:
+                del by_cursor[next(iter(by_cursor))]
