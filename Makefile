@@ -24,7 +24,7 @@ help:
 	@echo "make sim          simulate SEEDS=1000 clusters with random faults, on all cores (FIRST=1)"
 	@echo "make soak         simulate new seeds for MINUTES=60, and keep those that fail"
 	@echo "make mutations    check that the simulator finds planted bugs; long (ARGS=--list shows them)"
-	@echo "make spec         check the protocols of moves and of the relay with SPIN; minutes (ARGS=--quick)"
+	@echo "make spec         check the protocols of moves, the relay and tickets with SPIN; minutes (ARGS=--quick)"
 	@echo "make sanitize     run tests, SEEDS=10 simulations and real clusters under ASan and UBSan"
 	@echo "make fuzz         fuzz all commands, and the compiled parsers, for MINUTES=60 (ARGS='--only resp')"
 	@echo "make coverage     measure line coverage of .py and .pyx: $(TRACED)/htmlcov and a total"

@@ -3,7 +3,7 @@
 Each run looks at all orders of steps that are possible with so many moves, writes and so on. Needs
 `spin` and a C compiler.
 
-    python -m tests.spec           about 5 minutes, up to 2 GiB of memory
+    python -m tests.spec           about 10 minutes, up to 2 GiB of memory
     python -m tests.spec --quick   smaller runs, for `make release-check`
     python -m tests.spec relay     only this model
 """

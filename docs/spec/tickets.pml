@@ -1,0 +1,507 @@
+/* How a popped element survives the death of any node: a model for SPIN. It has the rules of the front, of
+   _TICKETS and _EVICT, and of serving. `make spec` checks that they are enough. ../testing.md says how to run
+   the checks.
+
+   What happens in the model
+   - The clients of one front send one kind of blocking command for one key. They time out and hang up, and the
+     front restarts. Others push elements, also in scripts that the leader plays on a write set.
+   - A group is its applied log; consensus is taken for granted. A message or an _EVICT is applied at any later
+     time or never, a message also again. Answers and replies arrive at any time, again, or never. They name
+     the front's start, so a restart loses them. A reply that the front holds is the same as one that is late.
+   - A leader may evict the front at any time. Clocks are right: when it has waited 10 s after a message, no
+     lease of 8 s is left from that message or an earlier one.
+   - The front's node becomes the leader, loses that role, and notices it later. In cluster mode it then
+     redirects its clients.
+   - The bucket moves to another group: its tickets are copied, and later those that have changed. move.pml has
+     the other steps.
+   - Left out: the order of elements, equal elements, expiry, flushes, recoveries, and other fronts.
+     Nothing but BLMOVE adds to its destination, and nothing puts an element from there back: a ticket knows
+     its element only by the value, so it would undo the move of another.
+
+   What is checked
+   - Every element is stored once, or was sent (`Truth`). With `redeliver` as `never` it may be lost after `done`.
+   - An element is sent only while its ticket has it, and again only if an eviction or a restart has returned it
+     (`send`). With `never` it is not sent again, nor is an entry of a consumer group.
+   - A read from `$` gets the first entry after those that it has found (`send`).
+   - Between commands no ticket waits beside an element (`Truth`).
+   - When the front has nothing left to do, its blocked clients and its tickets match (`Truth`).
+   - A script pops in the log what it has popped on the write set (`Scripts`).
+*/
+
+#define BLPOP      0
+#define BLMOVE     1
+#define XREAD      2    /* from `$` */
+#define XREADGROUP 3
+
+#ifndef COMMAND
+#define COMMAND   BLPOP
+#define NEVER     0     /* whether `redeliver` is `never` */
+#define CLUSTER   0     /* whether the mode is cluster */
+#define ELEMENTS  2     /* how much happens */
+#define CALLS     2
+#define CLIENTS   1     /* that are blocked at once: 1 or 2 */
+#define RESTARTS  1
+#define EVICTIONS 1     /* at most 2 */
+#define LEADS     0     /* how often the front's node becomes the leader */
+#define MOVES     0
+#define SCRIPTS   0     /* entries that are played on a write set */
+#define BUDGET    9     /* tickets into which one entry puts an element */
+#endif
+
+#define SERIALS 6
+
+/* Sets of elements have a bit for each, and sets of tickets one for each serial number; the oldest is lowest. */
+#define one(n)      (1 << (n))
+#define has(set, n) (((set) & one(n)) != 0)
+#define oldest(set) ((set) & -(set))
+#define each(n)     for (n : 0 .. SERIALS - 1)
+#define when(condition, action) if :: condition -> action :: else fi
+
+/* A call is 0 as the client has sent it. Otherwise it has this bit, and for XREAD the entries up to its id. */
+#define CALL 128
+
+typedef Message {
+    byte number;
+    byte new, done, back, leave;
+    byte call[SERIALS]          /* of the new tickets */
+};
+#define is_empty(it) (!(it.new | it.done | it.back | it.leave))
+
+/* The front. */
+byte start = 1, serial, seen;   /* seen: the highest count of evictions that it knows of */
+byte blocked;                   /* the tickets that clients wait for */
+byte expired;                   /* those whose clients get null once they have left */
+byte confirming;                /* `never`: those whose replies wait for the answer to `done` */
+byte call[SERIALS], count[SERIALS];     /* count: of evictions, in the reply that is being confirmed */
+Message next;
+bit in_flight, lease, renews;   /* renews: the message in flight was first sent less than 8 s ago */
+bit leads, believes;            /* whether its node is the leader, and takes itself for it */
+
+/* On the way. */
+Message message[RESTARTS + 2];  /* the last one of each start; 0 is for an older one */
+bit answered;
+byte answer_count, answer_kept;
+byte delivered[EVICTIONS + 1];  /* by count of evictions: the tickets whose replies were sent with it */
+byte reply[SERIALS];
+byte evict_start, evict_number; /* an _EVICT that is proposed */
+bit evict_all;
+
+/* The bucket. */
+typedef Tickets {
+    byte waiting, filled;
+    byte value[SERIALS]         /* the call while it waits; then an element, or the call to ask for next */
+};
+Tickets rows, copy;             /* copy: at the target of a move */
+byte dirty;
+bit copying;
+byte session_start, session_number, evictions;
+byte source, target;            /* target: the destination of BLMOVE, or the pending entries of the group */
+byte awaited;                   /* the index of waiting tickets, in memory */
+byte room = BUDGET;             /* in the entry that is applied */
+
+/* An entry that was played: each push is a request. A script pops behind them, or within the last one. */
+byte played, popped;
+bit joined;
+
+/* For the checks. */
+byte pushed, sent, taken;       /* taken: by a script, or out of the destination */
+byte in_tickets, returned, risked;      /* returned: after it was sent. risked: confirmed, and not yet sent */
+byte since[SERIALS];            /* XREAD: the call that the front has first learnt for this client */
+byte calls = CALLS, restarts = RESTARTS, evicts = EVICTIONS, terms = LEADS, moves = MOVES, scripts = SCRIPTS;
+byte i, j, e, gone;             /* 0 between steps */
+
+/* ---- The state machine ---- */
+
+#define supply(c)     (COMMAND == XREAD -> source & ~(c) : source)
+#define element_of(s) (has(rows.filled, s) && rows.value[s] < CALL -> rows.value[s] : 0)
+
+inline put(s, waits, fills, what) {
+    rows.waiting = rows.waiting & ~one(s) | waits << s;
+    rows.filled = rows.filled & ~one(s) | fills << s;
+    rows.value[s] = what;
+    awaited = awaited & ~one(s) | waits << s;
+    dirty = dirty | copying << s
+}
+
+inline delete(s) {
+    put(s, 0, 0, 0)
+}
+
+inline fill(s) {
+    if
+    :: !room -> put(s, 0, 1, CALL | rows.value[s])
+    :: else ->
+        room--;
+        e = oldest(supply(rows.value[s]));
+        printf("group: fills ticket %d with element %d\n", s, e);
+        put(s, 0, 1, e);
+        when(COMMAND != XREAD, source = source & ~e);
+        when(COMMAND == BLMOVE || COMMAND == XREADGROUP, target = target | e)
+    fi
+}
+
+inline serve() {
+    each(j) { when(has(awaited, j) && supply(rows.value[j]), fill(j)) }
+    j = 0
+}
+
+inline issue(s, its_call) {
+    if
+    :: COMMAND == XREAD && !its_call -> put(s, 0, 1, CALL | source)
+    :: else -> put(s, 1, 0, its_call); when(supply(its_call), fill(s))
+    fi
+}
+
+inline take_back(is_eviction) {
+    each(j) {
+        e = (has(gone, j) -> element_of(j) : 0);
+        if
+        :: e && (COMMAND == BLPOP || COMMAND == BLMOVE && target & e) ->
+            printf("group: returns element %d of ticket %d\n", e, j);
+            source = source | e; target = target & ~e;
+            when(is_eviction, returned = returned | sent & e)
+        :: else
+        fi;
+        when(has(gone & (rows.waiting | rows.filled), j), delete(j))
+    }
+    gone = 0;
+    serve()
+}
+
+/* Whoever leads sends the replies of all filled tickets. */
+inline end_entry() {
+    in_tickets = 0;
+    each(i) {
+        assert(COMMAND != BLPOP || !(in_tickets & element_of(i)));
+        in_tickets = in_tickets | element_of(i);
+        if
+        :: session_start == start && has(rows.filled & blocked, i) ->
+            delivered[evictions] = delivered[evictions] | one(i); reply[i] = rows.value[i]
+        :: else
+        fi
+    }
+    i = 0; e = 0; room = BUDGET
+}
+
+#define m message[n]
+#define is_later (its_start > session_start || its_start == session_start && m.number > session_number)
+
+/* _TICKETS */
+inline apply(its_start, n) {
+    if
+    :: is_later ->
+        printf("group: message %d of start %d: new %d, done %d, back %d, leave %d\n",
+               m.number, its_start, m.new, m.done, m.back, m.leave);
+        when(its_start != session_start, gone = 255; take_back(true); evictions = 0);
+        session_start = its_start; session_number = m.number;
+        each(i) { when(has(m.new & ~(rows.waiting | rows.filled), i), issue(i, m.call[i])) }
+        each(i) { when(has(m.done & rows.filled | m.leave & rows.waiting, i), delete(i)) }
+        gone = m.back; take_back(false);
+        end_entry()
+    :: else
+    fi
+}
+
+#define evicted (rows.waiting | (evict_all -> rows.filled : 0))
+
+inline forget_eviction() {
+    evict_start = 0; evict_number = 0; evict_all = 0
+}
+
+/* _EVICT */
+inline evict() {
+    if
+    :: evicted && evict_start == session_start && evict_number == session_number ->
+        printf("group: evicts tickets %d\n", evicted);
+        evictions++;
+        gone = evicted; take_back(true);
+        end_entry()
+    :: else
+    fi;
+    forget_eviction()
+}
+
+inline push(element) {
+    printf("group: pushes element %d\n", element);
+    pushed = pushed | element; source = source | element
+}
+
+#define flight    message[start]
+#define unpushed  (one(ELEMENTS) - 1 & ~pushed)
+#define log_is_free (!played)       /* an entry directly follows the state on which it was played */
+
+active proctype Log() {
+end:
+    do
+    :: d_step { log_is_free && in_flight ->
+        apply(start, start);
+        answered = 1; answer_count = evictions; answer_kept = flight.leave & rows.filled
+       }
+    :: d_step { log_is_free && start > 1 && message[start - 1].number -> apply(start - 1, start - 1); skip }
+    :: d_step { log_is_free && flight.number > 1 ->         /* the first message comes again */
+        message[0].number = 1; message[0].new = one(0);
+        apply(start, 0);
+        message[0].number = 0; message[0].new = 0
+       }
+    :: d_step { log_is_free && evict_start -> evict() }
+    :: d_step { log_is_free && unpushed -> e = oldest(unpushed); push(e); serve(); end_entry() }
+    :: d_step { log_is_free && COMMAND == BLMOVE && target ->
+        printf("group: removes element %d from the destination\n", oldest(target));
+        taken = taken | oldest(target); target = target & ~oldest(target)
+       }
+    od
+}
+
+/* ---- The leader ---- */
+
+inline propose_eviction(all) {
+    printf("leader: no message after %d of start %d; all: %d\n", session_number, session_start, all);
+    evicts--;
+    evict_start = session_start; evict_number = session_number; evict_all = all
+}
+
+#define may_evict (evicts > 0 && !evict_start && !leads)
+
+active proctype Leader() {
+end:
+    do
+    :: d_step { may_evict && rows.waiting -> propose_eviction(0) }      /* after 3 s, or a closed link */
+    :: d_step { may_evict && rows.waiting | rows.filled -> propose_eviction(1);     /* after 10 s */
+        when(session_start == start, lease = 0; renews = renews && flight.number > session_number)
+       }
+    od
+}
+
+active proctype Scripts() {
+    byte keys, used, left;      /* the write set, the tickets that it has served, and its budget */
+end:
+    do
+    :: atomic { scripts > 0 && !played && unpushed ->
+        scripts--;
+        if :: played = oldest(unpushed) :: played = unpushed fi;
+        if :: joined = 0 :: joined = 1 fi;
+        keys = source; left = BUDGET;
+        for (i : 0 .. ELEMENTS - 1) {
+            keys = keys | played & one(i);
+            each(j) {
+                if
+                :: has(played, i) && !(joined && played >> i == 1) && keys && has(awaited & ~used, j) ->
+                    keys = keys & ~oldest(keys); used = used | one(j);
+                    if :: left -> left-- :: else -> joined = 0; played = 0 fi     /* the entry ends before the script */
+                :: else
+                fi
+            }
+        }
+        popped = (played -> oldest(keys) : 0);
+        printf("leader: plays pushes of %d and a pop of %d; in one script: %d\n", played, popped, joined);
+        i = 0; j = 0; keys = 0; used = 0; left = 0
+       }
+    :: d_step { played ->
+        for (i : 0 .. ELEMENTS - 1) {
+            when(has(played, i), push(one(i)));
+            when(!joined || played >> i > 1, serve())       /* never within a request */
+        }
+        assert(oldest(source) == popped);
+        source = source & ~popped; taken = taken | popped;
+        serve(); end_entry();
+        played = 0; popped = 0; joined = 0
+       }
+    od
+}
+
+/* ---- The front ---- */
+
+#define redirects (CLUSTER && !believes)
+
+inline ask(c, its_since) {
+    assert(serial < SERIALS);
+    printf("front: asks for ticket %d\n", serial);
+    call[serial] = c; since[serial] = its_since; next.call[serial] = c;
+    blocked = blocked | one(serial); next.new = next.new | one(serial);
+    serial++
+}
+
+inline forget(s) {
+    blocked = blocked & ~one(s); expired = expired & ~one(s); confirming = confirming & ~one(s);
+    call[s] = 0; since[s] = 0; count[s] = 0; reply[s] = 0;
+    for (j : 0 .. EVICTIONS) { delivered[j] = delivered[j] & ~one(s) }
+    j = 0
+}
+
+inline ask_again(s, c) {
+    if
+    :: has(expired, s) || redirects -> printf("front: null or MOVED for ticket %d\n", s)
+    :: else -> ask(c, since[s])
+    fi;
+    forget(s)
+}
+
+/* A ticket whose `new` has yet to be sent is not among the evicted. */
+inline note_evictions(c) {
+    when(c > seen, seen = c; next.leave = next.leave | blocked & ~next.new)
+}
+
+inline send(s) {
+    printf("front: sends element %d of ticket %d\n", reply[s], s);
+    if
+    :: COMMAND == XREAD -> assert(reply[s] == oldest(~since[s]))
+    :: else ->
+        assert(NEVER || element_of(s) == reply[s]);
+        assert(!(sent & reply[s]) || !NEVER && COMMAND != XREADGROUP && returned & reply[s]);
+        sent = sent | reply[s]; returned = returned & ~reply[s]; risked = risked & ~reply[s]
+    fi;
+    forget(s)
+}
+
+inline clear(it) {
+    it.new = 0; it.done = 0; it.back = 0; it.leave = 0;
+    each(i) { it.call[i] = 0 }
+    i = 0
+}
+
+inline take_answer() {
+    printf("front: answer to message %d: %d evictions, kept %d\n", flight.number, answer_count, answer_kept);
+    lease = lease || renews;
+    note_evictions(answer_count);
+    each(i) {
+        if
+        :: has(blocked & flight.leave & ~answer_kept, i) -> ask_again(i, call[i])
+        :: has(confirming & flight.done, i) && count[i] == answer_count -> send(i)
+        :: has(confirming & flight.done, i) && count[i] != answer_count -> ask_again(i, call[i])
+        :: else
+        fi
+    }
+    clear(flight);
+    in_flight = 0; renews = 0; answered = 0; answer_count = 0; answer_kept = 0
+}
+
+/* Heartbeats that would tell the front nothing are left out. */
+#define message_is_due (!is_empty(next) || blocked && (!lease || seen < evictions))
+#define unanswered (blocked | confirming)
+#define client_is_free (!unanswered || CLIENTS == 2 && unanswered == oldest(unanswered))
+
+active proctype Front() {
+end:
+    do
+    :: d_step { calls > 0 && client_is_free && !redirects -> calls--; ask(0, 0) }
+    :: d_step { !in_flight && message_is_due ->
+        flight.number++;
+        flight.new = next.new; flight.done = next.done; flight.back = next.back; flight.leave = next.leave;
+        each(i) { flight.call[i] = next.call[i] }
+        clear(next);
+        in_flight = 1; renews = 1
+       }
+    :: d_step { answered -> take_answer() }
+
+    :: d_step { terms > 0 && !believes && log_is_free ->      /* a proposal of an earlier leader is applied or lost */
+        printf("front: becomes the leader\n");
+        terms--; leads = 1; believes = 1; forget_eviction()
+       }
+    :: d_step { leads && !lease && delivered[evictions] ->
+        printf("front: a majority confirms that it leads\n");
+        note_evictions(evictions); lease = 1
+       }
+    :: d_step { leads -> printf("front: another node leads, or has the bucket\n"); leads = 0 }
+    :: d_step { believes && !leads ->
+        printf("front: notices that\n");
+        believes = 0;
+        when(CLUSTER, next.leave = next.leave | blocked)
+       }
+
+    :: d_step { restarts > 0 && flight.number && (calls > 0 || !is_empty(flight)) ->
+        printf("front: restarts\n");
+        restarts--; start++;
+        each(i) { forget(i) }
+        clear(next);
+        serial = 0; seen = 0; lease = 0; leads = 0; believes = 0;
+        in_flight = 0; renews = 0; answered = 0; answer_count = 0; answer_kept = 0
+       }
+    od
+}
+
+#define is_delivered(c) (c <= EVICTIONS && has(blocked & delivered[c % (EVICTIONS + 1)], s) && c >= seen)
+
+inline take_reply(c) {
+    note_evictions(c);
+    if
+    :: reply[s] >= CALL ->
+        next.back = next.back | one(s);
+        when(!since[s], since[s] = reply[s]);
+        ask_again(s, reply[s])
+    :: reply[s] < CALL && NEVER ->
+        next.done = next.done | one(s); count[s] = c; risked = risked | reply[s];
+        blocked = blocked & ~one(s); confirming = confirming | one(s)
+    :: reply[s] < CALL && !NEVER && lease -> send(s); next.done = next.done | one(s)
+    :: else
+    fi
+}
+
+active [SERIALS] proctype Ticket() {
+    byte s = _pid % SERIALS;
+end:
+    do
+    :: d_step { is_delivered(0) -> take_reply(0) }
+    :: d_step { is_delivered(1) -> take_reply(1) }
+    :: d_step { is_delivered(2) -> take_reply(2) }
+    :: d_step { has(blocked & ~expired, s) ->
+        printf("front: time-out for ticket %d\n", s);
+        expired = expired | one(s); next.leave = next.leave | one(s)
+       }
+    :: d_step { has(blocked, s) ->
+        printf("front: the client of ticket %d hangs up\n", s);
+        next.back = next.back | one(s); forget(s)
+       }
+    od
+}
+
+/* ---- Moves ---- */
+
+inline copy_rows(from, to, set) {
+    to.waiting = to.waiting & ~set | from.waiting & set;
+    to.filled = to.filled & ~set | from.filled & set;
+    each(i) { when(has(set, i), to.value[i] = from.value[i]) }
+    i = 0
+}
+
+active proctype Move() {
+end:
+    do
+    :: d_step { moves > 0 && !copying && session_start ->
+        printf("move: copies the tickets\n");
+        moves--; copying = 1; copy_rows(rows, copy, 255)
+       }
+    :: d_step { copying && log_is_free ->
+        printf("move: the target serves the bucket\n");
+        copy_rows(rows, copy, dirty);
+        copy_rows(copy, rows, 255);     /* the keys and the session have come in the same way */
+        awaited = rows.waiting;
+        end_entry();
+        each(i) { copy.value[i] = 0 }
+        i = 0; copy.waiting = 0; copy.filled = 0; copying = 0; dirty = 0; leads = 0
+       }
+    od
+}
+
+/* ---- The checks ---- */
+
+#define is_stream (COMMAND == XREAD || COMMAND == XREADGROUP)
+#define stored_once (!(source & (target | taken | (COMMAND == BLPOP -> in_tickets : 0))))
+
+/* An element in the destination of BLMOVE that no ticket has, and no worker has got, counts as lost. */
+#define none_is_lost (!(pushed & ~(source | taken | (is_stream -> target : in_tickets | sent | risked))))
+
+#define waits_in_vain(s) (s < SERIALS && has(rows.waiting, s) && supply(rows.value[s]))
+#define all_are_served (!(waits_in_vain(0) || waits_in_vain(1) || waits_in_vain(2) || \
+                          waits_in_vain(3) || waits_in_vain(4) || waits_in_vain(5)))
+
+/* The tickets of a front that has died are left to _EVICT. */
+#define is_at_rest (session_start == start && !in_flight && !message_is_due && !(blocked & delivered[seen]))
+#define only_waits (!(rows.filled | expired | confirming) && !(redirects && blocked))
+#define tickets_match (!is_at_rest || rows.waiting == blocked && only_waits)
+
+active proctype Truth() {
+end:
+    atomic { !(stored_once && none_is_lost && all_are_served && tickets_match) ->
+        assert(stored_once); assert(none_is_lost); assert(all_are_served); assert(tickets_match)
+    }
+}
