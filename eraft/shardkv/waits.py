@@ -121,8 +121,11 @@ def holds(rows: ReplicaRows, clock_ms: int, row_key: bytes, condition: Condition
     """Return whether a command is worth executing; CommandError if it would fail."""
     try:
         return condition.holds(rows, clock_ms, row_key)
-    except (tree.DamagedTree, *internal_errors.BUGS):
+    except tree.DamagedTree:
         return True  # the command says what is wrong
+    except internal_errors.BUGS as bug:
+        internal_errors.report(b"a blocking command", bug)
+        return True
 
 
 def _pop(condition: Condition, keys: slice, args: list[bytes]) -> BlockingRequest:

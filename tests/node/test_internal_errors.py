@@ -89,15 +89,14 @@ def test_in_a_scan_it_is_the_reply_and_ends_a_script(
     assert client.ask(b"EXISTS %b\r\n" % planted.COUNTER) == b":0\r\n"
 
 
-def test_in_the_condition_of_a_wait_it_ends_the_wait(
+def test_in_the_condition_of_a_wait_the_command_is_executed(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     client = connect(world)
     assert client.ask("BLPOP jobs 0") == b""
-    monkeypatch.setattr(waits.Elements, "available", fail)
+    monkeypatch.setattr(waits.Elements, "holds", fail)
     assert connect(world).ask("RPUSH jobs job") == b":1\r\n"
-    world.until(lambda: client.received == ERROR)
-    assert client.ask("LLEN jobs") == b":1\r\n"
+    world.until(lambda: client.received.endswith(b"job\r\n"))
 
 
 def test_no_script_sees_half_a_command_of_the_one_before(world: World) -> None:

@@ -174,7 +174,7 @@ def test_all_tickets_go_back_if_the_front_has_restarted_or_knows_more_than_the_l
     front.run("RPUSH $k a")
     front.send("BLPOP $k 0", "BLPOP $k 0")
     front.head = front.head._replace(**lost)
-    assert front.send().evictions == front.head.evictions + ("start" not in lost)
+    assert front.send().evictions == front.head.evictions + messages.RETURN * ("start" not in lost)
     assert (front.tickets, front.run("LLEN $k")) == ({}, [1])
 
 

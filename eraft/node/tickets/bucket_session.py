@@ -33,7 +33,7 @@ from eraft.node.tickets.ticket_frames import Notice, Outcome
 from eraft.node.turn import Turn
 from eraft.shardkv.errors import parse_int
 from eraft.shardkv.tickets import calls, messages
-from eraft.shardkv.tickets.messages import Head, Message
+from eraft.shardkv.tickets.messages import RETURN, Head, Message
 
 MESSAGE_KEYS = 2048  # of the new tickets in a message, which the leader checks: takes 10 ms
 MESSAGE_SERIALS = 4096  # in each of its other lists
@@ -348,7 +348,7 @@ class BucketSession:
         for serial in flight.message.done if self._confirming else ():
             if serial in self._confirming:
                 holder, reply, evictions_then = self._confirming.pop(serial)
-                if evictions == evictions_then:
+                if evictions // RETURN == evictions_then // RETURN:
                     holder.on_filled(reply, do_nothing)
                 else:
                     holder.on_gone()

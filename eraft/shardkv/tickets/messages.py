@@ -32,6 +32,8 @@ TICKETS: Final = b"_TICKETS"
 EVICT: Final = b"_EVICT"
 CALLS_AT: Final = 6
 """The index of the first call in `_TICKETS`."""
+RETURN: Final = 1 << 32
+"""What an eviction counts that may return elements; others count 1. So a front can tell them."""
 
 _HEAD: Final = struct.Struct(">HQQQQ")
 HEAD_BYTES: Final = _HEAD.size

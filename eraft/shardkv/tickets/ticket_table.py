@@ -15,7 +15,7 @@ from eraft.shardkv.errors import CommandError, error, limit_error
 from eraft.shardkv.fiber import Steps
 from eraft.shardkv.ownership import Ownership
 from eraft.shardkv.tickets import calls, lines
-from eraft.shardkv.tickets.messages import Answer, Head, Message
+from eraft.shardkv.tickets.messages import RETURN, Answer, Head, Message
 from eraft.shardkv.tickets.records import FrontSession, Records, State, Ticket
 from eraft.shardkv.tickets.returns import RETURNED, Return
 from eraft.shardkv.types.keyspace import Data, View
@@ -124,7 +124,7 @@ class TicketTable:
             if head.number != last_number + 1 or head.evictions > evictions:
                 # A recovery has lost the end of the log.
                 self.records.use()
-                evictions = max(evictions, head.evictions) + 1
+                evictions = max(evictions, head.evictions) + RETURN
             if (head.start, evictions) != (session.start, session.evictions):
                 yield from self._take_back(self.of_fronts.get(front, {}).values())
             session = FrontSession(head.start, head.number, evictions)
@@ -158,7 +158,7 @@ class TicketTable:
         evicted = [it for it in tickets if of_all or it.state is _WAITING]
         if evicted and session[:2] == (head.start, head.number):
             self._begin_work()
-            session = session._replace(evictions=session.evictions + 1)
+            session = session._replace(evictions=session.evictions + (RETURN if of_all else 1))
             self.records.put_session(head.bucket, head.node, session)
             yield from self._take_back(evicted)
         return resp.OK
@@ -237,12 +237,9 @@ class TicketTable:
         else:
             ticket.expiry_ms = self._expiry_of_first(call.sources)
             reply = yield from self._execute(call.tag, call.command)
-            if call.request is not None and (reply is None or reply is resp.NO_ARRAY):
-                self._settle(ticket, _AGAIN, call.encoded)  # no entry has had room in its budget
-            else:
-                encoded = encode_reply(reply)
-                self._entry_bytes += 0 if type(reply) is resp.ReplyError else len(encoded)
-                self._settle(ticket, _FILLED, encoded)
+            encoded = encode_reply(reply)
+            self._entry_bytes += 0 if type(reply) is resp.ReplyError else len(encoded)
+            self._settle(ticket, _FILLED, encoded)
         if self._is_turn_over(len(call.conditions)):
             yield
 

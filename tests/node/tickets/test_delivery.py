@@ -110,6 +110,17 @@ def test_with_never_a_job_that_was_returned_meanwhile_is_not_sent(world, ask):
     assert not first.received
 
 
+def test_with_never_the_eviction_of_waiters_loses_no_job(world, ask):
+    ask("CONFIG SET redeliver never")
+    first, _ = worker(world), worker(world)
+    receipts = mute(world)
+    ask("RPUSH q a")
+    world.until(lambda: counts(world) == (0, 1))
+    release(world, FRONT)
+    deliver(world, FRONT, frames.TICKETS, *receipts[0])
+    assert answer(world, first) == JOB
+
+
 @pytest.mark.parametrize("mode", MODES)
 def test_only_all_keeps_the_job_of_a_plain_pop(world, ask, mode):
     ask(f"CONFIG SET redeliver {mode}", "RPUSH q a")
