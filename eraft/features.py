@@ -17,6 +17,7 @@ LONG_SCRIPTS: Final = 3  # replicas apply the writes of a script over several tu
 SCRIPT_BROADCAST: Final = 3  # SCRIPT LOAD and FLUSH reach all nodes
 STAGED_ROWS: Final = 3
 
+BARRIERS: Final = 4  # leaders tell their last event, and nodes acknowledge subscriber counts
 GROUP_CONFIG: Final = 4  # groups log the version and the memory budget
 MEASURED_ELEMENTS: Final = 4  # `_MEASURE` is logged, and scans count the real sizes of elements
 REPLY_PIECES: Final = 4  # leaders know all queues of long reads, and send replies in pieces

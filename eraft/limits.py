@@ -137,6 +137,7 @@ EVENTS_FRAME_BYTES = 1 * MIB  # or the events of one entry
 EVENTS_PROGRESS_S = 0.25  # within which a request is answered, even without events
 FOLLOW_AGAIN_S = 0.5  # without an answer, after which a request is repeated
 FOLLOW_BACKOFF_S = 2.0  # up to which that time doubles
+COUNTS_WAIT_S = 1.5  # for a node to acknowledge subscriber counts; then replies leave without it
 SUBSCRIBER_COUNTS_BYTES = 64 * MIB  # of other nodes; further names are not counted
 DELIVERY_WORK_BYTES = 8 * MIB  # in a turn
 PUSH_WORK_BYTES = 128  # of a message for each of its subscribers

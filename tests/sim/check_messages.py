@@ -36,8 +36,9 @@ class Message:
 class Inbox:
     """The messages of one subscription."""
 
-    def __init__(self, name: str, since_us: int) -> None:
+    def __init__(self, name: str, asked_us: int, since_us: int) -> None:
         self._name = name
+        self._asked_us = asked_us
         self._since_us = since_us
         self._got: list[Message] = []
 
@@ -45,6 +46,8 @@ class Inbox:
         """Take the next message; Violation if it comes twice or out of order."""
         if message in self._got:
             raise Violation(f"events: {self._name} gets {message} twice")
+        if message.known_us < self._asked_us:
+            raise Violation(f"events: {self._name} gets {message} from before its SUBSCRIBE")
         message.known_us = min(message.known_us, now_us)
         for last in self._got[-1:]:
             if last.sent_us > self._since_us:
@@ -59,6 +62,12 @@ class Inbox:
         """Return the committed messages since the subscription that have not come."""
         due = (it for it in published if it.sent_us > self._since_us and it.known_us < inf)
         return [it for it in due if it not in self._got]
+
+    def check_reply(self, published: list[Message], asked_us: int) -> None:
+        """Raise Violation if a reply has overtaken a message from before its command."""
+        for message in self.missing(published):
+            if message.known_us < asked_us:
+                raise Violation(f"events: a reply to {self._name} has overtaken {message}")
 
     def check(self, published: list[Message], is_open: bool) -> None:
         """Raise Violation at a hole or a refused message. Only a closed one may lack the last."""

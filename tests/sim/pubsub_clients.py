@@ -20,6 +20,9 @@ from tests.sim.world import World
 DATABASE = 2
 PAUSE_US = (2_000, 300_000)
 LOSS_SHARE = 0.08
+COMMAND_SHARE = 0.3
+COMMANDS = ("PING", "PING", "SUBSCRIBE other", "UNSUBSCRIBE other", "RESET")
+"""Of subscribers, also while messages are lost."""
 LOSS_US = (500_000, 4_000_000)
 FINISH_TICKS = 160
 LIMITS: tuple[dict[str, object], ...] = (
@@ -65,14 +68,19 @@ class _Client:
         while (found := parse(conversation.received, 0)) is not None:
             reply, conversation.received = found[0], conversation.received[found[1] :]
             self._world.trace(f"{self.name} hears: {reply!r}")
-            (self.callbacks.popleft() if self.callbacks else self.on_push)(reply)
+            is_push = isinstance(reply, list) and reply[:1] in ([b"message"], [b"pmessage"])
+            (self.callbacks.popleft() if self.callbacks and not is_push else self.on_push)(reply)
             self.is_ready = not isinstance(reply, Refusal)
             if not self.is_ready:
-                conversation.on_data = None
-                if not conversation.closed:
-                    conversation.closed = "the client has given up"
-                    conversation.hang_up()
+                self.leave()
                 return
+
+    def leave(self) -> None:
+        conversation = self.conversation
+        conversation.on_data = None
+        if not conversation.closed:
+            conversation.closed = "the client has given up"
+            conversation.hang_up()
 
 
 class PubSubClients:
@@ -104,6 +112,8 @@ class PubSubClients:
             elif rng.random() < LOSS_SHARE:
                 gid = world.table.owner(BUCKET_OF[DATABASE])
                 world.later(rng.within(LOSS_US), 0, lose_events(world, node_id, gid))
+            elif self._subscribers[node_id] in self._inboxes and rng.random() < COMMAND_SHARE:
+                self._ask_behind_messages(self._subscribers[node_id])
             if not self._is_open(self._publishers.get(node_id)):
                 self._publishers[node_id] = _Client(world, node_id, f"p{next(self._numbers)}")
                 self._publishers[node_id].ask(f"SELECT {DATABASE}", bool)
@@ -141,8 +151,10 @@ class PubSubClients:
             self._world, node_id, f"s{next(self._numbers)}"
         )
 
+        asked_us = self._world.now_us
+
         def on_subscribed(_reply: Any) -> None:
-            inbox = Inbox(f"{client.name} at node {node_id}", self._world.now_us)
+            inbox = Inbox(f"{client.name} at node {node_id}", asked_us, self._world.now_us)
             self._inboxes[client], client.on_push = inbox, partial(self._on_message, inbox)
 
         request = self._rng.choice(("SUBSCRIBE news", "PSUBSCRIBE n?w*"))
@@ -150,6 +162,17 @@ class PubSubClients:
             request += f" {NOTIFIED}"
             client.callbacks.append(bool)  # each name is confirmed
         client.ask(request, on_subscribed)
+
+    def _ask_behind_messages(self, client: _Client) -> None:
+        command, asked_us = self._rng.choice(COMMANDS), self._world.now_us
+
+        def on_reply(reply: Any) -> None:
+            if not isinstance(reply, Refusal):
+                self._inboxes[client].check_reply(list(self._published.values()), asked_us)
+            if command == "RESET":
+                client.leave()
+
+        client.ask(command, on_reply)
 
     def _send_some(self, client: _Client) -> None:
         requests, nodes = REQUESTS, self._world.nodes

@@ -86,6 +86,9 @@ def _on_command(connection: Connection, args: list[bytes], since_s: float = NEVE
         if session.standalone and session.account and args[0].upper() in NOT_STANDALONE:
             raise validation.CommandError(NOT_STANDALONE[args[0].upper()])
         spec = validation.lookup(args, connection.service.router.protocol)
+        if session.barriers and not subscribe_commands.may_follow_barrier(session, spec):
+            connection.hold_for_replies(None, args)
+            return
         _count_call(connection, spec.name)
         if spec.name not in connection.allowed:
             authorize(connection, spec, args)
@@ -223,6 +226,8 @@ def _server_command(
     is_relaying = connection.replies.writing >= resp.RELAYED_WRITES
     if is_relaying and spec.name in _AFTER_RELAYED:
         connection.hold_for_replies(spec, args)
+        return
+    if subscribe_commands.hold_for_messages(connection, spec, args):
         return
     value = dispatch.execute(connection.service.context, session, args)
     connection.sync_session()

@@ -87,10 +87,8 @@ class Service:
         self.events = NodeEvents(
             turn, router, random, host.peers, relays.channel, subscriber_counts, slow
         )
-        relays.after_events = self.events.fetcher.after
         self.events.fetcher.on_begun = self.waiting.route_soon
         self.context.master.announce = self.events.delivery.announce
-        self.context.unsubscribe = self.events.subscriptions.end
         self.monitors = Monitors(turn, self.clients, slow)
         self.count_receivers = subscriber_counts.receivers
         self.relays = relays

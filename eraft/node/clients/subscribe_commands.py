@@ -8,8 +8,9 @@ from typing import Final
 from eraft import limits
 from eraft._impl import hashing
 from eraft.node.clients.connection import Connection
+from eraft.node.events.subscriptions import ALL_GROUPS, Groups
 from eraft.node.routing import router
-from eraft.node.session.session import ReplyMode
+from eraft.node.session.session import ReplyMode, Session
 from eraft.shardkv import pubsub
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind
@@ -29,36 +30,68 @@ def check_allowed(spec: CommandSpec) -> None:
         raise CommandError(error(_NOT_ALLOWED % spec.name.lower()))
 
 
+def may_follow_barrier(session: Session, spec: CommandSpec) -> bool:
+    """Return whether a command need not wait for the barriers before it, as it gets its own.
+
+    Clients such as Celery subscribe without waiting for replies. If their commands queued behind a
+    slow group, they would miss the messages of the others.
+    """
+    return spec.kind is Kind.SUBSCRIBE or (spec.name == b"PING" and any(session.subscriptions))
+
+
 def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
     """Change the subscriptions of a connection, limits.SUBSCRIBED_AT_ONCE in a turn."""
-    if len(connection.replies):  # its own messages come before
-        connection.hold_for_replies(spec, args)
+    if _hold_for_earlier(connection, spec, args):
         return
-    session, subscriptions = connection.session, connection.service.events.subscriptions
+    session, events = connection.session, connection.service.events
     scope, names = spec.function(args)
     if not names and session.subscriptions:
         names = list(islice(session.subscriptions[scope], limits.SUBSCRIBED_AT_ONCE + 1))
     now = names[: limits.SUBSCRIBED_AT_ONCE]
     if spec.name in pubsub.UNSUBSCRIBING:
-        subscriptions.unsubscribe(connection, scope, now)
+        with events.barriers.opened(connection) as barrier:
+            events.subscriptions.unsubscribe(barrier.subscriber, scope, now, barrier)
     else:
         pubsub.check_names(scope, now)
-        obstacle = _follow(connection, scope, now)
-        if isinstance(obstacle, router.Hold):
-            _hold(connection, spec, args, since_s, obstacle)
+        groups = _follow(connection, scope, now)
+        if isinstance(groups, router.Hold):
+            _hold(connection, spec, args, since_s, groups)
             return
-        if obstacle is not None:
-            raise CommandError(obstacle.reply)
-        subscriptions.subscribe(connection, scope, now)
+        with events.barriers.opened(connection, groups) as barrier:
+            events.subscriptions.subscribe(barrier, scope, now)
     connection.turn.answer_budget.left_bytes -= len(now) * limits.REQUEST_WORK_BYTES
     if connection.closed:
         return
     if len(names) > len(now):
         del args[1 : 1 + len(now)]
-        connection.hold_for_replies(spec, args)
+        connection.hold(spec, args)
+        connection.resume_next_turn()
     elif session.reply_mode is ReplyMode.SKIP:  # pushes are never skipped
         session.reply_mode = ReplyMode.ON
     connection.sync_session()
+
+
+def hold_for_messages(connection: Connection, spec: CommandSpec, args: list[bytes]) -> bool:
+    """Put a subscriber's PING, QUIT or RESET behind a barrier; return whether it is held.
+
+    The last two come again when the subscriptions have ended at that barrier.
+    """
+    if not connection.session.subscriptions or spec.name not in _ALLOWED:
+        return False
+    if _hold_for_earlier(connection, spec, args):
+        return True
+    with connection.service.events.barriers.opened(connection) as barrier:
+        barrier.is_last = spec.name != b"PING"
+    if barrier.is_last:
+        connection.hold_for_replies(spec, args)
+    return barrier.is_last
+
+
+def _hold_for_earlier(connection: Connection, spec: CommandSpec, args: list[bytes]) -> bool:
+    """Hold a command behind unanswered ones, which may publish; return whether it is held."""
+    if len(connection.replies) and not connection.session.barriers:
+        connection.hold_for_replies(spec, args)
+    return connection.held is not None
 
 
 def _hold(
@@ -73,16 +106,21 @@ def _hold(
         connection.hold_for_route(spec, args, since_s, why)
 
 
-def _follow(
-    connection: Connection, scope: Scope, names: list[bytes]
-) -> router.Hold | router.Moved | router.Refuse | None:
-    """Follow the logs that can have messages for these names; None once that has begun."""
-    service = connection.service
+def _follow(connection: Connection, scope: Scope, names: list[bytes]) -> Groups | router.Hold:
+    """Follow the logs that can have messages for these names; return them once that has begun.
+
+    CommandError if another node serves the names.
+    """
+    service, groups = connection.service, ALL_GROUPS
     if scope is not Scope.SHARD or connection.session.standalone:
-        return None if service.events.fetcher.follow_all() else router.HOLD
-    validation.check_bucket(names)
-    decision = connection.route(hashing.bucket_of(names[0]), write=False)
-    if not isinstance(decision, router.Serve):
-        return decision
-    applied = service.batches.shard(decision.gid).applied
-    return None if service.events.fetcher.follow_shard(decision.gid, applied) else router.HOLD
+        has_begun = service.events.fetcher.follow_all()
+    else:
+        validation.check_bucket(names)
+        decision = connection.route(hashing.bucket_of(names[0]), write=False)
+        if isinstance(decision, router.Hold):
+            return decision
+        if not isinstance(decision, router.Serve):
+            raise CommandError(decision.reply)
+        groups, applied = frozenset((decision.gid,)), service.batches.shard(decision.gid).applied
+        has_begun = service.events.fetcher.follow_shard(decision.gid, applied)
+    return groups if has_begun and not service.events.barriers.is_stuck(groups) else router.HOLD

@@ -67,8 +67,6 @@ def _quit(_context: ServerContext, session: Session, _args: Args) -> Any:
 
 @_connection.local("RESET", "6.2.0", "Clears the connection's state", **_ALWAYS)
 def _reset(context: ServerContext, session: Session, _args: Args) -> Any:
-    if session.subscriptions:
-        context.unsubscribe(context.clients[session.id])
     session.reset()
     session.account = context.authenticator.enter(session.addr, session.laddr)
     return resp.Simple(b"RESET")

@@ -117,8 +117,6 @@ class ServerContext:
         self.settings = Settings(options, client_address, self.turn)
         self.pause = Pause(self.turn)
         self.subscriber_counts = SubscriberCounts(self.router.node_id, self.turn.answer_budget)
-        self.unsubscribe: Callable[[ConnectedClient], object] = bool
-        """Ends all subscriptions of a connection."""
         self.script_broadcast = ScriptBroadcast(self.turn, outbox, self.scripts)
         self.sizes = DatabaseSizes(self.router)
         self.master = SentinelMaster(self.turn, self.router, self.availability)

@@ -2,15 +2,23 @@
 
 The frames to a node are numbered. Number 0 replaces all earlier counts, and later ones have
 changes. A node that misses one asks for a new beginning; heartbeats show that the last one is lost.
+A frame that completes new counts asks for an ack, for which the reply to SUBSCRIBE waits.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Generator
 from dataclasses import dataclass, field
+from math import inf
 
-from eraft import limits
-from eraft.node.events.event_frames import Count, decode_channels, encode_channels
+from eraft import features, limits
+from eraft.node.events.event_frames import (
+    Count,
+    decode_ack,
+    decode_channels,
+    encode_ack,
+    encode_channels,
+)
 from eraft.node.events.subscriber_counts import NodeCounts, SubscriberCounts, name_bytes
 from eraft.node.peers.known import Peers
 from eraft.node.routing.router import Router
@@ -27,6 +35,14 @@ class _Stream:
     """By scope: the names that had subscribers at its beginning, and are not told yet."""
     changed: dict[tuple[Scope, bytes], None] = field(default_factory=dict)
     sequence: int = 0
+    acknowledged: int = 0
+    """The newest version of the counts that the node is known to have."""
+    until_s: float = inf
+    """Until when replies wait for its next ack; inf while it owes none."""
+
+    @property
+    def is_told(self) -> bool:
+        return not (self.changed or any(self.unsent))
 
     def pop(self) -> tuple[Scope, bytes] | None:
         if self.changed:
@@ -45,6 +61,9 @@ class CountsExchange:
         subscriber_counts: SubscriberCounts,
         send: Callable[[int, bytes], None],
     ) -> None:
+        self.version = turn.wall_ms << 20
+        """Rises with each change of this node's counts. No ack of an earlier start has it."""
+        self.on_ack: Callable[[], object] = bool
         self._turn = turn
         self._router = router
         self._peers = peers
@@ -63,16 +82,28 @@ class CountsExchange:
             self._tells = True
             for node_id in self._peers:
                 self.begin(node_id)
+        self.version += 1
         for stream in self._streams.values():
             stream.changed[scope, name] = None
         self._send_soon()
 
+    def has_told(self, version: int) -> bool:
+        """Return whether each connected node has this version of the counts, or is too slow."""
+        now_s = self._turn.now_s
+        return not self._has_acks or all(
+            it.acknowledged >= version or now_s >= it.until_s for it in self._streams.values()
+        )
+
+    @property
+    def _has_acks(self) -> bool:
+        return self._router.table.protocol >= features.BARRIERS
+
     def begin(self, node_id: int) -> None:
         """Tell a node all counts."""
         if self._tells and self._peers[node_id].connected:
-            self._streams[node_id] = _Stream(
-                [list(it) for it in self._subscriber_counts.own.tables]
-            )
+            stream = _Stream([list(it) for it in self._subscriber_counts.own.tables])
+            stream.until_s = self._streams.get(node_id, stream).until_s
+            self._streams[node_id] = stream
             self._send_soon()
 
     def on_peer_down(self, node_id: int) -> None:
@@ -96,7 +127,10 @@ class CountsExchange:
         if not body:
             self.begin(node_id)
             return
-        sequence, told = decode_channels(body)
+        if version := decode_ack(body):
+            self._on_ack(node_id, version)
+            return
+        sequence, told, ack = decode_channels(body)
         nodes = self._subscriber_counts.nodes
         if not sequence:
             nodes[node_id] = NodeCounts()
@@ -109,6 +143,16 @@ class CountsExchange:
         for scope, name, count in told:
             if counts.size_bytes < limit_bytes or name in counts.tables[scope]:
                 counts.set(scope, name, count)
+        if ack:
+            self._send(node_id, ack)
+
+    def _on_ack(self, node_id: int, version: int) -> None:
+        stream = self._streams.get(node_id)
+        if stream is not None and stream.acknowledged < version <= self.version:
+            stream.acknowledged = version
+            is_behind = version < self.version
+            stream.until_s = self._turn.now_s + limits.COUNTS_WAIT_S if is_behind else inf
+            self.on_ack()
 
     def _forget(self, node_id: int) -> None:
         if self._expected.pop(node_id, None) is not None:
@@ -123,12 +167,19 @@ class CountsExchange:
         """Send a frame to each node in each turn, until all is told."""
         while True:
             for node_id, stream in self._streams.items():
-                self._send(node_id, encode_channels(stream.sequence, self._take(stream)))
-                stream.sequence += 1
-            if not any(it.changed or any(it.unsent) for it in self._streams.values()):
+                self._send(node_id, self._next_frame(stream))
+            if all(it.is_told for it in self._streams.values()):
                 break
             yield
         self._sending = False
+
+    def _next_frame(self, stream: _Stream) -> bytes:
+        body = encode_channels(stream.sequence, self._take(stream))
+        stream.sequence += 1
+        if stream.acknowledged == self.version or not self._has_acks:
+            return body
+        stream.until_s = min(stream.until_s, self._turn.now_s + limits.COUNTS_WAIT_S)
+        return body + encode_ack(self.version) if stream.is_told else body
 
     def _take(self, stream: _Stream) -> list[Count]:
         counts: list[Count] = []

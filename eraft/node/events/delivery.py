@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Generator, Iterable
+from math import inf
 from typing import Final, TypeAlias
 
 from eraft import limits
@@ -52,20 +53,24 @@ class Delivery:
         self._wasted_bytes = 0
 
     def publish(
-        self, channel: bytes, message: bytes, only: set[Subscriber] | None = None
+        self, channel: bytes, message: bytes, passed: float, only: set[Subscriber] | None = None
     ) -> Slices:
-        """Hand a message to the subscribers of its channel, and of the patterns that match it."""
+        """Hand a message to the subscribers of its channel, and of the patterns that match it.
+
+        `passed` is the number of the last barrier before the message.
+        """
         self._left_bytes -= limits.ELEMENT_WORK_BYTES
         body = len(channel), channel, len(message), message
         if channel in self._channels:
-            self._add(self._channels[channel], _MESSAGE % body, only)
+            self._add(Scope.CHANNEL, channel, _MESSAGE % body, passed, only)
         for pattern in self._subscriptions.patterns.candidates(channel) if self._patterns else ():
             text, work_bytes = pattern.text, pattern.work_bytes(channel)
             if text not in self._patterns:  # since the last slice
                 continue
             self._left_bytes -= work_bytes
             if pattern.compiled.matches(channel):
-                self._add(self._patterns[text], _PATTERN_MESSAGE % (len(text), text, *body), only)
+                push = _PATTERN_MESSAGE % (len(text), text, *body)
+                self._add(Scope.PATTERN, text, push, passed, only)
             else:
                 self._wasted[text] += work_bytes
                 self._wasted_bytes += work_bytes
@@ -74,12 +79,12 @@ class Delivery:
         if self._left_bytes <= 0:
             yield from self._end_slice()
 
-    def publish_to_shard(self, channel: bytes, message: bytes) -> Slices:
+    def publish_to_shard(self, channel: bytes, message: bytes, passed: float) -> Slices:
         """Hand a message to the subscribers of its shard channel."""
         self._left_bytes -= limits.ELEMENT_WORK_BYTES
         if channel in self._shards:
             push = _SHARD_MESSAGE % (len(channel), channel, len(message), message)
-            self._add(self._shards[channel], push, None)
+            self._add(Scope.SHARD, channel, push, passed, None)
         if self._left_bytes <= 0:
             yield from self._end_slice()
 
@@ -92,7 +97,7 @@ class Delivery:
 
         def slices() -> Slices:
             for message, audience in audiences.items():
-                yield from self.publish(channel, message, audience)
+                yield from self.publish(channel, message, inf, audience)
             yield from self.flush()
 
         if audiences:
@@ -104,8 +109,9 @@ class Delivery:
             self._left_bytes -= limits.COMMAND_WORK_BYTES + len(channel)
             is_leaving = hashing.bucket_of(channel) in buckets
             for subscriber in list(self._shards.get(channel, ())) if is_leaving else ():
-                if subscriber.is_current and not subscriber.client.session.standalone:
-                    self._subscriptions.unsubscribe(subscriber.client, Scope.SHARD, [channel])
+                listens = subscriber.is_current and channel in subscriber.names[Scope.SHARD]
+                if listens and not subscriber.client.session.standalone:
+                    self._subscriptions.unsubscribe(subscriber, Scope.SHARD, [channel], None)
                     self._left_bytes -= limits.REQUEST_WORK_BYTES
             if self._left_bytes <= 0:
                 yield from self._end_slice()
@@ -125,14 +131,17 @@ class Delivery:
                 self._left_bytes = limits.DELIVERY_WORK_BYTES
 
     def _add(
-        self, subscribers: dict[Subscriber, None], push: bytes, only: set[Subscriber] | None
+        self, scope: Scope, name: bytes, push: bytes, passed: float, only: set[Subscriber] | None
     ) -> None:
+        subscribers = self._subscriptions.tables[scope][name]
         self._left_bytes -= len(push) + len(subscribers) * limits.PUSH_WORK_BYTES
         self._unsent_bytes += len(push) + 8 * len(subscribers)
         chosen: Iterable[Subscriber] = subscribers
         if only is not None:
             chosen = filter(only.__contains__, subscribers)
         for subscriber in chosen:
+            if subscriber.barriers and not subscriber.takes(scope, name, passed):
+                continue
             if not subscriber.unsent:
                 self._unflushed.append(subscriber)
             subscriber.unsent.append(push)

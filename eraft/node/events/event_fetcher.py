@@ -1,7 +1,8 @@
 """Following the logs of groups: a node fetches their events by index, and hands each out once.
 
 One request is open for each group, and the next one leaves when its events are delivered. That is
-batching and flow control, and a new leader only has to be asked the same again.
+batching and flow control, and a new leader only has to be asked the same again. Requests for the
+indexes of `barriers` go beside it.
 """
 
 from __future__ import annotations
@@ -10,14 +11,14 @@ import logging
 from collections import deque
 from collections.abc import Callable, Generator, Iterable
 from dataclasses import dataclass, field
-from math import inf
 from random import Random
 from typing import TypeAlias
 
-from eraft import limits
+from eraft import databases, features, limits
+from eraft.node.events.barrier_indexes import BarrierIndexes
 from eraft.node.events.delivery import Delivery
-from eraft.node.events.event_frames import GAP, NOW, Follow, decode_events, encode_follow
-from eraft.node.events.subscriptions import Subscriptions
+from eraft.node.events.event_frames import GAP, LAST, NOW, Follow, decode_events, encode_follow
+from eraft.node.events.subscriptions import Groups, Subscriptions
 from eraft.node.routing.router import Router
 from eraft.node.session.reply_queue import do_nothing
 from eraft.node.turn import Job, Turn
@@ -28,8 +29,8 @@ from eraft.types import METASERVER_GID
 
 logger = logging.getLogger("eraft.node")
 
-EVENTS_WAIT_S = 0.05  # for which the replies to a batch wait for the events before them
 FOLLOW_LINGER_S = 60.0  # for which a node follows the groups after its last subscriber
+_NONCES = 1 << 64
 Handler: TypeAlias = Callable[[int, Event], Iterable[None]]
 """Delivers an event of a group, and yields between turns; ValueError if it is malformed."""
 
@@ -44,12 +45,10 @@ class _Cursor:
     """All events up to this index are delivered."""
     events: deque[Event] = field(default_factory=deque)
     """The events between the two."""
-    waiters: list[tuple[int, float, Callable[[], None]]] = field(default_factory=list)
-    """Callbacks for when `delivered` has reached an index, or at a time."""
-    overdue: int = 0
-    """The highest index whose waiter was called. Nobody waits while `delivered` is below it."""
-    frozen: set[int] = field(default_factory=set)
-    """The epochs of the moves from this group whose last events here are delivered."""
+    barriers: BarrierIndexes = field(default_factory=BarrierIndexes)
+    frozen: dict[int, int] = field(default_factory=dict)
+    """By the epoch of each move from this group whose last events here are delivered: the number
+    of the last barrier before its freeze."""
     freeze_index: int = 0
     """No freeze behind this index has been delivered or skipped."""
     has_shard_channels: bool = False
@@ -58,16 +57,7 @@ class _Cursor:
     """The node that has the request."""
     asked_s: float = 0.0
     timeout_s: float = 0.0
-
-    def release(self, now_s: float) -> None:
-        """Call the waiters whose index or time has come."""
-        waiters, self.waiters = self.waiters, []
-        for index, until_s, callback in waiters:
-            if index <= self.delivered or until_s <= now_s:
-                self.overdue = max(self.overdue, index)
-                callback()
-            else:
-                self.waiters.append((index, until_s, callback))
+    arrived_s: float = 0.0
 
 
 class EventFetcher:
@@ -76,6 +66,9 @@ class EventFetcher:
     A node with subscribers follows all groups, as any may get a bucket. For the shard channels of
     cluster clients, the groups of these channels are enough.
     """
+
+    gid = -(1 << 20)
+    """Its key as a `Drainable`, below those of the relay."""
 
     def __init__(
         self,
@@ -87,13 +80,18 @@ class EventFetcher:
         send: Callable[[int, bytes], None],
     ) -> None:
         self.handlers: dict[bytes, Handler] = {
-            events.MESSAGE: lambda _, event: delivery.publish(event[1], event[2]),
-            events.SHARD_MESSAGE: lambda _, event: delivery.publish_to_shard(event[1], event[2]),
+            events.MESSAGE: lambda gid, it: delivery.publish(it[1], it[2], self.passed(gid)),
+            events.SHARD_MESSAGE: lambda gid, it: delivery.publish_to_shard(
+                it[1], it[2], self.passed(gid)
+            ),
+            events.BOUNDARY: self._on_boundary,
             events.FROZEN: self._on_frozen,
         }
         """By kind of event."""
         self.on_begun: Callable[[], object] = bool
         """Called when a group is followed from now on."""
+        self.on_passed: Callable[[], object] = bool
+        """Called when a barrier may have been passed."""
         self._turn = turn
         self._router = router
         self._random = random
@@ -107,11 +105,19 @@ class EventFetcher:
         self._arrived: dict[int, _Cursor] = {}
         """By group: cursors with an answer that is not delivered."""
         self._blocked: dict[int, _Cursor] = {}
-        """By group: cursors that wait for the source of a move."""
+        """By group: cursors that wait for the source of a move, or for the index of a barrier."""
         self._busy = False
         self._follows_all = False
         self._wanted_s = self._shards_wanted_s = 0.0
         """When a subscriber last needed all groups, and the groups of shard channels."""
+        self._barrier = 0
+        """The number of the newest barrier."""
+        self._publishing: frozenset[int] = frozenset()
+        """The groups that own a bucket with messages, or are getting one."""
+        self._renewed = 0
+        """The barrier that was opened when these groups last changed. Older ones wait for it."""
+        self._frozen_epoch = 0
+        """The newest move whose freeze is delivered. An older config table lacks its target."""
 
     # Beginning and ending
 
@@ -121,6 +127,7 @@ class EventFetcher:
         if not self._follows_all and self._router.table.opened:
             self._follows_all = True
             self._add_groups(NOW)
+            self._find_publishing()
         return self._follows_all and not self._beginning
 
     def follow_shard(self, gid: int, applied: int) -> bool:
@@ -129,18 +136,6 @@ class EventFetcher:
         cursor = self._cursors.get(gid) or self._add(gid, NOW)
         cursor.has_shard_channels = True
         return gid not in self._beginning and applied >= cursor.freeze_index
-
-    def after(self, gid: int, index: int, callback: Callable[[], None]) -> None:
-        """Call back once no event of a group up to `index` is still to be delivered here.
-
-        Faults and expensive subscribers delay that by no more than EVENTS_WAIT_S, and only
-        once until these events are delivered: all writes of a database queue behind the callback.
-        """
-        cursor = self._cursors.get(gid)
-        if cursor is None or not cursor.overdue <= cursor.delivered < index:
-            callback()
-        else:
-            cursor.waiters.append((index, self._turn.now_s + EVENTS_WAIT_S, callback))
 
     def give_up(self, why: str) -> None:
         """Close all subscribers, as they would miss events, and follow no group any longer."""
@@ -170,7 +165,6 @@ class EventFetcher:
         self._beginning.discard(gid)
         self._arrived.pop(gid, None)
         self._blocked.pop(gid, None)
-        cursor.release(inf)
 
     def _is_removed(self, gid: int) -> bool:
         return gid in self._router.table.removed_groups
@@ -185,7 +179,9 @@ class EventFetcher:
                 self.give_up(f"group {gid} was recovered, and may have lost messages")
                 return
         self._add_groups(0)
+        self._find_publishing()
         self._deliver_soon()
+        self.on_passed()
 
     def tick(self) -> None:
         """Repeat requests, and leave the groups that no subscriber has needed for a while."""
@@ -203,10 +199,84 @@ class EventFetcher:
             for gid, cursor in list(self._cursors.items()):
                 if not (keeps_shards and cursor.has_shard_channels):
                     self._drop(gid)
-        for cursor in list(self._cursors.values()):
-            cursor.release(now_s)
         self.ask_again()
         self._deliver_soon()
+
+    # Barriers
+
+    def open_barrier(self, groups: Groups) -> int:
+        """Return the number of a new barrier. Those of a turn share their requests."""
+        self._barrier += 1
+        for cursor in self._cursors_of(groups):
+            cursor.barriers.wanted = self._barrier
+            self._turn.touch(self)
+        return self._barrier
+
+    def passed(self, gid: int) -> int:
+        """Return the number of the last barrier before the next event of a group."""
+        return self._cursors[gid].barriers.passed
+
+    def has_passed(self, number: int, groups: Groups) -> bool:
+        """Return whether all events in front of a barrier are delivered."""
+        if groups is not None:
+            return not self.owes(number, groups)
+        knows_moves = self._router.table.version >= self._frozen_epoch
+        return knows_moves and not self.owes(max(number, self._renewed), groups)
+
+    def owes(self, number: int, groups: Groups) -> bool:
+        """Return whether a barrier up to this number waits for one of these groups."""
+        indexes = (cursor.barriers for cursor in self._cursors_of(groups))
+        return any(it.passed < min(number, it.wanted) for it in indexes)
+
+    def _cursors_of(self, groups: Groups) -> list[_Cursor]:
+        gids = self._publishing if groups is None else groups
+        known = self._router.table.groups
+        return [self._cursors[gid] for gid in gids if gid in self._cursors and gid in known]
+
+    def _find_publishing(self) -> None:
+        """Follow the config table. A target's new index is behind the events of its source."""
+        if not self._follows_all:
+            return
+        table = self._router.table
+        if self._router.standalone:
+            owners = {table.owner(bucket) for bucket in databases.BUCKET_OF}
+        else:
+            owners = {it.gid for it in table.buckets}
+        publishing = frozenset(owners | {move.dst for move in table.moves})
+        before, self._publishing = self._publishing, publishing
+        if before and before != publishing and table.protocol >= features.BARRIERS:
+            self._renewed = self.open_barrier(None)
+
+    def drain(self) -> None:
+        """Ask for the indexes of the new barriers."""
+        for cursor in self._cursors.values():
+            if cursor.barriers.asked < cursor.barriers.wanted:
+                self._ask_index(cursor)
+
+    def _ask_index(self, cursor: _Cursor) -> None:
+        indexes, (gid, founder, nonce, _) = cursor.barriers, cursor.request
+        indexes.asked, indexes.asked_s = indexes.wanted, self._turn.now_s
+        indexes.leader = self._router.leader(gid, self._turn.now_s)
+        if indexes.leader:
+            request = Follow(gid, founder, (nonce + indexes.asked) % _NONCES, LAST)
+            self._send(indexes.leader, encode_follow(request))
+
+    def _ask_index_again(self, cursor: _Cursor) -> None:
+        indexes, now_s = cursor.barriers, self._turn.now_s
+        is_late = now_s - indexes.asked_s >= limits.FOLLOW_AGAIN_S
+        if is_late or indexes.leader != self._router.leader(cursor.request.gid, now_s):
+            self._ask_index(cursor)
+
+    def _on_index(self, cursor: _Cursor, nonce: int, index: int) -> None:
+        cursor.barriers.on_answer((nonce - cursor.request.nonce) % _NONCES, index)
+        if cursor.barriers.advance(cursor.delivered):
+            self.on_passed()
+        self._deliver_soon()
+
+    def _awaits_index(self, cursor: _Cursor) -> bool:
+        """Return whether events may have overtaken the index of a barrier that lies before them."""
+        is_recent = self._turn.now_s - cursor.arrived_s < limits.FOLLOW_AGAIN_S
+        return is_recent and cursor.barriers.answered < cursor.barriers.awaited
 
     # Requests and answers
 
@@ -214,6 +284,8 @@ class EventFetcher:
         """Repeat the requests whose group has another leader, or whose answer is overdue."""
         now_s = self._turn.now_s
         for gid, cursor in list(self._cursors.items()):
+            if cursor.barriers.answered < cursor.barriers.asked:
+                self._ask_index_again(cursor)
             if cursor.delivered < cursor.request.after:
                 continue
             if cursor.leader != self._router.leader(gid, now_s):
@@ -232,6 +304,8 @@ class EventFetcher:
         request, upto, arrived = decode_events(body)
         gid, founder, nonce, after = request
         cursor = self._cursors.get(gid)
+        if cursor is not None and after == LAST:
+            self._on_index(cursor, nonce, upto)
         if cursor is None or request != cursor.request:
             return
         if upto == GAP:
@@ -243,6 +317,7 @@ class EventFetcher:
             self._beginning.discard(gid)
             self.on_begun()
         cursor.events += arrived
+        cursor.arrived_s, cursor.barriers.awaited = self._turn.now_s, cursor.barriers.asked
         self._arrived[gid] = cursor
         self._deliver_soon()
 
@@ -274,6 +349,9 @@ class EventFetcher:
     def _deliver(self, gid: int, cursor: _Cursor) -> Generator[None, None, None]:
         """Deliver the events that have arrived, up to one that has to wait; ask for the next."""
         pending, handlers, upto = cursor.events, self.handlers, cursor.request.after
+        if pending and self._awaits_index(cursor):
+            self._blocked[gid] = cursor
+            return
         while pending:
             event = pending.popleft()
             if event[0] != events.ACTIVATED:
@@ -284,17 +362,26 @@ class EventFetcher:
                 pending.appendleft(event)
                 upto = index - 1
                 break
+            self._inherit_barriers(cursor, epoch, source)
         yield from self._delivery.flush()
         if self._cursors.get(gid) is not cursor:
             return
-        if upto > cursor.delivered:
-            cursor.delivered = upto
-            self._unblock()
+        self._note_delivered(cursor, upto)
         if pending:
             self._blocked[gid] = cursor
         else:
             self._ask(cursor)
-        cursor.release(self._turn.now_s)
+
+    def _on_boundary(self, gid: int, event: Event) -> Iterable[None]:
+        self._note_delivered(self._cursors[gid], int(event[1]))
+        return ()
+
+    def _note_delivered(self, cursor: _Cursor, index: int) -> None:
+        if index > cursor.delivered:
+            cursor.delivered = index
+            self._unblock()
+        if cursor.barriers.advance(cursor.delivered):
+            self.on_passed()
 
     def _awaits_source(self, epoch: int, gid: int, index: int) -> bool:
         """Return whether moved buckets may have events left in the group that they came from.
@@ -303,17 +390,24 @@ class EventFetcher:
         """
         source = self._cursors.get(gid)
         if source is not None and (epoch in source.frozen or source.delivered >= index):
-            source.frozen.discard(epoch)
             return False
         if self._follows_all and self._is_removed(gid) and not (source and source.events):
             self.give_up(f"group {gid} has left before its last messages were fetched")
         return self._follows_all
+
+    def _inherit_barriers(self, target: _Cursor, epoch: int, gid: int) -> None:
+        """Pass the barriers before a move's freeze in its target too, or the order could break."""
+        passed = self._cursors[gid].frozen.pop(epoch, 0) if gid in self._cursors else 0
+        if passed > target.barriers.passed:
+            target.barriers.passed = passed
+            self.on_passed()
 
     def _on_frozen(self, gid: int, event: Event) -> Iterable[None]:
         epoch, start, end = map(int, event[1:])
         cursor = self._cursors[gid]
         cursor.freeze_index = cursor.request.after
         if self._follows_all:
-            cursor.frozen.add(epoch)
+            cursor.frozen[epoch] = cursor.barriers.passed
+            self._frozen_epoch = max(self._frozen_epoch, epoch)
         if cursor.has_shard_channels and self._subscriptions.tables[Scope.SHARD]:
             yield from self._delivery.end_shard_channels(range(start, end + 1))

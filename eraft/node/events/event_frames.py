@@ -4,7 +4,8 @@
     EVENTS     the FOLLOW that it answers, i64 upto, the events as RESP arrays
     CHANNELS   u64 sequence number, then for each name: u8 scope, u32 subscribers, u32 size, name
 
-An empty CHANNELS frame asks for all counts again.
+An empty CHANNELS frame asks for all counts again. From `features.BARRIERS` on, the counts may end
+with an *ack*: u8 255, u64 version of the counts. A frame of only that ack acknowledges them.
 """
 
 from __future__ import annotations
@@ -20,6 +21,8 @@ from eraft.shardkv.transactions import split
 
 NOW: Final = -1
 """As `after`: asks for no events, but for a confirmed index to begin at."""
+LAST: Final = -2
+"""As `after`: asks for no events, but for the confirmed index of the last one, for a barrier."""
 GAP: Final = -1
 """As `upto`: the ring lacks some of the events."""
 
@@ -27,6 +30,8 @@ _FOLLOW = struct.Struct("<IQQq")
 _EVENTS = struct.Struct("<IQQqq")
 _SEQUENCE = struct.Struct("<Q")
 _COUNT = struct.Struct("<BII")
+_ACK = struct.Struct("<BQ")
+_ACK_MARK: Final = 255
 
 Count: TypeAlias = tuple[Scope, bytes, int]
 """A channel or a pattern, with the number of its subscribers on one node."""
@@ -39,7 +44,8 @@ class Follow(NamedTuple):
     founder: int
     """The group's first replica. After a recovery it is another one, and indexes may come again."""
     nonce: int
-    """New each time that a node begins to follow, so that it takes no answer from before."""
+    """New each time that a node begins to follow, so that it takes no answer from before.
+    With LAST, the number of the barrier is added."""
     after: int
 
 
@@ -79,12 +85,24 @@ def encode_channels(sequence: int, counts: Iterable[Count]) -> bytes:
     return _SEQUENCE.pack(sequence) + b"".join(items)
 
 
-def decode_channels(body: bytes) -> tuple[int, list[Count]]:
-    """Return sequence number and counts of a CHANNELS frame; ProtocolError if it is malformed."""
+def encode_ack(version: int) -> bytes:
+    """Return the end of a CHANNELS frame that asks for an acknowledgement, and the body of that."""
+    return _ACK.pack(_ACK_MARK, version)
+
+
+def decode_ack(data: bytes) -> int:
+    """Return the version in an ack, 0 if the data are something else."""
+    if len(data) != _ACK.size or data[0] != _ACK_MARK:
+        return 0
+    return int(_ACK.unpack(data)[1])
+
+
+def decode_channels(body: bytes) -> tuple[int, list[Count], bytes]:
+    """Return number, counts and ack of a CHANNELS frame; ProtocolError if it is malformed."""
     counts, offset = [], _SEQUENCE.size
     try:
         (sequence,) = _SEQUENCE.unpack_from(body)
-        while offset < len(body):
+        while offset < len(body) and body[offset] != _ACK_MARK:
             number, count, size = _COUNT.unpack_from(body, offset)
             scope, offset = Scope(number), offset + _COUNT.size + size
             if offset > len(body) or size > max_name_bytes(scope):
@@ -92,4 +110,6 @@ def decode_channels(body: bytes) -> tuple[int, list[Count]]:
             counts.append((scope, body[offset - size : offset], count))
     except (struct.error, ValueError):
         raise ProtocolError(f"malformed CHANNELS body at offset {offset}") from None
-    return sequence, counts
+    if offset < len(body) and not decode_ack(body[offset:]):
+        raise ProtocolError(f"CHANNELS body with a malformed ack at offset {offset}")
+    return sequence, counts, body[offset:]

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
-from eraft import limits
-from eraft.node.events.event_frames import GAP, NOW, Follow, decode_follow, encode_events
+from eraft import features, limits
+from eraft.node.events.event_frames import GAP, LAST, NOW, Follow, decode_follow, encode_events
 from eraft.node.replica.read_request import LoneRead
 from eraft.node.routing.router import Router
 from eraft.node.shards.shard_replica import ShardReplica
@@ -35,8 +35,8 @@ class EventSource:
         shard = self._replica_for(request)
         if shard is None:
             return
-        if request.after == NOW:
-            shard.read(_IndexRead(self._turn, request, partial(self._send, node_id)))
+        if request.after in (NOW, LAST):
+            shard.read(_IndexRead(shard, request, partial(self._send, node_id)))
         elif request.after < min(shard.ring.last_index, shard.applied):
             self._answer(node_id, request)
         else:
@@ -80,22 +80,37 @@ class EventSource:
         if request.after < ring.base_index:
             self._send(node_id, encode_events(request, GAP, b""))
         else:
-            self._send(node_id, encode_events(request, *ring.read(request.after, shard.applied)))
+            boundaries = self._router.table.protocol >= features.BARRIERS
+            upto, events = ring.read(request.after, shard.applied, boundaries)
+            self._send(node_id, encode_events(request, upto, events))
 
 
 class _IndexRead(LoneRead):
-    """Answers with an index that is behind all acknowledged messages."""
+    """Answers with an index that is behind all messages that were acknowledged before it came.
 
-    __slots__ = ("_request", "_send")
+    A leader that is confirmed answers as of the arrival. Many clients do not wait for the reply to
+    SUBSCRIBE, and expect the message that they publish next.
+    """
 
-    def __init__(self, turn: Turn, request: Follow, send: Callable[[bytes], None]) -> None:
-        super().__init__(turn)
+    __slots__ = ("_index", "_request", "_send", "_term")
+
+    def __init__(self, shard: ShardReplica, request: Follow, send: Callable[[bytes], None]) -> None:
+        super().__init__(shard.turn)
         self._request = request
         self._send = send
+        self._term = shard.raft.term if shard.serving else 0
+        self._index = self._index_of(shard)
 
     def serve(self, replica: ShardReplica) -> bool:
-        self._send(encode_events(self._request, replica.applied, b""))
+        has_led = replica.serving and replica.raft.term == self._term
+        index = self._index if has_led else self._index_of(replica)
+        self._send(encode_events(self._request, index, b""))
         return True
+
+    def _index_of(self, shard: ShardReplica) -> int:
+        if self._request.after == NOW:
+            return shard.applied
+        return max(shard.ring.last_index, shard.ring.base_index)
 
     def reroute(self) -> None:
         """Leave it to the node to ask again."""

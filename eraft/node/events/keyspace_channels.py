@@ -35,13 +35,14 @@ class KeyspaceChannels:
         if not self._delivers(gid):
             return
         publish, standalone = self._delivery.publish, self._router.standalone
+        passed = self._fetcher.passed(gid)
         by_key, by_name = b"K" in channels, b"E" in channels
         for name, stored in notifications.read_records(records):
             database, key = (databases.split_key(stored) if standalone else None) or (0, stored)
             if by_key:
-                yield from publish(b"__keyspace@%d__:%b" % (database, key), name)
+                yield from publish(b"__keyspace@%d__:%b" % (database, key), name, passed)
             if by_name:
-                yield from publish(b"__keyevent@%d__:%b" % (database, name), key)
+                yield from publish(b"__keyevent@%d__:%b" % (database, name), key, passed)
 
     def on_keys_lost(self, gid: int, _event: Event) -> Iterable[None]:
         """Treat the notifications that an entry had no room for as a gap."""

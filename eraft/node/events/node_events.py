@@ -6,6 +6,7 @@ from collections.abc import Callable
 from random import Random
 
 from eraft._impl import frames
+from eraft.node.events.barriers import Barriers
 from eraft.node.events.counts_exchange import CountsExchange
 from eraft.node.events.delivery import Delivery
 from eraft.node.events.event_fetcher import EventFetcher
@@ -47,6 +48,8 @@ class NodeEvents:
         self.fetcher = EventFetcher(
             turn, router, random, self.subscriptions, self.delivery, send_follow
         )
+        self.barriers = Barriers(turn, router, self.subscriptions, self.fetcher, self.exchange)
+        self.fetcher.on_passed = self.exchange.on_ack = self.barriers.advance
         keyspace = KeyspaceChannels(router, self.subscriptions, self.delivery, self.fetcher)
         self.fetcher.handlers |= {KEYS: keyspace.on_keys, KEYS_LOST: keyspace.on_keys_lost}
         self._source = EventSource(turn, router, sender(frames.EVENTS))
@@ -63,4 +66,5 @@ class NodeEvents:
         self._source.tick()
         self.fetcher.tick()
         self.exchange.tick()
+        self.barriers.tick()
         self.slow.tick()

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Callable, Generator
-from typing import Final
+from dataclasses import dataclass, field
+from operator import attrgetter, itemgetter
+from typing import Final, TypeAlias
 
 from eraft import limits
 from eraft._impl import resp
 from eraft.node.events.subscriber_counts import NodeCounts, name_bytes
 from eraft.node.session.connected_client import ConnectedClient
-from eraft.node.session.reply_queue import do_nothing
+from eraft.node.session.reply_queue import PendingReply, do_nothing
 from eraft.node.turn import Job, Turn
 from eraft.shardkv.errors import CommandError, error
 from eraft.shardkv.pubsub import Scope
@@ -22,40 +25,135 @@ _SUBSCRIPTION_BYTES: Final = 340
 """The memory of a subscription besides its name and its count."""
 _FULL: Final = b"the subscriptions of this node are limited to %b: unsubscribe, or use another node"
 
+Groups: TypeAlias = frozenset[int] | None
+"""The groups whose logs can have messages for a subscriber."""
+ALL_GROUPS: Final = None
+NO_GROUPS: Final[frozenset[int]] = frozenset()
+
+
+@dataclass(slots=True, eq=False)
+class Barrier:
+    """The position of a subscriber's command among its messages; `barriers` has the rules."""
+
+    subscriber: Subscriber
+    number: int
+    """Rises with each barrier of the node."""
+    pending: PendingReply
+    """Keeps back the reply to the command, and all behind it."""
+    deadline_s: float
+    changed: list[tuple[Scope, bytes]] = field(default_factory=list)
+    """The subscriptions that the command has added or removed."""
+    is_last: bool = False
+    """Whether all subscriptions end here."""
+    counts_version: int = 0
+    """The version of this node's counts that the other nodes need before the reply."""
+
+    @property
+    def is_next(self) -> bool:
+        """Whether its connection waits for no earlier barrier."""
+        return self.pending.queue.closed or self.subscriber.barriers[0] is self
+
+    def release(self) -> None:
+        """Let the reply leave."""
+        client = self.subscriber.client
+        client.session.barriers -= 1
+        self.pending.fill(b"")
+        if not client.closed:
+            client.sync_session()
+
 
 class Subscriber:
     """A connection in its role as a subscriber."""
 
-    __slots__ = ("account", "client", "names", "unsent")
+    __slots__ = ("_before", "account", "barriers", "changes", "client", "groups", "names", "unsent")
 
     def __init__(self, client: ConnectedClient) -> None:
         self.client = client
         self.account = client.session.account
         """The user for which its names were authorized; that takes seconds for very many."""
         self.names: tuple[dict[bytes, None], ...] = ({}, {}, {})
-        """By scope."""
+        """By scope, after all commands so far."""
+        self.groups: Groups = NO_GROUPS
+        """Those of all its subscriptions so far."""
+        self.barriers: list[Barrier] = []
+        """Those that are not passed, oldest first."""
+        self.changes: dict[tuple[Scope, bytes], list[tuple[int, bool]]] = {}
+        """For each of these barriers that changes a name: its number, and whether the name was
+        subscribed before."""
         self.unsent: list[bytes] = []
         """Pushes for the next `flush`, without their first byte: so all subscribers share them."""
+        self._before: Barrier | None = None
+        """The barrier in front of which `unsent` belongs, None for behind all."""
 
     @property
     def is_current(self) -> bool:
         """Whether it has not ended; its connection may have become a new subscriber since."""
         return self.client.session.subscriptions is self.names
 
+    def add_groups(self, groups: Groups) -> None:
+        """Let further barriers wait for these groups, too."""
+        self.groups = ALL_GROUPS if groups is None or self.groups is None else self.groups | groups
+
+    def open_barrier(self, number: int, deadline_s: float) -> Barrier:
+        """Return a new barrier behind all messages and replies so far."""
+        self.flush()
+        pending = self.client.replies.open(0, 2, deadline_s)
+        self.barriers.append(Barrier(self, number, pending, deadline_s))
+        self.client.session.barriers += 1
+        return self.barriers[-1]
+
+    def remove_barrier(self) -> None:
+        """Forget the oldest barrier and its changes: all messages in front of it have come."""
+        self._collect_before(None)
+        self.flush()
+        for key in self.barriers.pop(0).changed:
+            del self.changes[key][0]
+            if not self.changes[key]:
+                del self.changes[key]
+
+    def note_change(self, barrier: Barrier | None, scope: Scope, name: bytes) -> None:
+        """Called before a name is added or removed, at a barrier or else at once."""
+        if barrier is not None:
+            barrier.changed.append((scope, name))
+            change = barrier.number, name in self.names[scope]
+            self.changes.setdefault((scope, name), []).append(change)
+
+    def takes(self, scope: Scope, name: bytes, passed: float) -> bool:
+        """Return whether it gets a message of a group that has passed the barrier of this number.
+
+        If so, `unsent` is ready for that message.
+        """
+        changes = self.changes.get((scope, name), [])
+        at = bisect_right(changes, passed, key=itemgetter(0))
+        if not (changes[at][1] if at < len(changes) else name in self.names[scope]):
+            return False
+        at = bisect_right(self.barriers, passed, key=attrgetter("number"))
+        self._collect_before(self.barriers[at] if at < len(self.barriers) else None)
+        return True
+
+    def _collect_before(self, barrier: Barrier | None) -> None:
+        if barrier is not self._before:
+            self.flush()
+            self._before = barrier
+
     def confirm(self, word: bytes, scope: Scope, name: bytes | None) -> None:
         """Tell the client of a change of its subscriptions, behind the messages so far."""
         channels, patterns, shards = map(len, self.names)
         count = shards if scope is Scope.SHARD else channels + patterns
         protocol = self.client.session.protocol
+        self._collect_before(None)
         self.unsent.append(resp.encode([[word, name, count]], 0, 1, protocol)[1:])
 
     def flush(self) -> int:
         """Put the pushes into the connection's queue of replies; return their size."""
         client, unsent, self.unsent = self.client, self.unsent, []
-        if client.closed or not unsent:
+        if not unsent or (client.closed and self._before is None):
             return 0
         data = _TYPE_BYTES[client.session.protocol].join([b"", *unsent])
-        client.replies.push(data)
+        if self._before is None:
+            client.replies.push(data)
+        else:
+            client.replies.send_before(self._before.pending, data)
         return len(data)
 
 
@@ -66,7 +164,8 @@ class Subscriptions:
         self, turn: Turn, counts: NodeCounts, on_changed: Callable[[Scope, bytes], None]
     ) -> None:
         self.tables: tuple[dict[bytes, dict[Subscriber, None]], ...] = tuple({} for _ in Scope)
-        """By scope and name. Subscribers that have ended may stay for some turns."""
+        """By scope and name. A subscriber stays until the barrier of its UNSUBSCRIBE is passed, and
+        one that has ended may stay for some turns."""
         self.patterns = counts.patterns
         self.subscribers: dict[int, Subscriber] = {}
         """By the id of their session."""
@@ -75,40 +174,76 @@ class Subscriptions:
         self._counts = counts
         self._on_changed = on_changed
 
-    def subscribe(self, client: ConnectedClient, scope: Scope, names: list[bytes]) -> None:
+    def subscriber_of(self, client: ConnectedClient) -> Subscriber:
+        """Return a connection as a subscriber, which it stays while it has names or barriers."""
+        subscriber = self.subscribers.get(client.session.id)
+        if subscriber is None:
+            subscriber = self.subscribers[client.session.id] = Subscriber(client)
+            client.session.subscriptions = subscriber.names
+        return subscriber
+
+    def subscribe(self, barrier: Barrier, scope: Scope, names: list[bytes]) -> None:
         """Add and confirm subscriptions; CommandError if there is no room for all of them."""
-        subscriber = self.subscribers.get(client.session.id) or Subscriber(client)
+        subscriber = barrier.subscriber
         own, table = subscriber.names[scope], self.tables[scope]
         self._check_room(scope, [name for name in names if name not in own])
-        self.subscribers[client.session.id] = subscriber
-        client.session.subscriptions = subscriber.names
         for name in names:
             if name not in own:
-                own[name] = table.setdefault(name, {})[subscriber] = None
+                subscriber.note_change(barrier, scope, name)
+                own[name] = None
+            if subscriber not in table.setdefault(name, {}):
+                table[name][subscriber] = None
                 self._count(scope, name, +1)
             subscriber.confirm(_SUBSCRIBED[scope], scope, name)
         subscriber.flush()
 
-    def unsubscribe(self, client: ConnectedClient, scope: Scope, names: list[bytes]) -> None:
-        """Remove subscriptions, and confirm each name, or that there is none."""
-        subscriber = self.subscribers.get(client.session.id) or Subscriber(client)
+    def unsubscribe(
+        self, subscriber: Subscriber, scope: Scope, names: list[bytes], barrier: Barrier | None
+    ) -> None:
+        """Remove subscriptions at a barrier or at once; confirm each, or that there is none."""
         for name in names:
             if name in subscriber.names[scope]:
+                subscriber.note_change(barrier, scope, name)
                 del subscriber.names[scope][name]
-                self._remove(subscriber, scope, name)
+                self._remove_unused(subscriber, scope, name)
             subscriber.confirm(_UNSUBSCRIBED[scope], scope, name)
         if not names:
             subscriber.confirm(_UNSUBSCRIBED[scope], scope, None)
         subscriber.flush()
-        if not any(subscriber.names):
-            self.end(client)
+        self._end_unused(subscriber)
+
+    def on_passed(self, barrier: Barrier) -> None:
+        """Called when the oldest barrier of a subscriber is passed."""
+        subscriber = barrier.subscriber
+        if subscriber.client.replies.closed:
+            return  # `end` removes all that it has
+        subscriber.remove_barrier()
+        for scope, name in barrier.changed:
+            self._remove_unused(subscriber, scope, name)
+        if barrier.is_last:
+            self.end(subscriber.client)
+        else:
+            self._end_unused(subscriber)
+
+    def _remove_unused(self, subscriber: Subscriber, scope: Scope, name: bytes) -> None:
+        if name not in subscriber.names[scope] and (scope, name) not in subscriber.changes:
+            self._remove(subscriber, scope, name)
+
+    def _end_unused(self, subscriber: Subscriber) -> None:
+        if not any(subscriber.names) and not subscriber.barriers:
+            self.end(subscriber.client)
 
     def end(self, client: ConnectedClient) -> None:
-        """Remove all subscriptions of a connection, unconfirmed."""
+        """Remove all subscriptions of a connection, unconfirmed.
+
+        The replies behind a barrier that is not passed would be wrong, so it closes the connection.
+        """
         subscriber = self.subscribers.pop(client.session.id, None)
         if subscriber is not None:
             subscriber.flush()
             client.session.subscriptions = ()
+            if subscriber.barriers:
+                client.replies.abort("its subscriptions have ended before a reply")
             job = Job(self._remove_all(subscriber), do_nothing)
             if job.advance():
                 self._turn.start(job)
@@ -145,6 +280,8 @@ class Subscriptions:
                 raise CommandError(error(_FULL % b"%d patterns" % limits.SUBSCRIBED_PATTERNS))
 
     def _remove_all(self, subscriber: Subscriber) -> Generator[None, None, None]:
+        for scope, name in subscriber.changes:
+            subscriber.names[scope][name] = None
         for scope, names in zip(Scope, subscriber.names, strict=True):
             while names:
                 self._remove(subscriber, scope, names.popitem()[0])

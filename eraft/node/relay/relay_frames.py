@@ -89,17 +89,17 @@ def decode_request(body: bytes) -> tuple[AttemptId, int, bytes, list[bytes]]:
 def encode_answer(
     attempt: AttemptId, answer: Answer, data: bytes, gid: int = 0, events_index: int = 0
 ) -> bytes:
-    """Return the body of a RELAYED frame."""
+    """Return the body of a RELAYED frame. Only fronts of protocol 3 read the last two fields."""
     return _ANSWER.pack(*attempt, answer, gid, events_index) + data
 
 
-def decode_answer(body: bytes) -> tuple[AttemptId, Answer, bytes, int, int]:
-    """Return the arguments of `encode_answer`; ProtocolError if there are none."""
+def decode_answer(body: bytes) -> tuple[AttemptId, Answer, bytes]:
+    """Return attempt, answer and data of a RELAYED frame; ProtocolError if it is malformed."""
     _check_head(body, _ANSWER.size)
     head = _ANSWER.unpack_from(body)
     if head[5] >= len(_ANSWERS):
         raise ProtocolError(f"relay: no answer {head[5]}")
-    return head[:5], _ANSWERS[head[5]], body[_ANSWER.size :], head[6], head[7]
+    return head[:5], _ANSWERS[head[5]], body[_ANSWER.size :]
 
 
 def encode_piece(offset: int, left_bytes: int, piece: bytes) -> bytes:

@@ -8,7 +8,6 @@
   finds the list of an earlier attempt, or shuts these attempts out.
   It also ends a long script or read whose client has gone.
 - Only the answer to a first attempt proves that a batch of writes had no effect.
-- Replies come after the events before them: a later SUBSCRIBE here gets none of these messages.
 - The reply to a long read comes in pieces, each on request. The client gets none before the last
   one is here, so another attempt can still begin anew.
 """
@@ -51,7 +50,6 @@ class Front(Protocol):
     authenticator: Authenticator
     is_stalled: Callable[[Any], bool]
     on_batch_drained: Callable[[], None]
-    after_events: Callable[[int, int, Callable[[], None]], None]
 
     def start_of(self, kind: int) -> int: ...
     def gets_pieces(self) -> bool: ...
@@ -320,24 +318,12 @@ class RelayQueue:
 
     # Answers
 
-    def on_answer(
-        self,
-        start: int,
-        number: int,
-        attempt: int,
-        answer: Answer,
-        data: bytes,
-        gid: int,
-        events_index: int,
-    ) -> None:
+    def on_answer(self, start: int, number: int, attempt: int, answer: Answer, data: bytes) -> None:
         """Called with a leader's answer; ProtocolError if it is malformed."""
         flight = self._flight
         if flight is None or number != self._number or start != self._start:
             return
-        if answer is _DONE and events_index:
-            finish = partial(self._finish, flight, flight.decode(data))
-            self._front.after_events(gid, events_index, finish)
-        elif answer is _DONE:
+        if answer is _DONE:
             self._finish(flight, flight.decode(data))
         elif attempt == flight.attempts:
             self._on_newest(flight, answer, data)
@@ -403,8 +389,6 @@ class RelayQueue:
             self._front.on_slow(flight.waiters[0], flight.commands, duration_s)
 
     def _finish(self, flight: _Flight, replies: list[Any]) -> None:
-        if flight is not self._flight:  # two answers have waited for the same events
-            return
         self._flight = None
         flight.drop_pieces()
         clients = len(flight.waiters) + len(self.batch.waiters)

@@ -30,8 +30,6 @@ class Relays:
     is_stalled: Callable[[Any], bool]
     """Returns whether the connection of these pending replies has no room for further ones."""
     on_batch_drained: Callable[[], None]
-    after_events: Callable[[int, int, Callable[[], None]], None]
-    """See `EventFetcher.after`."""
 
     def __init__(
         self,
@@ -113,8 +111,8 @@ class Relays:
         note_slow(self.turn, duration_s, args, session)
 
     def _on_answer(self, _node_id: int, body: bytes) -> None:
-        head, answer, data, gid, events_index = relay_frames.decode_answer(body)
+        head, answer, data = relay_frames.decode_answer(body)
         kind, database, start, number, attempt = head
         queue = self.queues.get((database, kind))
         if queue is not None:
-            queue.on_answer(start, number, attempt, answer, data, gid, events_index)
+            queue.on_answer(start, number, attempt, answer, data)

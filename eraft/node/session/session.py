@@ -83,6 +83,8 @@ class Session(shared_state.SessionBase):
     blocked: BlockedCommand | None = None
     subscriptions: tuple[dict[bytes, None], ...] = ()
     """The client's channels, patterns and shard channels; () unless it has any."""
+    barriers: int = 0
+    """How many of its replies wait for earlier messages; see `eraft.node.events.barriers`."""
     input_ended: bool = False
     """Whether the client has closed its side. It may be gone, so it gets no blocking pop."""
 
@@ -102,8 +104,8 @@ class Session(shared_state.SessionBase):
     @property
     def allows_fast_path(self) -> bool:
         """Whether all commands are executed and answered, as the fast path assumes."""
-        known = self.account is not None
-        return known and self.reply_mode is ReplyMode.ON and not self.only_listens
+        is_free = self.account is not None and not self.barriers
+        return is_free and self.reply_mode is ReplyMode.ON and not self.only_listens
 
     @property
     def only_listens(self) -> bool:

@@ -8,6 +8,7 @@ from itertools import takewhile
 
 from eraft import limits
 from eraft._impl import resp
+from eraft.shardkv.events import BOUNDARY
 from eraft.storage.replica_rows import ReplicaRows
 
 _ENTRY_BYTES = 160
@@ -49,7 +50,7 @@ class EventRing:
             self.on_added()
             self.trim(limits.EVENT_RINGS_BYTES, now_s)
 
-    def read(self, after: int, applied: int) -> tuple[int, bytes]:
+    def read(self, after: int, applied: int, boundaries: bool) -> tuple[int, bytes]:
         """Return the index up to which events behind `after` fill a frame, and these events."""
         newer = list(takewhile(lambda entry: entry[0] > after, reversed(self._entries)))
         taken: list[bytes] = []
@@ -58,6 +59,8 @@ class EventRing:
             left_bytes -= len(encoded)
             if left_bytes < 0 and taken:
                 return index - 1, b"".join(taken)
+            if taken and boundaries:
+                taken.append(resp.encode([[BOUNDARY, b"%d" % (index - 1)]], 0, 1, 2))
             taken.append(encoded)
         return max(after, applied), b"".join(taken)
 

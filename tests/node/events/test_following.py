@@ -186,17 +186,6 @@ def test_the_recovery_of_a_group_is_a_gap() -> None:
     assert messages(client) == [b"1"]
 
 
-def test_replies_wait_for_the_messages_before_them() -> None:
-    world = cluster()
-    first, leader = subscribed(world, FRONT), leader_of(world)
-    kept = intercept(world, leader, frames.EVENTS)
-    client = world.connect(FRONT)
-    assert client.ask("PUBLISH news old", "SUBSCRIBE news") == b""
-    deliver(world, leader, frames.EVENTS, *kept[0])
-    assert messages(first) == [b"old"]
-    assert client.received == replies(1, [b"subscribe", b"news", 1])
-
-
 def test_nothing_is_asked_without_subscribers_and_rings_are_emptied(monkeypatch) -> None:
     monkeypatch.setattr("eraft.node.events.event_fetcher.FOLLOW_LINGER_S", 0.2)
     monkeypatch.setattr(limits, "EVENT_RING_S", 0.2)
@@ -273,6 +262,7 @@ def test_malformed_frames_are_refused() -> None:
         (frames.EVENTS, event_frames.encode_events(request, 5, encoded(b"message", b"a", b"b"))),
         (frames.CHANNELS, b"short"),
         (frames.CHANNELS, counts[:-1]),
+        (frames.CHANNELS, counts + event_frames.encode_ack(1)[:-1]),
         (frames.CHANNELS, event_frames.encode_channels(0, [(3, b"news", 1)])),
         (frames.CHANNELS, event_frames.encode_channels(0, [(1, b"?" * 2000, 1)])),
     ):
@@ -290,18 +280,3 @@ def test_a_malformed_event_is_a_gap(event: bytes) -> None:
     body = event_frames.encode_events(request, request.after + 1, encoded(*event.split()))
     deliver(world, leader, frames.EVENTS, FRONT, body)
     assert "malformed" in client.closed
-
-
-def test_writes_wait_only_once_for_a_delivery_that_is_behind() -> None:
-    world = cluster()
-    subscriber, client = subscribed(world, FRONT), world.connect(FRONT)
-    for count in (1, 2):
-        repair = lose_events(world, FRONT, gid_of(world))
-        assert client.ask("PUBLISH news 1") == b""
-        assert answer(world, client) == replies(1)
-        assert client.ask("INCR n") == replies(count)
-        assert client.ask("PUBLISH other 1") == replies(0)
-        client.received = b""
-        repair()
-        world.until(lambda: messages(subscriber) == [b"1"])
-        subscriber.received = b""

@@ -1,9 +1,11 @@
-"""Before `eraft upgrade finish`, nothing of pub/sub reaches another node."""
+"""Before `eraft upgrade finish`, no node gets a frame of pub/sub that it does not know."""
 
 import pytest
 
 from eraft._impl import frames
-from tests.node.relay.fronts import answer, intercept
+from eraft.node.events import event_frames
+from tests.node.events.subscribers import subscribed
+from tests.node.relay.fronts import answer, intercept, release
 from tests.sim.opening import opened
 
 
@@ -27,3 +29,21 @@ def test_a_new_node_sends_nothing_before_it_knows_the_protocol(monkeypatch, comm
     assert not any(sent)
     assert not world.nodes[1].authenticator.copy.notifications
     assert reply.startswith(refusal)
+
+
+def test_nodes_of_protocol_3_get_nothing_of_barriers(monkeypatch) -> None:
+    monkeypatch.setattr("tests.sim.world.PROTOCOL", 3)
+    world = opened(mode="standalone")
+    leader = world.leader(1)
+    front = leader % 3 + 1
+    client = subscribed(world, front)
+    asked, told = (intercept(world, front, it) for it in (frames.FOLLOW, frames.CHANNELS))
+    assert client.ask("SUBSCRIBE other").endswith(b":2\r\n")
+    assert not asked
+    assert [event_frames.decode_channels(body)[2] for _, body in told] == [b"", b""]
+    client.received, answers = b"", intercept(world, leader, frames.EVENTS)
+    for number in range(3):
+        answer(world, world.connect(leader), f"PUBLISH news {number}")
+    release(world, front)
+    world.until(lambda: len(answers) > 1)
+    assert [it[0] for it in event_frames.decode_events(answers[-1][1])[2]] == [b"message"] * 3

@@ -1,0 +1,146 @@
+"""Barriers, which order the commands of a subscriber with the messages in the logs.
+
+A barrier is a pending reply without bytes, in front of the reply to its command. It lies at an
+index of each log that can have messages for the subscriber: that of the last event when the leader
+heard of the barrier.
+
+- Messages up to these indexes go in front of the barrier, by the subscriptions before the command.
+  Later ones go behind it, by those after the command. So a slow group makes nobody miss the
+  messages of another group.
+- The barrier is *passed* once the messages in front of it are delivered. The reply leaves when
+  the other nodes have the new counts, too.
+- Further barriers of a connection need not wait for that. All its other commands do.
+- A barrier that is not passed within limits.HOLD_LONGEST_S closes its connection.
+
+Before `features.BARRIERS` leaders tell no such indexes, and a barrier waits for no group.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections import deque
+from collections.abc import Generator, Iterator
+from contextlib import contextmanager
+
+from eraft import features, limits
+from eraft.node.events.counts_exchange import CountsExchange
+from eraft.node.events.event_fetcher import EventFetcher
+from eraft.node.events.subscriptions import NO_GROUPS, Barrier, Groups, Subscriptions
+from eraft.node.routing.router import Router
+from eraft.node.session.connected_client import ConnectedClient
+from eraft.node.session.reply_queue import do_nothing
+from eraft.node.turn import Job, Turn
+
+logger = logging.getLogger("eraft.node")
+
+
+class Barriers:
+    """The barriers of all connections of a node, until their replies may leave."""
+
+    def __init__(
+        self,
+        turn: Turn,
+        router: Router,
+        subscriptions: Subscriptions,
+        fetcher: EventFetcher,
+        exchange: CountsExchange,
+    ) -> None:
+        self._turn = turn
+        self._router = router
+        self._subscriptions = subscriptions
+        self._fetcher = fetcher
+        self._exchange = exchange
+        self._unpassed: dict[Groups, deque[Barrier]] = {}
+        """By the groups that they wait for, oldest first. No queue is empty."""
+        self._uncounted: deque[Barrier] = deque()
+        """Passed barriers that wait until other nodes have the counts."""
+        self._overdue = 0
+        """The number of the last barrier that has closed its connection."""
+        self._busy = False
+
+    def is_stuck(self, groups: Groups) -> bool:
+        """Return whether one of these groups has let a barrier time out, and is still silent."""
+        return self._fetcher.owes(self._overdue, groups)
+
+    @contextmanager
+    def opened(self, client: ConnectedClient, groups: Groups = NO_GROUPS) -> Iterator[Barrier]:
+        """Open a barrier around a command, which may add subscriptions in these groups."""
+        subscriber = self._subscriptions.subscriber_of(client)
+        subscriber.add_groups(groups)
+        groups = subscriber.groups if self._router.protocol >= features.BARRIERS else NO_GROUPS
+        version = self._exchange.version
+        deadline_s = self._turn.now_s + limits.HOLD_LONGEST_S
+        barrier = subscriber.open_barrier(self._fetcher.open_barrier(groups), deadline_s)
+        try:
+            yield barrier
+        finally:
+            self._note_counts(barrier, version)
+            self._unpassed.setdefault(groups, deque()).append(barrier)
+            self.advance()
+
+    def advance(self) -> None:
+        """Let the replies leave that may: a slice now, and the rest in the next turns."""
+        if (self._unpassed or self._uncounted) and not self._busy:
+            self._busy = True
+            job = Job(self._advance_all(), do_nothing)
+            if job.advance():
+                self._turn.start(job)
+
+    def tick(self) -> None:
+        """Close the connections whose barriers are overdue."""
+        self.advance()
+        closed = 0
+        for groups, queue in list(self._unpassed.items()):
+            while queue and self._is_overdue(queue[0], groups):
+                barrier = self._pop(groups)
+                self._overdue = max(self._overdue, barrier.number)
+                replies = barrier.subscriber.client.replies
+                closed += not replies.closed
+                replies.abort("a group has not told its last message")
+        if closed:
+            logger.warning("%d subscribers are disconnected: a group does not answer", closed)
+
+    def _is_overdue(self, barrier: Barrier, groups: Groups) -> bool:
+        is_late = self._turn.now_s >= barrier.deadline_s
+        return is_late and not self._fetcher.has_passed(barrier.number, groups)
+
+    def _advance_all(self) -> Generator[None, None, None]:
+        left = limits.SUBSCRIBED_AT_ONCE
+        while count := self._advance_one():
+            left -= count
+            if left <= 0:
+                yield
+                left = limits.SUBSCRIBED_AT_ONCE
+        self._busy = False
+
+    def _advance_one(self) -> int:
+        """Take the next step of a barrier; return its work in names, 0 if all have to wait."""
+        if self._uncounted and self._exchange.has_told(self._uncounted[0].counts_version):
+            self._uncounted.popleft().release()
+            return 1
+        for groups, queue in self._unpassed.items():
+            if queue[0].is_next and self._fetcher.has_passed(queue[0].number, groups):
+                barrier = self._pop(groups)
+                self._on_passed(barrier)
+                return 1 + len(barrier.changed)
+        return 0
+
+    def _pop(self, groups: Groups) -> Barrier:
+        queue = self._unpassed[groups]
+        if len(queue) == 1:
+            del self._unpassed[groups]
+        return queue.popleft()
+
+    def _on_passed(self, barrier: Barrier) -> None:
+        version = self._exchange.version
+        self._subscriptions.on_passed(barrier)
+        self._note_counts(barrier, version)
+        if self._exchange.has_told(barrier.counts_version):
+            barrier.release()
+        else:
+            self._uncounted.append(barrier)
+
+    def _note_counts(self, barrier: Barrier, version: int) -> None:
+        """Let a barrier wait for the changes of counts since `version`, if there are any."""
+        if self._exchange.version != version:
+            barrier.counts_version = self._exchange.version
