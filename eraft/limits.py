@@ -66,6 +66,7 @@ LINGERING = 128  # connections that have ended, until their clients have read th
 LINGER_S = 60.0
 LINGER_BYTES = 1024 * MIB  # that a client may still send meanwhile
 HALF_CLOSED_S = 10.0  # without a reply, after which a client that sends no more counts as gone
+RESET_INPUT_S = 60.0  # for which the received commands of a client that is gone are still executed
 UNANSWERED_BYTES = 64 * KIB  # of a connection's reads; with more, it waits for their replies
 RECEIVE_BUFFER_BYTES = 256 * KIB
 SOCKETS_AT_ONCE = 1024  # client sockets that are read in one round of the event loop

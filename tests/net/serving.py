@@ -49,7 +49,7 @@ def certificate_of(directory: Path, machine: str = "m1") -> dict[str, str]:
 
 
 @asynccontextmanager
-async def serving_tls(path: Path, **settings: Any) -> AsyncIterator[Server]:
+async def serving_tls(path: Path, mode: str = "cluster", **settings: Any) -> AsyncIterator[Server]:
     """A node that serves all buckets, also by TLS. In the end it has forgotten all clients."""
     ca.make(path, "test").issue("m1", ["127.0.0.1"], 30)
     node = Node(path / "n1").format()
@@ -57,7 +57,7 @@ async def serving_tls(path: Path, **settings: Any) -> AsyncIterator[Server]:
         machine="m1", client_tls=node.client_tls, **certificate_of(path), **settings
     )
     async with serving(options) as server:
-        await open_cluster(server)
+        await open_cluster(server, mode)
         yield server
         await until(lambda: not server.shell.traffic.clients)
 

@@ -9,7 +9,7 @@ import asyncio
 import logging
 from abc import abstractmethod
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import cast
 
 from eraft import limits
@@ -25,6 +25,7 @@ from eraft.node.session.reply_queue import ClientMemory
 logger = logging.getLogger("eraft.net")
 
 FULL_BUFFERS = 4  # received between two turns, and one more from a few connections
+_DROPPED = "client %s is gone, and its last commands are dropped %s"
 
 
 class RespConnection(NodeConnection, sockets.Endpoint, asyncio.BufferedProtocol):
@@ -277,7 +278,7 @@ class RespConnection(NodeConnection, sockets.Endpoint, asyncio.BufferedProtocol)
 
 
 class ClientConnection(RespConnection):
-    """The connection of a Redis client."""
+    """The connection of a Redis client. It outlives a socket that is reset: see `on_reset`."""
 
     conversation: Connection
     has_input: Callable[[], bool]
@@ -288,6 +289,8 @@ class ClientConnection(RespConnection):
     def __init__(self, shell: Shell, traffic: Traffic, *, encrypted: bool = False) -> None:
         super().__init__(shell, traffic)
         self._encrypted = encrypted
+        self._reset_deadline: asyncio.TimerHandle | None = None
+        """Set while the connection executes its last commands without a socket."""
 
     @property
     def progress(self) -> tuple[int, ...]:
@@ -309,6 +312,51 @@ class ClientConnection(RespConnection):
         self.conversation.on_input_ended()
         return bool(super().eof_received())
 
+    @closes_on_error
+    def on_reset(self, rest: Iterable[bytes]) -> None:
+        """Called before a reset socket is closed, with the input that the kernel still has.
+
+        A client that closes behind its pipeline answers the first reply with a reset. Its commands
+        are still executed, as after the end of its input, and their replies are dropped. The
+        transport is closing from now on, so no reply counts as sent.
+        """
+        client = self.conversation
+        if client.session.blocked is not None:  # nothing behind a blocking command is executed
+            return
+        client.session.input_ended = True
+        client.hung_up = bool  # or its reads would be dropped, and its writes wait for them
+        self._reset_deadline = asyncio.get_running_loop().call_later(
+            limits.RESET_INPUT_S, self._drop_input
+        )
+        for data in () if client.closed else rest:
+            if not client.replies.has_room(len(data)):
+                logger.warning(_DROPPED, self._addr, "because memory is scarce")
+                break
+            client.buffer_input(data)
+            self.count_memory()
+
+    @closes_on_error
+    def connection_lost(self, error: Exception | None) -> None:
+        if self._reset_deadline is None or not self.open:
+            super().connection_lost(error)
+            return
+        if not self.closing:
+            self.eof_received()
+        self.resume_writing()
+        self._flush_soon()
+
+    @closes_on_error
+    def _drop_input(self) -> None:
+        logger.warning(_DROPPED, self._addr, f"after {limits.RESET_INPUT_S:g} s")
+        self.shell.set_time()
+        self.abort()
+
+    def _close(self) -> None:
+        if self._reset_deadline is not None and self.conversation.answered:
+            self.abort()
+        else:
+            super()._close()
+
     def end_stalled(self) -> None:
         """End the connection: its client makes no progress, and others wait for its memory."""
         self.conversation.evict(
@@ -325,6 +373,8 @@ class ClientConnection(RespConnection):
         return client
 
     def close_conversation(self) -> None:
+        if self._reset_deadline is not None:
+            self._reset_deadline.cancel()
         self.shell.node.disconnect(self.conversation)
         self.shell.schedule_if_needed()
 

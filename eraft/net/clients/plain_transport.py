@@ -10,6 +10,8 @@ import asyncio
 import select
 import socket
 from collections import deque
+from collections.abc import Iterator
+from contextlib import suppress
 from typing import cast
 
 from eraft import limits
@@ -174,9 +176,17 @@ class PlainTransport(sockets.Socket):
         self.connection.eof_received()
 
     def on_broken(self, error: OSError) -> None:
+        if isinstance(error, ConnectionError) and self.client_input is not None:
+            self.connection.on_reset(self._receive_rest())
         self._lose(error)
 
     # The end
+
+    def _receive_rest(self) -> Iterator[bytes]:
+        """Yield the input that had arrived before a reset; Linux keeps it."""
+        with suppress(OSError):
+            while data := self._sock.recv(limits.TLS_BATCH_BYTES):
+                yield data
 
     def _finish(self) -> None:
         """End the connection, whose last reply is sent."""

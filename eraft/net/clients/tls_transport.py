@@ -11,6 +11,7 @@ import asyncio
 import select
 import socket
 import ssl
+from collections.abc import Iterator
 from contextlib import suppress
 
 from eraft import limits
@@ -160,6 +161,12 @@ class TlsTransport(PlainTransport):
     def on_writable(self) -> None:
         super().on_writable()
         self._answer()
+
+    def _receive_rest(self) -> Iterator[bytes]:
+        buffer = self.connection.get_buffer(0)
+        with suppress(OSError):
+            for data in super()._receive_rest():
+                yield bytes(buffer[: self.records.decrypt(data, buffer)])
 
     def _finish(self) -> None:
         with suppress(OSError):
