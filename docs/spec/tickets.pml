@@ -81,7 +81,9 @@ bit leads, believes;            /* whether its node is the leader, and takes its
 Message message[RESTARTS + 2];  /* the last one of each start; 0 is for an older one */
 bit answered;
 byte answer_count, answer_kept;
-byte delivered[EVICTIONS + 1];  /* by count of evictions: the tickets whose replies were sent with it */
+#define RETURN 3                /* what an eviction of all tickets counts: more than all others */
+#define COUNTS (RETURN * EVICTIONS + 1)
+byte delivered[COUNTS];         /* by count of evictions: the tickets whose replies were sent with it */
 byte reply[SERIALS];
 byte evict_start, evict_number; /* an _EVICT that is proposed */
 bit evict_all;
@@ -213,7 +215,7 @@ inline evict() {
     if
     :: evicted && evict_start == session_start && evict_number == session_number ->
         printf("group: evicts tickets %d\n", evicted);
-        evictions++;
+        evictions = evictions + (evict_all -> RETURN : 1);
         gone = evicted; take_back(true);
         end_entry()
     :: else
@@ -324,7 +326,7 @@ inline ask(c, its_since) {
 inline forget(s) {
     blocked = blocked & ~one(s); expired = expired & ~one(s); confirming = confirming & ~one(s);
     call[s] = 0; since[s] = 0; count[s] = 0; reply[s] = 0;
-    for (j : 0 .. EVICTIONS) { delivered[j] = delivered[j] & ~one(s) }
+    for (j : 0 .. COUNTS - 1) { delivered[j] = delivered[j] & ~one(s) }
     j = 0
 }
 
@@ -366,8 +368,8 @@ inline take_answer() {
     each(i) {
         if
         :: has(blocked & flight.leave & ~answer_kept, i) -> ask_again(i, call[i])
-        :: has(confirming & flight.done, i) && count[i] == answer_count -> send(i)
-        :: has(confirming & flight.done, i) && count[i] != answer_count -> ask_again(i, call[i])
+        :: has(confirming & flight.done, i) && count[i] / RETURN == answer_count / RETURN -> send(i)
+        :: has(confirming & flight.done, i) && count[i] / RETURN != answer_count / RETURN -> ask_again(i, call[i])
         :: else
         fi
     }
@@ -419,7 +421,7 @@ end:
     od
 }
 
-#define is_delivered(c) (c <= EVICTIONS && has(blocked & delivered[c % (EVICTIONS + 1)], s) && c >= seen)
+#define is_delivered(c) (c < COUNTS && has(blocked & delivered[c % COUNTS], s) && c >= seen)
 
 inline take_reply(c) {
     note_evictions(c);
@@ -443,6 +445,9 @@ end:
     :: d_step { is_delivered(0) -> take_reply(0) }
     :: d_step { is_delivered(1) -> take_reply(1) }
     :: d_step { is_delivered(2) -> take_reply(2) }
+    :: d_step { is_delivered(3) -> take_reply(3) }
+    :: d_step { is_delivered(4) -> take_reply(4) }
+    :: d_step { is_delivered(6) -> take_reply(6) }
     :: d_step { has(blocked & ~expired, s) ->
         printf("front: time-out for ticket %d\n", s);
         expired = expired | one(s); next.leave = next.leave | one(s)
