@@ -41,6 +41,7 @@ class Frozen:
     tokens: dict[bytes, bytes]
     pages: dict[bytes, bytes]
     batches: dict[bytes, bytes]
+    tickets: dict[bytes, bytes]
 
 
 class MoveChecks:
@@ -143,7 +144,9 @@ class MoveChecks:
             contents = contents_of(replica.rows, run)
             tokens, pages = tokens_of(replica.rows, run), pages_of(replica.rows, run)
             now_us, batches = self._world.now_us, _rows_of(replica.rows, run, layout.BATCHES)
-            self._frozen[run.epoch] = Frozen(replica.gid, now_us, contents, tokens, pages, batches)
+            self._frozen[run.epoch] = Frozen(
+                replica.gid, now_us, contents, tokens, pages, batches, tickets_of(replica.rows, run)
+            )
         elif run.state is State.OWNED and frozen is not None:
             del self._frozen[run.epoch]
             found = contents_of(replica.rows, run)
@@ -159,6 +162,9 @@ class MoveChecks:
             batches = _rows_of(replica.rows, run, layout.BATCHES)
             if batches != frozen.batches and run.epoch not in self._unsure:
                 raise Violation(f"moved batches: {where}: {batches} instead of {frozen.batches}")
+            tickets = tickets_of(replica.rows, run)
+            if tickets != frozen.tickets and run.epoch not in self._unsure:
+                raise Violation(f"moved tickets: {where}: {tickets} instead of {frozen.tickets}")
             kept = tokens_of(replica.rows, run)
             for name, row in frozen.tokens.items():
                 lives = int.from_bytes(row[:8], "big") > replica.clock_ms
@@ -204,6 +210,11 @@ def tokens_of(rows: ReplicaRows, run: Run) -> dict[bytes, bytes]:
 def pages_of(rows: ReplicaRows, run: Run) -> dict[bytes, bytes]:
     """Return the pages, their counters and the garbage of some buckets, by kind and name."""
     return _rows_of(rows, run, layout.PAGE, layout.GARBAGE)
+
+
+def tickets_of(rows: ReplicaRows, run: Run) -> dict[bytes, bytes]:
+    """Return the tickets and the sessions of some buckets, by kind and name."""
+    return _rows_of(rows, run, layout.TICKETS, layout.SESSIONS)
 
 
 def _rows_of(rows: ReplicaRows, run: Run, *kinds: int) -> dict[bytes, bytes]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from itertools import count
 
+from eraft.shardkv.tickets.returns import PLAIN_POPS
 from tests.linear.checker import FLUSHES, Operation, explain
 from tests.sim.callers import Call, Caller, Form
 from tests.sim.check_state import Violation
@@ -62,6 +63,8 @@ class CollectionClients:
         self.episodes: list[Episode] = []
         self._numbers = count(rng.randrange(len(TYPES)))
         self.has_tiny_budget = False
+        self.pops_return = False
+        """Whether the element of a pop that is sent alone may return to its key."""
         self._over = False
         self._begin_episode()
 
@@ -155,6 +158,8 @@ class CollectionClients:
             drawn = [commands.gathering()]
         for _ in range(0 if form is Form.ALONE else rng.randrange(LONGEST)):
             drawn.append(rng.choice((commands.read, commands.write))())
+        if form is Form.ALONE and self.pops_return and drawn[0][0] in PLAIN_POPS:
+            form = Form.TRANSACTION  # this model knows no returns; that of the queues does
         if form is Form.TRANSACTION and self.has_tiny_budget and any(map(gathers, drawn)):
             form = Form.SCRIPT  # the model knows no transaction of which a part is refused
         return Call.of(drawn, form)

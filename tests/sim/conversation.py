@@ -42,6 +42,11 @@ class Conversation:
         self.node_id = node_id
         self.on_data: Callable[[], None] | None = None
         """Called when data has arrived."""
+        self.on_written: Callable[[], None] | None = None
+        """Called when the node has output, which it sends after its turn."""
+        self.on_sent: Callable[[bytes], None] | None = None
+        """Called with the bytes that the node hands to its kernel."""
+        self.has_hung_up = False
         self._world = world
         self._incarnation = world.incarnation(node_id)
         self._sends_us = 0
@@ -51,6 +56,7 @@ class Conversation:
         self.client: Connection = world.nodes[node_id].connect(
             "10.0.0.9:9", "10.0.0.1:1", self._ready, self._closed
         )
+        self.client.has_eof = lambda: self.has_hung_up
 
     def send(self, *commands: str | bytes) -> None:
         """Send inline commands (text) or raw bytes."""
@@ -82,6 +88,8 @@ class Conversation:
 
     def _ready(self) -> None:
         """Called when output waits. The world takes it after the node's next turn."""
+        if self.on_written is not None:
+            self.on_written()
         self._world.wake(self.node_id)
 
     def _closed(self, why: str, at_once: bool) -> None:
@@ -95,6 +103,8 @@ class Conversation:
         if self.client.replies.receipts:
             self.client.replies.confirm()
             world.wake(self.node_id)
+        if self.on_sent is not None:
+            self.on_sent(data)
         if world.on_output is not None:
             world.on_output(self.node_id, data)
         if world.conditions.read_bytes:
@@ -139,7 +149,7 @@ class Conversation:
 
     def hang_up(self) -> None:
         """Close the connection. The node notices as soon as it runs."""
-        world = self._world
+        world, self.has_hung_up = self._world, True
         if self._incarnation == world.incarnation(self.node_id):
             world.later(0, self.node_id, self._hung_up)
 

@@ -23,6 +23,16 @@ class Step:
     execute: Callable[[bytes], bytes]
     """Takes the reply that has come, changes the model, and returns the right reply."""
 
+    @property
+    def blocks(self) -> bool:
+        """Whether it takes a ticket."""
+        return self.commands[0][0] == b"BLPOP"
+
+    @property
+    def uses_jobs(self) -> bool:
+        """Whether its reply depends on the list of jobs."""
+        return any(word.endswith(b":jobs") for words in self.commands for word in words)
+
 
 class Ledger:
     """The keys with one prefix in one database. They have different hash slots."""

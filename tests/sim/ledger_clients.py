@@ -11,6 +11,7 @@ from itertools import count
 
 from eraft import limits
 from tests.sim.check_state import Violation
+from tests.sim.check_tickets import Moment
 from tests.sim.clients import NOT_EXECUTED, RELAYED_PATIENCE_US, TOO_EARLY, Histories
 from tests.sim.commands import Refusal, parse
 from tests.sim.conversation import encoded
@@ -44,6 +45,7 @@ class LedgerClient:
         self._replies = 0
         """The number of replies so far to the commands of the first pending request."""
         self._since_us = 0
+        self._opened = Moment.of(world, node_id)
         self._conversation = world.connect(node_id)
         self._conversation.on_data = self._listen
         hello = Step([[b"HELLO", b"3" if resp3 else b"2"]], lambda reply: reply)
@@ -115,20 +117,29 @@ class LedgerClient:
             if isinstance(reply, Refusal):
                 self._on_error(step, reply, self._now_s - sent_s)
             elif not self._replies and data != (right := step.execute(data)):
-                raise Violation(
-                    f"exactly once: {self._name} gets {data!r} for {step.commands}, not {right!r}"
-                )
+                self._on_surprise(step, data, right)
+
+    def _on_surprise(self, step: Step, data: bytes, right: bytes) -> None:
+        """Give up if an eviction may have returned a job that this client has got."""
+        if not (step.uses_jobs and self._opened.has_failed_since()):
+            raise Violation(
+                f"exactly once: {self._name} gets {data!r} for {step.commands}, not {right!r}"
+            )
+        self._give_up()
+
+    def _give_up(self) -> None:
+        self._conversation.closed = "the client has given up"
+        self._conversation.hang_up()
 
     def _on_error(self, step: Step, error: bytes, waited_s: float) -> None:
         self.errors.append(error)
         what = f"{self._name} gets {error!r} for {step.commands}"
         if error.startswith(_AFTER_HOLD) and waited_s < limits.HOLD_LONGEST_S - limits.TICK_S:
             raise Violation(f"early error: {what} after {waited_s:.2f} s")
-        if error.startswith(_UNKNOWN):
-            self._conversation.closed = "the client has given up"
-            self._conversation.hang_up()
-        elif not error.startswith(NOT_EXECUTED):
+        if not error.startswith((*_UNKNOWN, *NOT_EXECUTED)):
             raise Violation(f"answers: {what}")
+        if error.startswith(_UNKNOWN) or step.blocks:  # its job may be in a ticket for a while
+            self._give_up()
 
 
 class LedgerClients:

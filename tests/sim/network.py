@@ -2,7 +2,7 @@
 
 Data in flight is lost when a connection breaks. As in `eraft.net.peers` every node dials every
 other one twice, and sends only on the connections that it dialled. Under some conditions frames of
-Raft messages and of batches are also lost, duplicated or late: neither may rely on connections.
+Raft messages, batches and tickets are also lost, duplicated or late: none may rely on connections.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ CHANNELS = (handshake.MAIN, handshake.BULK)
 KIND_OFFSET = frames.FRAME_HEADER_BYTES
 UNRELIABLE = frozenset(
     (frames.RAFT, frames.RELAY, frames.RELAYED, frames.FOLLOW, frames.EVENTS, frames.CHANNELS)
-) | {frames.NEXT_PIECE}
+) | {frames.NEXT_PIECE, frames.TICKETS, frames.TICKETED}
 """The kinds of frames that may be lost, doubled or late on a sound connection."""
 ASKED_AGAIN_US = (1_000, 15_000_000)
 UNACKED_US = int(PEER_UNACKED_S * 1e6)

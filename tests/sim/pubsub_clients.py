@@ -89,6 +89,7 @@ class PubSubClients:
     def __init__(self, histories: Histories, rng: PortableRandom) -> None:
         self.limits = rng.choice(LIMITS)
         self._notifies = not self.limits
+        self._revisions = histories.world.setting_revisions
         """Whether this seed turns keyspace notifications on."""
         self._world = histories.world
         self._rng = rng
@@ -179,7 +180,7 @@ class PubSubClients:
         if all(node.authenticator.copy.notifications for node in nodes.values()):
             requests += NOTIFYING
         elif self._notifies and not nodes[client.node_id].authenticator.copy.notifications:
-            self._world.setting_revisions = 1  # all ask for the same value
+            self._world.setting_revisions = self._revisions + 1  # all ask for the same value
             client.ask("CONFIG SET notify-keyspace-events E$", bool)
             return
         for _ in range(self._rng.choice((1, 1, 3))):

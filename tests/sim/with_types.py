@@ -4,20 +4,25 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
+from unittest.mock import patch
 
 from eraft import limits
+from eraft.metaserver.users import Redeliver
 from eraft.node.shards.shard_replica import ShardReplica
+from eraft.shardkv import write_set
 from eraft.shardkv.ownership import State
 from tests.shardkv.types.trees import TINY
 from tests.sim.check_pages import check_pages, has_garbage
-from tests.sim.check_waits import WaitChecks
+from tests.sim.check_tickets import TicketChecks, watching_returns
 from tests.sim.collection_clients import CollectionClients
+from tests.sim.conditions import Conditions
+from tests.sim.front_faults import FrontFaults
 from tests.sim.moving import MovingSimulation, profile_of
 from tests.sim.pipelining_clients import PipeliningClients
 from tests.sim.portable_random import PortableRandom
 from tests.sim.queue_clients import QueueClients
-from tests.sim.run import Profile, Simulation
-from tests.sim.world import TICK_US
+from tests.sim.run import Outcome, Profile, Simulation
+from tests.sim.world import TICK_US, World
 
 SHORT = Profile(keys=(2, 0, 0, 0), clients=4, ticks=120, operations=100)
 BUCKETS_USED = 2
@@ -43,6 +48,10 @@ TURN_US = (0, 4_000)
 """Other events happen between the slices of long work."""
 FLUSHES_EVERY = 3
 """In one seed in so many a client sends FLUSHALL. The other seeds have queues."""
+REDELIVER = (Redeliver.BLOCKING, Redeliver.ALL, Redeliver.NEVER)
+"""Seeds with queues have one after the other."""
+TICKET_BYTES = (1, limits.ENTRY_TICKET_BYTES, limits.ENTRY_TICKET_BYTES)
+"""With the first, an entry fills one ticket, and the others have to ask again."""
 FLUSH_PAUSE_US = (200_000, 4_000_000)
 PILES_UP_EVERY = 4
 """In one seed with moves in so many, garbage is mostly swept while buckets are frozen."""
@@ -61,19 +70,24 @@ class TypesSimulation(Simulation):
     def __init__(
         self, seed: int, profile: Profile = SHORT, trace_lines: list[str] | None = None
     ) -> None:
+        self._flushes = seed % FLUSHES_EVERY == 0
+        self.redeliver = REDELIVER[0 if self._flushes else seed // FLUSHES_EVERY % len(REDELIVER)]
         super().__init__(seed, profile, trace_lines)
         rng = self._types_rng = PortableRandom(seed + (1 << 46))
         self.collection_clients = [
             CollectionClients(self.histories, tag, 100 + 10 * number, rng)
             for number, tag in enumerate(rng.sample(self.histories.texts, BUCKETS_USED))
         ]
-        self._flushes = seed % FLUSHES_EVERY == 0
+        for clients in self.collection_clients:
+            clients.pops_return = self.redeliver is Redeliver.ALL
         if not self._flushes:  # their FLUSHALL would take the jobs of the queues
             self.pipelining_clients = PipeliningClients(
                 self.histories, "", PortableRandom(seed + (1 << 47))
             )
-        self.queue_clients = QueueClients(self.histories, self.histories.texts[0], 200, rng)
-        self._waits = WaitChecks(self.world, self.queue_clients)
+        self.queue_clients = QueueClients(self.histories, 200, rng, self.redeliver)
+        self._front_faults = FrontFaults(self.world, self.nemesis, self.queue_clients, rng)
+        self._tickets = TicketChecks()
+        self._ticket_bytes = rng.choice(TICKET_BYTES)
         self.nemesis.longest_us = min(self.nemesis.longest_us, FAULT_US)
         self.nemesis.gap_us = FAULT_US
         conditions = self.world.conditions
@@ -82,6 +96,24 @@ class TypesSimulation(Simulation):
         self._aimed = 0
         self._checked: dict[tuple[int, int], int] = {}
         """By node and group: the applied index at the last check of the trees."""
+
+    def _open(self, conditions: Conditions) -> World:
+        world = super()._open(conditions)
+        if self.redeliver is not Redeliver.BLOCKING:
+            world.setting_revisions += 1
+            world.connect(1).send(f"CONFIG SET redeliver {self.redeliver}")
+            contexts = [node.service.context for node in world.nodes.values()]
+            world.until(lambda: all(it.redeliver is self.redeliver for it in contexts))
+        return world
+
+    def run(self) -> Outcome:
+        with (
+            watching_returns(self.queue_clients.on_returned),
+            patch.object(
+                write_set, "SERVED_BYTES", min(write_set.SERVED_BYTES, self._ticket_bytes)
+            ),
+        ):
+            return super().run()
 
     def _limits(self) -> dict[str, object]:
         rng = self._types_rng
@@ -101,7 +133,7 @@ class TypesSimulation(Simulation):
             "REPLY_SLICE_BYTES": PIECE_BYTES,
             "LONG_READS": 1,
             "TRIAL_SLICES": 2,
-            "WAIT_CHECKS": 0,  # as among very many keys: no tick makes up for a lost wake
+            "ENTRY_TICKET_BYTES": self._ticket_bytes,
         }
 
     def _start_clients(self) -> None:
@@ -168,10 +200,12 @@ class TypesSimulation(Simulation):
             self.world.later(TICK_US if at_commands else TURN_US[1], 0, self._aim)
 
     def _look(self, ticks: int) -> None:
-        """Check waits at each tick, and trees now and then."""
+        """Check tickets at each tick, and trees now and then."""
         if ticks % CHECK_TICKS == 0:
             self._check_trees()
-        self._waits.tick()
+        for node_id, replica in self._shards():
+            if not replica.rows.partial and node_id not in self.world.checks.destroyed:
+                self._tickets.check(node_id, replica)
         self.world.later(TICK_US, 0, self._look, ticks + 1)
 
     def _check_trees(self) -> None:
@@ -186,6 +220,8 @@ class TypesSimulation(Simulation):
     def _recover(self) -> None:
         for clients in self.collection_clients:
             clients.stop()
+        if not self._flushes:
+            self._front_faults.finish()
         self.queue_clients.producing = False
         super()._recover()
         if not self._flushes:
@@ -196,11 +232,12 @@ class TypesSimulation(Simulation):
         self._until(self._swept, "all garbage is swept")
 
     def _finish_queues(self) -> None:
-        self._until(self._waits.all_idle, "the workers have taken all jobs, and wait for more")
-        self._waits.check_idle()
-        self.queue_clients.working = False
-        self._until(self.queue_clients.finish, "the queues are read")
-        self.queue_clients.check()
+        clients = self.queue_clients
+        self._until(clients.are_idle, "all jobs are taken, and tickets and blocked workers match")
+        clients.working = False
+        self._until(clients.have_left, "the tickets of workers that have left are gone")
+        self._until(clients.finish, "the queues are read")
+        clients.check()
 
     def _swept(self) -> bool:
         good = self.nemesis.good()

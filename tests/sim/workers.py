@@ -1,0 +1,85 @@
+"""Clients that pop jobs, and what their nodes have sent to them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
+from math import inf
+
+from tests.sim.callers import Call, Caller
+from tests.sim.check_tickets import Moment
+from tests.sim.commands import Refusal, parse
+from tests.sim.conversation import Conversation
+
+JOB = re.compile(rb"job\d+-of-some-length")
+
+
+@dataclass(slots=True)
+class Pop:
+    """A pop as its node has answered it, whether or not the client has stayed to read that."""
+
+    call: Call
+    front: Moment
+    """When it was asked."""
+    written: float = inf
+    """When the node has written the reply, which it sends after its turn."""
+    sent: float = inf
+    """When all of a reply that is no error was handed to the connection."""
+    data: bytes = b""
+
+    @property
+    def job(self) -> bytes | None:
+        """The job that was sent."""
+        found = JOB.search(self.data) if self.sent < inf else None
+        return found[0] if found else None
+
+    @property
+    def is_open(self) -> bool:
+        """Whether it has no reply, and so may have taken a job that nobody has seen."""
+        return self.sent == inf and not self.call.refused
+
+
+class Worker(Caller):
+    """A client that sends one command at a time."""
+
+    is_patient = False
+    """Whether its command may wait for ever."""
+
+    @property
+    def is_blocked(self) -> bool:
+        """Whether it waits for the reply to a command that blocks."""
+        return bool(self.waiting) and _blocks(self.waiting[0][1])
+
+    def look(self) -> None:
+        if self.is_patient:
+            self._since_us = self.world.now_us
+        super().look()
+
+    def pop(self, key: bytes, call: Call, on_sent: Callable[[Pop], None]) -> Pop | None:
+        """Send a pop, if any node runs."""
+        conversation = self._connected()
+        if conversation is None:
+            return None
+        pop = Pop(call, Moment.of(self.world, self.node_id))
+        conversation.on_written = partial(self._on_written, pop, conversation)
+        conversation.on_sent = partial(self._on_sent, pop, on_sent)
+        self.call(key, [call])
+        return pop
+
+    def _on_written(self, pop: Pop, conversation: Conversation) -> None:
+        """A reply to a blocked client that has hung up before does not count as sent."""
+        if not (conversation.has_hung_up and _blocks(pop.call)):
+            pop.written = min(pop.written, self.histories.now())
+
+    def _on_sent(self, pop: Pop, on_sent: Callable[[Pop], None], data: bytes) -> None:
+        pop.data += data
+        found = parse(pop.data, 0) if pop.written < inf and pop.sent == inf else None
+        if found is not None and not isinstance(found[0], Refusal):
+            pop.sent = self.histories.now()
+            on_sent(pop)
+
+
+def _blocks(call: Call) -> bool:
+    return call.commands[0][0].startswith((b"B", b"XREAD"))
