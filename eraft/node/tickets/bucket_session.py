@@ -91,6 +91,7 @@ class Claim:
     holder: Holder
     serial: int
     call: bytes
+    asked_s: float
     is_leaving: bool = False
     is_doubted: bool = False
     """Whether its holder asks again once it has left: it may not have waited until then."""
@@ -198,7 +199,7 @@ class BucketSession:
         if not (self.has_tickets or self.is_sending):
             self._route.forget()
             self._home = self._find_home()
-        claim = Claim(self, holder, next(self._serials), call)
+        claim = Claim(self, holder, next(self._serials), call, self._turn.now_s)
         self._claims[claim.serial] = self._next.new[claim.serial] = claim
         self._host.wake(self)
         return claim
@@ -275,7 +276,9 @@ class BucketSession:
             if flight.leader and now_s >= flight.resend_s:
                 self._route.redirect(0)
             if self.is_stuck:
-                self._fail([it for it in self._claims.values() if it.is_leaving], CLUSTER_DOWN)
+                late_s = now_s - limits.HOLD_LONGEST_S
+                late = [it for it in self._claims.values() if it.asked_s <= late_s]
+                self._fail([it for it in late if it.is_leaving], CLUSTER_DOWN)
         elif self.has_tickets and now_s - self._sent_s >= limits.TICKET_HEARTBEAT_S:
             self._want_message()
         self.route_again()

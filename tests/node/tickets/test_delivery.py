@@ -266,6 +266,16 @@ def test_without_a_leader_a_timeout_is_an_error(world, ask, command, error):
     assert queue(ask) == replies([b"a"])
 
 
+def test_a_pop_waits_for_a_leader_however_long_others_have_waited(world):
+    worker(world)
+    mute(world)
+    pass_time(world, limits.TICKET_HEARTBEAT_S + limits.HOLD_LONGEST_S)
+    client = worker(world, "BLPOP q 0.1")
+    pass_time(world, 1)
+    release(world, FRONT)
+    assert answer(world, client) == NULL
+
+
 def test_a_node_stops_only_when_the_leader_knows_what_it_has_sent(world, ask):
     client, node = worker(world), world.nodes[FRONT]
     mute(world)
