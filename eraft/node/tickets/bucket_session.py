@@ -201,7 +201,7 @@ class BucketSession:
             self._home = self._find_home()
         claim = Claim(self, holder, next(self._serials), call, self._turn.now_s)
         self._claims[claim.serial] = self._next.new[claim.serial] = claim
-        self._host.wake(self)
+        self._want_message()  # also if it is cancelled: the first one ends the last start's tickets
         return claim
 
     def leave(self, claim: Claim) -> None:

@@ -231,6 +231,27 @@ def test_a_node_returns_the_jobs_of_its_last_start_with_its_first_message(world,
     assert client.received == JOB
 
 
+def test_a_node_returns_the_jobs_of_its_last_start_though_its_only_worker_has_left(world, ask):
+    shard = shard_of(world)
+    front = min({*shard.members.voter_nodes} - {leader_of(world)})
+    worker(world, node_id=front)
+    deafen(world)
+    ask("RPUSH q a")
+    world.crash(front)
+    release(world, leader_of(world))
+    world.start(front)
+    pass_time(world, 1)
+    with world.acting(front) as node:  # within one turn
+        client = world.connect(front).client
+        client.receive(b"BLPOP q 0\r\n")
+        node.disconnect(client)
+    shard.raft.transfer_leadership(node.replicas[shard.gid].replica_id)
+    world.nodes[shard.host.node_id].turn.touch(shard)
+    world.until(lambda: leader_of(world) == front)
+    until_returned(world)
+    assert queue(ask) == replies([b"a"])
+
+
 def test_a_timeout_gets_the_job_of_a_filled_ticket(world, ask):
     client = worker(world, "BLPOP q 0.1")
     deafen(world)
