@@ -58,16 +58,11 @@ class Jobs:
             if job in self._holders:
                 self._check_again(job, self._holders[job])
         found = [*stored, *(self._holders.keys() - stored if moved is None else moved)]
-        check_elements(
-            self.pushes, found, 0 if self.is_covered or moved is not None else self._open
-        )
+        may_lose = not self.is_covered and moved is None
+        check_elements(self.pushes, found, may_lose * sum(it.losses for it in self.pops))
         told = [it.result[1] for it in self.pushes.values() if it.known and len(it.commands) > 1]
         if wrong := Counter(told) - Counter(stored) or self._holders.keys() - found:
             raise Violation(f"jobs: replies say that {sorted(wrong)} were moved, but they were not")
-
-    @property
-    def _open(self) -> int:
-        return sum(it.is_open for it in self.pops)
 
     def check_order(self, left: list[bytes], kept: list[bytes]) -> None:
         """Check that the history of a list is linearizable, with a return as a push.

@@ -12,6 +12,7 @@ from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.handlers import READS
 from eraft.shardkv.tickets import messages
+from eraft.shardkv.tickets.messages import Head
 from eraft.shardkv.tickets.records import KINDS, Records, State, Ticket
 from eraft.shardkv.tickets.returns import Return
 from eraft.shardkv.tickets.ticket_table import TicketTable
@@ -87,12 +88,10 @@ class Moment(NamedTuple):
         """Return whether the front has ended, or a group has evicted its filled tickets."""
         if self.world.incarnation(self.node_id) != self.incarnation:
             return True
-        return any(
-            messages.Head.decode(head).node == self.node_id and of_all == b"1"
-            for _, head, of_all in self._evictions_since()
-        )
+        return any(self.evictions_since())
 
-    def _evictions_since(self) -> Iterator[list[bytes]]:
+    def evictions_since(self) -> Iterator[bool]:
+        """Yield for each committed eviction of the front whether it takes filled tickets too."""
         for gid, group in self.world.checks.groups.items():
             for index in range(self.commits.get(gid, 0) + 1, group.commit + 1):
                 term, _ = group.committed.get(index, (0, 0))
@@ -100,8 +99,8 @@ class Moment(NamedTuple):
                 offset = apply.COMMANDS_OFFSET
                 while messages.EVICT in payload[offset:]:
                     args, offset = apply.read_command(payload, offset)
-                    if args[0] == messages.EVICT:
-                        yield args
+                    if args[0] == messages.EVICT and Head.decode(args[1]).node == self.node_id:
+                        yield args[2] == b"1"
 
 
 def watching_returns(on_returned: Callable[[bytes], None]) -> AbstractContextManager[object]:

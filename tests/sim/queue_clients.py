@@ -1,4 +1,4 @@
-"""Producers, and workers that block on lists, a sorted set and a stream, or poll a list."""
+"""A producer, and workers that block on lists, a sorted set and a stream, or poll a list."""
 
 from __future__ import annotations
 
@@ -59,6 +59,11 @@ class Queue:
     keep: str = ""
     """A pop for scripts and transactions, which loses nothing with its reply."""
     workers: list[Worker] = field(default_factory=list)
+
+    @property
+    def is_polled(self) -> bool:
+        """Whether its workers never block. They end with the producer."""
+        return self.name == "polled"
 
 
 def _queues(redeliver: Redeliver) -> list[Queue]:
@@ -143,12 +148,12 @@ class QueueClients:
     # The end
 
     def are_idle(self) -> bool:
-        """Return whether the queues are empty, and just the blocked workers have tickets."""
+        """Return whether blocked workers have taken all jobs, and just they have tickets."""
         leader = self._leader()
-        if leader is None or self._producer.waiting:  # its last jobs are still on their way
+        if leader is None or self._producer.waiting or not self._creation.known:
             return False
-        keys = (self._world.stored(self._prefix + it.name.encode()) for it in self.queues)
-        if any(has_jobs(leader, key) for key in keys):
+        keys = (self._prefix + it.name.encode() for it in self.queues if not it.is_polled)
+        if any(has_jobs(leader, self._world.stored(key)) for key in keys):
             return False
         blocked = Counter((it.node_id, State.WAITING) for it in self._workers if it.is_blocked)
         return Counter((it.node, it.state) for it in self._tickets(leader)) == blocked
@@ -160,14 +165,14 @@ class QueueClients:
         return leader is not None and not has_workers and not self._tickets(leader)
 
     def _leader(self) -> ShardReplica | None:
-        """Return the replica that serves the queues, if it has applied all of its log."""
+        """Return the replica that serves the queues, if it is between two entries."""
         world = self._world
         gid = world.table.owners()[self._bucket]
         if not (node_id := world.leader(gid)):
             return None
         replica = world.nodes[node_id].replicas[gid]
         serves = replica.state_machine.ownership.served[self._bucket]
-        return replica if serves and replica.applied == replica.entries.last_index else None
+        return replica if serves and not replica.rows.partial else None
 
     def _tickets(self, leader: ShardReplica) -> list[Ticket]:
         return [it for it in stored_tickets(leader) if it.bucket == self._bucket]
@@ -209,12 +214,11 @@ class QueueClients:
         producer.look()
         if producer.node_id in self._world.paused and rng.random() < 0.3:
             producer.leave("its node does not answer")
-        if producer.waiting:
-            pass
-        elif not self._creation.known:
+        is_ready = not producer.waiting
+        if is_ready and not self._creation.known:
             self._creation = Call.of(self._creation.commands)
             producer.call(self._tag, [self._creation])
-        elif self.producing:
+        if is_ready and self.producing:
             some = rng.sample(self.queues, rng.choice((1, 3)))
             queues = [rng.choice(some) for _ in range(rng.choice((1, 3, 6)))]
             producer.call(self._tag, [self._push(queue) for queue in queues])
@@ -242,12 +246,11 @@ class QueueClients:
         worker.look()
         if self.producing and rng.random() < HANG_UP_SHARE:
             worker.leave("by chance")
-        if not worker.waiting:
+        if not worker.waiting and (self.producing or not queue.is_polled):
             timeout_ms = rng.choice(TIMEOUTS_MS)
             self._pop(queue, worker, self._call(form, s=timeout_ms / 1000, ms=timeout_ms))
             worker.is_patient = worker.is_blocked and not timeout_ms
-        polls = queue.name == "polled" and self.producing
-        pause_us = rng.within(POLL_PAUSE_US if polls else WORKER_PAUSE_US)
+        pause_us = rng.within(POLL_PAUSE_US if queue.is_polled else WORKER_PAUSE_US)
         self._world.later(pause_us, 0, self._work, queue, worker, form)
 
     def _pop(self, queue: Queue, worker: Worker, call: Call) -> None:

@@ -28,6 +28,8 @@ class Pop:
     sent: float = inf
     """When all of a reply that is no error was handed to the connection."""
     data: bytes = b""
+    evictions: int = 0
+    """Those of its front while it was blocked."""
 
     @property
     def job(self) -> bytes | None:
@@ -36,9 +38,12 @@ class Pop:
         return found[0] if found else None
 
     @property
-    def is_open(self) -> bool:
-        """Whether it has no reply, and so may have taken a job that nobody has seen."""
-        return self.sent == inf and not self.call.refused
+    def losses(self) -> int:
+        """How many jobs it may lose if `redeliver` does not cover it.
+
+        That is one without a reply, and one for each eviction, after which its front asks again.
+        """
+        return (self.sent == inf and not self.call.refused) + self.evictions
 
 
 class Worker(Caller):
@@ -76,6 +81,8 @@ class Worker(Caller):
     def _on_sent(self, pop: Pop, on_sent: Callable[[Pop], None], data: bytes) -> None:
         pop.data += data
         found = parse(pop.data, 0) if pop.written < inf and pop.sent == inf else None
+        if found is not None and _blocks(pop.call):
+            pop.evictions = len([*pop.front.evictions_since()])
         if found is not None and not isinstance(found[0], Refusal):
             pop.sent = self.histories.now()
             on_sent(pop)
