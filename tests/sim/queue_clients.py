@@ -7,6 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import count
+from math import inf
 from typing import Any
 
 from eraft.metaserver.users import Redeliver
@@ -248,17 +249,18 @@ class QueueClients:
             worker.leave("by chance")
         if not worker.waiting and (self.producing or not queue.is_polled):
             timeout_ms = rng.choice(TIMEOUTS_MS)
-            self._pop(queue, worker, self._call(form, s=timeout_ms / 1000, ms=timeout_ms))
+            call = self._call(form, s=timeout_ms / 1000, ms=timeout_ms)
+            self._pop(queue, worker, call, 0 if queue.is_polled else timeout_ms / 1000 or inf)
             worker.is_patient = worker.is_blocked and not timeout_ms
         pause_us = rng.within(POLL_PAUSE_US if queue.is_polled else WORKER_PAUSE_US)
         self._world.later(pause_us, 0, self._work, queue, worker, form)
 
-    def _pop(self, queue: Queue, worker: Worker, call: Call) -> None:
+    def _pop(self, queue: Queue, worker: Worker, call: Call, timeout_s: float) -> None:
         if queue.name == "stream":
             call.on_executed = partial(self._acknowledge, worker)
             self._reads.append(call)
             worker.call(self._tag, [call])
-        elif pop := worker.pop(self._tag, call, partial(self._on_sent, queue)):
+        elif pop := worker.pop(self._tag, call, timeout_s, partial(self._on_sent, queue)):
             queue.jobs.pops.append(pop)
 
     def _on_sent(self, queue: Queue, pop: Pop) -> None:

@@ -9,6 +9,7 @@ from functools import partial
 from math import inf
 
 from tests.sim.callers import Call, Caller
+from tests.sim.check_state import Violation
 from tests.sim.check_tickets import Moment
 from tests.sim.commands import Refusal, parse
 from tests.sim.conversation import Conversation
@@ -23,6 +24,8 @@ class Pop:
     call: Call
     front: Moment
     """When it was asked."""
+    deadline_s: float
+    """The earliest time for null, by the clock of its node."""
     written: float = inf
     """When the node has written the reply, which it sends after its turn."""
     sent: float = inf
@@ -62,12 +65,14 @@ class Worker(Caller):
             self._since_us = self.world.now_us
         super().look()
 
-    def pop(self, key: bytes, call: Call, on_sent: Callable[[Pop], None]) -> Pop | None:
+    def pop(
+        self, key: bytes, call: Call, timeout_s: float, on_sent: Callable[[Pop], None]
+    ) -> Pop | None:
         """Send a pop, if any node runs."""
         conversation = self._connected()
         if conversation is None:
             return None
-        pop = Pop(call, Moment.of(self.world, self.node_id))
+        pop = Pop(call, Moment.of(self.world, self.node_id), self._now_s(self.node_id) + timeout_s)
         conversation.on_written = partial(self._on_written, pop, conversation)
         conversation.on_sent = partial(self._on_sent, pop, on_sent)
         self.call(key, [call])
@@ -85,7 +90,12 @@ class Worker(Caller):
             pop.evictions = len([*pop.front.evictions_since()])
         if found is not None and not isinstance(found[0], Refusal):
             pop.sent = self.histories.now()
+            if pop.job is None and self._now_s(pop.front.node_id) < pop.deadline_s:
+                raise Violation(f"early null: node {pop.front.node_id} ends {pop.call}")
             on_sent(pop)
+
+    def _now_s(self, node_id: int) -> float:
+        return self.world.clocks(node_id)[1]
 
 
 def _blocks(call: Call) -> bool:

@@ -155,6 +155,16 @@ def test_a_front_that_was_frozen_sends_no_job_that_another_worker_has_got(world,
     assert answer(world, frozen) == replies([b"q", b"b"])
 
 
+def test_a_reply_that_never_reaches_the_kernel_is_not_confirmed(world, ask):
+    client = worker(world)
+    client.take = lambda: None
+    ask("RPUSH q a")
+    pass_time(world, 1)
+    client.hang_up()
+    until_returned(world)
+    assert queue(ask) == replies([b"a"])
+
+
 def test_a_leader_that_was_frozen_sends_its_own_client_no_returned_job(world, ask):
     leader = leader_of(world)
     frozen, second = worker(world, node_id=leader), worker(world, node_id=PRODUCER)
