@@ -211,6 +211,7 @@ def test_a_replica_that_has_restarted_makes_the_same_rows():
         front.run("RPUSH $f a b")
         front.send("BLPOP $k 0", "BLPOP $k 0", "BLPOP $f 0", "BRPOP $k 0", "BLPOP $f 0")
         front.send("BLPOP $x $k 0", leave=[1], done=[3])
+        front.send("BLPOP $k 0")  # the newest ticket, in the lowest slot
     fronts[1].state_machine = ShardStateMachine(fronts[1].rows)
     for front in fronts:
         front.send("BLPOP $k 0", "BLPOP $k 0", "BLPOP $k 0")
