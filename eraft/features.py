@@ -24,3 +24,4 @@ REPLY_PIECES: Final = 4  # leaders know all queues of long reads, and send repli
 SCRIPT_KILL: Final = 4  # it reaches all nodes
 TICKETS: Final = 4  # blocked commands are in the log, and keep what they pop until it is sent
 WRITE_RANKS: Final = 4  # nodes tell for which writes their disks have room
+LINK_HEALTH: Final = 4  # nodes tell which nodes and how many leaders they reach

@@ -179,6 +179,10 @@ ANSWER_DEADLINE_S = 2.5
 LEAD_STALE_S = 3.0
 CUT_OFF_LEADER_S = 15.0  # without any leader, after which even a node with a majority is cut off
 CUT_OFF_TICKS = 5  # of further silence: a node that was paused first reads what has arrived
+LINK_SILENT_S = 2.0  # without an announcement, after which the link to a node counts as broken
+LINK_COMPARED_S = 0.5  # for which another node has fewer broken links, until it gets the groups
+LINK_MENDED_S = 1.5  # for which a mended link is still announced as broken
+LOST_LEADER_S = 2.25  # without a leader that other nodes reach, after which clients are sent away
 SENTINEL_NAMES = 64  # of the master, under which a switch is published
 PAUSE_S = 2 * 3600  # max duration of CLIENT PAUSE
 DISK_BUSY_S = 0.5  # min stall before a node counts as ill: elections can be faster than disks
@@ -454,6 +458,8 @@ assert MIN_CACHE_BYTES < NODE_BYTES, "that includes the cache"
 # Times
 assert HEARTBEAT_TICKS < ELECTION_TICKS < HOLD_NO_LEADER_S / TICK_S / 2, "holds outlast elections"
 assert 0 < ANSWER_DEADLINE_S - HOLD_NO_LEADER_S < 5 - HOLD_LONGEST_S, "clients wait for 5 s"
+assert LEADS_INTERVAL_S + LINK_COMPARED_S < LOST_LEADER_S, "a transfer comes before the dismissal"
+assert LINK_SILENT_S + LOST_LEADER_S + CUT_OFF_TICKS * TICK_S < 5, "a broken link takes at most 5 s"
 assert RELAY_BUSY_S < RELAY_SILENT_S < HOLD_LONGEST_S and EVENTS_PROGRESS_S < FOLLOW_AGAIN_S
 assert 2 * TICKET_HEARTBEAT_S < EVICT_WAITING_S < TICKET_LEASE_S < 0.9 * EVICT_FILLED_S
 assert SCRIPT_COMPILE_S < SCRIPT_TIME_S <= TRANSACTION_SCRIPTS_S < ELECTION_TICKS * TICK_S

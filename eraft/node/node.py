@@ -44,6 +44,7 @@ from eraft.node.peers.channel import Channel
 from eraft.node.peers.gossip import Announcement, Gossip, Lead
 from eraft.node.peers.handshake import Handshakes
 from eraft.node.peers.known import Peer, Peers
+from eraft.node.peers.link_health import LinkHealth
 from eraft.node.peers.node_load import LoadMeter
 from eraft.node.peers.outbox import Outbox
 from eraft.node.placement import Placement
@@ -140,7 +141,10 @@ class Node:
         self.router = Router(self.node_id)
         self.outbox = Outbox(self.peers)
         self.gossip = Gossip(self.turn, self.peers, self.outbox)
-        self.availability = Availability(self.turn, self.router, self.peers)
+        self.links = LinkHealth(self.node_id, self.turn, self.peers)
+        self.availability = Availability(
+            self.turn, self.router, self.peers, self.links, self.gossip
+        )
         self.handshakes = Handshakes()
         self.expiry = Expiry()
         """The expiry of this node's certificate."""
@@ -169,7 +173,13 @@ class Node:
 
     def _init_control_plane(self) -> None:
         self.leadership = Leadership(
-            self, self.router, self.gossip, self.disk_space, self.disk_speed, self.replicas
+            self,
+            self.router,
+            self.gossip,
+            self.links,
+            self.disk_space,
+            self.disk_speed,
+            self.replicas,
         )
         self.ticking = Ticking(self, self.leadership, self.disk_speed, self.replicas)
         self.meta = MetaClient(self.turn, self.router, self.outbox, self.random, self.request_meta)
@@ -306,10 +316,11 @@ class Node:
         self.meta.tick()
         self.catalog.tick()
         self.authenticator.tick()
+        self.links.tick()
         self.leadership.tick()
+        self.availability.tick()
         if self.gossip.due:
             self._announce()
-        self.availability.tick()
         self.service.context.tick()
         if self.availability.refuses_clients:
             self.service.dismiss_clients()
@@ -319,13 +330,19 @@ class Node:
         self.batch_server.tick()
         self.older_fronts.tick()
         self.relays.tick()
-        self.events.tick(self.availability.cut_off)
+        self.events.tick(self._misses_messages)
         self.generations.tick()
         self.sending.tick()
         self.receiving.tick()
         self.mover.tick()
         if self.flushing.due or self.sending.waiting:
             self.turn.wake()
+
+    @property
+    def _misses_messages(self) -> bool:
+        """Whether subscribers wait in vain. Shard channels need only the groups on this node."""
+        channels, patterns, _ = self.events.subscriptions.tables
+        return self.availability.cut_off or bool(self.availability.lost and (channels or patterns))
 
     def leave(self) -> None:
         """Prepare to stop: hand over the groups, and in standalone mode the clients."""
@@ -531,6 +548,7 @@ class Node:
                 leaving=self.leadership.leaving,
                 sizes=self.service.context.sizes.count(),
                 refused_rank=self.disk_space.refused_rank if tells_ranks else -1,
+                reach=self.availability.reach,
             )
         )
         self.on_leads(self.node_id, leads)

@@ -155,11 +155,11 @@ class Service:
 
         A node that stops finishes each pipeline first: the client would send all of it again.
         """
-        cut_off = self.context.availability.cut_off
+        fault = self.context.availability.fault
         for client in list(self.clients.values()):
             has_more = client.session.blocked is None and (client.stopped or client.input_bytes)
-            if client.session.standalone and (cut_off or not has_more):
-                client.close("this node is cut off" if cut_off else "this node stops")
+            if client.session.standalone and (fault or not has_more):
+                client.close(fault or "this node stops")
 
     def _close_idle(self, since_s: float) -> None:
         """Close the connections that have neither sent nor expected anything since then."""

@@ -1,7 +1,8 @@
 """Leadership transfers: leader balancing, and draining of nodes that should not lead.
 
 A node should not lead while it is about to stop, or while its disk is full: its groups would take
-no writes, although other replicas could. Nor should it while its disk is much slower than theirs.
+no writes, although other replicas could. Nor should it while its disk is much slower than theirs,
+or while it has more broken links: the nodes behind these could not use its groups.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from eraft import limits
 from eraft.errors import NotApplied
 from eraft.node.disk.disk_speed import DiskSpeed
 from eraft.node.peers.gossip import Gossip
+from eraft.node.peers.link_health import LinkHealth
 from eraft.node.replica.disk_space import DiskSpace
 from eraft.node.replica.replica import Replica
 from eraft.node.replica.replica_host import ReplicaHost
@@ -67,6 +69,7 @@ class Leadership:
         host: ReplicaHost,
         router: Router,
         gossip: Gossip,
+        links: LinkHealth,
         disk_space: DiskSpace,
         disk_speed: DiskSpeed,
         replicas: Mapping[int, Replica],
@@ -78,6 +81,7 @@ class Leadership:
         self._peers = host.peers
         self._router = router
         self._gossip = gossip
+        self._links = links
         self._disk_space = disk_space
         self._disk_speed = disk_speed
         self._replicas = replicas
@@ -102,6 +106,9 @@ class Leadership:
             if now_s >= self._try_s:
                 self._try_s = now_s + limits.LEADS_INTERVAL_S
                 self._transfer_to_better_disks()
+        elif self._links.better and now_s >= self._try_s:
+            self._try_s = now_s + limits.LEADS_INTERVAL_S
+            self._transfer_to_better_links()
         elif now_s >= self._due_s:
             self._tried.clear()
             self._due_s = self._next_s()
@@ -138,8 +145,9 @@ class Leadership:
         if unled - before:
             return  # elections, unless these groups still have no leader the next time
         leads = {gid: node_id for gid, node_id in leads.items() if node_id}
+        unfit = self._disk_speed.slow | self._links.worse()
         successors = {
-            gid: self._successors(self._replicas[gid], but=self._disk_speed.slow)
+            gid: self._successors(self._replicas[gid], but=unfit)
             for gid, node_id in leads.items()
             if node_id == router.node_id and gid in self._replicas
         }
@@ -165,6 +173,20 @@ class Leadership:
             if is_free and speed.most_are_better(replica.members.voter_nodes, speed.own_s):
                 successor = next(iter(self._successors(replica, but=no_better).values()), 0)
                 if successor:
+                    self._transfer(replica, successor)
+
+    def _transfer_to_better_links(self) -> None:
+        """Transfer to nodes with fewer broken links. One with a slow disk would hand back."""
+        unfit = (self._peers.keys() - self._links.better) | self._disk_speed.slow
+        for replica in self._replicas.values():
+            if replica.leading and not replica.raft.transferee:
+                successor = next(iter(self._successors(replica, but=unfit).values()), 0)
+                if successor:
+                    logger.warning(
+                        "group %d: this node should not lead, it has no link to %s",
+                        replica.gid,
+                        ", ".join(f"node {it}" for it in sorted(self._links.broken)),
+                    )
                     self._transfer(replica, successor)
 
     def _candidates(self, replica: Replica) -> list[PeerStatus]:

@@ -33,7 +33,8 @@ def warnings(node: Node) -> list[str]:
     A node whose certificate has expired keeps the connections that it has until it is restarted.
     """
     of_disk = node.disk_space.warning, node.disk_speed.warning
-    found = (*of_disk, clock_warning(node), node.catalog.copy_warning)
+    of_links = node.availability.fault if node.availability.lost else ""
+    found = (*of_disk, of_links, clock_warning(node), node.catalog.copy_warning)
     return [*node.expiry.warnings, *filter(None, found)]
 
 
@@ -69,6 +70,8 @@ def unready_reasons(node: Node) -> list[str]:
         found.append("a backup is being restored; if that was interrupted, do it again")
     if node.leadership.leaving:
         found.append("this node is stopping")
+    if node.availability.fault:
+        found.append(node.availability.fault)
     found += [
         f"group {gid} has no leader that this node can reach"
         for gid, replica in sorted(node.replicas.items())

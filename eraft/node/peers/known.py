@@ -1,8 +1,20 @@
 """The other nodes, as this node knows them."""
 
 from dataclasses import dataclass
+from typing import Annotated, NamedTuple
 
+from eraft import limits
 from eraft.node.peers.node_load import UNKNOWN, LoadStats
+from eraft.schema import U32, array, whole
+
+
+class Reach(NamedTuple):
+    """The nodes and leaders that a node reaches, as it announces them; see `LinkHealth`."""
+
+    unreached: Annotated[tuple[int, ...], array(whole(1, U32), limits.TABLE_NODES)]
+    broken_links: int
+    leaders: int
+    """The number of data groups that it leads, or to whose leader its link is whole."""
 
 
 @dataclass(slots=True)
@@ -20,6 +32,8 @@ class Peer:
     """The highest rank of writes for which its disk has no room, None if it does not tell."""
     leaving: bool = False
     """Whether it is about to stop."""
+    reach: Reach | None = None
+    """None if it does not tell."""
     stats: LoadStats = UNKNOWN
     wall_ms: int = 0
     """The node's wall clock when it was last heard, 0 before that."""

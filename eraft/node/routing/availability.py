@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import logging
 
-from eraft import limits
-from eraft.node.peers.known import Peers
+from eraft import features, limits
+from eraft.node.peers.gossip import Gossip
+from eraft.node.peers.known import Peers, Reach
+from eraft.node.peers.link_health import LinkHealth
 from eraft.node.routing.router import Router
 from eraft.node.turn import Turn
 from eraft.types import METASERVER_GID
@@ -16,26 +18,51 @@ logger = logging.getLogger("eraft.node")
 class Availability:
     """A failure detector on the announcements of the other nodes."""
 
-    def __init__(self, turn: Turn, router: Router, peers: Peers) -> None:
+    def __init__(
+        self, turn: Turn, router: Router, peers: Peers, links: LinkHealth, gossip: Gossip
+    ) -> None:
         self.cut_off = False
         """Whether this node hears neither the leader nor a majority of any data group.
 
         An election alone cuts no node off: no other node could serve either. But if it seems to
         take very long, only the link to the leader may be broken."""
+        self.lost: list[int] = []
+        """The data groups whose leaders this node does not reach, if another node has long reached
+        more. A group without any leader is not lost: no other node could serve it either."""
+        self.reach: Reach | None = None
+        """For the announcements; None before features.LINK_HEALTH."""
         self.stopping = False
         """Whether this node has been told to stop."""
         self._turn = turn
         self._router = router
         self._peers = peers
+        self._links = links
+        self._gossip = gossip
         self._started_s = turn.now_s
         self._silent_ticks = 0
         self._led_s = turn.now_s
         """When a leader of a data group was last known, or none was needed."""
+        self._level_s = turn.now_s
+        """When this node last reached as many leaders as all others, for several ticks."""
+        self._level_ticks = 0
+        self._lost_ticks = 0
+
+    @property
+    def fault(self) -> str:
+        """Why other nodes are of more use to clients, "" if they are not."""
+        if self.cut_off:
+            return "this node is cut off from all groups"
+        if not self.lost:
+            return ""
+        groups = ", ".join(f"group {gid}" for gid in self.lost)
+        nodes = ", ".join(f"node {node_id}" for node_id in sorted(self._links.broken))
+        text = f"this node reaches no leader of {groups}, though other nodes do"
+        return f"{text}: it has no link to {nodes}" if nodes else text
 
     @property
     def refuses_clients(self) -> bool:
         """Whether clients should go to another node. In cluster mode, redirections tell them."""
-        return (self.cut_off or self.stopping) and self._router.standalone
+        return (self.cut_off or bool(self.lost) or self.stopping) and self._router.standalone
 
     def is_up(self, node_id: int) -> bool:
         """Return whether a node runs, can be reached, and is not about to stop."""
@@ -50,20 +77,45 @@ class Availability:
         return node_id == self._router.node_id or (peer is not None and peer.connected)
 
     def tick(self) -> None:
-        """Find out whether this node is cut off."""
-        table, now_s = self._router.table, self._turn.now_s
-        gids = [gid for gid in table.groups if gid != METASERVER_GID]
-        is_silent = table.opened and not any(self._router.leader(gid, now_s) for gid in gids)
+        """Find out whether this node is cut off from all groups, or from some."""
+        router, links, now_s = self._router, self._links, self._turn.now_s
+        gids = (gid for gid in router.table.groups if gid != METASERVER_GID)
+        leaders = {gid: router.leader(gid, now_s) for gid in gids}
+        missing = [gid for gid, it in leaders.items() if not it or it in links.broken]
+        reach = Reach(links.unreached, links.announced_count, len(leaders) - len(missing))
+        if router.table.protocol >= features.LINK_HEALTH and reach != self.reach:
+            self.reach = reach
+            self._gossip.announce_soon()
+        refused = self.refuses_clients
+        self._find_cut_off(leaders)
+        self._find_lost(missing, reach.leaders)
+        if self.refuses_clients and not refused:
+            logger.warning("%s; it refuses clients", self.fault)
+        elif refused and not self.refuses_clients:
+            logger.info("this node takes clients again")
+
+    def _find_cut_off(self, leaders: dict[int, int]) -> None:
+        now_s = self._turn.now_s
+        is_silent = self._router.table.opened and not any(leaders.values())
         if not is_silent:
             self._led_s = now_s
         elif now_s - self._led_s < limits.CUT_OFF_LEADER_S:
-            is_silent = not any(map(self._hears_majority, gids))
+            is_silent = not any(map(self._hears_majority, leaders))
         self._silent_ticks = self._silent_ticks + 1 if is_silent else 0
-        refused, self.cut_off = self.refuses_clients, self._silent_ticks >= limits.CUT_OFF_TICKS
-        if self.refuses_clients and not refused:
-            logger.warning("this node is cut off from all groups, and refuses clients")
-        elif refused and not self.refuses_clients:
-            logger.info("this node takes clients again")
+        self.cut_off = self._silent_ticks >= limits.CUT_OFF_TICKS
+
+    def _find_lost(self, missing: list[int], reached: int) -> None:
+        """Compare with the other nodes. Their counts drop for a moment at each transfer."""
+        is_behind = bool(missing) and any(
+            peer.reach and peer.reach.leaders > reached and self._links.hears(node_id)
+            for node_id, peer in self._peers.items()
+        )
+        self._level_ticks = 0 if is_behind else self._level_ticks + 1
+        if not missing or self._level_ticks >= limits.CUT_OFF_TICKS:
+            self._level_s = self._turn.now_s
+        is_late = self._turn.now_s - self._level_s >= limits.LOST_LEADER_S
+        self._lost_ticks = self._lost_ticks + 1 if is_late else 0
+        self.lost = missing if self._lost_ticks > limits.CUT_OFF_TICKS else []
 
     def _hears_majority(self, gid: int) -> bool:
         node_ids = self._router.table.groups[gid].node_ids

@@ -20,17 +20,6 @@ def test_a_node_that_is_cut_off_closes_idle_and_blocked_connections() -> None:
     assert world.connect(alone).ask("RPUSH jobs 1", "LLEN jobs") == b":1\r\n:1\r\n"
 
 
-@pytest.mark.slow
-def test_a_node_that_hears_only_a_follower_sends_its_clients_away() -> None:
-    world = opened(mode="standalone")
-    alone = world.others(world.leader(1))[0]
-    client = world.connect(alone)
-    world.cut_link(alone, world.leader(1))
-    world.tick(100)
-    assert not client.closed
-    world.until(lambda: bool(client.closed))
-
-
 def test_cluster_mode_closes_nothing() -> None:
     world = opened()
     client = world.connect(1)

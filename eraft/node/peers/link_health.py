@@ -1,0 +1,64 @@
+"""Broken links between this node and the others, in either direction.
+
+The link to a dead node counts as broken too. All nodes count that one alike, so a node has a fault
+of its own only if another one has fewer broken links.
+"""
+
+from __future__ import annotations
+
+from math import inf
+
+from eraft import limits
+from eraft.node.peers.known import Peers
+from eraft.node.turn import Turn
+
+
+class LinkHealth:
+    """The links of this node, compared with those that the other nodes announce."""
+
+    def __init__(self, node_id: int, turn: Turn, peers: Peers) -> None:
+        self.unreached: tuple[int, ...] = ()
+        """The nodes that this one does not hear, or to which it has no connection."""
+        self.broken: set[int] = set()
+        """These, and the nodes that say the same of this one."""
+        self.announced_count = 0
+        """The links that have been broken within limits.LINK_MENDED_S: the links to a node that
+        returns come up one after the other, and the first one is no reason for a change."""
+        self.better: set[int] = set()
+        """The nodes that have had fewer broken links than this one for limits.LINK_COMPARED_S."""
+        self._node_id = node_id
+        self._turn = turn
+        self._peers = peers
+        self._broken_s: dict[int, float] = {}
+        """By node: when its link was last broken."""
+        self._better_s: dict[int, float] = {}
+        """By node: since when it has had fewer broken links."""
+
+    def hears(self, node_id: int) -> bool:
+        """Return whether the announcements of a node arrive."""
+        return self._turn.now_s - self._peers[node_id].heard_s <= limits.LINK_SILENT_S
+
+    def worse(self) -> set[int]:
+        """Return the nodes that would hand a group back to this one, because of their links."""
+        return {
+            node_id
+            for node_id, peer in self._peers.items()
+            if node_id in self.broken or (peer.reach and peer.reach.broken_links > len(self.broken))
+        }
+
+    def tick(self) -> None:
+        """Look at the links, and at the last announcements."""
+        now_s, peers = self._turn.now_s, self._peers
+        self.unreached = tuple(it for it in peers if not (peers[it].connected and self.hears(it)))
+        told = {it: peer.reach for it, peer in peers.items() if peer.reach is not None}
+        self.broken = {*self.unreached, *(it for it in told if self._node_id in told[it].unreached)}
+        self._broken_s |= dict.fromkeys(self.broken, now_s)
+        mended_s = now_s - limits.LINK_MENDED_S
+        self.announced_count = sum(self._broken_s.get(it, -inf) > mended_s for it in peers)
+        self._better_s = {
+            node_id: self._better_s.get(node_id, now_s)
+            for node_id, reach in told.items()
+            if node_id not in self.broken and reach.broken_links < len(self.broken)
+        }
+        due_s = now_s - limits.LINK_COMPARED_S
+        self.better = {it for it, since_s in self._better_s.items() if since_s <= due_s}
