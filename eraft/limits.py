@@ -183,6 +183,7 @@ LINK_SILENT_S = 2.0  # without an announcement, after which the link to a node c
 LINK_COMPARED_S = 0.5  # for which another node has fewer broken links, until it gets the groups
 LINK_MENDED_S = 1.5  # for which a mended link is still announced as broken
 LOST_LEADER_S = 2.25  # without a leader that other nodes reach, after which clients are sent away
+SENTINEL_CLAIM_S = 1.0  # without a claim, for which a node keeps its own choice of the master
 SENTINEL_NAMES = 64  # of the master, under which a switch is published
 PAUSE_S = 2 * 3600  # max duration of CLIENT PAUSE
 DISK_BUSY_S = 0.5  # min stall before a node counts as ill: elections can be faster than disks

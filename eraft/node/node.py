@@ -56,6 +56,7 @@ from eraft.node.replica.disk_space import DiskSpace
 from eraft.node.replica.proposals import Waiter
 from eraft.node.replica.replica import Replica
 from eraft.node.routing.availability import Availability
+from eraft.node.routing.master_choice import MasterChoice
 from eraft.node.routing.router import Router
 from eraft.node.session.session import Session
 from eraft.node.shards.hosted_replica import HostedReplica
@@ -145,6 +146,9 @@ class Node:
         self.availability = Availability(
             self.turn, self.router, self.peers, self.links, self.gossip
         )
+        self.master_choice = MasterChoice(
+            self.turn, self.router, self.peers, self.links, self.availability, self.gossip
+        )
         self.handshakes = Handshakes()
         self.expiry = Expiry()
         """The expiry of this node's certificate."""
@@ -225,6 +229,7 @@ class Node:
             self.counters,
             relays=self.relays,
             availability=self.availability,
+            master_choice=self.master_choice,
             client_address=self.address.client,
             cluster_id=self.identity.cluster_id,
             pid=pid,
@@ -319,6 +324,7 @@ class Node:
         self.links.tick()
         self.leadership.tick()
         self.availability.tick()
+        self.master_choice.tick()
         if self.gossip.due:
             self._announce()
         self.service.context.tick()
@@ -549,6 +555,7 @@ class Node:
                 sizes=self.service.context.sizes.count(),
                 refused_rank=self.disk_space.refused_rank if tells_ranks else -1,
                 reach=self.availability.reach,
+                standing=self.master_choice.announced,
             )
         )
         self.on_leads(self.node_id, leads)

@@ -19,6 +19,7 @@ from eraft.node.events.node_events import NodeEvents
 from eraft.node.events.slow_subscribers import SlowSubscribers
 from eraft.node.relay.relays import Relays
 from eraft.node.routing.availability import Availability
+from eraft.node.routing.master_choice import MasterChoice
 from eraft.node.routing.router import Router
 from eraft.node.session.connected_client import ConnectedClient
 from eraft.node.session.reply_queue import ClientMemory, ReplyQueue, do_nothing
@@ -39,6 +40,7 @@ class Service:
         *,
         relays: Relays,
         availability: Availability,
+        master_choice: MasterChoice,
         client_address: str,
         cluster_id: str,
         pid: int,
@@ -70,6 +72,7 @@ class Service:
             options,
             client_address,
             host.outbox,
+            master_choice,
             authenticator=authenticator,
             availability=availability,
             random=random,

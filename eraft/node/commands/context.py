@@ -20,6 +20,7 @@ from eraft.node.options import NodeOptions
 from eraft.node.peers.outbox import Outbox
 from eraft.node.routing.availability import Availability
 from eraft.node.routing.database_sizes import DatabaseSizes
+from eraft.node.routing.master_choice import MasterChoice
 from eraft.node.routing.router import Router
 from eraft.node.routing.sentinel_master import SentinelMaster
 from eraft.node.session.connected_client import ConnectedClient
@@ -82,6 +83,7 @@ class ServerContext:
     options: InitVar[NodeOptions]
     client_address: InitVar[str]
     outbox: InitVar[Outbox]
+    master_choice: MasterChoice
     authenticator: Authenticator
     availability: Availability
     random: Random
@@ -119,7 +121,7 @@ class ServerContext:
         self.subscriber_counts = SubscriberCounts(self.router.node_id, self.turn.answer_budget)
         self.script_broadcast = ScriptBroadcast(self.turn, outbox, self.scripts)
         self.sizes = DatabaseSizes(self.router)
-        self.master = SentinelMaster(self.turn, self.router, self.availability)
+        self.master = SentinelMaster(self.router, self.master_choice)
 
     def tick(self) -> None:
         """Let one tick pass."""

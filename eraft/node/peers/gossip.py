@@ -11,7 +11,7 @@ from typing import Annotated, NamedTuple
 from eraft import features, limits, schema
 from eraft._impl import frames
 from eraft.databases import DATABASES
-from eraft.node.peers.known import Peers, Reach
+from eraft.node.peers.known import Peers, Reach, Standing
 from eraft.node.peers.node_load import UNKNOWN, LoadStats
 from eraft.node.peers.outbox import Outbox
 from eraft.node.turn import Turn
@@ -48,6 +48,7 @@ _SIZE = schema.Codec(DatabaseSize)
 _LEAD = schema.Codec(Lead)
 _GROUP_TIME = schema.Codec(GroupTime)
 _REACH = schema.Codec(Reach)
+_STANDING = schema.Codec(Standing)
 
 
 def _read_stats(value: object, where: str) -> LoadStats:
@@ -79,6 +80,9 @@ class Announcement:
     refused_rank: Annotated[int, whole(-1, U32), Since(features.WRITE_RANKS)] = -1
     """The highest rank of writes for which its disk has no room; -1 before features.WRITE_RANKS."""
     reach: Annotated[Reach | None, optional(_REACH.read_array), Since(features.LINK_HEALTH)] = None
+    standing: Annotated[Standing | None, optional(_STANDING.read_array), Since(features.CLAIMS)] = (
+        None
+    )
 
 
 _ANNOUNCEMENT = schema.Codec(Announcement)
@@ -121,5 +125,5 @@ class Gossip:
         peer.wall_ms, peer.heard_s = told.clock, self._turn.now_s
         peer.stats, peer.full, peer.leaving = told.figures, told.full, told.leaving
         peer.refused_rank = None if told.refused_rank < 0 else told.refused_rank
-        peer.reach = told.reach
+        peer.reach, peer.standing = told.reach, told.standing
         return told

@@ -5,7 +5,7 @@ from typing import Annotated, NamedTuple
 
 from eraft import limits
 from eraft.node.peers.node_load import UNKNOWN, LoadStats
-from eraft.schema import U32, array, whole
+from eraft.schema import U32, U63, array, whole
 
 
 class Reach(NamedTuple):
@@ -15,6 +15,17 @@ class Reach(NamedTuple):
     broken_links: int
     leaders: int
     """The number of data groups that it leads, or to whose leader its link is whole."""
+
+
+class Standing(NamedTuple):
+    """A node's part in Sentinel's discovery, as it announces it; see `MasterChoice`."""
+
+    claim: Annotated[int, whole(0, U63)] = 0
+    """The term in which it claims to be the master, 0 if it does not."""
+    refuses: bool = False
+    """Whether it refuses clients."""
+    is_unfit: bool = False
+    """Whether another node has fewer broken links."""
 
 
 @dataclass(slots=True)
@@ -33,6 +44,8 @@ class Peer:
     leaving: bool = False
     """Whether it is about to stop."""
     reach: Reach | None = None
+    """None if it does not tell."""
+    standing: Standing | None = None
     """None if it does not tell."""
     stats: LoadStats = UNKNOWN
     wall_ms: int = 0

@@ -46,6 +46,12 @@ class LinkHealth:
             if node_id in self.broken or (peer.reach and peer.reach.broken_links > len(self.broken))
         }
 
+    def reaches_all_living(self) -> bool:
+        """Return whether this node reaches a majority, and all that this majority reaches."""
+        others = [peer.reach for it, peer in self._peers.items() if it not in self.broken]
+        is_majority = len(others) + 1 > len(self.broken)
+        return is_majority and all(it and self.broken.issubset(it.unreached) for it in others)
+
     def tick(self) -> None:
         """Look at the links, and at the last announcements."""
         now_s, peers = self._turn.now_s, self._peers

@@ -65,11 +65,13 @@ class Availability:
         return (self.cut_off or bool(self.lost) or self.stopping) and self._router.standalone
 
     def is_up(self, node_id: int) -> bool:
-        """Return whether a node runs, can be reached, and is not about to stop."""
+        """Return whether a node runs, can be reached, and takes clients."""
         if node_id == self._router.node_id:
             return not self.refuses_clients
         peer = self._peers.get(node_id)
-        return peer is not None and peer.connected and not peer.leaving and self._hears(node_id)
+        if peer is None or peer.leaving or (peer.standing and peer.standing.refuses):
+            return False
+        return peer.connected and self._hears(node_id)
 
     def is_connected(self, node_id: int) -> bool:
         """Return whether this node can send to a node."""

@@ -1,50 +1,36 @@
-"""The node that Sentinel's commands name as the master.
-
-Any node could be named, as each serves all keys. The leader of database 0 saves most clients a hop.
-But a node stays the master while it is up: at a switch, clients such as go-redis close their
-connections and repeat the commands under way, which then take effect twice.
-"""
+"""The master as Sentinel's clients are told of it: its address, and the events of a switch."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
 
-from eraft.databases import BUCKET_OF
-from eraft.node.routing.availability import Availability
+from eraft.node.routing.master_choice import MasterChoice
 from eraft.node.routing.router import Router
 from eraft.node.session.session import Session
-from eraft.node.turn import Turn
 from eraft.types import NodeAddress, split_address
 
 
 class SentinelMaster:
-    """This node's choice of the master. Other nodes may have made another one."""
+    """The master that this node names."""
 
-    def __init__(self, turn: Turn, router: Router, availability: Availability) -> None:
+    def __init__(self, router: Router, choice: MasterChoice) -> None:
         self.announce: Callable[[bytes, Callable[[Session], bytes]], None] = lambda *_: None
         """Publishes on a channel, to the subscribers of this node."""
         self.names: dict[bytes, None] = {}
         """The names by which clients have asked for it, the most recent one last."""
-        self._turn = turn
         self._router = router
-        self._availability = availability
+        self._choice = choice
         self._chosen: NodeAddress | None = None
 
     def find(self) -> NodeAddress | None:
         """Return the master, None if no node is up."""
-        router, old = self._router, self._chosen
-        nodes = router.table.nodes
-        leader = router.leader(router.table.owner(BUCKET_OF[0]), self._turn.now_s)
-        for node_id in (old.node_id if old else 0, leader, *sorted(nodes)):
-            if node_id in nodes and self._availability.is_up(node_id):
-                self._chosen = nodes[node_id]
-                if old is not None and old.node_id != node_id:
-                    for name in self.names:
-                        switch = partial(self._switch, name, old, self._chosen)
-                        self.announce(b"+switch-master", switch)
-                return self._chosen
-        return None
+        old, new = self._chosen, self._router.table.nodes.get(self._choice.name())
+        self._chosen = new or old
+        if old is not None and new is not None and old.node_id != new.node_id:
+            for name in self.names:
+                self.announce(b"+switch-master", partial(self._switch, name, old, new))
+        return new
 
     def tick(self) -> None:
         """Replace a master that is down, once a client has been told of one."""

@@ -1,0 +1,118 @@
+"""The agreement of the nodes on the master that they name as sentinels.
+
+Any node could be named, as each serves all keys. So the agreement needs no consensus, and works
+without the metaserver. The leader of database 0 saves most clients a hop. But a node stays the
+master while it is up: at a switch, clients such as go-redis close their connections and repeat the
+commands under way, which then take effect twice.
+
+- The master announces a claim, with a term above all that it has heard. The newest claim wins, so a
+  master that returns causes no switch.
+- Without a claim, each node chooses by itself. A node that chooses itself makes the next claim,
+  unless the others reach a node that it does not: that one may be the master.
+- A node gives up its claim if it refuses clients, or has more broken links than another one.
+"""
+
+from __future__ import annotations
+
+from eraft import features, limits
+from eraft.databases import BUCKET_OF
+from eraft.node.peers.gossip import Gossip
+from eraft.node.peers.known import Peers, Standing
+from eraft.node.peers.link_health import LinkHealth
+from eraft.node.routing.availability import Availability
+from eraft.node.routing.router import Router
+from eraft.node.turn import Turn
+
+_UNTOLD = Standing()
+
+
+class MasterChoice:
+    """This node's choice of the master, and its own claim."""
+
+    def __init__(
+        self,
+        turn: Turn,
+        router: Router,
+        peers: Peers,
+        links: LinkHealth,
+        availability: Availability,
+        gossip: Gossip,
+    ) -> None:
+        self.own = Standing()
+        self._turn = turn
+        self._router = router
+        self._peers = peers
+        self._links = links
+        self._availability = availability
+        self._gossip = gossip
+        self._named = 0
+        """The last result of `name`."""
+        self._term = 0
+        """The newest term that this node has heard of."""
+        self._claimed_s = turn.now_s
+        """When there last was a claim, or could be none."""
+
+    @property
+    def announced(self) -> Standing | None:
+        """The standing of this node, if the cluster has a use for it."""
+        router = self._router
+        return self.own if router.standalone and router.table.protocol >= features.CLAIMS else None
+
+    @property
+    def up(self) -> list[int]:
+        """The nodes that take clients, as far as this one knows."""
+        return list(filter(self._availability.is_up, self._router.table.nodes))
+
+    def standing(self, node_id: int) -> Standing:
+        """Return the last known standing of a node."""
+        if node_id == self._router.node_id:
+            return self.own
+        peer = self._peers.get(node_id)
+        return (peer and peer.standing) or _UNTOLD
+
+    def name(self) -> int:
+        """Return the master for a client, 0 if no node is up."""
+        master = self._choose(self.up)
+        self._named = master or self._named
+        return master
+
+    def tick(self) -> None:
+        """Make, keep or give up the claim."""
+        if self.announced is None:
+            self._claimed_s = self._turn.now_s
+            return
+        up, refuses = self.up, self._availability.refuses_clients
+        self._term = max([self._term, *(self.standing(it).claim for it in self._peers)])
+        is_claimed = any(self.standing(it).claim for it in up)
+        if is_claimed:
+            self._claimed_s = self._turn.now_s
+        claim, is_unfit = 0, bool(self._links.better)
+        if not is_unfit and self._choose(up) == self._router.node_id:
+            claim = self.own.claim if is_claimed else self._next_claim()
+        own = self.own._replace(claim=claim, refuses=refuses, is_unfit=is_unfit)
+        if own != self.own:
+            self.own = own
+            self._gossip.announce_soon()
+
+    def _choose(self, up: list[int]) -> int:
+        """Return the best node. Earlier choices may differ, so they do not count for long."""
+        is_recent = self._turn.now_s - self._claimed_s < limits.SENTINEL_CLAIM_S
+        kept, leader = self._named if is_recent else 0, self._leader()
+
+        def rank(node_id: int) -> tuple[int, ...]:
+            told = self.standing(node_id)
+            if told.claim:
+                return -told.claim, node_id
+            return 0, told.is_unfit, node_id != kept, node_id != leader, node_id
+
+        return min(up, key=rank, default=0)
+
+    def _next_claim(self) -> int:
+        """Return the term of a new claim, 0 if it is too early. The first one is the leader's."""
+        if not self._links.reaches_all_living() or not (self._term or self._leader()):
+            return 0
+        self._term += 1
+        return self._term
+
+    def _leader(self) -> int:
+        return self._router.leader(self._router.table.owner(BUCKET_OF[0]), self._turn.now_s)

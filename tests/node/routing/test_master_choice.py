@@ -1,0 +1,110 @@
+"""All nodes name the same master within 5 s, and switch no more often than they have to."""
+
+from collections.abc import Callable
+
+import pytest
+
+from eraft import features
+from tests.node.commands.sentinels import master
+from tests.sim.opening import opened
+from tests.sim.world import World
+
+pytestmark = pytest.mark.slow
+
+FIVE_S = 100
+"""In ticks."""
+
+
+def named(world: World, *but: int) -> set[int]:
+    return {master(world.connect(it)) for it in world.others(*but)}
+
+
+def claims(world: World, *but: int) -> list[int]:
+    return [it for it in world.others(*but) if world.nodes[it].master_choice.own.claim]
+
+
+def agreed(world: World, *but: int) -> int:
+    """Wait until the nodes name one of them, which claims to be the master."""
+    world.until(lambda: [*named(world, *but)] == claims(world, *but), FIVE_S)
+    return claims(world, *but)[0]
+
+
+def stays(world: World, wanted: int, *but: int) -> None:
+    for _ in range(30):
+        world.tick()
+        assert named(world, *but) == {wanted}
+
+
+def test_a_rolling_restart_moves_the_master_only_when_it_stops() -> None:
+    world = opened(mode="standalone")
+    for node_id in world.ids:
+        before = agreed(world)
+        world.crash(node_id)
+        after = agreed(world, node_id)
+        assert (after == before) == (before != node_id)
+        world.start(node_id)
+        stays(world, after, node_id)
+        assert named(world) == {after}
+
+
+FAULTS: dict[str, Callable[[World, int], object]] = {
+    "reset": lambda world, it: [world.cut_link(it, other) for other in world.others(it)],
+    "silent": lambda world, it: world.isolate(it),
+}
+
+
+@pytest.mark.parametrize("fault", FAULTS)
+@pytest.mark.parametrize("is_master", [True, False])
+def test_a_node_that_was_cut_off_causes_no_switch(fault: str, is_master: bool) -> None:
+    world = opened(mode="standalone")
+    old = agreed(world)
+    away = old if is_master else world.others(old)[0]
+    FAULTS[fault](world, away)
+    world.until(lambda: not world.nodes[world.others(away)[0]].availability.is_up(away))
+    world.tick(5)
+    new = agreed(world, away)
+    world.heal()
+    stays(world, new, away)
+    assert agreed(world) == new
+
+
+def test_the_node_that_reaches_both_ends_of_a_broken_link_becomes_the_master() -> None:
+    world = opened(mode="standalone")
+    old = agreed(world)
+    end, third = world.others(old)
+    world.cut_link(old, end)
+    assert agreed(world) == third
+    world.heal()
+    stays(world, third)
+
+
+def test_a_node_that_misses_only_the_master_makes_no_claim() -> None:
+    world = opened(mode="standalone")
+    old = agreed(world)
+    end = world.others(old)[0]
+    world.cut_link(old, end)
+    world.tick(5)
+    assert master(world.connect(end)) == end
+    assert claims(world) == [old]
+
+
+def test_a_node_that_refuses_clients_is_not_named() -> None:
+    world = opened(groups=2, replicas=1, mode="standalone")
+    world.cut_link(1, 3)
+    world.until(lambda: world.nodes[3].availability.refuses_clients)
+    world.until(lambda: 3 not in world.nodes[2].master_choice.up, 2)
+
+
+@pytest.mark.parametrize("answers", [(2, 3, 1), (1, 2, 3)])
+def test_the_different_answers_of_an_older_release_converge(
+    answers: tuple[int, ...], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with monkeypatch.context() as older:
+        older.setattr(features, "CLAIMS", features.CLAIMS + 100)
+        world = opened(mode="standalone")
+        for node, answer in zip(world.nodes.values(), answers, strict=True):
+            node.master_choice._named = answer
+        world.tick(30)
+        assert named(world) == {1, 2, 3}
+        assert not any(it.standing for node in world.nodes.values() for it in node.peers.values())
+    agreed(world)
