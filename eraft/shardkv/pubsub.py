@@ -20,7 +20,12 @@ from eraft.shardkv.types.keyspace import Data, Reply
 LOGGED: Final = {b"_PUBLISH": events.MESSAGE, b"_SPUBLISH": events.SHARD_MESSAGE}
 """The commands of the log, with the kinds of their events."""
 UNSUBSCRIBING: Final = frozenset((b"UNSUBSCRIBE", b"PUNSUBSCRIBE", b"SUNSUBSCRIBE"))
+SENTINEL_CHANNELS: Final = frozenset(
+    (b"+switch-master", b"+sdown", b"-sdown", b"+odown", b"-odown")
+)
+"""Clients follow the messages on these channels to another master, so only nodes publish there."""
 
+_RESERVED: Final = error(b"only a sentinel publishes on this channel")
 _MALFORMED: Final = error(b"malformed _PUBLISH")
 _CRC16_POLYNOMIAL: Final = 0x11021
 
@@ -46,7 +51,8 @@ _NO_TRANSACTION = "not allowed in transactions"
     "PUBLISH channel message",
     "2.0.0",
     "Sends a message to the subscribers of a channel",
-    differs="it is [committed first](events.md), so it takes as long as a write",
+    differs="it is [committed first](events.md), so it takes as long as a write."
+    " [Sentinel's channels](protocol.md#sentinel) are refused",
 )
 def _channel(args: list[bytes]) -> Names:
     return Scope.CHANNEL, args[1:2]
@@ -115,10 +121,19 @@ def check_names(scope: Scope, names: list[bytes]) -> None:
         raise CommandError(_TOO_LONG[scope])
 
 
-def logged(spec: CommandSpec, args: list[bytes], key: bytes, count: CountReceivers) -> list[bytes]:
-    """Return the `_PUBLISH` for a client's command; CommandError if its channel is too long."""
+def check_message(spec: CommandSpec, args: list[bytes]) -> Scope:
+    """Return the scope of a client's message; CommandError if it cannot go to its channel."""
+    scope: Scope
     scope, names = spec.function(args)
     check_names(scope, names)
+    if scope is Scope.CHANNEL and args[1] in SENTINEL_CHANNELS:
+        raise CommandError(_RESERVED)
+    return scope
+
+
+def logged(spec: CommandSpec, args: list[bytes], key: bytes, count: CountReceivers) -> list[bytes]:
+    """Return the `_PUBLISH` for a client's command; CommandError as `check_message`."""
+    scope = check_message(spec, args)
     return [b"_" + spec.name, key, args[1], args[2], b"%d" % count(scope, args[1])]
 
 

@@ -41,6 +41,7 @@ def _find_queue(connection: Connection, args: list[bytes]) -> RelayQueue | None:
         b"PUBLISH" not in connection.allowed
         or not connection.may_skip_dispatch()
         or len(args[1]) > limits.KEY_SIZE_BYTES
+        or args[1] in pubsub.SENTINEL_CHANNELS
     ):
         return None
     if not parser.tag and (

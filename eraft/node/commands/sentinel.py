@@ -19,6 +19,11 @@ _sentinel.container("SENTINEL", "2.8.4", "the discovery of nodes", help_since="6
 
 _USUAL_NAME: Final = b"mymaster"
 _NO_MASTER: Final = error(b"No such master with that name")
+_QUORUM: Final = b"OK %d usable Sentinels. Quorum and failover authorization can be reached"
+_NO_QUORUM: Final = (
+    b"NOQUORUM %d usable Sentinels. Not enough available Sentinels to reach the majority and"
+    b" authorize a failover"
+)
 _CLUSTER_MODE: Final = error(
     b"SENTINEL is not allowed in cluster mode: use a client for Redis Cluster, or a cluster that"
     b" was made with `--mode standalone`"
@@ -70,6 +75,29 @@ def _replicas(_context: ServerContext, session: Session, _args: Args) -> Any:
     return []
 
 
+@_sentinel.local(
+    "SENTINEL CKQUORUM master-name",
+    "2.8.4",
+    "Tells whether most nodes are up, to agree on a master",
+)
+def _check_quorum(context: ServerContext, session: Session, _args: Args) -> Any:
+    _check_mode(session)
+    usable = len(context.master_choice.up)
+    if usable < context.master.quorum:
+        return resp.ReplyError(_NO_QUORUM % usable)
+    return resp.Simple(_QUORUM % usable)
+
+
+@_sentinel.local("SENTINEL MYID", "6.2.0", "Returns the id of this node")
+def _my_id(context: ServerContext, session: Session, _args: Args) -> Any:
+    _check_mode(session)
+    return _id_of(context, session, context.router.node_id)
+
+
+def _id_of(context: ServerContext, session: Session, node_id: int) -> bytes:
+    return cluster_subcommands.view(context, session).name(node_id).encode()
+
+
 def _check_mode(session: Session) -> None:
     if not session.standalone:
         raise CommandError(_CLUSTER_MODE)
@@ -80,10 +108,7 @@ def _find(context: ServerContext, session: Session, name: bytes) -> NodeAddress 
     _check_mode(session)
     if len(name) > limits.CLIENT_NAME_BYTES:
         return None
-    names = context.master.names
-    names[name] = names.pop(name, None)
-    if len(names) > limits.SENTINEL_NAMES:
-        del names[next(iter(names))]
+    context.master.note_name(name)
     master = context.master.find()
     return None if master is None else context.master.for_client(master, session)
 
@@ -104,7 +129,7 @@ def _describe_master(context: ServerContext, session: Session, name: bytes) -> d
         b"role-reported": b"master",
         b"num-slaves": b"0",
         b"num-other-sentinels": b"%d" % others,
-        b"quorum": b"%d" % ((others + 1) // 2 + 1),
+        b"quorum": b"%d" % context.master.quorum,
     }
 
 
@@ -112,6 +137,6 @@ def _describe(
     context: ServerContext, session: Session, node: NodeAddress, role: bytes
 ) -> dict[bytes, bytes]:
     host, port = client_address(node, session.encrypted)
-    name = cluster_subcommands.view(context, session).name(node.node_id).encode()
+    name = _id_of(context, session, node.node_id)
     flags = role if context.availability.is_up(node.node_id) else b"s_down,%b,disconnected" % role
     return {b"name": name, b"ip": host, b"port": port, b"runid": name, b"flags": flags}

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
+from eraft import limits
 from eraft.node.routing.master_choice import MasterChoice
 from eraft.node.routing.router import Router
 from eraft.node.session.session import Session
@@ -23,13 +24,27 @@ class SentinelMaster:
         self._choice = choice
         self._chosen: NodeAddress | None = None
 
+    @property
+    def quorum(self) -> int:
+        """The number of nodes that a claim needs."""
+        return len(self._router.table.nodes) // 2 + 1
+
+    def note_name(self, name: bytes) -> None:
+        """Note a name under which clients expect to hear of events."""
+        self.names[name] = self.names.pop(name, None)
+        if len(self.names) > limits.SENTINEL_NAMES:
+            del self.names[next(iter(self.names))]
+
     def find(self) -> NodeAddress | None:
         """Return the master, None if no node is up."""
         old, new = self._chosen, self._router.table.nodes.get(self._choice.name())
         self._chosen = new or old
         if old is not None and new is not None and old.node_id != new.node_id:
-            for name in self.names:
-                self.announce(b"+switch-master", partial(self._switch, name, old, new))
+            # Also if the claim of the next master is the first sign: node-redis hears only these.
+            self._publish(b"+sdown", partial(self._down, old, new, b""))
+            quorum = b" #quorum %d/%d" % (self.quorum, self.quorum)
+            self._publish(b"+odown", partial(self._down, old, new, quorum))
+            self._publish(b"+switch-master", partial(self._switch, old, new))
         return new
 
     def tick(self) -> None:
@@ -42,7 +57,19 @@ class SentinelMaster:
         own = self._router.table.nodes.get(self._router.node_id)
         return next((it for it in (master, own) if it and has_port(it, session)), None)
 
-    def _switch(self, name: bytes, old: NodeAddress, new: NodeAddress, session: Session) -> bytes:
+    def _publish(self, channel: bytes, message: Callable[[bytes, Session], bytes]) -> None:
+        for name in self.names:
+            self.announce(channel, partial(message, name))
+
+    def _down(
+        self, old: NodeAddress, new: NodeAddress, suffix: bytes, name: bytes, session: Session
+    ) -> bytes:
+        """Return the message that the master is down, for a subscriber that hears of the switch."""
+        if not has_port(old, session) or not self._switch(old, new, name, session):
+            return b""
+        return b" ".join((b"master", name, *client_address(old, session.encrypted))) + suffix
+
+    def _switch(self, old: NodeAddress, new: NodeAddress, name: bytes, session: Session) -> bytes:
         """Return the message for a subscriber, empty if it has no other master to go to."""
         before, after = self.for_client(old, session), self.for_client(new, session)
         if before is None or after is None or before == after:

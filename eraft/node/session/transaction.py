@@ -92,7 +92,7 @@ class Transaction:
         if spec.kind is Kind.ONCE:
             idempotency.check_length(args[2])
         if spec.kind is Kind.PUBLISH:
-            pubsub.check_names(*spec.function(args))
+            pubsub.check_message(spec, args)
             self._messages += 1
         if spec.sharded:
             self._buckets.add(hashing.bucket_of(tag + args[1]))

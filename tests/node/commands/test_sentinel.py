@@ -92,3 +92,53 @@ def test_a_switch_names_only_nodes_with_the_port_of_the_subscriber(old_is_plain:
         assert decoded(subscriber.received)[2] == b"jobs 10.0.0.%d 6379 10.0.0.%d 6379" % (old, own)
     else:
         assert not subscriber.received
+
+
+def test_a_dead_master_is_reported_as_down_before_the_switch() -> None:
+    world = opened(mode="standalone")
+    old = world.leader(1)
+    new, other = world.others(old)
+    subscriber = world.connect(other)
+    assert master(subscriber) == old
+    subscriber.ask("PSUBSCRIBE *")
+    subscriber.received = b""
+    world.crash(old)
+    world.until(lambda: b"+switch-master" in subscriber.received)
+    assert [it[2:] for it in decoded(b"*3\r\n" + subscriber.received)] == [
+        [b"+sdown", b"master jobs 10.0.0.%d 6379" % old],
+        [b"+odown", b"master jobs 10.0.0.%d 6379 #quorum 2/2" % old],
+        [b"+switch-master", b"jobs 10.0.0.%d 6379 10.0.0.%d 6379" % (old, new)],
+    ]
+
+
+def test_the_quorum_is_a_majority_of_the_nodes() -> None:
+    world = opened(mode="standalone")
+    client = world.connect(1)
+    assert client.ask("SENTINEL CKQUORUM jobs").startswith(b"+OK 3 usable Sentinels.")
+    for node_id, reply in (3, b"+OK 2 usable"), (2, b"-NOQUORUM 1 usable"):
+        world.crash(node_id)
+        world.until(lambda it=reply: client.ask("SENTINEL CKQUORUM jobs").startswith(it), 20)
+
+
+def test_a_node_has_the_id_by_which_the_others_list_it() -> None:
+    world = opened(nodes=2, mode="standalone")
+    (other,) = described(world.connect(1), "SENTINEL SENTINELS jobs")
+    assert decoded(world.connect(2).ask("SENTINEL MYID")) == other[b"runid"]
+
+
+@pytest.mark.parametrize(
+    "commands",
+    [
+        ["PUBLISH +switch-master false"],
+        ["MULTI", "PUBLISH +sdown false", "EXEC"],
+        ["EVAL \"return redis.call('PUBLISH', '+odown', 'false')\" 0"],
+    ],
+)
+def test_no_application_publishes_on_the_channels_of_sentinel(commands: list[str]) -> None:
+    world = opened(nodes=1, mode="standalone")
+    client, subscriber = world.connect(1), world.connect(1)
+    subscriber.ask("PSUBSCRIBE *")
+    client.send(*commands, "PUBLISH +news true")
+    world.until(lambda: b"true" in subscriber.received)
+    assert b"-ERR only a sentinel publishes on this channel" in client.received
+    assert b"false" not in subscriber.received
