@@ -184,6 +184,7 @@ LINK_COMPARED_S = 0.5  # for which another node has fewer broken links, until it
 LINK_MENDED_S = 1.5  # for which a mended link is still announced as broken
 LOST_LEADER_S = 2.25  # without a leader that other nodes reach, after which clients are sent away
 SENTINEL_CLAIM_S = 1.0  # without a claim, for which a node keeps its own choice of the master
+SENTINEL_SUBSCRIPTIONS = 128  # of a connection to the sentinel port
 SENTINEL_NAMES = 64  # of the master, under which a switch is published
 PAUSE_S = 2 * 3600  # max duration of CLIENT PAUSE
 DISK_BUSY_S = 0.5  # min stall before a node counts as ill: elections can be faster than disks

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+from functools import partial
 from typing import TYPE_CHECKING
 
 from eraft.net.clients.admin_connection import AdminConnection
@@ -12,6 +13,7 @@ from eraft.net.peers import links
 from eraft.net.peers.peer_link import PeerLinks
 from eraft.net.peers.peer_receiver import PeerReceivers
 from eraft.net.ports.acceptor import Acceptor, Context, Factory, Refuse
+from eraft.net.ports.exposure import is_encrypted
 from eraft.net.ports.listeners import Accept
 from eraft.net.ports.refusal_log import RefusalLog
 from eraft.net.ports.wrong_protocol import answer, in_http, needs_tls
@@ -19,6 +21,7 @@ from eraft.net.shell import Shell
 from eraft.node.faults import Code, Fault
 from eraft.node.monitoring.cluster_watch import Watch
 from eraft.node.peers import handshake
+from eraft.node.session.session import Port
 
 if TYPE_CHECKING:
     from eraft.net.http.web import Web
@@ -89,6 +92,10 @@ class NodePorts:
             self.clients = ClientAcceptor(shell, traffic, certificates, client_limit)
             node.service.context.settings.limit_clients(client_limit, self.clients.allow)
             self.accepts |= {"client": self.clients.accept, "client_tls": self.clients.accept_tls}
+            for port in Port.SENTINEL, Port.REPLICA:
+                is_tls = is_encrypted(node.options, port.value)
+                accept = self.clients.accept_tls if is_tls else self.clients.accept
+                self.accepts[port.value] = partial(accept, port=port)
 
     def close(self) -> None:
         """End the connections of all but the other nodes."""

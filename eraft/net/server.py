@@ -27,7 +27,7 @@ from eraft.net.process.heap import reuse_blocks, trim_when_idle
 from eraft.net.shell import Shell
 from eraft.net.ticker import Ticker
 from eraft.node.node import Node
-from eraft.node.options import NodeOptions
+from eraft.node.options import CLIENT_PORTS, REGISTERED_PORTS, SENTINEL_PORTS, NodeOptions
 from eraft.storage.directory import DataDirectory, open_directory
 from eraft.storage.state_machine import StateMachineFactory
 from eraft.types import PROTOCOL, NodeAddress
@@ -70,7 +70,7 @@ class Server:
             certificates = Certificates(options, identity.cluster_id)
         members = identity.metaserver.values()
         self.listeners = Listeners(options, members, strict=not identity.insecure)
-        of_clients = ("client", "client_tls") if self._state_machine is None else ()
+        of_clients = CLIENT_PORTS if self._state_machine is None else ()
         self.listeners.bind(("peer", "admin", "http", *of_clients))
         disk = open_disk(self._directory, options)
         clock = Clock()
@@ -87,6 +87,7 @@ class Server:
             self._state_machine,
             disk.budget,
         )
+        self.node.master_choice.advertise(*(self.listeners.advertised[it] for it in SENTINEL_PORTS))
         traffic = Traffic()
         shell = self.shell = Shell(self.node, clock, traffic)
         shell.links = self.links = PeerLinks(shell, certificates)
@@ -126,7 +127,7 @@ class Server:
         return NodeAddress(
             identity.node_id,
             identity.store_id,
-            **self.listeners.advertised,
+            **{name: self.listeners.advertised[name] for name in REGISTERED_PORTS},
             machine=options.machine,
             zone=options.zone,
             encrypts=bool(options.tls_cert),

@@ -58,7 +58,7 @@ from eraft.node.replica.replica import Replica
 from eraft.node.routing.availability import Availability
 from eraft.node.routing.master_choice import MasterChoice
 from eraft.node.routing.router import Router
-from eraft.node.session.session import Session
+from eraft.node.session.session import Port, Session
 from eraft.node.shards.hosted_replica import HostedReplica
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.node.snapshots.receiving import SnapshotReceiver
@@ -413,6 +413,7 @@ class Node:
         on_close: Callable[[str, bool], None],
         *,
         encrypted: bool = False,
+        port: Port = Port.CLIENT,
     ) -> Connection:
         """Return a new client connection; `encrypted` if it speaks TLS."""
         self._session_count += 1
@@ -423,6 +424,7 @@ class Node:
             laddr=laddr,
             created_s=self.turn.now_s,
             encrypted=encrypted,
+            port=port,
         )
         client = command_handlers.connect(self.service, session, on_output, on_close)
         self.service.clients[session.id] = client
@@ -432,6 +434,7 @@ class Node:
         """Forget a client connection that is gone."""
         client.on_lost()
         self.events.subscriptions.end(client)
+        self.service.sentinel_events.subscriptions.end(client)
         self.service.clients.pop(client.session.id, None)
         if client.session.monitor:
             self.service.monitors.update()
@@ -683,6 +686,7 @@ class Node:
         for client in list(self.service.clients.values()):
             client.on_users_changed()
         self.events.subscriptions.on_users_changed()
+        self.service.sentinel_events.subscriptions.on_users_changed()
         for shard in self.router.groups.values():
             shard.sync_notifier()
         self.service.waiting.route_soon()  # some may have waited for them

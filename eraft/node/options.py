@@ -9,7 +9,11 @@ from typing import Any, Final, TypeVar, cast
 from eraft import limits
 from eraft.limits import KIB, MIB
 
-PORTS: Final = ("client", "client_tls", "peer", "admin", "http")
+REGISTERED_PORTS: Final = ("client", "client_tls", "peer", "admin", "http")
+"""The ports that the config table has of a node."""
+SENTINEL_PORTS: Final = ("sentinel", "sentinel_replica")
+CLIENT_PORTS: Final = ("client", "client_tls", *SENTINEL_PORTS)
+PORTS: Final = (*REGISTERED_PORTS, *SENTINEL_PORTS)
 """The ports that a node can have; `peer` and `admin` it must have."""
 _GIB: Final = 1024 * MIB
 _TIB: Final = 1024 * _GIB
@@ -130,6 +134,10 @@ class NodeOptions:
     skip_commands: str = _setting(
         "", "logged commands that stop their group and are to be skipped", "GROUP:INDEX:NUMBER,..."
     )
+    sentinel: str = _setting("", "address at which the node is only a Redis Sentinel", "H:P")
+    sentinel_replica: str = _setting("", "address that sentinels list as a replica", "H:P")
+    advertise_sentinel: str = _setting("", "sentinel address that clients are told", "H:P")
+    advertise_sentinel_replica: str = _setting("", "replica address that clients are told", "H:P")
 
     @property
     def election_s(self) -> float:

@@ -18,7 +18,8 @@ from redis.retry import Retry
 
 from eraft.cli.certificates import ca
 from eraft.cli.lifecycle.processes import state
-from eraft.cli.local_cluster import cluster_file
+from eraft.cli.local_cluster import cluster_file, cluster_nodes
+from eraft.node.options import CLIENT_PORTS
 from eraft.types import split_address
 from tests.cli.local import wait_until
 from tests.clients.library import Library, Missing, build
@@ -29,35 +30,46 @@ COMMANDS = 20
 
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    flags = ("--nodes", 3, "--groups", 1, "--mode", "standalone")
+    flags = ("--nodes", 3, "--groups", 1, "--mode", "standalone", "--sentinel-ports")
     with running(tmp_path_factory.mktemp("sentinels") / "cluster", *flags) as cluster:
         yield cluster
 
 
 @pytest.mark.parametrize(
-    ("name", "fault", "max_repeated"),
+    ("name", "asked", "role", "fault", "max_repeated"),
     [
-        ("redis-py", SIGTERM, 0),
-        ("redis-py", SIGKILL, 1),
-        pytest.param("ioredis", SIGKILL, 1, marks=pytest.mark.downloads),
-        pytest.param("go-redis", SIGKILL, 1, marks=pytest.mark.downloads),
+        ("redis-py", "client", "master", SIGTERM, 0),
+        ("redis-py", "sentinel", "master", SIGKILL, 1),
+        pytest.param("ioredis", "client", "master", SIGKILL, 1, marks=pytest.mark.downloads),
+        pytest.param("ioredis", "sentinel", "slave", SIGKILL, 1, marks=pytest.mark.downloads),
+        pytest.param("go-redis", "client", "master", SIGKILL, 1, marks=pytest.mark.downloads),
+        pytest.param("node-redis", "sentinel", "master", SIGKILL, 1, marks=pytest.mark.downloads),
     ],
 )
 def test_a_library_finds_another_node(
-    cluster: Cluster, tmp_path: Path, name: str, fault: int, max_repeated: int
+    cluster: Cluster,
+    tmp_path: Path,
+    name: str,
+    asked: str,
+    role: str,
+    fault: int,
+    max_repeated: int,
 ) -> None:
     try:
         build(name)
     except Missing as why:
         pytest.skip(str(why))
-    nodes = {node["client"]: node for node in cluster.file()["nodes"]}
+    entries = cluster_file.read(cluster.directory).nodes
+    sentinels = [it.setting(asked) for it in entries]
+    nodes = {it.setting("client" if role == "master" else "sentinel_replica"): it for it in entries}
+    environment = ("env", "CLIENT_MASTER=mymaster", f"CLIENT_ROLE={role}")
     counts: list[int] = []
     errors: set[str] = set()
     done = Event()
 
     def count() -> None:
         while not done.is_set():
-            (reply,) = library.execute(("INCR", f"{name}{fault}"))
+            (reply,) = library.execute(("INCR", f"{name}{role}{fault}"))
             if reply.error:
                 errors.add(reply.error.partition(":")[0])
             else:
@@ -69,7 +81,7 @@ def test_a_library_finds_another_node(
 
     with (
         (tmp_path / "log").open("w") as log,
-        Library(name, nodes, log, ("env", "CLIENT_MASTER=mymaster")) as library,
+        Library(name, sentinels, log, environment) as library,
         ThreadPoolExecutor(1) as pool,
     ):
         counting = pool.submit(count)
@@ -77,8 +89,8 @@ def test_a_library_finds_another_node(
             wait_for_replies()
             (own,) = library.execute(("client", "info"))
             node = next(nodes[it] for it in nodes if f"laddr={it} " in own.value)
-            os.kill(node["pid"], fault)
-            wait_until(lambda: state(node["pid"], node["data_dir"]) == "stopped", "the node ends")
+            os.kill(node.pid, fault)
+            wait_until(lambda: state(node.pid, node.data_dir) == "stopped", "the node ends")
             wait_for_replies()
         finally:
             done.set()
@@ -129,3 +141,22 @@ def test_a_client_with_tls_and_a_password_finds_another_node(tmp_path: Path) -> 
             wait_until(has_value, "the client reads")
             cluster.do("kill", names[sentinels.discover_master("mymaster")])
             wait_until(has_value, "the client reads at another node")
+
+
+def test_the_sentinel_ports_of_a_node_without_a_plain_port_speak_tls(tmp_path: Path) -> None:
+    ca.make(tmp_path, "shop").issue("local", ["127.0.0.1"], 30)
+    flags = ("--nodes", 1, "--groups", 1, "--mode", "standalone", "--tls-ca", tmp_path / "ca.crt")
+    identity = ("--tls-cert", tmp_path / "local.crt", "--tls-key", tmp_path / "local.key")
+    tls = {"ssl": True, "ssl_ca_certs": tmp_path / "ca.crt"}
+    with running(tmp_path / "cluster", *flags, *identity, "--sentinel-ports") as cluster:
+        cluster.do("stop")
+        with cluster_file.changing(cluster.directory) as file:
+            (node,) = file.nodes
+            node.command[node.command.index("--client") + 1] = ""
+            cluster_nodes.spawn(file, node)
+        ports = {it: split_address(node.setting(it)) for it in CLIENT_PORTS}
+        sentinels = redis.Sentinel([ports["sentinel"]], sentinel_kwargs=tls, **tls)
+        wait_until(lambda: sentinels.discover_slaves("mymaster"), "a replica is listed")
+        assert sentinels.discover_master("mymaster") == ports["client_tls"]
+        with sentinels.slave_for("mymaster") as replica:
+            assert replica.info()["role"] == "slave"

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from eraft.node.clients.connection import Connection
 from eraft.node.session.reply_queue import ReplyQueue
+from eraft.node.session.session import Port
 from tests.sim.internal_errors import raise_internal_errors
 
 if TYPE_CHECKING:
@@ -36,7 +37,7 @@ READS_US = (1_000, 20_000)
 class Conversation:
     """A client's connection to one node: it sends commands and collects the replies."""
 
-    def __init__(self, world: World, node_id: int) -> None:
+    def __init__(self, world: World, node_id: int, port: Port = Port.CLIENT) -> None:
         self.received = b""
         self.closed = ""
         self.node_id = node_id
@@ -54,7 +55,7 @@ class Conversation:
         self._unread = b""
         """Data that a slow client has not read yet."""
         self.client: Connection = world.nodes[node_id].connect(
-            "10.0.0.9:9", "10.0.0.1:1", self._ready, self._closed
+            "10.0.0.9:9", "10.0.0.1:1", self._ready, self._closed, port=port
         )
         self.client.has_eof = lambda: self.has_hung_up
 

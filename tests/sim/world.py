@@ -24,6 +24,7 @@ from eraft.node.options import NodeOptions
 from eraft.node.outputs import Outputs
 from eraft.node.peers import handshake
 from eraft.node.replica.replica import Replica
+from eraft.node.session.session import Port
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.storage.directory import Identity
 from eraft.storage.state_machine import StateMachineFactory
@@ -237,9 +238,9 @@ class World(Timeline):
         self.checks.members.stopped(node_id, node)
         self.network.crashed(node_id)
 
-    def connect(self, node_id: int) -> Conversation:
+    def connect(self, node_id: int, port: Port = Port.CLIENT) -> Conversation:
         """Connect a client to the node."""
-        conversation = Conversation(self, node_id)
+        conversation = Conversation(self, node_id, port)
         self.conversations[node_id].append(conversation)
         return conversation
 

@@ -77,6 +77,9 @@ def add_parser(commands: Commands) -> None:
         help="client ports P, P+1, ..., then peer, admin, HTTP and TLS ports (default: free ones)",
     )
     start.add_argument(
+        "--sentinel-ports", action="store_true", help="open ports as a sentinel and as a replica"
+    )
+    start.add_argument(
         "--timeout-s", type=seconds, default=60.0, metavar="S", help="time-out (default 60)"
     )
     node_settings.add_flags(start, without=("data_dir", "peers_at", *node_settings.ADDRESSES))
@@ -116,12 +119,20 @@ def run_start(args: argparse.Namespace) -> int:
         if path := settings.pop(name, ""):
             settings[name] = str(Path(path).absolute())  # nodes run in another directory
     flags = cluster_start.StartFlags(
-        args.nodes, args.groups, args.replicas, args.base_port, settings, args.mode
+        args.nodes,
+        args.groups,
+        args.replicas,
+        args.base_port,
+        settings,
+        args.mode,
+        args.sentinel_ports,
     )
     cluster = cluster_start.start(directory(args), flags, args.timeout_s)
     for node in cluster.nodes:
         tls = node.setting("client_tls")
         client = f"{node.client}, with TLS {tls}" if tls else node.client
+        if sentinel := node.setting("sentinel"):
+            client += f", sentinel {sentinel}"
         http = f", {'https' if tls else 'http'}://{node.http}" if node.http else ""
         print(f"{node.name}: pid {node.pid}, client {client}, admin {node.admin}{http}")
     print(f"the cluster serves; try: {shlex.join(redis_cli(cluster.nodes[0], cluster.mode))}")

@@ -181,10 +181,13 @@ class LocalMembers(Members):
         # The directory of a node that never registered stays, too.
         made += [int(it.name[1:]) for it in self._directory.glob("n*") if it.name[1:].isdecimal()]
         node_id = max(config_table.next_node(table), 1 + max(made))
-        count = len(free_ports.port_kinds(tls=bool(nodes[0].setting("tls_cert"))))
+        tls, sentinel = bool(nodes[0].setting("tls_cert")), bool(nodes[0].setting("sentinel"))
+        count = len(free_ports.port_kinds(tls=tls, sentinel=sentinel))
         base = free_ports.choose_base_port(1, count)
         ports = range(base, base + count)
-        node = cluster_nodes.new_node(self._directory, node_id, ports, nodes[0].command)
+        node = cluster_nodes.new_node(
+            self._directory, node_id, ports, nodes[0].command, sentinel_ports=sentinel
+        )
         node.replaces = replaces
         cluster_nodes.format_node(self._cluster, node, config_table.metaserver_peers(table))
         nodes.append(node)  # before the start, so that no interruption loses the process

@@ -20,12 +20,19 @@ ANSWER_S = 30.0
 
 
 def new_node(
-    directory: Path, node_id: int, ports: Iterable[int], like: Sequence[str], **settings: Any
+    directory: Path,
+    node_id: int,
+    ports: Iterable[int],
+    like: Sequence[str],
+    *,
+    sentinel_ports: bool = False,
+    **settings: Any,
 ) -> NodeEntry:
     """Return the entry of a new node with the command line `like`, apart from these settings."""
     name = f"n{node_id}"
     data_dir = str(directory / name)
-    kinds = port_kinds(tls="tls_cert" in settings or node_settings.flag("tls_cert") in like)
+    tls = "tls_cert" in settings or node_settings.flag("tls_cert") in like
+    kinds = port_kinds(tls=tls, sentinel=sentinel_ports)
     addresses = {kind: f"{HOST}:{port}" for kind, port in zip(kinds, ports, strict=True)}
     command = list(like)
     for setting, value in {"data_dir": data_dir, **addresses, **settings}.items():

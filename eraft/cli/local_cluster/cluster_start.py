@@ -49,6 +49,7 @@ class StartFlags:
     base_port: int | None
     settings: dict[str, Any]
     mode: str | None = None
+    sentinel_ports: bool = False
 
 
 def start(directory: Path, flags: StartFlags, timeout_s: float) -> Cluster:
@@ -141,7 +142,8 @@ def new_cluster(directory: Path, flags: StartFlags) -> Cluster:
     node_settings.load(None, {**flags.settings, "data_dir": str(directory)})  # only checks them
     check_empty(directory)
     cluster_id = new_cluster_id(flags.settings.get("tls_cert"))
-    ports_per_node = len(free_ports.port_kinds(tls="tls_cert" in flags.settings))
+    sentinel = flags.sentinel_ports
+    ports_per_node = len(free_ports.port_kinds(tls="tls_cert" in flags.settings, sentinel=sentinel))
     base = flags.base_port or free_ports.choose_base_port(count, ports_per_node)
     ports = range(base, base + count * ports_per_node)
     if base < 1024 or ports.stop > PORTS_BELOW:
@@ -151,7 +153,14 @@ def new_cluster(directory: Path, flags: StartFlags) -> Cluster:
         )
     check_room(directory, count, flags.settings)
     nodes = [
-        cluster_nodes.new_node(directory, n + 1, ports[n::count], processes.SERVE, **flags.settings)
+        cluster_nodes.new_node(
+            directory,
+            n + 1,
+            ports[n::count],
+            processes.SERVE,
+            sentinel_ports=sentinel,
+            **flags.settings,
+        )
         for n in range(count)
     ]
     names = [node.name for node in nodes]
@@ -195,6 +204,8 @@ def check_same(cluster: Cluster, flags: StartFlags) -> None:
     }
     given = (flags.nodes, flags.groups, flags.replicas, flags.base_port, flags.mode)
     want: dict[str, Any] = dict(zip(have, given, strict=True))
+    if flags.sentinel_ports and not first.setting("sentinel"):
+        want["--sentinel-ports"], have["--sentinel-ports"] = "", "the default"
     for name, value in flags.settings.items():
         if name in _CHANGEABLE:
             continue

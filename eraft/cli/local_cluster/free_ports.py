@@ -6,6 +6,7 @@ import socket
 
 from eraft.cli.arguments import CommandFailed
 from eraft.errors import ConfigError
+from eraft.node.options import SENTINEL_PORTS
 
 PORTS_BELOW = 32768
 """The start of the kernel's ephemeral port range."""
@@ -15,9 +16,9 @@ PORT_KINDS = ("client", "peer", "admin", "http")
 PORTS_PER_NODE = len(PORT_KINDS)
 
 
-def port_kinds(*, tls: bool) -> tuple[str, ...]:
+def port_kinds(*, tls: bool, sentinel: bool = False) -> tuple[str, ...]:
     """Return the settings that are the ports of a node."""
-    return (*PORT_KINDS, "client_tls") if tls else PORT_KINDS
+    return PORT_KINDS + (("client_tls",) if tls else ()) + (SENTINEL_PORTS if sentinel else ())
 
 
 def choose_base_port(nodes: int, ports_per_node: int = PORTS_PER_NODE) -> int:

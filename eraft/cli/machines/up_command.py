@@ -21,7 +21,7 @@ from eraft.databases import MODES
 from eraft.errors import ConfigError, ProtocolError
 from eraft.metaserver.users import DEFAULT
 from eraft.net.ports.advertised import check_name, unusable
-from eraft.node.options import SETTINGS, NodeOptions, Setting
+from eraft.node.options import SENTINEL_PORTS, SETTINGS, NodeOptions, Setting
 from eraft.types import is_loopback, is_unspecified, split_address
 
 logger = logging.getLogger("eraft.machine")
@@ -79,6 +79,7 @@ _OWN: Final = {
     "loopback": Setting(bool, "listen at 127.0.0.1", default=True),
     "advertise_client": Setting(str, "the first port for clients, as they reach it", "HOST[:PORT]"),
     "advertise_http": Setting(str, "the first HTTP port, as browsers reach it", "HOST[:PORT]"),
+    "sentinel_ports": Setting(bool, "open ports as a sentinel (9379) and as a replica (10379)"),
 }
 """The settings of the machine itself, which `settings_of` checks."""
 _REQUIRED: Final = ("machines", "data_dir")
@@ -208,6 +209,7 @@ def settings_of(values: dict[str, Any]) -> Settings:
         listen=_listen(values.get("listen", "")),
         loopback=values.get("loopback", _OWN["loopback"].default),
         mode=mode,
+        sentinel_ports=bool(values.get("sentinel_ports")),
     )
     found = replace(found, advertised=_advertised(values, found))
     _check_names(found)
@@ -249,6 +251,10 @@ def _advertised(values: dict[str, Any], settings: Settings) -> dict[str, str]:
                 raise ConfigError(f"{flag} {text}: {why}")
             if split_address(found[kind])[1] + limits.MACHINE_NODES > 1 << 16:
                 raise ConfigError(f"{flag} {text}: further nodes need the ports above that")
+    if clients in found and settings.sentinel_ports:
+        found |= {kind: settings.beside(kind, found[clients]) for kind in SENTINEL_PORTS}
+        if split_address(found["sentinel_replica"])[1] + limits.MACHINE_NODES > 1 << 16:
+            raise ConfigError("--advertise-client: --sentinel-ports needs the ports above that")
     return found
 
 

@@ -11,7 +11,7 @@ from eraft import limits
 from eraft.cli import address
 from eraft.errors import ConfigError
 from eraft.net.ports.advertised import format_address
-from eraft.node.options import NodeOptions
+from eraft.node.options import SENTINEL_PORTS, NodeOptions
 from eraft.types import split_address
 
 PORT: Final = 6379
@@ -20,6 +20,8 @@ OFFSETS: Final = {
     "client": 0,
     "client_tls": 1000,
     "http": 2000,
+    "sentinel": 3000,
+    "sentinel_replica": 4000,
     "supervisor": 9999,
     "peer": 10000,
     "admin": 20000,
@@ -74,6 +76,7 @@ class Settings:
     """By kind: the first node's port as reached through NAT. Further nodes add their index."""
     mode: str = ""
     """If empty, an existing cluster may have either mode, and a new one gets cluster mode."""
+    sentinel_ports: bool = False
 
     def port(self, kind: str, index: int = 0) -> str:
         """Return the address of a port of one of this machine's nodes."""
@@ -83,6 +86,12 @@ class Settings:
         """Return the address at which such a port is bound."""
         where = self.port(kind, index)
         return format_address(self.listen, split_address(where)[1]) if self.listen else where
+
+    def beside(self, kind: str, clients: str) -> str:
+        """Return a port's address behind NAT, given that of the port for clients."""
+        return _with_offset(
+            clients, OFFSETS[kind] - OFFSETS["client_tls" if self.certs else "client"]
+        )
 
     def supervisor(self, machine: str) -> str:
         """Return the address of a machine's supervisor."""
@@ -102,6 +111,7 @@ class Settings:
     def node(self, node_id: int, index: int) -> dict[str, Any]:
         """Return the settings of a node."""
         kinds = ["peer", "admin", "http", "client_tls" if self.certs else "client"]
+        kinds += SENTINEL_PORTS if self.sentinel_ports else ()
         found: dict[str, Any] = {kind: self.listening(kind, index) for kind in kinds}
         for kind in kinds:
             if kind in self.advertised:

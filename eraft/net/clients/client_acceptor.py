@@ -13,6 +13,7 @@ from eraft.net.clients.connections import ClientConnection, Traffic
 from eraft.net.clients.plain_transport import PlainTransport
 from eraft.net.clients.tls_transport import Handshakes, TlsTransport
 from eraft.net.shell import Shell
+from eraft.node.session.session import Port
 
 if TYPE_CHECKING:
     from eraft.net.tls.certificates import Certificates
@@ -35,17 +36,17 @@ class ClientAcceptor:
         self._loop = asyncio.get_running_loop()
         self._loop.add_reader(traffic.sockets.fileno(), shell.take_requests)
 
-    def accept(self, sock: socket.socket) -> None:
+    def accept(self, sock: socket.socket, port: Port = Port.CLIENT) -> None:
         """Serve a client without TLS."""
         if self._admits(sock):
-            connection = ClientConnection(self._shell, self._traffic)
+            connection = ClientConnection(self._shell, self._traffic, port=port)
             self._add(connection, PlainTransport(self._traffic.sockets, sock, connection))
 
-    def accept_tls(self, sock: socket.socket) -> None:
+    def accept_tls(self, sock: socket.socket, port: Port = Port.CLIENT) -> None:
         """Serve a client with TLS."""
         if self._admits(sock):
             assert self._certificates is not None, "there is no such port without them"
-            connection = ClientConnection(self._shell, self._traffic, encrypted=True)
+            connection = ClientConnection(self._shell, self._traffic, encrypted=True, port=port)
             context, sockets = self._certificates.clients, self._traffic.sockets
             transport = TlsTransport(sockets, sock, connection, context, self._handshakes)
             self._add(connection, transport)

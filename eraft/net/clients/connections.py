@@ -21,6 +21,7 @@ from eraft.net.shell import Shell
 from eraft.node.admin.admin_client import AdminClient
 from eraft.node.clients.connection import Connection
 from eraft.node.session.reply_queue import ClientMemory
+from eraft.node.session.session import Port
 
 logger = logging.getLogger("eraft.net")
 
@@ -286,11 +287,14 @@ class ClientConnection(RespConnection):
     has_eof: Callable[[], bool]
     """Whether the client has closed its side, even if that is not received yet."""
 
-    def __init__(self, shell: Shell, traffic: Traffic, *, encrypted: bool = False) -> None:
+    def __init__(
+        self, shell: Shell, traffic: Traffic, *, encrypted: bool = False, port: Port = Port.CLIENT
+    ) -> None:
         super().__init__(shell, traffic)
         self._encrypted = encrypted
         self._reset_deadline: asyncio.TimerHandle | None = None
         """Set while the connection executes its last commands without a socket."""
+        self._port = port
 
     @property
     def progress(self) -> tuple[int, ...]:
@@ -366,7 +370,7 @@ class ClientConnection(RespConnection):
 
     def open_conversation(self, addr: str, laddr: str) -> Connection:
         client = self.shell.node.connect(
-            addr, laddr, self.on_output, self.on_close, encrypted=self._encrypted
+            addr, laddr, self.on_output, self.on_close, encrypted=self._encrypted, port=self._port
         )
         client.hung_up = self.transport.is_closing
         client.has_eof = self.has_eof

@@ -27,7 +27,7 @@ from eraft.node.monitoring.cluster_watch import Watch
 from eraft.node.monitoring.metrics import Exposition
 from eraft.node.monitoring.overview import Overview
 from eraft.node.node import Node
-from eraft.node.options import PORTS
+from eraft.node.options import REGISTERED_PORTS
 from eraft.types import is_name, split_address
 
 _TEXT = "text/plain; charset=utf-8"
@@ -60,7 +60,7 @@ def _is_own_host(request: h11.Request, node: Node) -> bool:
     """
     text = _header(request, b"host").decode("latin-1").lower()
     host = re.sub(r":\d*$", "", text).strip("[]").rstrip(".")
-    own = (node.options.http, *(getattr(node.address, port) for port in PORTS))
+    own = (node.options.http, *(getattr(node.address, port) for port in REGISTERED_PORTS))
     is_public = is_name(host) and "." in host and not host.endswith(_PRIVATE_DOMAINS)
     return not is_public or host in {split_address(it)[0].lower().rstrip(".") for it in own}
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from eraft.errors import ConfigError
 from eraft.net.ports.advertised import check_name
-from eraft.node.options import PORTS, NodeOptions
+from eraft.node.options import PORTS, SENTINEL_PORTS, NodeOptions
 from eraft.storage.directory import Identity
 from eraft.types import is_loopback, split_address
 
@@ -55,6 +55,8 @@ def check_exposed(options: NodeOptions) -> None:
 
 def is_encrypted(options: NodeOptions, name: str) -> bool:
     """Return whether a port takes only TLS."""
+    if name in SENTINEL_PORTS:  # their clients go on to a client port, in the same way
+        return not options.client
     return name == "client_tls" or (options.tls_only and name != "client")
 
 

@@ -12,7 +12,7 @@ from eraft.errors import ConfigError
 from eraft.net.ports import binding
 from eraft.net.ports.advertised import check_name, format_address, is_certified, reason, unusable
 from eraft.net.ports.exposure import is_encrypted, is_exposed
-from eraft.node.options import PORTS, NodeOptions
+from eraft.node.options import CLIENT_PORTS, PORTS, NodeOptions
 from eraft.types import is_loopback, is_name, split_address
 
 Accept = Callable[[socket.socket], None]
@@ -21,7 +21,6 @@ Accept = Callable[[socket.socket], None]
 logger = logging.getLogger("eraft.net")
 
 _BACKLOG = 16 * 1024  # the kernel may allow less
-_OF_CLIENTS = ("client", "client_tls")
 _RETRY_S = 1.0
 
 
@@ -81,7 +80,7 @@ class Listeners:
     def _is_published(self, name: str) -> bool:
         """Return whether a port may be published at the loopback of a container's host."""
         is_given = bool(getattr(self._options, f"advertise_{name}"))
-        is_outward = name in (*_OF_CLIENTS, "http")
+        is_outward = name in (*CLIENT_PORTS, "http")
         return is_outward and is_given and is_exposed(getattr(self._options, name))
 
     def _bind(self, name: str, address: str) -> list[socket.socket]:
@@ -120,7 +119,8 @@ class Listeners:
             return local
         if is_loopback(bound) and host != "localhost" and not self._is_alone(name, address):
             return local  # the others find this machine at another address, where nothing listens
-        certificate = self._options.tls_cert if name != "client" else ""
+        is_plain = name in CLIENT_PORTS and not is_encrypted(self._options, name)
+        certificate = "" if is_plain else self._options.tls_cert
         if certificate and is_certified(certificate, bound) and not is_certified(certificate, host):
             logger.warning(
                 "%s address %s: others are told %s, as %s does not name %s: `eraft certs` makes one"
@@ -146,7 +146,7 @@ class Listeners:
             self._accepts = accepts
         max_count = limits.CLIENTS_ACCEPTED_AT_ONCE if of_clients else limits.ACCEPTED_AT_ONCE
         for name, sockets in self._bound.items():
-            if (name in _OF_CLIENTS) != of_clients:
+            if (name in CLIENT_PORTS) != of_clients:
                 continue
             for listener in sockets:
                 try:
@@ -167,7 +167,7 @@ class Listeners:
         if not refuse:
             self.start(self._accepts, of_clients=True)
             return
-        for name in _OF_CLIENTS:
+        for name in CLIENT_PORTS:
             for listener in self._bound.get(name, ()):
                 asyncio.get_running_loop().remove_reader(listener.fileno())
                 binding.stop_listening(listener)

@@ -21,6 +21,7 @@ from eraft.node.auth.authenticator import BEHIND
 from eraft.node.clients import (
     idempotent_requests,
     publish_commands,
+    sentinel_port,
     subscribe_commands,
     transaction_commands,
 )
@@ -38,7 +39,7 @@ from eraft.node.commands.statistics import NO_COMMAND
 from eraft.node.commands.wrong_mode import NOT_STANDALONE
 from eraft.node.replica.proposals import NEVER
 from eraft.node.routing import router
-from eraft.node.session.session import Session
+from eraft.node.session.session import Port, Session
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind
 from eraft.shardkv.errors import error, is_limit_error
@@ -83,6 +84,8 @@ def _on_command(connection: Connection, args: list[bytes], since_s: float = NEVE
     turn.answer_budget.left_bytes -= limits.REQUEST_WORK_BYTES
     session.last_command = NO_COMMAND
     try:
+        if session.port is Port.SENTINEL:
+            sentinel_port.check_known(args)
         if session.standalone and session.account and args[0].upper() in NOT_STANDALONE:
             raise validation.CommandError(NOT_STANDALONE[args[0].upper()])
         spec = validation.lookup(args, connection.service.router.protocol)
@@ -146,6 +149,8 @@ def _execute(connection: Connection, spec: CommandSpec, args: list[bytes], since
     elif connection.turn.scripts_wait and _runs_scripts_at_once(connection, spec, args):
         connection.hold(spec, args, since_s if since_s < connection.turn.now_s else NEVER)
         connection.resume_next_turn()
+    elif spec.kind is Kind.SUBSCRIBE and connection.session.port is Port.SENTINEL:
+        sentinel_port.subscribe(connection, spec, args, since_s)
     else:
         by_name, by_kind = _STANDALONE if connection.session.standalone else _CLUSTER
         handler = by_name.get(spec.name) or by_kind[spec.kind]

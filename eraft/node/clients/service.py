@@ -16,6 +16,7 @@ from eraft.node.commands.context import ServerContext, Usage
 from eraft.node.commands.statistics import Statistics
 from eraft.node.events.monitors import Monitors
 from eraft.node.events.node_events import NodeEvents
+from eraft.node.events.sentinel_events import SentinelEvents
 from eraft.node.events.slow_subscribers import SlowSubscribers
 from eraft.node.relay.relays import Relays
 from eraft.node.routing.availability import Availability
@@ -91,7 +92,11 @@ class Service:
             turn, router, random, host.peers, relays.channel, subscriber_counts, slow
         )
         self.events.fetcher.on_begun = self.waiting.route_soon
-        self.context.master.announce = self.events.delivery.announce
+        self.sentinel_events = SentinelEvents(turn, slow)
+        self.context.master.announcers += (
+            self.events.delivery.announce,
+            self.sentinel_events.delivery.announce,
+        )
         self.monitors = Monitors(turn, self.clients, slow)
         self.count_receivers = subscriber_counts.receivers
         self.relays = relays

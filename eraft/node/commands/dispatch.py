@@ -29,7 +29,7 @@ def execute(context: ServerContext, session: Session, args: Args) -> Any:
     session.active_s = context.turn.now_s
     spec = ALL_COMMANDS[name]
     if name in _SAME_FOR_ALL:
-        request = (session.encrypted, session.standalone, session.is_redis_py, *args)
+        request = (session.encrypted, session.standalone, session.is_redis_py, session.port, *args)
         if request not in context.answers:
             context.answers[request] = spec.function(context, session, args)
         reply = context.answers[request]

@@ -6,10 +6,10 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Final, TypeAlias
 
 from eraft import IMPL, __version__
-from eraft.node.commands import replication
+from eraft.node.commands import replication, sentinel
 from eraft.node.commands.context import ServerContext
 from eraft.node.routing.cluster_view import info_lines
-from eraft.node.session.session import Session
+from eraft.node.session.session import Port, Session
 
 REDIS_VERSION: Final = "7.0.15"
 """The version that clients are told: eraft behaves as this one does."""
@@ -26,14 +26,15 @@ Fields: TypeAlias = Mapping[str, object]
 def text(context: ServerContext, session: Session, wanted: Iterable[str]) -> bytes:
     """Return the sections `wanted`, by lower-case name; the default ones if it is empty."""
     names = set(wanted) or {"default"}
+    sections = _SENTINEL_SECTIONS if session.port is Port.SENTINEL else _SECTIONS
     if names & {"all", "everything"}:
-        names |= set(_SECTIONS)
+        names |= set(sections)
     if "default" in names:
-        names |= set(_SECTIONS) - _ON_REQUEST
+        names |= set(sections) - _ON_REQUEST
     return b"\r\n".join(
         b"# %b\r\n" % _TITLES.get(name, name.capitalize()).encode()
         + info_lines(section(context, session))
-        for name, section in _SECTIONS.items()
+        for name, section in sections.items()
         if name in names
     )
 
@@ -172,11 +173,11 @@ _NEVER: Final = (
 
 def _replication(context: ServerContext, session: Session) -> Fields:
     role = replication.role(context, session)
-    master = replication.master(context) if role != "master" else None
+    master = replication.master(context, session) if role != "master" else None
     replicas = replication.replicas(context, session)
     return {
         "role": "master" if role == "master" else "slave",
-        **(_master(master) if master is not None else {}),
+        **(_master(master, session) if master is not None else {}),
         "connected_slaves": len(replicas),
         **{
             f"slave{number}": f"ip={host},port={port},state=online,offset=0,lag=0"
@@ -192,7 +193,7 @@ def _replication(context: ServerContext, session: Session) -> Fields:
     }
 
 
-def _master(master: replication.Master) -> Fields:
+def _master(master: replication.Master, session: Session) -> Fields:
     return {
         "master_host": master.host,
         "master_port": master.port,
@@ -200,7 +201,7 @@ def _master(master: replication.Master) -> Fields:
         "master_last_io_seconds_ago": master.silent_s if master.up else -1,
         "master_sync_in_progress": 0,
         "slave_repl_offset": 0,
-        "slave_read_only": 1,
+        "slave_read_only": int(not session.standalone),
         **({} if master.up else {"master_link_down_since_seconds": master.silent_s}),
     }
 
@@ -287,4 +288,8 @@ _SECTIONS: Final[Mapping[str, Callable[[ServerContext, Session], Fields]]] = {
     "cluster": _cluster,
     "keyspace": _keyspace,
     "eraft": _eraft,
+}
+_SENTINEL_SECTIONS: Final = {
+    **{name: _SECTIONS[name] for name in ("server", "clients", "cpu", "stats")},
+    "sentinel": sentinel.info_fields,
 }

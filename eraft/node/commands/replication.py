@@ -1,7 +1,7 @@
 """WAIT and ROLE: the replicas of the groups that a node leads, in the terms of Redis.
 
 All groups of a node are one master to clients. There are no offsets: each group has a log.
-In standalone mode every node is a master without replicas.
+In standalone mode every node is a master without replicas, except at its port `sentinel_replica`.
 """
 
 from __future__ import annotations
@@ -10,11 +10,12 @@ from typing import Any, Final, NamedTuple
 
 from eraft._impl import resp
 from eraft.databases import BUCKET_OF
-from eraft.node.commands import cluster_subcommands
+from eraft.node.commands import cluster_subcommands, sentinel
 from eraft.node.commands.context import Args, ServerContext
 from eraft.node.commands.error_texts import read_timeout_ms
 from eraft.node.routing.router import Router
-from eraft.node.session.session import Session
+from eraft.node.routing.sentinel_master import client_address
+from eraft.node.session.session import Port, Session
 from eraft.shardkv.command_table.specs import CommandGroup
 from eraft.shardkv.errors import NOT_AN_INTEGER, parse_int
 from eraft.types import split_address
@@ -42,11 +43,15 @@ class Master(NamedTuple):
 
 def role(context: ServerContext, session: Session) -> str:
     """Return `master` or `replica`."""
-    return "master" if session.standalone else cluster_subcommands.view(context, session).role
+    if not session.standalone:
+        return cluster_subcommands.view(context, session).role
+    return "replica" if session.port is Port.REPLICA else "master"
 
 
-def master(context: ServerContext) -> Master | None:
+def master(context: ServerContext, session: Session) -> Master | None:
     """Return this node's master, None if it has no replica or does not know any leader."""
+    if session.standalone:
+        return _sentinel_master(context, session)
     router = context.router
     gid = min(router.groups.keys() & router.table.groups.keys(), default=0)
     node = router.table.nodes.get(router.master(gid)) if gid else None
@@ -55,6 +60,14 @@ def master(context: ServerContext) -> Master | None:
     host, port = split_address(node.client or node.client_tls)
     up = router.leader(gid, context.turn.now_s) != 0
     return Master(host, port, up, int(context.turn.now_s - router.groups[gid].leader_known_s))
+
+
+def _sentinel_master(context: ServerContext, session: Session) -> Master | None:
+    node = context.master.find_for(session)
+    if node is None:
+        return None
+    host, port = client_address(node, session.encrypted)
+    return Master(host.decode(), int(port), up=True, silent_s=0)
 
 
 def replicas(context: ServerContext, session: Session) -> list[tuple[str, int]]:
@@ -82,10 +95,12 @@ def replicas(context: ServerContext, session: Session) -> list[tuple[str, int]]:
     differs="a node that leads any group is a master. Offsets are 0",
 )
 def _role(context: ServerContext, session: Session, _args: Args) -> Any:
+    if session.port is Port.SENTINEL:
+        return [b"sentinel", sentinel.listed_names(context)]
     if role(context, session) == "master":
         shown = [[host.encode(), b"%d" % port, b"0"] for host, port in replicas(context, session)]
         return [b"master", 0, shown]
-    found = master(context)
+    found = master(context, session)
     if found is None:
         return [b"slave", b"", 0, b"none", -1]
     state, offset = (b"connected", 0) if found.up else (b"connect", -1)

@@ -8,21 +8,23 @@ from eraft import limits
 from eraft._impl import resp
 from eraft.node.commands import cluster_subcommands
 from eraft.node.commands.context import Args, ServerContext
-from eraft.node.routing.sentinel_master import client_address, has_port
-from eraft.node.session.session import Session
+from eraft.node.routing.sentinel_master import USUAL_NAME, client_address
+from eraft.node.session.session import Port, Session
 from eraft.shardkv.command_table.specs import CommandGroup
 from eraft.shardkv.errors import CommandError, error
-from eraft.types import NodeAddress, cluster_name
+from eraft.types import NodeAddress, cluster_name, split_address
 
 _sentinel = CommandGroup("sentinel", "connection", flags="noscript loading stale")
 _sentinel.container("SENTINEL", "2.8.4", "the discovery of nodes", help_since="6.2.0")
 
-_USUAL_NAME: Final = b"mymaster"
 _NO_MASTER: Final = error(b"No such master with that name")
 _QUORUM: Final = b"OK %d usable Sentinels. Quorum and failover authorization can be reached"
 _NO_QUORUM: Final = (
     b"NOQUORUM %d usable Sentinels. Not enough available Sentinels to reach the majority and"
     b" authorize a failover"
+)
+_INFO_LINE: Final = (
+    b"name=%(name)b,status=ok,address=%(ip)b:%(port)b,slaves=%(num-slaves)b,sentinels=%(all)d"
 )
 _CLUSTER_MODE: Final = error(
     b"SENTINEL is not allowed in cluster mode: use a client for Redis Cluster, or a cluster that"
@@ -58,21 +60,41 @@ def _master(context: ServerContext, session: Session, args: Args) -> Any:
     differs="these are `mymaster` and the name of the cluster",
 )
 def _masters(context: ServerContext, session: Session, _args: Args) -> Any:
-    names = dict.fromkeys((_USUAL_NAME, cluster_name(context.cluster_id).encode()))
-    return [it for name in names if (it := _describe_master(context, session, name))]
+    return [
+        it for name in listed_names(context) if (it := _describe_master(context, session, name))
+    ]
 
 
 @_sentinel.local("SENTINEL SENTINELS master-name", "2.8.4", "Describes the other nodes")
 def _sentinels(context: ServerContext, session: Session, _args: Args) -> Any:
     _check_mode(session)
-    return [_describe(context, session, node, b"sentinel") for node in _others(context, session)]
+    others = _sentinel_addresses(context, session).items()
+    return [_describe(context, session, *it, b"sentinel") for it in others]
 
 
-@_sentinel.local("SENTINEL SLAVES master-name", "2.8.0", "Returns nothing: each node is a master")
-@_sentinel.local("SENTINEL REPLICAS master-name", "5.0.0", "Returns nothing: each node is a master")
-def _replicas(_context: ServerContext, session: Session, _args: Args) -> Any:
-    _check_mode(session)
-    return []
+_REPLICAS: Final = "Describes the nodes that have the port `sentinel_replica`"
+
+
+@_sentinel.local("SENTINEL SLAVES master-name", "2.8.0", _REPLICAS)
+@_sentinel.local("SENTINEL REPLICAS master-name", "5.0.0", _REPLICAS)
+def _replicas(context: ServerContext, session: Session, args: Args) -> Any:
+    master = _find(context, session, args[2])
+    if master is None:
+        return []
+    host, port = client_address(master, session.encrypted)
+    fields = {
+        b"role-reported": b"slave",
+        b"master-link-status": b"ok",
+        b"master-host": host,
+        b"master-port": port,
+        b"slave-priority": b"100",
+        b"slave-repl-offset": b"0",
+    }
+    return [
+        _describe(context, session, node_id, address, b"slave")
+        | {b"name": address.encode(), **fields}
+        for node_id, address in _addresses(context, session, Port.REPLICA).items()
+    ]
 
 
 @_sentinel.local(
@@ -109,34 +131,67 @@ def _find(context: ServerContext, session: Session, name: bytes) -> NodeAddress 
     if len(name) > limits.CLIENT_NAME_BYTES:
         return None
     context.master.note_name(name)
-    master = context.master.find()
-    return None if master is None else context.master.for_client(master, session)
+    return context.master.find_for(session)
 
 
-def _others(context: ServerContext, session: Session) -> list[NodeAddress]:
-    router = context.router
-    nodes = (node for it, node in sorted(router.table.nodes.items()) if it != router.node_id)
-    return [node for node in nodes if has_port(node, session)]
+def _addresses(context: ServerContext, session: Session, port: Port) -> dict[int, str]:
+    """Return the addresses of one port by node, if it speaks TLS just as the client does."""
+    found = {}
+    for node_id, node in sorted(context.router.table.nodes.items()):
+        if port is Port.CLIENT:
+            found[node_id] = node.client_tls if session.encrypted else node.client
+        elif bool(node.client) != session.encrypted:  # see `is_encrypted`
+            found[node_id] = getattr(context.master_choice.standing(node_id), port.value)
+    return {node_id: address for node_id, address in found.items() if address}
+
+
+def _sentinel_addresses(context: ServerContext, session: Session) -> dict[int, str]:
+    """Return where the other nodes answer as sentinels, in the way that this one does."""
+    port = Port.SENTINEL if session.port is Port.SENTINEL else Port.CLIENT
+    found = _addresses(context, session, port)
+    found.pop(context.router.node_id, None)
+    return found
 
 
 def _describe_master(context: ServerContext, session: Session, name: bytes) -> dict[bytes, bytes]:
     """Return the fields of the master, none if no node is up."""
-    master, others = _find(context, session, name), len(_others(context, session))
+    master = _find(context, session, name)
     if master is None:
         return {}
-    return _describe(context, session, master, b"master") | {
+    address = master.client_tls if session.encrypted else master.client
+    return _describe(context, session, master.node_id, address, b"master") | {
         b"name": name,
         b"role-reported": b"master",
-        b"num-slaves": b"0",
-        b"num-other-sentinels": b"%d" % others,
+        b"num-slaves": b"%d" % len(_addresses(context, session, Port.REPLICA)),
+        b"num-other-sentinels": b"%d" % len(_sentinel_addresses(context, session)),
         b"quorum": b"%d" % context.master.quorum,
     }
 
 
 def _describe(
-    context: ServerContext, session: Session, node: NodeAddress, role: bytes
+    context: ServerContext, session: Session, node_id: int, address: str, role: bytes
 ) -> dict[bytes, bytes]:
-    host, port = client_address(node, session.encrypted)
-    name = _id_of(context, session, node.node_id)
-    flags = role if context.availability.is_up(node.node_id) else b"s_down,%b,disconnected" % role
-    return {b"name": name, b"ip": host, b"port": port, b"runid": name, b"flags": flags}
+    (host, port), name = split_address(address), _id_of(context, session, node_id)
+    return {
+        b"name": name,
+        b"ip": host.encode(),
+        b"port": b"%d" % port,
+        b"runid": name,
+        b"flags": role if context.availability.is_up(node_id) else b"s_down,%b,disconnected" % role,
+    }
+
+
+def listed_names(context: ServerContext) -> list[bytes]:
+    """Return the names under which the master is listed."""
+    return list(dict.fromkeys((USUAL_NAME, cluster_name(context.cluster_id).encode())))
+
+
+def info_fields(context: ServerContext, session: Session) -> dict[str, object]:
+    """Return the section of INFO that only a sentinel has."""
+    masters = _masters(context, session, []) if session.standalone else []
+    return {"sentinel_masters": len(masters), "sentinel_tilt": 0} | {
+        f"master{number}": (
+            _INFO_LINE % {**it, b"all": int(it[b"num-other-sentinels"]) + 1}
+        ).decode()
+        for number, it in enumerate(masters)
+    }

@@ -1,11 +1,14 @@
 """The other nodes, as this node knows them."""
 
 from dataclasses import dataclass
+from functools import partial
 from typing import Annotated, NamedTuple
 
 from eraft import limits
 from eraft.node.peers.node_load import UNKNOWN, LoadStats
-from eraft.schema import U32, U63, array, whole
+from eraft.schema import U32, U63, address, array, whole
+
+_Address = Annotated[str, partial(address, optional=True)]
 
 
 class Reach(NamedTuple):
@@ -26,6 +29,9 @@ class Standing(NamedTuple):
     """Whether it refuses clients."""
     is_unfit: bool = False
     """Whether another node has fewer broken links."""
+    sentinel: _Address = ""
+    """The address of its sentinel port, "" if it has none."""
+    sentinel_replica: _Address = ""
 
 
 @dataclass(slots=True)

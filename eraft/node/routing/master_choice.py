@@ -63,6 +63,10 @@ class MasterChoice:
         """The nodes that take clients, as far as this one knows."""
         return list(filter(self._availability.is_up, self._router.table.nodes))
 
+    def advertise(self, sentinel: str, sentinel_replica: str) -> None:
+        """Set the addresses of this node's ports for the clients of Sentinel."""
+        self.own = self.own._replace(sentinel=sentinel, sentinel_replica=sentinel_replica)
+
     def standing(self, node_id: int) -> Standing:
         """Return the last known standing of a node."""
         if node_id == self._router.node_id:

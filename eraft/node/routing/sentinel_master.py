@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
+from typing import Final
 
 from eraft import limits
 from eraft.node.routing.master_choice import MasterChoice
@@ -11,13 +12,15 @@ from eraft.node.routing.router import Router
 from eraft.node.session.session import Session
 from eraft.types import NodeAddress, split_address
 
+USUAL_NAME: Final = b"mymaster"
+
 
 class SentinelMaster:
     """The master that this node names."""
 
     def __init__(self, router: Router, choice: MasterChoice) -> None:
-        self.announce: Callable[[bytes, Callable[[Session], bytes]], None] = lambda *_: None
-        """Publishes on a channel, to the subscribers of this node."""
+        self.announcers: list[Callable[[bytes, Callable[[Session], bytes]], None]] = []
+        """Each publishes on a channel, to some subscribers of this node."""
         self.names: dict[bytes, None] = {}
         """The names by which clients have asked for it, the most recent one last."""
         self._router = router
@@ -52,33 +55,39 @@ class SentinelMaster:
         if self._chosen is not None:
             self.find()
 
-    def for_client(self, master: NodeAddress, session: Session) -> NodeAddress | None:
+    def find_for(self, session: Session) -> NodeAddress | None:
+        """Return the master as it is named to a client."""
+        master = self.find()
+        return master and self._for_client(master, session)
+
+    def _for_client(self, master: NodeAddress, session: Session) -> NodeAddress | None:
         """Return the master, or this node if only it has the client's kind of port."""
         own = self._router.table.nodes.get(self._router.node_id)
-        return next((it for it in (master, own) if it and has_port(it, session)), None)
+        return next((it for it in (master, own) if it and _has_port(it, session)), None)
 
     def _publish(self, channel: bytes, message: Callable[[bytes, Session], bytes]) -> None:
         for name in self.names:
-            self.announce(channel, partial(message, name))
+            for announce in self.announcers:
+                announce(channel, partial(message, name))
 
     def _down(
         self, old: NodeAddress, new: NodeAddress, suffix: bytes, name: bytes, session: Session
     ) -> bytes:
         """Return the message that the master is down, for a subscriber that hears of the switch."""
-        if not has_port(old, session) or not self._switch(old, new, name, session):
+        if not _has_port(old, session) or not self._switch(old, new, name, session):
             return b""
         return b" ".join((b"master", name, *client_address(old, session.encrypted))) + suffix
 
     def _switch(self, old: NodeAddress, new: NodeAddress, name: bytes, session: Session) -> bytes:
         """Return the message for a subscriber, empty if it has no other master to go to."""
-        before, after = self.for_client(old, session), self.for_client(new, session)
+        before, after = self._for_client(old, session), self._for_client(new, session)
         if before is None or after is None or before == after:
             return b""
         tls = session.encrypted
         return b" ".join((name, *client_address(before, tls), *client_address(after, tls)))
 
 
-def has_port(node: NodeAddress, session: Session) -> bool:
+def _has_port(node: NodeAddress, session: Session) -> bool:
     """Return whether a node takes this kind of client: nodes get TLS one after the other."""
     return bool(node.client_tls if session.encrypted else node.client)
 

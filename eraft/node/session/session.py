@@ -21,6 +21,15 @@ class ReplyMode(Enum):
     """The next command gets no reply, those after it do."""
 
 
+class Port(Enum):
+    """The role in which a node appears to a connection. The values are names of settings."""
+
+    CLIENT = "client"
+    SENTINEL = "sentinel"
+    REPLICA = "sentinel_replica"
+    """Serves as CLIENT does, but tells the role of a replica: clients of Sentinel check that."""
+
+
 class BlockedCommand(Protocol):
     """The command that a connection is blocked on, whose class lies above."""
 
@@ -71,6 +80,7 @@ class Session(shared_state.SessionBase):
     closing: bool = False
     encrypted: bool = False
     """Whether the client speaks TLS: then redirections name the ports for TLS."""
+    port: Port = Port.CLIENT
     account: Account | None = None
     """The user that the connection acts for, None if it may do nothing yet."""
     transaction: Transaction | None = None
@@ -105,6 +115,7 @@ class Session(shared_state.SessionBase):
     def allows_fast_path(self) -> bool:
         """Whether all commands are executed and answered, as the fast path assumes."""
         is_free = self.account is not None and not self.barriers
+        is_free = is_free and self.port is not Port.SENTINEL
         return is_free and self.reply_mode is ReplyMode.ON and not self.only_listens
 
     @property
@@ -136,6 +147,8 @@ class Session(shared_state.SessionBase):
     @property
     def mode(self) -> str:
         """The kind of Redis that the client sees."""
+        if self.port is Port.SENTINEL:
+            return "sentinel"
         return STANDALONE if self.standalone else CLUSTER
 
     @property

@@ -63,7 +63,7 @@ def lookup(args: list[bytes], protocol: int = PROTOCOL) -> CommandSpec:
     """
     spec = COMMANDS.get(args[0].upper())
     if spec is None:
-        raise CommandError(_unknown(args))
+        raise CommandError(unknown(args))
     if len(args) > 1 and spec.contains:
         subcommand = ALL_COMMANDS.get(spec.name + b"|" + args[1].upper())
         if subcommand is None:
@@ -71,7 +71,7 @@ def lookup(args: list[bytes], protocol: int = PROTOCOL) -> CommandSpec:
             raise CommandError(error(b"unknown subcommand '%b'. Try %b HELP." % (text, spec.name)))
         spec = subcommand
     if spec.protocol > protocol:
-        raise CommandError(_unknown(args))
+        raise CommandError(unknown(args))
     if not spec.accepts(len(args)):
         raise CommandError(wrong_arity(spec.name), spec.name)
     if spec.kind is Kind.LOCAL and len(args) > limits.SERVER_COMMAND_ARGS:
@@ -153,7 +153,8 @@ def bucket_of_command(spec: CommandSpec, args: list[bytes]) -> int:
     return hashing.bucket_of(spec.key_of(args))
 
 
-def _unknown(args: list[bytes]) -> resp.ReplyError:
+def unknown(args: list[bytes]) -> resp.ReplyError:
+    """Return the error for a command that does not exist."""
     shown = b""
     for arg in args[1:]:
         if len(shown) >= _SHOWN_CHARS:

@@ -196,3 +196,13 @@ def test_a_machine_that_has_data_only_warns_of_its_zone(tmp_path, caplog):
     flags = "--machine", "m1", "--machines", "m1=127.0.0.1", "--data-dir", str(tmp_path)
     assert settings(*flags, "--zone", "Room 1").node_settings["zone"] == "Room 1"
     assert "--zone: only letters, digits" in caplog.text
+
+
+def test_sentinel_ports_lie_above_those_of_clients_also_behind_nat() -> None:
+    flags = "--machine=m", "--machines=m=127.0.0.1", "--data-dir=d"
+    assert "sentinel" not in settings(*flags).node(5, 1)
+    node = settings(*flags, "--sentinel-ports", "--advertise-client=out.example:7000").node(5, 1)
+    assert (node["sentinel"], node["sentinel_replica"]) == ("127.0.0.1:9380", "127.0.0.1:10380")
+    assert node["advertise_sentinel"] == "out.example:10001"
+    with pytest.raises(ConfigError, match="--sentinel-ports needs the ports above"):
+        settings(*flags, "--sentinel-ports", "--advertise-client=out.example:62000")

@@ -19,7 +19,7 @@ const dnsLookup = (address, callback) => callback(null, address);
 const redisOptions = { tls: { ca: ca && fs.readFileSync(ca) }, password: process.env.CLIENT_PASSWORD };
 const name = process.env.CLIENT_MASTER;
 const client = name
-  ? new Redis({ sentinels: nodes, name })
+  ? new Redis({ sentinels: nodes, name, role: process.env.CLIENT_ROLE ?? "master" })
   : new Cluster(nodes, ca ? { dnsLookup, redisOptions } : {});
 // Without a listener ioredis prints each failed connection.
 client.on("error", () => {});

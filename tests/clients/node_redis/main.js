@@ -7,7 +7,7 @@
 
 const fs = require("node:fs");
 const readline = require("node:readline");
-const { createCluster } = require("redis");
+const { createCluster, createSentinel } = require("redis");
 
 const ca = process.env.CLIENT_TLS_CA;
 const scheme = ca ? "rediss" : "redis";
@@ -16,13 +16,21 @@ const defaults = ca && {
   socket: { tls: true, ca: fs.readFileSync(ca) },
   password: process.env.CLIENT_PASSWORD,
 };
-const cluster = createCluster(ca ? { rootNodes, defaults } : { rootNodes });
+const name = process.env.CLIENT_MASTER;
+const sentinelRootNodes = process.argv.slice(2).map((address) => {
+  const [host, port] = address.split(":");
+  return { host, port: Number(port) };
+});
+const client = name
+  ? createSentinel({ name, sentinelRootNodes })
+  : createCluster(ca ? { rootNodes, defaults } : { rootNodes });
 // Without a listener an error ends the process.
-cluster.on("error", () => {});
+client.on("error", () => {});
 
 async function execute(command) {
   try {
-    return [await cluster.sendCommand(command[1], command[0] === "GET", command), null];
+    const route = [...(name ? [] : [command[1]]), command[0] === "GET"];
+    return [await client.sendCommand(...route, command), null];
   } catch (error) {
     return [null, String(error)];
   }
@@ -35,7 +43,7 @@ async function answer(line) {
   process.stdout.write(JSON.stringify([id, replies]) + "\n");
 }
 
-cluster.connect().then(() => {
+client.connect().then(() => {
   const input = readline.createInterface({ input: process.stdin });
   input.on("line", answer);
   input.on("close", () => process.exit(0));
