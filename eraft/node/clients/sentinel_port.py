@@ -42,10 +42,11 @@ def subscribe(
         raise CommandError(error(_TOO_MANY % limits.SENTINEL_SUBSCRIPTIONS))
     context.add_work(len(names) * limits.REQUEST_WORK_BYTES)
     if is_leaving:
-        subscriptions.unsubscribe(connection, scope, names or list(own[scope] if own else ()))
+        names = names or list(own[scope] if own else ())
+        subscriptions.unsubscribe(subscriptions.subscriber_of(connection), scope, names, None)
         return
     pubsub.check_names(scope, names)
-    subscriptions.subscribe(connection, scope, names)
+    subscriptions.subscribe(subscriptions.subscriber_of(connection), scope, names, None)
     if not context.master.names:  # clients listen at all sentinels, but may ask only one
         context.master.note_name(USUAL_NAME)
         context.master.find()

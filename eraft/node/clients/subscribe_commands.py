@@ -10,7 +10,7 @@ from eraft._impl import hashing
 from eraft.node.clients.connection import Connection
 from eraft.node.events.subscriptions import ALL_GROUPS, Groups
 from eraft.node.routing import router
-from eraft.node.session.session import ReplyMode, Session
+from eraft.node.session.session import Port, ReplyMode, Session
 from eraft.shardkv import pubsub
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind
@@ -58,7 +58,7 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
             _hold(connection, spec, args, since_s, groups)
             return
         with events.barriers.opened(connection, groups) as barrier:
-            events.subscriptions.subscribe(barrier, scope, now)
+            events.subscriptions.subscribe(barrier.subscriber, scope, now, barrier)
     connection.turn.answer_budget.left_bytes -= len(now) * limits.REQUEST_WORK_BYTES
     if connection.closed:
         return
@@ -76,7 +76,8 @@ def hold_for_messages(connection: Connection, spec: CommandSpec, args: list[byte
 
     The last two come again when the subscriptions have ended at that barrier.
     """
-    if not connection.session.subscriptions or spec.name not in _ALLOWED:
+    session = connection.session
+    if not session.subscriptions or spec.name not in _ALLOWED or session.port is Port.SENTINEL:
         return False
     if _hold_for_earlier(connection, spec, args):
         return True

@@ -182,9 +182,10 @@ class Subscriptions:
             client.session.subscriptions = subscriber.names
         return subscriber
 
-    def subscribe(self, barrier: Barrier, scope: Scope, names: list[bytes]) -> None:
-        """Add and confirm subscriptions; CommandError if there is no room for all of them."""
-        subscriber = barrier.subscriber
+    def subscribe(
+        self, subscriber: Subscriber, scope: Scope, names: list[bytes], barrier: Barrier | None
+    ) -> None:
+        """Add and confirm subscriptions at a barrier or at once; CommandError without room."""
         own, table = subscriber.names[scope], self.tables[scope]
         self._check_room(scope, [name for name in names if name not in own])
         for name in names:
