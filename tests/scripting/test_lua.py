@@ -98,7 +98,8 @@ def test_scripts_run_with_a_lupa_that_cannot_load_c_functions(
         run(lua, "while true do end")
 
 
-def test_many_and_large_values_pass_both_ways() -> None:
+def test_many_and_large_values_pass_both_ways(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(limits, "SCRIPT_TIME_S", 10)
     lua = Lua()
     many = [b"%d" % n for n in range(10_000)]
     assert run(lua, "return ARGV", *many) == many

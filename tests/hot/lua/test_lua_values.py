@@ -46,6 +46,7 @@ def use_twin(monkeypatch, name):
 @pytest.fixture
 def same_reply(monkeypatch):
     """A function that runs a script with both twins, and returns the reply that they agree on."""
+    monkeypatch.setattr("eraft.limits.SCRIPT_TIME_S", 10)  # sanitizers make scripts slow
     runtimes = {name: runtime.Lua() for name in ("cython", "python")}
 
     def reply(name, source, args):
