@@ -13,7 +13,7 @@ from eraft._core.client.row_finder cimport RowFinder
 from eraft._core.client.write_batch cimport WriteBatch, row_key
 from eraft._core.kv.handler_table cimport Command, find_command, read_args
 from eraft._core.kv.key_cursor cimport Key
-from eraft._core.kv.row_codec cimport Bulk, bulk_of, new_key
+from eraft._core.kv.row_codec cimport Bulk, new_key
 from eraft._core.wire.checksum_h cimport eraft_bucket, eraft_checksum_init
 from eraft._core.wire.reply_codec cimport encode as encode_kept
 
@@ -169,8 +169,3 @@ cdef bint _may_be_large(WriteBatch batch, const Bulk *key) except -1:
     return batch.large_rows is None or (len(batch.large_rows) > 0 and row_key(
         batch, eraft_bucket(key.data, <size_t>key.size), key.data, key.size
     ) in batch.large_rows)
-
-
-def may_be_large(WriteBatch batch not None, bytes key not None):
-    cdef Bulk name = bulk_of(key)
-    return _may_be_large(batch, &name)

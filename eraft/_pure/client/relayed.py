@@ -14,7 +14,7 @@ from eraft._pure.kv.apply import Rows, read_command
 from eraft._pure.kv.row_codec import data_key
 from eraft.errors import InvariantViolation
 
-__all__ = ["Scanner", "may_be_large"]
+__all__ = ["Scanner"]
 
 
 class Scanner:
@@ -40,10 +40,10 @@ class Scanner:
             if call.shape and call.shape not in MISSING_KEY_REPLIES:
                 break
             if call.returns_value:
-                if values >= max_values or may_be_large(batch, call.keys[0]):
+                if values >= max_values or _may_be_large(batch, call.keys[0]):
                     break
                 values += 1
-            elif call.copies and (b"v" in call.command.kinds or may_be_large(batch, call.keys[0])):
+            elif call.copies and (b"v" in call.command.kinds or _may_be_large(batch, call.keys[0])):
                 break
             self.offset = end
             self.count += 1
@@ -81,6 +81,6 @@ class Scanner:
                 yield call, end
 
 
-def may_be_large(batch: WriteBatch, key: bytes) -> bool:
+def _may_be_large(batch: WriteBatch, key: bytes) -> bool:
     """Return whether a key may have a large value, as far as its group's write batch knows."""
     return batch.large_rows is None or data_key(batch.prefix, key) in batch.large_rows

@@ -21,7 +21,6 @@ from eraft.shardkv.command_table.specs import Kind, spec_of
 _KINDS: Final = (Kind.READ, Kind.WRITE)
 _AS_ARGS: Final = 4
 _EXEC_ARGS: Final = 4
-_LIST_POPS: Final = frozenset((b"BLPOP", b"BRPOP", b"BLMOVE", b"BRPOPLPUSH"))
 
 
 class Admission:
@@ -55,10 +54,7 @@ class Admission:
             if is_full:
                 break
             args = checks.read_next(scanner, commands)
-            if args[0] in _LIST_POPS and self._is_cheap_pop(commands[end : scanner.offset]):
-                checker.arguments += len(args)
-                self._left_bytes -= self._value_bytes
-            elif not self._add(args, checker, end == 0):
+            if not self._add(args, checker, end == 0):
                 break
             self.count += 1
             self._skip_cheap(scanner)
@@ -99,13 +95,6 @@ class Admission:
         values = scanner.skip_cheap(self._shard.batch, limits.TRANSACTION_VALUES)
         self._left_bytes -= values * self._value_bytes
         return scanner.offset == len(args[3])
-
-    def _is_cheap_pop(self, command: bytes) -> bool:
-        """Return whether a blocking pop is cheap by the rule of RPOP."""
-        for key, _ in checks.read_blocking(command, self._tag).conditions:
-            if relayed.may_be_large(self._shard.batch, key):
-                return False
-        return True
 
     def _note_growth(self, args: list[bytes], cost_bytes: int, copies: bool) -> None:
         """Let the estimates for later commands, also of other fronts, know what a write makes."""

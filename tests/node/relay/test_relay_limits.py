@@ -7,7 +7,6 @@ from eraft._impl import frames, reply_codec
 from eraft.errors import ProtocolError
 from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import READS, WRITES, Answer
-from eraft.node.relay_leader.batch_admission import Admission
 from eraft.node.relay_leader.checks import Checker
 from eraft.shardkv import batches
 from eraft.shardkv.command_table.specs import Kind
@@ -155,17 +154,6 @@ def test_no_key_of_a_wait_that_has_ended_counts_for_the_limit(ask, monkeypatch):
     monkeypatch.setattr(limits, "WAITED_KEYS", 2)
     for _ in range(2):
         assert ask("BLPOP a b 0.2") == b"*-1\r\n"
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    ("limit", "per_pop"),
-    [("RELAY_RESERVED_BYTES", limits.CACHED_ROW_BYTES), ("RELAY_CHECKED_ARGS", 3)],
-)
-def test_cheap_pops_count_against_the_limits_of_a_batch(world, monkeypatch, limit, per_pop):
-    monkeypatch.setattr(limits, limit, 2 * per_pop)
-    pops = 3 * encoded(b"BRPOP", b"{db0}k", b"0")
-    assert Admission(shard_of(world), b"{db0}", pops).count == 2
 
 
 def test_a_message_does_not_pass_for_a_read():

@@ -92,13 +92,6 @@ def test_a_pop_in_it_names_its_key_without_the_tag(ask, before):
     assert received.endswith(replies([b"jobs", b"c"], [b"jobs", b"a"]))
 
 
-def test_the_leader_estimates_only_pops_that_may_be_large(world, ask):
-    ask("RPUSH small x", encoded(b"RPUSH", b"large", bytes(2 * limits.CACHED_ROW_BYTES)))
-    for key, is_estimated in ((b"{db0}small", False), (b"{db0}large", True)):
-        pop = encoded(b"BRPOP", b"{db0}none", key, b"0")
-        assert bool(Admission(shard_of(world), b"{db0}", pop).cost_bytes) == is_estimated
-
-
 @pytest.mark.parametrize("count", [RELAY_COUNTED_MESSAGES, RELAY_COUNTED_MESSAGES + 1])
 def test_a_few_messages_need_no_write_set(world, count):
     sent = intercept(world, FRONT, frames.RELAY)
