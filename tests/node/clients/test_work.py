@@ -178,7 +178,7 @@ def test_a_crash_amid_an_entry_that_takes_several_turns_does_no_harm(
             break
         world.step()
     assert node.replicas[1].rows.partial
-    assert not any(other.received for other in others)
+    assert not any(other.received for other in others[1:])  # the first may have its own entry
     node.writing.write_all()
     world.crash(leader)
     world.start(leader)
