@@ -69,6 +69,7 @@ def test_a_subscriber_hears_of_a_switch_but_of_no_application() -> None:
     world.until(lambda: b":1\r\n" in client.received and b"hello" in client.received)
     assert not sentinel.received
     world.crash(old)
+    assert sentinel.ask("PING").endswith(b"pong\r\n$0\r\n\r\n")  # it waits for no group
     world.until(lambda: b"mymaster 10.0.0.%d 6379 10.0.0" % old in sentinel.received, 5)
     assert sentinel.ask("PUNSUBSCRIBE", "UNSUBSCRIBE", "PING").endswith(b":0\r\n+PONG\r\n")
 
