@@ -101,6 +101,7 @@ class TypesSimulation(Simulation):
         world = super()._open(conditions)
         if self.redeliver is not Redeliver.BLOCKING:
             world.setting_revisions += 1
+            world.until(lambda: world.nodes[1].table.opened)
             world.connect(1).send(f"CONFIG SET redeliver {self.redeliver}")
             contexts = [node.service.context for node in world.nodes.values()]
             world.until(lambda: all(it.redeliver is self.redeliver for it in contexts))
