@@ -7,11 +7,13 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
+from contextlib import nullcontext
 from functools import partial
 from pathlib import Path
 from typing import Any
 
 import pytest
+from redis import Redis
 
 import eraft
 from eraft import databases
@@ -19,7 +21,7 @@ from eraft.cli import admin
 from eraft.types import PROTOCOL
 from tests.cli.local import SEGMENT_SIZE_BYTES, WAIT_S, Local, await_no_alarms, wait_until
 
-from .workers import BACKLOG, Workers
+from .workers import BACKLOG, BlockedWorkers, Workers
 
 PREVIOUS, PREVIOUS_VERSION = "35ac6e2f", "0.7.0"
 ROOT = Path(__file__).parents[2]
@@ -116,7 +118,8 @@ def test_the_manual_upgrades_the_previous_release_under_writes(
     settings = ("--groups", 3, "--segment-size-bytes", SEGMENT_SIZE_BYTES, "--check-ticks", 5)
     run(program, "cluster", "start", *where, "--mode", mode, *settings, "--balance-interval-s", 0.2)
     workers = Workers(local, mode)
-    with workers.running():
+    blocked = BlockedWorkers(local).running() if mode == databases.STANDALONE else nullcontext()
+    with workers.running(), blocked:
         workers.wait_for_rounds(BACKLOG)
         run(program, "backup", "create", tmp_path / "backup", *where)
 
@@ -143,6 +146,8 @@ def test_the_manual_upgrades_the_previous_release_under_writes(
         assert admin.ask(local.node("n1")["admin"], "META", "QUERY")["protocol"] == PROTOCOL
         check_replicas(local, workers)
     assert {node["version"] for node in local.status()["nodes"]} == {eraft.__version__}
+    with Redis.from_url(f"redis://{local.node('n1')['client']}") as client:
+        assert client.config_get("redeliver") == {"redeliver": "never"}
     gc.collect()  # a connection that is left open fails this test, not the next one
 
 

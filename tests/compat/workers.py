@@ -3,12 +3,14 @@
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from itertools import count
+from itertools import count, product
 from threading import Event
 from typing import Any
 
 from redis import Redis, exceptions
+from redis.backoff import NoBackoff
 from redis.cluster import RedisCluster
+from redis.retry import Retry
 
 from eraft import databases
 from tests.cli.local import WAIT_S, Local, wait_until
@@ -112,3 +114,58 @@ class Workers:
                 Redis(db=queue, **options) if is_standalone else RedisCluster(**options)
             )
         return self._clients[queue]
+
+
+class BlockedWorkers(Workers):
+    """Rounds in which each database gets a job, for which a worker waits at every node."""
+
+    def __init__(self, local: Local) -> None:
+        super().__init__(local, databases.STANDALONE)
+        self._taken: list[tuple[int, int]] = []
+        self._fronts: set[int] = set()
+        """The ports at which jobs were taken."""
+        self._ending = Event()
+
+    @contextmanager
+    def running(self) -> Iterator[None]:
+        """Check in the end that each job was taken once."""
+        places = list(product(self._addresses, range(QUEUES)))
+        with ThreadPoolExecutor(len(places)) as pool:
+            takers = [
+                pool.submit(self._take, host, int(port), db) for (host, _, port), db in places
+            ]
+            try:
+                with super().running():
+                    yield
+                wait_until(self._is_drained, "the queues are empty")
+            finally:
+                self._ending.set()
+        for taker in takers:
+            taker.result()
+        print(f"{len(self._taken)} jobs taken by {len(takers)} blocked workers")
+        assert sorted(self._taken) == list(product(range(QUEUES), range(self.rounds)))
+        assert len(self._fronts) == len(self._addresses)
+
+    def _round(self, queue: int, number: int) -> None:
+        self._once(queue, "jobs", f"push {number}", "LPUSH", "jobs", number)
+
+    def _is_drained(self) -> bool:
+        host, _, port = self._addresses[0]
+        for queue in range(QUEUES):
+            with Redis(host, int(port), queue, socket_timeout=WAIT_S) as client:
+                if client.exists("jobs"):
+                    return False
+        return True
+
+    def _take(self, host: str, port: int, queue: int) -> None:
+        once = Retry(NoBackoff(), 0)
+        with Redis(host, port, queue, socket_timeout=WAIT_S, retry=once) as client:
+            while not self._ending.is_set():
+                try:
+                    if popped := client.brpop("jobs", 2):
+                        self._taken.append((queue, int(popped[1])))
+                        self._fronts.add(port)
+                except (*AWAY, exceptions.ResponseError) as error:
+                    if not isinstance(error, AWAY) and not str(error).startswith("TIMEOUT"):
+                        raise
+                    self._ending.wait(0.1)
