@@ -1,10 +1,11 @@
-"""Celery with its default settings, while the leader of its database is killed.
+"""Celery with its default settings, while first the leader is killed, and then the worker's node.
 
     eraft cluster start --dir ./try --mode standalone
     python examples/celery_failover.py ./try
 
-The program starts a worker and sends tasks, both through a node that does not lead. Celery is told
-only the URL of that node, and notices nothing but a slow reply.
+The program starts a worker at one follower, and sends tasks through the other. Of the leader's
+death Celery notices only a slow reply. Then the worker's own node hangs and dies, and the worker
+turns to its second URL. A task that was popped for it meanwhile returns after 10 seconds.
 """
 
 import json
@@ -13,6 +14,7 @@ import sys
 from pathlib import Path
 
 from celery import Celery
+from celery.result import AsyncResult
 
 TASKS = 200
 
@@ -29,42 +31,54 @@ def cluster(directory: Path, *words: str) -> bytes:
     return subprocess.check_output(command)
 
 
-def choose_nodes(directory: Path) -> tuple[str, str]:
-    """Return the name of the leader of database 0, and the URL of another node."""
+def find_nodes(directory: Path) -> dict[str, str]:
+    """Return the URLs of the nodes by name, first that of the leader of database 0."""
     status = json.loads(cluster(directory, "status", "--json"))
     if status["mode"] != "standalone":
         sys.exit("Celery needs a cluster that was made with --mode standalone")
     leader = next(group["leader"] for group in status["groups"] if 0 in group["databases"])
-    other = next(node["client"] for node in status["nodes"] if node["node_id"] != leader)
-    return f"n{leader}", f"redis://{other}/0"
+    nodes = sorted(status["nodes"], key=lambda node: node["node_id"] != leader)
+    return {f"n{node['node_id']}": f"redis://{node['client']}/0" for node in nodes}
 
 
-def start_worker(url: str) -> subprocess.Popen[bytes]:
+def start_worker(broker: str, backend: str) -> subprocess.Popen[bytes]:
     command = [sys.executable, "-m", "celery", "--quiet", "--app", app.main]
-    command += ["--broker", url, "--result-backend", url, "worker"]
+    command += ["--broker", broker, "--result-backend", backend, "worker", "--loglevel", "fatal"]
     return subprocess.Popen(command, cwd=Path(__file__).parent)
 
 
-def send_tasks(directory: Path, leader: str) -> None:
+def check(results: list[AsyncResult]) -> None:
+    assert [result.get() for result in results] == [it * it for it in range(len(results))]
+
+
+def send_tasks(directory: Path, leader: str, own: str) -> None:
     square.delay(0).get()  # waits until the worker has started
     results = [square.delay(number) for number in range(TASKS // 2)]
     cluster(directory, "kill", leader)
-    print(f"sent {len(results)} tasks, and killed the leader {leader}")
+    print(f"sent {TASKS // 2} tasks, and killed the leader {leader}")
+    cluster(directory, "restart", leader)
+    check(results)
+
+    cluster(directory, "pause", own)
     results += [square.delay(number) for number in range(TASKS // 2, TASKS)]
-    assert [result.get() for result in results] == [number * number for number in range(TASKS)]
+    cluster(directory, "kill", own)
+    print(f"sent {TASKS // 2} more, and killed the worker's own node {own}")
+    check(results)
+    cluster(directory, "restart", own)
     print(f"all {TASKS} results are right")
 
 
 def main(directory: Path) -> None:
-    leader, url = choose_nodes(directory)
-    app.conf.update(broker_url=url, result_backend=url)
-    print(f"Celery uses {url}")
-    with start_worker(url) as worker:
+    urls = find_nodes(directory)
+    leader, own, other, *_ = urls
+    app.conf.update(broker_url=urls[other], result_backend=urls[other])
+    broker = f"{urls[own]};{urls[other]}"
+    print(f"the worker uses {broker}")
+    with start_worker(broker, urls[other]) as worker:
         try:
-            send_tasks(directory, leader)
+            send_tasks(directory, leader, own)
         finally:
             worker.terminate()
-    cluster(directory, "restart", leader)
 
 
 if __name__ == "__main__":

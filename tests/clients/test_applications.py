@@ -196,4 +196,5 @@ def test_the_example_kills_the_leader_and_gets_all_results(cluster: Cluster, exa
         timeout=WAIT_S,
     )
     assert "all 200 results are right" in printed
+    assert example != EXAMPLE or "killed the worker's own node" in printed
     assert cluster.node(victim["name"])["pid"] not in (victim["pid"], None)
