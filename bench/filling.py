@@ -15,10 +15,14 @@ BATCH_KEYS, CLIENTS, PIPELINE = 65536, 16, 64
 
 
 def fill(
-    addresses: Iterable[str], keys: Iterable[bytes], value_bytes: int, *options: bytes
+    addresses: Iterable[str],
+    keys: Iterable[bytes],
+    value_bytes: int,
+    *options: bytes,
+    kind: type[Topology] = Topology,
 ) -> None:
     """SET every key to a different value. `options` are further arguments of SET."""
-    topology = Topology(addresses)
+    topology = kind(addresses)
     topology.learn()
     rng = Random(1)
     left = iter(keys)

@@ -11,10 +11,11 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import NoReturn
 
-from eraft import limits
+from eraft import databases, limits
 from tests import guard
 from tests.chaos import catch_up, costly, draining, faults, measurements, moving
 from tests.chaos.disks import Disk, MemoryDisk
@@ -72,7 +73,8 @@ def parse() -> argparse.Namespace:
     parts = parser.add_subparsers(required=True)
     for name, function, text in (
         ("run", run, "faults under load, and a check of the histories"),
-        ("moves", moving.run, "the same while buckets move, also with stock clients"),
+        ("standalone", partial(run, mode=databases.STANDALONE), "the same in standalone mode"),
+        ("moves", moving.run, "`run` while buckets move, also with stock clients"),
     ):
         runs = parts.add_parser(name, help=text)
         runs.add_argument("--seconds", type=float, default=60.0, help="least duration (default 60)")

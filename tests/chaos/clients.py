@@ -228,7 +228,7 @@ class Client(threading.Thread):
             return Refusal(b"CLUSTERDOWN there is no connection")
         try:
             wire.send(b"".join(command(*it) for it in commands))
-            replies = receive(wire, len(commands))
+            replies = self._replies(where, len(commands))
         except OSError:
             self._connections.pop(where)[0].close()
             return Refusal(UNKNOWN[1:])
@@ -244,12 +244,15 @@ class Client(threading.Thread):
         assert found.startswith(REFUSALS), f"{commands} is answered {found!r}"
         return found
 
+    def _replies(self, where: str, count: int) -> list[Reply]:
+        return receive(self._connections[where][0], count)
+
     def _connect(self, where: str) -> tuple[Wire, int]:
         """Return the connection to a node, and its number, which is unique among all clients."""
         if where not in self._connections:
             wire = Wire(where, CONNECT_S)
             wire.socket.settimeout(self._answer_s)
-            if self._pinned and wire.ask("READONLY") != b"+OK\r\n":
+            if self._pinned and not self._load.is_standalone and wire.ask("READONLY") != b"+OK\r\n":
                 wire.close()
                 raise ConnectionRefusedError("the node is new, and does not know the users yet")
             self._opened += 1

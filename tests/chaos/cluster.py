@@ -8,7 +8,9 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
 
-from eraft import limits
+from redis import Redis
+
+from eraft import databases, limits
 from eraft.cli import admin
 from eraft.cli.lifecycle import processes
 from eraft.cli.lifecycle.member_changes import Members
@@ -82,6 +84,13 @@ class ChaosNode(Node):
             return {}
         return {group["gid"]: group for group in found}
 
+    def connect(self) -> Redis:
+        return Redis.from_url(f"redis://{self.client}", socket_timeout=WAIT_S)
+
+    def undelivered(self) -> int:
+        with self.connect() as client:
+            return int(client.info("clients")["tickets_undelivered"])
+
     def end(self) -> None:
         """Kill the process if it still runs, and wait for its end."""
         if self.running:
@@ -96,7 +105,10 @@ class ChaosCluster:
     Afterwards only the files in its directory are left.
     """
 
-    def __init__(self, directory: Path, *flags: object, disk_bytes: int = DISK_BYTES) -> None:
+    def __init__(
+        self, directory: Path, *flags: object, disk_bytes: int = DISK_BYTES, mode: str = "cluster"
+    ) -> None:
+        self.mode = mode
         self.directory = directory
         self._flags = [str(flag) for flag in flags]
         self._disk_bytes = disk_bytes
@@ -132,6 +144,8 @@ class ChaosCluster:
         where = self.nodes[0].admin
         for gid in GROUPS:
             wait_until(lambda gid=gid: joined(where, gid, list(founding)), f"group {gid} joins")
+        if self.mode == databases.STANDALONE:
+            admin.ask(where, "META", "MODE", self.mode)
         admin.ask(where, "META", "OPEN")
         self.wait_healthy()
 
@@ -168,6 +182,10 @@ class ChaosCluster:
                 f"all replicas of group {gid} have applied entry {commit}",
             )
         wait_until(self._owned, "all buckets are owned")
+
+    def wait_delivered(self) -> None:
+        """Wait until each popped element is confirmed, or has returned to its key."""
+        wait_until(lambda: not any(it.undelivered() for it in self.nodes), "no ticket has a job")
 
     def _owned(self) -> bool:
         return sum(it["buckets"] or 0 for it in self.nodes[0].groups().values()) == BUCKETS

@@ -231,7 +231,8 @@ def left_behind(target: Target) -> Iterator[None]:
     victim = target.victim
     victim.kill()
     said = len(victim.text())
-    fill([node.client for node in target.others], LEFT_BEHIND_BYTES // VALUE_BYTES)
+    addresses = [node.client for node in target.others]
+    fill(addresses, LEFT_BEHIND_BYTES // VALUE_BYTES, mode=target.cluster.mode)
     yield
     victim.start()
     victim.wait_text(": a snapshot as of entry ", said)
@@ -325,3 +326,11 @@ ALL: list[Fault] = [
     *CUTS,
 ]
 WITH_CUTS: list[Fault] = [kill, kill_all, stop, pause, power_cut, power_cut_all, full_disk]
+
+
+def failed_nodes(fault: Fault, target: Target, *, is_alone: bool = True) -> list[str]:
+    """Return the client addresses of the nodes that a fault may keep from confirming a reply."""
+    if fault is answers_lost or (fault is stop and is_alone):
+        return []
+    hits_others = fault in (kill_all, power_cut_all, two_full_disks, one_link)
+    return [node.client for node in (target.cluster.nodes if hits_others else [target.victim])]

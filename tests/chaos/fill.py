@@ -6,6 +6,8 @@ import itertools
 from collections.abc import Iterable, Iterator
 
 from bench import filling
+from eraft import databases
+from eraft.cli.benchmark.load_generator import StandaloneTopology, Topology
 from tests.chaos.clients import group_of
 
 VALUE_BYTES = 1024
@@ -19,6 +21,9 @@ def keys_of(gid: int | None) -> Iterator[bytes]:
             yield key.encode()
 
 
-def fill(addresses: Iterable[str], count: int, gid: int | None = None) -> None:
+def fill(
+    addresses: Iterable[str], count: int, gid: int | None = None, mode: str = "cluster"
+) -> None:
     """Write `count` keys in pipelines, each with a different value of VALUE_BYTES."""
-    filling.fill(addresses, itertools.islice(keys_of(gid), count), VALUE_BYTES)
+    kind = StandaloneTopology if mode == databases.STANDALONE else Topology
+    filling.fill(addresses, itertools.islice(keys_of(gid), count), VALUE_BYTES, kind=kind)

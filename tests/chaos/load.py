@@ -15,7 +15,7 @@ from tests.chaos.cluster import GROUPS
 from tests.chaos.composed import BUNDLE, BUNDLE_OPERATIONS, ComposedClient
 from tests.chaos.counting import COUNTER, CountingClient
 from tests.chaos.pipelining import ALL_KEYS, PIPELINED, PIPELINED_OPERATIONS, PipeliningClient
-from tests.chaos.queues import KINDS, QUEUE_CLIENTS, QueueClient
+from tests.chaos.queues import KINDS, QUEUE_CLIENTS, Outage, QueueClient
 from tests.cli.local import wait_until
 from tests.linear.checker import Operation
 
@@ -44,12 +44,15 @@ class Load:
         keys: int = KEYS,
         others: Iterable[type[Client]] = (),
         name: str = "",
+        *,
+        is_standalone: bool = False,
     ) -> None:
         """Prepare the clients: so many for single commands, and `others`.
 
         `name` tells the keys of pipelining clients from those of an earlier load.
         """
         self.addresses = addresses
+        self.is_standalone = is_standalone
         self.seed = seed
         self.enter = enter
         self.keys = Keys(keys)
@@ -58,6 +61,9 @@ class Load:
         self.counters = Keys(fewer, "once.", (COUNTER,))
         self.pipelined = Keys(fewer, name, (PIPELINED,), PIPELINED_OPERATIONS)
         self.queues = [kind() for kind in KINDS]
+        self.outages: list[Outage] = []
+        self.repeats = 0
+        """How often a job has come back; known after `check_queues`."""
         self.stopping = threading.Event()
         # Every fourth client only reads. These are pinned to the nodes in turn.
         pinned = itertools.cycle(addresses)
@@ -119,6 +125,10 @@ class Load:
         )
         assert not self.failure, self.failure
 
+    def note_outage(self, nodes: Iterable[str], began_s: float) -> None:
+        """Note that the nodes at these addresses have failed, and have recovered by now."""
+        self.outages.append(Outage(frozenset(nodes), began_s, time.monotonic()))
+
     def histories(self) -> dict[str, list[Operation]]:
         """Return the operations of all clients by key, with a last read of each key.
 
@@ -144,17 +154,19 @@ class Load:
     def check_queues(self) -> tuple[Counter[str], list[str]]:
         """Return the number of delivered jobs by queue, and what is wrong with the queues.
 
-        Call this after the clients have ended and everything is repaired.
+        Call this after the clients have ended, everything is repaired, and no ticket has a job.
         """
         reader = QueueClient(self, 0)
         reader.stopping = threading.Event()
-        violations = [
-            f"the queue with {queue.name} has {found}"
-            for queue in self.queues
-            for found in queue.ledger.violations(queue.kept(partial(reader.insist, queue)))
-        ]
+        jobs, violations = Counter[str](), []
+        for queue in self.queues:
+            kept = queue.kept(partial(reader.insist, queue))
+            jobs[queue.name] = len(queue.ledger.deliveries)
+            self.repeats += queue.ledger.repeats(kept).total()
+            wrong = queue.ledger.violations(kept, self.outages if queue.returns_jobs else ())
+            violations += [f"the queue with {queue.name} has {it}" for it in wrong]
         reader.close()
-        return Counter({it.name: len(it.ledger.delivered) for it in self.queues}), violations
+        return jobs, violations
 
 
 def lost(histories: dict[str, list[Operation]]) -> int:

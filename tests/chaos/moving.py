@@ -140,6 +140,7 @@ def run(directory: Path, seed: int, length_s: float, wanted: list[Fault]) -> Rep
             elapsed_s = time.monotonic() - started_s
             cluster.wait_healthy()
             histories = raw.histories()
+            cluster.wait_delivered()
             jobs, violations = raw.check_queues()
             flushed = flush_in_pipelines(raw, partial(move_and_wait, cluster, Random(seed)))
         except AssertionError:
@@ -153,6 +154,7 @@ def run(directory: Path, seed: int, length_s: float, wanted: list[Fault]) -> Rep
         lost=lost(histories),
         counts=raw.counts,
         jobs=jobs,
+        repeats=raw.repeats,
         violations=violations,
     )
     check_histories(report, histories, directory)
@@ -208,7 +210,8 @@ class Steps:
         calm = rng.random() < CALM_SHARE
         if not calm:
             self._raw.pass_time(broken_s - time.monotonic())
-            summary += f"; {self._break()}"
+            fault, failed = self._break()
+            summary += f"; {fault}"
         self._raw.wait_progress()
         cluster.ask("RATE", 0)
         cluster.wait_moved()
@@ -216,20 +219,21 @@ class Steps:
         cluster.wait_healthy()
         if not calm:
             self._broken_s.append((broken_s, time.monotonic() + SETTLE_S))
+            self._raw.note_outage(failed, broken_s)
         assert not self._stock.crash, self._stock.crash
         unexplained = [str(it) for it in self._stock.failures if not self._explained(it)]
         assert not unexplained, "\n".join([summary, *unexplained[:20]])
         return f"{summary}; all moved after {moved_s - begun_s:.1f} s"
 
-    def _break(self) -> str:
-        """Let a fault happen for a while."""
+    def _break(self) -> tuple[str, list[str]]:
+        """Let a fault happen for a while. Return a summary, and the nodes that have failed."""
         rng = self._rng
         fault = rng.choice(self._faults)
         target = Target(self._cluster, draw_victim(self._cluster, self._cluster.groups(), rng), rng)
         self.counts[fault.__name__] += 1
         with fault(target):
             self._raw.pass_time(rng.uniform(*FAULT_S))
-        return f"{fault.__name__} {target.victim.name}"
+        return f"{fault.__name__} {target.victim.name}", faults.failed_nodes(fault, target)
 
     def _explained(self, failure: Failure) -> bool:
         """Whether a fault happened during a command that failed, or its library is to blame."""

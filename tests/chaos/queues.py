@@ -1,18 +1,21 @@
 """Producers and consumers with blocking pops, and the check that each job arrives once.
 
-A push of unknown outcome is not sent again, so no job may ever be delivered twice. Only a BRPOP of
-unknown outcome may lose one: BLMOVE and a consumer group keep a job until it is confirmed.
+No acknowledged job may be lost, whatever fails. A push of unknown outcome is not sent again, so
+a job may come twice only if the node that delivered it failed just then, and never from a stream.
 """
 
 from __future__ import annotations
 
+import select
+import socket
 import time
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NamedTuple
 
 from tests.chaos.clients import BACK_OFF_S, REFUSED_S, UNKNOWN, Client, Words, group_of
+from tests.cli.local import WAIT_S
 from tests.sim.commands import Refusal, Reply
 
 PUSH_INTERVAL_S = 0.015
@@ -20,6 +23,28 @@ PUSH_INTERVAL_S = 0.015
 CREATE_GROUP = b"redis.pcall('xgroup', 'create', KEYS[1], 'group', 0, 'mkstream')"
 READ_GROUP = [b"XREADGROUP", b"GROUP", b"group", b"consumer"]
 SHOWN_JOBS = 10
+CONFIRM_S = 3.0
+"""How long a node on a busy machine may need to confirm a reply."""
+
+
+class Delivery(NamedTuple):
+    job: bytes
+    consumer: str
+    node: str
+    """The address of the node that has sent it."""
+    at_s: float
+
+
+class Outage(NamedTuple):
+    """A fault, with the addresses of the nodes that it may have kept from confirming a reply."""
+
+    nodes: frozenset[str]
+    began_s: float
+    ended_s: float
+
+    def explains(self, delivery: Delivery) -> bool:
+        in_time = self.began_s - CONFIRM_S <= delivery.at_s <= self.ended_s
+        return in_time and delivery.node in self.nodes
 
 
 @dataclass(slots=True)
@@ -29,19 +54,35 @@ class Ledger:
     sent: list[bytes] = field(default_factory=list)
     pushed: list[bytes] = field(default_factory=list)
     """The sent jobs whose push was acknowledged."""
-    delivered: list[bytes] = field(default_factory=list)
+    deliveries: list[Delivery] = field(default_factory=list)
     removed: list[bytes] = field(default_factory=list)
-    """The delivered jobs whose removal was acknowledged."""
-    unknown_pops: list[float] = field(default_factory=list)
-    """The times of pops that may have removed a job without delivering it."""
+    """The delivered jobs whose removal was answered."""
+    absent: list[bytes] = field(default_factory=list)
+    """Those of them that were not there."""
 
-    def violations(self, kept: list[bytes]) -> list[str]:
-        """Return what is wrong, if the queue has these jobs at the end."""
-        missing = set(self.pushed) - set(self.delivered) - set(kept)
+    @property
+    def delivered(self) -> list[bytes]:
+        return [it.job for it in self.deliveries]
+
+    def repeats(self, kept: list[bytes]) -> Counter[bytes]:
+        """Return how often each job has come back, if the queue has these jobs at the end."""
+        copies = Counter(self.delivered) | Counter([*self.removed, *kept])
+        return copies - Counter(copies.keys())
+
+    def violations(self, kept: list[bytes], outages: Sequence[Outage] = ()) -> list[str]:
+        """Return what is wrong. An outage excuses one repeat for each consumer at its nodes."""
+        repeats, used = self.repeats(kept), set()
+        unexcused = repeats.copy()
+        for delivery in self.deliveries:
+            for outage in outages if unexcused[delivery.job] else ():
+                if outage.explains(delivery) and (outage, delivery.consumer) not in used:
+                    used.add((outage, delivery.consumer))
+                    unexcused[delivery.job] -= 1
+                    break
         wrong = {
-            "lost": missing if len(missing) > len(self.unknown_pops) else set(),
-            "delivered twice": repeated(self.delivered),
-            "kept twice, or after their removal": repeated([*kept, *set(self.removed)]),
+            "lost": set(self.pushed) - set(self.delivered) - set(kept),
+            "twice": set(+unexcused) | repeated(kept),
+            "gone before their removal": set(self.absent) - set(repeats),
             "never sent": {*self.delivered, *kept} - set(self.sent),
         }
         return [
@@ -60,7 +101,8 @@ class ListQueue:
 
     name = "BRPOP"
     """Also the hash tag of its keys."""
-    pop_removes = True
+    returns_jobs = True
+    """Whether a job comes back if its node does not confirm the reply."""
 
     def __init__(self) -> None:
         self.ledger = Ledger()
@@ -89,7 +131,6 @@ class MovingQueue(ListQueue):
     """A list from which BLMOVE takes each job to a list of active ones."""
 
     name = "BLMOVE"
-    pop_removes = False
     active = b"{BLMOVE}active"
 
     def pop(self, timeout_s: float) -> Words:
@@ -101,14 +142,15 @@ class MovingQueue(ListQueue):
     def kept(self, ask: Callable[[list[Words]], Any]) -> list[bytes]:
         reads = [[b"LRANGE", key, b"0", b"-1"] for key in (self.key, self.active)]
         waiting, active = ask([[b"MULTI"], *reads, [b"EXEC"]])
-        return [*waiting, *active]
+        delivered = set(self.ledger.delivered)  # nobody would ever do another active job
+        return [*waiting, *(job for job in active if job in delivered)]
 
 
 class StreamQueue(ListQueue):
     """A stream with a consumer group."""
 
     name = "XREADGROUP"
-    pop_removes = False
+    returns_jobs = False
 
     def create(self) -> list[Words]:
         return [[b"EVAL", CREATE_GROUP, b"1", self.key]]
@@ -185,16 +227,28 @@ class Consumer(QueueClient):
     def take(self, queue: ListQueue) -> None:
         """Wait for a job, and remove it."""
         reply = self.request(queue, [queue.pop(self._answer_s / 2)])
-        if isinstance(reply, Refusal):
-            if queue.pop_removes and reply.startswith(UNKNOWN[1:]):
-                queue.ledger.unknown_pops.append(time.monotonic())
-        elif reply is not None:
-            job, removal = queue.delivery(reply)
-            queue.ledger.delivered.append(job)
-            count = self.request(queue, [removal]) if removal else 1
-            if not isinstance(count, Refusal):
-                assert count == 1, f"{queue.name} has {job!r} {count!r} times after its delivery"
-                queue.ledger.removed.append(job)
+        if reply is None or isinstance(reply, Refusal):
+            return
+        job, removal = queue.delivery(reply)
+        node = self._leaders[group_of(queue.name)]
+        queue.ledger.deliveries.append(Delivery(job, self.name, node, time.monotonic()))
+        count = self.request(queue, [removal]) if removal else 1
+        if not isinstance(count, Refusal):
+            assert count in (0, 1), f"{queue.name} has {job!r} {count!r} times after its delivery"
+            queue.ledger.removed.append(job)
+            if not count:
+                queue.ledger.absent.append(job)
+
+    def _replies(self, where: str, count: int) -> list[Reply]:
+        """Hang up if there is no reply in time, but still take one that the node has sent."""
+        wire, _ = self._connections[where]
+        if select.select([wire.socket], [], [], self._answer_s)[0]:
+            return super()._replies(where, count)
+        wire.socket.shutdown(socket.SHUT_WR)
+        wire.socket.settimeout(WAIT_S)
+        replies = super()._replies(where, count)
+        self._connections.pop(where)[0].close()
+        return replies
 
 
 QUEUE_CLIENTS = (Producer, Producer, *2 * len(KINDS) * [Consumer])

@@ -13,12 +13,13 @@ from functools import partial
 from pathlib import Path
 from random import Random
 
-from eraft import limits
+from eraft import databases, limits
 from tests.chaos import faults
 from tests.chaos.cluster import CLIENTS, ChaosCluster, ChaosNode
 from tests.chaos.faults import Fault, Target
 from tests.chaos.load import OTHERS, Load, lost
 from tests.chaos.pipelining import FlushingClient
+from tests.chaos.queues import QUEUE_CLIENTS
 from tests.cli.local import wait_until
 from tests.linear.checker import Operation, explain
 
@@ -53,6 +54,7 @@ class Report:
     """How many transactions, scripts and so on are among the operations."""
     jobs: Counter[str] = field(default_factory=Counter)
     """How many jobs each queue has delivered."""
+    repeats: int = 0
     violations: list[str] = field(default_factory=list)
 
     @property
@@ -67,7 +69,7 @@ class Report:
             f"unknown outcome; {self.refused} refused and sent again; lost {self.lost}; "
             f"{len(self.violations)} keys not linearizable or queues wrong\n"
             f"with several commands or a token: {listed(self.counts)}\n"
-            f"jobs delivered by blocking pops: {listed(self.jobs)}"
+            f"jobs delivered by blocking pops: {listed(self.jobs)}; {self.repeats} came back"
         )
 
 
@@ -83,27 +85,35 @@ def plan(rng: Random) -> Iterator[list[Fault]]:
         yield [rng.choice(faults.ALL)]
 
 
-def run(directory: Path, seed: int, length_s: float, wanted: list[Fault]) -> Report:
+def run(
+    directory: Path, seed: int, length_s: float, wanted: list[Fault], mode: str = "cluster"
+) -> Report:
     """Inject faults into a new cluster for `length_s` seconds, or until each has happened once.
 
-    With `wanted` only these faults happen, again and again.
+    With `wanted` only these faults happen, again and again. In standalone mode there are only
+    single commands and queues.
 
     Raises:
         AssertionError: the cluster did not recover, a fault did not happen, a client got an
             impossible reply, the run did too little, or the checker gave up.
     """
-    with ChaosCluster(directory, *FLAGS) as cluster:
+    is_standalone = mode == databases.STANDALONE
+    with ChaosCluster(directory, *FLAGS, mode=mode) as cluster:
         addresses = [node.client for node in cluster.nodes]
         enter = partial(cluster.network.enter, CLIENTS)
-        load = Load(addresses, seed, LOAD_CLIENTS, enter, others=OTHERS)
+        others = QUEUE_CLIENTS if is_standalone else OTHERS
+        load = Load(
+            addresses, seed, LOAD_CLIENTS, enter, others=others, is_standalone=is_standalone
+        )
         started_s = time.monotonic()
         try:
             counts = inject_faults(cluster, load, Random(seed), length_s, wanted)
             elapsed_s = time.monotonic() - started_s
             cluster.wait_healthy()
             histories = load.histories()
+            cluster.wait_delivered()
             jobs, violations = load.check_queues()
-            flushed = flush_in_pipelines(load, lambda: None)
+            flushed = {} if is_standalone else flush_in_pipelines(load, lambda: None)
         except AssertionError:
             print(cluster.logs())
             raise
@@ -115,6 +125,7 @@ def run(directory: Path, seed: int, length_s: float, wanted: list[Fault]) -> Rep
         lost=lost(histories),
         counts=load.counts,
         jobs=jobs,
+        repeats=load.repeats,
         violations=violations,
     )
     check_histories(report, histories, directory)
@@ -161,12 +172,13 @@ def inject(cluster: ChaosCluster, load: Load, happening: list[Fault], rng: Rando
     """Inject faults at the same time, and wait until the cluster recovers. Return a summary."""
     load.pass_time(rng.uniform(*CALM_S))
     duration_s = rng.uniform(*FAULT_S)
-    names = []
+    names, failed, began_s = [], [], time.monotonic()
     gids = cluster.groups()  # now: during the first fault, the node that is asked may be cut off
     with ExitStack() as stack:
         for fault in happening:
             target = Target(cluster, draw_victim(cluster, gids, rng), rng)
             names.append(f"{fault.__name__} {target.victim.name}")
+            failed.append(faults.failed_nodes(fault, target, is_alone=len(happening) == 1))
             stack.enter_context(fault(target))
         before = load.answered().total()
         load.pass_time(duration_s)
@@ -174,6 +186,8 @@ def inject(cluster: ChaosCluster, load: Load, happening: list[Fault], rng: Rando
     healed_s = time.monotonic()
     load.wait_progress()
     cluster.wait_healthy()
+    for nodes in failed:
+        load.note_outage(nodes, began_s)
     recovered_s = time.monotonic() - healed_s
     summary = " and ".join(names)
     return f"{summary}: {duration_s:.1f} s, {answered} answered, healthy after {recovered_s:.1f} s"

@@ -25,7 +25,7 @@ from tests.chaos.disks import Disk
 from tests.chaos.load import Load, lost
 from tests.chaos.namespaces import NAMESPACES, Network
 from tests.chaos.privileges import real
-from tests.chaos.queues import Consumer, Ledger, ListQueue, MovingQueue
+from tests.chaos.queues import Delivery, Ledger, MovingQueue, Outage
 from tests.linear.checker import Operation
 
 
@@ -255,38 +255,38 @@ def test_lost_writes_are_counted() -> None:
 
 
 @pytest.mark.parametrize(
-    ("delivered", "kept", "unknown_pops", "wrong"),
+    ("delivered", "kept", "outages", "wrong"),
     [
-        ("a", "b", 0, ""),
-        ("ab", "bc", 0, ""),
-        ("a", "", 1, ""),
-        ("a", "", 0, "1 jobs lost"),
-        ("", "", 1, "2 jobs lost"),
-        ("aba", "", 1, "1 jobs delivered twice"),
-        ("a", "bb", 0, "1 jobs kept twice, or after their removal"),
-        ("a", "ab", 0, "1 jobs kept twice, or after their removal"),
-        ("ab", "x", 0, "1 jobs never sent"),
+        ("a", "b", [], ""),
+        ("ab", "bc", [], ""),
+        ("a", "", [("own", 10)], "1 jobs lost"),
+        ("aba", "", [], "1 jobs twice"),
+        ("aba", "", [("own", 10)], ""),
+        ("aba", "", [("other", 10)], "1 jobs twice"),
+        ("aba", "", [("own", 0), ("own", 20)], "1 jobs twice"),
+        ("abab", "", [("own", 10)], "1 jobs twice"),
+        ("a", "bb", [("own", 10)], "1 jobs twice"),
+        ("a", "ab", [], "1 jobs twice"),
+        ("a", "ab", [("own", 10)], ""),
+        ("ab", "x", [], "1 jobs never sent"),
     ],
 )
 def test_a_job_that_is_lost_or_repeated_is_found(
-    delivered: str, kept: str, unknown_pops: int, wrong: str
+    delivered: str, kept: str, outages: list[tuple[str, int]], wrong: str
 ) -> None:
     def jobs(letters: str) -> list[bytes]:
         return [letter.encode() for letter in letters]
 
-    removed = jobs(delivered[:1])
-    ledger = Ledger(jobs("abc"), jobs("ab"), jobs(delivered), removed, unknown_pops * [0.0])
-    assert "".join(it.partition(":")[0] for it in ledger.violations(jobs(kept))) == wrong
+    deliveries = [Delivery(job, "consumer", "own", 10) for job in jobs(delivered)]
+    ledger = Ledger(jobs("abc"), jobs("ab"), deliveries, removed=jobs(delivered[:1]))
+    failed = [Outage(frozenset([node]), at_s, at_s + 1) for node, at_s in outages]
+    assert "".join(it.partition(":")[0] for it in ledger.violations(jobs(kept), failed)) == wrong
 
 
-@pytest.mark.parametrize(("kind", "excused"), [(ListQueue, 1), (MovingQueue, 0)])
-def test_only_a_plain_pop_of_unknown_outcome_may_lose_a_job(
-    kind: type[ListQueue], excused: int
-) -> None:
-    queue = kind()
-    with serving(b"-TRYAGAIN x\r\n", b"", kind=Consumer) as (client, _):
-        client.take(queue)
-    assert len(queue.ledger.unknown_pops) == excused
+def test_an_active_job_that_nobody_got_is_not_kept() -> None:
+    queue = MovingQueue()
+    queue.ledger.deliveries.append(Delivery(b"b", "consumer", "own", 0))
+    assert queue.kept(lambda _: [[b"a"], [b"b", b"c"]]) == [b"a", b"b"]
 
 
 def test_a_caller_reads_replies_of_all_kinds_and_follows_redirections() -> None:
