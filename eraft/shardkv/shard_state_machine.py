@@ -498,7 +498,7 @@ class ShardStateMachine:
     def _evict(self, args: list[bytes]) -> Any:
         head = messages.Head.decode(args[1])
         is_served = self._entry.served[head.bucket]
-        return self.tickets.evict(head, of_all=args[2] == b"1") if is_served else None
+        return self.tickets.evict(head, messages.Extent(int(args[2]))) if is_served else None
 
     def _execute_call(self, tag: bytes, command: bytes) -> Steps:
         """Execute the command of a ticket; return its reply."""

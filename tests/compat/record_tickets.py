@@ -1,7 +1,7 @@
 """The entries of tickets, for `record.py`."""
 
 from eraft.shardkv.tickets import calls, messages
-from eraft.shardkv.tickets.messages import Head, Message
+from eraft.shardkv.tickets.messages import Extent, Head, Message
 from tests.compat.entries import Entry
 from tests.compat.record_batches import BUCKET, TAG, batch, encoded
 from tests.compat.recorded import Recorded
@@ -37,8 +37,8 @@ def tickets() -> list[Entry]:
     move.copy()
     move.activate()
     move.release()
-    target.entry(messages.eviction(heads[1]._replace(node=2), of_all=False))
-    target.entry(messages.eviction(heads[2], of_all=True), message(heads[3], WAITING))
+    target.entry(messages.eviction(heads[1]._replace(node=2), Extent.WAITING))
+    target.entry(messages.eviction(heads[2], Extent.FILLED), message(heads[3], WAITING))
     target.entry(message(heads[5], WAITING), message(heads[1]._replace(start=2), WAITING))
     target.entry(batch(1, 1, 3, encoded("FLUSHDB")), message(heads[1]._replace(start=3)))
     return source.entries + target.entries

@@ -47,7 +47,7 @@ class Front(Group):
         return [self.execute(*words(it)) for it in commands]
 
     def evict(self, *, of_all):
-        self.entry(messages.eviction(self.head, of_all=of_all))
+        self.entry(messages.eviction(self.head, messages.Extent(of_all)))
 
     @property
     def tickets(self):
@@ -104,6 +104,21 @@ def test_no_element_returns_after(front, change):
     assert not front.state_machine.tickets.returned
 
 
+@pytest.mark.parametrize(
+    ("target", "change"), [("$k", "PING"), ("$x", "LPOP $x"), ("$x", "SET $k text")]
+)
+def test_an_eviction_keeps_the_reply_to_a_move_that_it_cannot_undo(front, target, change):
+    front.run("RPUSH $k a b")
+    front.send(f"BLMOVE $k {target} LEFT RIGHT 0")
+    front.entry(words(change))
+    before = front.run("DUMP $k", "DUMP $x")
+    for _ in range(2):
+        front.evict(of_all=True)
+    assert front.send(leave=[1]) == Answer(messages.RETURN, [1])
+    front.entry(messages.eviction(front.head, messages.Extent.ALL))
+    assert (front.tickets, front.run("DUMP $k", "DUMP $x")) == ({}, before)
+
+
 def test_a_member_that_was_added_again_keeps_its_score(front):
     front.run("ZADD $k 1 a")
     front.send("BZPOPMIN $k 0")
@@ -157,7 +172,7 @@ def test_a_message_takes_effect_once_and_leave_spares_a_filled_ticket(front):
 
 def test_an_eviction_has_no_effect_behind_a_later_message(front):
     front.send("BLPOP $k 0")
-    late = messages.eviction(front.head, of_all=True)
+    late = messages.eviction(front.head, messages.Extent.ALL)
     assert front.entry(front.message(), late, front.message())[2] == Answer(0, [])
     assert front.tickets
 

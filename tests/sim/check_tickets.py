@@ -100,7 +100,7 @@ class Moment(NamedTuple):
                 while messages.EVICT in payload[offset:]:
                     args, offset = apply.read_command(payload, offset)
                     if args[0] == messages.EVICT and Head.decode(args[1]).node == self.node_id:
-                        yield args[2] == b"1"
+                        yield args[2] != b"0"
 
 
 def watching_returns(on_returned: Callable[[bytes], None]) -> AbstractContextManager[object]:

@@ -3,7 +3,7 @@
 - One message is under way at a time, and is repeated until it is answered.
 - Only the answer to `leave` permits null: the ticket may have been filled.
 - An element is sent only within the lease: later the leader may have returned it. With `redeliver`
-  as `never` it is sent only once its ticket is deleted.
+  as `never` it also waits until its ticket is deleted.
 - `done` follows when the kernel has the reply, `back` if it never will.
 - A rise in the count of evictions means that any ticket may be gone. Each is told to leave, and is
   asked for again unless it turns out to be filled.
@@ -25,7 +25,7 @@ from eraft.errors import ProtocolError
 from eraft.node.peers.channel import Channel
 from eraft.node.relay import relay_frames
 from eraft.node.relay.leader_route import LeaderRoute
-from eraft.node.replica.proposals import CLUSTER_DOWN
+from eraft.node.replica.proposals import CLUSTER_DOWN, OUTCOME_UNKNOWN
 from eraft.node.routing.router import Router
 from eraft.node.session.reply_queue import do_nothing
 from eraft.node.tickets import ticket_frames
@@ -49,6 +49,7 @@ class Holder(Protocol):
     keys: int
     takes_elements: bool
     """Whether what it pops can be returned."""
+    is_move: bool
     follows_leader: bool
     """Whether it may wait at another node. Otherwise it is redirected there."""
 
@@ -353,6 +354,8 @@ class BucketSession:
                 holder, reply, evictions_then = self._confirming.pop(serial)
                 if evictions // RETURN == evictions_then // RETURN:
                     holder.on_filled(reply, do_nothing)
+                elif holder.is_move:  # `done` has deleted its ticket, undone or not
+                    holder.on_failed(OUTCOME_UNKNOWN)
                 else:
                     holder.on_gone()
         held, self._held = self._held, {}
@@ -390,13 +393,13 @@ class BucketSession:
         holder, serial = claim.holder, claim.serial
         if not holder.takes_reply():
             return
-        if holder.takes_elements and self._host.confirms_first():
+        if holder.takes_elements and self._turn.now_s - self._leased_s >= limits.TICKET_LEASE_S:
+            self._held[serial] = reply
+            self._want_message()
+        elif holder.takes_elements and self._host.confirms_first():
             del self._claims[serial]
             self._confirming[serial] = holder, reply, self._evictions
             self._next.done.append(serial)
-            self._want_message()
-        elif holder.takes_elements and self._turn.now_s - self._leased_s >= limits.TICKET_LEASE_S:
-            self._held[serial] = reply
             self._want_message()
         else:
             del self._claims[serial]

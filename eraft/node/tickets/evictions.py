@@ -13,8 +13,7 @@ from eraft import limits
 from eraft.node.shards.shard_base import NoReply
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv.tickets import messages
-from eraft.shardkv.tickets.messages import Head
-from eraft.shardkv.tickets.records import State
+from eraft.shardkv.tickets.messages import Extent, Head
 
 CHECK_S = 0.25  # between two looks at all sessions
 
@@ -77,10 +76,15 @@ class Evictions:
 
     def _evict_if_due(self, head: Head, silence: _Silence) -> None:
         shard = self._shard
-        tickets = shard.state_machine.tickets.of_fronts[head[:2]].values()
         is_dead = head.node == shard.host.node_id  # an earlier start of this node
-        of_all = is_dead or silence.duration_s >= limits.EVICT_FILLED_S
-        is_away = silence.duration_s >= limits.EVICT_WAITING_S or not self._is_connected(head.node)
-        if of_all or (is_away and any(it.state is State.WAITING for it in tickets)):
+        if is_dead or silence.duration_s >= limits.EVICT_LASTING_S:
+            extent = Extent.ALL
+        elif silence.duration_s >= limits.EVICT_FILLED_S:
+            extent = Extent.FILLED
+        elif silence.duration_s >= limits.EVICT_WAITING_S or not self._is_connected(head.node):
+            extent = Extent.WAITING
+        else:
+            return
+        if shard.state_machine.tickets.evictable(head, extent):
             silence.eviction = NoReply(1, shard.turn.now_s)
-            shard.add(messages.eviction(head, of_all=of_all), silence.eviction)
+            shard.add(messages.eviction(head, extent), silence.eviction)

@@ -1,7 +1,7 @@
 """The log commands of tickets. Integers are big-endian.
 
     _TICKETS head new done back leave [call ...]
-    _EVICT head all
+    _EVICT head extent
 
 A head is u16 bucket, u64 node, u64 its start, u64 the number of its message, and u64 the number of
 evictions that it knows of. `new` has u64 serial number and u16 index of the call for each ticket.
@@ -14,7 +14,7 @@ The next three are serial numbers, each a u64. They are executed in this order:
 
 A front numbers its messages for a bucket from 1 on, and repeats each until it is answered.
 
-`_EVICT` deletes the waiting tickets of a front, and with `all` as 1 returns the others. It has no
+`_EVICT` takes back the tickets of a front, as far as its `Extent` says. It has no
 effect if the front has sent a later message than that in its head.
 """
 
@@ -22,6 +22,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Sequence
+from enum import IntEnum
 from typing import Final, NamedTuple
 
 from eraft.errors import ProtocolError
@@ -39,6 +40,15 @@ _HEAD: Final = struct.Struct(">HQQQQ")
 HEAD_BYTES: Final = _HEAD.size
 _NEW: Final = struct.Struct(">QH")
 _SERIAL_BYTES: Final = 8
+
+
+class Extent(IntEnum):
+    """The tickets that an eviction takes back."""
+
+    WAITING = 0
+    FILLED = 1
+    """Also the others, but for moves that cannot be undone: their front would ask again."""
+    ALL = 2
 
 
 class Head(NamedTuple):
@@ -105,9 +115,9 @@ def check(args: list[bytes]) -> Head:
     return head
 
 
-def eviction(head: Head, *, of_all: bool) -> list[bytes]:
+def eviction(head: Head, extent: Extent) -> list[bytes]:
     """Return an `_EVICT`."""
-    return [EVICT, head.encode(), b"%d" % of_all]
+    return [EVICT, head.encode(), b"%d" % extent]
 
 
 def encode_serials(serials: Sequence[int]) -> bytes:

@@ -51,6 +51,8 @@ class State(IntEnum):
     """It has the reply, but a flush has come since: its elements are never returned."""
     AGAIN = 3
     """Its command was not executed. In place of a reply it has the call to ask for next."""
+    LASTING = 4
+    """It has the reply to a move that an eviction could not undo, and that must not be repeated."""
 
 
 @dataclass(eq=False, slots=True)

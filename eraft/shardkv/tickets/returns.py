@@ -59,12 +59,10 @@ def _pop_many(count_at: int, tag: bytes, args: list[bytes], reply: Any) -> Retur
     return _to_list(tag + reply[0], reply[1], args[count_at + 1 + int(args[count_at])])
 
 
-def _move(_tag: bytes, args: list[bytes], element: Any) -> Return | None:
-    """A list that was rotated has lost nothing."""
+def _move(_tag: bytes, args: list[bytes], element: Any) -> Return:
     source_end, target_end = args[3:5] if args[0] == b"BLMOVE" else (b"RIGHT", b"LEFT")
     removal = [b"LREM", args[2], b"1" if target_end.upper() == b"LEFT" else b"-1", element]
-    found = _to_list(args[1], [element], source_end)._replace(removal=removal)
-    return None if args[1] == args[2] else found
+    return _to_list(args[1], [element], source_end)._replace(removal=removal)
 
 
 def _blocking_member(tag: bytes, _args: list[bytes], reply: Any) -> Return:
@@ -83,7 +81,7 @@ def _set_members(_tag: bytes, args: list[bytes], reply: Any) -> Return:
     return Return(args[1], SET, [b"SADD"], [[it] for it in _listed(reply)])
 
 
-RETURNED: Final[dict[bytes, Callable[[bytes, list[bytes], Any], Return | None]]] = {
+RETURNED: Final[dict[bytes, Callable[[bytes, list[bytes], Any], Return]]] = {
     b"BLPOP": partial(_blocking_pop, b"LEFT"),
     b"BRPOP": partial(_blocking_pop, b"RIGHT"),
     b"BLMPOP": partial(_pop_many, 2),

@@ -15,7 +15,7 @@ from eraft.shardkv.errors import CommandError, error, limit_error
 from eraft.shardkv.fiber import Steps
 from eraft.shardkv.ownership import Ownership
 from eraft.shardkv.tickets import calls, lines
-from eraft.shardkv.tickets.messages import RETURN, Answer, Head, Message
+from eraft.shardkv.tickets.messages import RETURN, Answer, Extent, Head, Message
 from eraft.shardkv.tickets.records import FrontSession, Records, State, Ticket
 from eraft.shardkv.tickets.returns import RETURNED, Return
 from eraft.shardkv.types.keyspace import Data, View
@@ -29,7 +29,7 @@ LATE: Final = error(b"a later message of this node was executed")
 _TOO_MANY: Final = limit_error(
     b"blocked clients can wait for at most %d keys of one group together" % limits.WAITED_KEYS
 )
-_WAITING, _FILLED, _FLUSHED, _AGAIN = State
+_WAITING, _FILLED, _FLUSHED, _AGAIN, _LASTING = State
 
 
 class _Bucket:
@@ -151,16 +151,22 @@ class TicketTable:
         if message.back:
             yield from self._take_back({tickets[it] for it in message.back if it in tickets})
 
-    def evict(self, head: Head, *, of_all: bool) -> Steps:
+    def evictable(self, head: Head, extent: Extent) -> list[Ticket]:
+        """Return the tickets that an eviction would take back."""
+        tickets = self.of_fronts.get(head[:2], {}).values()
+        if extent is Extent.WAITING:
+            return [it for it in tickets if it.state is _WAITING]
+        return [it for it in tickets if extent is Extent.ALL or it.state is not _LASTING]
+
+    def evict(self, head: Head, extent: Extent) -> Steps:
         """Execute `_EVICT` on a bucket that is served."""
         session = self.records.session(head.bucket, head.node)
-        tickets = self.of_fronts.get(head[:2], {}).values()
-        evicted = [it for it in tickets if of_all or it.state is _WAITING]
+        evicted = self.evictable(head, extent)
         if evicted and session[:2] == (head.start, head.number):
             self._begin_work()
-            session = session._replace(evictions=session.evictions + (RETURN if of_all else 1))
+            session = session._replace(evictions=session.evictions + (RETURN if extent else 1))
             self.records.put_session(head.bucket, head.node, session)
-            yield from self._take_back(evicted)
+            yield from self._take_back(evicted, keeps_moves=extent is Extent.FILLED)
         return resp.OK
 
     def on_flushed(self, only_bucket: int | None = None) -> None:
@@ -258,7 +264,7 @@ class TicketTable:
         self.records.put(ticket, reply)
         self.filled.append(ticket)
 
-    def _take_back(self, tickets: Iterable[Ticket]) -> Steps:
+    def _take_back(self, tickets: Iterable[Ticket], *, keeps_moves: bool = False) -> Steps:
         """Delete tickets, and return their elements: those that were popped last come first."""
         for ticket in sorted(tickets, key=attrgetter("place"), reverse=True):
             call, found = ticket.call, None
@@ -266,20 +272,25 @@ class TicketTable:
                 reply = reply_codec.decode(self.records.reply(ticket))
                 if reply not in (None, resp.NO_ARRAY, []) and type(reply) is not resp.ReplyError:
                     found = RETURNED[call.args[0]](call.tag, call.args, reply)
-            self._delete(ticket)
-            if found is not None:
-                yield from self._return(found, ticket.expiry_ms)
+            is_undone = found is None or (yield from self._return(found, ticket.expiry_ms))
+            if keeps_moves and not is_undone and call.args[0] in waits.MOVES:
+                encoded, ticket.state = self.records.reply(ticket), _LASTING
+                self.records.put(ticket, encoded)
+            else:
+                self._delete(ticket)
             if self._is_turn_over(len(call.conditions)):
                 yield
 
     def _return(self, found: Return, expiry_ms: int) -> Steps:
-        """Put elements back, unless their key has another type now, or would have expired."""
+        """Put elements back; False if their key has another type now, or would have expired."""
         data, row_key = self._data, codec.data_key(self._data.prefix, found.key)
         exists = data.head(row_key) is not None
         if data.type_of(row_key) is not found.type if exists else 0 < expiry_ms <= data.clock_ms:
-            return
-        if found.removal is not None and (yield from self._run(found.removal)) != 1:
-            return
+            return False
+        if found.removal is not None and (
+            found.removal[1] == found.key or (yield from self._run(found.removal)) != 1
+        ):
+            return False  # a list that was rotated has lost nothing
         for command in found.commands():
             yield from self._run(command)
             if self._is_turn_over(len(command)):
@@ -287,6 +298,7 @@ class TicketTable:
         if expiry_ms and not exists:
             yield from self._run([b"PEXPIREAT", found.key, b"%d" % expiry_ms])
         self.returned += len(found.elements)
+        return True
 
     def _run(self, args: list[bytes]) -> Steps:
         return self._execute(b"", calls.encode(b"", args))

@@ -165,6 +165,28 @@ def test_a_reply_that_never_reaches_the_kernel_is_not_confirmed(world, ask):
     assert queue(ask) == replies([b"a"])
 
 
+@pytest.mark.parametrize("mode", ["blocking", "never"])
+def test_a_front_that_was_frozen_does_not_repeat_a_rotation(world, ask, mode):
+    ask(f"CONFIG SET redeliver {mode}")
+    frozen = worker(world, "BRPOPLPUSH q q 0")
+    world.paused.add(FRONT)
+    ask("RPUSH q a b c")
+    pass_time(world, limits.EVICT_FILLED_S + 1)
+    world.paused.clear()
+    assert (answer(world, frozen), queue(ask)) == (replies(b"c"), replies([b"c", b"a", b"b"]))
+
+
+def test_with_never_a_move_whose_receipt_came_late_has_an_unknown_outcome(world, ask):
+    ask("CONFIG SET redeliver never")
+    client = worker(world, "BRPOPLPUSH q q 0")
+    mute(world)
+    ask("RPUSH q a b c")
+    pass_time(world, limits.EVICT_FILLED_S + 1)
+    release(world, FRONT)
+    assert answer(world, client).startswith(b"-TIMEOUT")
+    assert queue(ask) == replies([b"c", b"a", b"b"])
+
+
 def test_a_leader_that_was_frozen_sends_its_own_client_no_returned_job(world, ask):
     leader = leader_of(world)
     frozen, second = worker(world, node_id=leader), worker(world, node_id=PRODUCER)

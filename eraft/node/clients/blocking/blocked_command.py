@@ -154,6 +154,7 @@ class Blocked:
         self.connection = connection
         self._spec = spec
         self.takes_elements = spec.name in RETURNED
+        self.is_move = spec.name in MOVES
         self.follows_leader = connection.session.standalone
         self.is_write = spec.kind is _WRITE
         self.deadline_s = connection.turn.now_s + timeout_s
@@ -256,8 +257,7 @@ class Blocked:
         self._service.waiting.resume_later(self)
 
     def on_failed(self, error: resp.ReplyError) -> None:
-        name, *keys = self.stored[:3]
-        is_undone = self.takes_elements and not (name in MOVES and keys[0] == keys[1])
+        is_undone = self.takes_elements and not self.is_move
         is_unknown = error is CLUSTER_DOWN and self.is_write and not is_undone
         self._answer(OUTCOME_UNKNOWN if is_unknown else error)
 
