@@ -176,7 +176,9 @@ class QueueClients:
         return replica if serves and not replica.rows.partial else None
 
     def _tickets(self, leader: ShardReplica) -> list[Ticket]:
-        return [it for it in stored_tickets(leader) if it.bucket == self._bucket]
+        """Leave out the moves that were not undone: they outlast a dead front by minutes."""
+        tickets = (it for it in stored_tickets(leader) if it.state is not State.LASTING)
+        return [it for it in tickets if it.bucket == self._bucket]
 
     def finish(self) -> bool:
         """Try to read what is left once the workers have ended; return whether that is done."""
