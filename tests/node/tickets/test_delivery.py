@@ -376,6 +376,17 @@ def test_many_workers_take_several_messages_and_time_out(world, monkeypatch):
     assert ([it.received for it in workers], counts(world)) == ([NULL] * 20, (0, 0))
 
 
+@pytest.mark.parametrize("spare_bytes", [40, 41])
+def test_a_read_needs_room_for_the_ids_that_replace_its_dollars(
+    world, ask, monkeypatch, spare_bytes
+):
+    ask(f"XADD s {2**64 - 1}-{2**64 - 2} f v")
+    call = calls.encode(b"{db0}", [b"XREAD", b"BLOCK", b"1", b"STREAMS", b"{db0}s", b"$"])
+    monkeypatch.setattr(limits, "TICKET_CALL_BYTES", len(call) + spare_bytes)
+    reply = answer(world, world.connect(leader_of(world)), "XREAD BLOCK 1 STREAMS s $")
+    assert reply == NULL if spare_bytes == 41 else b"can have at most" in reply
+
+
 def test_plain_pops_with_tickets_have_their_usual_replies(world, ask):
     commands = ["RPUSH l a b c d", "ZADD z 1 a 2 b 3 c", "SADD s a", "LPOP l", "RPOP l 2", "LPOP z"]
     commands += ["LMPOP 2 x l LEFT", "LPOP l", "LPOP l 1", "ZPOPMIN z", "ZMPOP 1 z MAX COUNT 5"]

@@ -30,6 +30,7 @@ from eraft.shardkv.tickets.returns import RETURNED
 from eraft.shardkv.waits import BLOCKING_COMMANDS, MOVES
 
 _WRITE: Final = Kind.WRITE
+_RESOLVED_ID_BYTES: Final = 41  # by which a call grows at most when an id replaces `$`
 _TOO_MANY_KEYS: Final = limit_error(b"a command can wait for at most %d keys" % limits.WAIT_KEYS)
 _TOO_MANY_WAITS: Final = limit_error(
     b"the blocked clients of a node can wait for at most %d keys together" % limits.WAITED_KEYS
@@ -83,6 +84,9 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
     if (keys := len(request.conditions)) > limits.WAIT_KEYS:
         raise CommandError(_TOO_MANY_KEYS)
     plan = _plan(connection, spec, args, request.args, keys, request.timeout_ms / 1000 or NEVER)
+    growth_bytes = keys * _RESOLVED_ID_BYTES if request.resolve_ids else 0
+    if len(plan.call) + growth_bytes > limits.TICKET_CALL_BYTES:
+        raise CommandError(_TOO_LONG)
     connection.session.last_plan = plan if len(plan.call) <= calls.CACHED_CALL_BYTES else None
     _begin(connection, plan)
 
