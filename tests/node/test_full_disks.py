@@ -95,6 +95,18 @@ def with_jobs(mode: str) -> tuple[World, Conversation]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("mode", MODES)
+def test_a_blocking_command_that_was_refused_is_not_executed_later(mode: str) -> None:
+    world, client = with_jobs(mode)
+    read = "XREADGROUP GROUP g c NOACK BLOCK 1 STREAMS {q}stream >"
+    measure(world, mark(world, Rank.DRAIN) - 1)
+    assert answer(world, client, read).startswith(REFUSED)
+    measure(world, ROOM)
+    world.tick(ANNOUNCED_TICKS)
+    assert b"1-1" in answer(world, client, read)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("mode", MODES)
 @pytest.mark.parametrize("short", Rank)
 def test_below_a_mark_its_rank_and_the_lower_ones_are_refused(mode: str, short: Rank) -> None:
     world, client = with_jobs(mode)

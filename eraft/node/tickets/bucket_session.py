@@ -333,6 +333,8 @@ class BucketSession:
         elif notice is Notice.REFUSED:
             new = {*self._next.new, *(serial for serial, _ in flight.message.new)}
             refused = [it for it in self._claims.values() if it.is_leaving or it.serial in new]
+            # Its repeats must not execute what was refused: a read of a group cannot be undone.
+            flight.message, flight.body = flight.message._replace(new=()), b""
             self._fail(refused, resp.ReplyError(data))
         elif node_id == flight.leader:
             flight.leader = 0
