@@ -324,8 +324,8 @@ class ClientConnection(RespConnection):
         are still executed, as after the end of its input, and their replies are dropped. The
         transport is closing from now on, so no reply counts as sent.
         """
-        client = self.conversation
-        if client.session.blocked is not None:  # nothing behind a blocking command is executed
+        client, blocked = self.conversation, self.conversation.session.blocked
+        if blocked is not None and blocked.keys:  # nothing behind a blocking command is executed
             return
         client.session.input_ended = True
         client.hung_up = bool  # or its reads would be dropped, and its writes wait for them

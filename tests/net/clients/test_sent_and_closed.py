@@ -98,6 +98,17 @@ async def test_a_pipeline_is_executed_up_to_a_blocking_command(
         other.writer.close()
 
 
+async def test_a_plain_pop_with_a_ticket_does_not_end_the_pipeline(tmp_path: Path) -> None:
+    async with serving_tls(tmp_path) as server:
+        other = await Stream.to(server.options.client)
+        assert await other.ask("CONFIG", "SET", "redeliver", "all") == b"+OK\r\n"
+        other.writer.close()
+        sock, _ = await connect(server)
+        sock.sendall(command("LPOP", "{n}jobs") * 10 + INCR * 10)
+        reset(sock)
+        assert await take_count(server) == 10
+
+
 async def leave_in_the_kernel(server: Server, data: bytes, tls: bool = False) -> None:
     """Send two INCRs that pause the node's reading, then `data`; reset the connection."""
     sock, connection = await connect(server, tls)
