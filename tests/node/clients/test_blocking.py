@@ -9,6 +9,7 @@ from eraft.shardkv.command_table.specs import COMMANDS
 from eraft.shardkv.waits import BLOCKING_COMMANDS
 from tests.node.clients.pipelines import pipeline, redis_says
 from tests.node.clients.steering import keys_of, led_by_one, propose
+from tests.node.relay.fronts import answer
 from tests.shardkv.commands.redis_server import Connection
 from tests.sim.conditions import Conditions
 from tests.sim.conversation import Conversation, encoded
@@ -216,6 +217,14 @@ def test_a_repeated_command_is_checked_as_the_first_one_was() -> None:
     client.ask("ACL SETUSER app resetkeys")
     assert worker.ask("DISCARD") + worker.ask("BRPOP k 0")[:7] == OK + b"-NOPERM"
     assert b"cmdstat_blpop:calls=2," in client.ask("INFO commandstats")
+
+
+def test_a_command_that_is_repeated_in_another_database_pops_there() -> None:
+    world = opened(nodes=1, mode="standalone")
+    client = world.connect(1)
+    answer(world, client, "RPUSH k a b", "SELECT 1", "RPUSH k c", "SELECT 0")
+    assert answer(world, client, "BLPOP k 0") == popped("k", "a")
+    assert answer(world, client, "SELECT 1", "BLPOP k 0") == OK + popped("k", "c")
 
 
 def test_a_large_element_is_popped(world: World, client: Conversation) -> None:

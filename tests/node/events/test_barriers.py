@@ -227,6 +227,21 @@ def test_a_shard_channel_waits_only_for_its_own_group() -> None:
     )
 
 
+def test_barriers_on_different_groups_are_passed_in_the_order_of_their_connection() -> None:
+    world = cluster("cluster")
+    gid = owner_of(world, b"news")
+    follower = next(it for it in world.table.groups[gid].node_ids if it != world.leader(gid))
+    other = subscribed(world, follower, "SUBSCRIBE unused")
+    client = subscribed(world, follower, "READONLY", "SSUBSCRIBE news")
+    repair = lose_events(world, follower, gid)
+    other.ask("PING")
+    client.ask("PING", "SUBSCRIBE brief", "UNSUBSCRIBE brief")
+    world.tick()
+    repair()
+    received(world, client)
+    assert world.connect(follower).ask("PUBSUB NUMSUB brief") == replies([b"brief", 0])
+
+
 @pytest.mark.parametrize(("command", "count"), [("SUBSCRIBE news", 2), ("UNSUBSCRIBE news", 0)])
 def test_publish_at_another_node_counts_what_is_confirmed(command: str, count: int) -> None:
     world, leader, front = small()

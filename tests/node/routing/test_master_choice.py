@@ -78,6 +78,15 @@ def test_the_node_that_reaches_both_ends_of_a_broken_link_becomes_the_master() -
     stays(world, third)
 
 
+def test_a_leader_with_a_broken_link_is_not_named_though_it_keeps_its_group() -> None:
+    world = opened(replicas=1, mode="standalone")
+    old = agreed(world)
+    end, third = world.others(old)
+    world.cut_link(old, end)
+    world.until(lambda: claims(world) == [third], FIVE_S)
+    assert (named(world, end), world.leader(1)) == ({third}, old)
+
+
 def test_a_node_that_misses_only_the_master_makes_no_claim() -> None:
     world = opened(mode="standalone")
     old = agreed(world)

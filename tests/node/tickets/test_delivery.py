@@ -342,6 +342,14 @@ def test_a_node_stops_only_when_the_leader_knows_what_it_has_sent(world, ask):
     assert (counts(world), queue(ask)) == ((0, 0), replies([]))
 
 
+def test_a_leader_forgets_the_deliveries_that_are_confirmed(world, ask):
+    worker(world)
+    ask("RPUSH q a")
+    world.tick(3)
+    led = world.nodes[leader_of(world)].service.ticket_server._led
+    assert not led[shard_of(world).gid].deliveries._due
+
+
 def test_a_receipt_shares_its_entry_with_the_next_pop(world, ask):
     ask("RPUSH q a")
     client, before = worker(world), shard_of(world).entries.last_index

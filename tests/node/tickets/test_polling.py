@@ -5,6 +5,7 @@ from functools import cache
 import pytest
 
 from eraft._impl import frames
+from eraft.node.clients.blocking import polling
 from eraft.node.relay_leader import older_fronts
 from tests.node.relay.fronts import OK, answer, deliver, intercept, replies
 from tests.node.tickets.workers import JOB, NULL, pass_time, worker
@@ -91,6 +92,24 @@ def test_a_poller_that_has_hung_up_gets_nothing(world, ask):
     assert not world.nodes[front(world)].service.polling.lines
 
 
+@only_standalone
+def test_a_pause_holds_the_pops_of_pollers(world, ask):
+    (client,), operator = waiters(world, "BLPOP q 0"), world.connect(front(world))
+    answer(world, operator, "CLIENT PAUSE 60000 WRITE")
+    ask("RPUSH q a")
+    world.tick(3)
+    assert not client.received
+    answer(world, operator, "CLIENT UNPAUSE")
+    assert answer(world, client) == JOB
+
+
+def test_a_poller_tries_once_more_before_it_answers_null(world, ask, monkeypatch):
+    monkeypatch.setattr(polling, "LOOKS", 0)
+    (client,) = waiters(world, "BLPOP q 0.2")
+    ask("RPUSH q a")
+    assert answer(world, client) == JOB
+
+
 def test_a_poller_follows_a_new_leader_or_is_redirected(world):
     (client,), leader = waiters(world, "BLPOP q 0"), world.leader(1)
     world.isolate(leader)
@@ -130,6 +149,19 @@ def test_a_leader_wakes_the_clients_of_an_older_front(world, ask):
     world.tick(2)
     sleep(world, leader, b"new")
     assert told == [(front(world), encoded(b"WOKEN", it)) for it in (b"kept", b"new")]
+
+
+@only_standalone
+def test_the_commands_of_older_fronts_take_turns(world, ask, monkeypatch):
+    monkeypatch.setattr(older_fronts, "LOOKS", 1)
+    leader = world.leader(1)
+    told = intercept(world, leader, frames.WAITS)
+    idle = encoded(b"SLEEP", b"idle", b"0", b"0", encoded(b"BLPOP", b"{db0}empty", b"5"))
+    deliver(world, front(world), frames.WAITS, leader, idle)
+    sleep(world, leader, b"second")
+    ask("RPUSH q a")
+    world.tick(3)
+    assert told == [(front(world), encoded(b"WOKEN", b"second"))]
 
 
 @only_standalone

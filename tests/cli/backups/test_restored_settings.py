@@ -1,0 +1,16 @@
+"""A restore brings back the settings of the whole cluster."""
+
+from unittest.mock import Mock, call
+
+import pytest
+
+from eraft.cli.backups import restoring
+from eraft.metaserver.users import Accounts, Redeliver
+
+
+@pytest.mark.parametrize("pops", [Redeliver.ALL, Redeliver.NEVER])
+def test_redeliver_is_restored(pops: Redeliver, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(restoring, "_change_users", Mock())
+    sender, accounts = Mock(), Accounts(redeliver=pops)
+    restoring._restore_accounts(accounts, sender, Mock())
+    assert sender.call.mock_calls == [call("CONFIG", "SET", "redeliver", pops.value)]
