@@ -123,9 +123,7 @@ TICKET_HEARTBEAT_S = 1.0  # between the messages of a front that has tickets at 
 EVICT_WAITING_S = 3.0  # of silence, after which the tickets of a front wait no longer
 TICKET_LEASE_S = 8.0  # from a message that was answered, in which a front may send popped elements
 EVICT_FILLED_S = 10.0  # of silence, after which the elements in the tickets of a front return
-EVICT_LASTING_S = (
-    600.0  # of silence, after which a move that was not undone loses its reply
-)
+EVICT_LASTING_S = 600.0  # of silence, after which a move that was not undone loses its reply
 
 # Pub/sub
 SUBSCRIPTIONS_BYTES = 256 * MIB  # of a node; each takes 440 bytes and its name

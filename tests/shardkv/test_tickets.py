@@ -114,7 +114,7 @@ def test_an_eviction_keeps_the_reply_to_a_move_that_it_cannot_undo(front, target
     before = front.run("DUMP $k", "DUMP $x")
     for _ in range(2):
         front.evict(of_all=True)
-    assert front.send(leave=[1]) == Answer(messages.RETURN, [1])
+    assert front.send(leave=[1]) == Answer(messages.RETURN, [1], messages.RETURN)
     front.entry(messages.eviction(front.head, messages.Extent.ALL))
     assert (front.tickets, front.run("DUMP $k", "DUMP $x")) == ({}, before)
 
@@ -165,15 +165,15 @@ def test_tickets_are_served_between_the_commands_of_a_batch_but_not_of_a_transac
 def test_a_message_takes_effect_once_and_leave_spares_a_filled_ticket(front):
     front.run("RPUSH $k a b")
     first = front.message("BLPOP $k 0", "BLPOP $x 0", leave=[1, 2])
-    assert front.entry(first, first) == [Answer(0, [1])] * 2
-    assert front.entry(front.message(done=[1]), first) == [Answer(0, []), LATE]
+    assert front.entry(first, first) == [Answer(0, [1], 0)] * 2
+    assert front.entry(front.message(done=[1]), first) == [Answer(0, [], 0), LATE]
     assert (front.tickets, front.run("LLEN $k")) == ({}, [1])
 
 
 def test_an_eviction_has_no_effect_behind_a_later_message(front):
     front.send("BLPOP $k 0")
     late = messages.eviction(front.head, messages.Extent.ALL)
-    assert front.entry(front.message(), late, front.message())[2] == Answer(0, [])
+    assert front.entry(front.message(), late, front.message())[2] == Answer(0, [], 0)
     assert front.tickets
 
 
@@ -181,7 +181,7 @@ def test_the_first_eviction_spares_filled_tickets(front):
     front.run("RPUSH $k a")
     front.send("BLPOP $k 0", "BLPOP $k 0")
     front.evict(of_all=False)
-    assert front.send(leave=[1, 2]) == Answer(1, [1])
+    assert front.send(leave=[1, 2]) == Answer(1, [1], 1)
 
 
 @pytest.mark.parametrize("lost", [{"number": 5}, {"evictions": 3}, {"start": 2, "number": 0}])
@@ -207,6 +207,9 @@ def test_a_group_waits_for_only_so_many_keys(front, monkeypatch):
     front.send("BLPOP $a $b 0", "BLPOP $a 0", "BLPOP $c 0")
     assert type(front.replies()[2]) is resp.ReplyError
     assert front.replies()[3] == [b"c", b"a"]
+    front.send(back=[1])
+    front.send(f"BLPOP ${'k' * 3 * calls.BYTES_PER_KEY} 0")
+    assert type(front.replies()[4]) is resp.ReplyError
 
 
 def test_many_tickets_take_several_turns_in_which_the_rows_are_torn(front):

@@ -168,7 +168,7 @@ class PubSubClients:
         command, asked_us = self._rng.choice(COMMANDS), self._world.now_us
 
         def on_reply(reply: Any) -> None:
-            if not isinstance(reply, Refusal):
+            if not isinstance(reply, Refusal) and client.conversation.on_data:  # not after RESET
                 self._inboxes[client].check_reply(list(self._published.values()), asked_us)
             if command == "RESET":
                 client.leave()

@@ -342,11 +342,12 @@ class BucketSession:
 
     def _on_answer(self, flight: _Flight, evictions: int, data: bytes) -> None:
         try:
-            kept = set(messages.decode_serials(data))
-        except struct.error as error:
+            evictions_before, *serials = messages.decode_serials(data)
+        except (struct.error, ValueError) as error:
             raise ProtocolError(f"tickets: the answer: {error}") from None
         self._flight, self._leased_s = None, max(self._leased_s, flight.began_s)
         self._note_evictions(evictions)
+        kept = set(serials)
         for serial in flight.message.leave:
             if serial not in kept and (claim := self._claims.pop(serial, None)) is not None:
                 self._held.pop(serial, None)
@@ -354,7 +355,7 @@ class BucketSession:
         for serial in flight.message.done if self._confirming else ():
             if serial in self._confirming:
                 holder, reply, evictions_then = self._confirming.pop(serial)
-                if evictions // RETURN == evictions_then // RETURN:
+                if evictions_before // RETURN == evictions_then // RETURN:
                     holder.on_filled(reply, do_nothing)
                 elif holder.is_move:  # `done` has deleted its ticket, undone or not
                     holder.on_failed(OUTCOME_UNKNOWN)

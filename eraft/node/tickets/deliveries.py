@@ -76,6 +76,6 @@ class Deliveries:
             self._send_frame(bucket, node, body)
 
     def _send_frame(self, bucket: int, node: int, data: bytearray) -> None:
-        head = Head(bucket, node, *self._table.records.session(bucket, node))
+        head = Head(bucket, node, *self._table.records.session(bucket, node)[:3])
         body = ticket_frames.encode(Notice.OUTCOMES, head, bytes(data))
         self._channel.send(node, frames.TICKETED, body)

@@ -72,7 +72,7 @@ class Evictions:
                 silence.duration_s += passed_s
             self._silences[front] = silence
             if not (silence.eviction and silence.eviction.waiting) and not shard.batch_overfull:
-                self._evict_if_due(Head(bucket, node, *session), silence)
+                self._evict_if_due(Head(bucket, node, *session[:3]), silence)
 
     def _evict_if_due(self, head: Head, silence: _Silence) -> None:
         shard = self._shard

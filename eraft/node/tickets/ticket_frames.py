@@ -21,7 +21,7 @@ class Notice(IntEnum):
     """What a leader tells a front. All but the last one answer a message."""
 
     ANSWER = 0
-    """It is executed. With the serial numbers of the tickets that were to leave, but are filled."""
+    """It is executed. With u64 `Answer.evictions_before`, and a u64 for each of `Answer.kept`."""
     REDIRECT = 1
     """Send it again. With the node that may serve the bucket, in decimal, or 0."""
     REFUSED = 2

@@ -175,7 +175,8 @@ class Request:
         tickets = table.of_fronts.get(self.head[:2], {})
         table.filled += [tickets[it] for it in answer.kept if it in tickets]
         head = self.head._replace(evictions=answer.evictions)
-        self._server.notify(Notice.ANSWER, head, messages.encode_serials(answer.kept))
+        data = messages.encode_serials([answer.evictions_before, *answer.kept])
+        self._server.notify(Notice.ANSWER, head, data)
 
     def fail(self, error: resp.ReplyError) -> None:
         """Called if it is not executed, or if that is unknown."""

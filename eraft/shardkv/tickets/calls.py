@@ -22,6 +22,7 @@ from eraft.shardkv.waits import BLOCKING_COMMANDS, BlockingRequest, Condition
 
 T = TypeVar("T")
 
+BYTES_PER_KEY: Final = 128  # of a long call, that count as a key; logs depend on it
 CACHED_CALLS: Final = 512  # a worker makes the same call for each job
 CACHED_CALL_BYTES: Final = 4 * limits.KIB
 
@@ -39,6 +40,8 @@ class Call(NamedTuple):
     """With their row keys; each pair once."""
     sources: tuple[bytes, ...]
     """The row keys from which the command pops elements that can be returned, in its order."""
+    keys: int
+    """What it counts for limits.WAITED_KEYS."""
 
 
 def encode(tag: bytes, args: list[bytes]) -> bytes:
@@ -72,9 +75,10 @@ def read(call: bytes, prefix: bytes) -> Call:
     conditions = () if request is None else request.row_conditions(prefix)
     sources = tuple(row_key for row_key, _ in conditions) if args[0] in RETURNED else ()
     if args[0] in RETURNED and request is None:
-        keys = validation.keys_of(ALL_COMMANDS[args[0]], args)
-        sources = tuple(codec.data_key(prefix, key) for key in keys)
-    return Call(call, tag, call[len(tag) :], args, request, conditions, sources)
+        named = validation.keys_of(ALL_COMMANDS[args[0]], args)
+        sources = tuple(codec.data_key(prefix, key) for key in named)
+    keys = max(len(conditions), len(call) // BYTES_PER_KEY)
+    return Call(call, tag, call[len(tag) :], args, request, conditions, sources, keys)
 
 
 @_cached

@@ -34,7 +34,7 @@ class Lines:
     def __init__(self, rows: ReplicaRows) -> None:
         self.tickets = 0
         self.keys = 0
-        """For how many keys the tickets wait, each as often as it is named."""
+        """The sum of `Call.keys` of these tickets."""
         self._rows = rows
         rows.awaited.clear()
         self._of_groups: OrderedDict[tuple[bytes, Condition], Line] = OrderedDict()
@@ -44,7 +44,7 @@ class Lines:
         """Add a ticket, which is newer than all others of its bucket."""
         awaited, conditions = self._rows.awaited, ticket.call.conditions
         self.tickets += 1
-        self.keys += len(conditions)
+        self.keys += ticket.call.keys
         for row_key, condition in conditions:
             lines = awaited.get(row_key) or awaited.setdefault(row_key, {})
             line = lines.get(condition)
@@ -58,7 +58,7 @@ class Lines:
         """Take a ticket out of its lines."""
         awaited, conditions = self._rows.awaited, ticket.call.conditions
         self.tickets -= 1
-        self.keys -= len(conditions)
+        self.keys -= ticket.call.keys
         for row_key, condition in conditions:
             lines = awaited[row_key]
             del lines[condition][ticket]

@@ -100,6 +100,8 @@ class Answer(NamedTuple):
     evictions: int
     kept: Sequence[int]
     """The tickets that were to leave, but are filled."""
+    evictions_before: int
+    """Those before the message was executed: the answer may be to a repeat of it."""
 
 
 def check(args: list[bytes]) -> Head:

@@ -2,7 +2,8 @@
 
     TICKETS    u16 bucket, u32 slot -> u8 state, u64 node, u64 serial number, u64 place,
                u64 expiry time, u32 size of the call, call, reply
-    SESSIONS   u16 bucket, u64 node -> u64 start, u64 number of the last message, u64 evictions
+    SESSIONS   u16 bucket, u64 node -> u64 start, u64 number of the last message, u64 evictions,
+               u64 evictions before that message
 
 A new ticket takes the lowest free slot of its bucket. With a name of its own, each job would leave
 a tombstone in the store. The digest does not cover replies, or no release could correct the text of
@@ -38,7 +39,7 @@ these kinds: the digest covers each range, and earlier releases delete none."""
 _TICKET_KEY: Final = struct.Struct(">IBHI")
 _SESSION_KEY: Final = struct.Struct(">IBHQ")
 _TICKET: Final = struct.Struct(">BQQQQI")
-_SESSION: Final = struct.Struct(">QQQ")
+_SESSION: Final = struct.Struct(">QQQQ")
 
 
 class State(IntEnum):
@@ -78,6 +79,8 @@ class FrontSession(NamedTuple):
     number: int = 0
     """That of its last message."""
     evictions: int = 0
+    evictions_before: int = 0
+    """Those before its last message was executed."""
 
 
 class Records:

@@ -120,18 +120,19 @@ class TicketTable:
             return LATE
         if (head.start, head.number) > session[:2]:
             self._begin_work()
-            last_number, evictions = session[1:] if head.start == session.start else (0, 0)
+            last_number, evictions = session[1:3] if head.start == session.start else (0, 0)
             if head.number != last_number + 1 or head.evictions > evictions:
                 # A recovery has lost the end of the log.
                 self.records.use()
                 evictions = max(evictions, head.evictions) + RETURN
             if (head.start, evictions) != (session.start, session.evictions):
                 yield from self._take_back(self.of_fronts.get(front, {}).values())
-            session = FrontSession(head.start, head.number, evictions)
+            session = FrontSession(head.start, head.number, evictions, evictions)
             self.records.put_session(head.bucket, head.node, session)
             yield from self._execute_lists(message)
         tickets = self.of_fronts.get(front, {})
-        return Answer(session.evictions, [it for it in message.leave if it in tickets])
+        kept = [it for it in message.leave if it in tickets]
+        return Answer(session.evictions, kept, session.evictions_before)
 
     def _execute_lists(self, message: Message) -> Steps:
         rows, (bucket, node) = self._rows, message.head[:2]
@@ -201,7 +202,7 @@ class TicketTable:
             self._settle(ticket, _AGAIN, resolved)
         elif not self._has_to_wait(call):
             yield from self._fill(ticket)
-        elif self.lines.keys + len(call.conditions) > limits.WAITED_KEYS:
+        elif self.lines.keys + call.keys > limits.WAITED_KEYS:
             self._settle(ticket, _FILLED, reply_codec.encode(_TOO_MANY))
         else:
             self.lines.add(ticket)

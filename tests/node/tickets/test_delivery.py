@@ -121,6 +121,17 @@ def test_with_never_the_eviction_of_waiters_loses_no_job(world, ask):
     assert answer(world, first) == JOB
 
 
+def test_with_never_a_return_behind_the_receipt_loses_no_job(world, ask):
+    ask("CONFIG SET redeliver never")
+    first, _, told = worker(world), worker(world), deafen(world)
+    ask("RPUSH q a")
+    deliver(world, leader_of(world), frames.TICKETED, *told[0])
+    ask("RPUSH q b")
+    until_returned(world)
+    release(world, leader_of(world))
+    assert answer(world, first) == JOB
+
+
 @pytest.mark.parametrize("mode", MODES)
 def test_only_all_keeps_the_job_of_a_plain_pop(world, ask, mode):
     ask(f"CONFIG SET redeliver {mode}", "RPUSH q a")
