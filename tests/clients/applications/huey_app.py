@@ -12,6 +12,11 @@ else:
 square = huey.task()(work)
 
 
+def send(numbers: list[int]) -> None:
+    for number in numbers:
+        square(number)
+
+
 def run(numbers: list[int]) -> list[int]:
     results = [square(number) for number in numbers]
     return [result.get(blocking=True) for result in results]

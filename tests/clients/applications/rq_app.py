@@ -1,6 +1,6 @@
 """RQ. This module is also the settings file of `rq worker`."""
 
-from common import MASTER, NODES, URL, work
+from common import MASTER, NODES, URL, note_receipts, work
 from rq import Queue
 from rq.cli.helpers import get_redis_from_config
 
@@ -9,6 +9,11 @@ if MASTER:
 else:
     REDIS_URL = URL
 queue = Queue(connection=get_redis_from_config(globals()))
+note_receipts(("BLMOVE", "LMOVE"), int)
+
+
+def send(numbers: list[int]) -> None:
+    queue.enqueue_many([Queue.prepare_data(work, [it], job_id=str(it)) for it in numbers])
 
 
 def run(numbers: list[int]) -> list[int]:
