@@ -6,8 +6,8 @@ and prints the list of results. All processes have these environment variables:
     NODES    host:port,...
     MASTER   the name to ask these nodes for as sentinels; if empty, the first node is the Redis
     JOURNAL  a file to which each run of a job appends its number, under a shared lock
-    RECEIPTS if not empty, the producer waits for no results and prints null. Celery and RQ append
-             to this file the number of each job that reaches their worker
+    RECEIPTS if not empty, the producer waits for no results and prints null. Those in Python
+             append to this file the number of each job that reaches their worker
 """
 
 from __future__ import annotations

@@ -26,8 +26,8 @@ JOBS = int(os.environ.get("ERAFT_JOBS", "400"))
 FAULTS = int(os.environ.get("ERAFT_FAULTS", "10"))
 BUSY = {"celery": 5 * (os.cpu_count() or 1), "rq": 1, "huey": 1, "sidekiq": 10}
 """How many jobs a worker holds at a time. Celery prefetches four for each of its processes."""
-DROPPING = ("celery", "rq")
-"""These write to Redis between the pop and the job, and give the job up if that write fails."""
+DROPPING = ("celery", "rq", "huey")
+"""These send a command between the pop and the job, and give the job up if that fails."""
 SHORT_S, LONG_S = 2.0, limits.EVICT_FILLED_S + 2
 
 pytestmark = [pytest.mark.downloads, real]

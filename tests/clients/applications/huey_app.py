@@ -1,6 +1,6 @@
 """huey."""
 
-from common import MASTER, NODES, URL, work
+from common import MASTER, NODES, URL, note_receipts, work
 from huey import RedisHuey
 from redis import Sentinel
 
@@ -10,6 +10,7 @@ if MASTER:
 else:
     huey = RedisHuey(url=URL)
 square = huey.task()(work)
+note_receipts(("BRPOP",), lambda reply: huey.deserialize_task(reply[1]).args[0])
 
 
 def send(numbers: list[int]) -> None:
