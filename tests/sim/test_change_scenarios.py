@@ -15,6 +15,12 @@ NEW = 4
 """The node that has no replica at first."""
 
 
+@pytest.fixture(autouse=True)
+def leader_stays(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A cut link holds the change back here, and must not make the leader hand over."""
+    monkeypatch.setattr("eraft.limits.LINK_COMPARED_S", 3600)
+
+
 class Replacement:
     """The voters leader, `slow` and `old` have become leader, `slow` and `NEW`; all are down.
 
