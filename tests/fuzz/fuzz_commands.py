@@ -83,15 +83,14 @@ def _execute(replicas: list[Replica], args: list[bytes]) -> None:
 
 
 def _wait(replica: Replica, args: list[bytes]) -> None:
-    """Look at the keys as the queue of blocked clients does."""
+    """Look at the keys as tickets do."""
     view = View(replica.rows, replica.now_ms, replica.now_ms)
     with suppress(CommandError):
         wanted = BLOCKING_COMMANDS[args[0]](args) if args[0] in BLOCKING_COMMANDS else None
         if wanted is not None:
-            for key, condition in (
-                wanted.resolve_ids(view) if wanted.resolve_ids else wanted
-            ).conditions:
-                condition.available(view, row_codec.data_key(view.prefix, key))
+            wanted = wanted.resolve_ids(view) if wanted.resolve_ids else wanted
+            for row_key, condition in wanted.row_conditions(view.prefix):
+                condition.holds(replica.rows, replica.now_ms, row_key)
 
 
 TARGET: Final = Target(check, [b"run %d" % number for number in range(100)], mutations=700)

@@ -16,7 +16,7 @@ async def test_a_tls_message_repeats_no_reply_that_waits(tmp_path: Path) -> None
     near, far = socket.socketpair()
     near.setblocking(False)
     far.settimeout(10)
-    connection = SimpleNamespace(pause_writing=lambda: None, resume_writing=lambda: None)
+    connection = SimpleNamespace(pause_writing=bool, resume_writing=bool, on_sent=bool)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     all_sockets = sockets.Sockets(memoryview(bytearray(1)))
     with near, far, closing(all_sockets), closing(Handshakes()) as handshakes:
