@@ -8,7 +8,10 @@ from tests.sim.opening import opened
 
 
 @pytest.mark.slow
-def test_a_refusal_is_logged_once_until_there_is_a_leader(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_refusal_is_logged_once_until_there_is_a_leader(
+    caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("eraft.limits.LINK_COMPARED_S", 3600)  # or the third node would lead
     world = opened()
     leader = world.leader(1)
     cut_off, third = world.others(leader)
