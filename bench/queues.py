@@ -47,7 +47,7 @@ def measure_blocked_pop(system: System, scale: float) -> Figures:
     return {
         Figure("SET, ms"): median(sets_s) * 1e3,
         Figure("LPUSH to the reply of BRPOP, ms"): median(pops_s) * 1e3,
-        Figure("  x SET", Goal(2.5)): median(pops_s) / median(sets_s),
+        Figure("  x SET", Goal(1.5)): median(pops_s) / median(sets_s),
     }
 
 
