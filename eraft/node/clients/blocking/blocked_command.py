@@ -83,10 +83,9 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
         return
     if (keys := len(request.conditions)) > limits.WAIT_KEYS:
         raise CommandError(_TOO_MANY_KEYS)
-    plan = _plan(connection, spec, args, request.args, keys, request.timeout_ms / 1000 or NEVER)
+    timeout_s = request.timeout_ms / 1000 or NEVER
     growth_bytes = keys * _RESOLVED_ID_BYTES if request.resolve_ids else 0
-    if len(plan.call) + growth_bytes > limits.TICKET_CALL_BYTES:
-        raise CommandError(_TOO_LONG)
+    plan = _plan(connection, spec, args, request.args, keys, timeout_s, growth_bytes)
     connection.session.last_plan = plan if len(plan.call) <= calls.CACHED_CALL_BYTES else None
     _begin(connection, plan)
 
@@ -108,9 +107,10 @@ def _plan(
     stored: list[bytes],
     keys: int,
     timeout_s: float,
+    growth_bytes: int = 0,
 ) -> Plan:
     tag = connection.parser.tag
-    if len(call := calls.encode(tag, stored)) > limits.TICKET_CALL_BYTES:
+    if len(call := calls.encode(tag, stored)) + growth_bytes > limits.TICKET_CALL_BYTES:
         raise CommandError(_TOO_LONG)
     bucket = validation.bucket_of_command(spec, stored)
     return Plan(spec, args, tag, stored, call, bucket, keys, timeout_s)
