@@ -286,7 +286,7 @@ def test_nothing_ends_a_command_while_its_pop_is_under_way(world: World) -> None
     waiter = popping(world, "BLPOP k 0.05")
     world.tick(3)
     unblock = f"CLIENT UNBLOCK {waiter.client.session.id}"
-    world.connect(waiter.node_id).ask(unblock, unblock + " ERROR")
+    assert world.connect(waiter.node_id).ask(unblock, unblock + " ERROR") == b":1\r\n:1\r\n"
     world.heal()
     world.until(lambda: bool(waiter.received))
     assert waiter.received == popped("k", "a")

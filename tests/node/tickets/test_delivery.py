@@ -295,6 +295,36 @@ def test_a_node_returns_the_jobs_of_its_last_start_though_its_only_worker_has_le
     assert queue(ask) == replies([b"a"])
 
 
+@pytest.mark.parametrize("fault", ["death", "move"])
+def test_the_waiters_of_all_fronts_keep_their_order_at_a_new_leader(world, ask, fault):
+    workers = [worker(world, node_id=it) for it in world.others(leader_of(world))[::-1]]
+    if fault == "move":
+        move(world)
+    else:
+        world.crash(leader_of(world))
+    ask("SET k v")
+    world.tick(3)
+    assert counts(world) == (len(workers), 0)
+    for number, client in enumerate(workers):
+        ask(f"RPUSH q {number}")
+        assert answer(world, client) == replies([b"q", b"%d" % number])
+
+
+def test_the_pop_of_a_lost_message_takes_nothing_for_a_client_that_has_hung_up(world, ask):
+    ask("RPUSH q a")
+    lost = mute(world)
+    worker(world).hang_up()
+    world.settle()
+    assert lost
+    release(world, FRONT)
+    world.until(lambda: world.nodes[FRONT].service.tickets.is_settled)
+    assert ask("RPUSH q b") == replies(2)
+
+
+def test_relayed_waits_time_out(ask):
+    assert ask("BLPOP a 0.1", "XREAD BLOCK 50 STREAMS s $") == 2 * NULL
+
+
 def test_a_timeout_gets_the_job_of_a_filled_ticket(world, ask):
     client = worker(world, "BLPOP q 0.1")
     deafen(world)

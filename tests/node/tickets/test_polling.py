@@ -131,7 +131,7 @@ def test_at_the_finish_pollers_take_tickets_and_nothing_is_delivered_twice(world
     assert ask("CONFIG GET redeliver") == replies([b"redeliver", b"never"])
 
 
-def sleep(world, to, *wait_ids):
+def send_waits(world, to, *wait_ids):
     command = encoded(b"BLPOP", b"{db0}q", b"5")
     body = b"".join(encoded(b"SLEEP", it, b"0", b"0", command) for it in wait_ids)
     deliver(world, world.others(to)[0], frames.WAITS, to, body)
@@ -141,13 +141,13 @@ def sleep(world, to, *wait_ids):
 def test_a_leader_wakes_the_clients_of_an_older_front(world, ask):
     leader = world.leader(1)
     told = intercept(world, leader, frames.WAITS)
-    sleep(world, leader, b"left", b"kept")
+    send_waits(world, leader, b"left", b"kept")
     deliver(world, front(world), frames.WAITS, leader, encoded(b"LEAVE", b"left"))
     world.tick()
     assert not told
     ask("RPUSH q a")
     world.tick(2)
-    sleep(world, leader, b"new")
+    send_waits(world, leader, b"new")
     assert told == [(front(world), encoded(b"WOKEN", it)) for it in (b"kept", b"new")]
 
 
@@ -158,7 +158,7 @@ def test_the_commands_of_older_fronts_take_turns(world, ask, monkeypatch):
     told = intercept(world, leader, frames.WAITS)
     idle = encoded(b"SLEEP", b"idle", b"0", b"0", encoded(b"BLPOP", b"{db0}empty", b"5"))
     deliver(world, front(world), frames.WAITS, leader, idle)
-    sleep(world, leader, b"second")
+    send_waits(world, leader, b"second")
     ask("RPUSH q a")
     world.tick(3)
     assert told == [(front(world), encoded(b"WOKEN", b"second"))]
@@ -168,8 +168,8 @@ def test_the_commands_of_older_fronts_take_turns(world, ask, monkeypatch):
 def test_the_wait_of_an_older_front_ends_and_a_follower_names_its_leader(world):
     leader, follower = world.leader(1), front(world)
     told = intercept(world, follower, frames.WAITS)
-    sleep(world, leader, b"1")
-    sleep(world, follower, b"1")
+    send_waits(world, leader, b"1")
+    send_waits(world, follower, b"1")
     assert [body for _, body in told] == [encoded(b"DROPPED", b"1", b"%d" % leader)]
     pass_time(world, older_fronts.LEASE_S + 0.2)
     assert not world.nodes[leader].older_fronts._lines
