@@ -4,7 +4,7 @@
 
    What happens in the model
    - The clients of one front send one kind of blocking command for one key. They time out and hang up, and the
-     front restarts. Others push elements, also in scripts that the leader plays on a write set.
+     front restarts. Others push elements, also in scripts that the leader executes on a write set.
    - A group is its applied log; consensus is taken for granted. A message or an _EVICT is applied at any later
      time or never, a message also again. Answers and replies arrive at any time, again, or never. They name
      the front's start, so a restart loses them. A reply that the front holds is the same as one that is late.
@@ -44,7 +44,7 @@
 #define EVICTIONS 1     /* at most 2 */
 #define LEADS     0     /* how often the front's node becomes the leader */
 #define MOVES     0
-#define SCRIPTS   0     /* entries that are played on a write set */
+#define SCRIPTS   0     /* entries that are executed on a write set */
 #define BUDGET    9     /* tickets into which one entry puts an element */
 #endif
 
@@ -101,8 +101,8 @@ byte source, target;            /* target: the destination of BLMOVE, or the pen
 byte awaited;                   /* the index of waiting tickets, in memory */
 byte room = BUDGET;             /* in the entry that is applied */
 
-/* An entry that was played: each push is a request. A script pops behind them, or within the last one. */
-byte played, popped;
+/* An entry from a write set: each push is a request. A script pops behind them, or within the last one. */
+byte executed, popped;
 bit joined;
 
 /* For the checks. */
@@ -230,7 +230,7 @@ inline push(element) {
 
 #define flight    message[start]
 #define unpushed  (one(ELEMENTS) - 1 & ~pushed)
-#define log_is_free (!played)       /* an entry directly follows the state on which it was played */
+#define log_is_free (!executed)       /* an entry directly follows the state on which it was executed */
 
 active proctype Log() {
 end:
@@ -278,35 +278,35 @@ active proctype Scripts() {
     byte keys, used, left;      /* the write set, the tickets that it has served, and its budget */
 end:
     do
-    :: atomic { scripts > 0 && !played && unpushed ->
+    :: atomic { scripts > 0 && !executed && unpushed ->
         scripts--;
-        if :: played = oldest(unpushed) :: played = unpushed fi;
+        if :: executed = oldest(unpushed) :: executed = unpushed fi;
         if :: joined = 0 :: joined = 1 fi;
         keys = source; left = BUDGET;
         for (i : 0 .. ELEMENTS - 1) {
-            keys = keys | played & one(i);
+            keys = keys | executed & one(i);
             each(j) {
                 if
-                :: has(played, i) && !(joined && played >> i == 1) && keys && has(awaited & ~used, j) ->
+                :: has(executed, i) && !(joined && executed >> i == 1) && keys && has(awaited & ~used, j) ->
                     keys = keys & ~oldest(keys); used = used | one(j);
-                    if :: left -> left-- :: else -> joined = 0; played = 0 fi     /* the entry ends before the script */
+                    if :: left -> left-- :: else -> joined = 0; executed = 0 fi     /* the entry ends before the script */
                 :: else
                 fi
             }
         }
-        popped = (played -> oldest(keys) : 0);
-        printf("leader: plays pushes of %d and a pop of %d; in one script: %d\n", played, popped, joined);
+        popped = (executed -> oldest(keys) : 0);
+        printf("leader: executes pushes of %d and a pop of %d; in one script: %d\n", executed, popped, joined);
         i = 0; j = 0; keys = 0; used = 0; left = 0
        }
-    :: d_step { played ->
+    :: d_step { executed ->
         for (i : 0 .. ELEMENTS - 1) {
-            when(has(played, i), push(one(i)));
-            when(!joined || played >> i > 1, serve())       /* never within a request */
+            when(has(executed, i), push(one(i)));
+            when(!joined || executed >> i > 1, serve())       /* never within a request */
         }
         assert(oldest(source) == popped);
         source = source & ~popped; taken = taken | popped;
         serve(); end_entry();
-        played = 0; popped = 0; joined = 0
+        executed = 0; popped = 0; joined = 0
        }
     od
 }
