@@ -26,6 +26,7 @@ class ChannelPattern:
 
     def __init__(self, text: bytes) -> None:
         self.text = text
+        self.holders = 0
         self._work_per_byte = (
             AUTOMATON_WORK_PER_BYTE if _NEEDS_AUTOMATON.search(text) else _SEARCH_WORK_PER_BYTE
         )
@@ -43,7 +44,7 @@ class ChannelPattern:
 
 
 class PatternIndex:
-    """A set of patterns."""
+    """A set of patterns, which keeps each until it is removed as often as it was added."""
 
     def __init__(self) -> None:
         self.by_prefix: dict[bytes, dict[bytes, ChannelPattern]] = {}
@@ -51,14 +52,20 @@ class PatternIndex:
         """How many patterns have a prefix of each length."""
 
     def add(self, text: bytes) -> None:
-        """Add a new pattern."""
+        """Add a pattern."""
         prefix = _prefix(text)
-        self.by_prefix.setdefault(prefix, {})[text] = ChannelPattern(text)
-        self._lengths[len(prefix)] += 1
+        patterns = self.by_prefix.setdefault(prefix, {})
+        if text not in patterns:
+            patterns[text] = ChannelPattern(text)
+            self._lengths[len(prefix)] += 1
+        patterns[text].holders += 1
 
     def remove(self, text: bytes) -> None:
         """Remove a pattern that was added."""
         prefix = _prefix(text)
+        self.by_prefix[prefix][text].holders -= 1
+        if self.by_prefix[prefix][text].holders:
+            return
         del self.by_prefix[prefix][text]
         if not self.by_prefix[prefix]:
             del self.by_prefix[prefix]

@@ -79,5 +79,5 @@ class SubscriberCounts:
                     left_bytes -= work_bytes
                     self._budget.left_bytes -= work_bytes
                     if pattern.compiled.matches(channel):
-                        total += counts.tables[Scope.PATTERN][pattern.text]
+                        total += counts.tables[Scope.PATTERN].get(pattern.text, 0)
         return total

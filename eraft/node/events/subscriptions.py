@@ -165,7 +165,7 @@ class Subscriptions:
     ) -> None:
         self.tables: tuple[dict[bytes, dict[Subscriber, None]], ...] = tuple({} for _ in Scope)
         """By scope and name. A subscriber stays until the barrier of its UNSUBSCRIBE is passed, and
-        one that has ended may stay for some turns."""
+        one that has ended may stay for some turns. The counts drop at the UNSUBSCRIBE itself."""
         self.patterns = counts.patterns
         self.subscribers: dict[int, Subscriber] = {}
         """By the id of their session."""
@@ -186,14 +186,13 @@ class Subscriptions:
         self, subscriber: Subscriber, scope: Scope, names: list[bytes], barrier: Barrier | None
     ) -> None:
         """Add and confirm subscriptions at a barrier or at once; CommandError without room."""
-        own, table = subscriber.names[scope], self.tables[scope]
+        own = subscriber.names[scope]
         self._check_room(scope, [name for name in names if name not in own])
         for name in names:
             if name not in own:
                 subscriber.note_change(barrier, scope, name)
                 own[name] = None
-            if subscriber not in table.setdefault(name, {}):
-                table[name][subscriber] = None
+                self._add(subscriber, scope, name)
                 self._count(scope, name, +1)
             subscriber.confirm(_SUBSCRIBED[scope], scope, name)
         subscriber.flush()
@@ -206,6 +205,7 @@ class Subscriptions:
             if name in subscriber.names[scope]:
                 subscriber.note_change(barrier, scope, name)
                 del subscriber.names[scope][name]
+                self._count(scope, name, -1)
                 self._remove_unused(subscriber, scope, name)
             subscriber.confirm(_UNSUBSCRIBED[scope], scope, name)
         if not names:
@@ -281,24 +281,38 @@ class Subscriptions:
                 raise CommandError(error(_FULL % b"%d patterns" % limits.SUBSCRIBED_PATTERNS))
 
     def _remove_all(self, subscriber: Subscriber) -> Generator[None, None, None]:
-        for scope, name in subscriber.changes:
-            subscriber.names[scope][name] = None
+        changes = subscriber.changes
+        while changes:
+            self._remove_unused(subscriber, *changes.popitem()[0])
+            if changes and not len(changes) % limits.SUBSCRIBED_AT_ONCE:
+                yield
         for scope, names in zip(Scope, subscriber.names, strict=True):
             while names:
-                self._remove(subscriber, scope, names.popitem()[0])
+                name, _ = names.popitem()
+                self._count(scope, name, -1)
+                self._remove(subscriber, scope, name)
                 if names and not len(names) % limits.SUBSCRIBED_AT_ONCE:
                     yield
+
+    def _add(self, subscriber: Subscriber, scope: Scope, name: bytes) -> None:
+        subscribers = self.tables[scope].setdefault(name, {})
+        if subscriber not in subscribers:
+            subscribers[subscriber] = None
+            self.size_bytes += _size_bytes(scope, name)
+            if scope is Scope.PATTERN:
+                self.patterns.add(name)
 
     def _remove(self, subscriber: Subscriber, scope: Scope, name: bytes) -> None:
         table = self.tables[scope]
         del table[name][subscriber]
-        self._count(scope, name, -1)
+        self.size_bytes -= _size_bytes(scope, name)
+        if scope is Scope.PATTERN:
+            self.patterns.remove(name)
         if not table[name]:
             del table[name]
 
     def _count(self, scope: Scope, name: bytes, change: int) -> None:
-        self.size_bytes += change * _size_bytes(scope, name)
-        self._counts.set(scope, name, len(self.tables[scope][name]))
+        self._counts.set(scope, name, self._counts.tables[scope].get(name, 0) + change)
         self._on_changed(scope, name)
 
 

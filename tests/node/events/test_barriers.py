@@ -68,6 +68,18 @@ def test_an_answered_message_comes_before_the_reply(mode: str, command: str, rep
     assert received(world, client) == replies(message(b"news", b"1")) + reply
 
 
+@pytest.mark.parametrize("prefix", ["", "P"])
+def test_publish_does_not_count_a_subscriber_that_is_leaving(prefix: str) -> None:
+    world, leader, front = small()
+    client = subscribed(world, front, f"{prefix}SUBSCRIBE news")
+    intercept(world, leader, frames.EVENTS)
+    publish(world, "news 1")
+    assert client.ask(f"{prefix}UNSUBSCRIBE") == b""
+    assert answer(world, world.connect(front), "PUBLISH news 2") == replies(0)
+    release(world, leader)
+    assert b"news\r\n$1\r\n1\r\n" in received(world, client)
+
+
 @pytest.mark.parametrize("mode", MODES)
 def test_each_command_of_a_series_divides_the_messages_where_it_came(mode: str) -> None:
     """All messages arrive late, and in one frame."""
