@@ -5,10 +5,17 @@ proc send_data_packet {fd status data args} {
     flush $fd
 }
 
+# These tests race a second connection against a blocking read. Since 7.2 Redis's own wait as here.
+proc waiting {code} {
+    regsub {(\$rd XREAD[^\n]*\n)(\s*r (DEL|SET|MULTI|FLUSHALL)\M)} $code \
+        "\\1wait_for_blocked_clients_count 1\n\\2"
+}
+
 # A failed test may leave its connection in a transaction, or with replies that nobody has read.
 rename test redis_test
 proc test {args} {
     set failed $::num_failed
+    if {[string match "Blocking XREAD*" [lindex $args 0]]} {lset args 1 [waiting [lindex $args 1]]}
     uplevel 1 [list redis_test {*}$args]
     if {$::num_failed > $failed} reconnect
 }
