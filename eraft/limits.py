@@ -119,6 +119,7 @@ WAITED_KEYS = 1_000_000  # of the blocked clients of a node, or of a group; logs
 WAIT_CHECKS = 16  # consumer groups with waiters at which a leader looks in a tick
 TICKET_CALL_BYTES = 1 * MIB  # of a blocking command
 ENTRY_TICKET_BYTES = 16 * MIB  # of replies that an entry puts into tickets; logs depend on it
+TICKET_GRACE_S = 0.5  # from a reply to its confirmation, unless the client pops again before
 TICKET_HEARTBEAT_S = 1.0  # between the messages of a front that has tickets at another node
 EVICT_WAITING_S = 3.0  # of silence, after which the tickets of a front wait no longer
 TICKET_LEASE_S = 8.0  # from a message that was answered, in which a front may send popped elements

@@ -436,6 +436,7 @@ class Node:
         self.events.subscriptions.end(client)
         self.service.sentinel_events.subscriptions.end(client)
         self.service.clients.pop(client.session.id, None)
+        self.service.tickets.graces.end(client.session.id)
         if client.session.monitor:
             self.service.monitors.update()
         self.service.waiting.forget(client)

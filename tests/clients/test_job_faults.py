@@ -26,8 +26,6 @@ JOBS = int(os.environ.get("ERAFT_JOBS", "400"))
 FAULTS = int(os.environ.get("ERAFT_FAULTS", "10"))
 BUSY = {"celery": 5 * (os.cpu_count() or 1), "rq": 1, "huey": 1, "sidekiq": 10}
 """How many jobs a worker holds at a time. Celery prefetches four for each of its processes."""
-DROPPING = ("celery", "rq", "huey")
-"""These send a command between the pop and the job, and give the job up if that fails."""
 SHORT_S, LONG_S = 2.0, limits.EVICT_FILLED_S + 2
 
 pytestmark = [pytest.mark.downloads, real]
@@ -146,8 +144,7 @@ def test_each_job_reaches_a_worker_whichever_node_fails(tmp_path: Path, name: st
     for fault, jobs, may_double in steps:
         never, twice = [it for it in jobs if not runs[it]], [it for it in jobs if runs[it] > 1]
         print(f"{fault}: twice {twice}, dropped by the worker {never}")
-        excused = BUSY[name] * may_double
-        if len(twice) > excused or len(never) > excused * (name in DROPPING):
+        if never or len(twice) > BUSY[name] * may_double:
             wrong.append(fault)
     print(f"{name}: {app.done} jobs, {FAULTS} faults, {app.restarts} exits of the worker")
     print(f"what the tool has of dropped jobs: {remains}")

@@ -161,12 +161,13 @@ class Service:
     def dismiss_clients(self) -> None:
         """Close connections behind their pending replies, so that the clients try another node.
 
-        A node that stops finishes each pipeline first: the client would send all of it again.
+        A node that stops finishes each pipeline first: the client would send all of it again. It
+        also lets workers begin the jobs that they have just got, on any of their connections.
         """
-        fault = self.context.availability.fault
+        fault, has_graces = self.context.availability.fault, bool(self.tickets.graces)
         for client in list(self.clients.values()):
-            has_more = client.session.blocked is None and (client.stopped or client.input_bytes)
-            if client.session.standalone and (fault or not has_more):
+            has_more = has_graces or client.stopped or client.input_bytes
+            if client.session.standalone and (fault or client.session.blocked or not has_more):
                 client.close(fault or "this node stops")
 
     def _close_idle(self, since_s: float) -> None:

@@ -218,7 +218,7 @@ def _unpause(context: ServerContext, _session: Session, _args: Args) -> Any:
     "5.0.0",
     "Ends the wait of a blocked connection",
     flags="admin",
-    differs="it returns 0 while a pop of that connection is being committed",
+    differs="after 1 a BLMOVE or XREADGROUP that was just served still gets its reply",
 )
 def _unblock(context: ServerContext, _session: Session, args: Args) -> Any:
     if len(args) > 4:
@@ -232,7 +232,7 @@ def _unblock(context: ServerContext, _session: Session, args: Args) -> Any:
     blocked = context.clients[number].session.blocked if number in context.clients else None
     if blocked is None:
         return 0
-    return int(blocked.time_out() if reason == b"TIMEOUT" else blocked.unblock(_UNBLOCKED))
+    return int(blocked.unblock(resp.NO_ARRAY if reason == b"TIMEOUT" else _UNBLOCKED))
 
 
 # Features of Redis that have no effect in eraft

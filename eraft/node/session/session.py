@@ -41,11 +41,11 @@ class BlockedCommand(Protocol):
     def resume(self) -> None:
         """Take the next step, if one is possible."""
 
-    def time_out(self) -> bool:
-        """Let it time out now; return False if it is being executed, and so does not wait."""
+    def time_out(self) -> None:
+        """Let it time out now."""
 
-    def unblock(self, error: resp.ReplyError) -> bool:
-        """Answer it with an error; return False as `time_out` does."""
+    def unblock(self, reply: resp.Reply) -> bool:
+        """End its wait with this reply; return False if it is being executed."""
 
     def abandon(self) -> None:
         """Let it wait no longer, as its connection is closed."""

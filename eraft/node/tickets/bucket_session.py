@@ -4,7 +4,7 @@
 - Only the answer to `leave` permits null: the ticket may have been filled.
 - An element is sent only within the lease: later the leader may have returned it. With `redeliver`
   as `never` it also waits until its ticket is deleted.
-- `done` follows when the kernel has the reply, `back` if it never will.
+- `done` follows when the kernel has the reply and its grace is over, `back` if it never will.
 - A rise in the count of evictions means that any ticket may be gone. Each is told to leave, and is
   asked for again unless it turns out to be filled.
 """
@@ -29,6 +29,7 @@ from eraft.node.replica.proposals import CLUSTER_DOWN, OUTCOME_UNKNOWN
 from eraft.node.routing.router import Router
 from eraft.node.session.reply_queue import do_nothing
 from eraft.node.tickets import ticket_frames
+from eraft.node.tickets.graces import Graces
 from eraft.node.tickets.ticket_frames import Notice, Outcome
 from eraft.node.turn import Turn
 from eraft.shardkv.errors import parse_int
@@ -46,6 +47,7 @@ Receipt = Callable[[bool], None]
 class Holder(Protocol):
     """A blocked command, whose class lies above. Each of the `on_` calls ends its ticket."""
 
+    client_id: int
     keys: int
     takes_elements: bool
     """Whether what it pops can be returned."""
@@ -56,7 +58,7 @@ class Holder(Protocol):
     def takes_reply(self) -> bool:
         """Return whether it may get a reply now. Otherwise it has cancelled its ticket."""
 
-    def unblock(self, error: resp.ReplyError) -> bool:
+    def unblock(self, reply: resp.Reply) -> bool:
         """Let it leave, and answer it with this error unless its ticket is filled."""
 
     def on_filled(self, reply: Any, receipt: Receipt) -> None:
@@ -78,6 +80,7 @@ class SessionHost(Protocol):
     turn: Turn
     router: Router
     channel: Channel
+    graces: Graces
     confirms_first: Callable[[], bool]
 
     def start_number(self) -> int: ...
@@ -131,9 +134,8 @@ class _Next:
     is_due: bool = False
     """Whether it leaves even if they are empty."""
 
-    @property
-    def is_urgent(self) -> bool:
-        return bool(self.new or self.back or self.leave or self.is_due)
+    def __bool__(self) -> bool:
+        return bool(self.new or self.done or self.back or self.leave or self.is_due)
 
 
 class BucketSession:
@@ -152,7 +154,7 @@ class BucketSession:
         self._confirming: dict[int, tuple[Holder, Any, int]] = {}
         """The replies that wait for the answer to their `done`, with the count of evictions."""
         self._unconfirmed = 0
-        """How many replies wait for their receipts."""
+        """How many replies wait for their receipts, or for the end of their graces."""
         self._next = _Next()
         self._flight: _Flight | None = None
         self._number = self._evictions = 0
@@ -173,14 +175,9 @@ class BucketSession:
         return bool(self._claims or self._unconfirmed)
 
     @property
-    def has_only_receipts(self) -> bool:
-        """Whether it would send only `done`, which can wait for the next pop of a worker."""
-        return self._flight is None and bool(self._next.done) and not self._next.is_urgent
-
-    @property
     def is_sending(self) -> bool:
         """Whether a message is under way, or will be."""
-        return self._flight is not None or self._next.is_urgent or bool(self._next.done)
+        return self._flight is not None or bool(self._next)
 
     @property
     def is_stuck(self) -> bool:
@@ -222,7 +219,13 @@ class BucketSession:
             self._host.wake(self)
         return claim.serial not in self._confirming
 
-    def _on_receipt(self, serial: int, is_sent: bool) -> None:
+    def _on_receipt(self, client_id: int, serial: int, is_sent: bool) -> None:
+        if is_sent:
+            self._host.graces.begin(client_id, partial(self._confirm, serial, True))
+        else:
+            self._confirm(serial, False)
+
+    def _confirm(self, serial: int, is_sent: bool) -> None:
         self._unconfirmed -= 1
         (self._next.done if is_sent else self._next.back).append(serial)
         self._host.wake(self)
@@ -403,11 +406,11 @@ class BucketSession:
             del self._claims[serial]
             self._confirming[serial] = holder, reply, self._evictions
             self._next.done.append(serial)
-            self._want_message()
+            self._host.wake(self)
         else:
             del self._claims[serial]
             self._unconfirmed += 1
-            holder.on_filled(reply, partial(self._on_receipt, serial))
+            holder.on_filled(reply, partial(self._on_receipt, holder.client_id, serial))
 
 
 def _take_serials(serials: list[int]) -> list[int]:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from math import inf
 
 from eraft._impl import frames
 from eraft.databases import DATABASES
@@ -13,9 +12,8 @@ from eraft.node.relay.starts import Start
 from eraft.node.routing.router import Router
 from eraft.node.tickets import ticket_frames
 from eraft.node.tickets.bucket_session import BucketSession, Claim, Holder
+from eraft.node.tickets.graces import Graces
 from eraft.node.turn import Turn
-
-DONE_LINGER_S = 0.002  # for which a lone `done` waits for the next pop of its worker
 
 
 class Front:
@@ -36,6 +34,7 @@ class Front:
         self.router = router
         self.channel = channel
         self.confirms_first = confirms_first
+        self.graces = Graces(turn)
         self.sessions: dict[int, BucketSession] = {}
         """By bucket."""
         self._start = start
@@ -43,7 +42,6 @@ class Front:
         """The sessions that have tickets or messages."""
         self._ticking: dict[BucketSession, None] = {}
         self._woken: dict[BucketSession, None] = {}
-        self._linger_until_s = inf
         channel.handlers[frames.TICKETED] = self._on_frame
 
     @property
@@ -54,10 +52,11 @@ class Front:
     @property
     def is_settled(self) -> bool:
         """Whether leaders know of all replies that were sent, as far as they can be reached."""
-        return all(it.is_stuck or not it.is_sending for it in self._ticking)
+        return not self.graces and all(it.is_stuck or not it.is_sending for it in self._ticking)
 
     def ask(self, holder: Holder, bucket: int, call: bytes) -> Claim:
         """Ask for a ticket."""
+        self.graces.end(holder.client_id)
         if bucket not in self.sessions:
             self.sessions[bucket] = BucketSession(self, bucket)
         return self.sessions[bucket].ask(holder, call)
@@ -74,21 +73,13 @@ class Front:
 
     def drain(self) -> None:
         """Send the messages that are due."""
-        now_s, woken, self._woken = self.turn.now_s, self._woken, {}
-        lingers = now_s < self._linger_until_s
+        woken, self._woken = self._woken, {}
         for session in woken:
-            if lingers and session.has_only_receipts:
-                self._woken[session] = None
-            else:
-                session.send()
-        if self._woken:
-            self._linger_until_s = min(self._linger_until_s, now_s + DONE_LINGER_S)
-            self.turn.linger(self, self._linger_until_s)
-        else:
-            self._linger_until_s = inf
+            session.send()
 
     def tick(self) -> None:
         """Repeat messages, and send heartbeats."""
+        self.graces.tick()
         for session in list(self._ticking):
             if session.needs_ticks:
                 session.tick()

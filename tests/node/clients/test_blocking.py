@@ -282,11 +282,9 @@ def popping(world: World, command: str) -> Conversation:
     return blocked(world, command, node_id=client.node_id)[0]
 
 
-def test_nothing_ends_a_command_while_its_pop_is_under_way(world: World) -> None:
+def test_a_timeout_does_not_end_a_command_while_its_pop_is_under_way(world: World) -> None:
     waiter = popping(world, "BLPOP k 0.05")
     world.tick(3)
-    unblock = f"CLIENT UNBLOCK {waiter.client.session.id}"
-    assert world.connect(waiter.node_id).ask(unblock, unblock + " ERROR") == b":1\r\n:1\r\n"
     world.heal()
     world.until(lambda: bool(waiter.received))
     assert waiter.received == popped("k", "a")

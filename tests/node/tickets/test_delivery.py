@@ -90,6 +90,65 @@ def test_a_front_that_dies_before_its_receipt_doubles_a_job_unless_never(world, 
     assert (client.received, queue(ask)) == (b"" if mode == "never" else JOB, replies([b"a"]))
 
 
+def test_a_job_returns_if_the_front_dies_while_its_worker_prepares_it(world, ask):
+    client = worker(world)
+    ask("RPUSH q a")
+    client.ask("HSET unacked a 1")
+    pass_time(world, limits.TICKET_GRACE_S - 0.1)
+    world.crash(FRONT)
+    until_returned(world)
+    assert (client.received[: len(JOB)], queue(ask)) == (JOB, replies([b"a"]))
+
+
+@pytest.mark.parametrize("end", ["time", "pop", "pop in another database", "hang-up"])
+def test_a_job_does_not_come_twice_behind_its_grace(world, ask, end):
+    client = worker(world)
+    ask("RPUSH q a")
+    if end == "time":
+        pass_time(world, limits.TICKET_GRACE_S)
+    elif end == "hang-up":
+        client.hang_up()
+    else:
+        client.ask(*["SELECT 1"] * (end != "pop"), "BLPOP other 0")
+    pass_time(world, 0.1)
+    world.crash(FRONT)
+    until_returned(world)
+    assert queue(ask) == replies([])
+
+
+def test_a_node_that_stops_serves_a_worker_within_its_grace_but_no_further_pop(world, ask):
+    client, other, idle = worker(world), world.connect(FRONT), worker(world, "BLPOP idle 0")
+    ask("RPUSH q a b")
+    with world.acting(FRONT):
+        world.nodes[FRONT].leave()
+    pass_time(world, 0.2)
+    assert idle.closed
+    assert answer(world, other, "HSET unacked a 1") == replies(1)
+    client.ask("BLPOP q 0")
+    world.until(lambda: world.nodes[FRONT].left and other.closed)
+    assert (client.received, counts(world), queue(ask)) == (JOB, (0, 0), replies([b"b"]))
+
+
+def test_a_client_that_is_unblocked_takes_no_job_that_was_on_its_way(world, ask):
+    client = worker(world)
+    deafen(world)
+    ask("RPUSH q a")
+    release(world, leader_of(world))
+    assert world.connect(FRONT).ask(f"CLIENT UNBLOCK {client.client.session.id}") == replies(1)
+    until_returned(world)
+    assert (client.received, queue(ask)) == (NULL, replies([b"a"]))
+
+
+def test_a_read_of_a_group_that_is_unblocked_keeps_what_was_on_its_way(world, ask):
+    ask("XGROUP CREATE s g 0 MKSTREAM")
+    client = worker(world, "XREADGROUP GROUP g c NOACK BLOCK 0 STREAMS s >")
+    deafen(world)
+    ask("XADD s 1-1 f v")
+    release(world, leader_of(world))
+    world.connect(FRONT).ask(f"CLIENT UNBLOCK {client.client.session.id}")
+    assert b"1-1" in answer(world, client)
+
+
 def test_with_never_a_front_that_dies_behind_its_receipt_loses_a_job(world, ask):
     ask("CONFIG SET redeliver never")
     client, told = worker(world), deafen(world)
@@ -386,7 +445,7 @@ def test_a_node_stops_only_when_the_leader_knows_what_it_has_sent(world, ask):
 def test_a_leader_forgets_the_deliveries_that_are_confirmed(world, ask):
     worker(world)
     ask("RPUSH q a")
-    world.tick(3)
+    pass_time(world, limits.TICKET_GRACE_S + 0.2)
     led = world.nodes[leader_of(world)].service.ticket_server._led
     assert not led[shard_of(world).gid].deliveries._due
 

@@ -156,6 +156,7 @@ class Blocked:
     def __init__(self, connection: Connection, plan: Plan) -> None:
         spec, self._args, _, self.stored, self._call, self.bucket, self.keys, timeout_s = plan
         self.connection = connection
+        self.client_id = connection.session.id
         self._spec = spec
         self.takes_elements = spec.name in RETURNED
         self.is_move = spec.name in MOVES
@@ -173,7 +174,7 @@ class Blocked:
         """Since when no leader has been known."""
         self._ended = False
         connection.block(self, spec, self.stored)
-        self._service.blocked.add(connection.session.id, self)
+        self._service.blocked.add(self.client_id, self)
 
     def resume(self) -> None:
         """Take the next step, if one is possible."""
@@ -194,7 +195,8 @@ class Blocked:
     def _may_begin(self) -> bool:
         """Return whether it can take its place now. Otherwise hold the command, or answer it."""
         if self.follows_leader:
-            if not self._service.context.pause.stops(self.is_write):
+            context = self._service.context  # a node that stops waits for the end of all graces
+            if not (context.pause.stops(self.is_write) or context.availability.stopping):
                 return True
         else:
             decision = self.connection.route(self.bucket, self.is_write, needs_leader=True)
@@ -261,24 +263,30 @@ class Blocked:
         self._service.waiting.resume_later(self)
 
     def on_failed(self, error: resp.ReplyError) -> None:
-        is_undone = self.takes_elements and not self.is_move
-        is_unknown = error is CLUSTER_DOWN and self.is_write and not is_undone
-        self._answer(OUTCOME_UNKNOWN if is_unknown else error)
+        self._answer(OUTCOME_UNKNOWN if error is CLUSTER_DOWN and self._may_last else error)
+
+    @property
+    def _may_last(self) -> bool:
+        """Whether it can keep an effect although its ticket is cancelled."""
+        return self.is_move or (self.is_write and not self.takes_elements)
 
     # As a `BlockedCommand`
 
-    def time_out(self) -> bool:
+    def time_out(self) -> None:
         self.deadline_s = min(self.deadline_s, self._turn.now_s)
         self._service.waiting.resume_later(self)
-        return bool(self.keys)
 
-    def unblock(self, error: resp.ReplyError) -> bool:
-        if self.keys:
-            self._last_reply = error
-        if self.keys and self._claim is None:
-            self._answer(error)
-            return True
-        return self.time_out()
+    def unblock(self, reply: resp.Reply) -> bool:
+        if not self.keys:
+            return False
+        if self._claim is not None and self._may_last:
+            self._last_reply = reply
+            self.time_out()
+        elif self._claim is None or self._claim.cancel():
+            self._answer(reply)
+        else:
+            return False
+        return True
 
     def abandon(self) -> None:
         self._give_up(b"")
@@ -304,7 +312,7 @@ class Blocked:
     def _end(self) -> None:
         if not self._ended:
             self._ended, self._claim = True, None
-            self._service.blocked.remove(self.connection.session.id)
+            self._service.blocked.remove(self.client_id)
             self._service.waiting.forget(self)
             self.connection.session.active_s = self._turn.now_s  # its idle time begins now
             self.connection.unblock()
