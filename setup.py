@@ -49,7 +49,7 @@ def extensions() -> list[Extension]:
 def directives(source: str) -> dict[str, bool]:
     if source.endswith(".pyx"):
         return PYX
-    return LIBRARY if source.startswith("eraft/raft/") else PY
+    return LIBRARY if source.startswith(("eraft/raft/", "eraft/storage/overlay")) else PY
 
 
 def extension(path: Path, sources: list[Path]) -> Extension:

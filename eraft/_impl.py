@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from eraft._pure.client import sockets as sockets
     from eraft._pure.kv import apply as apply
     from eraft._pure.kv import bulk_ops as bulk_ops
+    from eraft._pure.kv import cursor_view as cursor_view
     from eraft._pure.kv import key_index as key_index
     from eraft._pure.kv import row_cache as row_cache
     from eraft._pure.kv import row_codec as row_codec

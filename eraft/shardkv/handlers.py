@@ -4,11 +4,14 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final, TypeAlias
 
-from eraft._impl import resp, tree
+from eraft._impl import cursor_view, resp, tree
 from eraft.shardkv import commands, internal_errors
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, CommandSpec, Kind
 from eraft.shardkv.errors import CommandError, error
+from eraft.shardkv.types.budget import Budget
 from eraft.shardkv.types.keyspace import Data, Reply, View
+from eraft.shardkv.types.roots import notify_changes
+from eraft.shardkv.types.value_types import type_of
 
 __all__ = ["READS", "WRITES", "commands"]
 
@@ -48,3 +51,28 @@ def _of_kind(kind: Kind) -> dict[bytes, Callable[..., Reply]]:
 
 WRITES: Final[dict[bytes, Write]] = _of_kind(Kind.WRITE)
 READS: Final[dict[bytes, Read]] = _of_kind(Kind.READ)
+
+
+def runs_on_cursor(spec: CommandSpec) -> bool:
+    """Return whether compiled code calls the function of a command: see `cursor_view`.
+
+    Its view cannot replace a collection, copy rows, or read many strings.
+    """
+    if spec.kind not in (Kind.READ, Kind.WRITE) or spec.key_patterns is not None:
+        return False
+    if spec.group in ("string", "bitmap", "generic"):
+        return spec.first_key == spec.last_key == 1 and spec.name not in (b"DUMP", b"RESTORE")
+    return spec.on_collections and not any("OW" in use for use in spec.key_uses)
+
+
+cursor_view.declare(
+    [
+        (it.name, it.arity, it.kind is Kind.WRITE, it.syntax.read, it.function)
+        for it in ALL_COMMANDS.values()
+        if runs_on_cursor(it)
+    ],
+    (CommandError, *internal_errors.BUGS),
+    type_of,
+    Budget.least,
+    notify_changes,
+)

@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from dataclasses import dataclass
 from functools import partial
 from math import inf
-from types import GeneratorType
 from typing import Any
 
 from eraft import limits
-from eraft._impl import apply, hashing, pending_replies, reply_codec, resp
+from eraft._impl import hashing, pending_replies, reply_codec, resp
 from eraft._impl import row_codec as codec
 from eraft.shardkv import (
     batches,
@@ -18,21 +15,18 @@ from eraft.shardkv import (
     group_config,
     idempotency,
     ownership,
-    pubsub,
     transactions,
 )
 from eraft.shardkv.bucket_transfer import Import, Moves
-from eraft.shardkv.command_table.specs import ALL_COMMANDS, spec_of
+from eraft.shardkv.entry_executor import UNKNOWN, Entry, EntryExecutor, NotOwned, execute_in_turns
 from eraft.shardkv.errors import REPLY_TOO_LARGE, parse_int
 from eraft.shardkv.fiber import Steps, YieldTurn, in_slices
-from eraft.shardkv.handlers import READS, WRITES
 from eraft.shardkv.ownership import Ownership, Run, State
 from eraft.shardkv.read_view import ReadView
 from eraft.shardkv.reply_encoder import ReplyEncoder
 from eraft.shardkv.row_checks import DATA_KEY_BYTES
 from eraft.shardkv.sweeping import Sweeper
 from eraft.shardkv.tickets import messages, records
-from eraft.shardkv.tickets.ticket_table import NO_REPLY, TicketTable
 from eraft.shardkv.types import measuring, pages
 from eraft.shardkv.types.keyspace import ClockBehind, Data, EntryUnfinished, Reply, TurnOver
 from eraft.shardkv.watching import Watched, changed
@@ -49,66 +43,10 @@ __all__ = [
     "TurnOver",
 ]
 
-_BUCKET_HIGH = layout.PREFIX_BYTES
-_BUCKET_LOW = layout.PREFIX_BYTES + 1
-_UNKNOWN = resp.ReplyError(b"ERR unknown command in the log")
 _MALFORMED = resp.ReplyError(b"ERR malformed _EXPIRE")
 
-_KEYED: dict[bytes, tuple[Callable[..., Any], int]] = {
-    **{name: (it, ALL_COMMANDS[name].first_key) for name, it in (READS | WRITES).items()},
-    b"_PUT": (bucket_transfer.put, 1),
-    b"_DROP": (bucket_transfer.drop, 1),
-    **dict.fromkeys(pubsub.LOGGED, (pubsub.publish, 1)),
-}
-"""Commands that are executed only where the bucket of their first key is served, with its index.
 
-That is 0 for movable keys. Reads are in the log if they ride, or belong to a transaction."""
-
-
-@dataclass(frozen=True, slots=True)
-class NotOwned:
-    """The reply to a command that was not executed, because its bucket is not served here.
-
-    The host routes the command again, or replaces the reply by a redirection.
-    """
-
-    bucket: int
-    args: list[bytes]
-
-
-@dataclass(slots=True)
-class _Entry:
-    """The entry that is being executed, and how far the state machine has come."""
-
-    index: int
-    payload: bytes
-    served: bytearray
-    """1 for each bucket whose commands are executed."""
-    offset: int = apply.COMMANDS_OFFSET
-    left_bytes: int = limits.ENTRY_REPLY_BYTES
-    """Space left for values in replies. Admission keeps them far below it, by the sizes that the
-    values have then. This protects the node's memory if they grow before the entry is applied."""
-    too_large: resp.ReplyError = batches.REPLY_LOST
-    """The reply in place of a value for which there is no space."""
-    cached_bytes: int = limits.TOKEN_REPLIES_BYTES
-    """Space left for values in replies that are kept with their tokens. Only entries of release
-    fe358ae keep such replies from here, and all replicas have to make the same rows of those."""
-    tag: bytes = b""
-    """`View.tag`, for compiled code."""
-    begun: tuple[int, list[Any] | None, Any] | None = None
-    """How much of a transaction or batch compiled code has executed; the rest follows at once."""
-    steps: Steps | None = None
-    """The command before `offset`, while it is not done."""
-    serves: bool = False
-    """Whether tickets are served after each command: not within a transaction."""
-
-    def enter(self, commands: bytes) -> tuple[_Entry, list[Any] | None]:
-        """Return the rest of the commands in an argument, and the replies to those before."""
-        (offset, replies, begun), self.begun = self.begun or (0, None, None), None
-        return _Entry(self.index, commands, self.served, offset, begun=begun), replies
-
-
-class ShardStateMachine:
+class ShardStateMachine(EntryExecutor):
     """Executes the commands of a data group.
 
     The payload of an entry is the leader's time and then commands. These are as clients sent them,
@@ -118,18 +56,13 @@ class ShardStateMachine:
     """
 
     def __init__(self, rows: ReplicaRows) -> None:
-        self.rows = rows
         rows.load_keys(limits.KEYS_LOADED)  # of an empty or a small group these are all
         group_config.load(rows)
         self.ownership = Ownership(rows)
         """The buckets that are served."""
+        super().__init__(rows, self.ownership)
         self.sweeper = Sweeper(rows, self.ownership)
         """Deletes the expiry index entries of buckets that have moved to another group."""
-        self.clock_ms = rows.applied()[2]
-        """The largest timestamp applied; the host saves it with the applied index."""
-        self.not_owned: NotOwned | None = None
-        """The last `NotOwned` reply of the last applied entry, None if it had none."""
-        self._data = Data(rows)
         self.tokens = idempotency.Tokens(rows)
         """Requests that take effect once."""
         self.garbage = pages.Garbage(rows, self.ownership.served)
@@ -139,16 +72,8 @@ class ShardStateMachine:
         self.read_budget_bytes = 0
         """The memory for reads, if that is more than the logged budget: they need no disk."""
         self._long_reads: set[ReadView] = set()
-        self.tickets = TicketTable(rows, self.ownership, self._data, self._execute_call)
-        """The blocked commands."""
         self._moves = Moves(rows, self.ownership, self.tokens)
-        self._entry = _Entry(0, b"", self.ownership.served, serves=True)
-        self._answers = False
-        """Whether somebody waits for the replies to the present entry."""
-        self.failed_at: list[int] = []
-        """After an exception: the offset behind the command that has raised it, in the commands
-        that contain it, and then the same for each command around it."""
-        self._others: dict[bytes, Callable[[list[bytes]], resp.Reply]] = {
+        self._others = {
             b"FLUSHALL": self._flush,
             b"FLUSHDB": self._flush_database,
             batches.BATCH: self._batch,
@@ -185,148 +110,6 @@ class ShardStateMachine:
     def flushed(self, epoch: int) -> int:
         """Return the index of the last FLUSHALL while buckets were exported, 0 without one."""
         return self._moves.flushed(epoch)
-
-    def apply(
-        self,
-        rows: ReplicaRows,
-        index: int,
-        term: int,
-        payload: bytes,
-        replies: list[Any] | None,
-    ) -> None:
-        """Execute the commands of one entry; see `StateMachine.apply`."""
-        self.begin(index, payload)
-        while not self.execute(replies, limits.APPLY_WORK_BYTES):
-            pass
-
-    def execute_fast_path(
-        self, index: int, entries: bytes, replies: list[Any] | None, work_bytes: int
-    ) -> tuple[int, int, int]:
-        """Execute entries as long as their commands have compiled handlers.
-
-        `entries` are those from `index` on, as `EntryLog.slice` returns them. Return the index
-        after the last one that is done, the size of those that are, and the clock. If the next one
-        has begun, `execute` goes on with it, and the rows are `partial`.
-        """
-        entry = self._entry
-        if entry.index:
-            entry = self._entry = _Entry(0, b"", self.ownership.served, serves=True)
-        self.not_owned = None
-        index, size_bytes, self.clock_ms, expiry_ms = apply.apply_entries(
-            self.rows, entry, index, entries, self.clock_ms, replies, work_bytes
-        )
-        if expiry_ms:
-            self._data.expiries.expect(expiry_ms)
-        if entry.index == index:
-            self._data.begin(index, self.clock_ms)
-            self.rows.partial = True
-            if (not entry.begun or self._execute_next(replies)) and self.rows.signalled:
-                self._serve()
-            self.rows.torn = entry.steps is not None
-        return index, size_bytes, self.clock_ms
-
-    def begin(self, index: int, payload: bytes) -> None:
-        """Begin the entry at `index`; call `execute` until the entry is done."""
-        self.clock_ms = max(self.clock_ms, apply.timestamp(payload))
-        self._data.begin(index, self.clock_ms)
-        self.not_owned = None
-        self._entry = _Entry(index, payload, self.ownership.served, serves=True)
-
-    def execute(self, replies: list[Any] | None, work_bytes: int) -> bool:
-        """Execute commands of the entry that has begun; return whether all are done.
-
-        This returns after `work_bytes` of work or a wait for the disk, however much of the entry is
-        left. Each reply is a `resp` value or a `NotOwned`. If that is within a command or a
-        transaction, the rows are `torn`.
-        """
-        done = self._advance(replies, work_bytes)
-        self.rows.torn = self._entry.steps is not None
-        if done:
-            self.rows.importing = False
-        return done
-
-    def close(self) -> None:
-        """End the fiber of a command that is not done, as its rows are given up."""
-        if self._entry.steps is not None:
-            self._entry.steps.close()
-
-    def _advance(self, replies: list[Any] | None, work_bytes: int) -> bool:
-        """Execute commands of the entry, or of the transaction in it that is under way."""
-        rows, entry = self.rows, self._entry
-        end = len(entry.payload)
-        stop_bytes = rows.work_bytes + work_bytes
-        if entry.steps is not None and not self._resume(entry.steps, replies):
-            return False
-        if rows.signalled and not self._serve():
-            return False
-        while entry.offset < end:
-            start = entry.offset
-            expiry_ms = apply.apply_fast_path(rows, entry, self.clock_ms, replies, work_bytes)
-            if expiry_ms:
-                self._data.expiries.expect(expiry_ms)
-            if not (rows.signalled and entry.serves) or entry.begun:
-                if entry.offset == end:
-                    break
-                # Compiled code may have read a large row in vain. The next turn could do the same.
-                if rows.work_bytes >= stop_bytes and entry.offset > start and not entry.begun:
-                    break
-                if not self._execute_next(replies):
-                    return False
-            if rows.signalled and not self._serve():
-                return False
-            work_bytes = stop_bytes - rows.work_bytes
-            if work_bytes <= 0 or rows.store.read_times.waited:
-                break
-        if entry.offset < end:
-            return False
-        entry.payload = b""
-        return True
-
-    def _execute_next(self, replies: list[Any] | None) -> bool:
-        """Execute the next command by its declared function; False if that takes another turn."""
-        entry, self._answers = self._entry, replies is not None
-        args, entry.offset = apply.read_command(entry.payload, entry.offset)
-        try:
-            reply = self._execute(args)
-        except Exception:
-            self.failed_at.append(entry.offset)
-            raise
-        if type(reply) is GeneratorType:
-            return self._resume(reply, replies)
-        self._add_reply(reply, replies)
-        return True
-
-    def _serve(self) -> bool:
-        """Between two commands, fill the tickets of signalled keys; False if that goes on."""
-        entry = self._entry
-        return not entry.serves or bool(entry.begun) or self._resume(self.tickets.serve(), None)
-
-    def _resume(self, steps: Steps, replies: list[Any] | None) -> bool:
-        """Do the next step of a command; return whether that was the last one."""
-        entry, self._answers = self._entry, replies is not None
-        try:
-            next(steps)
-        except StopIteration as end:
-            entry.steps = None
-            if end.value is not NO_REPLY:
-                self._add_reply(end.value, replies)
-            return True
-        except Exception:
-            self.failed_at.append(entry.offset)
-            raise
-        entry.steps = steps
-        return False
-
-    def _add_reply(self, reply: Any, replies: list[Any] | None) -> None:
-        elements_bytes, self._data.replied_bytes = self._data.replied_bytes, 0
-        if replies is not None:
-            entry = self._entry
-            if type(reply) is bytes or elements_bytes:
-                entry.left_bytes -= len(reply) if type(reply) is bytes else elements_bytes
-                if entry.left_bytes < 0:
-                    reply = entry.too_large
-            replies.append(reply)
-        self.rows.add_work(limits.COMMAND_WORK_BYTES)
 
     def read(
         self,
@@ -397,32 +180,11 @@ class ShardStateMachine:
         """
         return self._data.expiries.due(now_ms, limit, self.ownership.served)
 
-    def _execute(self, args: list[bytes]) -> Any:
-        keyed = _KEYED.get(args[0])
-        if keyed is None:
-            other = self._others.get(args[0])
-            return _UNKNOWN if other is None else other(args)
-        function, key_index = keyed
-        data = self._data
-        row_key = codec.data_key(
-            data.prefix, args[key_index] if key_index else spec_of(args).key_of(args)
-        )
-        bucket = row_key[_BUCKET_HIGH] << 8 | row_key[_BUCKET_LOW]
-        served = self._entry.served
-        if not served[bucket]:
-            rejected = NotOwned(bucket, args)
-            if served is self.ownership.served:
-                self.not_owned = rejected
-            return rejected
-        if not self._answers and args[0] in READS:
-            return None
-        return _execute_in_turns(function, data, args, row_key)
-
     def _measure(self, args: list[bytes]) -> Any:
         if len(args) != 2 or not self._entry.served[hashing.bucket_of(args[1])]:
             return resp.OK
         row_key = codec.data_key(self._data.prefix, args[1])
-        return _execute_in_turns(_measure, self._data, args, row_key)
+        return execute_in_turns(_measure, self._data, args, row_key)
 
     def _exec(self, args: list[bytes]) -> Steps:
         """`_EXEC`: execute the commands of a transaction, unless a watched key has changed."""
@@ -439,17 +201,6 @@ class ShardStateMachine:
         entry.left_bytes = yield from self._execute_within(inner, replies)
         return replies
 
-    def _execute_within(self, inner: _Entry, replies: list[Any] | None) -> Steps:
-        """Execute the commands in an argument; return the space that is left for replies."""
-        outer, inner.tag = self._entry, self._data.tag
-        while True:
-            self._entry = inner
-            done = self._advance(replies, limits.APPLY_WORK_BYTES)
-            self._entry = outer
-            if done:
-                return inner.left_bytes
-            yield
-
     def _once(self, args: list[bytes]) -> Steps:
         """`_ONCE`: execute a request, unless its token is known; see `tokens`."""
         _, key, token, digest, given, command = args
@@ -462,7 +213,8 @@ class ShardStateMachine:
         if known is not None:
             return idempotency.answer(known, digest)
         replies: list[Any] = []
-        inner = _Entry(entry.index, command, entry.served, 0, entry.cached_bytes, REPLY_TOO_LARGE)
+        inner = Entry(entry.index, command, entry.served, 0)
+        inner.left_bytes, inner.too_large = entry.cached_bytes, REPLY_TOO_LARGE
         entry.cached_bytes = yield from self._execute_within(inner, replies)
         reply = reply_codec.decode(given) if given else replies[0]
         kept = given or reply_codec.encode(reply)
@@ -499,20 +251,6 @@ class ShardStateMachine:
         head = messages.Head.decode(args[1])
         is_served = self._entry.served[head.bucket]
         return self.tickets.evict(head, messages.Extent(int(args[2]))) if is_served else None
-
-    def _execute_call(self, tag: bytes, command: bytes) -> Steps:
-        """Execute the command of a ticket; return its reply."""
-        replies: list[Any] = []
-        data = self._data
-        outer_tag, data.tag = data.tag, tag
-        try:
-            inner = _Entry(self._entry.index, command, self._entry.served, 0)
-            yield from self._execute_within(inner, replies)
-        except Exception:
-            self.failed_at.clear()  # no entry has it: an operator skips the command before it
-            raise
-        data.tag = outer_tag
-        return replies[0]
 
     def _copy_ticket(self, args: list[bytes]) -> Reply:
         return self.tickets.records.put_copy(args, self._entry.served)
@@ -561,7 +299,7 @@ class ShardStateMachine:
     def _flush_database(self, args: list[bytes]) -> Reply:
         """FLUSHDB, which only a batch has: delete every key of its database."""
         if not self._data.tag:
-            return _UNKNOWN
+            return UNKNOWN
         bucket = hashing.bucket_of(self._data.tag)
         self._data.clear(bucket)
         self._moves.on_flushed(self._entry.index, bucket, bucket)
@@ -629,27 +367,3 @@ def _share(view: ReadView, reads: set[ReadView], yield_turn: YieldTurn) -> None:
     """End a slice of a long read. The reads that are under way share one memory budget."""
     yield_turn()
     view.budget.taken_bytes = sum(it.gathered_bytes for it in reads if it is not view)
-
-
-def _execute_in_turns(
-    function: Callable[..., Any], data: Data, args: list[bytes], row_key: bytes
-) -> Any:
-    """Return the reply to a command, or its `Steps` if it is too much work for one turn."""
-    data.limit_work(limits.APPLY_WORK_BYTES)
-    try:
-        return function(data, args, row_key)
-    except TurnOver:
-        return in_slices(partial(_execute_long, function, data, args, row_key))
-
-
-def _execute_long(
-    function: Callable[..., Any],
-    data: Data,
-    args: list[bytes],
-    row_key: bytes,
-    yield_turn: YieldTurn,
-) -> Any:
-    """Execute a command in a fiber. Its thread must not keep the state machine alive."""
-    yield_turn()  # the first attempt has done the work of a turn
-    data.limit_work(limits.APPLY_WORK_BYTES, yield_turn)
-    return function(data, args, row_key)

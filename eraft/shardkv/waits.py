@@ -16,11 +16,12 @@ from eraft._impl import row_codec as codec
 from eraft.shardkv import internal_errors
 from eraft.shardkv.command_table.arguments import counted_keys
 from eraft.shardkv.commands import blocking_pops, lists, sorted_sets
-from eraft.shardkv.commands.stream_groups import open_group
+from eraft.shardkv.commands.stream_ids import to_id
 from eraft.shardkv.commands.stream_reads import StreamRead, with_last_ids
 from eraft.shardkv.errors import CommandError
 from eraft.shardkv.types.keyspace import View
-from eraft.shardkv.types.streams import Stream
+from eraft.shardkv.types.stream_groups import last_id_of
+from eraft.shardkv.types.streams import has_entry_behind
 from eraft.shardkv.types.value_types import LIST, SORTED_SET, STREAM, WRONG_TYPE, ValueType, type_of
 from eraft.storage.replica_rows import ReplicaRows
 
@@ -56,14 +57,7 @@ class Elements:
     can_end = False
 
     def holds(self, rows: ReplicaRows, clock_ms: int, row_key: bytes) -> bool:
-        if (head := rows.head(row_key)) is None:
-            return False
-        flags, _, expiry_ms = codec.decode_header(head[0])
-        if 0 < expiry_ms <= clock_ms:
-            return False
-        if type_of(flags) is not self.type:
-            raise CommandError(WRONG_TYPE)
-        return True
+        return _row_of(rows, clock_ms, row_key, self.type) is not None
 
 
 _IN_LIST: Final = Elements(LIST)
@@ -82,20 +76,34 @@ class Entries:
         return self.group is not None
 
     def holds(self, rows: ReplicaRows, clock_ms: int, row_key: bytes) -> bool:
-        view = View(rows, clock_ms, clock_ms)
+        if self.group is None:
+            items = _stream_of(rows, clock_ms, row_key)
+            return self.id_text != b"$" and has_entry_behind(items, to_id(self.id_text))
         try:
-            if self.group is None:
-                last_id = StreamRead([view.name_of(row_key)], [self.id_text]).position(view, 0)
-                stream = Stream.open(view, row_key)
-            else:
-                group = open_group(view, row_key, self.group)
-                stream, last_id = group.stream, group.last_id
-            return last_id < stream.state.last_id and stream.count_between(last_id + 1) > 0
+            items = _stream_of(rows, clock_ms, row_key)
         except CommandError:
-            if self.group is None:
-                raise
-            is_stream = view.head(row_key) is not None and view.type_of(row_key) is STREAM
-            raise Unblocked(_NO_GROUP if is_stream else _NO_STREAM) from None
+            raise Unblocked(_NO_STREAM) from None
+        if (last_id := last_id_of(items, self.group)) is None:
+            raise Unblocked(_NO_GROUP if items.state else _NO_STREAM)
+        return has_entry_behind(items, last_id)
+
+
+def _row_of(rows: ReplicaRows, clock_ms: int, row_key: bytes, kind: ValueType) -> bytes | None:
+    """Return the row of a collection, as `View.open_root` finds it in five times the time."""
+    if (head := rows.head(row_key)) is None:
+        return None
+    flags, _, expiry_ms = codec.decode_header(head[0])
+    if 0 < expiry_ms <= clock_ms:
+        return None
+    if type_of(flags) is not kind:
+        raise CommandError(WRONG_TYPE)
+    return head[0]
+
+
+def _stream_of(rows: ReplicaRows, clock_ms: int, row_key: bytes) -> tree.Tree:
+    row = _row_of(rows, clock_ms, row_key, STREAM)
+    root = b"" if row is None else row[codec.value_at(row[0]) :]
+    return tree.Tree(tree.Pages(rows, row_key, rows.add_work), root)
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,18 +4,18 @@ from bisect import bisect_left
 from collections import defaultdict, deque
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
-from typing import Any, Generic, Protocol, TypeAlias, TypeVar, cast
+from typing import Generic, Protocol, TypeAlias, TypeVar, cast
 
 from eraft import features, limits
-from eraft._impl import key_index, row_slices, shared_state, tree
 from eraft._impl import row_codec as codec
+from eraft._impl import row_slices
 from eraft.errors import StoreStalled
 from eraft.storage import rows as layout
 from eraft.storage import staging
-from eraft.storage.cache import Head, head_of
 from eraft.storage.items import decode_conf, encode_conf
 from eraft.storage.key_ranges import Range, add_range, covers
 from eraft.storage.memory_store import MemoryScan, MemoryStore
+from eraft.storage.overlay import Overlay
 from eraft.storage.rocks import RocksScan, RocksStore
 from eraft.storage.sliced_scan import SlicedScan
 from eraft.storage.token_filters import PERHAPS
@@ -52,7 +52,7 @@ class KeyObserver(Protocol):
         """Record `expired` and `new`, as far as they apply to a key that gets a new value."""
 
 
-class ReplicaRows(shared_state.RowsBase):
+class ReplicaRows(Overlay):
     """The rows of one replica: an overlay of unwritten rows above the store.
 
     The overlay collects the writes of a state machine while a range of entries is applied, and the
@@ -65,19 +65,10 @@ class ReplicaRows(shared_state.RowsBase):
     it. It is kept in the row that says how far the replica has applied, which it does not cover.
     """
 
-    store: StateStore
-    _ranges: list[Range]
-
     def __init__(self, store: StateStore, generation: int) -> None:
-        super().__init__(store)
-        self.generation = generation
-        self.data_prefix = layout.prefix(generation, layout.DATA)
+        self._applied_key = layout.applied_key(generation)
+        super().__init__(store, generation, layout.decode_applied(store.get(self._applied_key))[3])
         self.expiry_prefix = layout.prefix(generation, layout.EXPIRY)
-        self.size_hint = 0
-        """Approximate size of the unwritten rows. Code that adds to `rows` directly has to add
-        here too."""
-        self.replaced = 0
-        """How many changes since the last `write` replaced an unwritten row."""
         self.late_expiries = False
         """Whether a row's expiry index entry may stay when its TTL is extended.
 
@@ -109,21 +100,10 @@ class ReplicaRows(shared_state.RowsBase):
         """Whether there may be GARBAGE rows that no sweep is under way for."""
         self.new_pages = 0
         """How many PAGE rows were added since the leader looked last."""
-        self.awaited: dict[bytes, Any] = {}
-        """By the key of a DATA row: the tickets that wait for it. See `shardkv.tickets.lines`."""
-        self.signalled: dict[bytes, None] = {}
-        """The awaited keys that were written, until their tickets are served."""
         self.events: defaultdict[int, list[list[bytes]]] = defaultdict(list)
         """By index of their entry: see `shardkv.events`. The replica moves them to its ring."""
         self.marked: list[Range] = []
         """Key ranges that another group copies: `write` adds dirty marks for their changes."""
-        self.key_index = key_index.KeyIndex(self.data_prefix)
-        """The keys of a data group's DATA rows: `shardkv.types.keyspace` keeps it up to date, and
-        `load_keys` fills it after a start."""
-        self.large: set[bytes] = set()
-        """The keys of DATA rows whose values, or elements, can have more than
-        limits.CACHED_ROW_BYTES, as far as they are known. Code that changes `rows` directly has to
-        change this too."""
         self.large_rows: set[bytes] | None = None
         """The keys of all large rows, once `load_keys` has run. None if there were ever more
         than LARGE_ROWS, until all keys are deleted at once, as by FLUSHALL."""
@@ -133,10 +113,6 @@ class ReplicaRows(shared_state.RowsBase):
         self.token_filters = [bytearray(PERHAPS) for _ in layout.TOKENS]
         """The filter for each kind of tokens: see `TokenFilters`."""
         self._too_many_large = False
-        self._applied_key = layout.applied_key(generation)
-        self.digest = layout.decode_applied(store.get(self._applied_key))[3]
-        """The digest of all changes (see `codec.digest_change`); `apply.apply_fast_path` continues
-        it."""
         self._meta_prefix = layout.prefix(generation, layout.META)
 
     @property
@@ -150,25 +126,6 @@ class ReplicaRows(shared_state.RowsBase):
         return self.staging is not None or (
             self.may_stage and staging.is_needed(self.rows, self.size_hint)
         )
-
-    def get(self, key: bytes) -> bytes | None:
-        """Return the row at the full key, None if there is none."""
-        rows = self.rows
-        if key in rows:
-            return rows[key]
-        if self._ranges and self._deleted(key):
-            return None
-        return self.store.get(key)
-
-    def head(self, key: bytes) -> Head | None:
-        """Return the head of the row at the full key, None if there is none."""
-        rows = self.rows
-        if key in rows:
-            row = rows[key]
-            return None if row is None else head_of(row)
-        if self._ranges and self._deleted(key):
-            return None
-        return self.store.head(key)
 
     def known_deadline_ms(self, key: bytes) -> int:
         """Return the expiry time of a DATA row, 0 if it has none or does not exist.
@@ -205,34 +162,6 @@ class ReplicaRows(shared_state.RowsBase):
             if len(values) < len(wanted):
                 del found[wanted[len(values)] :]
         return found
-
-    def put(self, key: bytes, row: bytes) -> None:
-        """Set the row at the full key."""
-        self._change(key, row)
-        if len(row) > limits.CACHED_ROW_BYTES and key.startswith(self.data_prefix):
-            self.large.add(key)
-        else:
-            self.large.discard(key)
-        self._work_bytes += len(row)
-        self.digest = codec.digest_change(self.digest, key, row)
-
-    def delete(self, key: bytes) -> None:
-        """Remove the row at the full key, if there is one."""
-        self._change(key, None)
-        self.large.discard(key)
-        self.digest = codec.digest_change(self.digest, key, None)
-
-    def _change(self, key: bytes, row: bytes | None) -> None:
-        """Set or remove an unwritten row; `apply.apply_fast_path` does the same."""
-        rows, pending = self.rows, len(self.rows)
-        counted = row is not None and len(row) >= limits.COUNTED_ROW_BYTES
-        if counted:
-            self.size_hint -= len(rows.get(key) or b"")
-        rows[key] = row
-        if len(rows) == pending:
-            self.replaced += 1
-        if counted or len(rows) != pending:
-            self.size_hint += len(key) + len(row or b"")
 
     def discard(self, key: bytes) -> None:
         """Remove an obsolete row on this replica alone; the digest does not cover the removal."""
@@ -369,13 +298,6 @@ class ReplicaRows(shared_state.RowsBase):
                     return keys, rows, keys[-1] + b"\0" if is_full else None
         return keys, rows, pause
 
-    def index_key(self, key: bytes, row: bytes, expiry_ms: int) -> None:
-        """Add the row of a client's key to `key_index`, and to `large` if it has large elements."""
-        paged = bool(row[0] & layout.PAGED)
-        self.key_index.put(key, expiry_ms, paged)
-        if paged and tree.decode_root(codec.decode_row(row)[2])[0] > limits.CACHED_ROW_BYTES:
-            self.large.add(key)
-
     @contextmanager
     def frozen(self) -> Iterator["ReplicaRows"]:
         """Yield rows that stay as these are now, for single reads. They cost disk space."""
@@ -466,10 +388,6 @@ class ReplicaRows(shared_state.RowsBase):
             for start, end in self.marked
             for key in keys[bisect_left(keys, start) : bisect_left(keys, end)]
         }
-
-    def _deleted(self, key: bytes) -> bool:
-        """Whether an unwritten range deletion covers the key."""
-        return covers(self._ranges, key)
 
 
 class _MergedScan(Generic[_Row]):

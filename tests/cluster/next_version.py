@@ -13,7 +13,7 @@ types.PROTOCOL += 1
 from eraft.cli.main import main  # noqa: E402
 from eraft.node.shards import proposing, shard_replica  # noqa: E402
 from eraft.node.shards.shard_base import NoReply  # noqa: E402
-from eraft.shardkv import handlers, shard_state_machine  # noqa: E402
+from eraft.shardkv import entry_executor, handlers  # noqa: E402
 
 
 def _note(data, args, row_key):
@@ -31,7 +31,7 @@ class _Proposing(proposing.Proposing):
 
 
 handlers.WRITES[b"_NOTE"] = _note
-shard_state_machine._KEYED[b"_NOTE"] = (_note, 1)
+entry_executor._KEYED[b"_NOTE"] = (_note, 1)
 shard_replica.Proposing = _Proposing
 
 if __name__ == "__main__":

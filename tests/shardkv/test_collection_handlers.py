@@ -11,7 +11,8 @@ from eraft._core.kv import apply as compiled
 from eraft._core.kv import handler_table
 from eraft._impl import apply, resp
 from eraft._pure.kv import apply as pure
-from eraft.shardkv import shard_state_machine
+from eraft.shardkv import entry_executor
+from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import ALL_COMMANDS
 from eraft.shardkv.notifications import Notifier
 from eraft.storage.replica_rows import RocksStore
@@ -24,6 +25,11 @@ NAMES = [name for name in NAMES if ALL_COMMANDS[name].on_collections]
 SCORES = [b"0", b"-0", b"-0.0", b"1", b"-1.5", b"007", b"0.1", b"9" * 32, b"1700000000000.25"]
 ODD = [b"1.", b".5", b"1e3", b"-", b"", b"inf", b"nan", b"1.2.3", b"9" * 400, b"--1", b"NX", b"1_0"]
 TIMEOUTS = [b"0", b"1", b"1", b"-1", b"0.5", b"9" * 18]
+STREAMS = [b"XADD", b"XADD", b"XREADGROUP", b"XREADGROUP", b"XACK", b"XDEL"]
+GROUP_CHANGES = [
+    *["XGROUP CREATE <key> <group> 0 MKSTREAM"] * 4,
+    *("XGROUP SETID <key> <group> 0 ENTRIESREAD 0", "XGROUP DELCONSUMER <key> <group> g"),
+]
 GENERIC = [
     "DEL $", "SET $ v", "SETEX $ 1 v", "SETNX $ v", "MSET {k}s v $ v", "GETSET $ v", "INCR $",
     *["PEXPIRE $ 900", "PERSIST $", "EXISTS $", "PTTL $", "EXPIRE $ 100"] * 2,
@@ -36,9 +42,19 @@ def text(rng: random.Random, names: int = 40) -> bytes:
     return (b"%d" % rng.randrange(-2, names)).ljust(size, b".")
 
 
-def draw(rng: random.Random) -> list[bytes]:
+def _admitted(line: str, key: bytes, group: bytes) -> list[bytes]:
+    args = [{"<key>": key, "<group>": group}.get(it, it.encode()) for it in line.split()]
+    return validation.admit(validation.lookup(args), args)
+
+
+def _near_id(rng: random.Random, now_ms: int) -> bytes:
+    odd = rng.choice((b"5", b"5--1", b"-5", b"x"))
+    return b"%d-%d" % (now_ms, rng.randrange(3)) if rng.random() < 0.98 else odd
+
+
+def draw(rng: random.Random, now_ms: int) -> list[bytes]:
     """Return a command that has a handler, mostly on a key of its type."""
-    name = rng.choice([*NAMES, b"HSET", b"SADD", b"ZADD", b"LPUSH", b"RPUSH"])
+    name = rng.choice([*NAMES, b"HSET", b"SADD", b"ZADD", b"LPUSH", b"RPUSH", *STREAMS])
     spec = ALL_COMMANDS[name]
     group = spec.group if rng.random() < 0.99 else "list"
     key, other = (b"{k}%b%d" % (group.encode(), rng.randrange(2)) for _ in range(2))
@@ -54,6 +70,16 @@ def draw(rng: random.Random) -> list[bytes]:
         )
         fields = [text(rng) for _ in range(2 * len(repeats) - (rng.random() < 0.02))]
         return [name, key, *trim, b"*" if rng.random() < 0.99 else b"2000000000000-5", *fields]
+    if name == b"XREADGROUP":
+        group, consumer = (rng.choice((b"g", b"g", b"", b"n" * 240)) for _ in range(2))
+        if rng.random() < 0.15:
+            return _admitted(rng.choice(GROUP_CHANGES), key, group)
+        options = rng.choice(("COUNT 1", "COUNT 2 BLOCK 0", "BLOCK 5 COUNT 9", "", "COUNT 0"))
+        return [name, b"GROUP", group, consumer, *options.encode().split(), b"STREAMS", key, b">"]
+    if name == b"XACK":
+        return [name, key, rng.choice((b"g", b"")), *(_near_id(rng, now_ms) for _ in repeats)]
+    if name == b"XDEL":
+        return [name, key, _near_id(rng, now_ms)]
     if name == b"XTRIM":
         sign, length = rng.choice((b"~", b"~", b"=")), rng.choice((b"3", b"9", b"0", b"-1"))
         return [name, key, rng.choice((b"MAXLEN", b"maxlen", b"MINID")), sign, length]
@@ -93,10 +119,10 @@ def test_handlers_make_the_same_replies_and_rows(
     for group in (fast, reference) if tiny else ():
         group.rows.notifier = Notifier(group.rows, "EAn")
     for _ in range(600):
-        commands = [draw(rng) for _ in range(10)]
+        commands = [draw(rng, fast.wall_ms) for _ in range(10)]
         if rng.random() < 0.2:
             commands = [[b"_EXEC", b"k", b"", b"".join(command(*args) for args in commands)]]
-        step_ms, found = rng.choice((0, 1, 300)), []
+        step_ms, found = rng.choice((0, 0, 0, 1, 300)), []
         for group, implementation in ((fast, compiled), (reference, pure)):
             monkeypatch.setattr(apply, "apply_fast_path", implementation.apply_fast_path)
             group.wall_ms += step_ms
@@ -118,7 +144,8 @@ def test_ordinary_commands_need_no_declared_function(monkeypatch: pytest.MonkeyP
     monkeypatch.setattr(apply, "apply_fast_path", compiled.apply_fast_path)
     group = Group()
     group.execute("RPUSH", "first pages of the group", bytes(1000))
-    monkeypatch.setattr(shard_state_machine, "_KEYED", {})
+    group.entry([b"XADD", b"q", b"1-1", b"f", b"v"], _admitted(GROUP_CHANGES[0], b"q", b"g"))
+    monkeypatch.setattr(entry_executor, "_KEYED", {})
     lines = """
         HSET h f v | HMSET h g w | HINCRBY h n 2 | HGET h f | HMGET h f x | HEXISTS h f | HLEN h
         HGETALL h | EXPIRE h 100 | HDEL h f | SADD s a | SISMEMBER s a | SCARD s | SREM s a
@@ -127,6 +154,7 @@ def test_ordinary_commands_need_no_declared_function(monkeypatch: pytest.MonkeyP
         LREM {k}l -1 c | LTRIM {k}m 0 9 | ZRANGEBYSCORE z 0 9 LIMIT 0 5 | XTRIM x MAXLEN ~ 10
         RPUSH {k}l e f | BLPOP {k}l 0 | BRPOP {k}none {k}l 5 | LMOVE {k}m {k}l left RIGHT
         BLMOVE {k}l {k}m RIGHT RIGHT 1 | BRPOPLPUSH {k}m {k}l 0
+        ZADD z 1 a 2 b | ZPOPMIN z | XREADGROUP GROUP g c COUNT 1 STREAMS q > | XACK q g 1-1
     """
     commands = [it.encode().split() for it in lines.replace("\n", "|").split("|") if it.strip()]
     replies: list[Any] = group.entry(*commands)

@@ -1,7 +1,6 @@
 # cython: boundscheck=True, wraparound=True
 """Compiled twin of `eraft._pure.client.shared_state`, which has the documentation."""
 
-cimport cython
 from libc.stdint cimport INT64_MAX
 
 from eraft._pure.client.shared_state import UNBOUNDED_MS
@@ -52,27 +51,3 @@ cdef class OwnershipBase:
 cdef class ReadsBase:
     def __init__(self):
         self.collecting = []
-
-
-@cython.auto_pickle(True)  # the library's ReplicaRows can be copied
-cdef class RowsBase:
-    cdef readonly object store
-    cdef public dict rows
-    cdef public list _ranges
-    cdef public int64_t _work_bytes
-
-    def __init__(self, store):
-        self.store = store
-        self.rows = {}
-        self._ranges = []
-
-    @property
-    def work_bytes(self):
-        return self._work_bytes + <int64_t>self.store.copied_bytes
-
-    def add_work(self, int64_t work_bytes):
-        self._work_bytes += work_bytes
-
-    @property
-    def in_memory(self):
-        return self.rows, {} if self._ranges else self.store.cached

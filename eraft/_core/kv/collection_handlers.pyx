@@ -1,25 +1,28 @@
 """Compiled handlers of the hot commands on collections; `handler_table` has the rules.
 
 Names and values in trees are as the classes in `eraft.shardkv.types` describe them. A tree keeps
-its changes until `Key.store`, so a handler may leave a command to Python at any time before that.
+its changes until `Key.store`, so a handler may leave a command to Python, or to `run_declared`, at
+any time before that.
 """
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from libc.stdint cimport INT32_MAX, UINT64_MAX, int64_t, uint64_t
-from libc.string cimport memcmp, memcpy
+from libc.string cimport memchr, memcmp, memcpy
 
+from eraft._core.kv.cursor_view cimport run_declared
 from eraft._core.kv.handler_table cimport MAX_ARGS, read_integer, register
 from eraft._core.kv.key_cursor cimport HASH, LIST, SET, SORTED_SET, STREAM, Key
 from eraft._core.kv.row_codec cimport Bulk, bulk_of, read_big_endian, write_big_endian
 from eraft._core.kv.tree cimport Tree
 from eraft._core.wire.checksum_h cimport eraft_checksum_init, eraft_crc32
 from eraft._core.wire.resp_h cimport (
-    ERAFT_LINE_BYTES, eraft_bulk_bytes, eraft_write_bulk, eraft_write_length, eraft_write_number,
+    ERAFT_LINE_BYTES, eraft_bulk_bytes, eraft_read_length, eraft_write_bulk, eraft_write_length,
+    eraft_write_number,
 )
 
 from eraft import limits
 from eraft._core.kv.key_cursor import SlowPath
-from eraft._core.wire.reply import OK
+from eraft._core.wire.reply import NO_ARRAY, OK, NamedPairs
 
 cdef extern from "Python.h":
     double PyOS_string_to_double(const char *text, char **end, void *overflow) except? -1
@@ -39,6 +42,10 @@ cdef enum:
     KIND_AT = 4
     # A search among more elements may have to pause.
     SEARCHED = 1024
+    # So few entries fit any reply and any memory budget.
+    DELIVERED = 8
+    GROUP_BYTES = 24
+    PENDING_BYTES = 16
 
 cdef struct Name:
     Bulk bulk
@@ -88,6 +95,15 @@ cdef object _read(Key key, object reply):
     """End a read."""
     key.write_pages()
     return reply
+
+
+cdef object _read_declared(Key key, const Bulk *args, int count):
+    """Leave a read to its declared function, which opens the key and counts it again."""
+    if key.value.size:
+        key.hits -= 1
+    else:
+        key.misses -= 1
+    return run_declared(key, args, count)
 
 
 cdef uint64_t _length(Key key, int kind) except? 0:
@@ -197,7 +213,7 @@ cdef object _hgetall(Key key, const Bulk *args, int count):
     cdef dict fields = {}
     cdef bytes name, value
     if tree.is_paged():
-        raise SlowPath
+        return _read_declared(key, args, count)
     if tree.count():
         for name, value in tree.items(0, <int64_t>tree.count()):
             if PyBytes_GET_SIZE(name) > key._pages.name_bytes:
@@ -388,7 +404,7 @@ cdef object _lrem(Key key, const Bulk *args, int count):
     cdef Tree tree = key.open(LIST)
     cdef int64_t step = read_integer(&args[2]), length = <int64_t>tree.count(), rank
     if (step != 1 and step != -1) or length > SEARCHED:
-        raise SlowPath
+        return run_declared(key, args, count)
     rank = tree.find(
         (<const char *>args[3].data)[:args[3].size], 0 if step > 0 else length - 1, length, step < 0
     )
@@ -425,20 +441,27 @@ register(b"LLEN", 2, 2, _llen)
 
 # Sorted sets
 
-cdef uint64_t _score(const Bulk *text) except? 0:
-    """Return the stored form of a score that has only digits, a sign, and an inner point."""
-    cdef char[SCORE_CHARS + 1] copy
+cdef bint _is_plain(const Bulk *text) noexcept:
+    """Return whether a score has only digits, a sign, and an inner point."""
     cdef Py_ssize_t i, first = text.size > 0 and text.data[0] == b"-"
     cdef bint has_point = False
-    cdef double score
-    cdef uint64_t bits = 0
     if not first < text.size <= SCORE_CHARS:
-        raise SlowPath
+        return False
     for i in range(first, text.size):
         if text.data[i] == b"." and not has_point and first < i < text.size - 1:
             has_point = True
         elif not 48 <= text.data[i] <= 57:
-            raise SlowPath
+            return False
+    return True
+
+
+cdef uint64_t _score(const Bulk *text) except? 0:
+    """Return the stored form of a plain score."""
+    cdef char[SCORE_CHARS + 1] copy
+    cdef double score
+    cdef uint64_t bits = 0
+    if not _is_plain(text):
+        raise SlowPath
     memcpy(copy, text.data, <size_t>text.size)
     copy[text.size] = 0
     score = PyOS_string_to_double(copy, NULL, NULL)
@@ -453,6 +476,13 @@ cdef uint64_t _stored_score(bytes value) except? 0:
     return read_big_endian(<const unsigned char *>PyBytes_AS_STRING(value), SCORE_BYTES)
 
 
+cdef double _as_double(uint64_t stored) noexcept:
+    cdef uint64_t bits = stored ^ SIGN if stored & SIGN else ~stored
+    cdef double score = 0
+    memcpy(&score, &bits, SCORE_BYTES)
+    return score
+
+
 cdef object _zadd(Key key, const Bulk *args, int count):
     """Handle only a ZADD without options."""
     cdef Tree tree = key.open(SORTED_SET)
@@ -463,8 +493,8 @@ cdef object _zadd(Key key, const Bulk *args, int count):
     cdef uint64_t score
     cdef int i, added = 0
     cdef bytes old
-    if count % 2:
-        raise SlowPath
+    if count % 2 or not _is_plain(&args[2]):
+        return run_declared(key, args, count)
     for i in range(2, count, 2):
         score, member = _score(&args[i]), _hashed(key, &by_member, b"m", &args[i + 1])
         old = tree.lookup(member)
@@ -504,32 +534,49 @@ register(b"ZREM", 3, MAX_ARGS, _zrem)
 
 cdef object _zscore(Key key, const Bulk *args, int count):
     cdef bytes value = _lookup(key, SORTED_SET, b"m", &args[2]) if key.answers else None
-    cdef uint64_t bits
-    cdef double score = 0
-    if value is None:
-        return None
-    bits = _stored_score(value)
-    bits = bits ^ SIGN if bits & SIGN else ~bits
-    memcpy(&score, &bits, SCORE_BYTES)
-    return score
+    return None if value is None else _as_double(_stored_score(value))
 
 register(b"ZSCORE", 3, 3, _zscore)
+
+
+cdef object _zpopmin(Key key, const Bulk *args, int count):
+    cdef Tree tree = key.open(SORTED_SET)
+    cdef int64_t length = <int64_t>tree.count() // 2
+    cdef bytes by_score, member
+    cdef Bulk text
+    cdef Name name
+    if length < 2 or key.reply_bytes < 0:
+        return run_declared(key, args, count)
+    by_score = tree.items(length, 1)[0][0]
+    if not 1 + SCORE_BYTES <= PyBytes_GET_SIZE(by_score) <= key._pages.name_bytes:
+        raise SlowPath
+    member = _returned(key, by_score[1 + SCORE_BYTES:])
+    text = bulk_of(member)
+    tree.change(_hashed(key, &name, b"m", &text), NULL)
+    tree.remove_ranks(length - 1, 1)
+    key.store(tree, SORTED_SET, b"zpopmin")
+    return [member, _as_double(_stored_score(by_score[1:1 + SCORE_BYTES]))]
+
+register(b"ZPOPMIN", 2, 2, _zpopmin)
 
 
 cdef object _zrangebyscore(Key key, const Bulk *args, int count):
     """Handle only an empty range, perhaps with LIMIT: job queues poll for due jobs that way."""
     cdef Tree tree = key.open(SORTED_SET)
-    cdef uint64_t lowest = _score(&args[2]), above = _score(&args[3]) + 1
+    cdef uint64_t lowest, above
     cdef Name name
+    if not (_is_plain(&args[2]) and _is_plain(&args[3])):
+        return _read_declared(key, args, count)
+    lowest, above = _score(&args[2]), _score(&args[3]) + 1
     if count > 4:
         if count != 7 or not _is(&args[4], b"LIMIT"):
-            raise SlowPath
+            return _read_declared(key, args, count)
         read_integer(&args[5])
         read_integer(&args[6])
     if tree.rank_below(_named(key, &name, b"s", lowest, SCORE_BYTES, &_nothing)) < (
         tree.rank_below(_named(key, &name, b"s", above, SCORE_BYTES, &_nothing))
     ):
-        raise SlowPath
+        return _read_declared(key, args, count)
     return _read(key, [])
 
 register(b"ZRANGEBYSCORE", 4, 7, _zrangebyscore)
@@ -566,16 +613,14 @@ cdef bytes _id_text(uint64_t time_ms, uint64_t sequence):
 
 
 cdef bint _has_slack(Tree tree, const Bulk *args, int64_t added) except -1:
-    """Return whether the arguments are `MAXLEN ~ n`; SlowPath if that has something to trim."""
+    """Return whether the arguments are a `MAXLEN ~ n` that has nothing to trim yet."""
     cdef int64_t length
     if not (_is(&args[0], b"MAXLEN") or _is(&args[0], b"maxlen")) or not _is(&args[1], b"~"):
         return False
     length = read_integer(&args[2])
-    if length <= 0 or (
-        <int64_t>(tree.count() - tree.rank_below(&_entries)) + added - length >= limits.TRIM_SLACK
-    ):
-        raise SlowPath
-    return True
+    return length > 0 and (
+        <int64_t>(tree.count() - tree.rank_below(&_entries)) + added - length < limits.TRIM_SLACK
+    )
 
 
 cdef object _xadd(Key key, const Bulk *args, int count):
@@ -591,7 +636,7 @@ cdef object _xadd(Key key, const Bulk *args, int count):
         not _is(&args[id_at], b"*") or count - id_at < 3 or (count - id_at) % 2 == 0
         or PyBytes_GET_SIZE(old) != STREAM_STATE
     ):
-        raise SlowPath
+        return run_declared(key, args, count)
     memcpy(state, PyBytes_AS_STRING(old), STREAM_STATE)
     time_ms, sequence = read_big_endian(state, 8), read_big_endian(state + 8, 8)
     if sequence == UINT64_MAX:
@@ -617,10 +662,160 @@ register(b"XADD", 5, MAX_ARGS, _xadd)
 cdef object _xtrim(Key key, const Bulk *args, int count):
     """Handle only a `MAXLEN ~` that has nothing to trim yet."""
     if not _has_slack(key.open(STREAM), args + 2, 0):
-        raise SlowPath
+        return run_declared(key, args, count)
     return _read(key, 0)
 
 register(b"XTRIM", 5, 5, _xtrim)
+
+
+cdef inline bytes _text(const Bulk *arg):
+    return (<const char *>arg.data)[:arg.size]
+
+
+cdef bytes _sized(const Bulk *name):
+    if name.size > limits.CONSUMER_NAME_BYTES:
+        raise SlowPath
+    return _packed(<uint64_t>name.size, 1) + _text(name)
+
+
+cdef bytes _packed(uint64_t number, size_t size):
+    cdef unsigned char[8] data
+    write_big_endian(data, number, size)
+    return (<const char *>data)[:size]
+
+
+cdef inline uint64_t _number(bytes data, Py_ssize_t at) noexcept:
+    return read_big_endian(<const unsigned char *>PyBytes_AS_STRING(data) + at, 8)
+
+
+cdef inline bytes _get(Tree tree, bytes name):
+    cdef Bulk given = bulk_of(name)
+    return tree.lookup(&given)
+
+
+cdef int _put(Tree tree, bytes name, bytes value) except -2:
+    """Put an item, or remove it without a value; return by how much the tree has grown."""
+    cdef Bulk given = bulk_of(name), stored
+    if value is None:
+        return tree.change(&given, NULL)
+    stored = bulk_of(value)
+    return tree.change(&given, &stored)
+
+
+cdef list _fields(bytes array):
+    """Return the arguments of `_array`."""
+    cdef Bulk given = bulk_of(array)
+    cdef const unsigned char *end = given.data + given.size
+    cdef const unsigned char *pos = NULL
+    cdef int64_t left = 0, size = 0
+    cdef list fields = []
+    if given.size:
+        pos = eraft_read_length(given.data + 1, end, &left)
+    while pos != NULL and pos < end:
+        pos = eraft_read_length(pos + 1, end, &size)
+        if pos == NULL or end - pos - 2 < size:
+            raise SlowPath
+        fields.append((<const char *>pos)[:size])
+        pos += size + 2
+    if len(fields) != left or not left:
+        raise SlowPath
+    return fields
+
+
+cdef int64_t _count_of_new(const Bulk *args, int count) except -1:
+    """Return the COUNT of `GROUP group consumer [COUNT n] [BLOCK ms] STREAMS key >`, or else 0."""
+    cdef int64_t wanted = INT32_MAX
+    cdef int i
+    if not (
+        count % 2 and _is(&args[1], b"GROUP") and _is(&args[count - 3], b"STREAMS")
+        and _is(&args[count - 1], b">")
+    ):
+        return 0
+    for i in range(4, count - 3, 2):
+        if _is(&args[i], b"COUNT"):
+            wanted = max(read_integer(&args[i + 1]), 0)
+        elif not _is(&args[i], b"BLOCK") or read_integer(&args[i + 1]) < 0:
+            return 0
+    return wanted
+
+
+cdef object _xreadgroup(Key key, const Bulk *args, int count):
+    """Handle only a few new entries of one stream, with no gap among them."""
+    cdef int64_t wanted = _count_of_new(args, count), rank
+    cdef bytes group, consumer, position, entry_id, name, value, now
+    cdef list items = [], entries = []
+    cdef Bulk behind
+    cdef Tree tree
+    key.move(&args[count - 2])
+    if not (wanted and key.owned) or key.tag is None or key.reply_bytes < 0:
+        return run_declared(key, args, count)
+    group, consumer, tree = _sized(&args[2]), _sized(&args[3]), key.open(STREAM)
+    position = _get(tree, b"g" + group[1:])
+    if position is None or len(position) != GROUP_BYTES or len(tree.state) != STREAM_STATE:
+        raise SlowPath
+    name = b"x" + position[:ID_BYTES] + b"\0"
+    behind = bulk_of(name)
+    rank = <int64_t>tree.rank_below(&behind)
+    wanted = min(wanted, <int64_t>tree.count() - rank)
+    if (
+        not 0 < wanted <= DELIVERED or _number(position, ID_BYTES) >= SIGN // 2
+        or tree.state[ID_BYTES:2 * ID_BYTES] > position[:ID_BYTES]
+    ):
+        return run_declared(key, args, count)
+    while len(items) < wanted:
+        items += tree.items(rank + len(items), wanted - len(items))
+    entry_id, now = items[wanted - 1][0][1:], _packed(key.clock_ms, 8)
+    _put(tree, b"g" + group[1:], entry_id + _packed(_number(position, ID_BYTES) + wanted, 8))
+    for name, value in items:
+        entry_id = name[1:]
+        if len(entry_id) != ID_BYTES:
+            raise SlowPath
+        _put(tree, b"o" + group + consumer + entry_id, b"")
+        if not _put(tree, b"p" + group + entry_id, now + _packed(1, 8) + consumer[1:]):
+            raise SlowPath
+        value = _returned(key, value)
+        entries.append([_id_text(_number(entry_id, 0), _number(entry_id, 8)), _fields(value)])
+    if _put(tree, b"c" + group + consumer[1:], now) and key._notifier is not None:
+        raise SlowPath
+    key.store(tree, STREAM, None)
+    return NamedPairs([(_text(&args[count - 2])[len(key.tag):], entries)])
+
+register(b"XREADGROUP", 7, 11, _xreadgroup, keyed=False)
+
+
+cdef bytes _stored_id(const Bulk *text):
+    """Return an id that has both of its parts."""
+    cdef const unsigned char *dash = <const unsigned char *>memchr(text.data, b"-", text.size)
+    cdef Bulk time_ms, sequence
+    if dash == NULL:
+        raise SlowPath
+    time_ms = Bulk(text.data, dash - text.data)
+    sequence = Bulk(dash + 1, text.size - time_ms.size - 1)
+    if read_integer(&sequence) < 0:
+        raise SlowPath
+    return _packed(read_integer(&time_ms), 8) + _packed(read_integer(&sequence), 8)
+
+
+cdef object _xack(Key key, const Bulk *args, int count):
+    cdef Tree tree = key.open(STREAM)
+    cdef bytes group = _sized(&args[2]), entry_id, pending
+    cdef Bulk consumer
+    cdef int i, removed = 0
+    for i in range(3, count):
+        entry_id = _stored_id(&args[i])
+        pending = _get(tree, b"p" + group + entry_id)
+        if pending is not None:
+            if len(pending) < PENDING_BYTES:
+                raise SlowPath
+            consumer = bulk_of(pending)
+            consumer = Bulk(consumer.data + PENDING_BYTES, consumer.size - PENDING_BYTES)
+            _put(tree, b"o" + group + _sized(&consumer) + entry_id, None)
+            _put(tree, b"p" + group + entry_id, None)
+            removed += 1
+    key.store(tree, STREAM, None)
+    return removed
+
+register(b"XACK", 4, MAX_ARGS, _xack)
 
 
 # Moves

@@ -28,6 +28,7 @@ cdef struct Command:
 
 cdef const Command *find_command(const Bulk *args, int count) noexcept
 cdef int register(bytes name, int min_args, int max_args, Handler function, bint keyed=*) except -1
+cdef int register_fallback(bytes name, int min_args, int max_args, Handler function) except -1
 cdef uint64_t read_positive(const Bulk *text, Py_ssize_t digits) except 0
 cdef int64_t read_integer(const Bulk *text) except? -1
 

@@ -2,6 +2,7 @@
 
 A handler does what the command's declared function does, in the same order, because the digest
 covers all changes. Whatever is rare it leaves to that function, before it changes anything.
+Commands without a handler of their own have that of `cursor_view` as their fallback.
 """
 
 from cpython.mem cimport PyMem_Malloc
@@ -22,6 +23,7 @@ cdef enum:
 cdef const Command *_chains[CHAINS]
 cdef dict _names = {}  # keeps the bytes that the table points to
 NAMES = _names.keys()
+cdef list _fallback_names = []
 
 
 cdef inline uint64_t _head(const unsigned char *name, Py_ssize_t size) noexcept:
@@ -35,11 +37,13 @@ cdef inline const Command **_chain(uint64_t head) noexcept:
     return &_chains[head * 0x9E3779B97F4A7C15ULL >> 64 - CHAIN_BITS]
 
 
-cdef inline const Command *_named(const unsigned char *name, Py_ssize_t size) noexcept:
+cdef inline const Command *_named(const unsigned char *name, Py_ssize_t size, int count) noexcept:
+    """Return the first handler of a name that takes so many arguments; with 0, any number."""
     cdef uint64_t head = _head(name, size)
     cdef const Command *command = _chain(head)[0]
     while command != NULL and not (
         command.head == head and command.name.size == size
+        and (command.min_args <= count <= command.max_args or count == 0)
         and (size <= WORD_BYTES or memcmp(command.name.data, name, <size_t>size) == 0)
     ):
         command = command.next
@@ -51,34 +55,51 @@ cdef const Command *find_command(const Bulk *args, int count) noexcept:
 
     The arguments are those of `read_args`: the second one puts 8 more bytes behind the name.
     """
-    cdef const Command *command = _named(args[0].data, args[0].size)
-    return command if command != NULL and command.min_args <= count <= command.max_args else NULL
+    return _named(args[0].data, args[0].size, count)
 
 
 cdef int register(
     bytes name, int min_args, int max_args, Handler function, bint keyed=True
 ) except -1:
     """Add a handler, with the numbers of arguments that it takes, the name included."""
-    cdef bytes padded = name + bytes(WORD_BYTES)
     cdef Command *command
     if name in _names:
         raise ValueError(f"{name} has a handler already")
-    command = <Command *>PyMem_Malloc(sizeof(Command))
-    if command == NULL:
-        raise MemoryError
-    _names[name] = padded
-    command.name.data, command.name.size = padded, len(name)
-    command.head = _head(padded, len(name))
-    command.min_args, command.max_args = min_args, max_args
-    command.function, command.keyed = function, keyed
+    _names[name] = name + bytes(WORD_BYTES)
+    command = _new_command(_names[name], min_args, max_args, function, keyed)
     command.next = _chain(command.head)[0]
     _chain(command.head)[0] = command
     return 0
 
 
+cdef int register_fallback(bytes name, int min_args, int max_args, Handler function) except -1:
+    """Add a handler behind all others, which finds the keys by itself."""
+    cdef bytes padded = name + bytes(WORD_BYTES)
+    cdef Command *command = _new_command(padded, min_args, max_args, function, False)
+    cdef const Command **link = _chain(command.head)
+    _fallback_names.append(padded)
+    while link[0] != NULL:
+        link = &(<Command *>link[0]).next
+    link[0] = command
+    return 0
+
+
+cdef Command *_new_command(
+    bytes padded, int min_args, int max_args, Handler function, bint keyed
+) except NULL:
+    cdef Command *command = <Command *>PyMem_Malloc(sizeof(Command))
+    if command == NULL:
+        raise MemoryError
+    command.name.data, command.name.size = padded, len(padded) - WORD_BYTES
+    command.head = _head(padded, command.name.size)
+    command.min_args, command.max_args = min_args, max_args
+    command.function, command.keyed, command.next = function, keyed, NULL
+    return command
+
+
 def alias(bytes name not None, bytes original not None):
     """Give a command the handler of another one."""
-    cdef const Command *command = _named(_names[original], len(original))
+    cdef const Command *command = _named(_names[original], len(original), 0)
     register(name, command.min_args, command.max_args, command.function, command.keyed)
 
 

@@ -166,9 +166,12 @@ cdef list _execute_all(Key key, const Bulk *commands, bint is_batch):
                 or (is_batch and found.function == _exec)
             ):
                 raise SlowPath
-            key.move(&inner[1])
-            if not key.owned or key.work_bytes > _turn_bytes:  # only Python can pause
+            if key.work_bytes > _turn_bytes:  # only Python can pause
                 raise SlowPath
+            if found.keyed:
+                key.move(&inner[1])
+                if not key.owned:
+                    raise SlowPath
             reply = found.function(key, inner, inner_count)
             if replies is not None:
                 replies.append(reply)

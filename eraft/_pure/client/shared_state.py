@@ -6,9 +6,7 @@ The classes with the whole state extend these, so that these fields are C fields
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Final, Protocol
-
-from eraft._pure.kv.row_cache import RowCache
+from typing import Any, Final
 
 __all__ = [
     "UNBOUNDED_MS",
@@ -17,7 +15,6 @@ __all__ = [
     "MemoryBase",
     "OwnershipBase",
     "ReadsBase",
-    "RowsBase",
     "SessionBase",
     "TurnBase",
 ]
@@ -109,42 +106,3 @@ class ReadsBase:
         """The buckets that the group serves, None if it is not a data group."""
         self.retired = False
         """Whether other replicas have to serve new reads."""
-
-
-class Store(Protocol):
-    """The state store below a replica's rows."""
-
-    copied_bytes: int
-
-    @property
-    def cached(self) -> RowCache | dict[bytes, bytes | None]: ...
-
-
-class RowsBase:
-    """The part of a replica's rows that applying uses for every entry."""
-
-    def __init__(self, store: Store) -> None:
-        self.store = store
-        self.rows: dict[bytes, bytes | None] = {}
-        """Unwritten rows by full key, None where deleted; `apply.apply_fast_path` changes them."""
-        self._ranges: list[tuple[bytes, bytes]] = []
-        """The unwritten range deletions: in order, and none touches another one."""
-        self._work_bytes = 0
-
-    @property
-    def work_bytes(self) -> int:
-        """The work done so far, as `limits.COMMAND_WORK_BYTES` counts it."""
-        return self._work_bytes + self.store.copied_bytes
-
-    def add_work(self, work_bytes: int) -> None:
-        """Count work that was not the reading or writing of a row."""
-        self._work_bytes += work_bytes
-
-    @property
-    def in_memory(self) -> tuple[dict[bytes, bytes | None], RowCache | dict[bytes, bytes | None]]:
-        """What compiled code searches before `get`: unwritten rows, then cached ones.
-
-        None at a key means that there is no such row. Both are valid until the next `delete_range`
-        or write to the store.
-        """
-        return self.rows, {} if self._ranges else self.store.cached

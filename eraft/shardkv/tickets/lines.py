@@ -90,13 +90,14 @@ def ready(rows: ReplicaRows, clock_ms: int, served: Container[Ticket] = ()) -> I
     to `served`.
     """
     heap: list[_Candidate] = []
+    lacks = rows.key_index.lacks
     _push_signalled(rows, heap, served)
     while heap:
         place, _, row_key, condition, line = heappop(heap)
         ticket = _first(line, served)
         if ticket is not None and ticket.place == place:
             try:
-                if not waits.holds(rows, clock_ms, row_key, condition):
+                if lacks(row_key) or not waits.holds(rows, clock_ms, row_key, condition):
                     continue
             except CommandError:
                 continue  # as in Redis, a ticket waits until the key has its type

@@ -17,7 +17,6 @@ from __future__ import annotations
 import struct
 from collections.abc import Iterator
 from contextlib import closing
-from dataclasses import dataclass
 from enum import IntEnum
 from typing import Final, NamedTuple
 
@@ -56,20 +55,29 @@ class State(IntEnum):
     """It has the reply to a move that an eviction could not undo, and that must not be repeated."""
 
 
-@dataclass(eq=False, slots=True)
+_WAITING: Final = State.WAITING
+
+
 class Ticket:
     """A ticket without its reply. It belongs to the start in the session of its node."""
 
-    bucket: int
-    slot: int
-    node: int
-    serial: int
-    place: int
-    """Higher than that of all tickets in its bucket when it was made, and again when filled."""
-    call: calls.Call
-    state: State = State.WAITING
-    expiry_ms: int = 0
-    """That of the key from which it has popped, 0 for none."""
+    __slots__ = ("bucket", "call", "expiry_ms", "key", "node", "place", "serial", "slot", "state")
+
+    def __init__(
+        self, bucket: int, slot: int, node: int, serial: int, place: int, call: calls.Call
+    ) -> None:
+        self.bucket = bucket
+        self.slot = slot
+        self.node = node
+        self.serial = serial
+        self.place = place
+        """Higher than that of all tickets in its bucket when it was made, and again when filled."""
+        self.call = call
+        self.state = _WAITING
+        self.expiry_ms = 0
+        """That of the key from which it has popped, 0 for none."""
+        self.key = b""
+        """That of its row, once that is needed."""
 
 
 class FrontSession(NamedTuple):
@@ -139,7 +147,10 @@ class Records:
         self._rows.delete(self._key(ticket))
 
     def _key(self, ticket: Ticket) -> bytes:
-        return _TICKET_KEY.pack(self._rows.generation, layout.TICKETS, ticket.bucket, ticket.slot)
+        if not ticket.key:
+            generation = self._rows.generation
+            ticket.key = _TICKET_KEY.pack(generation, layout.TICKETS, ticket.bucket, ticket.slot)
+        return ticket.key
 
     def scan(self, first: int, last: int) -> Iterator[Ticket]:
         """Yield the tickets of a range of buckets."""
@@ -152,7 +163,9 @@ class Records:
                 _, _, bucket, slot = _TICKET_KEY.unpack(key)
                 state, node, serial, place, expiry_ms, size = _TICKET.unpack_from(row)
                 call = calls.read(row[_TICKET.size : _TICKET.size + size], rows.data_prefix)
-                yield Ticket(bucket, slot, node, serial, place, call, State(state), expiry_ms)
+                ticket = Ticket(bucket, slot, node, serial, place, call)
+                ticket.state, ticket.expiry_ms = State(state), expiry_ms
+                yield ticket
 
     def drop(self, first: int, last: int, *, marks: bool = False) -> None:
         """Delete the rows of a range of buckets, or their dirty marks."""

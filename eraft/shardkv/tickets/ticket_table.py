@@ -14,7 +14,8 @@ from eraft.shardkv import batches, waits
 from eraft.shardkv.errors import CommandError, error, limit_error
 from eraft.shardkv.fiber import Steps
 from eraft.shardkv.ownership import Ownership
-from eraft.shardkv.tickets import calls, lines
+from eraft.shardkv.tickets import calls
+from eraft.shardkv.tickets.lines import Lines, ready
 from eraft.shardkv.tickets.messages import RETURN, Answer, Extent, Head, Message
 from eraft.shardkv.tickets.records import FrontSession, Records, State, Ticket
 from eraft.shardkv.tickets.returns import RETURNED, Return
@@ -24,7 +25,6 @@ from eraft.types import BUCKETS
 
 TICKET_WORK_BYTES: Final = 8 * limits.KIB  # of each step in the life of a ticket, without its keys
 KEY_WORK_BYTES: Final = 512  # of each key that it waits for
-NO_REPLY: Final = object()
 LATE: Final = error(b"a later message of this node was executed")
 _TOO_MANY: Final = limit_error(
     b"blocked clients can wait for at most %d keys of one group together" % limits.WAITED_KEYS
@@ -64,7 +64,7 @@ class TicketTable:
         execute: Callable[[bytes, bytes], Steps],
     ) -> None:
         self.records = Records(rows)
-        self.lines = lines.Lines(rows)
+        self.lines = Lines(rows)
         self.of_fronts: dict[tuple[int, int], dict[int, Ticket]] = {}
         """By bucket and node, then by serial number. None of these is empty."""
         self.filled: list[Ticket] = []
@@ -179,25 +179,21 @@ class TicketTable:
                     self.records.put(ticket, reply)
 
     def serve(self) -> Steps:
-        """Fill the tickets for which the signalled keys have something; return NO_REPLY."""
+        """Fill the tickets for which the signalled keys have something."""
         self._begin_work()
         return self._serve()
 
     def _serve(self) -> Steps:
-        for ticket in lines.ready(self._rows, self._data.clock_ms):
+        for ticket in ready(self._rows, self._data.clock_ms):
             self.lines.remove(ticket)
             yield from self._fill(ticket)
-        return NO_REPLY
 
     # The life of a ticket
 
     def _issue(self, number: int, node: int, serial: int, call: calls.Call) -> Steps:
         if serial in self.of_fronts.get((number, node), ()):
             return
-        bucket = self._buckets.get(number) or self._buckets.setdefault(number, _Bucket())
-        ticket = Ticket(number, bucket.take_slot(), node, serial, bucket.next_place(), call)
-        bucket.tickets[ticket] = None
-        self.of_fronts.setdefault((number, node), {})[serial] = ticket
+        ticket = self._add(number, node, serial, call)
         if (resolved := self._resolve_ids(call)) is not None:
             self._settle(ticket, _AGAIN, resolved)
         elif not self._has_to_wait(call):
@@ -209,6 +205,13 @@ class TicketTable:
             self.records.put(ticket)
         if self._is_turn_over(len(call.conditions)):
             yield
+
+    def _add(self, number: int, node: int, serial: int, call: calls.Call) -> Ticket:
+        bucket = self._buckets.get(number) or self._buckets.setdefault(number, _Bucket())
+        ticket = Ticket(number, bucket.take_slot(), node, serial, bucket.next_place(), call)
+        bucket.tickets[ticket] = None
+        self.of_fronts.setdefault((number, node), {})[serial] = ticket
+        return ticket
 
     def _resolve_ids(self, call: calls.Call) -> bytes | None:
         """Return the call for a read from `$`. The front has to keep it, as it may ask again."""
@@ -250,11 +253,14 @@ class TicketTable:
         if self._is_turn_over(len(call.conditions)):
             yield
 
-    def _expiry_of_first(self, row_keys: Iterable[bytes]) -> int:
-        lacks = self._rows.key_index.lacks
+    def _expiry_of_first(self, row_keys: tuple[bytes, ...]) -> int:
+        index = self._rows.key_index
         for row_key in row_keys:
-            if not lacks(row_key) and (head := self._data.head(row_key)) is not None:
-                return head[0]
+            if not index.lacks(row_key):
+                if index.expiry_ms(row_key) == 0:
+                    return 0
+                if (head := self._data.head(row_key)) is not None:
+                    return head[0]
         return 0
 
     def _settle(self, ticket: Ticket, state: State, reply: bytes) -> None:
@@ -313,11 +319,12 @@ class TicketTable:
             self.lines.remove(ticket)
             self._rows.add_work(KEY_WORK_BYTES * len(ticket.call.conditions))
         bucket, front = self._buckets[ticket.bucket], (ticket.bucket, ticket.node)
-        del bucket.tickets[ticket], self.of_fronts[front][ticket.serial]
+        tickets = self.of_fronts[front]
+        del bucket.tickets[ticket], tickets[ticket.serial]
         heappush(bucket.free_slots, ticket.slot)
         if not bucket.tickets:
             del self._buckets[ticket.bucket]
-        if not self.of_fronts[front]:
+        if not tickets:
             del self.of_fronts[front]
 
     # Turns

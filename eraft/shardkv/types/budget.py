@@ -6,10 +6,10 @@ they exceed it. Written rows stay in the overlay until their entry ends, so they
 later commands of the entry.
 
 The counts are the same on all replicas, in both twins, and on the write set of a script. Compiled
-handlers count nothing: they gather no elements, and change only limits.SMALL_CHANGE_PAGES.
+handlers count nothing: their writes gather no elements, and change only limits.SMALL_CHANGE_PAGES.
 """
 
-from typing import Final, NoReturn
+from typing import Final, NoReturn, Self
 
 from eraft import features, limits
 from eraft.shardkv.errors import CommandError, limit_error
@@ -40,6 +40,13 @@ class Budget:
         self.taken_bytes = 0
         """By earlier commands of the entry, or by the other reads that are under way."""
         self._charged: set[bytes] = set()
+
+    @classmethod
+    def least(cls, rows: ReplicaRows) -> Self:
+        """Return the budget of a command behind others that have taken all that they can."""
+        budget = cls(rows)
+        budget.taken_bytes = rows.budget_bytes
+        return budget
 
     @property
     def is_logged(self) -> bool:

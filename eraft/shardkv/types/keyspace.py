@@ -15,10 +15,10 @@ from eraft.shardkv.types import pages
 from eraft.shardkv.types.budget import OVERHEAD_BYTES, Budget
 from eraft.shardkv.types.expiry_index import ExpiryIndex
 from eraft.shardkv.types.measuring import Unmeasured
-from eraft.shardkv.types.roots import Root, Roots
+from eraft.shardkv.types.roots import Root, Roots, notify_changes
 from eraft.shardkv.types.value_types import WRONG_TYPE, TreeType, ValueType, is_string, type_of
 from eraft.storage import rows as layout
-from eraft.storage.replica_rows import KeyObserver, ReplicaRows
+from eraft.storage.replica_rows import ReplicaRows
 
 Reply: TypeAlias = bytes | float | Sequence["Reply"] | Mapping[bytes, "Reply"] | Encoded | None
 """The answer to a command: a `resp` reply value."""
@@ -458,7 +458,7 @@ class Data(View):
     def _save(self, roots: Roots) -> None:
         self._write_pages(roots)
         if self._rows.notifier is not None:
-            self._notify_all(self._rows.notifier, roots)
+            notify_changes(self._rows.notifier, roots.notifications, self.version, self.clock_ms)
         for row_key, root in roots.opened.items():
             if root.tree.changed:
                 row = root.row(self.version)
@@ -477,21 +477,6 @@ class Data(View):
         is_large = roots.gathered_bytes or roots.pages.count > limits.SMALL_CHANGE_PAGES
         charge = self.budget.charge if is_large else None
         pages.write(self._rows, roots.pages, self.yield_turn, charge)
-
-    def _notify_all(self, notifier: KeyObserver, roots: Roots) -> None:
-        """Report the changes of collections, while their old rows are still there."""
-        created: set[bytes] = set()
-        for root, name in roots.notifications:
-            is_new, is_empty = root.old_expiry_ms is None, root.is_empty
-            if not root.tree.changed or (is_new and is_empty):
-                continue
-            if is_new and root.row_key not in created:
-                created.add(root.row_key)
-                notifier.before_put(self.version, root.row_key, self.clock_ms)
-            if root.header or not is_empty:  # an empty result only deletes its destination
-                self.notify(name, root.row_key)
-            if is_empty:
-                self.notify(b"del", root.row_key)
 
     def rename(self, row_key: bytes, new_key: bytes, expiry_ms: int) -> None:
         """Give the row of a key with this expiry time, and its pages, to another key."""

@@ -13,7 +13,7 @@ from eraft._impl import row_codec as codec
 from eraft._impl import tree
 from eraft.shardkv.types.value_types import TreeType
 from eraft.storage import rows as layout
-from eraft.storage.replica_rows import ReplicaRows
+from eraft.storage.replica_rows import KeyObserver, ReplicaRows
 
 
 @dataclass(slots=True)
@@ -61,3 +61,21 @@ class Roots:
         self.pages = tree.Pages(rows, row_key, on_work)
         self.reply_bytes = limits.ELEMENTS_REPLY_BYTES
         """The room that is left for elements in the reply."""
+
+
+def notify_changes(
+    notifier: KeyObserver, notifications: list[tuple[Root, bytes]], index: int, clock_ms: int
+) -> None:
+    """Report the changes of collections, while their old rows are still there."""
+    created: set[bytes] = set()
+    for root, name in notifications:
+        is_new, is_empty = root.old_expiry_ms is None, root.is_empty
+        if not root.tree.changed or (is_new and is_empty):
+            continue
+        if is_new and root.row_key not in created:
+            created.add(root.row_key)
+            notifier.before_put(index, root.row_key, clock_ms)
+        if root.header or not is_empty:  # an empty result only deletes its destination
+            notifier.notify(index, name, root.row_key)
+        if is_empty:
+            notifier.notify(index, b"del", root.row_key)

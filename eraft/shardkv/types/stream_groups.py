@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple, Self
 
 from eraft import limits
+from eraft._impl import tree
 from eraft.shardkv.errors import INT64_MAX, CommandError, limit_error
 from eraft.shardkv.types.streams import MAX_ID, Section, Stream, decode_id, encode_id, wrapped
 
@@ -208,6 +209,12 @@ class ConsumerGroup:
             return False
         self._owned_by(old.consumer).remove(name)
         return self._pending.remove(name)
+
+
+def last_id_of(items: tree.Tree, group: bytes) -> int | None:
+    """Return `ConsumerGroup.last_id` from the tree of a stream, None if there is no such group."""
+    value = items.get(_GROUPS + group)
+    return None if value is None else decode_id(_GROUP.unpack(value)[0])
 
 
 def _checked(name: bytes) -> bytes:

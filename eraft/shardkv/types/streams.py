@@ -30,6 +30,7 @@ SEQUENCES: Final = 1 << 64
 MAX_ID: Final = SEQUENCES**2 - 1
 
 _ID_BYTES = 16
+_ENTRIES = b"x"
 _STATE = struct.Struct(">16s16sq")
 _BEHIND_ALL = b"\xff" * (limits.CONSUMER_NAME_BYTES + 1)
 """Above every name within a section."""
@@ -58,6 +59,13 @@ def encode_id(entry_id: int) -> bytes:
 def decode_id(stored: bytes) -> int:
     """Return the id that `encode_id` has made."""
     return int.from_bytes(stored, "big")
+
+
+def has_entry_behind(items: tree.Tree, entry_id: int) -> bool:
+    """Return whether the tree of a stream has an entry with a higher id."""
+    stored = encode_id(entry_id)
+    is_behind = stored < items.state[:_ID_BYTES]
+    return is_behind and items.rank_of(_ENTRIES + stored + b"\0") < len(items)
 
 
 def wrapped(count: int) -> int:
@@ -153,7 +161,7 @@ class Stream(Collection):
     def __init__(self, view: View, root: Root) -> None:
         super().__init__(view, root)
         self._tree.state = self._tree.state or bytes(_STATE.size)
-        self._entries = self.section(b"x")
+        self._entries = self.section(_ENTRIES)
 
     def __len__(self) -> int:
         return len(self._entries)

@@ -1,0 +1,375 @@
+"""The handler of all commands that have none of their own: it calls their declared functions.
+
+These get a view on the cursor, in place of `eraft.shardkv.types.keyspace.Data`. The view changes
+nothing before the function has returned. So whatever is rare can still be left to Python: an error,
+a large value, much work, a second change of a string, or a method that the view lacks.
+"""
+
+cimport cython
+from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
+from libc.stdint cimport int64_t, uint64_t
+
+from eraft._core.kv.handler_table cimport MAX_ARGS, register_fallback
+from eraft._core.kv.key_cursor cimport STREAM, Key
+from eraft._core.kv.row_codec cimport Bulk, bulk_of
+from eraft._core.kv.tree cimport Pages, Tree
+
+from eraft import limits
+from eraft._core.kv.key_cursor import SlowPath
+from eraft._core.kv.row_codec import patch_row
+from eraft._core.wire.reply import ReplyError
+
+cdef enum:
+    NAME_OFFSET = 11  # `eraft.storage.rows.NAME_OFFSET`
+    # A write ends before it could have met the least room of `Budget.room_pages`.
+    PAGES_PER_ELEMENT = 4
+
+cdef dict _commands = {}
+cdef tuple _failures = ()
+cdef object _type_of, _least_budget, _notify_changes
+cdef Py_ssize_t _large_row = limits.CACHED_ROW_BYTES
+cdef Py_ssize_t _element_bytes = limits.ELEMENT_WORK_BYTES
+
+
+def _leave(*_):
+    raise SlowPath
+
+
+cdef void _bound(Pages pages, Py_ssize_t work_bytes, uint64_t max_count) noexcept:
+    """Count elements as work, as the interpreter has each in its hands, and limit both."""
+    pages._on_work, pages._told_bytes, pages._element_bytes = _leave, work_bytes, _element_bytes
+    pages._refuse, pages._max_count = _leave, max_count
+
+
+cdef void _unbound(Pages pages) noexcept:
+    pages._on_work = pages._refuse = None
+    pages._element_bytes = 0
+
+
+@cython.final
+@cython.freelist(4)
+cdef class Root:
+    """As `eraft.shardkv.types.roots.Root`."""
+
+    cdef readonly bytes row_key
+    cdef readonly object type, old_expiry_ms
+    cdef readonly Tree tree
+    cdef int _kind
+
+    @property
+    def header(self):
+        return self.old_expiry_ms is not None
+
+    @property
+    def is_empty(self):
+        return self._kind != STREAM and self.tree.count() == 0
+
+
+@cython.final
+@cython.freelist(2)
+cdef class CursorView:
+    """The keys for one command, and also its `Roots`."""
+
+    cdef public int64_t reply_bytes, steps
+    cdef readonly list notifications
+    cdef Key _key
+    cdef bint _writes, _has_moved
+    cdef Py_ssize_t _left_bytes, _gathered_bytes
+    cdef list _opened
+    # The key whose row the cursor has read.
+    cdef bytes _read_key
+    # The one change of a whole row: its key, its expiry times, and a string or a row or neither.
+    cdef bytes _changed_key, _value, _row
+    cdef uint64_t _expiry_ms, _old_expiry_ms
+    cdef list _reports
+
+    @property
+    def roots(self):
+        return self
+
+    @property
+    def encoder(self):
+        return None
+
+    @property
+    def prefix(self):
+        return self._key._prefix
+
+    @property
+    def protocol(self):
+        return self._key._rows.protocol
+
+    @property
+    def budget(self):
+        return _least_budget(self._key._rows)
+
+    @property
+    def clock_ms(self):
+        return self._key.clock_ms
+
+    @property
+    def now_ms(self):
+        return max(self._key.clock_ms, self._key.now_ms)
+
+    @property
+    def work_bytes(self):
+        """It seeds chance, so it has to rise, also between reads whose cursor is never saved."""
+        self._key._rows.add_work(_element_bytes)
+        return self._key._rows.work_bytes
+
+    def name_of(self, bytes row_key not None):
+        if self._key.tag is None:
+            raise SlowPath
+        return row_key[NAME_OFFSET + len(self._key.tag):]
+
+    cpdef work(self, Py_ssize_t work_bytes):
+        self._left_bytes -= work_bytes
+        if self._left_bytes < 0:
+            raise SlowPath
+
+    def add_work(self, Py_ssize_t work_bytes):
+        self.work(work_bytes)
+
+    def gather(self, Py_ssize_t size_bytes):
+        """Only reads may gather: a write would take room from the next commands of its entry."""
+        self._gathered_bytes += size_bytes + _element_bytes
+        if self._writes or self._gathered_bytes > self.budget.room_bytes:
+            raise SlowPath
+
+    cdef int _go_to(self, bytes row_key) except -1:
+        cdef Bulk tail = bulk_of(row_key)
+        cdef Py_ssize_t skipped = PyBytes_GET_SIZE(self._key._prefix)
+        if tail.size < NAME_OFFSET:
+            raise SlowPath
+        tail = Bulk(tail.data + skipped, tail.size - skipped)
+        self._read_key, self._has_moved = None, True
+        self._key.move_to_row(&tail)
+        if not self._key.owned:
+            raise SlowPath
+        return 0
+
+    # Whole rows
+
+    cdef bint _read(self, bytes row_key) except -1:
+        """Read the row of a key; return whether that exists."""
+        cdef Key key = self._key
+        if self._changed_key is not None:
+            raise SlowPath
+        if self._read_key is None or row_key != self._read_key:
+            self._go_to(row_key)
+            if not key.find():
+                return False
+            if 0 < key.expiry_ms <= key.now_ms or row_key in key._large:
+                raise SlowPath
+            key.read_row()
+            self._read_key = row_key
+        return True
+
+    cdef bint _look_up(self, bytes row_key) except -1:
+        cdef bint exists = self._read(row_key)
+        self._key.hits += exists
+        self._key.misses += not exists
+        return exists
+
+    cdef int _read_known(self, bytes row_key) except -1:
+        if not self._read(row_key):
+            raise SlowPath
+        return 0
+
+    cdef int _check_string(self) except -1:
+        if PyBytes_AS_STRING(self._key._row)[0] != 0:
+            raise SlowPath
+        return 0
+
+    cdef tuple _found(self):
+        """Return what `View.find` does, for the row that is read. No command needs its version."""
+        cdef Key key = self._key
+        self._check_string()
+        return None, key.expiry_ms, (<const char *>key.value.data)[:key.value.size]
+
+    def find(self, bytes row_key not None):
+        return self._found() if self._look_up(row_key) else None
+
+    def find_short(self, bytes row_key not None):
+        return self._found() if self._read(row_key) else None
+
+    cpdef tuple head(self, bytes row_key):
+        return (self._key.expiry_ms, self._key.value.size) if self._look_up(row_key) else None
+
+    def string_head(self, bytes row_key not None):
+        cdef tuple head = self.head(row_key)
+        if head is not None:
+            self._check_string()
+        return head
+
+    def stored_type(self, bytes row_key not None):
+        return _type_of(self._key._row[0]) if self._read(row_key) else None
+
+    def type_of(self, bytes row_key not None):
+        self._read_known(row_key)
+        return _type_of(self._key._row[0])
+
+    def part(self, bytes row_key not None, start, end):
+        self._read_known(row_key)
+        return (<const char *>self._key.value.data)[:self._key.value.size][start:end]
+
+    cdef int _change(self, bytes row_key, uint64_t expiry_ms, uint64_t old_expiry_ms) except -1:
+        if self._changed_key is not None or self._opened or self._reports or not self._writes:
+            raise SlowPath
+        self._changed_key, self._expiry_ms, self._old_expiry_ms = row_key, expiry_ms, old_expiry_ms
+        return 0
+
+    def put(self, bytes row_key not None, bytes value not None, expiry_ms=0, old_expiry_ms=0):
+        self._change(row_key, expiry_ms, old_expiry_ms)
+        self._value = value
+
+    def change(self, bytes row_key not None, bytes value not None, expiry_ms, old_expiry_ms):
+        self._read_known(row_key)
+        header = self._key._row[:PyBytes_GET_SIZE(self._key._row) - self._key.value.size]
+        self._patch(row_key, header, 0, value, expiry_ms, old_expiry_ms)
+
+    def patch(self, bytes row_key not None, offset, patch, expiry_ms, old_expiry_ms):
+        self._read_known(row_key)
+        self._patch(row_key, self._key._row, offset, patch, expiry_ms, old_expiry_ms)
+
+    cdef int _patch(
+        self, bytes row_key, bytes row, offset, patch, expiry_ms, old_expiry_ms
+    ) except -1:
+        if offset + len(patch) > _large_row:
+            raise SlowPath
+        self._change(row_key, expiry_ms, old_expiry_ms)
+        self._row = patch_row(row, self._key._version, expiry_ms, offset, patch)
+        return 0
+
+    def remove(self, bytes row_key not None, expiry_ms):
+        self._change(row_key, 0, expiry_ms)
+
+    def notify(self, bytes name not None, bytes row_key not None):
+        self._reports = [*(self._reports or ()), (name, row_key)]
+
+    cdef int _save_row(self) except -1:
+        cdef Key key = self._key
+        cdef Bulk value
+        self._go_to(self._changed_key)
+        key.probe()
+        key.expiry_ms = self._old_expiry_ms  # the digest covers the one that the function has given
+        if self._value is not None:
+            value = bulk_of(self._value)
+            return key.set(&value, self._expiry_ms)
+        if self._row is None:
+            return key.delete()
+        return key._put(self._row, self._expiry_ms, PyBytes_GET_SIZE(self._row) > _large_row)
+
+    # Collections
+
+    def open_root(self, bytes row_key not None, value_type):
+        cdef Key key = self._key
+        cdef Root root
+        for root in self._opened:
+            if root.row_key == row_key:
+                if root.type is not value_type:
+                    raise SlowPath
+                return root
+        if self._changed_key is not None:
+            raise SlowPath
+        self.work(_element_bytes)
+        root = Root.__new__(Root)
+        root.row_key, root.type, root._kind = row_key, value_type, value_type.number
+        self._go_to(row_key)
+        root.tree = key.open(root._kind, not self._opened)
+        if key.value.size:
+            root.old_expiry_ms = key.expiry_ms
+        if not self._opened:
+            _bound(key._pages, self._left_bytes, limits.SMALL_CHANGE_PAGES)
+        self._opened.append(root)
+        return root
+
+    cdef int _save_roots(self) except -1:
+        cdef Key key = self._key
+        cdef Root root
+        self.work(key._pages.work_bytes)
+        key.write_pages()
+        if key._notifier is not None:
+            _notify_changes(key._notifier, self.notifications, key._version, key.clock_ms)
+        for root in self._opened:
+            if root.tree.changed and (root.old_expiry_ms is not None or not root.is_empty):
+                if root.row_key != key._row_key:
+                    self._go_to(root.row_key)
+                key.find()
+                key.store(root.tree, root._kind, None)
+        return 0
+
+    cdef int _save(self) except -1:
+        cdef Key key = self._key
+        if not self._has_moved and self._changed_key is None:  # its bucket may not be served
+            raise SlowPath
+        if self._opened:
+            self._save_roots()
+        elif self._changed_key is not None:
+            self._save_row()
+        if self._reports and key._notifier is not None:
+            for name, row_key in self._reports:
+                key._notifier.notify(key._version, name, row_key)
+        return 0
+
+
+@cython.final
+cdef class _Declared:
+    cdef object read, function
+    cdef bint writes
+
+
+cdef object run_declared(Key key, const Bulk *args, int count):
+    """Execute a command. Its own handler calls this for the forms that it does not know."""
+    cdef list words = [
+        PyBytes_FromStringAndSize(<const char *>args[i].data, args[i].size) for i in range(count)
+    ]
+    cdef _Declared command = _commands.get(words[0])
+    cdef CursorView view = CursorView.__new__(CursorView)
+    cdef Py_ssize_t work_bytes = limits.APPLY_WORK_BYTES // 2
+    cdef int64_t room_bytes = limits.ELEMENTS_REPLY_BYTES
+    if command is None or key.reply_bytes < 0:
+        raise SlowPath
+    if command.writes:
+        work_bytes = min(
+            work_bytes, <Py_ssize_t>limits.SMALL_CHANGE_PAGES // PAGES_PER_ELEMENT * _element_bytes
+        )
+    if key.answers:
+        room_bytes = min(room_bytes, key.reply_bytes)
+    view._key, view._writes, view._opened, view.notifications = key, command.writes, [], []
+    view._left_bytes, view.reply_bytes = work_bytes, room_bytes
+    try:
+        values, options = command.read(words, key._prefix)
+        reply = command.function(view, *values, **options)
+    except _failures:
+        raise SlowPath from None
+    finally:
+        if view._opened:
+            _unbound(key._pages)
+        key.work_bytes += work_bytes - view._left_bytes + _element_bytes
+    if type(reply) is bytes:
+        view.reply_bytes = room_bytes - PyBytes_GET_SIZE(reply)
+    if type(reply) is ReplyError or view.reply_bytes < 0:
+        raise SlowPath
+    view._save()
+    if key.answers:
+        key.reply_bytes -= room_bytes - view.reply_bytes
+    return reply
+
+
+cdef object _run_read(Key key, const Bulk *args, int count):
+    return run_declared(key, args, count) if key.answers else None
+
+
+def declare(commands, tuple failures not None, type_of, least_budget, notify_changes):
+    global _failures, _type_of, _least_budget, _notify_changes
+    cdef _Declared declared
+    _failures, _type_of = failures, type_of
+    _least_budget, _notify_changes = least_budget, notify_changes
+    for name, arity, writes, read, function in commands:
+        declared = _commands[name] = _Declared()
+        declared.read, declared.function, declared.writes = read, function, writes
+        register_fallback(
+            name, abs(arity), arity if arity > 0 else MAX_ARGS,
+            run_declared if writes else _run_read,
+        )

@@ -1,0 +1,26 @@
+"""Lets compiled code call the declared functions of commands, without leaving its loops.
+
+Only the compiled twin does that. Here all commands go to their functions anyway.
+"""
+
+from collections.abc import Callable, Iterable
+from typing import Any, TypeAlias
+
+__all__ = ["declare"]
+
+Declared: TypeAlias = tuple[bytes, int, bool, Callable[..., Any], Callable[..., Any]]
+"""The name of a command, its arity, whether it writes, its `Syntax.read`, and its function."""
+
+
+def declare(
+    commands: Iterable[Declared],
+    failures: tuple[type[Exception], ...],
+    type_of: Callable[[int], Any],
+    least_budget: Callable[[Any], Any],
+    notify_changes: Callable[..., None],
+) -> None:
+    """Give commands a handler, for all forms that no handler of their own takes.
+
+    `failures` are the exceptions that Python turns into error replies. The other arguments are the
+    functions of `eraft.shardkv.types` that the view needs, and this layer cannot import.
+    """

@@ -1,0 +1,339 @@
+"""The loop over the commands of an entry: compiled handlers, declared functions, and tickets."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
+from types import GeneratorType
+from typing import Any
+
+from eraft import limits
+from eraft._impl import apply, resp
+from eraft._impl import row_codec as codec
+from eraft.shardkv import batches, bucket_transfer, pubsub
+from eraft.shardkv.command_table.specs import ALL_COMMANDS, spec_of
+from eraft.shardkv.fiber import Steps, YieldTurn, in_slices
+from eraft.shardkv.handlers import READS, WRITES
+from eraft.shardkv.ownership import Ownership
+from eraft.shardkv.tickets.ticket_table import TicketTable
+from eraft.shardkv.types.keyspace import Data, TurnOver
+from eraft.storage import rows as layout
+from eraft.storage.replica_rows import ReplicaRows
+
+_BUCKET_HIGH = layout.PREFIX_BYTES
+_BUCKET_LOW = layout.PREFIX_BYTES + 1
+UNKNOWN = resp.ReplyError(b"ERR unknown command in the log")
+_DONE = object()
+_GENERATORS = GeneratorType, type(it for it in ())
+"""Those of interpreted and of compiled code."""
+
+_KEYED: dict[bytes, tuple[Callable[..., Any], int]] = {
+    **{name: (it, ALL_COMMANDS[name].first_key) for name, it in (READS | WRITES).items()},
+    b"_PUT": (bucket_transfer.put, 1),
+    b"_DROP": (bucket_transfer.drop, 1),
+    **dict.fromkeys(pubsub.LOGGED, (pubsub.publish, 1)),
+}
+"""Commands that are executed only where the bucket of their first key is served, with its index.
+
+That is 0 for movable keys. Reads are in the log if they ride, or belong to a transaction."""
+
+
+@dataclass(frozen=True, slots=True)
+class NotOwned:
+    """The reply to a command that was not executed, because its bucket is not served here.
+
+    The host routes the command again, or replaces the reply by a redirection.
+    """
+
+    bucket: int
+    args: list[bytes]
+
+
+class Entry:
+    """The commands of an entry, or those within a command, and how far they are executed."""
+
+    def __init__(self, index: int, payload: bytes, served: bytearray, offset: int) -> None:
+        self.index = index
+        self.payload = payload
+        self.served = served
+        """1 for each bucket whose commands are executed."""
+        self.offset = offset
+        self.left_bytes = limits.ENTRY_REPLY_BYTES
+        """Space left for values in replies. Admission keeps them far below it, by the sizes that
+        the values have then. This protects the node's memory if they grow meanwhile."""
+        self.too_large = batches.REPLY_LOST
+        """The reply in place of a value for which there is no space."""
+        self.cached_bytes = limits.TOKEN_REPLIES_BYTES
+        """Space left for values in replies that are kept with their tokens. Only entries of release
+        fe358ae keep such replies from here, and all replicas have to make the same rows of them."""
+        self.tag = b""
+        """`View.tag`, for compiled code."""
+        self.begun: tuple[int, list[Any] | None, Any] | None = None
+        """How much of a transaction or batch compiled code has executed; the rest follows at
+        once."""
+        self.steps: Steps | None = None
+        """The command before `offset`, or the serving of tickets behind it, while not done."""
+        self.is_serving = False
+        """Whether `steps` are the latter, and so end without a reply."""
+        self.serves = False
+        """Whether tickets are served after each command: not within a transaction."""
+
+    def enter(self, commands: bytes) -> tuple[Entry, list[Any] | None]:
+        """Return the rest of the commands in an argument, and the replies to those before."""
+        (offset, replies, begun), self.begun = self.begun or (0, None, None), None
+        inner = Entry(self.index, commands, self.served, offset)
+        inner.begun = begun
+        return inner, replies
+
+
+class EntryExecutor:
+    """The part of `ShardStateMachine` that runs for each command.
+
+    The subclass fills `_others` with the commands that are not executed by their first key.
+    """
+
+    def __init__(self, rows: ReplicaRows, ownership: Ownership) -> None:
+        self.rows = rows
+        self.clock_ms = rows.applied()[2]
+        """The largest timestamp applied; the host saves it with the applied index."""
+        self.not_owned: NotOwned | None = None
+        """The last `NotOwned` reply of the last applied entry, None if it had none."""
+        self.failed_at: list[int] = []
+        """After an exception: the offset behind the command that has raised it, in the commands
+        that contain it, and then the same for each command around it."""
+        self._served = ownership.served
+        self._data = Data(rows)
+        self.tickets = TicketTable(rows, ownership, self._data, self._execute_call)
+        """The blocked commands."""
+        self._entry = self._new_entry(0, b"")
+        self._answers = False
+        """Whether somebody waits for the replies to the present entry."""
+        self._others: dict[bytes, Callable[[list[bytes]], Any]] = {}
+
+    def _new_entry(self, index: int, payload: bytes) -> Entry:
+        entry = Entry(index, payload, self._served, apply.COMMANDS_OFFSET)
+        entry.serves = True
+        return entry
+
+    def apply(
+        self,
+        rows: ReplicaRows,
+        index: int,
+        term: int,
+        payload: bytes,
+        replies: list[Any] | None,
+    ) -> None:
+        """Execute the commands of one entry; see `StateMachine.apply`."""
+        self.begin(index, payload)
+        while not self.execute(replies, limits.APPLY_WORK_BYTES):
+            pass
+
+    def execute_fast_path(
+        self, index: int, entries: bytes, replies: list[Any] | None, work_bytes: int
+    ) -> tuple[int, int, int]:
+        """Execute entries as long as their commands have compiled handlers.
+
+        `entries` are those from `index` on, as `EntryLog.slice` returns them. Return the index
+        after the last one that is done, the size of those that are, and the clock. If the next one
+        has begun, `execute` goes on with it, and the rows are `partial`.
+        """
+        entry = self._entry
+        if entry.index:
+            entry = self._entry = self._new_entry(0, b"")
+        self.not_owned = None
+        index, size_bytes, self.clock_ms, expiry_ms = apply.apply_entries(
+            self.rows, entry, index, entries, self.clock_ms, replies, work_bytes
+        )
+        if expiry_ms:
+            self._data.expiries.expect(expiry_ms)
+        if entry.index == index:
+            self._data.begin(index, self.clock_ms)
+            self.rows.partial = True
+            if (not entry.begun or self._execute_next(replies)) and self.rows.signalled:
+                self._serve()
+            self.rows.torn = entry.steps is not None
+        return index, size_bytes, self.clock_ms
+
+    def begin(self, index: int, payload: bytes) -> None:
+        """Begin the entry at `index`; call `execute` until the entry is done."""
+        self.clock_ms = max(self.clock_ms, apply.timestamp(payload))
+        self._data.begin(index, self.clock_ms)
+        self.not_owned = None
+        self._entry = self._new_entry(index, payload)
+
+    def execute(self, replies: list[Any] | None, work_bytes: int) -> bool:
+        """Execute commands of the entry that has begun; return whether all are done.
+
+        This returns after `work_bytes` of work or a wait for the disk, however much of the entry is
+        left. Each reply is a `resp` value or a `NotOwned`. If that is within a command or a
+        transaction, the rows are `torn`.
+        """
+        done = self._advance(replies, work_bytes)
+        self.rows.torn = self._entry.steps is not None
+        if done:
+            self.rows.importing = False
+        return done
+
+    def close(self) -> None:
+        """End the fiber of a command that is not done, as its rows are given up."""
+        if self._entry.steps is not None:
+            self._entry.steps.close()
+
+    def _advance(self, replies: list[Any] | None, work_bytes: int) -> bool:
+        """Execute commands of the entry, or of the transaction in it that is under way."""
+        rows, entry = self.rows, self._entry
+        end = len(entry.payload)
+        stop_bytes = rows.work_bytes + work_bytes
+        if entry.steps is not None and not self._resume(entry.steps, replies):
+            return False
+        if rows.signalled and not self._serve():
+            return False
+        while entry.offset < end:
+            start = entry.offset
+            expiry_ms = apply.apply_fast_path(rows, entry, self.clock_ms, replies, work_bytes)
+            if expiry_ms:
+                self._data.expiries.expect(expiry_ms)
+            if not (rows.signalled and entry.serves) or entry.begun:
+                if entry.offset == end:
+                    break
+                # Compiled code may have read a large row in vain. The next turn could do the same.
+                if rows.work_bytes >= stop_bytes and entry.offset > start and not entry.begun:
+                    break
+                if not self._execute_next(replies):
+                    return False
+            if rows.signalled and not self._serve():
+                return False
+            work_bytes = stop_bytes - rows.work_bytes
+            if work_bytes <= 0 or rows.store.read_times.waited:
+                break
+        if entry.offset < end:
+            return False
+        entry.payload = b""
+        return True
+
+    def _execute_next(self, replies: list[Any] | None) -> bool:
+        """Execute the next command by its declared function; False if that takes another turn."""
+        entry, self._answers = self._entry, replies is not None
+        args, entry.offset = apply.read_command(entry.payload, entry.offset)
+        try:
+            reply = self._execute(args)
+        except Exception:
+            self.failed_at.append(entry.offset)
+            raise
+        if type(reply) in _GENERATORS:
+            return self._resume(reply, replies)
+        self._add_reply(reply, replies)
+        return True
+
+    def _serve(self) -> bool:
+        """Between two commands, fill the tickets of signalled keys; False if that goes on."""
+        entry = self._entry
+        if not entry.serves or entry.begun:
+            return True
+        steps = self.tickets.serve()
+        try:
+            if next(steps, _DONE) is _DONE:
+                return True
+        except Exception:
+            self.failed_at.append(entry.offset)
+            raise
+        entry.steps, entry.is_serving = steps, True
+        return False
+
+    def _resume(self, steps: Steps, replies: list[Any] | None) -> bool:
+        """Do the next step of a command; return whether that was the last one."""
+        entry, self._answers = self._entry, replies is not None
+        try:
+            next(steps)
+        except StopIteration as end:
+            if not entry.is_serving:
+                self._add_reply(end.value, replies)
+            entry.steps, entry.is_serving = None, False
+            return True
+        except Exception:
+            self.failed_at.append(entry.offset)
+            raise
+        entry.steps = steps
+        return False
+
+    def _add_reply(self, reply: Any, replies: list[Any] | None) -> None:
+        elements_bytes, self._data.replied_bytes = self._data.replied_bytes, 0
+        if replies is not None:
+            entry = self._entry
+            if type(reply) is bytes or elements_bytes:
+                entry.left_bytes -= len(reply) if type(reply) is bytes else elements_bytes
+                if entry.left_bytes < 0:
+                    reply = entry.too_large
+            replies.append(reply)
+        self.rows.add_work(limits.COMMAND_WORK_BYTES)
+
+    def _execute(self, args: list[bytes]) -> Any:
+        keyed = _KEYED.get(args[0])
+        if keyed is None:
+            other = self._others.get(args[0])
+            return UNKNOWN if other is None else other(args)
+        function, key_index = keyed
+        data = self._data
+        row_key = codec.data_key(
+            data.prefix, args[key_index] if key_index else spec_of(args).key_of(args)
+        )
+        bucket = row_key[_BUCKET_HIGH] << 8 | row_key[_BUCKET_LOW]
+        served = self._entry.served
+        if not served[bucket]:
+            rejected = NotOwned(bucket, args)
+            if served is self._served:
+                self.not_owned = rejected
+            return rejected
+        if not self._answers and args[0] in READS:
+            return None
+        return execute_in_turns(function, data, args, row_key)
+
+    def _execute_within(self, inner: Entry, replies: list[Any] | None) -> Steps:
+        """Execute the commands in an argument; return the space that is left for replies."""
+        outer, inner.tag = self._entry, self._data.tag
+        while True:
+            self._entry = inner
+            done = self._advance(replies, limits.APPLY_WORK_BYTES)
+            self._entry = outer
+            if done:
+                return inner.left_bytes
+            yield
+
+    def _execute_call(self, tag: bytes, command: bytes) -> Steps:
+        """Execute the command of a ticket; return its reply."""
+        replies: list[Any] = []
+        data = self._data
+        outer_tag, data.tag = data.tag, tag
+        try:
+            inner = Entry(self._entry.index, command, self._entry.served, 0)
+            yield from self._execute_within(inner, replies)
+        except Exception:
+            self.failed_at.clear()  # no entry has it: an operator skips the command before it
+            raise
+        data.tag = outer_tag
+        return replies[0]
+
+
+def execute_in_turns(
+    function: Callable[..., Any], data: Data, args: list[bytes], row_key: bytes
+) -> Any:
+    """Return the reply to a command, or its `Steps` if it is too much work for one turn."""
+    data.limit_work(limits.APPLY_WORK_BYTES)
+    try:
+        return function(data, args, row_key)
+    except TurnOver:
+        return in_slices(partial(_execute_long, function, data, args, row_key))
+
+
+def _execute_long(
+    function: Callable[..., Any],
+    data: Data,
+    args: list[bytes],
+    row_key: bytes,
+    yield_turn: YieldTurn,
+) -> Any:
+    """Execute a command in a fiber. Its thread must not keep the state machine alive."""
+    yield_turn()  # the first attempt has done the work of a turn
+    data.limit_work(limits.APPLY_WORK_BYTES, yield_turn)
+    return function(data, args, row_key)

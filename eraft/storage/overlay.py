@@ -1,0 +1,123 @@
+"""The unwritten rows of a replica: what every command reads and changes."""
+
+from typing import Any
+
+from eraft import limits
+from eraft._impl import key_index, row_cache, tree
+from eraft._impl import row_codec as codec
+from eraft.storage import rows as layout
+from eraft.storage.cache import Head, head_of
+from eraft.storage.key_ranges import Range, covers
+from eraft.storage.memory_store import MemoryStore
+from eraft.storage.rocks import RocksStore
+
+
+class Overlay:
+    """Single rows above a store. `ReplicaRows` adds ranges, scans, and the writes to the store."""
+
+    def __init__(self, store: RocksStore | MemoryStore, generation: int, digest: int) -> None:
+        self.store = store
+        self.generation = generation
+        self.data_prefix = layout.prefix(generation, layout.DATA)
+        self.rows: dict[bytes, bytes | None] = {}
+        """Unwritten rows by full key, None where deleted; `apply.apply_fast_path` changes them."""
+        self.size_hint = 0
+        """Approximate size of the unwritten rows. Code that adds to `rows` directly has to add
+        here too."""
+        self.replaced = 0
+        """How many changes since the last `write` replaced an unwritten row."""
+        self.digest = digest
+        """The digest of all changes (see `codec.digest_change`); `apply.apply_fast_path` continues
+        it."""
+        self.key_index = key_index.KeyIndex(self.data_prefix)
+        """The keys of a data group's DATA rows: `shardkv.types.keyspace` keeps it up to date, and
+        `load_keys` fills it after a start."""
+        self.large: set[bytes] = set()
+        """The keys of DATA rows whose values, or elements, can have more than
+        limits.CACHED_ROW_BYTES, as far as they are known. Code that changes `rows` directly has to
+        change this too."""
+        self.awaited: dict[bytes, Any] = {}
+        """By the key of a DATA row: the tickets that wait for it. See `shardkv.tickets.lines`."""
+        self.signalled: dict[bytes, None] = {}
+        """The awaited keys that were written, until their tickets are served."""
+        self._ranges: list[Range] = []
+        """The unwritten range deletions: in order, and none touches another one."""
+        self._work_bytes = 0
+
+    @property
+    def work_bytes(self) -> int:
+        """The work done so far, as `limits.COMMAND_WORK_BYTES` counts it."""
+        return self._work_bytes + self.store.copied_bytes
+
+    def add_work(self, work_bytes: int) -> None:
+        """Count work that was not the reading or writing of a row."""
+        self._work_bytes += work_bytes
+
+    @property
+    def in_memory(
+        self,
+    ) -> tuple[dict[bytes, bytes | None], row_cache.RowCache | dict[bytes, bytes | None]]:
+        """What compiled code searches before `get`: unwritten rows, then cached ones.
+
+        None at a key means that there is no such row. Both are valid until the next `delete_range`
+        or write to the store.
+        """
+        return self.rows, {} if self._ranges else self.store.cached
+
+    def get(self, key: bytes) -> bytes | None:
+        """Return the row at the full key, None if there is none."""
+        rows = self.rows
+        if key in rows:
+            return rows[key]
+        if self._ranges and self._deleted(key):
+            return None
+        return self.store.get(key)
+
+    def head(self, key: bytes) -> Head | None:
+        """Return the head of the row at the full key, None if there is none."""
+        rows = self.rows
+        if key in rows:
+            row = rows[key]
+            return None if row is None else head_of(row)
+        if self._ranges and self._deleted(key):
+            return None
+        return self.store.head(key)
+
+    def put(self, key: bytes, row: bytes) -> None:
+        """Set the row at the full key."""
+        self._change(key, row)
+        if len(row) > limits.CACHED_ROW_BYTES and key.startswith(self.data_prefix):
+            self.large.add(key)
+        else:
+            self.large.discard(key)
+        self._work_bytes += len(row)
+        self.digest = codec.digest_change(self.digest, key, row)
+
+    def delete(self, key: bytes) -> None:
+        """Remove the row at the full key, if there is one."""
+        self._change(key, None)
+        self.large.discard(key)
+        self.digest = codec.digest_change(self.digest, key, None)
+
+    def _change(self, key: bytes, row: bytes | None) -> None:
+        """Set or remove an unwritten row; `apply.apply_fast_path` does the same."""
+        rows, pending = self.rows, len(self.rows)
+        counted = row is not None and len(row) >= limits.COUNTED_ROW_BYTES
+        if counted:
+            self.size_hint -= len(rows.get(key) or b"")
+        rows[key] = row
+        if len(rows) == pending:
+            self.replaced += 1
+        if counted or len(rows) != pending:
+            self.size_hint += len(key) + len(row or b"")
+
+    def index_key(self, key: bytes, row: bytes, expiry_ms: int) -> None:
+        """Add the row of a client's key to `key_index`, and to `large` if it has large elements."""
+        paged = bool(row[0] & layout.PAGED)
+        self.key_index.put(key, expiry_ms, paged)
+        if paged and tree.decode_root(codec.decode_row(row)[2])[0] > limits.CACHED_ROW_BYTES:
+            self.large.add(key)
+
+    def _deleted(self, key: bytes) -> bool:
+        """Whether an unwritten range deletion covers the key."""
+        return covers(self._ranges, key)
