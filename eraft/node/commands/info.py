@@ -10,6 +10,7 @@ from eraft.node.commands import replication, sentinel
 from eraft.node.commands.context import ServerContext
 from eraft.node.routing.cluster_view import info_lines
 from eraft.node.session.session import Port, Session
+from eraft.types import split_address
 
 REDIS_VERSION: Final = "7.0.15"
 """The version that clients are told: eraft behaves as this one does."""
@@ -52,7 +53,7 @@ def _server(context: ServerContext, session: Session) -> Fields:
         "multiplexing_api": "epoll",
         "process_id": context.pid,
         "run_id": context.run_id,
-        "tcp_port": _setting(context, b"port"),
+        "tcp_port": _tcp_port(context, session),
         "server_time_usec": context.turn.wall_ms * 1000,
         "uptime_in_seconds": uptime_s,
         "uptime_in_days": uptime_s // _SECONDS_PER_DAY,
@@ -60,6 +61,13 @@ def _server(context: ServerContext, session: Session) -> Fields:
         "configured_hz": hz,
         "io_threads_active": 0,
     }
+
+
+def _tcp_port(context: ServerContext, session: Session) -> int | str:
+    """Return the port at which the node has the role that this client sees."""
+    own = context.master_choice.own
+    address = {Port.SENTINEL: own.sentinel, Port.REPLICA: own.sentinel_replica}.get(session.port)
+    return split_address(address)[1] if address else _setting(context, b"port")
 
 
 def _setting(context: ServerContext, name: bytes) -> str:

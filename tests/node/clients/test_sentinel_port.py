@@ -35,6 +35,12 @@ def test_each_port_tells_its_own_role_in_the_same_turn() -> None:
     assert b"$4\r\nmode\r\n$8\r\nsentinel" in sentinel.ask("HELLO 3")
 
 
+def test_each_port_tells_its_own_number() -> None:
+    world = with_ports(1)
+    for port, number in zip(Port, (6379, 9379, 10379), strict=True):
+        assert b"tcp_port:%d\r" % number in world.connect(1, port).ask("INFO server")
+
+
 @pytest.mark.parametrize("mode", ["standalone", "cluster"])
 def test_a_sentinel_has_no_command_of_an_application(mode: str) -> None:
     sentinel = opened(nodes=1, mode=mode).connect(1, Port.SENTINEL)
