@@ -139,6 +139,8 @@ def new_cluster(directory: Path, flags: StartFlags) -> Cluster:
             f"--replicas {replicas}: a group can have one replica on each of the {count} nodes,"
             f" and at most {limits.GROUP_REPLICAS}"
         )
+    if flags.sentinel_ports and flags.mode != STANDALONE:
+        raise ConfigError("--sentinel-ports needs --mode standalone: cluster mode has no Sentinel")
     node_settings.load(None, {**flags.settings, "data_dir": str(directory)})  # only checks them
     check_empty(directory)
     cluster_id = new_cluster_id(flags.settings.get("tls_cert"))

@@ -108,6 +108,13 @@ class Supervisor:
                 " and `eraft import`"
             )
 
+    def _warn_of_sentinel_ports(self, plan: Plan) -> None:
+        if self._settings.sentinel_ports and plan.mode == CLUSTER:
+            logger.warning(
+                "--sentinel-ports is of no use: %s is in cluster mode, which has no Sentinel",
+                plan.cluster_id,
+            )
+
     # Requests from other machines and operators
 
     def _answer(self, request: dict[str, Any]) -> object:
@@ -214,6 +221,7 @@ class Supervisor:
             )
         if shortage := room.shortage(len(node_ids), memory_bytes, shares["cache_bytes"]):
             logger.warning("%s", shortage)
+        self._warn_of_sentinel_ports(plan)
         logger.info("%s runs the nodes %s of cluster %s", self._name, numbers, plan.cluster_id)
         await self._open(plan)
         while True:

@@ -104,6 +104,12 @@ def test_impossible_flags_are_refused(tmp_path, flags, complaint):
         cluster_start.new_cluster(tmp_path, given(**flags))
 
 
+def test_sentinel_ports_are_refused_in_cluster_mode(cli, tmp_path):
+    result = cli("cluster", "start", "--dir", tmp_path, "--sentinel-ports")
+    assert result.status == 2
+    assert "--sentinel-ports needs --mode standalone" in result.err
+
+
 def test_a_directory_with_other_files_is_refused_and_left_alone(cli, tmp_path):
     (tmp_path / "thesis.tex").touch()
     result = cli("cluster", "start", "--dir", tmp_path)

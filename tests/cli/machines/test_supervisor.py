@@ -4,6 +4,7 @@ import asyncio
 from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -106,6 +107,19 @@ def test_a_machine_that_restarts_or_joins_has_the_mode_of_its_cluster(tmp_path: 
         asyncio.run(join("cluster"))
     asyncio.run(join(""))
     assert record.read(tmp_path / "m2").plan.mode == "standalone"
+
+
+@pytest.mark.parametrize("mode", ["cluster", "standalone"])
+def test_a_machine_warns_of_sentinel_ports_in_cluster_mode(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture, mode: str
+) -> None:
+    settings = Settings("m1", {"m1": "10.0.0.1:6379"}, tmp_path, "shop", 3, None)
+    supervisor = Supervisor(replace(settings, sentinel_ports=True))
+    supervisor._open = AsyncMock(side_effect=InterruptedError)
+    known = Record("m1", replace(PLAN, mode=mode), founded=True, formatted=True)
+    with pytest.raises(InterruptedError):
+        asyncio.run(supervisor._run_nodes(Mock(), known))
+    assert ("--sentinel-ports is of no use" in caplog.text) == (mode == "cluster")
 
 
 def test_cluster_mode_is_not_named_to_earlier_releases(
