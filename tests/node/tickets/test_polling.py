@@ -4,10 +4,11 @@ from functools import cache
 
 import pytest
 
+from eraft import limits
 from eraft._impl import frames
-from eraft.node.clients.blocking import polling
+from eraft.node.clients.blocking import attempts, polling
 from eraft.node.relay_leader import older_fronts
-from tests.node.relay.fronts import OK, answer, deliver, intercept, replies
+from tests.node.relay.fronts import OK, answer, deliver, intercept, release, replies
 from tests.node.tickets.workers import JOB, NULL, pass_time, worker
 from tests.sim.conditions import Conditions
 from tests.sim.conversation import encoded
@@ -15,6 +16,7 @@ from tests.sim.opening import OPENED_AGO_MS, opened
 from tests.sim.world import World
 
 pytestmark = pytest.mark.slow
+only_cluster = pytest.mark.parametrize("world", ["cluster"], indirect=True)
 only_standalone = pytest.mark.parametrize("world", ["standalone"], indirect=True)
 
 
@@ -173,3 +175,95 @@ def test_the_wait_of_an_older_front_ends_and_a_follower_names_its_leader(world):
     assert [body for _, body in told] == [encoded(b"DROPPED", b"1", b"%d" % leader)]
     pass_time(world, older_fronts.LEASE_S + 0.2)
     assert not world.nodes[leader].older_fronts._lines
+
+
+# Pops under way
+
+
+def cut_off_pop(world, ask):
+    """Return a client whose pop from `q` is in the log of a leader that is cut off."""
+    ask("RPUSH q a")
+    world.isolate(world.leader(1))
+    return worker(world, node_id=world.leader(1))
+
+
+def length(world):
+    return answer(world, world.connect(world.leader(1)), "LLEN q")
+
+
+@only_cluster
+def test_a_queued_pop_is_withdrawn_when_its_client_closes_its_side(world, ask):
+    leader, push = world.leader(1), encoded(b"RPUSH", b"q", bytes(2 * limits.CHEAP_WRITE_BYTES))
+    ask(push)
+    world.isolate(leader)
+    producer = worker(world, push, leader)  # the pop is expensive too, and waits behind it
+    (client,) = waiters(world, "BLPOP q 0")
+    client.client.on_input_ended()
+    assert not world.nodes[leader].service.polling.lines
+    world.heal()
+    assert answer(world, producer) == replies(2)
+    world.tick(2)
+    assert length(world) == replies(2)
+
+
+@only_cluster
+@pytest.mark.parametrize("size", [1, 2 * limits.CHEAP_WRITE_BYTES], ids=["cheap", "expensive"])
+def test_a_client_that_has_closed_its_side_gets_the_pop_that_is_in_the_log(world, ask, size):
+    ask(encoded(b"RPUSH", b"q", bytes(size)))
+    client = cut_off_pop(world, ask)
+    client.client.on_input_ended()
+    world.heal()
+    world.until(lambda: client.received)
+    assert client.received == replies([b"q", bytes(size)])
+    assert client.closed
+    assert length(world) == replies(1)
+
+
+@only_standalone
+@pytest.mark.parametrize("is_sent", [False, True], ids=["queued", "lost"])
+def test_a_relayed_pop_is_withdrawn_when_its_client_closes_its_side(world, ask, is_sent):
+    ask("RPUSH q a")
+    world.isolate(front(world))
+    if not is_sent:
+        waiters(world, "SET k v")  # a front has one batch under way
+    (client,) = waiters(world, "BLPOP q 0")
+    client.client.on_input_ended()
+    world.heal()
+    world.until(lambda: not world.nodes[client.node_id].service.polling.lines)
+    assert not client.received
+    assert length(world) == replies(1)
+
+
+@only_standalone
+def test_a_relayed_pop_waits_for_its_outcome_beyond_the_deadline(world, ask):
+    ask("RPUSH q a")
+    intercept(world, world.leader(1), frames.RELAYED)
+    (client,) = waiters(world, "BLPOP q 0")
+    pass_time(world, 2 * limits.HOLD_LONGEST_S)
+    assert not client.received
+    release(world, world.leader(1))
+    world.until(lambda: client.received)
+    assert client.received == JOB
+    assert length(world) == replies(0)
+
+
+@only_cluster
+def test_a_pop_that_another_leader_has_overwritten_is_redirected(world, ask):
+    """That takes longer here than other writes wait for their outcome."""
+    client = cut_off_pop(world, ask)
+    pass_time(world, limits.ANSWER_DEADLINE_S + 0.5)
+    world.heal()
+    assert answer(world, client).startswith(b"-MOVED")
+    assert length(world) == replies(1)
+
+
+@only_cluster
+def test_a_pop_whose_outcome_stays_unknown_says_so_after_one_prolongation(world, ask):
+    client = cut_off_pop(world, ask)
+    pollers = world.nodes[client.node_id].service.polling
+    pass_time(world, limits.ANSWER_DEADLINE_S + attempts.POP_OUTCOME_S - 0.5)
+    assert not client.received
+    pollers.route_again()
+    pass_time(world, 1)
+    assert client.received == b"-TIMEOUT outcome unknown\r\n"
+    assert not pollers.lines
