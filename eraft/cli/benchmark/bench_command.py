@@ -19,11 +19,13 @@ import orjson
 import uvloop
 
 from eraft import limits
-from eraft.cli import address, credentials, progress_line
+from eraft._impl import hashing
+from eraft.cli import address, admin, credentials, progress_line
 from eraft.cli.arguments import CommandFailed, Commands, add_command, positive, seconds
-from eraft.cli.benchmark import operations, own_clusters, reports
+from eraft.cli.benchmark import jobs, operations, own_clusters, reports
+from eraft.cli.benchmark.jobs import JOBS, Job, JobEncoder
 from eraft.cli.benchmark.load_generator import LoadGenerator, Outcome, StandaloneTopology, Topology
-from eraft.cli.benchmark.operations import OPERATIONS, Encoder
+from eraft.cli.benchmark.operations import OPERATIONS, Encoder, Operation
 from eraft.cli.benchmark.reports import Report
 from eraft.cli.files import text_files
 from eraft.cli.files.replacing import replace_file
@@ -48,15 +50,23 @@ MAX_UNANSWERED = 5_000_000
 TEXT = """
 Loads a running cluster as Redis Cluster clients do and reports, for each
 operation in turn, operations per second, latency percentiles, and how much
-processor time the nodes used per operation (when they run on this machine).
+processor time the nodes used per operation (when they run on this machine):
+all together, and the busiest, which is the limit if each has its own machine.
 
 An operation is a command, a ratio of SETs to GETs such as 1:10, or a workload
 of YCSB, with a zipfian skew and one value of 1000 bytes for each record:
   ycsb-a  50% GET, 50% SET      ycsb-c  only GET
   ycsb-b  95% GET, 5% SET       ycsb-f  50% GET, 50% GET and then SET of that key
 
-It overwrites key:0 to key:N-1, and with incr counter:0 to counter:N-1, and no
-other keys. If an operation reads, or is a ratio, all N keys are written first.
+Or it is a job. With list and stream, each client is a blocked worker and a
+producer, on two connections:
+  list     LPUSH, BRPOP         stream   XADD, XREADGROUP, XACK
+  zset     ZADD, ZPOPMIN        scripts  two scripts like those of BullMQ
+  limiter  a rate limiter as a script
+
+It overwrites key:0 to key:N-1, with incr counter:0 to counter:N-1, with limiter
+hits:0 to hits:N-1, with other jobs keys that begin with {bench}:, and no other
+keys. If a command reads, or with a ratio, all N keys are written first.
 With --tls-ca, the load goes to the nodes' ports for clients with TLS.
 In standalone mode it goes to database 0, at the node that leads it.
 
@@ -78,6 +88,7 @@ EXAMPLES = """
   eraft bench --dir ./try --pipeline 16 --requests 1000000 --json figures.json
   eraft bench --dir ./try --ops 1:10,ycsb-a --keys 1000000 --seconds 60
   eraft bench --dir ./try --ops 1:1 --zipf 0.99 --rate 10000
+  eraft bench --dir ./try --ops list,stream,scripts --clients 32
   eraft bench --compare                           compiled against pure Python
 """
 
@@ -120,7 +131,8 @@ def add_parser(commands: Commands) -> None:
         "--ops",
         type=operation_names,
         metavar="OP,...",
-        help=f"of {', '.join(OPERATIONS)}, or SETS:GETS (default set,get; and 1:10 with --compare)",
+        help=f"of {', '.join(operations.NAMES)}, or SETS:GETS"
+        " (default set,get; and 1:10 with --compare)",
     )
     length = parser.add_mutually_exclusive_group()
     length.add_argument("--requests", type=positive, metavar="N", help="commands per operation")
@@ -166,9 +178,13 @@ def add_parser(commands: Commands) -> None:
 
 def operation_names(text: str) -> list[str]:
     names = text.lower().split(",")
-    for name in names:
-        operations.named(name)
+    on_keys(names)
     return names
+
+
+def on_keys(names: Sequence[str]) -> list[Operation]:
+    """Return the operations of those names that are not jobs."""
+    return [operations.named(name) for name in names if name not in JOBS]
 
 
 def up_to(maximum: float) -> Callable[[str], float]:
@@ -349,7 +365,7 @@ class Bench:
         self._load = load
         self._topology = topology
         self._pids = pids
-        ycsb = any(operations.named(name).ycsb for name in load.ops)
+        ycsb = any(it.ycsb for it in on_keys(load.ops))
         self.value_bytes = load.value_bytes or (
             operations.YCSB_VALUE_BYTES if ycsb else VALUE_BYTES
         )
@@ -361,7 +377,7 @@ class Bench:
         rows = []
         filled = False
         for position, name in enumerate(names):
-            if not filled and any(operations.named(it).reads for it in names[position:]):
+            if not filled and any(it.reads for it in on_keys(names[position:])):
                 await self._fill()
                 filled = True
             # Two runs send the same commands, but no operation repeats the keys of the one before.
@@ -380,36 +396,52 @@ class Bench:
             raise CommandFailed(f"the keys could not be written: {dict(generator.outcome.errors)}")
 
     async def _measure(self, name: str, chance: Random) -> dict[str, Any]:
-        load, operation = self._load, operations.named(name)
-        usual = operations.YCSB_ZIPF if operation.ycsb else 0.0
+        load, pushes, usual = self._load, None, 0.0
+        encoder: Encoder | JobEncoder
+        if job := JOBS.get(name):
+            self._prepare(job)
+            encoder = JobEncoder(job, self.value_bytes, chance)
+            pushes = encoder.pushes() if job.push else None
+        else:
+            encoder = Encoder(operations.named(name), self.value_bytes, chance)
+            usual = operations.YCSB_ZIPF if encoder.operation.ycsb else 0.0
         zipf = usual if load.zipf is None else load.zipf
         generator = LoadGenerator(
             self._topology,
-            Encoder(operation, self.value_bytes, chance),
+            encoder,
             operations.key_numbers(load.keys, zipf, chance),
             load.clients,
             load.pipeline,
             load.requests,
             None if load.requests else load.seconds,
             load.rate or inf,
+            pushes,
         )
         if self.warm_up_s:
             await with_progress("warm-up", generator, generator.warm_up(self.warm_up_s))
         before = self._times_s()
         await with_progress(name, generator, generator.run())
-        nodes_s, own_s, wait_s = (b - a for a, b in zip(before, self._times_s(), strict=True))
-        row = report_row(name, generator.outcome, nodes_s if self._pids else None, own_s, wait_s)
-        return {**row, "zipf": zipf}
+        own_s, wait_s, *nodes_s = (b - a for a, b in zip(before, self._times_s(), strict=True))
+        return {**report_row(name, generator.outcome, nodes_s, own_s, wait_s), "zipf": zipf}
 
-    def _times_s(self) -> tuple[float, float, float]:
-        return cpu_s(self._pids), time.process_time(), waited_s()
+    def _prepare(self, job: Job) -> None:
+        topology = self._topology
+        topology.learn()
+        # A node passes the scripts on to the others.
+        leader = topology.owners[hashing.bucket_of(job.prefix.encode())]
+        with admin.Connection(topology.direct.get(leader, leader)) as connection:
+            jobs.prepare(job, connection)
+
+    def _times_s(self) -> list[float]:
+        return [time.process_time(), waited_s(), *(cpu_s([pid]) for pid in self._pids)]
 
 
 def report_row(
-    name: str, outcome: Outcome, nodes_cpu_s: float | None, own_cpu_s: float, own_wait_s: float
+    name: str, outcome: Outcome, nodes_cpu_s: list[float], own_cpu_s: float, own_wait_s: float
 ) -> dict[str, Any]:
     """Return one row of the report."""
     done = max(1, outcome.finished)
+    nodes_us = [used_s / done * 1e6 for used_s in nodes_cpu_s]
     p50_s, p99_s, p999_s = outcome.latencies.percentiles_s(PERCENTILES)
     return {
         "op": name,
@@ -419,7 +451,8 @@ def report_row(
         "p50_ms": round(p50_s * 1e3, 3),
         "p99_ms": round(p99_s * 1e3, 3),
         "p999_ms": round(p999_s * 1e3, 3),
-        "nodes_cpu_us_per_op": None if nodes_cpu_s is None else round(nodes_cpu_s / done * 1e6, 2),
+        "nodes_cpu_us_per_op": round(sum(nodes_us), 2) if nodes_us else None,
+        "busiest_cpu_us_per_op": round(max(nodes_us), 2) if nodes_us else None,
         "bench_cpu_share": round(own_cpu_s / max(outcome.elapsed_s, 1e-9), 2),
         "bench_wait_share": round(own_wait_s / max(outcome.elapsed_s, 1e-9), 2),
         "bench_late_ms": round(outcome.late_s / done * 1e3, 3),

@@ -7,6 +7,8 @@ sends refused commands again. The latency of a command counts from its first att
 
 With a rate, each window has a planned moment, and latencies count from it. So a
 stall counts for all commands that it delays, not only for those that were under way.
+
+The client of a queue is a worker and a producer, each with connections of its own.
 """
 
 from __future__ import annotations
@@ -33,11 +35,14 @@ GIVE_UP_S = 30.0
 REFRESH_EVERY_S = 1.0
 RETRIED = (b"TRYAGAIN", b"CLUSTERDOWN", b"LOADING", b"MASTERDOWN")
 
-_MINUS, _DOLLAR = b"-$"
+_MINUS, _DOLLAR, _STAR = b"-$*"
+_TIMED_OUT = b"*-1\r\n"
 _SIMPLE = b"+-:_#,"
 
-Command = tuple[int, bytes, bytes]
-"""The bucket, the encoded command, and a command that is sent after the reply, or b""."""
+Command = tuple[int, bytes, bytes | Callable[[bytes], bytes]]
+"""The bucket, the encoded command, and a command that is sent after the reply, or b"".
+
+A function makes that command of the reply."""
 
 
 class Source(Protocol):
@@ -175,8 +180,12 @@ class LoadGenerator:
         requests: int | None,
         seconds: float | None,
         per_s: float = inf,
+        pushes: Iterator[Command] | None = None,
     ) -> None:
-        """`order` is repeated unless it is an iterator. `per_s` is the rate of commands."""
+        """`order` is repeated unless it is an iterator. `per_s` is the rate of commands.
+
+        With `pushes` the commands are blocking pops, and one of these is sent for each.
+        """
         self.topology = topology
         self.pipeline = pipeline
         self.outcome = Outcome()
@@ -186,7 +195,7 @@ class LoadGenerator:
         self._interval_s = pipeline / per_s
         self._started_s = self._planned_s = 0.0
         self._end_s = inf
-        self._clients = [_Client(self) for _ in range(clients)]
+        self._clients = [_Worker(self, pushes) if pushes else _Client(self) for _ in range(clients)]
         self._free: deque[tuple[_Client, float]] = deque()
         """The clients without a window, each with the time since when."""
         self._tasks: set[asyncio.Task[None]] = set()
@@ -375,6 +384,42 @@ class _Client:
             channel.close()
 
 
+class _Worker(_Client):
+    """A client that pops jobs. Its window ends when its producer has pushed as many."""
+
+    __slots__ = ("_producer", "_pushes")
+
+    def __init__(self, generator: LoadGenerator, pushes: Iterator[Command]) -> None:
+        super().__init__(generator)
+        self._producer = _Producer(generator, self._finish)
+        self._pushes = pushes
+
+    def start(self, window: list[Command], started_s: float) -> None:
+        super().start(window, started_s)
+        self._waiting += len(window)
+        self._producer.start(list(islice(self._pushes, len(window))), started_s)
+
+    def close(self) -> None:
+        super().close()
+        self._producer.close()
+
+
+class _Producer(_Client):
+    """A client that pushes jobs. They count when a worker has done them."""
+
+    __slots__ = ("_on_finished",)
+
+    def __init__(self, generator: LoadGenerator, on_finished: Callable[[int], None]) -> None:
+        super().__init__(generator)
+        self._on_finished = on_finished
+
+    def answered(self, count: int) -> None:
+        self._finish(count)
+
+    def _finish(self, count: int) -> None:
+        self._on_finished(count)
+
+
 class _Channel(asyncio.Protocol):
     """A connection of one client to one node; replies come in the order of the commands."""
 
@@ -460,13 +505,17 @@ class _Channel(asyncio.Protocol):
         start = count = 0
         try:
             while start < len(data) and (end := reply_end(data, start)):
-                command = pending.popleft()
+                command = pending[0]
                 if data[start] == _MINUS:
                     refused.append((command, data[start + 1 : end - 2]))
-                elif command[2]:
-                    following.append((command[0], command[2], b""))
+                elif data[start] == _STAR and data.startswith(_TIMED_OUT, start):
+                    refused.append((command, b"a worker has waited for a job in vain"))
+                elif then := command[2]:
+                    encoded = then if isinstance(then, bytes) else then(data[start:end])
+                    following.append((command[0], encoded, b""))
                 else:
                     count += 1
+                pending.popleft()
                 start = end
         except (ValueError, IndexError):  # not RESP, or more replies than commands
             if self._transport is not None:
@@ -484,18 +533,23 @@ class _Channel(asyncio.Protocol):
 def reply_end(data: bytes, start: int) -> int:
     """Return the end of the reply at `start`, 0 if the reply is not complete yet.
 
-    ValueError for arrays and other replies that are not a single value.
+    ValueError for anything but single values and arrays.
     """
-    end = data.find(b"\r\n", start) + 2
-    if end == 1:
-        if len(data) - start > limits.CLIENT_OUTPUT_BYTES:
-            raise ValueError("a reply without an end")
-        return 0
-    if data[start] == _DOLLAR:
-        size_bytes = int(data[start + 1 : end - 2])
-        if size_bytes >= 0:
-            end += size_bytes + 2
-        return end if end <= len(data) else 0
-    if data[start] not in _SIMPLE:
-        raise ValueError("not a reply of one value")
-    return end
+    values = 1
+    while values:
+        end = data.find(b"\r\n", start) + 2
+        if end == 1:
+            if len(data) - start > limits.CLIENT_OUTPUT_BYTES:
+                raise ValueError("a reply without an end")
+            return 0
+        mark = data[start]
+        if mark == _DOLLAR:
+            size_bytes = int(data[start + 1 : end - 2])
+            if size_bytes >= 0:
+                end += size_bytes + 2
+        elif mark == _STAR:
+            values += max(0, int(data[start + 1 : end - 2]))
+        elif mark not in _SIMPLE:
+            raise ValueError("not a value or an array")
+        start, values = end, values - 1
+    return start if start <= len(data) else 0

@@ -11,6 +11,7 @@ from typing import Final
 
 from eraft._impl import hashing
 from eraft.cli import admin
+from eraft.cli.benchmark.jobs import JOBS
 from eraft.cli.benchmark.load_generator import Command
 
 YCSB_ZIPF: Final = 0.99
@@ -53,6 +54,7 @@ OPERATIONS: Final = {
     "ycsb-c": Operation(b"GET", ycsb=True),
     "ycsb-f": Operation(b"SET", value=True, get_share=0.5, after_get=True, ycsb=True),
 }
+NAMES: Final = (*OPERATIONS, *JOBS)
 
 
 def named(name: str) -> Operation:
@@ -63,7 +65,7 @@ def named(name: str) -> Operation:
     if ratio and (total := int(ratio[1]) + int(ratio[2])):
         return Operation(b"SET", value=True, get_share=int(ratio[2]) / total)
     raise argparse.ArgumentTypeError(
-        f"there is no operation {name!r}; there are {', '.join(OPERATIONS)},"
+        f"there is no operation {name!r}; there are {', '.join(NAMES)},"
         " and ratios of SETs to GETs such as 1:10, with up to 9 digits each and not both 0"
     )
 

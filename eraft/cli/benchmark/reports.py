@@ -55,7 +55,10 @@ def has_errors(report: Report) -> bool:
     return any(row["errors"] for row in report["operations"])
 
 
-TITLES = ("op", "operations", "ops/s", "p50 ms", "p99 ms", "p99.9 ms", "CPU us/op", "retries")
+TITLES = (
+    *("op", "operations", "ops/s", "p50 ms", "p99 ms", "p99.9 ms"),
+    *("CPU us/op", "retries", "busiest node us/op"),
+)
 GENERATOR_BUSY = 0.9
 RATE_REACHED = 0.95
 NOTABLY_LATE = 0.25
@@ -72,8 +75,9 @@ def describe(report: Report) -> list[str]:
             f"{row['p50_ms']:.2f}",
             f"{row['p99_ms']:.2f}",
             f"{row['p999_ms']:.2f}",
-            "-" if row["nodes_cpu_us_per_op"] is None else f"{row['nodes_cpu_us_per_op']:.1f}",
+            _cpu(row["nodes_cpu_us_per_op"]),
             str(row["retries"]),
+            _cpu(row["busiest_cpu_us_per_op"]),
         )
         for row in report["operations"]
     ]
@@ -85,6 +89,10 @@ def describe(report: Report) -> list[str]:
     if all(row["nodes_cpu_us_per_op"] is None for row in report["operations"]):
         lines.append("CPU: not all nodes run on this machine")
     return [*lines, *remarks(report)]
+
+
+def _cpu(used_us: float | None) -> str:
+    return "-" if used_us is None else f"{used_us:.1f}"
 
 
 def remarks(report: Report) -> list[str]:

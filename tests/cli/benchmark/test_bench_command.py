@@ -21,7 +21,7 @@ from eraft.cli.benchmark.load_generator import (
     Workload,
     reply_end,
 )
-from eraft.cli.benchmark.operations import OPERATIONS
+from eraft.cli.benchmark.operations import NAMES
 from eraft.errors import ConfigError, EraftError
 from tests.cli.local import SEGMENT_SIZE_BYTES, Local, eraft
 
@@ -68,7 +68,7 @@ def local(tmp_path_factory):
 @measures
 def test_a_run_reports_every_operation(local, tmp_path):
     path = tmp_path / "figures.json"
-    every = [*OPERATIONS, "1:10"]
+    every = [*NAMES, "1:10"]
     words = (
         "--ops",
         ",".join(every),
@@ -89,7 +89,7 @@ def test_a_run_reports_every_operation(local, tmp_path):
         assert row["operations"] == 300
         assert row["errors"] == {}
         assert 0 < row["p50_ms"] <= row["p99_ms"] <= row["p999_ms"]
-        assert row["nodes_cpu_us_per_op"] >= 0
+        assert row["nodes_cpu_us_per_op"] >= row["busiest_cpu_us_per_op"] >= 0
         assert row["ops_per_s"] > 0
         assert f"\n{row['op']} " in result.stdout
         assert row["zipf"] == (0.99 if row["op"].startswith("ycsb") else 0)
@@ -149,7 +149,11 @@ def test_all_commands_of_a_workload_share_the_value():
 
 
 @pytest.mark.parametrize(
-    "reply", [b"+OK\r\n", b"-ERR x\r\n", b":12\r\n", b"$-1\r\n", b"_\r\n", b"$4\r\n\r\n\r\n\r\n"]
+    "reply",
+    [
+        *(b"+OK\r\n", b"-ERR x\r\n", b":12\r\n", b"$-1\r\n", b"_\r\n", b"$4\r\n\r\n\r\n\r\n"),
+        *(b"*0\r\n", b"*-1\r\n", b"*2\r\n*1\r\n$2\r\n\r\n\r\n:1\r\n"),
+    ],
 )
 def test_the_end_of_a_reply(reply):
     for size in range(len(reply)):
@@ -157,7 +161,7 @@ def test_the_end_of_a_reply(reply):
     assert reply_end(b"+before\r\n" + reply + b"+after\r\n", 9) == 9 + len(reply)
 
 
-@pytest.mark.parametrize("reply", [b"*1\r\n", b"HTTP/1.1\r\n", b"$x\r\n", b"\r\n"])
+@pytest.mark.parametrize("reply", [b"%1\r\n", b"HTTP/1.1\r\n", b"$x\r\n", b"\r\n"])
 def test_replies_that_no_operation_gets(reply):
     with pytest.raises((ValueError, IndexError)):
         reply_end(reply, 0)
@@ -171,6 +175,7 @@ def test_replies_that_no_operation_gets(reply):
         (b"-\r\n", {"": 1}),
         (b"HTTP/1.1 400 Bad Request\r\n", {"{where}: connection lost, outcome unknown": 1}),
         (b"$100\r\nhalf", {"{where}: connection lost, outcome unknown": 1}),
+        (b"*-1\r\n", {"a worker has waited for a job in vain": 1}),
         (b"+OK\r\n", {}),
     ],
 )

@@ -20,6 +20,7 @@ def report(rate_per_s=None, **figures):
         "p99_ms": 2.0,
         "p999_ms": 3.0,
         "nodes_cpu_us_per_op": 10.0,
+        "busiest_cpu_us_per_op": 6.0,
         "bench_cpu_share": 0.5,
         "bench_wait_share": 0.1,
         "bench_late_ms": 0.1,
