@@ -15,7 +15,7 @@ A transaction counts as one command, and every idempotency token is a new one.
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -52,7 +52,8 @@ class Request(NamedTuple):
     def encoded(self) -> bytes:
         """Return the command, with a placeholder for the number of each key."""
         filled = {"KEY": KEY, "TOKEN": f"{token_hex(4)}-{NUMBER}"}
-        text = PLACEHOLDERS.sub(lambda match: filled[match[0]], self.words.replace("VALUE", VALUE))
+        words = re.sub(r"\bVALUE\b", VALUE, self.words)
+        text = PLACEHOLDERS.sub(lambda match: filled[match[0]], words)
         padding = "#" * len(NUMBER % 0)  # gives the bulk strings their final lengths
         commands = text.replace(NUMBER, padding).split("|")
         data = b"".join(admin.encode(*command.split()) for command in commands)
@@ -198,17 +199,24 @@ def run(system: System, name: str) -> Cost:
         groups *= 5
     form = Request(command.words, command.reply).encoded()
     commands = list(windows(form, groups, PIPELINE))
-    return cost_of(system, commands, command.reply, writes=name in WRITES)
+    return cost_of(system, commands, command.reply, system.settle if name in WRITES else None)
 
 
-def cost_of(system: System, commands: list[Window], reply: bytes, *, writes: bool) -> Cost:
-    """Send the commands, and return the cost of one; LoadFailed if the run does not count."""
+def cost_of(
+    system: System, commands: list[Window], reply: bytes, settle: Callable[[], None] | None
+) -> Cost:
+    """Send the commands, and return the cost of one; LoadFailed if the run does not count.
+
+    Writes need `settle`, which waits for the replicas.
+    """
     target, count = system.target(), sum(size for _, size in commands)
     with connected(target.port, CLIENTS) as connections:
+        # The server has to accept them before the run.
+        exchange(connections, CLIENTS * [(admin.encode("PING"), 1)], b"+PONG")
         before_s, leader_before_s = ran_s(system.pids()), ran_s([target.pid])
         exchange(connections, commands, reply)
-        if writes:
-            system.settle()
+        if settle:
+            settle()
         used_s, leader_s = ran_s(system.pids()) - before_s, ran_s([target.pid]) - leader_before_s
     if system.target() != target:
         raise LoadFailed("the leader changed")

@@ -79,7 +79,7 @@ def string_latencies(connection: admin.Connection) -> Figures:
 def multiple_of_set(system: System, request: Request, count: int) -> float:
     """Return the CPU time of a write at 64xP16, as a multiple of a SET directly afterwards."""
     sent = list(windows(request.encoded(), count * [()], PIPELINE))
-    cost = commands.cost_of(system, sent, request.reply, writes=True)
+    cost = commands.cost_of(system, sent, request.reply, system.settle)
     return cost.cpu_us_per_op / commands.run(system, "SET").cpu_us_per_op
 
 

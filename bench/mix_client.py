@@ -30,6 +30,8 @@ class Run:
     p50_ms: float
     p99_ms: float
     p999_ms: float
+    leader_cpu_us_per_op: float | None = None
+    """Only for jobs, which have one leader."""
 
 
 @functools.cache
@@ -83,6 +85,12 @@ def run(store: Store, mix: Mix, seconds: float, warm_up_s: float) -> Run:
         _tell_leaders(store, "ACL", "SETUSER", USER, "on", f">{PASSWORD}", mix.pattern, "+@all")
         options.append(f"--login=AUTH {USER} {PASSWORD}")
     return _generate(store, mix, *options)
+
+
+def run_jobs(store: Store, mix: Mix, seconds: float, warm_up_s: float) -> Run:
+    """Load a system once with requests that together are a job; LoadFailed as from `run`."""
+    options = f"--seconds={seconds}", f"--warm-up-s={warm_up_s}", f"--leader={store.target().pid}"
+    return _generate(store, mix, "--job", *options)
 
 
 def _tell_leaders(store: Store, *command: str) -> None:

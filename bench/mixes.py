@@ -3,17 +3,13 @@
 from __future__ import annotations
 
 import argparse
-import hashlib
 from dataclasses import dataclass, replace
+
+from eraft.cli.benchmark.jobs import JOBS, LIMITER
 
 SET, GET = "SET KEY VALUE", "GET KEY"
 ZIPF = 0.99
 """The skew of YCSB."""
-LIMITER = (
-    "local hits = redis.call('INCR', KEYS[1]) "
-    "if hits == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end "
-    "return hits"
-)
 
 
 @dataclass(slots=True, frozen=True)
@@ -99,7 +95,7 @@ MIXES = (
     Mix(
         "limiter",
         "a rate limiter as a script",
-        (f"1 EVALSHA {hashlib.sha1(LIMITER.encode()).hexdigest()} 1 KEY 60000",),
+        (f"1 {JOBS['limiter'].first}",),
         Setup(keys=FEW_KEYS),
         prefix="hits:",
         script=LIMITER,

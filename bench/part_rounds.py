@@ -39,7 +39,6 @@ ON_TYPES = {
     "zset": Part(large_collections.measure_sorted_set),
     "memory": Part(large_collections.measure_memory),
     "blocked": Part(queues.measure_blocked_pop),
-    "bullmq": Part(queues.measure_bullmq),
 }
 ON_STANDALONE = {
     "leader": Part(partial(measure_loads, {"SET": Goal(1.2)}), Standalone, CLUSTER_MODE),
@@ -48,8 +47,6 @@ ON_STANDALONE = {
     ),
     "failover": Part(measure_failover, Standalone, None),
     "pubsub": Part(pubsub.measure, Standalone, None),
-    "celery": Part(partial(queues.measure_application, "celery", 2000), Relayed),
-    "rq": Part(partial(queues.measure_application, "rq", 400), Relayed),
 }
 PARTS = ON_TYPES | ON_STANDALONE
 

@@ -8,9 +8,12 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 
 from bench.clients import HOST, LoadFailed
+from eraft.cli.benchmark.load_generator import reply_end
 
 CONNECTIONS, WINDOW = 8, 1000
 REPLY_S = 120.0
+ANY = b""
+"""The beginning of any reply but an error. Such replies have to be parsed, which is slower."""
 
 Window = tuple[bytes, int]
 """Encoded commands, and how many they are."""
@@ -66,10 +69,20 @@ def exchange(connections: list[socket.socket], commands: Iterable[Window], reply
 def receive(connection: socket.socket, count: int, reply: bytes) -> None:
     """Read so many replies. Values have no line breaks."""
     data = b"\r\n"
-    while data.count(b"\r\n" + reply) < count or not data.endswith(b"\r\n"):
+    while not data.endswith(b"\r\n") or _replies(data, reply) < count:
         part = connection.recv(1 << 18)
         data += part
         error = b"" if reply.startswith(b"-") else data.partition(b"\r\n-")[2]
         if error or not part:
             line = error.partition(b"\r\n")[0].decode() or "the connection ended"
             raise LoadFailed(f"a reply in a pipeline: {line}")
+
+
+def _replies(data: bytes, reply: bytes) -> int:
+    """Return the number of replies behind the line break with which the data begins."""
+    if reply != ANY:
+        return data.count(b"\r\n" + reply)
+    count, end = 0, 2
+    while end := reply_end(data, end):
+        count += 1
+    return count

@@ -4,14 +4,22 @@ from __future__ import annotations
 
 import tempfile
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path
 from statistics import median
 
-from bench.clients import HOST, VALUE_BYTES, LoadFailed, output
+from bench import mix_client
+from bench.clients import HOST, KEYS, VALUE_BYTES, LoadFailed, output
 from bench.goals import Figure, Figures, Goal
+from bench.mixes import Mix, Setup
 from bench.pipelines import connected, receive
 from bench.systems import Store, System
 from eraft.cli import admin
+from eraft.cli.benchmark import jobs
+from eraft.cli.benchmark.bench_command import cpu_s
+from eraft.cli.benchmark.jobs import Job
 from eraft.errors import ConfigError
 from tests.clients.application import Application, JobsFailed
 from tests.clients.library import Missing, build_node
@@ -19,8 +27,20 @@ from tests.clients.library import Missing, build_node
 SAMPLES = 1000
 IDLE_S = 0.01
 """Before each push, so that the pop is blocked, and likewise before each SET."""
-JOBS = 20_000
+BULLMQ_JOBS = 20_000
 WARM_UP_JOBS = 20
+RUN_S, MIN_RUN_S, WARM_UP_S = 1.5, 0.1, 0.3
+
+SETUP = Setup(groups=1, keys=KEYS)
+GET = Job("GET KEY", prefix="key:")
+VALKEY = "valkey"
+"""The name of the system whose clients wait until two of its three servers have synced a write."""
+KVROCKS = "kvrocks"
+WAITAOF = "WAITAOF 1 1 0"
+
+RATE = Figure("jobs per second")
+LEADER_US, SERVERS_US = Figure("leader us"), Figure("all servers us")
+CLIENT_BUSY = Figure("client, % of a core")
 
 VALUE = "v" * VALUE_BYTES
 SET, PUSH = admin.encode("SET", "string", VALUE), admin.encode("LPUSH", "queue", VALUE)
@@ -51,30 +71,70 @@ def measure_blocked_pop(system: System, scale: float) -> Figures:
     }
 
 
-def measure_bullmq(system: System, scale: float) -> Figures:
-    """Return how many empty jobs one process of Node adds and completes in a second."""
+def requests(job: Job, system: str) -> tuple[str, ...]:
+    """Return a job as `native/mix.c` takes it, for the system of that name."""
+    behind = f" | {WAITAOF}" if system == VALKEY and job is not GET else ""
+    steps = ("1", job.first), ("then", job.then), ("1", job.push)
+    found = (f"{when} {command}{behind}" for when, command in steps if command)
+    # Kvrocks trims a stream only to an exact length.
+    return tuple(it.replace(" ~ ", " = ") if system == KVROCKS else it for it in found)
+
+
+def measure_jobs(job: Job, clients: int, store: Store, scale: float) -> Figures:
+    """Return the rate and the costs of jobs from the load generator."""
+    if job is GET:
+        mix_client.fill(store, SETUP)
+    with admin.Connection(f"{HOST}:{store.target().port}") as connection:
+        jobs.prepare(job, connection)
+    store.settle()
+    steps, setup = requests(job, store.name), replace(SETUP, keys=job.keys or KEYS)
+    mix = Mix("", "", steps, setup, clients, prefix=job.prefix)
+    run = mix_client.run_jobs(store, mix, max(MIN_RUN_S, RUN_S * scale), WARM_UP_S * scale)
+    assert run.leader_cpu_us_per_op is not None
+    return {
+        RATE: run.ops_per_s,
+        LEADER_US: run.leader_cpu_us_per_op,
+        SERVERS_US: run.cpu_us_per_op,
+        CLIENT_BUSY: run.client_cpu_us_per_op * run.ops_per_s / 1e4,
+    }
+
+
+def measure_bullmq(store: Store, scale: float) -> Figures:
+    """Return the rate and the costs of empty jobs that one process of Node adds and completes."""
     try:
         program = build_node("bullmq")
     except Missing as why:
         raise ConfigError(f"BullMQ cannot be installed: {why}") from why
-    printed = output(
-        [*program, "speed", str(round(JOBS * scale)), f"{HOST}:{system.target().port}"]
-    )
-    return {Figure("jobs per second", Goal(0.4, at_least=True), relative=True): float(printed)}
+    count, where = round(BULLMQ_JOBS * scale), f"{HOST}:{store.routes()[0].port}"
+    with _costs(store, count) as figures:
+        figures[RATE] = float(output([*program, "speed", str(count), where]))
+    return figures
 
 
-def measure_application(name: str, jobs: int, store: Store, scale: float) -> Figures:
-    """Return the jobs per second of a producer that reads all results, and one stock worker."""
-    jobs = round(jobs * scale)
+def measure_application(name: str, count: int, store: Store, scale: float) -> Figures:
+    """Return the rate and the costs of a producer that reads all results, and one stock worker."""
+    count = round(count * scale)
     with tempfile.TemporaryDirectory() as directory:
         try:
             with Application(name, Path(directory), [f"{HOST}:{store.routes()[0].port}"]) as app:
                 app.run(WARM_UP_JOBS)
-                before_s = time.perf_counter()
-                app.run(jobs)
-                took_s = time.perf_counter() - before_s
+                with _costs(store, count) as figures:
+                    before_s = time.perf_counter()
+                    app.run(count)
+                    figures[RATE] = count / (time.perf_counter() - before_s)
         except Missing as why:
             raise ConfigError(f"{name} cannot be installed: {why}") from why
         except JobsFailed as error:
             raise LoadFailed(str(error)) from error
-    return {Figure("jobs per second", Goal(0.7, at_least=True), relative=True): jobs / took_s}
+    return figures
+
+
+@contextmanager
+def _costs(store: Store, count: int) -> Iterator[Figures]:
+    """Yield figures, and add the CPU time that the servers use in the block for so many jobs."""
+    pids = {LEADER_US: [store.target().pid], SERVERS_US: store.pids()}
+    before_s = {figure: cpu_s(it) for figure, it in pids.items()}
+    figures: Figures = {}
+    yield figures
+    for figure, it in pids.items():
+        figures[figure] = (cpu_s(it) - before_s[figure]) / count * 1e6

@@ -4,6 +4,14 @@ The mixed loads (`--only mixed`, about 20 minutes, or 10 with `--short`) compare
 reads and writes on a million keys, pipelines, TLS, scripts, large values and a fixed rate.
 `python -m bench.mix_report FILE.json` prints their saved results as Markdown, and draws them.
 
+`--only queues` (about 4 minutes with 5 rounds, and 1.5 more for each further system) has the job
+queues in standalone mode, at the leader and at another node. They are compared with Redis+2, and
+with Valkey and Kvrocks if these are installed and --only names no system. `queue-list` and so on
+are single loads. `bullmq`, `celery` and `rq` add these libraries, which npm and pip install.
+
+`--only cliffs` (about 5 minutes) lists the forms of commands that cost too much, of all those that
+follow from the command table. `--commands` chooses some.
+
 Then come only SETs and only GETs, on 10,000 keys.
 These systems run at the same time, and are loaded in turn:
 
@@ -28,7 +36,7 @@ runs are short: `--only eraft,redis,commands --rounds 9` tells more about them.
 - `list` and `zset`: commands on a million elements, and the disk space after a DEL;
 - `memory`: a node's memory with a list of one million elements, and of four;
 - `blocked`: the time from a push to the reply of a blocked pop;
-- `bullmq`: jobs per second of BullMQ, which is installed from npm.
+- `bullmq`, as above.
 
 `--only standalone` has the goals for standalone mode. Its parts are:
 
@@ -36,10 +44,10 @@ runs are short: `--only eraft,redis,commands --rounds 9` tells more about them.
   cluster mode;
 - `failover`: how much longer than the election a reply takes when the leader is killed;
 - `pubsub`: the CPU time of a PUBLISH to one subscriber, and to 1,000;
-- `celery` and `rq`: their jobs per second at a node that does not lead. pip installs them.
+- `celery` and `rq`, as above.
 
-With `--against DIR` the eraft that was built in an older checkout is loaded too,
-to see whether eraft has become slower.
+With `--against DIR` the eraft that was built in an older checkout gets the job queues, the mixed
+loads and the commands too, to see whether eraft has become slower.
 """
 
 from __future__ import annotations
@@ -52,7 +60,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from bench import commands, mix_report, mix_rounds, mixes, part_rounds
+from bench import cliffs, commands, forms, mix_report, mix_rounds, mixes, part_rounds, queue_rounds
 from bench.clients import KEYS, VALUE_BYTES, Point
 from bench.commands import Cost, Costs, number
 from bench.comparison import (
@@ -70,6 +78,7 @@ from bench.eraft_tls import EraftWithTls
 from bench.loads import Measurement
 from bench.mix_rounds import MixRounds
 from bench.mixes import Mix, Setup
+from bench.queue_rounds import QueueRounds
 from bench.systems import OLDER, Eraft, Redis, Store, all_systems, built
 from eraft.cli.arguments import positive
 from eraft.cli.benchmark import chart
@@ -185,7 +194,7 @@ NAMES = ("redis", "replicas", "eraft", "pure", "floor", "wait")
 OPS = ("set", "get")
 LOADS = tuple(dict.fromkeys(point.load for point in POINTS))
 COMMANDS = [at for at in map(commands.point, commands.COMMANDS) if at not in POINTS]
-TYPES, SMALL, STANDALONE = "types", "small", "standalone"
+TYPES, SMALL, STANDALONE, QUEUES, CLIFFS = "types", "small", "standalone", "queues", "cliffs"
 
 
 class Choice(NamedTuple):
@@ -196,7 +205,9 @@ class Choice(NamedTuple):
     commands: list[Point]
     mixes: list[Mix]
     parts: list[str]
-    """The names of `part_rounds.PARTS`."""
+    """The names of `part_rounds.PARTS`, and CLIFFS."""
+    queues: list[str]
+    """The names of `queue_rounds.LOADS`."""
 
 
 def chosen(text: str) -> Choice:
@@ -209,6 +220,7 @@ def chosen(text: str) -> Choice:
     ops_of_commands = [at.op.lower() for at in COMMANDS]
     known = [*NAMES, *OPS, *LOADS, *map(str, POINTS), "commands", *ops_of_commands]
     known += [*map(str, COMMANDS), *mixes.WORDS, TYPES, SMALL, STANDALONE, *part_rounds.PARTS]
+    known += [QUEUES, *queue_rounds.LOADS, CLIFFS]
     for word in words:
         if word not in map(str.lower, known):
             raise argparse.ArgumentTypeError(f"there is no {word!r}; there are {', '.join(known)}")
@@ -218,16 +230,19 @@ def chosen(text: str) -> Choice:
     loads = [load for load in LOADS if load.lower() in words]
     exact = [point for point in POINTS if str(point).lower() in words]
     if TYPES in words:
-        words += [SMALL, *part_rounds.ON_TYPES]
+        words += [SMALL, *part_rounds.ON_TYPES, "bullmq"]
     if STANDALONE in words:
-        words += part_rounds.ON_STANDALONE
+        words += [*part_rounds.ON_STANDALONE, "celery", "rq"]
+    if QUEUES in words:
+        words += queue_rounds.GENERATED
     if SMALL in words:
         words += map(str.lower, commands.ON_COLLECTIONS)
     named = [at for at in COMMANDS if {"commands", at.op.lower(), str(at).lower()} & {*words}]
     mixed = mixes.named(words or [mixes.ALL])
-    parts = [name for name in part_rounds.PARTS if name in words or not words]
-    if not words or not (ops or loads or exact or named or mixed or parts):
-        return Choice(names, POINTS, COMMANDS, mixed, parts)
+    parts = [name for name in (*part_rounds.PARTS, CLIFFS) if name in words or not words]
+    queues = [name for name in queue_rounds.LOADS if name in words or not words]
+    if not words or not (ops or loads or exact or named or mixed or parts or queues):
+        return Choice(names, POINTS, COMMANDS, mixed, parts, queues)
     points = [
         point
         for point in POINTS
@@ -235,7 +250,7 @@ def chosen(text: str) -> Choice:
         and point.load in (loads or LOADS)
         and point in (exact or POINTS)
     ]
-    return Choice(names, points if ops or loads or exact else [], named, mixed, parts)
+    return Choice(names, points if ops or loads or exact else [], named, mixed, parts, queues)
 
 
 def parse(argv: Sequence[str] | None) -> argparse.Namespace:
@@ -255,7 +270,15 @@ def parse(argv: Sequence[str] | None) -> argparse.Namespace:
         "for the other commands `commands`, or INCR, SET-EX ..., "
         f"for collections {', '.join((TYPES, SMALL, *part_rounds.ON_TYPES))}, "
         f"for standalone mode {', '.join((STANDALONE, *part_rounds.ON_STANDALONE))}, "
+        f"for job queues {', '.join((QUEUES, *queue_rounds.LOADS))}, {CLIFFS}, "
         f"and for the mixed loads {', '.join(mixes.WORDS)}",
+    )
+    parser.add_argument(
+        "--commands",
+        type=forms.named,
+        default=forms.named("*"),
+        metavar="NAME,...",
+        help=f"the commands of {CLIFFS}, such as zadd,xgroup,h* (default all)",
     )
     mix_rounds.add_arguments(parser)
     parser.add_argument(
@@ -288,18 +311,31 @@ def stores(names: list[str], older: str | None, setup: Setup) -> list[Store]:
     return [*found, kind(OLDER, OLDER, "cython", older, setup.groups)] if older else found
 
 
+def queue_stores(names: list[str], older: str | None) -> list[Store]:
+    """Return the systems for job queues: eraft, and those that --only names, or else all."""
+    found = queue_rounds.erafts(older)
+    if "replicas" in names:
+        found.append(part_rounds.REPLICAS())
+    return found + queue_rounds.peers() if names == list(NAMES) else found
+
+
 def compare(args: argparse.Namespace) -> None:
-    names, points, others, mixed, parts = args.only
+    names, points, others, mixed, parts, queues = args.only
     if "eraft" not in names and (args.against or (others and not points)):
         raise ConfigError("--against and other commands need eraft: name it in --only too")
     if mixed and not stores(names, None, Setup()):
         raise ConfigError("mixed loads run on redis, replicas, eraft and pure: name one in --only")
-    if parts and "eraft" not in names:
-        raise ConfigError(f"{parts[0]} needs eraft: name it in --only too")
+    if (parts or queues) and "eraft" not in names:
+        raise ConfigError(f"{(parts or queues)[0]} needs eraft: name it in --only too")
     older = built(args.against) if args.against else None
     rounds = args.rounds or (1 if args.quick else 3)
     mixing = MixRounds(args, rounds, partial(stores, names, older))
     found: dict[str, object] = {"mixed": mixing.results} if mixed else {}
+    queueing = QueueRounds(queue_stores(names, older), rounds, quick=args.quick)
+    if queues:
+        for name, figures in queueing.measure(queues, args.dir):
+            found[name] = figures
+            save(args.json, found)
     if mixed:
         mixing.measure(mixed, lambda: save(args.json, found))
     if points or others:
@@ -307,11 +343,15 @@ def compare(args: argparse.Namespace) -> None:
         found |= results(comparison, costs)
         save(args.json, found)
     for part in parts:
-        found[part] = part_rounds.compare(part, names, rounds, args.dir, quick=args.quick)
+        if part == CLIFFS:
+            found[part] = cliffs.compare(args.commands, rounds, args.dir)
+        else:
+            found[part] = part_rounds.compare(part, names, rounds, args.dir, quick=args.quick)
         save(args.json, found)
     if args.chart and (points or mixing.results.rows):
         Path(args.chart).write_text(draw(comparison) if points else mix_report.draw(mixing.results))
     mixing.check()
+    queueing.check()
 
 
 def compare_points(

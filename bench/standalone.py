@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
+import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -25,8 +26,10 @@ ELECTION_POLL_S = 0.005
 class Standalone(Eraft):
     """A cluster in standalone mode with one group. The load goes to its leader."""
 
-    def __init__(self) -> None:
-        super().__init__("eraft", "eraft", "cython")
+    def __init__(
+        self, name: str = "eraft", title: str = "eraft", python: str = sys.executable
+    ) -> None:
+        super().__init__(name, title, "cython", python)
 
     def start(self, directory: Path) -> None:
         self._directory = directory / self.name

@@ -12,7 +12,18 @@ from pathlib import Path
 import pytest
 
 from bench import __main__ as hot
-from bench import commands, memory, move, part_rounds, peers, pipelines, profile, redis, scale
+from bench import (
+    commands,
+    memory,
+    move,
+    part_rounds,
+    peers,
+    pipelines,
+    profile,
+    queue_rounds,
+    redis,
+    scale,
+)
 from bench.clients import LoadFailed, Point, RedisBenchmark, SetAndWait
 from bench.commands import Cost, Costs
 from bench.comparison import Comparison, running
@@ -130,10 +141,12 @@ def test_the_table_of_commands_has_the_goals(multiple: float, verdict: str) -> N
 
 
 def test_the_parts_are_chosen_together_or_one_by_one() -> None:
-    assert chosen("types")[1:] == ([], chosen("small").commands, [], list(part_rounds.ON_TYPES))
-    assert chosen("standalone")[1:] == ([], [], [], list(part_rounds.ON_STANDALONE))
+    small = chosen("small").commands
+    assert chosen("types")[1:] == ([], small, [], list(part_rounds.ON_TYPES), ["bullmq"])
+    assert chosen("standalone")[1:] == ([], [], [], [*part_rounds.ON_STANDALONE], ["celery", "rq"])
+    assert chosen("queues,cliffs")[1:] == ([], [], [], ["cliffs"], list(queue_rounds.GENERATED))
     assert [at.op for at in chosen("small").commands] == list(commands.ON_COLLECTIONS)
-    assert chosen("eraft,blocked") == (["eraft"], [], [], [], ["blocked"])
+    assert chosen("eraft,blocked") == (["eraft"], [], [], [], ["blocked"], [])
     assert not chosen("eraft").parts
 
 

@@ -6,6 +6,12 @@
  * it is sent: a number is its weight in a random choice; "then" puts it after the request before
  * it; "same" does so too, with the key of that request.
  *
+ * KEY and VALUE are replaced, RANDOM by a random number, and ID by the second string in the last
+ * reply, which is the entry's id if that was to XREADGROUP.
+ *
+ * With --job all requests together are one operation, on one server. Those of weight 1 are sent at
+ * once, each on a connection of its own. Any other waits for the reply to the one before it.
+ *
  * A client sends a batch of requests, each to the server of its key, and the next batch when it has
  * all replies. Latencies are those of batches. The result is one line of JSON. An error reply or a
  * missing key ends the program with status 1. With -DTLS, link it with OpenSSL.
@@ -31,7 +37,7 @@ enum {
     SLOTS = 16384,
     SERVERS = 16,
     REQUESTS = 128,
-    FIELDS = 16, /* keys, and values, in one request */
+    FIELDS = 16, /* words in a command, and gaps of one kind in a request */
     DIGITS = 9,
     LETTERS = 1 << 22, /* values are cut from so many random letters, so that they differ */
     EVENTS = 256,
@@ -46,11 +52,12 @@ static struct {
     int each_key;         /* use every key once, in order, instead of running for a time */
     long requests;        /* send so many, instead of running for a time */
     int shared;           /* all clients share one connection to each server */
-    int tls, etcd;
+    int tls, etcd, job;
     const char *prefix;   /* of the keys */
     const char *login;    /* a command with which each connection begins */
     const char *ports[SERVERS];
     clockid_t clocks[SERVERS]; /* the CPU clocks of the processes to measure */
+    clockid_t leader;          /* that of one of them, which is reported by itself too; or 0 */
     int port_count, clock_count;
     uint8_t server_of[SLOTS];
 } load = {.clients = 1, .pipeline = 1, .keys = 1, .prefix = "key:", .login = "PING"};
@@ -100,12 +107,13 @@ static int slot_of(const char *key, size_t size) {
     return crc % SLOTS;
 }
 
-/* Requests are encoded once, with gaps for the key and the values. */
+/* Requests are encoded once, with gaps for the words that are replaced. */
 
 typedef struct {
     Buffer bytes;
-    size_t key_at[FIELDS], value_at[FIELDS];
-    int keys, values, commands;
+    size_t key_at[FIELDS], value_at[FIELDS], random_at[FIELDS];
+    size_t id_at; /* 0 without an ID, which is inserted, as its size varies */
+    int keys, values, randoms, commands;
     int weight; /* 0 if it follows the request before it */
     int same_key;
 } Request;
@@ -128,13 +136,21 @@ static void encode_command(Request *request, char *text) {
         if (count == FIELDS) fail("a command has too many words");
     append_head(to, '*', (size_t)count);
     for (int i = 0; i < count; i++) {
+        if (!strcmp(words[i], "ID")) {
+            request->id_at = to->size;
+            continue;
+        }
         int is_key = !strcmp(words[i], "KEY"), is_value = !strcmp(words[i], "VALUE");
-        size_t size = is_key ? key_bytes : is_value ? (size_t)load.value_bytes : strlen(words[i]);
+        int is_random = !strcmp(words[i], "RANDOM");
+        size_t size = is_key ? key_bytes : is_value ? (size_t)load.value_bytes
+            : is_random ? DIGITS : strlen(words[i]);
         append_head(to, '$', size);
-        if (request->keys == FIELDS || request->values == FIELDS) fail("a request is too long");
+        if (request->keys == FIELDS || request->values == FIELDS || request->randoms == FIELDS)
+            fail("a request is too long");
+        if (is_random) request->random_at[request->randoms++] = to->size;
         if (is_key) request->key_at[request->keys++] = to->size;
         if (is_value) request->value_at[request->values++] = to->size;
-        append(to, is_key ? key : is_value ? letters : words[i], size);
+        append(to, is_key ? key : is_value || is_random ? letters : words[i], size);
         append(to, "\r\n", 2);
     }
     request->commands++;
@@ -157,8 +173,12 @@ static void add_request(const char *text) {
     total_weight += request->weight = atoi(text);
 }
 
+static int is_followed(const Request *request) {
+    return request && request + 1 < requests + request_count && !request[1].weight;
+}
+
 static const Request *next_request(const Request *last) {
-    if (last && last + 1 < requests + request_count && !last[1].weight) return last + 1;
+    if (is_followed(last)) return last + 1;
     const Request *request = requests;
     for (long left = lrand48() % total_weight; left >= request->weight; request++)
         left -= request->weight;
@@ -177,6 +197,8 @@ typedef struct {
 typedef struct {
     Client *client;
     long replies; /* still to come; the elements of an array are added when it begins */
+    const Request *step; /* of a job */
+    int strings;         /* in its replies so far */
 } Part;
 
 typedef struct {
@@ -184,6 +206,7 @@ typedef struct {
     void *tls;
     Buffer input, output;
     Buffer parts; /* a queue of Part, in the order in which they were sent */
+    Buffer id;    /* the second string in the replies to the last step of a job, encoded */
     Call call;    /* only for etcd */
 } Connection;
 
@@ -287,7 +310,7 @@ static void open_connection(Connection *connection, const char *port, const Requ
 /* The measurement. It begins and ends with a batch, so that even very long ones count whole. */
 
 static struct {
-    double start_s, begin_s, servers_s, own_s; /* begin_s is 0 during the warm-up */
+    double start_s, begin_s, servers_s, leader_s, own_s; /* begin_s is 0 during the warm-up */
     long requests;
     Buffer latencies; /* of double */
 } run;
@@ -301,6 +324,7 @@ static double servers_cpu_s(void) {
 static void begin_measuring(void) {
     run.begin_s = now_s();
     run.servers_s = servers_cpu_s();
+    if (load.leader) run.leader_s = clock_s(load.leader);
     run.own_s = clock_s(CLOCK_PROCESS_CPUTIME_ID);
 }
 
@@ -312,14 +336,17 @@ static int ascending(const void *one, const void *other) {
 static _Noreturn void report(void) {
     double took_s = now_s() - run.begin_s, servers_s = servers_cpu_s() - run.servers_s;
     double own_s = clock_s(CLOCK_PROCESS_CPUTIME_ID) - run.own_s;
+    double leader_s = load.leader ? clock_s(load.leader) - run.leader_s : 0;
     double *sorted = (double *)run.latencies.data;
     size_t count = run.latencies.size / sizeof *sorted;
     qsort(sorted, count, sizeof *sorted, ascending);
     printf("{\"ops_per_s\": %.1f, \"cpu_us_per_op\": %.3f, \"client_cpu_us_per_op\": %.3f, "
-           "\"p50_ms\": %.3f, \"p99_ms\": %.3f, \"p999_ms\": %.3f}\n",
+           "\"p50_ms\": %.3f, \"p99_ms\": %.3f, \"p999_ms\": %.3f",
            run.requests / took_s, 1e6 * servers_s / run.requests, 1e6 * own_s / run.requests,
            1e3 * sorted[count / 2], 1e3 * sorted[count * 99 / 100],
            1e3 * sorted[count * 999 / 1000]);
+    if (load.leader) printf(", \"leader_cpu_us_per_op\": %.3f", 1e6 * leader_s / run.requests);
+    puts("}");
     exit(0);
 }
 
@@ -345,6 +372,10 @@ static Text draw_value(void) {
     return (Text){letters + lrand48() % LETTERS, (size_t)load.value_bytes};
 }
 
+static void write_digits(char *to, long number) {
+    for (int i = DIGITS - 1; i >= 0; i--, number /= 10) to[i] = (char)('0' + number % 10);
+}
+
 static void append_request(Connection *connection, const Request *request) {
     if (load.etcd) {
         Text value = request->values ? draw_value() : (Text){0};
@@ -358,6 +389,29 @@ static void append_request(Connection *connection, const Request *request) {
         memcpy(to->data + start + request->key_at[i], key, key_bytes);
     for (int i = 0; i < request->values; i++)
         memcpy(to->data + start + request->value_at[i], draw_value().data, load.value_bytes);
+    for (int i = 0; i < request->randoms; i++)
+        write_digits(to->data + start + request->random_at[i], 100000000 + lrand48() % 900000000);
+    if (!request->id_at) return;
+    Text id = content(&connection->id);
+    append(to, id.data, id.size);
+    char *gap = to->data + start + request->id_at;
+    memmove(gap + id.size, gap, request->bytes.size - request->id_at);
+    memcpy(gap, id.data, id.size);
+}
+
+static void send_step(Client *client, Connection *connection, const Request *step) {
+    write_digits(key + key_bytes - DIGITS, client->key);
+    append_request(connection, step);
+    append(&connection->parts, &(Part){client, step->commands, step, 0}, sizeof(Part));
+    client->parts++;
+    flush(connection);
+}
+
+static void send_job(Client *client, double since_s) {
+    Connection *own = connections + (client - clients) * total_weight;
+    *client = (Client){.key = draw_key(), .requests = 1, .since_s = since_s};
+    for (const Request *step = requests; step < requests + request_count; step++)
+        if (step->weight) send_step(client, own++, step);
 }
 
 static void send_batch(Client *client, double since_s) {
@@ -368,8 +422,7 @@ static void send_batch(Client *client, double since_s) {
         if (load.each_key && keys_used == load.keys) break;
         const Request *request = client->last = next_request(client->last);
         if (!request->same_key) client->key = load.each_key ? keys_used++ : draw_key();
-        for (long i = 1, rest = client->key; i <= DIGITS; i++, rest /= 10)
-            key[key_bytes - (size_t)i] = (char)('0' + rest % 10);
+        write_digits(key + key_bytes - DIGITS, client->key);
         int server = load.server_of[slot_of(key, key_bytes)];
         append_request(&own[server], request);
         replies[server] = load.etcd ? 1 : replies[server] + request->commands;
@@ -377,7 +430,7 @@ static void send_batch(Client *client, double since_s) {
     for (int server = 0; server < load.port_count; server++) {
         if (!replies[server]) continue;
         if (load.etcd) append_call(&own[server].output, &own[server].call, load.tls);
-        append(&own[server].parts, &(Part){client, replies[server]}, sizeof(Part));
+        append(&own[server].parts, &(Part){client, replies[server], NULL, 0}, sizeof(Part));
         client->parts++;
         flush(&own[server]);
     }
@@ -389,7 +442,7 @@ static void send_due_batches(void) {
         double planned_s = load.rate ? run.start_s + batches_sent / load.rate : at_s;
         if (planned_s > at_s) return;
         idle_count--;
-        send_batch(idle[batches_sent++ % load.clients], planned_s);
+        (load.job ? send_job : send_batch)(idle[batches_sent++ % load.clients], planned_s);
     }
 }
 
@@ -402,10 +455,16 @@ static void read_replies(Connection *connection) {
             ? read_frame(input, &connection->call, &connection->output, &part->replies)
             : read_reply(input, &part->replies);
         if (size == INCOMPLETE) break;
+        if (part->step && input.data[0] == '$' && ++part->strings == 2) {
+            connection->id.size = 0;
+            append(&connection->id, input.data, size);
+        }
         input = after(input, size);
         if (part->replies) continue;
         Client *client = part->client;
+        const Request *step = part->step;
         drop(&connection->parts, sizeof *part);
+        if (is_followed(step)) send_step(client, connection, step + 1);
         if (--client->parts) continue;
         measure(client);
         idle[(batches_sent + idle_count++) % load.clients] = client;
@@ -461,10 +520,15 @@ static void add_route(const char *text) {
     memset(load.server_of + first, server, (size_t)(last - first + 1));
 }
 
+static clockid_t clock_of(const char *pid) {
+    clockid_t clock;
+    if (clock_getcpuclockid(atoi(pid), &clock)) fail("a server has ended");
+    return clock;
+}
+
 static void add_process(const char *pid) {
     if (load.clock_count == SERVERS) fail("too many processes");
-    clockid_t *clock = &load.clocks[load.clock_count++];
-    if (clock_getcpuclockid(atoi(pid), clock)) fail("a server has ended");
+    load.clocks[load.clock_count++] = clock_of(pid);
 }
 
 static void parse_options(int count, char **arguments) {
@@ -473,12 +537,14 @@ static void parse_options(int count, char **arguments) {
         {"keys", 1, 0, 'k'}, {"value-bytes", 1, 0, 'v'}, {"seconds", 1, 0, 's'},
         {"warm-up-s", 1, 0, 'w'}, {"zipf", 1, 0, 'z'}, {"rate", 1, 0, 'f'}, {"prefix", 1, 0, 'x'},
         {"login", 1, 0, 'l'}, {"each-key", 0, &load.each_key, 1}, {"shared", 0, &load.shared, 1},
-        {"tls", 0, &load.tls, 1}, {"etcd", 0, &load.etcd, 1}, {"requests", 1, 0, 'n'}, {0},
+        {"tls", 0, &load.tls, 1}, {"etcd", 0, &load.etcd, 1}, {"requests", 1, 0, 'n'},
+        {"job", 0, &load.job, 1}, {"leader", 1, 0, 'L'}, {0},
     };
     for (int option; (option = getopt_long(count, arguments, "", options, NULL)) != -1;) {
         switch (option) {
         case 'r': add_route(optarg); break;
         case 'i': add_process(optarg); break;
+        case 'L': load.leader = clock_of(optarg); break;
         case 'c': load.clients = atol(optarg); break;
         case 'p': load.pipeline = atol(optarg); break;
         case 'k': load.keys = atol(optarg); break;
@@ -510,7 +576,8 @@ int main(int count, char **arguments) {
     clients = zeroed((size_t)load.clients, sizeof *clients);
     idle = zeroed((size_t)load.clients, sizeof *idle);
     for (; idle_count < load.clients; idle_count++) idle[idle_count] = &clients[idle_count];
-    long connection_count = (load.shared ? 1 : load.clients) * load.port_count;
+    long connection_count =
+        (load.shared ? 1 : load.clients) * (load.job ? total_weight : load.port_count);
     connections = zeroed((size_t)connection_count, sizeof *connections);
     Request login = encoded(load.login);
     poller = epoll_create1(0);

@@ -1,0 +1,168 @@
+"""The rounds of the job queues: all systems run at the same time, and get each load in turn."""
+
+from __future__ import annotations
+
+import shutil
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from math import nan
+from statistics import median
+from typing import NamedTuple
+
+from bench import queues
+from bench.clients import LoadFailed
+from bench.commands import number
+from bench.comparison import running
+from bench.goals import Figure, Figures, Goal
+from bench.kvrocks import Kvrocks
+from bench.loads import attempt
+from bench.mix_rounds import wait_for_quiet
+from bench.part_rounds import QUICK_SCALE, Rounds, cell
+from bench.programs import say
+from bench.queues import KVROCKS, LEADER_US, RATE, VALKEY
+from bench.standalone import Relayed, Standalone
+from bench.systems import OLDER, Redis, Store
+from eraft.cli.arguments import CommandFailed
+from eraft.cli.benchmark.jobs import JOBS, Job
+from eraft.cli.status.status_report import columns
+from eraft.errors import EraftError
+
+ERAFT, RELAYED, OLDER_RELAYED, BASE = "eraft", "relayed", "older-relayed", "replicas"
+OLDER_OF = {ERAFT: OLDER, RELAYED: OLDER_RELAYED}
+RELAYED_SHARE = 0.8
+"""The part of a goal that is left at a node that does not lead."""
+PEERS = (VALKEY, KVROCKS)
+
+
+class Load(NamedTuple):
+    """A load, and its goals as multiples of the rate of Redis+2."""
+
+    title: str
+    measure: Callable[[Store, float], Figures]
+    goal: float | None = None
+    relayed_share: float | None = RELAYED_SHARE
+
+    def verdict(self, system: str, ratio: float | None) -> str:
+        share = {ERAFT: 1.0, RELAYED: self.relayed_share}.get(system)
+        if ratio is None or not self.goal or not share:
+            return ""
+        return Goal(self.goal * share, at_least=True).verdict(ratio)
+
+
+def _of(job: Job, clients: int) -> Callable[[Store, float], Figures]:
+    return partial(queues.measure_jobs, job, clients)
+
+
+GENERATED = {
+    "queue-list": Load("LPUSH, BRPOP; 32 + 32 clients", _of(JOBS["list"], 32), 0.5),
+    "queue-list-1": Load("LPUSH, BRPOP; 1 + 1 clients", _of(JOBS["list"], 1), 0.5),
+    "queue-stream": Load("XADD, XREADGROUP, XACK; 32 + 32 clients", _of(JOBS["stream"], 32), 0.5),
+    "queue-zset": Load("ZADD, ZPOPMIN; 64 clients", _of(JOBS["zset"], 64), 0.45),
+    "queue-scripts": Load("two scripts like BullMQ's; 32 clients", _of(JOBS["scripts"], 32), 0.4),
+    "queue-limiter": Load("a rate limiter as a script; 64 clients", _of(JOBS["limiter"], 64), 0.35),
+    "queue-get": Load("GET; 1 client", _of(queues.GET, 1), 0.22, relayed_share=None),
+}
+LIBRARIES = {
+    "bullmq": Load("BullMQ", queues.measure_bullmq, 0.6),
+    "celery": Load("Celery", partial(queues.measure_application, "celery", 1000)),
+    "rq": Load("RQ", partial(queues.measure_application, "rq", 400)),
+}
+"""They send no WAITAOF, so they are not run on PEERS."""
+LOADS = GENERATED | LIBRARIES
+
+
+def erafts(older: str | None) -> list[Store]:
+    """Return two clusters of each tree: one is loaded at its leader, one at another node."""
+    found: list[Store] = [Standalone(), Relayed(RELAYED, "eraft, another node")]
+    if older:
+        found.append(Standalone(OLDER, OLDER, older))
+        found.append(Relayed(OLDER_RELAYED, "older, another node", older))
+    return found
+
+
+def peers() -> list[Store]:
+    """Return those of PEERS that are installed."""
+    by_program = {
+        "valkey-server": Redis(VALKEY, "Valkey+WAITAOF", replicas=2, server="valkey-server"),
+        "kvrocks": Kvrocks(),
+    }
+    return [store for program, store in by_program.items() if shutil.which(program)]
+
+
+class QueueRounds:
+    """Measures loads, and prints the table of each when it has ended."""
+
+    def __init__(self, stores: list[Store], rounds: int, *, quick: bool) -> None:
+        self._stores = stores
+        self._rounds = rounds
+        self._scale = QUICK_SCALE if quick else 1.0
+        self._repeated: list[str] = []
+        self._failures: list[str] = []
+
+    def measure(
+        self, names: Sequence[str], directory: str | None
+    ) -> Iterator[tuple[str, dict[str, Rounds]]]:
+        """Yield the values of each load by title. One that fails does not stop the rest."""
+        with running(self._stores, directory) as machine:
+            print(f"median of {self._rounds} rounds; standalone mode; {machine}")
+            print("us are CPU time for a job; x is a rate as a multiple of another's\n", flush=True)
+            for name in names:
+                stores = [it for it in self._stores if name in GENERATED or it.name not in PEERS]
+                try:
+                    found = self._measure_load(name, stores)
+                except EraftError as error:
+                    self._failures.append(f"{name}: {error}")
+                    say(f"FAILED: {self._failures[-1]}")
+                    continue
+                print(f"{name}: {LOADS[name].title}")
+                print(*table(LOADS[name], found, stores), "", sep="\n", flush=True)
+                yield name, {figure.title: values for figure, values in found.items()}
+
+    def check(self) -> None:
+        """Raise CommandFailed if a load has failed."""
+        if self._failures:
+            raise CommandFailed("; ".join(self._failures))
+
+    def _measure_load(self, name: str, stores: list[Store]) -> dict[Figure, Rounds]:
+        found: dict[Figure, Rounds] = defaultdict(lambda: defaultdict(list))
+        for index in range(self._rounds):
+            # The order alternates, so that no system always comes first.
+            for store in stores[::-1] if index % 2 else stores:
+                run = partial(self._run, LOADS[name], store)
+                for figure, value in attempt(f"{store.title} {name}", run, self._repeated).items():
+                    found[figure][store.name].append(value)
+        return found
+
+    def _run(self, load: Load, store: Store) -> Figures:
+        before = store.target()
+        figures = load.measure(store, self._scale)
+        store.settle()
+        wait_for_quiet(store.pids())
+        if store.target() != before:
+            raise LoadFailed("the leader changed")
+        return figures
+
+
+def table(load: Load, found: dict[Figure, Rounds], stores: Sequence[Store]) -> list[str]:
+    """Return a row for each system. Those of eraft have the ratios to the other systems."""
+
+    def ratio(figure: Figure, name: str, other: str) -> float | None:
+        if other not in found[figure]:
+            return None
+        pairs = zip(found[figure][name], found[figure][other], strict=True)
+        return median(one / two if two else nan for one, two in pairs)
+
+    others = [it for it in stores if it.name in (BASE, *PEERS)]
+    against = (RATE, LEADER_US) if OLDER in found[RATE] else ()
+    titles = ["", *(figure.title for figure in found), *(f"x {it.title}" for it in others)]
+    titles += ["x older", "leader us x older"] if against else []
+    rows = []
+    for store in stores:
+        name = store.name
+        cells = [store.title, *(cell(values[name]) for values in found.values())]
+        cells += ("" if store in others else number(ratio(RATE, name, it.name)) for it in others)
+        older = OLDER_OF.get(name)
+        cells += (number(ratio(it, name, older)) if older else "" for it in against)
+        rows.append((*cells, load.verdict(name, ratio(RATE, name, BASE))))
+    return columns((*titles, "goal, x Redis+2"), rows)
