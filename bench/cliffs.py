@@ -9,6 +9,7 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator, Sequence
 from functools import cache, partial
+from pathlib import Path
 from statistics import median
 from typing import NamedTuple
 
@@ -100,7 +101,9 @@ def wait_for_replicas(connection: admin.Connection, pids: list[int]) -> None:
     def idle() -> bool:
         before_s = ran_s(pids)
         time.sleep(QUIET_WINDOW_S)
-        return ran_s(pids) - before_s < QUIET_CORES * QUIET_WINDOW_S
+        # On a busy machine a server with work may not have had a core.
+        runnable = any(") R " in Path(f"/proc/{pid}/stat").read_text() for pid in pids)
+        return not runnable and ran_s(pids) - before_s < QUIET_CORES * QUIET_WINDOW_S
 
     connection.call("SET", "last", 1)  # tells the followers that the earlier entries are committed
     wait_until(idle, SETTLE_S, lambda: "the servers to become idle")
