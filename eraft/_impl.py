@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     from eraft._pure.kv import row_cache as row_cache
     from eraft._pure.kv import row_codec as row_codec
     from eraft._pure.kv import row_slices as row_slices
+    from eraft._pure.kv import ticket_index as ticket_index
     from eraft._pure.kv import tree as tree
     from eraft._pure.log import commit as commit
     from eraft._pure.log import entry_log as entry_log

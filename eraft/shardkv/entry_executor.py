@@ -25,8 +25,6 @@ _BUCKET_HIGH = layout.PREFIX_BYTES
 _BUCKET_LOW = layout.PREFIX_BYTES + 1
 UNKNOWN = resp.ReplyError(b"ERR unknown command in the log")
 _DONE = object()
-_GENERATORS = GeneratorType, type(it for it in ())
-"""Those of interpreted and of compiled code."""
 
 _KEYED: dict[bytes, tuple[Callable[..., Any], int]] = {
     **{name: (it, ALL_COMMANDS[name].first_key) for name, it in (READS | WRITES).items()},
@@ -52,6 +50,11 @@ class NotOwned:
 
 class Entry:
     """The commands of an entry, or those within a command, and how far they are executed."""
+
+    __slots__ = (
+        *("begun", "cached_bytes", "index", "is_serving", "left_bytes", "offset", "payload"),
+        *("served", "serves", "steps", "tag", "too_large"),
+    )
 
     def __init__(self, index: int, payload: bytes, served: bytearray, offset: int) -> None:
         self.index = index
@@ -221,7 +224,7 @@ class EntryExecutor:
         except Exception:
             self.failed_at.append(entry.offset)
             raise
-        if type(reply) in _GENERATORS:
+        if type(reply) is GeneratorType:
             return self._resume(reply, replies)
         self._add_reply(reply, replies)
         return True

@@ -69,7 +69,7 @@ class MemoryStore:
     @property
     def cached(self) -> dict[bytes, bytes | None]:
         """The rows, which are all in memory."""
-        return cast(dict[bytes, bytes | None], self._rows)
+        return cast("dict[bytes, bytes | None]", self._rows)
 
     def get(self, key: bytes) -> bytes | None:
         """Return the value of `key`, None if there is none."""

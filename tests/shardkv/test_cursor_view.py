@@ -84,7 +84,8 @@ def test_ordinary_commands_do_not_leave_compiled_code(flags, monkeypatch):
     monkeypatch.setattr(entry_executor, "_KEYED", {})
     lines = """
         SETBIT s 7 1 | GETBIT s 7 | SETRANGE s 1 x | BITCOUNT s | STRLEN s | GETRANGE s 0 1 | TYPE s
-        INCRBYFLOAT f 1.5 | INCRBYFLOAT f 1 | EXPIRE f 100 NX | EXPIREAT f 1 | HSETNX h f v | HKEYS h
+        INCRBYFLOAT f 1.5 | INCRBYFLOAT f 1 | EXPIRE f 100 NX | EXPIREAT f 1
+        HSETNX h f v | HKEYS h
         HINCRBYFLOAT h n 1.5 | HSCAN h 0 | PEXPIRE h 900 GT | RPUSH {k}l a b c d | LRANGE {k}l 0 -1
         RPOP {k}l 2 | LSET {k}l 0 x | LINSERT {k}l BEFORE x y | LREM {k}l 0 y | LMPOP 1 {k}l LEFT
         SADD {k}s a b c | SMEMBERS {k}s | SMOVE {k}s {k}t a | SUNION {k}s {k}t | SRANDMEMBER {k}s 2

@@ -54,9 +54,9 @@ class Front(Group):
         return self.state_machine.tickets.of_fronts.get((BUCKET, 7), {})
 
     def replies(self):
-        records = self.state_machine.tickets.records
+        index = self.state_machine.tickets.index
         filled = (it for it in self.tickets.values() if it.state is State.FILLED)
-        return {it.serial: reply_codec.decode(records.reply(it)) for it in filled}
+        return {it.serial: reply_codec.decode(index.reply(it)) for it in filled}
 
 
 @pytest.fixture

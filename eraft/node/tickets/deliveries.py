@@ -45,20 +45,20 @@ class Deliveries:
             self._ownership = shard.state_machine.ownership.version
             for tickets in table.of_fronts.values():
                 for ticket in tickets.values():
-                    if ticket.state is not State.WAITING:
+                    if ticket.state != State.WAITING:
                         self._due.setdefault(ticket, (now_s, RESEND_S))
-        self._due = {ticket: it for ticket, it in self._due.items() if table.holds(ticket)}
+        self._due = {ticket: it for ticket, it in self._due.items() if table.index.holds(ticket)}
         self._send_filled([it for it, due in self._due.items() if due[0] <= now_s], RESENT_BYTES)
-        ended = table.lines.find_ended(shard.clock_ms)
+        ended = table.find_ended(shard.clock_ms)
         self._send([(ticket, Outcome.ENDED, bytes(error)) for ticket, error in ended])
 
     def _send_filled(self, tickets: Iterable[Ticket], left_bytes: int) -> None:
         table, now_s, outcomes = self._table, self._shard.turn.now_s, []
         for ticket in tickets:
-            if left_bytes > 0 and table.holds(ticket):
+            if left_bytes > 0 and table.index.holds(ticket):
                 _, pause_s = self._due.get(ticket, (0, RESEND_S))
                 self._due[ticket] = now_s + pause_s, min(2 * pause_s, RESEND_LONGEST_S)
-                reply = table.records.reply(ticket)
+                reply = table.index.reply(ticket)
                 left_bytes -= len(reply)
                 outcome = Outcome.AGAIN if ticket.state is State.AGAIN else Outcome.FILLED
                 outcomes.append((ticket, outcome, reply))

@@ -5,7 +5,7 @@ element *fills* the oldest ticket that waits for it. The front deletes the ticke
 the reply. If the client hangs up or the front falls silent, the element is *returned* to its key.
 
 ticket_table.py  the tickets of a group, and the execution of their log commands
-lines.py         the waiting tickets by key, and the order in which they are served
+lines.py         the order in which waiting tickets are served
 returns.py       the commands that undo a pop
 messages.py      the log commands
 records.py       the rows

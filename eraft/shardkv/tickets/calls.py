@@ -18,7 +18,7 @@ from eraft.shardkv.command_table.specs import ALL_COMMANDS
 from eraft.shardkv.errors import CommandError
 from eraft.shardkv.tickets.returns import RETURNED
 from eraft.shardkv.transactions import ERROR
-from eraft.shardkv.waits import BLOCKING_COMMANDS, BlockingRequest, Condition
+from eraft.shardkv.waits import BLOCKING_COMMANDS, MOVES, BlockingRequest, Condition
 
 T = TypeVar("T")
 
@@ -42,6 +42,7 @@ class Call(NamedTuple):
     """The row keys from which the command pops elements that can be returned, in its order."""
     keys: int
     """What it counts for limits.WAITED_KEYS."""
+    is_move: bool
 
 
 def encode(tag: bytes, args: list[bytes]) -> bytes:
@@ -78,7 +79,8 @@ def read(call: bytes, prefix: bytes) -> Call:
         named = validation.keys_of(ALL_COMMANDS[args[0]], args)
         sources = tuple(codec.data_key(prefix, key) for key in named)
     keys = max(len(conditions), len(call) // BYTES_PER_KEY)
-    return Call(call, tag, call[len(tag) :], args, request, conditions, sources, keys)
+    command, is_move = call[len(tag) :], args[0] in MOVES
+    return Call(call, tag, command, args, request, conditions, sources, keys, is_move)
 
 
 @_cached

@@ -18,10 +18,9 @@ import struct
 from collections.abc import Iterator
 from contextlib import closing
 from enum import IntEnum
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeAlias
 
-from eraft._impl import reply_codec, resp
-from eraft._impl import row_codec as codec
+from eraft._impl import reply_codec, resp, ticket_index
 from eraft.errors import ProtocolError
 from eraft.shardkv.errors import parse_int
 from eraft.shardkv.tickets import calls
@@ -29,22 +28,23 @@ from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.types import BUCKETS
 
+Ticket: TypeAlias = ticket_index.Ticket
+
 COPY: Final = b"_TICKET_ROW"
 KINDS: Final = (layout.TICKETS, layout.SESSIONS)
 
 _USED_NAME: Final = b"tickets"
 """The name of the META row of a group that has ever had such rows. Other groups delete no ranges of
 these kinds: the digest covers each range, and earlier releases delete none."""
-_TICKET_KEY: Final = struct.Struct(">IBHI")
 _SESSION_KEY: Final = struct.Struct(">IBHQ")
-_TICKET: Final = struct.Struct(">BQQQQI")
+_TICKET: Final = ticket_index.HEAD
 _SESSION: Final = struct.Struct(">QQQQ")
 
 
 class State(IntEnum):
     """The state of a ticket."""
 
-    WAITING = 0
+    WAITING = ticket_index.WAITING
     FILLED = 1
     """It has the reply to its command."""
     FLUSHED = 2
@@ -53,31 +53,6 @@ class State(IntEnum):
     """Its command was not executed. In place of a reply it has the call to ask for next."""
     LASTING = 4
     """It has the reply to a move that an eviction could not undo, and that must not be repeated."""
-
-
-_WAITING: Final = State.WAITING
-
-
-class Ticket:
-    """A ticket without its reply. It belongs to the start in the session of its node."""
-
-    __slots__ = ("bucket", "call", "expiry_ms", "key", "node", "place", "serial", "slot", "state")
-
-    def __init__(
-        self, bucket: int, slot: int, node: int, serial: int, place: int, call: calls.Call
-    ) -> None:
-        self.bucket = bucket
-        self.slot = slot
-        self.node = node
-        self.serial = serial
-        self.place = place
-        """Higher than that of all tickets in its bucket when it was made, and again when filled."""
-        self.call = call
-        self.state = _WAITING
-        self.expiry_ms = 0
-        """That of the key from which it has popped, 0 for none."""
-        self.key = b""
-        """That of its row, once that is needed."""
 
 
 class FrontSession(NamedTuple):
@@ -92,7 +67,7 @@ class FrontSession(NamedTuple):
 
 
 class Records:
-    """Reads and writes these rows of one replica."""
+    """These rows of one replica. `ticket_index` writes those of the tickets in memory."""
 
     def __init__(self, rows: ReplicaRows) -> None:
         self._rows = rows
@@ -122,36 +97,6 @@ class Records:
     def _is_used(self) -> bool:
         return self._rows.meta(_USED_NAME) is not None
 
-    def put(self, ticket: Ticket, reply: bytes = b"") -> None:
-        """Write a ticket."""
-        call = ticket.call.encoded
-        head = _TICKET.pack(
-            ticket.state, ticket.node, ticket.serial, ticket.place, ticket.expiry_ms, len(call)
-        )
-        self._put(self._key(ticket), head + call, reply)
-
-    def _put(self, key: bytes, covered: bytes, reply: bytes) -> None:
-        rows = self._rows
-        digest = codec.digest_change(rows.digest, key, covered)
-        rows.put(key, covered + reply)
-        rows.digest = digest
-
-    def reply(self, ticket: Ticket) -> bytes:
-        """Return the reply of a ticket that does not wait."""
-        row = self._rows.get(self._key(ticket))
-        assert row is not None, "each ticket has a row"
-        return row[_TICKET.size + len(ticket.call.encoded) :]
-
-    def delete(self, ticket: Ticket) -> None:
-        """Delete a ticket."""
-        self._rows.delete(self._key(ticket))
-
-    def _key(self, ticket: Ticket) -> bytes:
-        if not ticket.key:
-            generation = self._rows.generation
-            ticket.key = _TICKET_KEY.pack(generation, layout.TICKETS, ticket.bucket, ticket.slot)
-        return ticket.key
-
     def scan(self, first: int, last: int) -> Iterator[Ticket]:
         """Yield the tickets of a range of buckets."""
         rows = self._rows
@@ -160,7 +105,7 @@ class Records:
         start, end = layout.bucket_range(rows.generation, layout.TICKETS, first, last)
         with closing(rows.scan(start, end)) as found:
             for key, row in found:
-                _, _, bucket, slot = _TICKET_KEY.unpack(key)
+                bucket, slot = ticket_index.KEY.unpack_from(key, layout.PREFIX_BYTES)
                 state, node, serial, place, expiry_ms, size = _TICKET.unpack_from(row)
                 call = calls.read(row[_TICKET.size : _TICKET.size + size], rows.data_prefix)
                 ticket = Ticket(bucket, slot, node, serial, place, call)
@@ -183,7 +128,7 @@ class Records:
                 self._rows.delete(key)
             else:
                 size = _covered_bytes(args[3]) if kind == layout.TICKETS else len(args[3])
-                self._put(key, args[3][:size], args[3][size:])
+                ticket_index.put_row(self._rows, key, args[3][:size], args[3][size:])
         return resp.OK
 
 
@@ -204,8 +149,8 @@ def check_copy(args: list[bytes]) -> int:
 def check_row(kind: int, name: bytes, row: bytes | None) -> None:
     """Raise ProtocolError unless a row of this kind can have this name, and this value if any."""
     is_ticket, bucket = kind == layout.TICKETS, _bucket_of(name)
-    key_bytes = (_TICKET_KEY if is_ticket else _SESSION_KEY).size
-    good = layout.PREFIX_BYTES + len(name) == key_bytes and bucket < BUCKETS
+    name_bytes = ticket_index.KEY.size if is_ticket else _SESSION_KEY.size - layout.PREFIX_BYTES
+    good = len(name) == name_bytes and bucket < BUCKETS
     if good and row is not None:
         good = _is_ticket(row, bucket) if is_ticket else len(row) == _SESSION.size
     if not good:

@@ -2,24 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
-from heapq import heappop, heappush
+from collections.abc import Callable, Iterable, Iterator
 from operator import attrgetter
 from typing import Any, Final
 
 from eraft import limits
-from eraft._impl import reply_codec, resp
+from eraft._impl import reply_codec, resp, ticket_index
 from eraft._impl import row_codec as codec
 from eraft.shardkv import batches, waits
 from eraft.shardkv.errors import CommandError, error, limit_error
 from eraft.shardkv.fiber import Steps
 from eraft.shardkv.ownership import Ownership
-from eraft.shardkv.tickets import calls
-from eraft.shardkv.tickets.lines import Lines, ready
+from eraft.shardkv.tickets import calls, lines
 from eraft.shardkv.tickets.messages import RETURN, Answer, Extent, Head, Message
 from eraft.shardkv.tickets.records import FrontSession, Records, State, Ticket
 from eraft.shardkv.tickets.returns import RETURNED, Return
 from eraft.shardkv.types.keyspace import Data, View
+from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.types import BUCKETS
 
@@ -30,24 +29,6 @@ _TOO_MANY: Final = limit_error(
     b"blocked clients can wait for at most %d keys of one group together" % limits.WAITED_KEYS
 )
 _WAITING, _FILLED, _FLUSHED, _AGAIN, _LASTING = State
-
-
-class _Bucket:
-    """The tickets of one bucket. Its next place and slot follow from them alone."""
-
-    __slots__ = ("free_slots", "tickets")
-
-    def __init__(self, tickets: Iterable[Ticket] = ()) -> None:
-        self.tickets = dict.fromkeys(sorted(tickets, key=attrgetter("place")))
-        slots = {it.slot for it in self.tickets}
-        self.free_slots = [it for it in range(max(slots, default=0)) if it not in slots]
-        """A heap of all free slots below the highest that was taken."""
-
-    def next_place(self) -> int:
-        return next(reversed(self.tickets)).place + 1 if self.tickets else 0
-
-    def take_slot(self) -> int:
-        return heappop(self.free_slots) if self.free_slots else len(self.tickets)
 
 
 class TicketTable:
@@ -64,9 +45,8 @@ class TicketTable:
         execute: Callable[[bytes, bytes], Steps],
     ) -> None:
         self.records = Records(rows)
-        self.lines = Lines(rows)
-        self.of_fronts: dict[tuple[int, int], dict[int, Ticket]] = {}
-        """By bucket and node, then by serial number. None of these is empty."""
+        self.index = ticket_index.TicketIndex(rows, layout.prefix(rows.generation, layout.TICKETS))
+        self.of_fronts = self.index.of_fronts
         self.filled: list[Ticket] = []
         """The tickets that were filled since the replica has taken these."""
         self.returned = 0
@@ -75,7 +55,6 @@ class TicketTable:
         self._ownership = ownership
         self._data = data
         self._execute = execute
-        self._buckets: dict[int, _Bucket] = {}
         self._loaded = bytes(BUCKETS)
         self._entry_index = self._entry_bytes = 0
         """The last entry that has filled a ticket, and the size of its replies."""
@@ -85,9 +64,9 @@ class TicketTable:
     def load(self) -> None:
         """Forget the tickets of buckets that are not served, and read those of new ones."""
         served, found = self._ownership.served, dict[int, list[Ticket]]()
-        for bucket in [it for it in self._buckets if not served[it]]:
-            for ticket in list(self._buckets[bucket].tickets):
-                self._forget(ticket)
+        for bucket in self.index.buckets():
+            for ticket in () if served[bucket] else self.index.of_bucket(bucket):
+                self.index.forget(ticket)
         for first, last in self._ownership.served_runs:
             first, last = self._loaded.find(0, first, last + 1), self._loaded.rfind(0, 0, last + 1)
             for ticket in self.records.scan(first, last) if first >= 0 else ():
@@ -95,20 +74,19 @@ class TicketTable:
                     found.setdefault(ticket.bucket, []).append(ticket)
         self._loaded = bytes(served)
         for bucket, tickets in found.items():
-            self._buckets[bucket] = _Bucket(tickets)
-            for ticket in self._buckets[bucket].tickets:
-                self.of_fronts.setdefault((bucket, ticket.node), {})[ticket.serial] = ticket
-                if ticket.state is _WAITING:
-                    self.lines.add(ticket)
-
-    def holds(self, ticket: Ticket) -> bool:
-        """Return whether a ticket still exists."""
-        bucket = self._buckets.get(ticket.bucket)
-        return bucket is not None and ticket in bucket.tickets
+            self.index.restore(bucket, tickets)
 
     def count(self) -> tuple[int, int]:
-        """Return how many tickets wait, and how many others there are."""
-        return self.lines.tickets, sum(map(len, self.of_fronts.values())) - self.lines.tickets
+        """Return how many tickets wait, and how many others have an element or a reply to send.
+
+        A move that stays has given its element to its destination, and does not count.
+        """
+        states = [it.state for tickets in self.of_fronts.values() for it in tickets.values()]
+        return self.index.waiting, len(states) - self.index.waiting - states.count(_LASTING)
+
+    def find_ended(self, clock_ms: int) -> Iterator[tuple[Ticket, resp.ReplyError]]:
+        """See `lines.find_ended`."""
+        return lines.find_ended(self.index, self._rows, clock_ms)
 
     # Log commands
 
@@ -143,11 +121,12 @@ class TicketTable:
         if rows.signalled:
             yield from self._serve()
         tickets = self.of_fronts.get((bucket, node), {})
-        left = [it for it in message.leave if it in tickets and tickets[it].state is _WAITING]
+        left = [it for it in message.leave if it in tickets and tickets[it].state == _WAITING]
         for serial in (*message.done, *left):
             if serial in tickets:
-                self._delete(tickets[serial])
-                if self._is_turn_over():
+                ticket = tickets[serial]
+                self.index.delete(ticket)
+                if self._is_turn_over(len(ticket.call.conditions)):
                     yield
         if message.back:
             yield from self._take_back({tickets[it] for it in message.back if it in tickets})
@@ -156,7 +135,7 @@ class TicketTable:
         """Return the tickets that an eviction would take back."""
         tickets = self.of_fronts.get(head[:2], {}).values()
         if extent is Extent.WAITING:
-            return [it for it in tickets if it.state is _WAITING]
+            return [it for it in tickets if it.state == _WAITING]
         return [it for it in tickets if extent is Extent.ALL or it.state is not _LASTING]
 
     def evict(self, head: Head, extent: Extent) -> Steps:
@@ -172,11 +151,10 @@ class TicketTable:
 
     def on_flushed(self, only_bucket: int | None = None) -> None:
         """Called when all keys were deleted, or those of one bucket: no element comes back."""
-        for bucket in sorted(self._buckets):
-            for ticket in self._buckets[bucket].tickets if only_bucket in (None, bucket) else ():
+        for bucket in self.index.buckets():
+            for ticket in self.index.of_bucket(bucket) if only_bucket in (None, bucket) else ():
                 if ticket.state is _FILLED:
-                    reply, ticket.state = self.records.reply(ticket), _FLUSHED
-                    self.records.put(ticket, reply)
+                    self.index.restate(ticket, _FLUSHED)
 
     def serve(self) -> Steps:
         """Fill the tickets for which the signalled keys have something."""
@@ -184,34 +162,25 @@ class TicketTable:
         return self._serve()
 
     def _serve(self) -> Steps:
-        for ticket in ready(self._rows, self._data.clock_ms):
-            self.lines.remove(ticket)
+        for ticket in lines.ready(self._rows, self._data.clock_ms):
+            self.index.leave_lines(ticket)
             yield from self._fill(ticket)
 
     # The life of a ticket
 
     def _issue(self, number: int, node: int, serial: int, call: calls.Call) -> Steps:
-        if serial in self.of_fronts.get((number, node), ()):
+        if (ticket := self.index.issue(number, node, serial, call)) is None:
             return
-        ticket = self._add(number, node, serial, call)
         if (resolved := self._resolve_ids(call)) is not None:
             self._settle(ticket, _AGAIN, resolved)
         elif not self._has_to_wait(call):
             yield from self._fill(ticket)
-        elif self.lines.keys + call.keys > limits.WAITED_KEYS:
+        elif self.index.keys + call.keys > limits.WAITED_KEYS:
             self._settle(ticket, _FILLED, reply_codec.encode(_TOO_MANY))
         else:
-            self.lines.add(ticket)
-            self.records.put(ticket)
+            self.index.wait(ticket)
         if self._is_turn_over(len(call.conditions)):
             yield
-
-    def _add(self, number: int, node: int, serial: int, call: calls.Call) -> Ticket:
-        bucket = self._buckets.get(number) or self._buckets.setdefault(number, _Bucket())
-        ticket = Ticket(number, bucket.take_slot(), node, serial, bucket.next_place(), call)
-        bucket.tickets[ticket] = None
-        self.of_fronts.setdefault((number, node), {})[serial] = ticket
-        return ticket
 
     def _resolve_ids(self, call: calls.Call) -> bytes | None:
         """Return the call for a read from `$`. The front has to keep it, as it may ask again."""
@@ -264,11 +233,7 @@ class TicketTable:
         return 0
 
     def _settle(self, ticket: Ticket, state: State, reply: bytes) -> None:
-        bucket = self._buckets[ticket.bucket]
-        ticket.state, ticket.place = state, bucket.next_place()
-        del bucket.tickets[ticket]
-        bucket.tickets[ticket] = None
-        self.records.put(ticket, reply)
+        self.index.settle(ticket, state, reply)
         self.filled.append(ticket)
 
     def _take_back(self, tickets: Iterable[Ticket], *, keeps_moves: bool = False) -> Steps:
@@ -276,15 +241,14 @@ class TicketTable:
         for ticket in sorted(tickets, key=attrgetter("place"), reverse=True):
             call, found = ticket.call, None
             if ticket.state is _FILLED and call.sources:
-                reply = reply_codec.decode(self.records.reply(ticket))
+                reply = reply_codec.decode(self.index.reply(ticket))
                 if reply not in (None, resp.NO_ARRAY, []) and type(reply) is not resp.ReplyError:
                     found = RETURNED[call.args[0]](call.tag, call.args, reply)
             is_undone = found is None or (yield from self._return(found, ticket.expiry_ms))
-            if keeps_moves and not is_undone and call.args[0] in waits.MOVES:
-                encoded, ticket.state = self.records.reply(ticket), _LASTING
-                self.records.put(ticket, encoded)
+            if keeps_moves and not is_undone and call.is_move:
+                self.index.restate(ticket, _LASTING)
             else:
-                self._delete(ticket)
+                self.index.delete(ticket)
             if self._is_turn_over(len(call.conditions)):
                 yield
 
@@ -310,29 +274,12 @@ class TicketTable:
     def _run(self, args: list[bytes]) -> Steps:
         return self._execute(b"", calls.encode(b"", args))
 
-    def _delete(self, ticket: Ticket) -> None:
-        self.records.delete(ticket)
-        self._forget(ticket)
-
-    def _forget(self, ticket: Ticket) -> None:
-        if ticket.state is _WAITING:
-            self.lines.remove(ticket)
-            self._rows.add_work(KEY_WORK_BYTES * len(ticket.call.conditions))
-        bucket, front = self._buckets[ticket.bucket], (ticket.bucket, ticket.node)
-        tickets = self.of_fronts[front]
-        del bucket.tickets[ticket], tickets[ticket.serial]
-        heappush(bucket.free_slots, ticket.slot)
-        if not bucket.tickets:
-            del self._buckets[ticket.bucket]
-        if not tickets:
-            del self.of_fronts[front]
-
     # Turns
 
     def _begin_work(self) -> None:
         self._stop_bytes = self._rows.work_bytes + limits.APPLY_WORK_BYTES
 
-    def _is_turn_over(self, keys: int = 0) -> bool:
+    def _is_turn_over(self, keys: int) -> bool:
         """Count a step on a ticket; return whether the caller has to yield."""
         self._rows.add_work(TICKET_WORK_BYTES + KEY_WORK_BYTES * keys)
         is_over = self._rows.work_bytes >= self._stop_bytes
