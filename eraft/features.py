@@ -25,4 +25,5 @@ SCRIPT_KILL: Final = 4  # it reaches all nodes
 TICKETS: Final = 4  # blocked commands are in the log, and keep what they pop until it is sent
 WRITE_RANKS: Final = 4  # nodes tell for which writes their disks have room
 LINK_HEALTH: Final = 4  # nodes tell which nodes and how many leaders they reach
+LEASES: Final = 4  # the setting `lease-reads`
 CLAIMS: Final = 4  # nodes agree on Sentinel's master, and tell their ports for Sentinel

@@ -363,6 +363,8 @@ RESERVED_FILES = (
 TICK_S = 0.05
 ELECTION_TICKS = 10
 HEARTBEAT_TICKS = 2
+LEASE_S = 0.3  # from the sending of a heartbeat, in which a leader may read without a quorum
+LEASE_PROMISE_S = 0.45  # from its arrival, in which a replica does not vote; peers rely on it
 CLOCKS_AGREE_MS = 1000  # difference between wall clocks that are still trusted
 CLOCK_OFF_MS = 5000  # between a group's clock and the wall clocks, from which a node warns
 LEADS_INTERVAL_S = 1.0
@@ -461,6 +463,7 @@ assert MIN_CACHE_BYTES < NODE_BYTES, "that includes the cache"
 
 # Times
 assert HEARTBEAT_TICKS < ELECTION_TICKS < HOLD_NO_LEADER_S / TICK_S / 2, "holds outlast elections"
+assert 2 * HEARTBEAT_TICKS * TICK_S < LEASE_S < LEASE_PROMISE_S < ELECTION_TICKS * TICK_S
 assert 0 < ANSWER_DEADLINE_S - HOLD_NO_LEADER_S < 5 - HOLD_LONGEST_S, "clients wait for 5 s"
 assert LEADS_INTERVAL_S + LINK_COMPARED_S < LOST_LEADER_S, "a transfer comes before the dismissal"
 assert LINK_SILENT_S + LOST_LEADER_S + CUT_OFF_TICKS * TICK_S < 5, "a broken link takes at most 5 s"

@@ -442,6 +442,16 @@ class SetRedeliver(AccountsChange):
         return accounts.with_settings(redeliver=self.pops)
 
 
+@operation()
+class SetLeaseReads(AccountsChange):
+    """Choose whether leaders answer reads by their leases."""
+
+    enabled: bool
+
+    def change(self, accounts: Accounts) -> Accounts:
+        return accounts.with_settings(lease_reads=self.enabled)
+
+
 # The table
 
 

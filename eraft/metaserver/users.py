@@ -230,8 +230,9 @@ class Accounts:
     deleted_library: Annotated[Text, schema.Since(2)] = ""
     """The library that was deleted last, unless others have been loaded since."""
     notifications: Annotated[Text, schema.Since(3)] = ""
-    """The flags of `notify-keyspace-events`. All nodes share this setting, and the next."""
+    """The flags of `notify-keyspace-events`. All nodes share this setting, and those below."""
     redeliver: Annotated[Redeliver, read_redeliver, schema.Since(4)] = Redeliver.BLOCKING
+    lease_reads: Annotated[bool, schema.Since(4)] = False
 
     def with_user(self, name: str, rules: Iterable[str]) -> "Accounts":
         """Return the accounts after ACL SETUSER; ProtocolError says why that is refused."""

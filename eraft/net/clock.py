@@ -1,12 +1,17 @@
 """The time for a node."""
 
 import time
+from functools import partial
+from typing import Final
+
+boot_time_s: Final = partial(time.clock_gettime, time.CLOCK_BOOTTIME)
+"""The clock of leases. `Clock` would not do: it learns of a sleep only at the next tick."""
 
 
 def _slept_s() -> float:
     """Return for how long the machine has slept, which the event loop's clock leaves out."""
     # In this order: what passes between the two calls must not count as sleep.
-    return time.clock_gettime(time.CLOCK_BOOTTIME) - time.monotonic()
+    return boot_time_s() - time.monotonic()
 
 
 class Clock:

@@ -15,7 +15,7 @@ import uvloop
 from eraft import IMPL, __version__
 from eraft.errors import ConfigError, InvariantViolation, StorageError, TooOld
 from eraft.net.clients.connections import Traffic
-from eraft.net.clock import Clock
+from eraft.net.clock import Clock, boot_time_s
 from eraft.net.disk_work import DiskWork, open_disk
 from eraft.net.node_connection import is_network_error
 from eraft.net.node_ports import NodePorts
@@ -84,6 +84,7 @@ class Server:
             SystemRandom(),  # passwords come from it too
             os.getpid(),
             *clock.read(),
+            boot_time_s,
             self._state_machine,
             disk.budget,
         )

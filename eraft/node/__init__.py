@@ -7,6 +7,7 @@ monitoring/        status, metrics, health and the console's data
 inbound.py         dispatch of frames from other nodes
 node.py            the parts of a node, the events of the shell, and the two halves of a turn
 ticking.py         the ticks of all replicas, spread over turns
+lease_switch.py    the setting `lease-reads`, as it takes effect for the replicas
 leading/           membership changes, leadership transfers, planning of moves
 placement.py       creation and removal of this node's replicas
 group_recovery.py  disaster recovery of a group from one replica

@@ -37,6 +37,7 @@ from eraft.node.disk.writing import Writing
 from eraft.node.leading.leadership import Leadership
 from eraft.node.leading.planner import Planner
 from eraft.node.leading.reconcile import Reconcilers
+from eraft.node.lease_switch import LeaseSwitch
 from eraft.node.moves.mover import Mover
 from eraft.node.options import NodeOptions
 from eraft.node.outputs import Outputs
@@ -99,9 +100,11 @@ class Node:
         pid: int,
         wall_ms: int,
         now_s: float,
+        clock_s: Callable[[], float],
         state_machine: StateMachineFactory | None = None,
         disk_budget: DiskBudget | None = None,
     ) -> None:
+        """`clock_s` returns the monotonic time anew at each call, as leases need it."""
         self.options = options
         self.identity = identity
         self.node_id = identity.node_id
@@ -131,6 +134,7 @@ class Node:
         self._init_disk(log, corrupt, disk_budget or DiskBudget.of(options))
         self._init_control_plane()
         self._init_authenticator()
+        self._init_leases(clock_s)
         self._init_clients(pid)
         self._init_placement()
         if log is not None:
@@ -217,6 +221,10 @@ class Node:
         self.authenticator.use_protocol(self.table.protocol)
         self.authenticator.on_change = self._on_users
         self.meta.on_copy = self.authenticator.on_copy
+
+    def _init_leases(self, clock_s: Callable[[], float]) -> None:
+        self._lease_switch = LeaseSwitch(clock_s, self.catalog.rows, self.writing, self.flushing)
+        self.leasing = self._lease_switch.leasing
 
     def _init_clients(self, pid: int) -> None:
         turn, random = self.turn, self.random
@@ -321,6 +329,7 @@ class Node:
         self.meta.tick()
         self.catalog.tick()
         self.authenticator.tick()
+        self._lease_switch.follow(self.authenticator.copy.lease_reads)
         self.links.tick()
         self.leadership.tick()
         self.availability.tick()
@@ -684,6 +693,7 @@ class Node:
 
     def _on_users(self) -> None:
         """Called when the users have changed."""
+        self._lease_switch.follow(self.authenticator.copy.lease_reads)
         for client in list(self.service.clients.values()):
             client.on_users_changed()
         self.events.subscriptions.on_users_changed()

@@ -9,8 +9,8 @@ an Understandable Consensus Algorithm", extended version) with, from Ongaro's
 dissertation: pre-vote (section 9.6), leader stickiness and check-quorum (4.2.3
 and 6.2), membership changes with learners and joint consensus (chapter 4),
 leadership transfer (3.10), snapshots (chapter 5), reads without log writes
-(6.4), and a leader that writes to its own disk in parallel with its followers
-(10.2.1).
+(6.4) and by a lease (6.4.1), and a leader that writes to its own disk in parallel
+with its followers (10.2.1).
 
 Where to read on:
 
@@ -21,7 +21,7 @@ Where to read on:
 * `leader`: replication and commitment, on top of `progress`, the flow control per
   peer. `follower`: how a follower accepts entries.
 * `quorum` and `confchange`: what a configuration decides, and how it changes.
-* `read_index`: how reads are confirmed. `durability`: what is on disk.
+* `read_index` and `lease`: how reads are confirmed. `durability`: what is on disk.
 * `fast_path`: the steady state, by the same rules but without a `Ready`.
 
 Names of methods: a verb in the imperative makes the replica do something
@@ -31,6 +31,7 @@ happened (`on_persisted`, `on_unreachable`).
 
 from eraft._impl import entry_log as _log
 from eraft.raft.config import Config, Role
+from eraft.raft.lease import Leasing
 from eraft.raft.old_names import RaftGroup
 from eraft.raft.raft_replica import RaftReplica
 from eraft.raft.ready import (
@@ -49,6 +50,7 @@ __all__ = [
     "Config",
     "EntryLog",
     "Fetch",
+    "Leasing",
     "PeerStatus",
     "RaftGroup",
     "RaftReplica",

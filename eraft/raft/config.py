@@ -1,12 +1,13 @@
 """The settings of one replica."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum
 from random import Random
 
 from eraft import limits
 from eraft.errors import ConfChangeRefused, ConfigError
 from eraft.raft.confchange import check
+from eraft.raft.lease import Leasing
 from eraft.types import ConfState
 
 
@@ -38,7 +39,7 @@ class Config:
     `appends_in_flight` of them, or `bytes_in_flight` of entries, are not
     answered. Applied entries are dropped from memory when the log there exceeds
     `tail_bytes`. A leader takes no proposal while more than `uncommitted_bytes`
-    of its log are not committed.
+    of its log are not committed. By default there are no leases, and no clock.
 
     Raises:
         ConfigError: no group can work with these settings.
@@ -55,6 +56,7 @@ class Config:
     bytes_in_flight: int = limits.APPEND_BYTES_IN_FLIGHT
     uncommitted_bytes: int = limits.UNCOMMITTED_BYTES
     tail_bytes: int = limits.LOG_TAIL_BYTES
+    leasing: Leasing = field(default_factory=Leasing)
 
     def __post_init__(self) -> None:
         if self.replica_id < 1:

@@ -5,6 +5,7 @@ cimport eraft._core.wire.raft_message as raft_message
 from eraft._core.log.commit cimport MatchTable
 from eraft._core.log.entry_log cimport EntryLog
 from eraft._core.wire.raft_message cimport Message as CMessage
+from eraft.raft.lease cimport Lease
 from eraft.raft.progress cimport Progress
 from eraft.raft.read_index cimport ReadRounds
 
@@ -14,6 +15,7 @@ cdef class Leadership:
     cdef readonly object term
     cdef readonly int64_t first_index
     cdef readonly ReadRounds reads
+    cdef readonly Lease lease
     cdef readonly dict remote_reads, _peers
     cdef public list snapshots
     cdef public uint64_t transferee
@@ -34,6 +36,7 @@ cdef class Leadership:
     @cython.locals(peer=Progress, last=int64_t, first=int64_t, max_bytes=int64_t)
     cpdef send_appends(self, commit, tuple run, list messages, list fetches)
 
+    cpdef read(self, ticket, int64_t commit)
     cpdef ask_quorum(self, commit, list messages)
 
     @cython.locals(peer=Progress)

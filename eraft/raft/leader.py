@@ -9,6 +9,7 @@ from eraft.errors import ProtocolError, TransferRefused
 from eraft.raft.confchange import describe
 from eraft.raft.config import Config
 from eraft.raft.kinds import APPEND, HEARTBEAT, NOOP, READ_INDEX_REPLY, SNAPSHOT, TIMEOUT_NOW
+from eraft.raft.lease import Lease
 from eraft.raft.progress import LONG_AGO, Progress
 from eraft.raft.quorum import VoteResult, vote_result
 from eraft.raft.read_index import ReadRounds
@@ -44,6 +45,7 @@ class Leadership:
         self.term = term
         self.first_index = log.append(term, NOOP, b"")
         self.reads = ReadRounds(conf)
+        self.lease = Lease(config.leasing, conf)
         self.snapshots: list[int] = []
         """Peers that need a snapshot, not handed out to the host yet."""
         self.transferee = 0
@@ -88,6 +90,7 @@ class Leadership:
             self._match.record(replica_id, peer.match)
         if self.transferee and self.transferee not in conf.voters:
             self.transferee = 0
+        self.lease.reconfigure(conf)
         self.reads.reconfigure(conf)
         return self.on_persisted(own_match)
 
@@ -274,14 +277,20 @@ class Leadership:
             self.reads.quorum = set()
         return asked
 
-    # Reads of followers
+    # Reads
 
-    def on_read_index(self, message: Message, ticket: int) -> None:
+    def read(self, ticket: int, commit: int) -> None:
+        """Confirm a read at once if the lease allows that, otherwise by the next round."""
+        self.reads.add(ticket)
+        if commit >= self.first_index and self.lease.is_valid():
+            self.reads.confirm_all(commit)
+
+    def on_read_index(self, message: Message, ticket: int, commit: int) -> None:
         """Handle a follower's request for a read index; ignore it beyond `READS_OPEN`."""
         open_reads = [m for m in self.remote_reads.values() if m.sender == message.sender]
         if len(open_reads) < READS_OPEN:
             self.remote_reads[ticket] = message
-            self.reads.add(ticket)
+            self.read(ticket, commit)
 
     def ask_quorum(self, commit: int, messages: list[Message]) -> None:
         """Add heartbeats to `messages` that let a new round of reads be confirmed.
@@ -380,6 +389,7 @@ class Leadership:
                 f" {self._log.last_index}"
             )
         if replica_id != self.transferee:
+            self.lease.release()
             self.transferee = replica_id
             self._transfer_ends = self._tick + self._config.election_ticks
             self._timeout_now_sent = False
@@ -389,9 +399,9 @@ class Leadership:
         if self._timeout_now_sent or self._peers[self.transferee].match < last:
             return
         self._timeout_now_sent = True
-        config = self._config
+        gid, sender, released = self._gid, self._replica_id, self.lease.released
         messages.append(
-            Message(TIMEOUT_NOW, config.gid, config.replica_id, self.transferee, self.term)
+            Message(TIMEOUT_NOW, gid, sender, self.transferee, self.term, hint=released)
         )
 
     # Heartbeats
@@ -415,12 +425,13 @@ class Leadership:
         higher commit index: beyond `match` the peer may have other entries.
         """
         gid, sender, term, context = self._gid, self._replica_id, self.term, self.reads.context
+        stamp = 0 if self.transferee else self.lease.stamp(sender)
         for peer in self._peers.values():
             receiver = peer.replica_id
             if not to or receiver in to:
                 known = min(commit, peer.match)
                 heartbeat = raft_message.new_message(
-                    HEARTBEAT, gid, sender, receiver, term, 0, 0, known, context, 0, False, b""
+                    HEARTBEAT, gid, sender, receiver, term, 0, 0, known, context, stamp, False, b""
                 )
                 messages.append(heartbeat)
 
@@ -432,6 +443,8 @@ class Leadership:
         the group is idle. An append that a peer has not answered for long was lost.
         """
         peer = self._on_reply(message)
+        if message.hint:
+            self.lease.on_echo(message.sender, message.hint)
         if peer.probing and peer.match == self._log.last_index:
             peer.on_accepted(peer.match, self._tick)
         elif peer.in_flight and self._tick - peer.waiting_since >= self._config.election_ticks:

@@ -25,8 +25,8 @@ class RaftReplica(ReplicaRules):
     """One replica of one Raft group, without I/O.
 
     The host calls `tick`, `step` and the methods below, and then does what
-    `ready` hands out. The replica never waits, never reads a clock, and takes
-    random numbers only from `Config.random`.
+    `ready` hands out. The replica never waits. It takes random numbers only
+    from `Config.random`, and the time only from `Config.leasing`.
     """
 
     def __init__(

@@ -16,4 +16,5 @@ cdef class ReadRounds:
     cpdef bint is_due(self) except -1
     cpdef bint begin(self, replica_id, commit) except -1
     cpdef on_reply(self, replica_id, context)
+    cpdef confirm_all(self, commit)
     cdef _confirm(self, Py_ssize_t context)

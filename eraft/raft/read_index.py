@@ -86,6 +86,14 @@ class ReadRounds:
             match = self._answered.match
             self.quorum = {member for member in self._members if match(member) >= context}
 
+    def confirm_all(self, commit: int) -> None:
+        """Confirm all reads without a round. Those in progress come first, to keep the order."""
+        self._confirm(self.context)
+        self.quorum.clear()  # those that have answered need not be one
+        for ticket in self._collecting:
+            self.confirmed.append((ticket, commit))
+        self._collecting, self._at_once = [], False
+
     def reconfigure(self, conf: ConfState) -> None:
         """Count the voters of `conf` from now on. Replies to the current rounds stay valid.
 

@@ -30,6 +30,7 @@ class Reason(Enum):
 
     HAS_VOTED = "it has voted for another replica in this term"
     HEARS_LEADER = "it hears from a leader"
+    PROMISED = "a leader may still have a lease"
     LOG_BEHIND = "the other log lacks entries"
     OLD_TERM = "there is a newer term"
     ENTRY_MISSING = "it lacks the entry before"
@@ -45,6 +46,6 @@ class Refusal:
     """Who wanted it, 0 for EARLIER_TERM."""
     why: Reason
     term: int
-    """The term of the entry, or of the message for HAS_VOTED, HEARS_LEADER and OLD_TERM."""
+    """The term of the entry, or of the message if the reason is about no entry."""
     index: int = 0
     """The entry that this is about, 0 for none: the last one of the peer's log for LOG_BEHIND."""

@@ -31,6 +31,7 @@ from eraft.raft.kinds import (
     VOTE_REPLY,
 )
 from eraft.raft.leader import Leadership
+from eraft.raft.lease import NO_STAMP
 from eraft.raft.quorum import VoteResult, VoteTally, commit_index
 from eraft.raft.ready import SnapshotOffer
 from eraft.raft.reasons import Cause, Reason
@@ -108,6 +109,8 @@ class ReplicaRules(ReplicaState):
         elif kind == HEARTBEAT:
             self._follow_sender(message)
             self._on_heartbeat(message)
+        elif kind in (PRE_VOTE, VOTE) and self._promise.holds(message.term - 1, message.hint):
+            self._refuse(sender, Reason.PROMISED, message.term)
         elif kind == VOTE:
             self._on_vote(message)
         elif kind == PRE_VOTE:
@@ -117,7 +120,7 @@ class ReplicaRules(ReplicaState):
         elif kind == READ_INDEX:
             if leadership is not None:
                 self._ticket += 1
-                leadership.on_read_index(message, self._ticket)
+                leadership.on_read_index(message, self._ticket, self.commit)
             else:
                 self._reply(message, reject=True)
         elif kind == READ_INDEX_REPLY:
@@ -128,8 +131,7 @@ class ReplicaRules(ReplicaState):
             self._on_snapshot(message)
         elif kind == TIMEOUT_NOW:
             self._follow_sender(message)
-            if self.role is FOLLOWER and self._can_campaign():
-                self._become_candidate(Cause.TAKES_OVER, transfer=True)
+            self._on_timeout_now(message)
         else:
             raise ProtocolError(f"replica {sender} of group {self.gid} sent unknown kind {kind}")
 
@@ -229,12 +231,20 @@ class ReplicaRules(ReplicaState):
         its log is behind, from disturbing the others with a new term
         (dissertation, section 9.6).
         """
-        if self.role is LEADER or not self._can_campaign():
+        if self.role is LEADER or not self._can_campaign() or self._promise.holds():
             return
         self._votes = VoteTally(self.conf)
         self._become(PRE_CANDIDATE, 0, Cause.PRE_VOTE)
         self._request_votes(PRE_VOTE, self.term + 1, self._messages)
         self._count_vote(self.replica_id, True)
+
+    def _on_timeout_now(self, message: Message) -> None:
+        """Take over from the leader, unless it has got a promise since it asked for that."""
+        released = message.hint or NO_STAMP
+        if self._promise.holds(self.term, released):
+            self._refuse(message.sender, Reason.PROMISED, message.term)
+        elif self.role is FOLLOWER and self._can_campaign():
+            self._become_candidate(Cause.TAKES_OVER, released)
 
     def _can_campaign(self) -> bool:
         """Whether this replica is a voter without a committed, unapplied configuration change.
@@ -249,21 +259,21 @@ class ReplicaRules(ReplicaState):
         kind = self.log.kind
         return all(kind(i) != CONF_CHANGE for i in range(self.applied + 1, self.commit + 1))
 
-    def _become_candidate(self, why: Cause = Cause.VOTE, transfer: bool = False) -> None:
+    def _become_candidate(self, why: Cause = Cause.VOTE, released: int = 0) -> None:
         """Start an election (paper, section 5.2).
 
         The requests for votes wait until this replica's own vote and log are
         durable. Otherwise it could crash, come back with a shorter log,
-        campaign in the same term again and win by the old answers. `transfer`:
-        its leader asked for the election, so voters answer although they hear
-        from that leader.
+        campaign in the same term again and win by the old answers. With
+        `released` its leader asked for the election, so voters answer although
+        they hear from that leader, and have made promises up to that stamp.
         """
         self.term += 1
         self.vote = self.replica_id
         self._votes = VoteTally(self.conf)
         self._draw_timeout()
         self._become(CANDIDATE, 0, why)
-        self._request_votes(VOTE, self.term, self._persisted_messages, transfer)
+        self._request_votes(VOTE, self.term, self._persisted_messages, released)
 
     def _become_leader(self) -> None:
         self._votes = None
@@ -276,7 +286,7 @@ class ReplicaRules(ReplicaState):
         self._become(LEADER, self.replica_id, Cause.WON)
 
     def _request_votes(
-        self, kind: int, term: int, messages: list[Message], transfer: bool = False
+        self, kind: int, term: int, messages: list[Message], released: int = 0
     ) -> None:
         log, conf = self.log, self.conf
         messages += [
@@ -288,7 +298,7 @@ class ReplicaRules(ReplicaState):
                 term=term,
                 index=log.last_index,
                 log_term=log.last_term,
-                hint=int(transfer),
+                hint=released,
             )
             for peer_id in self._peer_ids
             if conf.votes(peer_id)
@@ -408,7 +418,9 @@ class ReplicaRules(ReplicaState):
                 f" {self.log.last_index}"
             )
         self._commit_to(message.commit)
-        self._acknowledge(message, 0, durable=False)
+        reply = self._acknowledge(message, 0, durable=False)
+        if message.hint:
+            reply.hint = self._promise.renew(self.term, message.hint)
 
     def _on_read_index_reply(self, message: Message) -> None:
         if message.reject:

@@ -7,6 +7,7 @@ from eraft.raft.config import Config, Role
 from eraft.raft.durability import Durability
 from eraft.raft.kinds import COMMANDS, CONF_CHANGE, REPLY_TO
 from eraft.raft.leader import Leadership
+from eraft.raft.lease import Promise
 from eraft.raft.quorum import VoteTally
 from eraft.raft.read_index import FollowerReads
 from eraft.raft.ready import RoleChange, SnapshotOffer, Status
@@ -95,6 +96,7 @@ class ReplicaState:
         """Former members, which are refused even if the host still names them to `listen_to`.
         Those that it no longer names are forgotten."""
         self._votes: VoteTally | None = None
+        self._promise = Promise(config.leasing)
         self._timeout = 0
         self._draw_timeout()
         # The contents of the next Ready; `_dirty` says that there may be some.
@@ -124,6 +126,11 @@ class ReplicaState:
     def transferee(self) -> int:
         """The replica to which leadership is being transferred, 0 for none."""
         return self._leadership.transferee if self._leadership is not None else 0
+
+    @property
+    def has_lease(self) -> bool:
+        """Whether this replica leads, and knows at this moment that no other one does."""
+        return self._leadership is not None and self._leadership.lease.is_valid()
 
     def status(self) -> Status:
         """Return the replica's status, and as leader that of its peers."""
@@ -194,7 +201,7 @@ class ReplicaState:
             raise NotLeader(f"group {self.gid}: replica {self.replica_id} knows no leader")
         self._ticket += 1
         if leadership is not None:
-            leadership.reads.add(self._ticket)
+            leadership.read(self._ticket, self.commit)
         else:
             self._dirty = True
             self._follower_reads.collecting.append(self._ticket)

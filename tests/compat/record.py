@@ -45,6 +45,7 @@ from eraft.metaserver.operations import (
     Replicas,
     Reserve,
     Resume,
+    SetLeaseReads,
     SetNotifications,
     SetRedeliver,
     Settle,
@@ -169,6 +170,7 @@ def standalone_mode(table: Callable[[], ConfigTable]) -> Iterator[Operation]:
     assert table().mode == "standalone"
     yield from (SetNotifications("AKE"), Join(3, (1,)), Rebalance(), Leave(1), SetNotifications(""))
     yield from map(SetRedeliver, Redeliver)
+    yield from map(SetLeaseReads, (True, False))
 
 
 def metaservers() -> list[Entry]:

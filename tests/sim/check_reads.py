@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
+from eraft.node.node import Node
 from eraft.node.replica.read_request import Read
 from eraft.node.replica.replica import Replica
 from eraft.raft.kinds import APPEND, APPEND_REPLY, HEARTBEAT, HEARTBEAT_REPLY
@@ -14,13 +16,25 @@ if TYPE_CHECKING:
     from tests.sim.checks import Checks
 
 
+def check_leases(nodes: Mapping[int, Node], node_id: int, leader: Replica) -> None:
+    """Check that no leader of an earlier term has a lease, now that a replica is elected."""
+    for other_id, node in nodes.items():
+        other = node.replicas.get(leader.gid)
+        if other is not None and other.raft.term < leader.raft.term and other.raft.has_lease:
+            raise Violation(
+                f"lease: node {node_id} leads group {leader.gid} in term {leader.raft.term}, but"
+                f" node {other_id} has a lease of term {other.raft.term}"
+            )
+
+
 class ReadChecks:
     """A read sees everything that was committed when it was requested.
 
     The checks take the commit index from the first replica that has it. They also check how a
     leader confirms a read index: a majority has answered the leader in its term and after the
     request, so no other leader was elected before. Without this second check a stale read would
-    show only by luck, if another leader committed a write at that moment.
+    show only by luck, if another leader committed a write at that moment. On a node that has
+    had leases, `check_leases` takes its place.
     """
 
     def __init__(self, checks: Checks) -> None:
@@ -69,7 +83,7 @@ class ReadChecks:
                     f"read position: node {node_id} may read group {replica.gid} as of"
                     f" {index}, but {commit} was committed at the request"
                 )
-            if as_leader:
+            if as_leader and not replica.host.leasing.was_enabled:
                 self._confirmed(node_id, replica, moment)
             on_read_index(ticket, index)
 

@@ -37,7 +37,7 @@ from tests.sim.check_elections import ElectionChecks
 from tests.sim.check_flow import FlowChecks
 from tests.sim.check_members import MemberChecks
 from tests.sim.check_moves import MoveChecks
-from tests.sim.check_reads import ReadChecks
+from tests.sim.check_reads import ReadChecks, check_leases
 from tests.sim.check_requests import RequestChecks
 from tests.sim.check_state import (
     NOTHING,
@@ -584,6 +584,7 @@ class Checks:
                 f" vote, but durable is {durable}"
             )
         self._elections.leads(node_id, replica, self.confs(node_id, replica))
+        check_leases(self._world.nodes, node_id, replica)
         index = group.commit
         while index in group.committed and group.committed[index][1] >= raft.term:
             index -= 1

@@ -22,6 +22,7 @@ from tests.sim.clients import SimulatedClient
 from tests.sim.cluster_clients import Client
 from tests.sim.conditions import Conditions, conditions_of
 from tests.sim.faults import Nemesis
+from tests.sim.lease_faults import LeaseFaults, enable_leases
 from tests.sim.opening import ALL, histories_of, opened, reopened
 from tests.sim.operator import Operator
 from tests.sim.pipelining_clients import PipeliningClients
@@ -56,6 +57,8 @@ SLOW_READS_EVERY = 5
 """In one seed in so many the rows are not in the page cache, and have to be prefetched."""
 SLOW_DISKS_EVERY = 7
 """In one seed in so many nodes measure their disks, and these are slow now and then."""
+LEASES_EVERY = 13
+"""In one seed in so many leaders read by their leases, and faults aim at those."""
 READ_US = (100, 30_000)
 REPLACE_TICKS = 1200
 KEYS_LOADED = 2
@@ -120,6 +123,9 @@ class Simulation:
         self._choose_ways(conditions)
         start = replace(conditions, drop=0.0, duplicate=0.0, late=0.0, spike_chance=0.0)
         self.world = self._open(start)
+        has_leases = seed % LEASES_EVERY == LEASES_EVERY - 1
+        if has_leases:
+            enable_leases(self.world)
         if seed % SLOW_READS_EVERY == 4:
             conditions.read_us = READ_US
         conditions.measures_disks = seed % SLOW_DISKS_EVERY == 0
@@ -133,6 +139,9 @@ class Simulation:
             for number in range(1, profile.clients + 1)
         ]
         self.nemesis = Nemesis(self.world, self.rng)
+        if has_leases:
+            faults = LeaseFaults(self.world, self.nemesis, PortableRandom(seed + (1 << 43)))
+            self.nemesis.kinds += faults.kinds * (1 + len(self.nemesis.kinds) // 8)
         self.histories.early_us = FAST_US if conditions.drift else EARLY_US
         self.histories.late_us = LATE_US
         jumps = self.nemesis.jump_clock in self.nemesis.kinds

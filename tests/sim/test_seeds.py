@@ -20,6 +20,7 @@ from eraft.storage.memory_store import MemoryStore
 from tests.sim.attempts import Mode
 from tests.sim.moving import simulate_moves
 from tests.sim.run import (
+    LEASES_EVERY,
     OPENS_EVERY,
     OPERATIONS_LEAST,
     SLOW_DISKS_EVERY,
@@ -86,6 +87,11 @@ def test_clients_wait_for_room_in_entries(seed: int, monkeypatch: pytest.MonkeyP
     """An entry is full after one command, so clients and their pipelines wait in line."""
     monkeypatch.setattr(limits, "ENTRY_TARGET_BYTES", 1)
     simulate(seed)
+
+
+@pytest.mark.parametrize("mode", [Mode(), Mode(moves=True, types=True, standalone=True)])
+def test_lease_reads(mode: Mode) -> None:
+    mode.simulation(LEASES_EVERY - 1).run()
 
 
 def test_slow_disks() -> None:

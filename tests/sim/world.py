@@ -179,6 +179,7 @@ class World(Timeline):
             rng,
             100 + node_id,
             *self.clocks(node_id),
+            lambda: self.clocks(node_id)[1],
             self.state_machine,
         )
         for replica in node.replicas.values():

@@ -204,6 +204,8 @@ def _restore_accounts(
         through_elections(lambda: sender.call("CONFIG", "SET", "notify-keyspace-events", flags))
     if (pops := accounts.redeliver) is not Redeliver.BLOCKING:
         through_elections(lambda: sender.call("CONFIG", "SET", "redeliver", pops.value))
+    if accounts.lease_reads:
+        through_elections(lambda: sender.call("CONFIG", "SET", "lease-reads", "yes"))
     # The password of `default` comes last: the operator may need it for a rerun.
     for name, user in sorted(accounts.users.items(), key=lambda it: it[0] == DEFAULT):
         _change_users(operator, "SETUSER", name.encode("latin-1"), *_rules(user))

@@ -10,11 +10,11 @@ from eraft import features, limits
 from eraft._impl import resp
 from eraft.databases import DATABASES
 from eraft.metaserver.operation_kinds import AccountsChange
-from eraft.metaserver.operations import SetNotifications, SetRedeliver
+from eraft.metaserver.operations import SetLeaseReads, SetNotifications, SetRedeliver
 from eraft.metaserver.users import Redeliver
 from eraft.node.commands import accounts_change
 from eraft.node.commands.context import Args, Later, ServerContext
-from eraft.node.commands.settings import NOTIFICATIONS, REDELIVER
+from eraft.node.commands.settings import LEASE_READS, NOTIFICATIONS, REDELIVER
 from eraft.node.session.session import Session
 from eraft.shardkv.command_table.specs import CommandGroup
 from eraft.shardkv.errors import SYNTAX_ERROR
@@ -48,6 +48,12 @@ _SHARED: Final = {
         lambda value: SetRedeliver(Redeliver(value)),
         features.TICKETS,
         b"redeliveries",
+    ),
+    LEASE_READS: _Shared(
+        lambda context: "yes" if context.authenticator.copy.lease_reads else "no",
+        lambda value: SetLeaseReads(value == "yes"),
+        features.LEASES,
+        b"lease reads",
     ),
 }
 
@@ -85,8 +91,8 @@ def _config_get(context: ServerContext, session: Session, args: Args) -> Any:
     tips="request_policy:all_nodes response_policy:all_succeeded",
     differs="changes `timeout`, `maxclients`, `loglevel`, `slowlog-log-slower-than` and"
     " `slowlog-max-len`."
-    " [`notify-keyspace-events`](notifications.md) and [`redeliver`](jobs.md) count for all nodes,"
-    " and last."
+    " [`notify-keyspace-events`](notifications.md), [`redeliver`](jobs.md) and"
+    " [`lease-reads`](operations.md#lease-reads) count for all nodes, and last."
     " Other settings that tools set are taken without effect. A value that would promise what eraft"
     " does not do is refused with the reason",
 )

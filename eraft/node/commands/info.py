@@ -260,6 +260,8 @@ def _eraft(context: ServerContext, _session: Session) -> Fields:
         "groups": len(router.groups),
         "groups_led": len(led),
         "gids_led": ",".join(map(str, led)),
+        "lease_reads": int(context.authenticator.copy.lease_reads),
+        "groups_leased": sum(router.groups[gid].raft.has_lease for gid in led),
         "buckets_led": sum(router.table.bucket_count(gid) for gid in led),
         "client_memory_bytes": context.memory.held_bytes,
         "last_freeze_ms": context.moved[-1]["frozen_ms"] if context.moved else 0,

@@ -32,6 +32,7 @@ from eraft.node.turn import Turn
 from eraft.types import split_address
 
 NOTIFICATIONS: Final = b"notify-keyspace-events"
+LEASE_READS: Final = b"lease-reads"
 REDELIVER: Final = b"redeliver"
 """The settings of the whole cluster. The metaserver keeps them, so `Settings` only checks them."""
 
@@ -140,6 +141,7 @@ def _own(options: NodeOptions, client_address: str) -> dict[bytes, _Setting]:
         b"latency-monitor-threshold": _Setting(
             b"0", number(), b"there are no latency events: see SLOWLOG and LATENCY HISTOGRAM"
         ),
+        LEASE_READS: _Setting(b"", yes_or_no),
         b"loglevel": _Setting(b"notice", one_of(*_LOG_LEVELS)),
         b"maxmemory": _Setting(b"0", _size, _NO_EVICTION),
         b"maxmemory-policy": _Setting(b"noeviction", bytes.lower, _NO_EVICTION),

@@ -237,6 +237,7 @@ def _groups(node: Node) -> Iterator[_Family]:
 
     yield each("leads", "Whether this node leads the group.", lambda it: it.leading)
     yield each("has_leader", "Whether this node knows the leader.", lambda it: bool(it.leader_node))
+    yield each("has_lease", "Whether this node leads it by a lease.", lambda it: it.raft.has_lease)
     yield each("commit_index", "Last committed entry.", lambda it: it.raft.commit)
     yield each("applied_index", "Last applied entry.", lambda it: it.applied)
     yield each(

@@ -27,6 +27,7 @@ cdef class Replica:
     cdef public Applying applying
 
     cpdef advance(self)
+    cdef _take_reads(self)
     cdef _report_applied(self)
     cdef bint _has_next_entry(self) except -1
     cdef bint _lingers(self, proposing) except -1

@@ -293,9 +293,7 @@ class Replica:
         """Schedule the core's pending output: a whole turn, or only its second half."""
         raft = self.raft
         if self.led:
-            for ticket, index in raft.take_reads():
-                self.reads.on_read_index(ticket, index)
-                self.turn.apply_later(self)
+            self._take_reads()
         if not fast_path.is_quiet(raft):
             self.turn.touch(self)
         elif not raft.has_committed():
@@ -306,6 +304,12 @@ class Replica:
         elif not raft.applies_soon:
             raft.applies_soon = True
             self.turn.linger(self, self.turn.now_s + limits.APPLY_DELAY_S)
+
+    def _take_reads(self) -> None:
+        """Schedule the reads that the core has confirmed as leader; that needs no Ready."""
+        for ticket, index in self.raft.take_reads():
+            self.reads.on_read_index(ticket, index)
+            self.turn.apply_later(self)
 
     def drain(self) -> None:
         """Propose the batched commands, and queue the core's log items and messages."""
@@ -321,6 +325,7 @@ class Replica:
         if self.reads.collecting:
             self.reads.ask(self.led)
         if self.led:
+            self._take_reads()
             self.replicate(journal)
         if raft.has_ready():
             self.process_ready()
@@ -566,4 +571,5 @@ def _raft_config(host: ReplicaHost, state: GroupState) -> Config:
         appends_in_flight=limits.APPENDS_IN_FLIGHT,
         tail_bytes=host.options.log_tail_bytes,
         random=Random(host.random.getrandbits(64)),
+        leasing=host.leasing,
     )

@@ -15,7 +15,7 @@ from eraft.node.options import NodeOptions
 from eraft.node.peers.known import Peers
 from eraft.node.peers.outbox import Outbox
 from eraft.node.turn import Turn
-from eraft.raft import SnapshotOffer
+from eraft.raft import Leasing, SnapshotOffer
 from eraft.shardkv.write_ranks import Rank
 from eraft.storage.state_machine import StateMachineFactory
 from eraft.types import GroupState
@@ -28,6 +28,7 @@ class ReplicaHost(Protocol):
     options: NodeOptions
     random: Random
     turn: Turn
+    leasing: Leasing
     peers: Peers
     outbox: Outbox
     journal: Journal

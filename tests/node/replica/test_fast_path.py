@@ -68,6 +68,7 @@ class Driven:
             pid=1,
             wall_ms=1_700_000_000_000,
             now_s=1000.0,
+            clock_s=lambda: 1000.0,
         )
         members = [ReplicaAddress(20 + it, it, f"{it:032x}") for it in (OWN, *PEERS)]
         self.node.placement.join(JOINING, members[0], tuple(members))

@@ -1,0 +1,110 @@
+"""Leader leases: reads without a round of messages (dissertation, section 6.4.1).
+
+A leader puts a stamp into its heartbeats: the time of their sending, by its own clock. A replica
+that echoes a stamp promises to vote for nobody, not even for itself, for `limits.LEASE_PROMISE_S`
+by its own clock. Every election needs a member of every quorum. So once a quorum has echoed a
+stamp, there is no other leader until `limits.LEASE_S` after that stamp. The difference of the two
+lengths is the margin for clock drift.
+
+Only promises count, never ticks, election timeouts or what a peer is expected to have enabled.
+
+A leadership transfer releases the promises up to the last stamp. TIMEOUT_NOW and the requests for
+votes carry that stamp. They may arrive long after the transfer was given up, and then later
+promises still hold.
+"""
+
+from collections.abc import Callable
+
+from eraft import limits
+from eraft._impl import commit
+from eraft.types import ConfState
+
+NO_STAMP = 1
+"""Earlier than every stamp, but not 0, which marks a request for votes as no transfer."""
+
+
+class Leasing:
+    """A host's clock for leases, and whether its replicas use them. Hosts need not agree.
+
+    clock_s: returns the present time, and never a cached one. The clock has to run while the
+    process is paused and while the machine sleeps.
+    enabled: whether replicas ask for promises, make them, and read by a lease.
+    was_enabled: whether that may ever have been so. The host makes this durable before it sets
+    `enabled`, as promises are not logged.
+    """
+
+    def __init__(self, clock_s: Callable[[], float] = float, was_enabled: bool = False) -> None:
+        self.clock_s = clock_s
+        self.was_enabled = was_enabled
+        self.enabled = False
+
+
+class Lease:
+    """The lease of one leadership. Stamps are in microseconds."""
+
+    def __init__(self, leasing: Leasing, conf: ConfState) -> None:
+        self.released = NO_STAMP
+        """The last stamp whose promises a transfer has released."""
+        self._leasing = leasing
+        self._sent = NO_STAMP
+        self.reconfigure(conf)
+
+    def reconfigure(self, conf: ConfState) -> None:
+        """End the lease: the quorum that gave it need not overlap with those of the next change."""
+        self._echoed = commit.MatchTable(conf.voters, conf.outgoing)
+
+    def stamp(self, replica_id: int) -> int:
+        """Return the stamp for heartbeats that are sent now, 0 for none.
+
+        The leader, `replica_id`, counts at once: it steps down before it votes.
+        """
+        if not self._leasing.enabled:
+            return 0
+        self._sent = int(self._leasing.clock_s() * 1e6)
+        self._echoed.record(replica_id, self._sent)
+        return self._sent
+
+    def on_echo(self, replica_id: int, stamp: int) -> None:
+        """Called when a replica has answered a heartbeat of this leadership with a promise."""
+        if stamp <= self._sent:
+            self._echoed.record(replica_id, stamp)
+
+    def release(self) -> None:
+        """End the lease. The promises so far give no new one, however late they arrive."""
+        self.released = self._sent
+
+    def is_valid(self) -> bool:
+        """Return whether no other replica can have been elected up to now."""
+        if not self._leasing.enabled:
+            return False
+        won = self._echoed.committed()
+        return won > self.released and self._leasing.clock_s() < won / 1e6 + limits.LEASE_S
+
+
+class Promise:
+    """A replica's promise to vote for nobody."""
+
+    def __init__(self, leasing: Leasing) -> None:
+        self._leasing = leasing
+        self._newest = (0, 0)
+        """The term and the stamp of the newest heartbeat that was echoed."""
+        self._until_s = 0.0
+        self._forgotten_until_s = self._end_s() if leasing.was_enabled else 0.0
+        """The end of any promise from before the start. Its stamp is lost, so none releases it."""
+
+    def _end_s(self) -> float:
+        return self._leasing.clock_s() + limits.LEASE_PROMISE_S
+
+    def renew(self, term: int, stamp: int) -> int:
+        """Promise from now on, if the host allows that. Return the stamp to echo, 0 for none."""
+        if not self._leasing.enabled:
+            return 0
+        self._newest = max(self._newest, (term, stamp))
+        self._until_s = self._end_s()
+        return stamp
+
+    def holds(self, term: int = 0, released: int = 0) -> bool:
+        """Return whether it holds, although the leader of `term` has released up to a stamp."""
+        now_s = self._leasing.clock_s()
+        is_released = released != 0 and self._newest <= (term, released)
+        return now_s < self._forgotten_until_s or (now_s < self._until_s and not is_released)
