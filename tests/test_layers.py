@@ -26,6 +26,7 @@ LAYERS: tuple[tuple[str, ...], ...] = (
     ("node.inbound",),
     ("node.node",),
     ("node.ticking",),
+    ("node.lease_switch",),
     ("node.leading",),
     ("node.placement",),
     ("node.group_recovery",),

@@ -43,10 +43,10 @@ class Lease:
     """The lease of one leadership. Stamps are in microseconds."""
 
     def __init__(self, leasing: Leasing, conf: ConfState) -> None:
-        self.released = NO_STAMP
+        self.released = 0
         """The last stamp whose promises a transfer has released."""
         self._leasing = leasing
-        self._sent = NO_STAMP
+        self._sent = 0
         self.reconfigure(conf)
 
     def reconfigure(self, conf: ConfState) -> None:
