@@ -136,11 +136,9 @@ def test_a_node_promises_nothing_until_its_next_start_would_know() -> None:
     world.conditions.flush_us = (3_000_000, 3_000_000)
     leader = world.leader(GID)
     assert ask(world, leader, "CONFIG SET lease-reads yes") == OK
+    world.tick(limits.ELECTION_TICKS)
+    assert not has_lease(world, leader), "no store is flushed yet"
     world.until(lambda: has_lease(world, leader))
-    for other in world.others(leader):
-        world.crash(other)
-        world.start(other)
-    assert any(world.nodes[other].leasing.was_enabled for other in world.others(leader))
 
 
 def test_a_transfer_does_not_wait_for_promises() -> None:
