@@ -60,9 +60,11 @@ def runs_on_cursor(spec: CommandSpec) -> bool:
     """
     if spec.kind not in (Kind.READ, Kind.WRITE) or spec.key_patterns is not None:
         return False
+    if spec.name == b"DUMP" or spec.name.endswith(b"STORE"):  # also RESTORE
+        return False
     if spec.group in ("string", "bitmap", "generic"):
-        return spec.first_key == spec.last_key == 1 and spec.name not in (b"DUMP", b"RESTORE")
-    return spec.on_collections and not any("OW" in use for use in spec.key_uses)
+        return spec.first_key == spec.last_key == 1
+    return spec.on_collections
 
 
 cursor_view.declare(

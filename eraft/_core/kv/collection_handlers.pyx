@@ -22,7 +22,7 @@ from eraft._core.wire.resp_h cimport (
 
 from eraft import limits
 from eraft._core.kv.key_cursor import SlowPath
-from eraft._core.wire.reply import NO_ARRAY, OK, NamedPairs
+from eraft._core.wire.reply import OK, NamedPairs
 
 cdef extern from "Python.h":
     double PyOS_string_to_double(const char *text, char **end, void *overflow) except? -1

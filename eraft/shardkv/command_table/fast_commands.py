@@ -1,15 +1,14 @@
 """The fast-path commands, which the parser admits by itself, derived from their declarations.
 
-They need no more checks than the kinds of their arguments. A read has a reply shape, by which
-compiled code makes the reply from the row or calls a handler. A write must not cost more than its
-own size and, if it copies the old value, that of its one key: otherwise the leader has to estimate
-its cost.
+They need no more checks than the kinds of their arguments. A read needs a reply shape, by which
+compiled code makes the reply from the row. A write must not cost more than its own size and, if it
+copies the old value, that of its one key: otherwise the leader has to estimate its cost.
 """
 
 from functools import cache
 
 from eraft._impl import resp
-from eraft.fast_syntax import FastOption, FastSyntax, ReplyShape
+from eraft.fast_syntax import FastOption, FastSyntax
 from eraft.shardkv.command_table.grammar import Option
 from eraft.shardkv.command_table.specs import CommandSpec, Kind, in_order
 from eraft.types import PROTOCOL
@@ -27,12 +26,6 @@ def has_short_reply(spec: CommandSpec, args: list[bytes]) -> bool:
     return writes and spec.elements is None and not (_returns(spec) and spec.copies_value(args))
 
 
-def _shape(spec: CommandSpec) -> int:
-    """Return the reply shape of a read; 0 for a write, or for a read of further keys."""
-    is_call = spec.kind is Kind.READ and spec.last_key == 1 and spec.key_patterns is None
-    return spec.shape or (ReplyShape.CALL if is_call else 0)
-
-
 def _returns(spec: CommandSpec) -> bool:
     return "access" in spec.key_uses[0]
 
@@ -47,7 +40,7 @@ def _is_fast(spec: CommandSpec) -> bool:
     if spec.check is not None and not spec.skippable_check:
         return False
     if spec.kind is Kind.READ:
-        return _shape(spec) != 0
+        return spec.shape is not None
     if spec.copies and spec.last_key != 1:  # the parser looks at the size of the first key only
         return False
     if spec.elements is not None and (  # it reserves room for one element
@@ -68,7 +61,7 @@ def _syntax(spec: CommandSpec) -> FastSyntax:
             for option in syntax.options.values()
             if len(option.values) <= 1 and all(value.code for value in option.values)
         ),
-        _shape(spec),
+        spec.shape or 0,
         spec.copies is True,
         _returns(spec),
     )
