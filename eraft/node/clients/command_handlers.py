@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Final, Literal, TypeAlias
+from typing import Any, Final, Literal
 
 from eraft import limits
 from eraft._impl import connection_input, resp
@@ -29,6 +29,7 @@ from eraft.node.clients.authorization import authorize
 from eraft.node.clients.blocking import blocked_command
 from eraft.node.clients.client_states import DONE, METASERVER_ASKED
 from eraft.node.clients.cluster import key_commands, keyspace_scans, script_commands
+from eraft.node.clients.cluster.script_commands import Handler
 from eraft.node.clients.connection import Connection, Held
 from eraft.node.clients.service import Service
 from eraft.node.clients.standalone import relayed_commands
@@ -45,8 +46,6 @@ from eraft.shardkv.command_table.specs import CommandSpec, Kind
 from eraft.shardkv.errors import error, is_limit_error
 from eraft.shardkv.tickets.returns import PLAIN_POPS
 from eraft.shardkv.waits import BLOCKING_COMMANDS
-
-Handler: TypeAlias = Callable[[Connection, CommandSpec, list[bytes], float], None]
 
 _VALIDATED_BY_HANDLER: Final = (Kind.LOCAL, Kind.SCRIPT, Kind.ONCE, Kind.PUBLISH, Kind.SUBSCRIBE)
 _NEED_NEWEST_USERS = frozenset(
@@ -298,6 +297,7 @@ _STANDALONE: Final[tuple[dict[bytes, Handler], dict[Kind, Handler]]] = (
 _CALLBACKS: Final = connection_input.Callbacks(
     on_command=partial(
         script_commands.admit_or,
+        relayed_commands.run_script,
         partial(publish_commands.admit_or, partial(blocked_command.admit_or, _on_command)),
     ),
     on_oversized=_on_oversized,

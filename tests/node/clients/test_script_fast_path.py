@@ -8,6 +8,7 @@ import pytest
 
 from eraft import limits
 from eraft._impl import hashing
+from eraft.databases import MODES
 from eraft.node.clients.cluster import script_commands
 from eraft.shardkv.command_table.specs import COMMANDS, Kind
 from eraft.types import PROTOCOL
@@ -52,9 +53,9 @@ def commands(random: Random) -> list[str | bytes]:
     ]
 
 
-def conversation(fast: bool) -> list[bytes]:
+def conversation(mode: str, fast: bool) -> list[bytes]:
     """Return the replies to pipelines that are the same each time, and the node's statistics."""
-    world, random = opened(2), Random(1)
+    world, random = opened(2, mode=mode), Random(1)
     client = world.connect(world.leader(world.table.owners()[hashing.bucket_of(b"a")]))
     client.ask(
         *(f"ACL SETUSER {user} on >p {rules}" for user, rules in USERS.items()),
@@ -71,11 +72,15 @@ def conversation(fast: bool) -> list[bytes]:
 
 
 @pytest.mark.slow
-def test_the_fast_path_answers_like_the_dispatch(monkeypatch: pytest.MonkeyPatch) -> None:
-    fast = conversation(fast=True)
-    assert all(it in fast[-1] for it in (b":5\r\n", b"-MOVED", b"-NOSCRIPT", b"-NOPERM"))
+@pytest.mark.parametrize("mode", MODES)
+def test_the_fast_path_answers_like_the_dispatch(
+    mode: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    fast = conversation(mode, fast=True)
+    assert all(it in fast[-1] for it in (b":5\r\n", b"-NOSCRIPT", b"-NOPERM"))
+    assert (b"-MOVED" in fast[-1]) == (mode == "cluster")
     monkeypatch.setattr(script_commands, "COMMANDS", {})  # so that it finds none
-    assert conversation(fast=False) == fast
+    assert conversation(mode, fast=False) == fast
 
 
 def test_only_a_known_script_with_keys_takes_the_fast_path(client: Conversation) -> None:

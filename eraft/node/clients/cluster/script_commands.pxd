@@ -30,7 +30,7 @@ cdef class ScriptReply:
     cdef bytes _reply
 
 
-cpdef admit_or(dispatch, Connection connection, list args)
+cpdef admit_or(relay, dispatch, Connection connection, list args)
 cpdef find_ready(Connection connection, list args)
 cdef bint _allows_only_key(Connection connection, spec, list args) except -1
 

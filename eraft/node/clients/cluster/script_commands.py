@@ -28,6 +28,7 @@ from eraft.shardkv.errors import CommandError
 from eraft.shardkv.write_set import WriteSet
 
 Dispatch: TypeAlias = Callable[[Connection, list[bytes]], None]
+Handler: TypeAlias = Callable[[Connection, CommandSpec, list[bytes], float], None]
 
 BRING_SCRIPTS: Final = frozenset((b"EVAL", b"EVAL_RO"))
 """The commands that have the text of their script."""
@@ -36,26 +37,29 @@ _SCRIPT: Final = Kind.SCRIPT
 _KEYS_AT: Final = 3
 
 
-def admit_or(dispatch: Dispatch, connection: Connection, args: list[bytes]) -> None:
-    """Admit a script on the fast path, or pass the command to the dispatch of the slow path."""
+def admit_or(relay: Handler, dispatch: Dispatch, connection: Connection, args: list[bytes]) -> None:
+    """Admit a script on the fast path, or pass the command to the dispatch of the slow path.
+
+    `relay` is the handler of scripts in standalone mode.
+    """
     spec = find_ready(connection, args)
     if spec is None:
         dispatch(connection, args)
         return
     connection.count_fast_call(spec.name, limits.REQUEST_WORK_BYTES)
     try:
-        execute(connection, spec, args, connection.turn.now_s)
+        (relay if connection.parser.tag else execute)(connection, spec, args, connection.turn.now_s)
     except CommandError as refusal:
         connection.reply(refusal.reply)
 
 
 def find_ready(connection: Connection, args: list[bytes]) -> CommandSpec | None:
-    """Return the declaration of a script command that dispatch would pass straight to `execute`.
+    """Return the declaration of a script command that dispatch would pass straight to its handler.
 
     None if it may have to refuse, queue or hold the command: a script without keys runs at once,
     and a new one is compiled at once.
     """
-    if len(args) <= _KEYS_AT or connection.parser.tag:
+    if len(args) <= _KEYS_AT:
         return None
     spec = COMMANDS.get(args[0]) or COMMANDS.get(args[0].upper())
     if spec is None or spec.kind is not _SCRIPT or args[2] == b"0":
