@@ -56,7 +56,7 @@ class Config:
     bytes_in_flight: int = limits.APPEND_BYTES_IN_FLIGHT
     uncommitted_bytes: int = limits.UNCOMMITTED_BYTES
     tail_bytes: int = limits.LOG_TAIL_BYTES
-    leasing: Leasing = field(default_factory=Leasing)
+    leasing: Leasing = field(default_factory=Leasing, compare=False)
 
     def __post_init__(self) -> None:
         if self.replica_id < 1:

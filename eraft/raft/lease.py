@@ -14,9 +14,11 @@ promises still hold.
 """
 
 from collections.abc import Callable
+from math import inf
 
 from eraft import limits
 from eraft._impl import commit
+from eraft.errors import ConfigError
 from eraft.types import ConfState
 
 NO_STAMP = 1
@@ -34,6 +36,8 @@ class Leasing:
     """
 
     def __init__(self, clock_s: Callable[[], float] = float, was_enabled: bool = False) -> None:
+        if was_enabled and clock_s is float:
+            raise ConfigError("a host that has had leases needs a clock, or it would never vote")
         self.clock_s = clock_s
         self.was_enabled = was_enabled
         self.enabled = False
@@ -88,8 +92,8 @@ class Promise:
         self._leasing = leasing
         self._newest = (0, 0)
         """The term and the stamp of the newest heartbeat that was echoed."""
-        self._until_s = 0.0
-        self._forgotten_until_s = self._end_s() if leasing.was_enabled else 0.0
+        self._until_s = -inf
+        self._forgotten_until_s = self._end_s() if leasing.was_enabled else -inf
         """The end of any promise from before the start. Its stamp is lost, so none releases it."""
 
     def _end_s(self) -> float:

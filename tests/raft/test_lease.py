@@ -1,12 +1,14 @@
 """Leader leases (dissertation, section 6.4.1), in one replica."""
 
+from random import Random
 from typing import Any
 
 import pytest
 
 from eraft import limits
-from eraft.raft import Leasing, Reason, Role
-from eraft.types import Message, MessageKind
+from eraft.errors import ConfigError
+from eraft.raft import Config, Leasing, Reason, Role
+from eraft.types import ConfState, Message, MessageKind
 from tests.raft.changes import change
 from tests.raft.solo import Solo
 
@@ -213,3 +215,20 @@ def test_after_a_start_not_even_a_transfer_gets_a_vote() -> None:
     assert not solo.votes(hint=60)
     solo.now_s += 2 * MOMENT_S
     assert solo.votes()
+
+
+def test_a_host_that_has_had_leases_needs_a_clock() -> None:
+    with pytest.raises(ConfigError, match="needs a clock"):
+        Leasing(was_enabled=True)
+
+
+def test_a_clock_may_be_negative() -> None:
+    solo = Solo(1, leasing=Leasing(lambda: -5.0))
+    solo.raft.campaign()
+    solo.settle()
+    assert solo.raft.role is Role.LEADER
+
+
+def test_equal_settings_stay_equal_with_their_own_default_leasing() -> None:
+    settings = {"gid": 1, "replica_id": 1, "conf": ConfState((1,)), "random": Random(1)}
+    assert Config(**settings) == Config(**settings)
