@@ -4,6 +4,7 @@ import random
 
 import pytest
 
+from eraft.shardkv.command_table.specs import ALL_COMMANDS, Kind
 from tests.shardkv.calling import calls_on
 from tests.shardkv.group import START_MS, Group, encode
 from tests.shardkv.random_writes import KEYS, draw
@@ -44,6 +45,18 @@ def test_both_ways_do_the_same(seed: int) -> None:
             group.rows, group.index, 1, encode(now_ms) + fast.writes.commands, replies := []
         )
         assert len(replies) == fast.writes.count
+
+
+@pytest.mark.parametrize("arguments", [[], [KEYS[0]]])
+def test_a_call_with_too_few_arguments_does_not_run_with_those_of_the_last(arguments) -> None:
+    group = Group()
+    fast, slow = (calls_on(group.rows, 2, START_MS, plain=plain) for plain in (True, False))
+    fast.allowed = frozenset(ALL_COMMANDS)
+    for name, spec in ALL_COMMANDS.items():
+        if spec.kind in (Kind.READ, Kind.WRITE) and not spec.accepts(1 + len(arguments)):
+            for args in ([b"RPOPLPUSH", *KEYS[:2]], [name, *arguments]):
+                assert fast(list(args)) == slow(list(args)), args
+    assert fast.writes.commands == slow.writes.commands
 
 
 def test_much_work_is_left_to_python() -> None:

@@ -18,6 +18,7 @@ cdef enum:
     CHAINS = 1 << CHAIN_BITS
     WORD_BYTES = 8
     ZERO = 48
+    ANY_COUNT = -1
     INTEGER_DIGITS = 18
 
 cdef const Command *_chains[CHAINS]
@@ -38,12 +39,12 @@ cdef inline const Command **_chain(uint64_t head) noexcept:
 
 
 cdef inline const Command *_named(const unsigned char *name, Py_ssize_t size, int count) noexcept:
-    """Return the first handler of a name that takes so many arguments; with 0, any number."""
+    """Return the first handler of a name that takes so many arguments, or ANY_COUNT."""
     cdef uint64_t head = _head(name, size)
     cdef const Command *command = _chain(head)[0]
     while command != NULL and not (
         command.head == head and command.name.size == size
-        and (command.min_args <= count <= command.max_args or count == 0)
+        and (command.min_args <= count <= command.max_args or count == ANY_COUNT)
         and (size <= WORD_BYTES or memcmp(command.name.data, name, <size_t>size) == 0)
     ):
         command = command.next
@@ -99,7 +100,7 @@ cdef Command *_new_command(
 
 def alias(bytes name not None, bytes original not None):
     """Give a command the handler of another one."""
-    cdef const Command *command = _named(_names[original], len(original), 0)
+    cdef const Command *command = _named(_names[original], len(original), ANY_COUNT)
     register(name, command.min_args, command.max_args, command.function, command.keyed)
 
 

@@ -88,7 +88,8 @@ cdef class FastCalls:
                 args[at] = tag + args[at]
             encoded.clear()
             encoded.add(args)
-        read_args(encoded.data(), encoded.data() + encoded.size_bytes, bulks, &count)
+        if read_args(encoded.data(), encoded.data() + encoded.size_bytes, bulks, &count) == NULL:
+            return _left
         command = find_command(bulks, count)
         if command == NULL:
             return _left
