@@ -63,7 +63,7 @@ class Ticker:
             node.disk_speed.measure()
             self._disk_work.tick()
             node.tick()
-            self._listeners.refuse_clients(node.availability.refuses_clients)
+            self._listeners.refuse_clients(node.refuses_connections)
         except Exception as error:
             shell.fail(error)
         shell.schedule_if_needed()

@@ -365,6 +365,12 @@ class Node:
         self.leadership.leave()
 
     @property
+    def refuses_connections(self) -> bool:
+        """Whether the client ports are to be closed. A worker in its grace may still need them."""
+        has_graces = bool(self.service.tickets.graces) and not self.availability.fault
+        return self.availability.refuses_clients and not has_graces
+
+    @property
     def left(self) -> bool:
         """Whether other nodes lead, and the commands that this one has relayed are answered."""
         clients = self.service.clients.values()

@@ -1,7 +1,7 @@
 """The tickets of this node's clients in one bucket, as their front keeps them.
 
 - One message is under way at a time, and is repeated until it is answered.
-- Only the answer to `leave` permits null: the ticket may have been filled.
+- Only the answer to `leave` lets a command time out: the ticket may have been filled.
 - An element is sent only within the lease: later the leader may have returned it. With `redeliver`
   as `never` it also waits until its ticket is deleted.
 - `done` follows when the kernel has the reply and its grace is over, `back` if it never will.
@@ -55,6 +55,10 @@ class Holder(Protocol):
     follows_leader: bool
     """Whether it may wait at another node. Otherwise it is redirected there."""
 
+    @property
+    def is_followed(self) -> bool:
+        """Whether its client has begun the next command that takes a ticket."""
+
     def takes_reply(self) -> bool:
         """Return whether it may get a reply now. Otherwise it has cancelled its ticket."""
 
@@ -99,6 +103,11 @@ class Claim:
     is_leaving: bool = False
     is_doubted: bool = False
     """Whether its holder asks again once it has left: it may not have waited until then."""
+
+    @property
+    def can_cancel(self) -> bool:
+        """Whether `cancel` would succeed."""
+        return not self.session.is_confirming(self)
 
     def leave(self) -> None:
         """Let it wait no longer."""
@@ -217,13 +226,17 @@ class BucketSession:
             if self._next.new.pop(claim.serial, None) is None:
                 self._next.back.append(claim.serial)
             self._host.wake(self)
-        return claim.serial not in self._confirming
+        return not self.is_confirming(claim)
 
-    def _on_receipt(self, client_id: int, serial: int, is_sent: bool) -> None:
-        if is_sent:
-            self._host.graces.begin(client_id, partial(self._confirm, serial, True))
+    def is_confirming(self, claim: Claim) -> bool:
+        """Return whether a claim's reply waits only for the deletion of its ticket."""
+        return claim.serial in self._confirming
+
+    def _on_receipt(self, holder: Holder, serial: int, is_sent: bool) -> None:
+        if is_sent and not holder.is_followed:
+            self._host.graces.begin(holder.client_id, partial(self._confirm, serial, True))
         else:
-            self._confirm(serial, False)
+            self._confirm(serial, is_sent)
 
     def _confirm(self, serial: int, is_sent: bool) -> None:
         self._unconfirmed -= 1
@@ -410,7 +423,7 @@ class BucketSession:
         else:
             del self._claims[serial]
             self._unconfirmed += 1
-            holder.on_filled(reply, partial(self._on_receipt, holder.client_id, serial))
+            holder.on_filled(reply, partial(self._on_receipt, holder, serial))
 
 
 def _take_serials(serials: list[int]) -> list[int]:

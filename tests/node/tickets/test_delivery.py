@@ -116,6 +116,14 @@ def test_a_job_does_not_come_twice_behind_its_grace(world, ask, end):
     assert queue(ask) == replies([])
 
 
+def test_a_job_is_confirmed_at_once_if_the_next_pop_came_with_its_own(world, ask):
+    ask("RPUSH q a")
+    client = world.connect(FRONT)
+    client.ask("BLPOP q 0", "BLPOP q 0")
+    pass_time(world, 0.1)
+    assert (client.received, counts(world)) == (JOB, (1, 0))
+
+
 def test_a_node_that_stops_serves_a_worker_within_its_grace_but_no_further_pop(world, ask):
     client, other, idle = worker(world), world.connect(FRONT), worker(world, "BLPOP idle 0")
     ask("RPUSH q a b")
@@ -123,9 +131,11 @@ def test_a_node_that_stops_serves_a_worker_within_its_grace_but_no_further_pop(w
         world.nodes[FRONT].leave()
     pass_time(world, 0.2)
     assert idle.closed
+    assert not world.nodes[FRONT].refuses_connections
     assert answer(world, other, "HSET unacked a 1") == replies(1)
     client.ask("BLPOP q 0")
     world.until(lambda: world.nodes[FRONT].left and other.closed)
+    assert world.nodes[FRONT].refuses_connections
     assert (client.received, counts(world), queue(ask)) == (JOB, (0, 0), replies([b"b"]))
 
 

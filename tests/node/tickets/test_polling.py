@@ -267,3 +267,16 @@ def test_a_pop_whose_outcome_stays_unknown_says_so_after_one_prolongation(world,
     pass_time(world, 1)
     assert client.received == b"-TIMEOUT outcome unknown\r\n"
     assert not pollers.lines
+
+
+@only_standalone
+def test_a_poller_stays_if_unblock_says_that_it_is_being_executed(world, ask):
+    kept = intercept(world, world.leader(1), frames.RELAYED)
+    (client,) = waiters(world, "BLPOP q 0")
+    unblock = f"CLIENT UNBLOCK {client.client.session.id}"
+    assert kept
+    assert world.connect(front(world)).ask(unblock) == replies(0)
+    release(world, world.leader(1))
+    world.until(lambda: world.nodes[front(world)].service.count_waits() == 1)
+    assert world.connect(front(world)).ask(unblock) == replies(1)
+    assert client.received == NULL

@@ -143,6 +143,10 @@ def _execute_plainly(
 class Claim(Protocol):
     """The place of a command among those that wait: a ticket, or a poller."""
 
+    @property
+    def can_cancel(self) -> bool:
+        """Whether `cancel` is sure to succeed."""
+
     def leave(self) -> None:
         """Let it wait no longer."""
 
@@ -227,6 +231,10 @@ class Blocked:
 
     # As a `Holder`
 
+    @property
+    def is_followed(self) -> bool:
+        return self.connection.session.blocked is not None
+
     def takes_reply(self) -> bool:
         if self._close_if_gone(asks_kernel=True):
             return False
@@ -277,15 +285,14 @@ class Blocked:
         self._service.waiting.resume_later(self)
 
     def unblock(self, reply: resp.Reply) -> bool:
-        if not self.keys:
+        claim = self._claim
+        if not self.keys or not (claim is None or claim.can_cancel):
             return False
-        if self._claim is not None and self._may_last:
+        if claim is not None and self._may_last:
             self._last_reply = reply
             self.time_out()
-        elif self._claim is None or self._claim.cancel():
-            self._answer(reply)
         else:
-            return False
+            self._give_up(self._encode(reply))
         return True
 
     def abandon(self) -> None:

@@ -190,6 +190,10 @@ class Poller:
         elif isinstance(self.attempt, attempts.PopAttempt):
             self.attempt.prolong()
 
+    @property
+    def can_cancel(self) -> bool:
+        return self.attempt is None or isinstance(self.attempt, attempts.Look)
+
     def leave(self) -> None:
         self._is_leaving = True
         if self.attempt is None and self in self._line:
