@@ -68,11 +68,7 @@ def runs_on_cursor(spec: CommandSpec) -> bool:
 
 
 cursor_view.declare(
-    [
-        (it.name, it.arity, it.kind is Kind.WRITE, it.syntax.read, it.function)
-        for it in ALL_COMMANDS.values()
-        if runs_on_cursor(it)
-    ],
+    [(it, it.kind is Kind.WRITE) for it in ALL_COMMANDS.values() if runs_on_cursor(it)],
     (CommandError, *internal_errors.BUGS),
     type_of,
     Budget.least,

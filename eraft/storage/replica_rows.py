@@ -65,6 +65,8 @@ class ReplicaRows(Overlay):
     it. It is kept in the row that says how far the replica has applied, which it does not cover.
     """
 
+    store: StateStore
+
     def __init__(self, store: StateStore, generation: int) -> None:
         self._applied_key = layout.applied_key(generation)
         super().__init__(store, generation, layout.decode_applied(store.get(self._applied_key))[3])

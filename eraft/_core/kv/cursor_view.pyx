@@ -315,7 +315,7 @@ cdef class CursorView:
 
 @cython.final
 cdef class _Declared:
-    cdef object read, function
+    cdef object spec, read
     cdef bint writes
 
 
@@ -340,7 +340,7 @@ cdef object run_declared(Key key, const Bulk *args, int count):
     view._left_bytes, view.reply_bytes = work_bytes, room_bytes
     try:
         values, options = command.read(words, key._prefix)
-        reply = command.function(view, *values, **options)
+        reply = command.spec.function(view, *values, **options)
     except _failures:
         raise SlowPath from None
     finally:
@@ -366,10 +366,10 @@ def declare(commands, tuple failures not None, type_of, least_budget, notify_cha
     cdef _Declared declared
     _failures, _type_of = failures, type_of
     _least_budget, _notify_changes = least_budget, notify_changes
-    for name, arity, writes, read, function in commands:
-        declared = _commands[name] = _Declared()
-        declared.read, declared.function, declared.writes = read, function, writes
+    for spec, writes in commands:
+        declared = _commands[spec.name] = _Declared()
+        declared.spec, declared.read, declared.writes = spec, spec.syntax.read, writes
         register_fallback(
-            name, abs(arity), arity if arity > 0 else MAX_ARGS,
+            spec.name, abs(spec.arity), spec.arity if spec.arity > 0 else MAX_ARGS,
             run_declared if writes else _run_read,
         )

@@ -8,8 +8,8 @@ from typing import Any, TypeAlias
 
 __all__ = ["declare"]
 
-Declared: TypeAlias = tuple[bytes, int, bool, Callable[..., Any], Callable[..., Any]]
-"""The name of a command, its arity, whether it writes, its `Syntax.read`, and its function."""
+Declared: TypeAlias = tuple[Any, bool]
+"""The `CommandSpec` of a command, and whether it writes."""
 
 
 def declare(

@@ -9,7 +9,8 @@ from tests.sim.opening import opened
 
 KEYS = [b"{k}%d" % number for number in range(200)]
 PAIRS = [word for key in KEYS for word in (key, b"1")]
-SETS = [encoded(b"SETRANGE", key, b"0", b"1") for key in KEYS]
+SETS = [encoded(b"SET", key, b"1", b"EXAT", b"4000000000") for key in KEYS]
+"""Python executes these: compiled code does not see a changed limit of work."""
 NONE, ALL = b":0\r\n", b":2\r\n"
 
 
