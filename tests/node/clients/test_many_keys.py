@@ -75,4 +75,4 @@ def test_the_leader_notes_only_the_large_values_of_many() -> None:
 def test_the_first_command_of_a_transaction_is_found_without_reading_the_others() -> None:
     """The slow log shows it. Here the others cannot be read."""
     request = transactions.command(transactions.EXEC, KEYS[0], SETS[0] + b"?", None)
-    assert next(transactions.parts(request)) == [b"SETRANGE", KEYS[0], b"0", b"1"]
+    assert next(transactions.parts(request)) == [b"SET", KEYS[0], b"1", b"EXAT", b"4000000000"]

@@ -1,6 +1,7 @@
 """Each command of the table does in a database what it does in one slot of a cluster."""
 
 import random
+import re
 
 import pytest
 
@@ -18,6 +19,8 @@ WRAPPERS = {
 }
 DIFFERENT = (b"MEMORY", b"SORT", b"SORT_RO", b"COPY", b"WATCH")
 """They count the tag, or know databases."""
+BY_CHANCE = (b"SRANDMEMBER", b"HRANDFIELD", b"ZRANDMEMBER")
+"""The work of a replica so far seeds them, so only their errors and counts have to be equal."""
 
 
 @pytest.mark.slow
@@ -39,4 +42,9 @@ def test_random_commands_get_the_replies_of_cluster_mode(wrapper):
         sent = WRAPPERS[wrapper](args, number)
         expected = answer(worlds[0], clients[0], sent)
         if b"CROSSSLOT" not in expected and b"non local key" not in expected:
-            assert answer(worlds[1], clients[1], sent) == expected, args
+            found = answer(worlds[1], clients[1], sent)
+            if args[0].upper() in BY_CHANCE and b"-" not in expected[:1]:
+                found, expected = (
+                    re.findall(rb"(?m)^[*-][\dA-Z]+", it)[:1] for it in (found, expected)
+                )
+            assert found == expected, args
