@@ -40,7 +40,7 @@ def test_a_write_reads_from_top_to_bottom() -> None:
         "follower _pure/log/wal_writer.py Wire.answer",
         "leader raft/leader.py Leadership.on_append_reply",
         "leader raft/state.py ReplicaState.take_committed",
-        "leader storage/replica_rows.py ReplicaRows.put",
+        "leader storage/overlay.py Overlay.put",
         "leader net/clients/plain_transport.py PlainTransport.write",
         r"reply: b'+OK\r\n'",
     ]

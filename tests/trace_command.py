@@ -53,7 +53,7 @@ NOTES: Final = {
     "Leadership.on_persisted": "counts its own copy",
     "ReplicaState.take_committed": "a majority has it: committed",
     "apply_entries": "applies the entry",
-    "ReplicaRows.put": "to RocksDB in a later turn",
+    "Overlay.put": "to RocksDB in a later turn",
     "RelayQueue.on_answer": "takes the leader's replies",
     "PlainTransport.write": "sends the reply",
 }
