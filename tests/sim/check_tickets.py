@@ -105,14 +105,13 @@ class Moment(NamedTuple):
 
 def watching_returns(on_returned: Callable[[bytes], None]) -> AbstractContextManager[object]:
     """Call back with each element that an entry returns, when the first replica does that."""
-    seen = set()
+    put_back, seen = TicketTable._return, set()
 
-    class Watched(TicketTable):
-        def _return(self, found: Return, expiry_ms: int) -> Any:
-            for *_, element in reversed(found.elements):
-                if (event := (self._data.version, self._data.clock_ms, element)) not in seen:
-                    seen.add(event)
-                    on_returned(element)
-            return super()._return(found, expiry_ms)
+    def watched(table: TicketTable, found: Return, expiry_ms: int) -> Any:
+        for *_, element in reversed(found.elements):
+            if (event := (table._data.version, table._data.clock_ms, element)) not in seen:
+                seen.add(event)
+                on_returned(element)
+        return put_back(table, found, expiry_ms)
 
-    return patch("eraft.shardkv.entry_executor.TicketTable", Watched)
+    return patch.object(TicketTable, "_return", watched)
