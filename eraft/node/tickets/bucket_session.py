@@ -63,7 +63,7 @@ class Holder(Protocol):
         """Return whether it may get a reply now. Otherwise it has cancelled its ticket."""
 
     def unblock(self, reply: resp.Reply) -> bool:
-        """Let it leave, and answer it with this error unless its ticket is filled."""
+        """Let it leave, and answer it with this reply unless its ticket is filled."""
 
     def on_filled(self, reply: Any, receipt: Receipt) -> None:
         """Called with its reply."""
