@@ -24,7 +24,6 @@ from eraft.storage.replica_rows import ReplicaRows
 _BUCKET_HIGH = layout.PREFIX_BYTES
 _BUCKET_LOW = layout.PREFIX_BYTES + 1
 UNKNOWN = resp.ReplyError(b"ERR unknown command in the log")
-_DONE = object()
 
 _KEYED: dict[bytes, tuple[Callable[..., Any], int]] = {
     **{name: (it, ALL_COMMANDS[name].first_key) for name, it in (READS | WRITES).items()},
@@ -234,15 +233,8 @@ class EntryExecutor:
         entry = self._entry
         if not entry.serves or entry.begun:
             return True
-        steps = self.tickets.serve()
-        try:
-            if next(steps, _DONE) is _DONE:
-                return True
-        except Exception:
-            self.failed_at.append(entry.offset)
-            raise
-        entry.steps, entry.is_serving = steps, True
-        return False
+        entry.is_serving = True
+        return self._resume(self.tickets.serve(), None)
 
     def _resume(self, steps: Steps, replies: list[Any] | None) -> bool:
         """Do the next step of a command; return whether that was the last one."""
