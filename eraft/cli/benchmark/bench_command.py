@@ -50,7 +50,7 @@ MAX_UNANSWERED = 5_000_000
 TEXT = """
 Loads a running cluster as Redis Cluster clients do and reports, for each
 operation in turn, operations per second, latency percentiles, and how much
-processor time the nodes used per operation (when they run on this machine):
+CPU time the nodes used per operation (when they run on this machine):
 all together, and the busiest, which is the limit if each has its own machine.
 
 An operation is a command, a ratio of SETs to GETs such as 1:10, or a workload
