@@ -42,6 +42,8 @@ class Load(NamedTuple):
     measure: Callable[[Store, float], Figures]
     goal: float | None = None
     relayed_share: float | None = RELAYED_SHARE
+    without: tuple[str, ...] = ()
+    """The systems that cannot run it."""
 
     def verdict(self, system: str, ratio: float | None) -> str:
         share = {ERAFT: 1.0, RELAYED: self.relayed_share}.get(system)
@@ -57,16 +59,19 @@ def _of(job: Job, clients: int) -> Callable[[Store, float], Figures]:
 GENERATED = {
     "queue-list": Load("LPUSH, BRPOP; 32 + 32 clients", _of(JOBS["list"], 32), 0.5),
     "queue-list-1": Load("LPUSH, BRPOP; 1 + 1 clients", _of(JOBS["list"], 1), 0.5),
-    "queue-stream": Load("XADD, XREADGROUP, XACK; 32 + 32 clients", _of(JOBS["stream"], 32), 0.5),
+    # At each XADD, Kvrocks ends the wait of all workers of a group.
+    "queue-stream": Load(
+        "XADD, XREADGROUP, XACK; 32 + 32 clients", _of(JOBS["stream"], 32), 0.5, without=(KVROCKS,)
+    ),
     "queue-zset": Load("ZADD, ZPOPMIN; 64 clients", _of(JOBS["zset"], 64), 0.45),
     "queue-scripts": Load("two scripts like BullMQ's; 32 clients", _of(JOBS["scripts"], 32), 0.4),
     "queue-limiter": Load("a rate limiter as a script; 64 clients", _of(JOBS["limiter"], 64), 0.35),
     "queue-get": Load("GET; 1 client", _of(queues.GET, 1), 0.22, relayed_share=None),
 }
 LIBRARIES = {
-    "bullmq": Load("BullMQ", queues.measure_bullmq, 0.6),
-    "celery": Load("Celery", partial(queues.measure_application, "celery", 1000)),
-    "rq": Load("RQ", partial(queues.measure_application, "rq", 400)),
+    "bullmq": Load("BullMQ", queues.measure_bullmq, 0.6, without=PEERS),
+    "celery": Load("Celery", partial(queues.measure_application, "celery", 1000), without=PEERS),
+    "rq": Load("RQ", partial(queues.measure_application, "rq", 400), without=PEERS),
 }
 """They send no WAITAOF, so they are not run on PEERS."""
 LOADS = GENERATED | LIBRARIES
@@ -108,7 +113,7 @@ class QueueRounds:
             print(f"median of {self._rounds} rounds; standalone mode; {machine}")
             print("us are CPU time for a job; x is a rate as a multiple of another's\n", flush=True)
             for name in names:
-                stores = [it for it in self._stores if name in GENERATED or it.name not in PEERS]
+                stores = [it for it in self._stores if it.name not in LOADS[name].without]
                 try:
                     found = self._measure_load(name, stores)
                 except EraftError as error:

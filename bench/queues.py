@@ -75,9 +75,7 @@ def requests(job: Job, system: str) -> tuple[str, ...]:
     """Return a job as `native/mix.c` takes it, for the system of that name."""
     behind = f" | {WAITAOF}" if system == VALKEY and job is not GET else ""
     steps = ("1", job.first), ("then", job.then), ("1", job.push)
-    found = (f"{when} {command}{behind}" for when, command in steps if command)
-    # Kvrocks trims a stream only to an exact length.
-    return tuple(it.replace(" ~ ", " = ") if system == KVROCKS else it for it in found)
+    return tuple(f"{when} {command}{behind}" for when, command in steps if command)
 
 
 def measure_jobs(job: Job, clients: int, store: Store, scale: float) -> Figures:
