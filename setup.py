@@ -1,7 +1,7 @@
 """Builds the compiled modules; everything else is in pyproject.toml.
 
 ERAFT_ONLY=none        compiles nothing
-ERAFT_OPTIMIZE=0       gcc's -O0 instead of -O2: builds faster, for tests of the packaging
+ERAFT_OPTIMIZE=0       gcc's -O0 for all: builds faster, for tests of the packaging
 ERAFT_TRACE=1          line tracing: for coverage, never for benchmarks
 ERAFT_SANITIZE=1       ASan, UBSan and coverage counters: for `make sanitize` and `make fuzz`
 """
@@ -31,7 +31,9 @@ PY = {"annotation_typing": False, "nonecheck": True, "binding": False}
 LIBRARY = {**PY, "binding": True, "auto_pickle": None}
 
 COLD_ERRORS = "eraft/_core/cold_errors.h"
-FLAGS = ["-O" + os.environ.get("ERAFT_OPTIMIZE", "2"), "-g0", "-fno-plt", "-include", COLD_ERRORS]
+FLAGS = ["-g0", "-fno-plt", "-include", COLD_ERRORS]
+# A Python file has no inner loops in C. With -Os it is as fast, and compiles a third faster.
+LEVELS = {".pyx": "2", ".py": "s"}
 # No runtime is linked: `make sanitize` preloads that of GCC, and `make fuzz` that of atheris.
 SANITIZER_FLAGS = [
     *("-O1", "-g1", "-fno-omit-frame-pointer"),
@@ -57,12 +59,13 @@ def extension(path: Path, sources: list[Path]) -> Extension:
     is_stamp = path == Path("eraft/_core/stamp.pyx")
     if is_stamp:
         macros += [("ERAFT_SOURCES", f"{SOURCES['digest']()}UL"), ("ERAFT_TRACED", str(int(TRACE)))]
+    level = os.environ.get("ERAFT_OPTIMIZE", LEVELS[path.suffix])
     return Extension(
         ".".join(path.with_suffix("").parts),
         [str(path)],
         depends=[str(source) for source in sources] if is_stamp else [COLD_ERRORS],
         define_macros=macros,
-        extra_compile_args=SANITIZER_FLAGS if SANITIZE else FLAGS,
+        extra_compile_args=SANITIZER_FLAGS if SANITIZE else ["-O" + level, *FLAGS],
     )
 
 

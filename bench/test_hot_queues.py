@@ -39,7 +39,7 @@ class Replica:
         head = self._messages.Head(self._bucket, 1, 1, number, 0)
         message = self._messages.Message(head, [(it, call) for it in serials], done, (), ())
         self.group.entry(message.command(), *[push] * BATCH)
-        return [self._decode(tickets.records.reply(ticket)) for ticket in tickets.filled]
+        return [self._decode(tickets.index.reply(ticket)) for ticket in tickets.filled]
 
 
 def forget_modules() -> dict[str, ModuleType]:

@@ -7,6 +7,8 @@ reply shape.
 from enum import IntEnum
 from typing import Final, NamedTuple
 
+FAST_ARGS: Final = 128
+"""The most arguments of a fast-path command, with its name."""
 DELETIONS: Final = frozenset((b"DEL", b"UNLINK"))
 """The commands that a write set logs with only those keys that existed."""
 
@@ -59,7 +61,8 @@ class FastSyntax(NamedTuple):
     """A client's command that needs no more checks than these; the parser admits it by itself.
 
     The kinds of arguments are `k` for a key, `v` for any bytes, `i` for an integer of at most 18
-    digits and `t` for a positive number of at most 10. The first argument is a key.
+    digits, `t` for a positive number of at most 15, `o` for an offset of at most 9, and `b` for a
+    bit. The first argument is a key.
     """
 
     name: bytes
@@ -75,6 +78,8 @@ class FastSyntax(NamedTuple):
     """Whether it copies the old value of its key."""
     returns: bool = False
     """Whether its reply may be the old value, if it copies that."""
+    open: bool = False
+    """Whether any arguments may follow, which its function checks."""
 
 
 READ: Final = 1

@@ -9,7 +9,7 @@ from types import GeneratorType
 from typing import Any
 
 from eraft import limits
-from eraft._impl import apply, resp
+from eraft._impl import apply, resp, ticket_index
 from eraft._impl import row_codec as codec
 from eraft.shardkv import batches, bucket_transfer, pubsub
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, spec_of
@@ -52,7 +52,7 @@ class Entry:
 
     __slots__ = (
         *("begun", "cached_bytes", "index", "is_serving", "left_bytes", "offset", "payload"),
-        *("served", "serves", "steps", "tag", "too_large"),
+        *("served", "steps", "tag", "tickets", "too_large"),
     )
 
     def __init__(self, index: int, payload: bytes, served: bytearray, offset: int) -> None:
@@ -72,14 +72,14 @@ class Entry:
         self.tag = b""
         """`View.tag`, for compiled code."""
         self.begun: tuple[int, list[Any] | None, Any] | None = None
-        """How much of a transaction or batch compiled code has executed; the rest follows at
-        once."""
+        """How much of a transaction, a batch or `_TICKETS` compiled code has executed; the rest
+        follows at once."""
         self.steps: Steps | None = None
         """The command before `offset`, or the serving of tickets behind it, while not done."""
         self.is_serving = False
         """Whether `steps` are the latter, and so end without a reply."""
-        self.serves = False
-        """Whether tickets are served after each command: not within a transaction."""
+        self.tickets: ticket_index.TicketIndex | None = None
+        """The tickets that are served after each command; None within a transaction."""
 
     def enter(self, commands: bytes) -> tuple[Entry, list[Any] | None]:
         """Return the rest of the commands in an argument, and the replies to those before."""
@@ -115,7 +115,7 @@ class EntryExecutor:
 
     def _new_entry(self, index: int, payload: bytes) -> Entry:
         entry = Entry(index, payload, self._served, apply.COMMANDS_OFFSET)
-        entry.serves = True
+        entry.tickets = self.tickets.index
         return entry
 
     def apply(
@@ -196,7 +196,7 @@ class EntryExecutor:
             expiry_ms = apply.apply_fast_path(rows, entry, self.clock_ms, replies, work_bytes)
             if expiry_ms:
                 self._data.expiries.expect(expiry_ms)
-            if not (rows.signalled and entry.serves) or entry.begun:
+            if not (rows.signalled and entry.tickets) or entry.begun:
                 if entry.offset == end:
                     break
                 # Compiled code may have read a large row in vain. The next turn could do the same.
@@ -231,7 +231,7 @@ class EntryExecutor:
     def _serve(self) -> bool:
         """Between two commands, fill the tickets of signalled keys; False if that goes on."""
         entry = self._entry
-        if not entry.serves or entry.begun:
+        if entry.tickets is None or entry.begun:
             return True
         entry.is_serving = True
         return self._resume(self.tickets.serve(), None)

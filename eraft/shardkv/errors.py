@@ -3,12 +3,11 @@
 from typing import Final
 
 from eraft import limits
-from eraft._impl import resp
+from eraft._impl import primitives, resp
 from eraft.errors import RequestError
 
 INT64_MAX: Final = 2**63 - 1
 INT64_MIN: Final = -(2**63)
-_INT64_CHARS = 20
 
 
 def error(text: bytes) -> resp.ReplyError:
@@ -62,17 +61,7 @@ def wrong_arity(name: bytes) -> resp.ReplyError:
     return error(b"wrong number of arguments for '%b' command" % name.lower())
 
 
-def parse_int(text: bytes) -> int | None:
-    """Read a 64-bit integer as strictly as Redis: only its shortest form; otherwise None."""
-    if len(text) > _INT64_CHARS:
-        return None
-    try:
-        value = int(text)
-    except ValueError:
-        return None
-    if b"%d" % value != text or not INT64_MIN <= value <= INT64_MAX:
-        return None
-    return value
+parse_int: Final = primitives.parse_int
 
 
 def parse_digits(digits: bytes, max_digits: int) -> int | None:

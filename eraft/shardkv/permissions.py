@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 from eraft import limits
 from eraft._impl import resp
-from eraft.fast_syntax import PATTERN_ELEMENTS, READ, WRITE, KeyPattern
+from eraft.fast_syntax import FAST_ARGS, PATTERN_ELEMENTS, READ, WRITE, KeyPattern
 from eraft.metaserver.users import RuleError, User
 from eraft.shardkv import pubsub
 from eraft.shardkv.command_table import redis_names
@@ -26,8 +26,6 @@ from eraft.shardkv.tickets.returns import PLAIN_POPS
 FAST_PATTERNS = 8  # of a user's key patterns other than `~prefix*`, those that the parser matches
 FAST_PATTERN_KEY_BYTES = 1 * limits.KIB  # longer keys are matched on the slow path
 _LITERAL_AND_REST = re.compile(rb"([^*?\[\\]*)(.*)", re.DOTALL)
-_FAST_KEYS: Final = 32
-"""A fast-path command has fewer keys."""
 _NO_KEY: Final = resp.ReplyError(
     b"NOPERM this user has no permissions to access one of the keys used as arguments"
 )
@@ -212,7 +210,7 @@ def _fast_patterns(rules: Sequence[_KeyRule]) -> Iterator[KeyPattern]:
     """Yield the first patterns for the parser. What they do not allow, `authorize` decides."""
     for rule in [it for it in rules if not it.is_prefix][:FAST_PATTERNS]:
         # So that the parser admits nothing that `authorize` would refuse as too much work.
-        key_bytes = limits.ACL_KEYS_BYTES // (_FAST_KEYS * len(rules)) - _MATCH_BYTES
+        key_bytes = limits.ACL_KEYS_BYTES // (FAST_ARGS * len(rules)) - _MATCH_BYTES
         key_bytes = min(key_bytes, FAST_PATTERN_KEY_BYTES)
         masks, stars, end = automaton_of(rule.rest)
         if end <= 1 << PATTERN_ELEMENTS:

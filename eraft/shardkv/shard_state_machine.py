@@ -236,7 +236,7 @@ class ShardStateMachine(EntryExecutor):
         known = batches.known_answer(self.rows, bucket, batch_id)
         if known is not None:
             return known
-        self._data.tag, inner.serves = tag, True
+        self._data.tag, inner.tickets = tag, self.tickets.index
         yield from self._execute_within(inner, None if given else replies)
         self._data.tag = b""
         kept = given or batches.encode_replies(replies)
@@ -244,8 +244,10 @@ class ShardStateMachine(EntryExecutor):
         return kept
 
     def _on_tickets(self, args: list[bytes]) -> Any:
-        message = messages.Message.read(args)
-        return self.tickets.on_message(message) if self._entry.served[message.head.bucket] else None
+        entry, message = self._entry, messages.Message.read(args)
+        issued, entry.begun = entry.begun[0] if entry.begun else None, None
+        is_served = entry.served[message.head.bucket]
+        return self.tickets.on_message(message, issued) if is_served else None
 
     def _evict(self, args: list[bytes]) -> Any:
         head = messages.Head.decode(args[1])

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass
 from functools import partial
-from typing import Final, Protocol
+from typing import Final, NamedTuple, Protocol
 
 from eraft._impl import resp, tree
 from eraft._impl import row_codec as codec
@@ -64,8 +64,7 @@ _IN_LIST: Final = Elements(LIST)
 _IN_SORTED_SET: Final = Elements(SORTED_SET)
 
 
-@dataclass(frozen=True, slots=True)
-class Entries:
+class Entries(NamedTuple):
     """The condition of XREAD, and with a group that of XREADGROUP."""
 
     id_text: bytes

@@ -9,6 +9,7 @@ from eraft.databases import MODES
 from eraft.node.session.reply_queue import ReplyQueue
 from eraft.shardkv import cost, internal_errors, transactions, waits
 from eraft.shardkv.command_table.specs import ALL_COMMANDS
+from tests.node.tickets.workers import let_tickets_be_logged
 from tests.sim import conversation
 from tests.sim import planted_exceptions as planted
 from tests.sim.conversation import Conversation, encoded
@@ -93,9 +94,11 @@ def test_in_the_condition_of_a_wait_the_command_is_executed(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     client = connect(world)
-    assert client.ask("BLPOP jobs 0") == b""
-    monkeypatch.setattr(waits.Elements, "holds", fail)
-    assert connect(world).ask("RPUSH jobs job") == b":1\r\n"
+    assert client.ask("XREAD BLOCK 0 STREAMS jobs 0") == b""  # no compiled handler serves it
+    let_tickets_be_logged(world)
+    planted.assert_equal_replicas(world)  # the bug has to begin at the same entry for all
+    monkeypatch.setattr(waits.Entries, "holds", fail)
+    assert connect(world).ask("XADD jobs 1-1 f job") == b"$3\r\n1-1\r\n"
     world.until(lambda: client.received.endswith(b"job\r\n"))
 
 

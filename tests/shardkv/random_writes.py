@@ -17,7 +17,7 @@ STRANGE_OPTIONS = [b"PERSIST", b"KEEPTTL", b"EX", b"NY", b""]
 COMPILED = [
     name
     for name in handler_table.NAMES
-    if name not in (b"_BATCH", b"_EXPIRE", b"_ROW", b"_PUBLISH", b"_SPUBLISH")
+    if name not in (b"_BATCH", b"_EXPIRE", b"_ROW", b"_PUBLISH", b"_SPUBLISH", b"_TICKETS")
     and not (name in ALL_COMMANDS and ALL_COMMANDS[name].on_collections)
 ]
 """The commands on strings with a compiled handler. `_EXPIRE` comes from the state machine."""

@@ -51,7 +51,6 @@ def test_both_ways_do_the_same(seed: int) -> None:
 def test_a_call_with_too_few_arguments_does_not_run_with_those_of_the_last(arguments) -> None:
     group = Group()
     fast, slow = (calls_on(group.rows, 2, START_MS, plain=plain) for plain in (True, False))
-    fast.allowed = frozenset(ALL_COMMANDS)
     for name, spec in ALL_COMMANDS.items():
         if spec.kind in (Kind.READ, Kind.WRITE) and not spec.accepts(1 + len(arguments)):
             for args in ([b"RPOPLPUSH", *KEYS[:2]], [name, *arguments]):

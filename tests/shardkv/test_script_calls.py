@@ -8,7 +8,6 @@ import eraft
 from eraft import limits
 from eraft._impl import resp
 from eraft.node.shards.script_calls import ScriptCalls, TooLong
-from eraft.shardkv.command_table.specs import COMMANDS
 from eraft.shardkv.errors import Aborted
 from eraft.shardkv.write_set import new_write_set
 from eraft.storage.memory_store import MemoryStore
@@ -95,7 +94,6 @@ def test_compiled_handlers_serve_the_script_of_a_job_queue() -> None:
     group = Group()
     group.execute("RPUSH", "{k}active", *["element"] * 1000)
     fast, declared = (calls_on(group.rows, 9, START_MS, plain=it) for it in (True, False))
-    fast.allowed = frozenset(COMMANDS)
     for command in 3 * JOB.strip().replace("\n", "|").split("|"):
         args = command.encode().split()
         assert fast(args) == declared(args)
@@ -105,9 +103,7 @@ def test_compiled_handlers_serve_the_script_of_a_job_queue() -> None:
 
 def test_compiled_handlers_keep_to_the_bucket_and_the_permissions(calls: ScriptCalls) -> None:
     calls([b"RPUSH", KEY, b"a"])
-    calls([b"RPOPLPUSH", KEY, b"{k}2"])
-    assert calls.work_bytes, "its declared function has authorized it"
-    calls.allowed = frozenset(COMMANDS)
+    assert calls([b"RPOPLPUSH", KEY, b"{k}2"]) == b"a"
     assert b"non local key" in calls([b"RPOPLPUSH", b"{k}2", b"other"])
     assert b"non local key" in calls([b"DEL", b"{k}2", b"other"])
     calls.reads_only = True

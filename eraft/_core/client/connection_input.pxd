@@ -42,6 +42,7 @@ cdef class ConnectionInput:
     cdef public Counts counts
     cdef public bint closed
     cdef public bint output_full
+    cdef public bint blocked
     cdef public object awaits
     cdef public object backlog
     cdef public Py_ssize_t reads

@@ -10,7 +10,8 @@ from eraft._core.client.shared_state cimport Budget, MemoryBase, ReadsBase, Sess
 from eraft._core.client.fast_reads cimport count_replies, encode
 from eraft._core.client.write_batch cimport WriteBatch
 from eraft._core.client.resp cimport (
-    _ANSWERED, _COMMAND, _MIXED, _MOVED, _OVERSIZED, _READS, _RELAYED_WRITES, _WRITES, Parser,
+    _ANSWERED, _COMMAND, _DIRECT_READ, _MIXED, _MOVED, _OVERSIZED, _READS, _RELAYED_WRITES, _WRITES,
+    Parser,
 )
 from eraft._core.client.pending_replies cimport Counts, Queue, PendingReply
 from eraft._core.client.row_finder cimport RowFinder
@@ -103,7 +104,7 @@ cdef class ConnectionInput:
         if self.closed:
             return 0
         self.session.active_s = self._turn.now_s
-        if self.output_full or self.backlog is not None:
+        if self.output_full or self.blocked or self.backlog is not None:
             self._callbacks.buffer_input(self, PyBytes_FromStringAndSize(<const char *>data, size))
             return 0
         if self.reads:
@@ -180,6 +181,8 @@ cdef class ConnectionInput:
         )
         pending.after_writes = self.begin_read()
         self.replies._pending.append(pending)
+        if self.parser.tag:
+            self.replies.writing, self.replies._last_write = _DIRECT_READ, pending
         if pending.after_writes or reads.retired:
             shard.read(pending)
             return 0

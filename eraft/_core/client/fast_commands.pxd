@@ -40,6 +40,7 @@ cdef struct FastCommand:
     int shape
     bint copies
     bint returns
+    bint open
     int rights
     # The next command with the same hash, or NULL.
     const FastCommand *next

@@ -71,6 +71,7 @@ cdef class CommandTable:
         fast.shape = command.form
         fast.copies = command.copies
         fast.returns = command.returns
+        fast.open = command.open
         fast.rights = rights_of(command)
         fast.options = &self._options[self._option_count]
         fast.option_count = len(command.options)
@@ -129,7 +130,7 @@ cdef class CommandTable:
         return bucket if CommandTable.allows(self, call, measure, data) else -1
 
     cdef bint find(self, Measure measure, const unsigned char *data, Call *call) noexcept:
-        """Read a command of at most PLACES arguments; return whether it takes the fast path."""
+        """Read a command of at most FAST_ARGS arguments; return whether it takes the fast path."""
         cdef Word arg = Word(data + measure.offsets[0], measure.sizes[0])
         cdef const FastCommand *fast
         cdef Py_ssize_t count = measure.args - 1, i, rest
@@ -141,7 +142,7 @@ cdef class CommandTable:
             fast = fast.next
         if fast == NULL or count < fast.kinds.size:
             return False
-        rest = count - fast.kinds.size
+        rest = 0 if fast.open else count - fast.kinds.size
         if rest and (rest % fast.repeats if fast.repeats else fast.option_count == 0):
             return False
         call.command = fast
@@ -256,5 +257,9 @@ cdef inline bint _fits(unsigned char kind, const unsigned char *arg, Py_ssize_t 
     if kind == b"k":
         return size <= _key_limit_bytes
     if kind == b"t":
-        return size <= 10 and read_number(arg, size, &number) and number > 0
+        return size <= 15 and read_number(arg, size, &number) and number > 0
+    if kind == b"o":
+        return size <= 9 and read_number(arg, size, &number) and number >= 0
+    if kind == b"b":
+        return size == 1 and (arg[0] == b"0" or arg[0] == b"1")
     return size <= 18 + (size > 0 and arg[0] == b"-") and read_number(arg, size, &number)

@@ -156,7 +156,7 @@ cdef class Multi:
         """Add the next command; return whether it may be logged, and has the same bucket."""
         cdef Measure measure = self._measure
         cdef Call call
-        cdef int bucket
+        cdef int bucket, at
         cdef bint returns
         measure.clear()
         if size == 0 or measure.measure(data, size) != ARRAY:
@@ -179,14 +179,11 @@ cdef class Multi:
         self.values += returns
         self.appends |= call.copies and not returns
         self._writes |= call.shape == 0
-        if call.copies or returns or self._inner.count == 0:
-            key = PyBytes_FromStringAndSize(
-                <const char *>data + measure.offsets[1], measure.sizes[1]
-            )
-            if call.copies or returns:
-                self._copied.append(key)
-            if self._inner.count == 0:
-                self._args.append(self._tag + key)
+        if call.copies or returns:
+            for at in call.key_at[:call.keys]:
+                self._copied.append((data + measure.offsets[at])[:measure.sizes[at]])
+        if self._inner.count == 0:
+            self._args.append(self._tag + (data + measure.offsets[1])[:measure.sizes[1]])
         if self._tag:
             append_tagged(self._inner, self._tag, &call, measure, data)
         else:

@@ -66,3 +66,4 @@ cdef class Queue:
     cdef Py_ssize_t length(self) noexcept
     cdef PendingReply first(self)
     cpdef bytes take(self)
+    cpdef settle_receipts(self, bint is_sent)

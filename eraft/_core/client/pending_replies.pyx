@@ -220,6 +220,12 @@ cdef class Queue:
             self.counts.output_bytes += PyBytes_GET_SIZE(data)
         return data
 
+    cpdef settle_receipts(self, bint is_sent):
+        cdef list receipts = self.receipts
+        self.receipts = []
+        for receipt in receipts:
+            receipt(is_sent)
+
     def clear(self):
         self.output = []
         self.on_answered = self.on_ridden = self._last_write = None

@@ -11,7 +11,7 @@ from eraft._core.client.pending_replies cimport Counts
 from eraft._core.client.request_scanner cimport FAST_ARGS, Measure
 from eraft._core.client.row_finder cimport RowFinder
 from eraft._core.client.write_batch cimport WriteBatch, row_key
-from eraft._core.kv.handler_table cimport Command, find_command, read_args
+from eraft._core.kv.handler_table cimport MAX_ARGS, Command, find_command, read_args
 from eraft._core.kv.key_cursor cimport Key
 from eraft._core.kv.row_codec cimport Bulk, new_key
 from eraft._core.wire.checksum_h cimport eraft_bucket, eraft_checksum_init
@@ -37,7 +37,7 @@ cdef bytes _served = b"\1" * BUCKETS  # the caller looks at the bucket
 
 # The command that any scanner has read last.
 cdef Measure _measure = Measure(_max_bytes, _max_bytes, FAST_ARGS, _max_bytes)
-cdef Bulk[FAST_ARGS] _args
+cdef Bulk[MAX_ARGS] _args
 cdef Call _call
 
 
@@ -56,10 +56,10 @@ cdef class Scanner:
         cdef Py_ssize_t values = 0
         while self._read() and may_be_logged(&_call):
             if returns_value(&_call):
-                if values >= max_values or _may_be_large(batch, &_args[1]):
+                if values >= max_values or _may_be_large(batch):
                     break
                 values += 1
-            elif _call.copies and (_has_value(&_call) or _may_be_large(batch, &_args[1])):
+            elif _call.copies and (_has_value(&_call) or _may_be_large(batch)):
                 break
             self.offset += _measure.size
             self.count += 1
@@ -147,11 +147,12 @@ cdef class Scanner:
             return False
         start += self.offset
         end = read_args(start, end, _args, &count)
-        if end == NULL or end - start > _max_bytes:
+        if end == NULL or end - start > _max_bytes or count > FAST_ARGS:
             return False
         _measure.size, _measure.args = end - start, count
         for i in range(count):
-            _measure.offsets[i], _measure.sizes[i] = _args[i].data - start, _args[i].size
+            _measure.offsets[i] = <int>(_args[i].data - start)
+            _measure.sizes[i] = <int>_args[i].size
         if not self._table.find(_measure, start, &_call):
             return False
         for i in range(_call.keys):
@@ -165,7 +166,13 @@ cdef bint _has_value(const Call *call) noexcept:
     return memchr(call.command.kinds.data, ord("v"), <size_t>call.command.kinds.size) != NULL
 
 
-cdef bint _may_be_large(WriteBatch batch, const Bulk *key) except -1:
-    return batch.large_rows is None or (len(batch.large_rows) > 0 and row_key(
-        batch, eraft_bucket(key.data, <size_t>key.size), key.data, key.size
-    ) in batch.large_rows)
+cdef bint _may_be_large(WriteBatch batch) except -1:
+    """Return whether the value of one of the present command's keys may be large."""
+    cdef int bucket, at
+    if not batch.large_rows:
+        return batch.large_rows is None
+    bucket = eraft_bucket(_args[1].data, <size_t>_args[1].size)
+    for at in _call.key_at[:_call.keys]:
+        if row_key(batch, bucket, _args[at].data, _args[at].size) in batch.large_rows:
+            return True
+    return False

@@ -10,8 +10,8 @@ cdef enum Measured:
     NOTHING
 
 cdef enum:
-    # `offsets` and `sizes` have this many arguments of an array.
-    FAST_ARGS = 32
+    # `offsets` and `sizes` have this many arguments of an array: see `eraft.fast_syntax`.
+    FAST_ARGS = 128
     # The first byte of a TLS connection, and of no command that anybody types.
     TLS = 0x16
 
@@ -25,8 +25,8 @@ cdef class Measure:
     cdef Py_ssize_t size
     cdef Py_ssize_t needed
     cdef Py_ssize_t args
-    cdef Py_ssize_t[FAST_ARGS] offsets
-    cdef Py_ssize_t[FAST_ARGS] sizes
+    cdef int[FAST_ARGS] offsets
+    cdef int[FAST_ARGS] sizes
     cdef bytes error
     # With the error: the `Limit` of a command that may be discarded from `size` on, or None.
     cdef object exceeded

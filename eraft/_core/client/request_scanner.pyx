@@ -80,13 +80,13 @@ cdef class Measure:
     cdef void copy(
         self, const unsigned char *data, const unsigned char *name, unsigned char *pos
     ) noexcept:
-        """Write a measured command of at most PLACES arguments in canonical form."""
+        """Write a measured command of at most FAST_ARGS arguments in canonical form."""
         cdef unsigned char *arg
         cdef Py_ssize_t i
         memcpy(pos, data, <size_t>self.size)
         # Only the name's case and the bytes in place of CR LF can differ from it.
         memcpy(pos + self.offsets[0], name, <size_t>self.sizes[0])
-        memcpy(pos + (2 if self.args < 10 else 3), b"\r\n", 2)
+        memcpy(pos + 2 + (self.args >= 10) + (self.args >= 100), b"\r\n", 2)
         for i in range(self.args):
             arg = pos + self.offsets[i]
             memcpy(arg - 2, b"\r\n", 2)
@@ -160,8 +160,8 @@ cdef class Measure:
                 self.needed = end
                 return INCOMPLETE
             if self.complete_args < FAST_ARGS:
-                self.offsets[self.complete_args] = pos - data
-                self.sizes[self.complete_args] = length
+                self.offsets[self.complete_args] = <int>(pos - data)
+                self.sizes[self.complete_args] = <int>length
             self.complete_args += 1
             self.size = end
         return ARRAY

@@ -22,6 +22,7 @@ cdef enum:
     _OVERSIZED = 11
     _RELAYED_WRITES = 256
     _RELAYED_READS = 257
+    _DIRECT_READ = 512
 
 cdef class Parser:
     cdef public bint fast
@@ -87,6 +88,9 @@ cdef class Parser:
     cdef int _fast(self, Measure measure, const unsigned char *data, Py_ssize_t size) except -1
     cdef int _relay(
         self, const Call *call, Measure measure, const unsigned char *data, Py_ssize_t size
+    ) except -1
+    cdef int _read_directly(
+        self, const Call *call, Measure measure, const unsigned char *data
     ) except -1
     cdef int _count(self, const Call *call) except -1
     cdef bint _queues(self, int bucket) noexcept

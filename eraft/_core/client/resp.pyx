@@ -76,6 +76,7 @@ MIXED = _MIXED
 OVERSIZED = _OVERSIZED
 RELAYED_WRITES = _RELAYED_WRITES
 RELAYED_READS = _RELAYED_READS
+DIRECT_READ = _DIRECT_READ
 
 cdef Py_ssize_t _buckets = BUCKETS
 cdef Py_ssize_t _cheap_bytes = limits.CHEAP_WRITE_BYTES
@@ -88,6 +89,7 @@ cdef Py_ssize_t _reply_charge_bytes = limits.CACHED_ROW_BYTES // limits.COPIES_P
 cdef Py_ssize_t _max_queued = limits.TRANSACTION_COMMANDS
 cdef Multi _command = Multi()  # of any parser: it keeps nothing of it
 cdef Measure _following = Measure(0, 0, 0, LINE_LIMIT_MIN_BYTES)  # shared by all parsers
+cdef CBatch _tagged = CBatch(b"", 0)  # shared too
 cdef Py_ssize_t _reads_before_write = limits.READS_BEFORE_WRITE
 cdef dict _missing_key_replies = {int(shape): it for shape, it in MISSING_KEY_REPLIES.items()}
 cdef int64_t _values = ReplyShape.VALUES
@@ -97,12 +99,17 @@ cdef Py_ssize_t _call_offset = CALL_OFFSET
 
 
 cdef inline bint _may_be_large(
-    CBatch batch, int bucket, Measure measure, const unsigned char *data
+    const Call *call, CBatch batch, int bucket, Measure measure, const unsigned char *data
 ) except -1:
-    """Return whether the value of a command's first key may be large."""
-    return batch.large_rows is None or (len(batch.large_rows) > 0 and row_key(
-        batch, bucket, data + measure.offsets[1], measure.sizes[1]
-    ) in batch.large_rows)
+    """Return whether the value of one of a command's keys may be large."""
+    cdef int at
+    if not batch.large_rows:
+        return batch.large_rows is None
+    for at in call.key_at[:call.keys]:
+        key = row_key(batch, bucket, data + measure.offsets[at], measure.sizes[at])
+        if key in batch.large_rows:
+            return True
+    return False
 
 
 cdef bytes _as_call(
@@ -385,6 +392,12 @@ cdef class Parser:
                 else self._finds_write(ANY_BATCH, data + measure.size, size - measure.size)
             )):
                 k = _RELAYED_WRITES
+            elif (
+                size == measure.size and measure is self._measure and may_be_logged(call)
+                and not (self._writing or self._reads_first)
+                and self._read_directly(call, measure, data) == ADMITTED
+            ):
+                return ADMITTED
             writes, reads = self.relayed
             batch = <CBatch?>(writes if k == _RELAYED_WRITES else reads)
             self._reads_first = self._writing != 0 and self._writing != k
@@ -397,6 +410,24 @@ cdef class Parser:
             return GENERAL
         append_tagged(batch, self.tag, call, measure, data)
         self._written(k, <object>call.command.text)
+        return ADMITTED
+
+    cdef int _read_directly(
+        self, const Call *call, Measure measure, const unsigned char *data
+    ) except -1:
+        """Admit a read as in cluster mode, if this node leads the database."""
+        cdef int bucket = self.queue_bucket
+        cdef Py_ssize_t k = self._admit[bucket] if 0 <= bucket < _buckets else 0
+        cdef CBatch batch = self._batches[k] if 0 < k < len(self._batches) else None
+        if batch is None:
+            return GENERAL
+        _tagged.clear()
+        append_tagged(_tagged, self.tag, call, measure, data)
+        _following.clear()
+        _following.limit(_tagged.size_bytes, _tagged.size_bytes, FAST_ARGS)
+        _following.measure(_tagged.data(), _tagged.size_bytes)
+        self._read(call, k, batch, bucket, _following, _tagged.data())
+        self._count(call)
         return ADMITTED
 
     cdef int _multi(
@@ -487,7 +518,7 @@ cdef class Parser:
         cdef Py_ssize_t i
         if measure.size > _cheap_bytes:
             return GENERAL
-        if call.copies and _may_be_large(batch, bucket, measure, data):
+        if call.copies and _may_be_large(call, batch, bucket, measure, data):
             return GENERAL
         if call.copies and call.command.returns and self.reserved_bytes >= _max_reserved_bytes:
             return GENERAL
@@ -539,7 +570,7 @@ cdef class Parser:
             and batch.bucket_states[bucket] == OWNED
             and not (returns_value(call) and (
                 batch.growth_bytes - batch.applied_growth_bytes > _large_bytes
-                or _may_be_large(batch, bucket, measure, data)
+                or _may_be_large(call, batch, bucket, measure, data)
             ))
         )
 

@@ -267,10 +267,8 @@ cdef class Sockets:
         client_input = socket.client_input
         if client_input is None or socket.unsent_bytes or client_input.replies.counted:
             return False
-        if client_input.replies.receipts:
-            return False
         if not client_input.replies.output:
-            return True
+            return not client_input.replies.receipts
         data = client_input.replies.take()
         try:
             if socket.records is None:
@@ -280,7 +278,9 @@ cdef class Sockets:
         except OSError as error:
             socket.on_broken(error)
             return True
-        if sent == PyBytes_GET_SIZE(data):
-            return True
-        transport.keep(memoryview(data)[sent:])
-        return False
+        if sent < PyBytes_GET_SIZE(data):
+            transport.keep(memoryview(data)[sent:])
+            return False
+        if client_input.replies.receipts:
+            client_input.replies.settle_receipts(True)
+        return True

@@ -9,9 +9,11 @@ from eraft._core.wire.resp_h cimport eraft_read_length
 from eraft._core.kv.handler_table cimport MAX_ARGS, Command, find_command, read_args
 from eraft._core.kv.key_cursor cimport Key
 from eraft._core.kv.row_codec cimport Bulk
+from eraft._core.kv.ticket_handlers cimport serve
 
 from eraft._core.kv import collection_handlers  # no-cython-lint: registers them
 from eraft._core.kv import request_handlers  # no-cython-lint: registers them
+from eraft._core.kv import stream_handlers  # no-cython-lint: registers them
 from eraft._core.kv import string_handlers  # no-cython-lint: registers them
 from eraft._core.kv.key_cursor import SlowPath
 from eraft.errors import InvariantViolation
@@ -52,7 +54,9 @@ cdef const unsigned char *_apply(
             if replies is not None:
                 replies.append(reply)
             pos = next_pos
-            if key.signalled or (key.fetched and key._rows.store.read_times.waited):
+            if key.signalled and not serve(key):
+                break
+            if key.fetched and key._rows.store.read_times.waited:
                 break
     except SlowPath:
         pass
@@ -68,7 +72,7 @@ def apply_fast_path(rows, entry, uint64_t clock_ms, list replies, Py_ssize_t wor
     key.begin(entry.index, clock_ms)
     key.answers = replies is not None
     key.reply_bytes = entry.left_bytes
-    key.begun, key.tag = entry.begun, entry.tag
+    key.begun, key.tag, key.tickets = entry.begun, entry.tag, entry.tickets
     PyObject_GetBuffer(entry.payload, &view, PyBUF_SIMPLE)
     try:
         if not 0 <= offset <= view.len:
@@ -98,7 +102,7 @@ def apply_entries(
     cdef Header header
     cdef Key key = Key(rows, entry.served)
     key.answers = replies is not None
-    key.reply_bytes, key.tag = entry.left_bytes, entry.tag
+    key.reply_bytes, key.tag, key.tickets = entry.left_bytes, entry.tag, entry.tickets
     while end - pos >= <Py_ssize_t>sizeof(Header) and work_bytes > 0 and not key.fetched:
         memcpy(&header, pos, sizeof(Header))
         payload = pos + sizeof(Header)

@@ -1,28 +1,25 @@
-"""Compiled handlers of the hot commands on collections; `handler_table` has the rules.
+"""Compiled handlers of hashes, sets, lists and sorted sets; `handler_table` has the rules.
 
 Names and values in trees are as the classes in `eraft.shardkv.types` describe them. A tree keeps
 its changes until `Key.store`, so a handler may leave a command to Python, or to `run_declared`, at
 any time before that.
 """
 
-from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
-from libc.stdint cimport INT32_MAX, UINT64_MAX, int64_t, uint64_t
-from libc.string cimport memchr, memcmp, memcpy
+from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_GET_SIZE
+from libc.stdint cimport INT32_MAX, int64_t, uint64_t
+from libc.string cimport memcmp, memcpy
 
 from eraft._core.kv.cursor_view cimport run_declared
-from eraft._core.kv.handler_table cimport MAX_ARGS, read_integer, register
-from eraft._core.kv.key_cursor cimport HASH, LIST, SET, SORTED_SET, STREAM, Key
+from eraft._core.kv.handler_table cimport MAX_ARGS, is_word, read_integer, register
+from eraft._core.kv.key_cursor cimport HASH, LIST, SET, SORTED_SET, Key
+from eraft._core.kv.primitives cimport score_of, stored_score
 from eraft._core.kv.row_codec cimport Bulk, bulk_of, read_big_endian, write_big_endian
 from eraft._core.kv.tree cimport Tree
 from eraft._core.wire.checksum_h cimport eraft_checksum_init, eraft_crc32
-from eraft._core.wire.resp_h cimport (
-    ERAFT_LINE_BYTES, eraft_bulk_bytes, eraft_read_length, eraft_write_bulk, eraft_write_length,
-    eraft_write_number,
-)
+from eraft._core.wire.resp_h cimport ERAFT_LINE_BYTES, eraft_write_number
 
-from eraft import limits
 from eraft._core.kv.key_cursor import SlowPath
-from eraft._core.wire.reply import OK, NamedPairs
+from eraft._core.wire.reply import OK
 
 cdef extern from "Python.h":
     double PyOS_string_to_double(const char *text, char **end, void *overflow) except? -1
@@ -34,18 +31,11 @@ cdef enum:
     SCORE_BYTES = 8
     # So few characters cannot overflow a double, or underflow.
     SCORE_CHARS = 32
-    ID_BYTES = 16
-    STREAM_STATE = 40
-    ADDED_AT = 32
     # The size of the name of a page or a row of garbage: bucket and number.
     PAGE_NAME = 10
     KIND_AT = 4
     # A search among more elements may have to pause.
     SEARCHED = 1024
-    # So few entries fit any reply and any memory budget.
-    DELIVERED = 8
-    GROUP_BYTES = 24
-    PENDING_BYTES = 16
 
 cdef struct Name:
     Bulk bulk
@@ -55,8 +45,6 @@ eraft_checksum_init()
 
 cdef object _ok = OK
 cdef Bulk _nothing = Bulk(b"", 0)
-cdef Bulk _entries = Bulk(b"x", 1)
-cdef uint64_t SIGN = 1ULL << 63
 
 
 cdef const Bulk *_named(
@@ -76,19 +64,6 @@ cdef inline const Bulk *_hashed(
     Key key, Name *name, unsigned char section, const Bulk *text
 ) except NULL:
     return _named(key, name, section, eraft_crc32(0, text.data, <size_t>text.size), 4, text)
-
-
-cdef inline bint _is(const Bulk *arg, bytes word) noexcept:
-    return arg.size == len(word) and not memcmp(arg.data, PyBytes_AS_STRING(word), <size_t>arg.size)
-
-
-cdef bytes _returned(Key key, bytes value):
-    """Return a value for a reply, if there is room for it."""
-    if value is not None and key.answers:
-        if PyBytes_GET_SIZE(value) > key.reply_bytes:
-            raise SlowPath
-        key.reply_bytes -= PyBytes_GET_SIZE(value)
-    return value
 
 
 cdef object _read(Key key, object reply):
@@ -128,8 +103,7 @@ cdef object _change_all(
     cdef int i, changed = 0
     for i in range(2, count):
         field = _hashed(key, &name, b"f", &args[i])
-        if value == NULL or tree.lookup(field) is None:
-            changed += tree.change(field, value) != 0
+        changed += (tree.change(field, NULL) if value == NULL else tree.add(field, value)) != 0
     key.store(tree, kind, notification)
     return changed
 
@@ -184,7 +158,7 @@ register(b"HINCRBY", 4, 4, _hincrby)
 
 
 cdef object _hget(Key key, const Bulk *args, int count):
-    return _returned(key, _lookup(key, HASH, b"f", &args[2])) if key.answers else None
+    return key.returned(_lookup(key, HASH, b"f", &args[2])) if key.answers else None
 
 register(b"HGET", 3, 3, _hget)
 
@@ -201,7 +175,7 @@ cdef object _hmget(Key key, const Bulk *args, int count):
     cdef Name name
     cdef int i
     for i in range(2, count):
-        values.append(_returned(key, tree.lookup(_hashed(key, &name, b"f", &args[i]))))
+        values.append(key.returned(tree.lookup(_hashed(key, &name, b"f", &args[i]))))
     return _read(key, values)
 
 register(b"HMGET", 3, MAX_ARGS, _hmget)
@@ -218,7 +192,7 @@ cdef object _hgetall(Key key, const Bulk *args, int count):
         for name, value in tree.items(0, <int64_t>tree.count()):
             if PyBytes_GET_SIZE(name) > key._pages.name_bytes:
                 raise SlowPath
-            fields[name[HASHED:]] = _returned(key, value)
+            fields[name[HASHED:]] = key.returned(value)
     if len(fields) != <Py_ssize_t>tree.count():
         raise SlowPath
     return _read(key, fields)
@@ -289,7 +263,7 @@ cdef bytes _take(Key key, Tree tree, bint left):
     cdef bytes element
     if length == 0:
         return None
-    element = _returned(key, tree.value_at(rank))
+    element = key.returned(tree.value_at(rank))
     tree.remove_ranks(<int64_t>rank, 1)
     return element
 
@@ -458,29 +432,17 @@ cdef bint _is_plain(const Bulk *text) noexcept:
 cdef uint64_t _score(const Bulk *text) except? 0:
     """Return the stored form of a plain score."""
     cdef char[SCORE_CHARS + 1] copy
-    cdef double score
-    cdef uint64_t bits = 0
     if not _is_plain(text):
         raise SlowPath
     memcpy(copy, text.data, <size_t>text.size)
     copy[text.size] = 0
-    score = PyOS_string_to_double(copy, NULL, NULL)
-    if score != 0:
-        memcpy(&bits, &score, SCORE_BYTES)
-    return ~bits if bits & SIGN else bits | SIGN
+    return stored_score(PyOS_string_to_double(copy, NULL, NULL))
 
 
-cdef uint64_t _stored_score(bytes value) except? 0:
+cdef uint64_t _read_score(bytes value) except? 0:
     if PyBytes_GET_SIZE(value) != SCORE_BYTES:
         raise SlowPath
     return read_big_endian(<const unsigned char *>PyBytes_AS_STRING(value), SCORE_BYTES)
-
-
-cdef double _as_double(uint64_t stored) noexcept:
-    cdef uint64_t bits = stored ^ SIGN if stored & SIGN else ~stored
-    cdef double score = 0
-    memcpy(&score, &bits, SCORE_BYTES)
-    return score
 
 
 cdef object _zadd(Key key, const Bulk *args, int count):
@@ -499,10 +461,10 @@ cdef object _zadd(Key key, const Bulk *args, int count):
         score, member = _score(&args[i]), _hashed(key, &by_member, b"m", &args[i + 1])
         old = tree.lookup(member)
         if old is not None:
-            if _stored_score(old) == score:
+            if _read_score(old) == score:
                 continue
             tree.change(
-                _named(key, &by_score, b"s", _stored_score(old), SCORE_BYTES, &args[i + 1]), NULL
+                _named(key, &by_score, b"s", _read_score(old), SCORE_BYTES, &args[i + 1]), NULL
             )
         write_big_endian(stored, score, SCORE_BYTES)
         added += tree.change(member, &value)
@@ -524,7 +486,7 @@ cdef object _zrem(Key key, const Bulk *args, int count):
         old = tree.lookup(member)
         if old is not None:
             tree.change(member, NULL)
-            tree.change(_named(key, &name, b"s", _stored_score(old), SCORE_BYTES, &args[i]), NULL)
+            tree.change(_named(key, &name, b"s", _read_score(old), SCORE_BYTES, &args[i]), NULL)
             removed += 1
     key.store(tree, SORTED_SET, b"zrem")
     return removed
@@ -534,7 +496,7 @@ register(b"ZREM", 3, MAX_ARGS, _zrem)
 
 cdef object _zscore(Key key, const Bulk *args, int count):
     cdef bytes value = _lookup(key, SORTED_SET, b"m", &args[2]) if key.answers else None
-    return None if value is None else _as_double(_stored_score(value))
+    return None if value is None else score_of(_read_score(value))
 
 register(b"ZSCORE", 3, 3, _zscore)
 
@@ -550,12 +512,12 @@ cdef object _zpopmin(Key key, const Bulk *args, int count):
     by_score = tree.items(length, 1)[0][0]
     if not 1 + SCORE_BYTES <= PyBytes_GET_SIZE(by_score) <= key._pages.name_bytes:
         raise SlowPath
-    member = _returned(key, by_score[1 + SCORE_BYTES:])
+    member = key.returned(by_score[1 + SCORE_BYTES:])
     text = bulk_of(member)
     tree.change(_hashed(key, &name, b"m", &text), NULL)
     tree.remove_ranks(length - 1, 1)
     key.store(tree, SORTED_SET, b"zpopmin")
-    return [member, _as_double(_stored_score(by_score[1:1 + SCORE_BYTES]))]
+    return [member, score_of(_read_score(by_score[1:1 + SCORE_BYTES]))]
 
 register(b"ZPOPMIN", 2, 2, _zpopmin)
 
@@ -569,7 +531,7 @@ cdef object _zrangebyscore(Key key, const Bulk *args, int count):
         return _read_declared(key, args, count)
     lowest, above = _score(&args[2]), _score(&args[3]) + 1
     if count > 4:
-        if count != 7 or not _is(&args[4], b"LIMIT"):
+        if count != 7 or not is_word(&args[4], b"LIMIT"):
             return _read_declared(key, args, count)
         read_integer(&args[5])
         read_integer(&args[6])
@@ -588,242 +550,12 @@ cdef object _zcard(Key key, const Bulk *args, int count):
 register(b"ZCARD", 2, 2, _zcard)
 
 
-# Streams
-
-cdef bytes _array(const Bulk *args, int count):
-    """Return arguments as an array of RESP."""
-    cdef size_t size = eraft_bulk_bytes(<size_t>count) - <size_t>count - 2
-    cdef unsigned char *pos
-    cdef bytes array
-    cdef int i
-    for i in range(count):
-        size += eraft_bulk_bytes(<size_t>args[i].size)
-    array = PyBytes_FromStringAndSize(NULL, <Py_ssize_t>size)
-    pos = eraft_write_length(<unsigned char *>PyBytes_AS_STRING(array), b"*", <size_t>count)
-    for i in range(count):
-        pos = eraft_write_bulk(pos, args[i].data, <size_t>args[i].size)
-    return array
-
-
-cdef bytes _id_text(uint64_t time_ms, uint64_t sequence):
-    cdef unsigned char[2 * ERAFT_LINE_BYTES] line
-    cdef unsigned char *end = eraft_write_number(line, b":", time_ms, False) - 2  # no line's end
-    end = eraft_write_number(end, b"-", sequence, False) - 2
-    return PyBytes_FromStringAndSize(<const char *>line + 1, end - line - 1)
-
-
-cdef bint _has_slack(Tree tree, const Bulk *args, int64_t added) except -1:
-    """Return whether the arguments are a `MAXLEN ~ n` that has nothing to trim yet."""
-    cdef int64_t length
-    if not (_is(&args[0], b"MAXLEN") or _is(&args[0], b"maxlen")) or not _is(&args[1], b"~"):
-        return False
-    length = read_integer(&args[2])
-    return length > 0 and (
-        <int64_t>(tree.count() - tree.rank_below(&_entries)) + added - length < limits.TRIM_SLACK
-    )
-
-
-cdef object _xadd(Key key, const Bulk *args, int count):
-    """Handle only the id `*`, perhaps behind a `MAXLEN ~` that has nothing to trim yet."""
-    cdef Tree tree = key.open(STREAM)
-    cdef unsigned char[STREAM_STATE] state
-    cdef unsigned char[1 + ID_BYTES] stored
-    cdef Bulk name = Bulk(&stored[0], 1 + ID_BYTES), value
-    cdef bytes old = tree.state or bytes(STREAM_STATE), fields
-    cdef uint64_t time_ms, sequence
-    cdef int id_at = 5 if count > 5 and _has_slack(tree, args + 2, 1) else 2
-    if (
-        not _is(&args[id_at], b"*") or count - id_at < 3 or (count - id_at) % 2 == 0
-        or PyBytes_GET_SIZE(old) != STREAM_STATE
-    ):
-        return run_declared(key, args, count)
-    memcpy(state, PyBytes_AS_STRING(old), STREAM_STATE)
-    time_ms, sequence = read_big_endian(state, 8), read_big_endian(state + 8, 8)
-    if sequence == UINT64_MAX:
-        raise SlowPath
-    time_ms, sequence = max(key.clock_ms, time_ms), 0 if key.clock_ms > time_ms else sequence + 1
-    write_big_endian(state, time_ms, 8)
-    write_big_endian(state + 8, sequence, 8)
-    write_big_endian(state + ADDED_AT, read_big_endian(state + ADDED_AT, 8) + 1, 8)
-    stored[0] = b"x"
-    memcpy(stored + 1, state, ID_BYTES)
-    fields = _array(args + id_at + 1, count - id_at - 1)
-    if PyBytes_GET_SIZE(fields) > limits.STREAM_ENTRY_BYTES:
-        raise SlowPath
-    value = bulk_of(fields)
-    tree.change(&name, &value)
-    tree.state = PyBytes_FromStringAndSize(<const char *>state, STREAM_STATE)
-    key.store(tree, STREAM, b"xadd")
-    return _id_text(time_ms, sequence) if key.answers else None
-
-register(b"XADD", 5, MAX_ARGS, _xadd)
-
-
-cdef object _xtrim(Key key, const Bulk *args, int count):
-    """Handle only a `MAXLEN ~` that has nothing to trim yet."""
-    if not _has_slack(key.open(STREAM), args + 2, 0):
-        return run_declared(key, args, count)
-    return _read(key, 0)
-
-register(b"XTRIM", 5, 5, _xtrim)
-
-
-cdef inline bytes _text(const Bulk *arg):
-    return (<const char *>arg.data)[:arg.size]
-
-
-cdef bytes _sized(const Bulk *name):
-    if name.size > limits.CONSUMER_NAME_BYTES:
-        raise SlowPath
-    return _packed(<uint64_t>name.size, 1) + _text(name)
-
-
-cdef bytes _packed(uint64_t number, size_t size):
-    cdef unsigned char[8] data
-    write_big_endian(data, number, size)
-    return (<const char *>data)[:size]
-
-
-cdef inline uint64_t _number(bytes data, Py_ssize_t at) noexcept:
-    return read_big_endian(<const unsigned char *>PyBytes_AS_STRING(data) + at, 8)
-
-
-cdef inline bytes _get(Tree tree, bytes name):
-    cdef Bulk given = bulk_of(name)
-    return tree.lookup(&given)
-
-
-cdef int _put(Tree tree, bytes name, bytes value) except -2:
-    """Put an item, or remove it without a value; return by how much the tree has grown."""
-    cdef Bulk given = bulk_of(name), stored
-    if value is None:
-        return tree.change(&given, NULL)
-    stored = bulk_of(value)
-    return tree.change(&given, &stored)
-
-
-cdef list _fields(bytes array):
-    """Return the arguments of `_array`."""
-    cdef Bulk given = bulk_of(array)
-    cdef const unsigned char *end = given.data + given.size
-    cdef const unsigned char *pos = NULL
-    cdef int64_t left = 0, size = 0
-    cdef list fields = []
-    if given.size:
-        pos = eraft_read_length(given.data + 1, end, &left)
-    while pos != NULL and pos < end:
-        pos = eraft_read_length(pos + 1, end, &size)
-        if pos == NULL or end - pos - 2 < size:
-            raise SlowPath
-        fields.append((<const char *>pos)[:size])
-        pos += size + 2
-    if len(fields) != left or not left:
-        raise SlowPath
-    return fields
-
-
-cdef int64_t _count_of_new(const Bulk *args, int count) except -1:
-    """Return the COUNT of `GROUP group consumer [COUNT n] [BLOCK ms] STREAMS key >`, or else 0."""
-    cdef int64_t wanted = INT32_MAX
-    cdef int i
-    if not (
-        count % 2 and _is(&args[1], b"GROUP") and _is(&args[count - 3], b"STREAMS")
-        and _is(&args[count - 1], b">")
-    ):
-        return 0
-    for i in range(4, count - 3, 2):
-        if _is(&args[i], b"COUNT"):
-            wanted = max(read_integer(&args[i + 1]), 0)
-        elif not _is(&args[i], b"BLOCK") or read_integer(&args[i + 1]) < 0:
-            return 0
-    return wanted
-
-
-cdef object _xreadgroup(Key key, const Bulk *args, int count):
-    """Handle only a few new entries of one stream, with no gap among them."""
-    cdef int64_t wanted = _count_of_new(args, count), rank
-    cdef bytes group, consumer, position, entry_id, name, value, now
-    cdef list items = [], entries = []
-    cdef Bulk behind
-    cdef Tree tree
-    key.move(&args[count - 2])
-    if not (wanted and key.owned) or key.tag is None or key.reply_bytes < 0:
-        return run_declared(key, args, count)
-    group, consumer, tree = _sized(&args[2]), _sized(&args[3]), key.open(STREAM)
-    position = _get(tree, b"g" + group[1:])
-    if position is None or len(position) != GROUP_BYTES or len(tree.state) != STREAM_STATE:
-        raise SlowPath
-    name = b"x" + position[:ID_BYTES] + b"\0"
-    behind = bulk_of(name)
-    rank = <int64_t>tree.rank_below(&behind)
-    wanted = min(wanted, <int64_t>tree.count() - rank)
-    if (
-        not 0 < wanted <= DELIVERED or _number(position, ID_BYTES) >= SIGN // 2
-        or tree.state[ID_BYTES:2 * ID_BYTES] > position[:ID_BYTES]
-    ):
-        return run_declared(key, args, count)
-    while len(items) < wanted:
-        items += tree.items(rank + len(items), wanted - len(items))
-    entry_id, now = items[wanted - 1][0][1:], _packed(key.clock_ms, 8)
-    _put(tree, b"g" + group[1:], entry_id + _packed(_number(position, ID_BYTES) + wanted, 8))
-    for name, value in items:
-        entry_id = name[1:]
-        if len(entry_id) != ID_BYTES:
-            raise SlowPath
-        _put(tree, b"o" + group + consumer + entry_id, b"")
-        if not _put(tree, b"p" + group + entry_id, now + _packed(1, 8) + consumer[1:]):
-            raise SlowPath
-        value = _returned(key, value)
-        entries.append([_id_text(_number(entry_id, 0), _number(entry_id, 8)), _fields(value)])
-    if _put(tree, b"c" + group + consumer[1:], now) and key._notifier is not None:
-        raise SlowPath
-    key.store(tree, STREAM, None)
-    return NamedPairs([(_text(&args[count - 2])[len(key.tag):], entries)])
-
-register(b"XREADGROUP", 7, 11, _xreadgroup, keyed=False)
-
-
-cdef bytes _stored_id(const Bulk *text):
-    """Return an id that has both of its parts."""
-    cdef const unsigned char *dash = <const unsigned char *>memchr(text.data, b"-", text.size)
-    cdef Bulk time_ms, sequence
-    if dash == NULL:
-        raise SlowPath
-    time_ms = Bulk(text.data, dash - text.data)
-    sequence = Bulk(dash + 1, text.size - time_ms.size - 1)
-    if read_integer(&sequence) < 0:
-        raise SlowPath
-    return _packed(read_integer(&time_ms), 8) + _packed(read_integer(&sequence), 8)
-
-
-cdef object _xack(Key key, const Bulk *args, int count):
-    cdef Tree tree = key.open(STREAM)
-    cdef bytes group = _sized(&args[2]), entry_id, pending
-    cdef Bulk consumer
-    cdef int i, removed = 0
-    for i in range(3, count):
-        entry_id = _stored_id(&args[i])
-        pending = _get(tree, b"p" + group + entry_id)
-        if pending is not None:
-            if len(pending) < PENDING_BYTES:
-                raise SlowPath
-            consumer = bulk_of(pending)
-            consumer = Bulk(consumer.data + PENDING_BYTES, consumer.size - PENDING_BYTES)
-            _put(tree, b"o" + group + _sized(&consumer) + entry_id, None)
-            _put(tree, b"p" + group + entry_id, None)
-            removed += 1
-    key.store(tree, STREAM, None)
-    return removed
-
-register(b"XACK", 4, MAX_ARGS, _xack)
-
-
 # Moves
 
 cdef object _copy_page(Key key, const Bulk *args, int count):
     """`_ROW 4 name row` copies a page of another group: see `eraft.shardkv.types.pages`."""
     if not (
-        _is(&args[1], b"4") and args[2].size == PAGE_NAME
+        is_word(&args[1], b"4") and args[2].size == PAGE_NAME
         and key._rows.importing and key._rows.has_pages
     ):
         raise SlowPath

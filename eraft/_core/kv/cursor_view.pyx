@@ -9,7 +9,7 @@ cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from libc.stdint cimport int64_t, uint64_t
 
-from eraft._core.kv.handler_table cimport MAX_ARGS, register_fallback
+from eraft._core.kv.handler_table cimport register_fallback
 from eraft._core.kv.key_cursor cimport STREAM, Key
 from eraft._core.kv.row_codec cimport Bulk, bulk_of
 from eraft._core.kv.tree cimport Pages, Tree
@@ -23,6 +23,8 @@ cdef enum:
     NAME_OFFSET = 11  # `eraft.storage.rows.NAME_OFFSET`
     # A write ends before it could have met the least room of `Budget.room_pages`.
     PAGES_PER_ELEMENT = 4
+    # With more, most commands would be too much work for the view.
+    MAX_ARGS = 128
 
 cdef dict _commands = {}
 cdef tuple _failures = ()
@@ -326,7 +328,7 @@ cdef object run_declared(Key key, const Bulk *args, int count):
     ]
     cdef _Declared command = _commands.get(words[0])
     cdef CursorView view = CursorView.__new__(CursorView)
-    cdef Py_ssize_t work_bytes = limits.APPLY_WORK_BYTES // 2
+    cdef Py_ssize_t work_bytes = key.turn_bytes // 2
     cdef int64_t room_bytes = limits.ELEMENTS_REPLY_BYTES
     if command is None or key.reply_bytes < 0:
         raise SlowPath

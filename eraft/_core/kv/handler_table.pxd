@@ -1,5 +1,6 @@
 """The table of compiled handlers."""
 
+from cpython.bytes cimport PyBytes_AS_STRING
 from libc.stdint cimport int64_t, uint64_t
 from libc.string cimport memcmp
 
@@ -8,7 +9,7 @@ from eraft._core.kv.key_cursor cimport Key
 from eraft._core.kv.row_codec cimport Bulk
 
 cdef enum:
-    MAX_ARGS = 32
+    MAX_ARGS = 1024
 
 ctypedef object (*Handler)(Key key, const Bulk *args, int count)
 
@@ -31,6 +32,10 @@ cdef int register(bytes name, int min_args, int max_args, Handler function, bint
 cdef int register_fallback(bytes name, int min_args, int max_args, Handler function) except -1
 cdef uint64_t read_positive(const Bulk *text, Py_ssize_t digits) except 0
 cdef int64_t read_integer(const Bulk *text) except? -1
+
+
+cdef inline bint is_word(const Bulk *arg, bytes word) noexcept:
+    return arg.size == len(word) and not memcmp(arg.data, PyBytes_AS_STRING(word), <size_t>arg.size)
 
 
 cdef inline const unsigned char *read_args(

@@ -28,17 +28,21 @@ cdef class Key:
     cdef uint64_t earliest_ms
     # Bytes of the rows that were read and written.
     cdef Py_ssize_t work_bytes
+    # So much of that work ends a turn. Only Python can pause within a command.
+    cdef Py_ssize_t turn_bytes
     cdef bint answers
     # Space left for values in replies.
     cdef Py_ssize_t reply_bytes
     # Whether a row was read from the store, which counts work of its own.
     cdef bint fetched
-    # Whether a command has written a key on which tickets wait. Python has to serve them.
+    # Whether a command has written a key on which tickets wait. They are served next.
     cdef bint signalled
     # See `eraft._pure.kv.apply.Entry`.
     cdef tuple begun
     # See `eraft._pure.kv.apply.Entry`; None outside of entries.
     cdef bytes tag
+    # See `eraft._pure.kv.apply.Entry`.
+    cdef object tickets
     cdef KeyIndex index
 
     # The state of the present key:
@@ -80,6 +84,7 @@ cdef class Key:
     cdef int read_row(self) except -1
     cdef int read(self) except -1
     cdef object reply(self)
+    cdef bytes returned(self, bytes value)
     cdef int set(self, const Bulk *value, uint64_t expiry_ms) except -1
     cdef int set_expiry(self, uint64_t expiry_ms) except -1
     cdef int delete(self) except -1

@@ -42,7 +42,6 @@ eraft_checksum_init()
 cdef int _buckets = BUCKETS
 cdef Py_ssize_t _counted = limits.COUNTED_ROW_BYTES
 cdef Py_ssize_t _large_row = limits.CACHED_ROW_BYTES
-cdef Py_ssize_t _turn_bytes = limits.APPLY_WORK_BYTES
 cdef uint64_t _index_step_ms = limits.EXPIRY_INDEX_MS
 
 
@@ -64,6 +63,7 @@ class SlowPath(Exception):
 cdef class Key:
     def __cinit__(self, rows, served):
         self._rows = rows
+        self.turn_bytes = limits.APPLY_WORK_BYTES
         self._prefix = rows.data_prefix
         self._expiry_prefix = rows.expiry_prefix
         self._unwritten, self._cached = rows.in_memory
@@ -179,6 +179,14 @@ cdef class Key:
         self.reply_bytes -= self.value.size
         return PyBytes_FromStringAndSize(<const char *>self.value.data, self.value.size)
 
+    cdef bytes returned(self, bytes value):
+        """Return an element for a reply, if there is room for it."""
+        if value is not None and self.answers:
+            if PyBytes_GET_SIZE(value) > self.reply_bytes:
+                raise SlowPath
+            self.reply_bytes -= PyBytes_GET_SIZE(value)
+        return value
+
     cdef int set(self, const Bulk *value, uint64_t expiry_ms) except -1:
         """Set the key to a string, whatever it was."""
         cdef bytes row = new_row(self._version, expiry_ms, value.data, value.size)
@@ -254,7 +262,7 @@ cdef class Key:
         self.prefetch_row()
         tree = Tree.__new__(Tree)
         if is_first:
-            if self.work_bytes > _turn_bytes:  # within a transaction, which only Python can pause
+            if self.work_bytes > self.turn_bytes:  # within a transaction
                 raise SlowPath
             self._begin_pages()
         if self.find():
@@ -278,6 +286,8 @@ cdef class Key:
         With None as `notification`, the caller reports them.
         """
         cdef bytes row
+        if self._pages.changed is not None and len(self._pages.changed) > limits.SMALL_CHANGE_PAGES:
+            raise SlowPath  # they may count for the memory budget
         self.write_pages()
         if not tree.changed:
             return 0

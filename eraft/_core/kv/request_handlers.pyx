@@ -13,6 +13,7 @@ from eraft._core.kv.handler_table cimport (
 )
 from eraft._core.kv.key_cursor cimport Key
 from eraft._core.kv.row_codec cimport Bulk, digest_row
+from eraft._core.kv.ticket_handlers cimport serve
 
 from eraft import limits
 from eraft._core.kv.handler_table import alias
@@ -30,7 +31,6 @@ cdef enum:
 
 eraft_checksum_init()
 
-cdef Py_ssize_t _turn_bytes = limits.APPLY_WORK_BYTES
 cdef Py_ssize_t _batch_reply_bytes = limits.RELAY_RESERVED_BYTES
 cdef Py_ssize_t _token_size = limits.TOKEN_BYTES
 cdef const char *_token_kinds = b"\x08\x09"  # `eraft.storage.rows.TOKENS`
@@ -166,7 +166,7 @@ cdef list _execute_all(Key key, const Bulk *commands, bint is_batch):
                 or (is_batch and found.function == _exec)
             ):
                 raise SlowPath
-            if key.work_bytes > _turn_bytes:  # only Python can pause
+            if key.work_bytes > key.turn_bytes:
                 raise SlowPath
             if found.keyed:
                 key.move(&inner[1])
@@ -176,7 +176,7 @@ cdef list _execute_all(Key key, const Bulk *commands, bint is_batch):
             if replies is not None:
                 replies.append(reply)
             pos = next_pos
-            if is_batch and key.signalled:
+            if is_batch and key.signalled and not serve(key):
                 raise SlowPath
     except SlowPath:
         if pos > commands.data or key.begun is not None:

@@ -5,6 +5,7 @@ from libc.stdint cimport int64_t, uint64_t
 from libc.string cimport memcpy, memset
 
 from eraft._core.wire.resp_h cimport ERAFT_LINE_BYTES, eraft_write_number
+from eraft._core.kv.cursor_view cimport run_declared
 from eraft._core.kv.handler_table cimport MAX_ARGS, read_integer, read_positive, register
 from eraft._core.kv.key_cursor cimport Key
 from eraft._core.kv.row_codec cimport Bulk
@@ -62,8 +63,8 @@ cdef uint64_t KEEPTTL = _word(b"KEEPTTL", 7)
 cdef uint64_t PERSIST = _word(b"PERSIST", 7)
 
 
-cdef int _read_options(Key key, const Bulk *args, int count, int i, Options *found) except -1:
-    """Read the options of SET or GETEX, which begin at argument i."""
+cdef bint _read_options(Key key, const Bulk *args, int count, int i, Options *found) except -1:
+    """Read the options of SET or GETEX from argument i on; return whether all are known here."""
     cdef uint64_t word
     memset(found, 0, sizeof(Options))
     while i < count:
@@ -79,9 +80,9 @@ cdef int _read_options(Key key, const Bulk *args, int count, int i, Options *fou
             found.time = word
             found.expiry_ms = _expiry(key, &args[i], 1000 if word == EX else 1)
         else:
-            raise SlowPath
+            return False
         i += 1
-    return 0
+    return True
 
 
 # Handlers. `key` is at the key of the command's first argument.
@@ -94,7 +95,8 @@ cdef object _set(Key key, const Bulk *args, int count):
         key.set(&args[2], 0)  # an old expiry index entry may stay
         key.notify(b"set")
         return _ok
-    _read_options(key, args, count, 3, &options)
+    if not _read_options(key, args, count, 3, &options):
+        return run_declared(key, args, count)
     if options.time == PERSIST:
         raise SlowPath
     exists = key.find()
@@ -196,7 +198,8 @@ register(b"GETDEL", 2, 2, _getdel)
 cdef object _getex(Key key, const Bulk *args, int count):
     cdef Options options
     cdef object value
-    _read_options(key, args, count, 2, &options)
+    if not _read_options(key, args, count, 2, &options):
+        return run_declared(key, args, count)
     if options.condition or options.get or options.time == KEEPTTL:
         raise SlowPath
     if not key.find():

@@ -1,8 +1,9 @@
+# cython: nonecheck=True
 """Compiled twin of `eraft._pure.kv.ticket_index`, which has the documentation."""
 
 cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
-from libc.stdint cimport int64_t, uint32_t, uint64_t
+from libc.stdint cimport uint32_t, uint64_t
 from libc.string cimport memcpy
 
 from eraft._core.kv.row_codec cimport digest_row, write_big_endian
@@ -12,9 +13,9 @@ from collections import OrderedDict
 from heapq import heappop, heappush
 from operator import attrgetter
 
-from eraft._pure.kv.ticket_index import HEAD, KEY, WAITING
+from eraft._pure.kv.ticket_index import HEAD, KEY, Answer, State
 
-__all__ = ["HEAD", "KEY", "WAITING"]
+__all__ = ["HEAD", "KEY", "Answer", "State"]
 """Names of the twin that this module offers beside its own."""
 
 cdef enum:
@@ -23,33 +24,34 @@ cdef enum:
 
 eraft_checksum_init()
 
+cdef object _WAITING = State.WAITING
 cdef uint64_t _pushes = 0
 
 
 @cython.final
 cdef class Ticket:
-    cdef readonly object bucket, slot, node, serial, call
-    cdef public uint64_t place, expiry_ms
-    cdef public object state
-    cdef bytes _encoded, _key
-    cdef tuple _conditions
-    cdef int64_t _keys
-    # Its neighbours among the tickets of its bucket, which are in the order of their places.
-    cdef Ticket _earlier, _later
-    cdef _Bucket _home
-
     def __cinit__(self, bucket, slot, node, serial, uint64_t place, call):
         self.bucket, self.slot, self.node, self.serial = bucket, slot, node, serial
-        self.place, self.call, self.state = place, call, WAITING
+        self.place, self.call, self.state = place, call, _WAITING
         self._encoded, self._conditions, self._keys = call.encoded, call.conditions, call.keys
+
+    cdef bytes covered(self):
+        """Return its row without the reply."""
+        cdef Py_ssize_t size = len(self._encoded)
+        cdef bytes covered = PyBytes_FromStringAndSize(NULL, HEAD_BYTES + size)
+        cdef unsigned char *pos = <unsigned char *>PyBytes_AS_STRING(covered)
+        pos[0] = self.state
+        write_big_endian(pos + 1, self.node, 8)
+        write_big_endian(pos + 9, self.serial, 8)
+        write_big_endian(pos + 17, self.place, 8)
+        write_big_endian(pos + 25, self.expiry_ms, 8)
+        write_big_endian(pos + 33, <uint64_t>size, 4)
+        memcpy(pos + HEAD_BYTES, PyBytes_AS_STRING(self._encoded), <size_t>size)
+        return covered
 
 
 @cython.final
 cdef class _Bucket:
-    cdef Ticket last
-    cdef Py_ssize_t count
-    cdef list free_slots
-
     def __cinit__(self):
         self.free_slots = []
 
@@ -76,14 +78,8 @@ cdef class _Bucket:
 
 @cython.final
 cdef class TicketIndex:
-    cdef readonly dict of_fronts
-    cdef readonly int64_t waiting, keys
-    cdef readonly object ending
-    cdef object _rows
-    cdef bytes _prefix
-    cdef dict _buckets
-
-    def __cinit__(self, rows, bytes prefix not None):
+    def __cinit__(self, rows, bytes prefix not None, read_call):
+        self.read_call, self.filled = read_call, []
         self.of_fronts, self.ending, self._buckets = {}, OrderedDict(), {}
         self._rows, self._prefix = rows, prefix
         rows.awaited.clear()
@@ -111,10 +107,10 @@ cdef class TicketIndex:
         for ticket in sorted(tickets, key=attrgetter("place")):
             bucket.append(ticket)
             self.of_fronts.setdefault((number, ticket.node), {})[ticket.serial] = ticket
-            if ticket.state == WAITING:
-                self._enter_lines(ticket)
+            if ticket.state is _WAITING:
+                self.enter_lines(ticket)
 
-    def issue(self, number, node, serial, call):
+    cpdef Ticket issue(self, number, node, serial, call):
         cdef dict tickets = self.of_fronts.setdefault((number, node), {})
         cdef _Bucket bucket = self._buckets.get(number)
         cdef Ticket ticket
@@ -129,10 +125,10 @@ cdef class TicketIndex:
         return ticket
 
     def wait(self, Ticket ticket not None):
-        self._enter_lines(ticket)
+        self.enter_lines(ticket)
         self._put(ticket, b"")
 
-    cdef int _enter_lines(self, Ticket ticket) except -1:
+    cdef int enter_lines(self, Ticket ticket) except -1:
         cdef dict awaited = self._rows.awaited, lines
         self.waiting += 1
         self.keys += ticket._keys
@@ -146,10 +142,7 @@ cdef class TicketIndex:
             line[ticket] = None
         return 0
 
-    def leave_lines(self, Ticket ticket not None):
-        self._leave_lines(ticket)
-
-    cdef int _leave_lines(self, Ticket ticket) except -1:
+    cpdef leave_lines(self, Ticket ticket):
         cdef dict awaited = self._rows.awaited, lines
         self.waiting -= 1
         self.keys -= ticket._keys
@@ -163,7 +156,6 @@ cdef class TicketIndex:
                     self.ending.pop((row_key, condition), None)
                 if not lines:
                     del awaited[row_key]
-        return 0
 
     cdef _Bucket _bucket_of(self, Ticket ticket):
         if ticket._home is None:
@@ -171,34 +163,36 @@ cdef class TicketIndex:
         return ticket._home
 
     def settle(self, Ticket ticket not None, state, bytes reply not None):
+        self.mark_settled(ticket, state)
+        self._put(ticket, reply)
+
+    cdef int mark_settled(self, Ticket ticket, state) except -1:
         cdef _Bucket bucket = self._bucket_of(ticket)
         ticket.state, ticket.place = state, bucket.next_place()
         bucket.unlink(ticket)
         bucket.append(ticket)
-        self._put(ticket, reply)
+        self.filled.append(ticket)
+        return 0
 
     def restate(self, Ticket ticket not None, state):
         reply, ticket.state = self.reply(ticket), state
         self._put(ticket, reply)
 
     def reply(self, Ticket ticket not None):
-        cdef bytes row = self._rows.get(self._key(ticket))
+        cdef bytes row = self._rows.get(self.row_key(ticket))
         assert row is not None, "each ticket has a row"
         return row[HEAD_BYTES + len(ticket._encoded):]
 
     def delete(self, Ticket ticket not None):
-        self._rows.delete(self._key(ticket))
-        self._forget(ticket)
+        self._rows.delete(self.row_key(ticket))
+        self.forget(ticket)
 
-    def forget(self, Ticket ticket not None):
-        self._forget(ticket)
-
-    cdef int _forget(self, Ticket ticket) except -1:
+    cpdef forget(self, Ticket ticket):
         cdef _Bucket bucket = self._bucket_of(ticket)
         cdef tuple front = (ticket.bucket, ticket.node)
         cdef dict tickets = self.of_fronts[front]
-        if ticket.state == WAITING:
-            self._leave_lines(ticket)
+        if ticket.state is _WAITING:
+            self.leave_lines(ticket)
         bucket.unlink(ticket)
         del tickets[ticket.serial]
         heappush(bucket.free_slots, ticket.slot)
@@ -206,9 +200,8 @@ cdef class TicketIndex:
             del self._buckets[ticket.bucket]
         if not tickets:
             del self.of_fronts[front]
-        return 0
 
-    cdef bytes _key(self, Ticket ticket):
+    cdef bytes row_key(self, Ticket ticket):
         cdef unsigned char[KEY_BYTES] name
         if ticket._key is None:
             write_big_endian(name, ticket.bucket, 2)
@@ -217,17 +210,7 @@ cdef class TicketIndex:
         return ticket._key
 
     cdef int _put(self, Ticket ticket, bytes reply) except -1:
-        cdef Py_ssize_t size = len(ticket._encoded)
-        cdef bytes covered = PyBytes_FromStringAndSize(NULL, HEAD_BYTES + size)
-        cdef unsigned char *pos = <unsigned char *>PyBytes_AS_STRING(covered)
-        pos[0] = ticket.state
-        write_big_endian(pos + 1, ticket.node, 8)
-        write_big_endian(pos + 9, ticket.serial, 8)
-        write_big_endian(pos + 17, ticket.place, 8)
-        write_big_endian(pos + 25, ticket.expiry_ms, 8)
-        write_big_endian(pos + 33, <uint64_t>size, 4)
-        memcpy(pos + HEAD_BYTES, PyBytes_AS_STRING(ticket._encoded), <size_t>size)
-        return _put_row(self._rows, self._key(ticket), covered, reply)
+        return _put_row(self._rows, self.row_key(ticket), ticket.covered(), reply)
 
 
 cdef int _put_row(rows, bytes key, bytes covered, bytes reply) except -1:

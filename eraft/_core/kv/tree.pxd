@@ -11,6 +11,7 @@ cdef struct Change:
     # NULL for a value without a name, which has a rank.
     const Bulk *name
     uint64_t rank
+    # Whether an item that has the name or the rank gets the value.
     bint replaces
     # NULL to remove the name.
     const Bulk *value
@@ -73,6 +74,7 @@ cdef class Tree:
     cdef bytes value_at(self, uint64_t rank)
     cpdef list items(self, int64_t rank, int64_t count, bint backwards=*, bint long_values=*)
     cdef int change(self, const Bulk *name, const Bulk *value) except -2
+    cdef bint add(self, const Bulk *name, const Bulk *value) except -1
     cdef int change_at(self, int64_t rank, const Bulk *value, bint replaces) except -1
     cpdef remove_ranks(self, int64_t rank, int64_t count)
 

@@ -398,9 +398,15 @@ cdef class Tree:
 
     cdef int change(self, const Bulk *name, const Bulk *value) except -2:
         """Put a name, or remove it without a value; return by how much the tree has grown."""
-        cdef Change change = Change(name, 0, False, value, 0, NEITHER)
+        cdef Change change = Change(name, 0, True, value, 0, NEITHER)
         if name.size >= IS_LONG:
             raise ValueError(f"a name of {name.size} bytes")
+        self._apply(&change)
+        return change.growth
+
+    cdef bint add(self, const Bulk *name, const Bulk *value) except -1:
+        """Put a short name unless it is there; return whether it is new."""
+        cdef Change change = Change(name, 0, False, value, 0, NEITHER)
         self._apply(&change)
         return change.growth
 
@@ -474,6 +480,8 @@ cdef class Tree:
             found = seek(&at, page, <Py_ssize_t>change.rank) and change.replaces
         else:
             found = seek_name(&at, page, name, self._unordered and page is self.page)
+            if found and not change.replaces:
+                return None
         end, number = at.next if found else at.start, number_of(&at) if found and at.is_long else 0
         change.growth = (change.value != NULL) - found
         if change.value == NULL:

@@ -18,8 +18,7 @@ cdef class FastCalls:
     cdef Measure _measure
 
     cdef object _execute(
-        self, CommandTable table, frozenset allowed, list args, int bucket, bytes tag,
-        WriteBatch writes,
+        self, CommandTable table, list args, int bucket, bytes tag, WriteBatch writes
     )
     cdef bint _known(self, int bucket) except -1
 
@@ -27,7 +26,6 @@ cdef class FastCalls:
 cdef class CallsBase:
     cdef public FastCalls fast
     cdef public CommandTable fast_path_commands
-    cdef public frozenset allowed
     cdef public int bucket
     cdef public bytes key, tag
     cdef public bint reads_only

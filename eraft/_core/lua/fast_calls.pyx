@@ -21,11 +21,6 @@ from eraft.types import BUCKETS
 
 eraft_checksum_init()
 
-# Commands that the parser does not admit, and whose handlers check all arguments: the number of
-# their keys, and whether they write.
-cdef dict _self_checking = {
-    b"RPOPLPUSH": (2, True), b"XADD": (1, True), b"XTRIM": (1, True), b"ZRANGEBYSCORE": (1, False),
-}
 cdef frozenset _deletions = DELETIONS
 cdef object _left = object()  # in place of a reply: the declared function has to execute it
 cdef bytes _served = b"\1" * BUCKETS  # the caller looks at the bucket
@@ -44,8 +39,7 @@ cdef class FastCalls:
         self._measure = Measure(_max_bytes, _max_bytes, FAST_ARGS, _max_bytes)
 
     cdef object _execute(
-        self, CommandTable table, frozenset allowed, list args, int bucket, bytes tag,
-        WriteBatch writes,
+        self, CommandTable table, list args, int bucket, bytes tag, WriteBatch writes
     ):
         """Return the reply to a command, or `_left` without a change.
 
@@ -69,22 +63,18 @@ cdef class FastCalls:
         if measure.measure(encoded.data(), encoded.size_bytes) != ARRAY:
             measure.error = None
             return _left
-        if table.find(measure, encoded.data(), &call):
-            name, keys, is_write = <object>call.command.text, call.keys, not call.shape
-            if 1 < keys < len(args) - 1:  # values are between them
-                return _left
-            if not table.allows(&call, measure, encoded.data()):
-                return _left
-        else:
-            name = args[0] if args[0] in _self_checking else args[0].upper()
-            if name not in _self_checking or name not in allowed:
-                return _left
-            keys, is_write = _self_checking[name]
+        if not table.find(measure, encoded.data(), &call):
+            return _left
+        name, keys, is_write = <object>call.command.text, call.keys, not call.shape
+        if call.key_at[keys - 1] != keys:  # values are between them
+            return _left
+        if not table.allows(&call, measure, encoded.data()):
+            return _left
         if is_write and writes is None:
             return _left
         if tag:
             args = args[:]
-            for at in range(1, min(keys + 1, len(args))):
+            for at in range(1, keys + 1):
                 args[at] = tag + args[at]
             encoded.clear()
             encoded.add(args)
@@ -143,9 +133,7 @@ cdef class CallsBase:
     def __call__(self, list args not None):
         if self.fast is not None and self.fast_path_commands is not None:
             writes = None if self.reads_only else self.writes
-            reply = self.fast._execute(
-                self.fast_path_commands, self.allowed, args, self.bucket, self.tag, writes
-            )
+            reply = self.fast._execute(self.fast_path_commands, args, self.bucket, self.tag, writes)
             if reply is not _left:
                 self.key = self.key or args[1]
                 return reply

@@ -15,6 +15,7 @@ from eraft._pure.client.pending_replies import Counts, PendingReply, Queue
 from eraft._pure.client.resp import (
     ANSWERED,
     COMMAND,
+    DIRECT_READ,
     MIXED,
     MOVED,
     OVERSIZED,
@@ -155,6 +156,8 @@ class ConnectionInput:
         self.output_full = False
         """Whether the client does not read its replies: until it does, nothing is done for it, but
         its input is buffered."""
+        self.blocked = False
+        """Whether a blocking command waits: input is buffered, so that its end is seen."""
         self.awaits: object = None
         """The event that has to come before more is parsed, None if nothing."""
         self.backlog: object = None
@@ -183,7 +186,7 @@ class ConnectionInput:
             return
         turn = self._turn
         self.session.active_s = turn.now_s
-        if self.output_full or self.backlog is not None:
+        if self.output_full or self.blocked or self.backlog is not None:
             self._callbacks.buffer_input(self, bytes(data))
             return
         if self.reads:
@@ -247,6 +250,8 @@ class ConnectionInput:
         pending = self._read_type(self, keys, subject >> 8, reads.ownership.version, deadline_s)
         pending.after_writes = self.begin_read()
         self.replies.add(pending)
+        if self.parser.tag:
+            self.replies.mark_last(DIRECT_READ, pending)
         if pending.after_writes or reads.retired:
             shard.read(pending)
             return

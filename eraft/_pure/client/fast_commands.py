@@ -6,6 +6,7 @@ from typing import Final, NamedTuple
 
 from eraft import limits
 from eraft.fast_syntax import (
+    FAST_ARGS,
     RANGE_LIMIT,
     READ,
     WRITE,
@@ -21,7 +22,6 @@ __all__ = ["MISSING_KEY_REPLIES", "Call", "CommandTable", "checked", "rights_of"
 
 _COMMANDS = 192
 _OPTIONS = 64
-_ARGS = 32
 _NAME = re.compile(rb"_?[A-Z][A-Z0-9_.]{0,31}")
 _KEY = ord("k")
 
@@ -29,7 +29,9 @@ _FITS: Final[dict[int, Callable[[bytes], object]]] = {
     _KEY: lambda arg: len(arg) <= limits.KEY_SIZE_BYTES,
     ord("v"): lambda arg: True,
     ord("i"): re.compile(rb"0|-?[1-9]\d{0,17}").fullmatch,
-    ord("t"): re.compile(rb"[1-9]\d{0,9}").fullmatch,
+    ord("t"): re.compile(rb"[1-9]\d{0,14}").fullmatch,
+    ord("o"): re.compile(rb"0|[1-9]\d{0,8}").fullmatch,
+    ord("b"): re.compile(rb"[01]").fullmatch,
 }
 """By kind of argument: whether this is one."""
 
@@ -59,7 +61,7 @@ class Call(NamedTuple):
 
     @property
     def returns_value(self) -> bool:
-        """Whether its reply may be the whole value of its one key, or an element of it."""
+        """Whether its reply may be the whole value of its one key, or an element of its keys."""
         return self.shape in (ReplyShape.VALUE, ReplyShape.ELEMENT) or (
             self.copies and self.command.returns
         )
@@ -119,7 +121,7 @@ class CommandTable:
     def find(self, args: Sequence[bytes]) -> Call | None:
         """Return the fast-path command that these arguments are, None if they are none."""
         command = self._commands.get(args[0].upper())
-        if command is None or len(args) > _ARGS:
+        if command is None or len(args) > FAST_ARGS:
             return None
         kinds, repeats, copies = command.kinds, command.repeats, command.copies
         extended = False
@@ -129,7 +131,7 @@ class CommandTable:
         if repeats:
             kinds += kinds[-repeats:] * (more // repeats)
             extended = more > 0
-        elif more:
+        elif more and not command.open:
             options = _read_options(command.options, args[1 + len(kinds) :])
             if options is None:
                 return None
@@ -203,10 +205,12 @@ def _problem(command: FastSyntax) -> str:
     kinds, options = command.kinds, command.options
     if not _NAME.fullmatch(command.name):
         return "not an upper-case name"
-    if kinds[:1] != b"k" or kinds.strip(b"kvit") or len(kinds) >= _ARGS:
+    if kinds[:1] != b"k" or kinds.strip(b"kvitob") or len(kinds) >= FAST_ARGS:
         return f"no arguments {kinds!r}"
     if not 0 <= command.repeats <= len(kinds) or (command.repeats and options):
         return f"{command.repeats} arguments and {len(options)} options cannot repeat"
+    if command.open and (command.repeats or options):
+        return "nothing can follow an open end"
     if command.form == ReplyShape.RANGE and kinds != b"kii":
         return "a range has a start and an end"
     for option in options:

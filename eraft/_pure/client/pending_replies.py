@@ -318,6 +318,12 @@ class Queue:
             self.counts.output_bytes += len(data)
         return data
 
+    def settle_receipts(self, is_sent: bool) -> None:
+        """Call all receipts, and forget them."""
+        receipts, self.receipts = self.receipts, []
+        for receipt in receipts:
+            receipt(is_sent)
+
     def clear(self) -> None:
         """Forget all pending replies and all output."""
         self.output = []

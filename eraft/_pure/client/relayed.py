@@ -40,10 +40,10 @@ class Scanner:
             if call.shape and call.shape not in MISSING_KEY_REPLIES:
                 break
             if call.returns_value:
-                if values >= max_values or _may_be_large(batch, call.keys[0]):
+                if values >= max_values or _may_be_large(batch, call):
                     break
                 values += 1
-            elif call.copies and (b"v" in call.command.kinds or _may_be_large(batch, call.keys[0])):
+            elif call.copies and (b"v" in call.command.kinds or _may_be_large(batch, call)):
                 break
             self.offset = end
             self.count += 1
@@ -81,6 +81,7 @@ class Scanner:
                 yield call, end
 
 
-def _may_be_large(batch: WriteBatch, key: bytes) -> bool:
+def _may_be_large(batch: WriteBatch, call: Call) -> bool:
     """Return whether a key may have a large value, as far as its group's write batch knows."""
-    return batch.large_rows is None or data_key(batch.prefix, key) in batch.large_rows
+    large_rows = batch.large_rows
+    return large_rows is None or any(data_key(batch.prefix, it) in large_rows for it in call.keys)

@@ -20,6 +20,8 @@ connection stays as it is without riding:
 In standalone mode all fast-path commands are *relayed*: they get the tag of the connection's
 database, and go into its batch of writes or of reads. Reads ride as above. The unanswered commands
 of a connection are all in one of the two, so a command for the other one waits for their replies.
+A *direct read* skips the relay, and takes the way of cluster mode: it is of the kinds that ride,
+the last of its input, follows no unanswered command, and this node leads its database.
 """
 
 import re
@@ -57,6 +59,7 @@ __all__ = [
     "BATCH_FULL",
     "BROKEN",
     "COMMAND",
+    "DIRECT_READ",
     "ERROR",
     "MIXED",
     "MOVED",
@@ -96,6 +99,8 @@ QUEUE: Final = -1
 RELAYED_WRITES: Final = 256
 RELAYED_READS: Final = 257
 """In place of the number of a write batch: the two batches of `Parser.relayed`."""
+DIRECT_READ: Final = 512
+"""`Queue.writing` during a direct read, for which all relayed commands wait."""
 
 # Kinds of items; COMMAND is also one.
 WRITES: Final = 5
@@ -195,6 +200,8 @@ class Parser:
         self.limit(value_limit_bytes, command_limit_bytes, args_limit)
         self._inline_limit_bytes = inline_limit_bytes
         self._pending = bytearray()
+        self._is_last = False
+        """Whether the input ends with the present command, which is not inline."""
         self._reads_first = False
         self._writing = self._riding = 0
         """As in `replies`, but with the commands of this call."""
@@ -300,7 +307,9 @@ class Parser:
                 end = self._read_multi(data, pos) if self.admits_multi else None
                 if end is not None:
                     pos = end
-                elif self.stopped or not self._emit(multi.commands_from(data, pos, self._limits)):
+                    continue
+                self._is_last = pos == len(data) and not self._is_inline
+                if self.stopped or not self._emit(multi.commands_from(data, pos, self._limits)):
                     break
         if self.stopped == BROKEN:
             self._reset()
@@ -334,6 +343,7 @@ class Parser:
                 break
             call = Call(command, [key], command.form, command.copies, False)
             following = multi.commands_from(data, stop, self._limits)
+            self._is_last = stop == len(data)
             if not self._admit_call(call, head + data[start - len(size) - 3 : stop], following):
                 break
             pos = stop
@@ -366,10 +376,8 @@ class Parser:
         if self._may_ride(k, batch, bucket, call) and self._joins_write(k, following):
             if not self._ride(k, batch, encoded, call):
                 return False
-        elif call.shape in CALLS:
-            self._read(k | ReplyShape.CALL << 8, [row_keys[0][:CALL_OFFSET] + encoded])
         elif call.shape:
-            self._read(k | call.shape << 8, row_keys)
+            self._read(k, call, row_keys, encoded)
         elif not self._write(k, batch, bucket, encoded, [call], call.command.name):
             return False
         elif len(encoded) > limits.CACHED_ROW_BYTES and batch.large_rows is not None:
@@ -393,6 +401,8 @@ class Parser:
                 return False
         else:
             is_logged = not call.shape or self._rides_relayed(call, following)
+            if not is_logged and self._read_directly(call, encoded):
+                return True
             k = RELAYED_WRITES if is_logged else RELAYED_READS
             batch = self.relayed[k - RELAYED_WRITES]
             if not self._enter_relay(k, 1):
@@ -400,6 +410,20 @@ class Parser:
             self._count(call)
         batch.add(call.tagged(self.tag, read_command(encoded, 0)[0]))
         self._names(k).append(call.command.name)
+        return True
+
+    def _read_directly(self, call: Call, encoded: bytes) -> bool:
+        """Admit a read as in cluster mode, if it is a direct one."""
+        bucket = self.queue_bucket
+        k = self._admit[bucket] if bucket >= 0 else 0
+        batch = self._batches[k] if 0 < k < len(self._batches) else None
+        is_alone = self._is_last and not (self._writing or self._reads_first)
+        if batch is None or not is_alone or call.shape not in MISSING_KEY_REPLIES:
+            return False
+        args = call.tagged(self.tag, read_command(encoded, 0)[0])
+        row_keys = self._row_keys(batch, bucket, call._replace(keys=args[1:2]))
+        self._read(k, call, row_keys, encode([args], 0, 1, 2))
+        self._count(call)
         return True
 
     def _enter_relay(self, k: int, count: int) -> bool:
@@ -574,8 +598,11 @@ class Parser:
         self._riding = k
         return True
 
-    def _read(self, subject: int, row_keys: list[bytes]) -> None:
+    def _read(self, k: int, call: Call, row_keys: list[bytes], encoded: bytes) -> None:
         """Add the row keys of a fast-path read to the items."""
+        subject = k | call.shape << 8
+        if call.shape in CALLS:
+            subject, row_keys = k | ReplyShape.CALL << 8, [row_keys[0][:CALL_OFFSET] + encoded]
         self._reads_first = True
         items = self._items
         several = subject >> 8 in (ReplyShape.VALUES, ReplyShape.COUNT)

@@ -197,7 +197,10 @@ class Sockets:
             cast(Encrypted, socket).on_tls_message()
 
     def flush(self) -> None:
-        """Send the replies that wait; `flush` of a connection is the slow path."""
+        """Send the replies that wait; `flush` of a connection is the slow path.
+
+        Receipts may leave work for a turn, which the caller has to schedule.
+        """
         connections = list(self.unflushed)
         self.unflushed.clear()
         for connection in connections:

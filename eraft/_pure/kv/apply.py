@@ -28,6 +28,7 @@ from typing import Final, Protocol, TypeAlias
 
 from eraft._pure.kv.key_index import KeyIndex
 from eraft._pure.kv.row_codec import data_key, encode_row
+from eraft._pure.kv.ticket_index import TicketIndex
 from eraft._pure.wire.reply import OK, Reply
 from eraft.errors import InvariantViolation
 from eraft.types import EntryKind
@@ -78,7 +79,7 @@ class Rows(Protocol):
 
 Begun: TypeAlias = tuple[int, list[Reply] | None, "Begun | None"]
 """The progress of a transaction or batch: the offset of its next command, the replies so far, and
-the progress of that command."""
+the progress of that command. For `_TICKETS` the first is the number of its tickets so far."""
 
 
 class Entry(Protocol):
@@ -94,6 +95,8 @@ class Entry(Protocol):
     """Space left for values in replies."""
     tag: bytes
     """Within a batch, that of its database. Replies name keys without it."""
+    tickets: TicketIndex | None
+    """The tickets that are served after each command; None within a transaction."""
     begun: Begun | None
     """Set if a part of the next command is executed. Nobody may read before the rest."""
 
@@ -105,7 +108,7 @@ def apply_fast_path(
 
     Compiled code has compiled handlers for all fast-path writes. Here there is only SET without
     options: through its declared function it would cost a node in pure Python 1.8 times as much.
-    Compiled code stops behind a command that adds to `rows.signalled`, also within a batch.
+    Compiled code serves tickets too. It stops where `rows.signalled` is not empty, also in a batch.
 
     Args:
         rows: What the commands change.

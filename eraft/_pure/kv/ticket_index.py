@@ -7,18 +7,17 @@ from __future__ import annotations
 
 import struct
 from collections import OrderedDict
-from collections.abc import Callable, Container, Iterable, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from enum import IntEnum
 from heapq import heappop, heappush
 from itertools import count
 from operator import attrgetter
-from typing import Any, Final, Protocol, TypeAlias
+from typing import Any, Final, NamedTuple, Protocol, TypeAlias
 
 from eraft._pure.kv.row_codec import digest_change
 
-__all__ = ["HEAD", "KEY", "WAITING", "Ticket", "TicketIndex", "put_row", "ready"]
+__all__ = ["HEAD", "KEY", "Answer", "State", "Ticket", "TicketIndex", "put_row", "ready"]
 
-WAITING: Final = 0
-"""The state of a ticket that is in its lines."""
 KEY: Final = struct.Struct(">HI")
 """Behind the prefix of the rows: bucket and slot."""
 HEAD: Final = struct.Struct(">BQQQQI")
@@ -27,6 +26,31 @@ HEAD: Final = struct.Struct(">BQQQQI")
 Line: TypeAlias = "OrderedDict[Ticket, None]"
 """The tickets with one condition at one key, oldest first."""
 _numbers = count()
+
+
+class State(IntEnum):
+    """The state of a ticket."""
+
+    WAITING = 0
+    """It is in its lines."""
+    FILLED = 1
+    """It has the reply to its command."""
+    FLUSHED = 2
+    """It has the reply, but a flush has come since: its elements are never returned."""
+    AGAIN = 3
+    """Its command was not executed. In place of a reply it has the call to ask for next."""
+    LASTING = 4
+    """It has the reply to a move that an eviction could not undo, and that must not be repeated."""
+
+
+class Answer(NamedTuple):
+    """The reply to `_TICKETS`."""
+
+    evictions: int
+    kept: Sequence[int]
+    """The tickets that were to leave, but are filled."""
+    evictions_before: int
+    """Those before the message was executed: the answer may be to a repeat of it."""
 
 
 class Rows(Protocol):
@@ -58,7 +82,7 @@ class Ticket:
         """Higher than that of all tickets in its bucket when it was made, and again when filled."""
         self.call = call
         """An `eraft.shardkv.tickets.calls.Call`."""
-        self.state: int = WAITING
+        self.state = State.WAITING
         self.expiry_ms = 0
         """That of the key from which it has popped, 0 for none."""
 
@@ -82,9 +106,17 @@ class _Bucket:
 
 
 class TicketIndex:
-    """Keeps `rows.awaited`, which has the lines of each row key by their condition."""
+    """Keeps `rows.awaited`, which has the lines of each row key by their condition.
 
-    def __init__(self, rows: Rows, prefix: bytes) -> None:
+    `read_call` is `eraft.shardkv.tickets.calls.read`, which this layer cannot import.
+    """
+
+    def __init__(self, rows: Rows, prefix: bytes, read_call: Callable[..., Any]) -> None:
+        self.read_call = read_call
+        self.filled: list[Ticket] = []
+        """The tickets that were settled since the replica has cleared this."""
+        self.entry_index = self.entry_bytes = 0
+        """The last entry that has filled a ticket, and the size of its replies."""
         self.of_fronts: dict[tuple[int, int], dict[int, Ticket]] = {}
         """By bucket and node, then by serial number. None of these is empty."""
         self.waiting = 0
@@ -115,7 +147,7 @@ class TicketIndex:
         self._buckets[number] = _Bucket(tickets)
         for ticket in self._buckets[number].tickets:
             self.of_fronts.setdefault((number, ticket.node), {})[ticket.serial] = ticket
-            if ticket.state == WAITING:
+            if ticket.state is State.WAITING:
                 self._enter_lines(ticket)
 
     def issue(self, number: int, node: int, serial: int, call: Any) -> Ticket | None:
@@ -156,15 +188,16 @@ class TicketIndex:
                 if not lines:
                     del awaited[row_key]
 
-    def settle(self, ticket: Ticket, state: int, reply: bytes) -> None:
+    def settle(self, ticket: Ticket, state: State, reply: bytes) -> None:
         """Write a ticket that is in no line with its reply, and give it the next place."""
         bucket = self._buckets[ticket.bucket]
         ticket.state, ticket.place = state, bucket.next_place()
         del bucket.tickets[ticket]
         bucket.tickets[ticket] = None
         self._put(ticket, reply)
+        self.filled.append(ticket)
 
-    def restate(self, ticket: Ticket, state: int) -> None:
+    def restate(self, ticket: Ticket, state: State) -> None:
         """Change the state of a ticket that has a reply."""
         reply, ticket.state = self.reply(ticket), state
         self._put(ticket, reply)
@@ -182,7 +215,7 @@ class TicketIndex:
 
     def forget(self, ticket: Ticket) -> None:
         """Drop a ticket from memory."""
-        if ticket.state == WAITING:
+        if ticket.state is State.WAITING:
             self.leave_lines(ticket)
         bucket, front = self._buckets[ticket.bucket], (ticket.bucket, ticket.node)
         del bucket.tickets[ticket], self.of_fronts[front][ticket.serial]

@@ -37,7 +37,6 @@ class CallsBase:
     """The part of `eraft.node.shards.script_calls.ScriptCalls` that compiled code uses."""
 
     __slots__ = (
-        "allowed",
         "bucket",
         "fast",
         "fast_path_commands",
@@ -51,8 +50,6 @@ class CallsBase:
     """None if there is no write set."""
     fast_path_commands: CommandTable | None
     """The fast-path commands that the script may call without further authorization."""
-    allowed: frozenset[bytes]
-    """The commands that the script may call with any keys."""
     bucket: int
     """The only bucket that the script may use."""
     key: bytes

@@ -12,6 +12,7 @@ import socket
 from collections import deque
 from collections.abc import Iterator
 from contextlib import suppress
+from functools import cached_property
 from typing import cast
 
 from eraft import limits
@@ -71,11 +72,13 @@ class PlainTransport(sockets.Socket):
 
     def has_eof(self) -> bool:
         """Return whether the kernel has the client's FIN or RST, perhaps behind other input."""
-        if self._lost:
-            return True
+        return self._lost or bool(self._eof_poll.poll(0))
+
+    @cached_property
+    def _eof_poll(self) -> select.poll:
         poll = select.poll()
         poll.register(self._sock, select.POLLRDHUP)
-        return bool(poll.poll(0))
+        return poll
 
     # As of asyncio.Transport
 

@@ -37,6 +37,9 @@ cdef class Connection(connection_input.ConnectionInput):
     cpdef bint hold_for_room(self, spec, args) except -1
 
     cpdef hold_for_group(self, spec, args, since_s)
+    cpdef block(self, command, spec, args)
+    cpdef unblock(self)
+    cdef bint _end_hold(self) except -1
 
     @cython.locals(muted=bint, deadline_s=double)
     cpdef open_reply(self, double since_s, kind=*)

@@ -30,6 +30,7 @@ from eraft.node.clients.service import Service
 from eraft.node.execution.caller import Caller
 from eraft.node.execution.reading import KeyRead
 from eraft.node.relay import relay_frames
+from eraft.node.relay.backlog import Run
 from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, NOT_APPLIED, OUTCOME_UNKNOWN
 from eraft.node.routing import router
 from eraft.node.session.query_buffer import QueryBuffer
@@ -403,7 +404,7 @@ class Connection(connection_input.ConnectionInput):
             self._retry(self, held)
         if self.input_bytes:
             self.parse_input()
-        if not self.stopped:
+        if self.blocked or not self.stopped:
             self.replies.resume_reading()
 
     # The held command
@@ -479,10 +480,7 @@ class Connection(connection_input.ConnectionInput):
 
     def on_script_run(self) -> None:
         """Resume at once, so that the scripts of a pipeline share an entry."""
-        self.held = None
-        self.awaits = DONE[self.awaits]
-        if not self.parser.buffered_bytes and self.backlog is None:
-            self.awaits = RESUMED[self.awaits]
+        if self._end_hold():
             return
         try:
             self.resume()
@@ -493,16 +491,21 @@ class Connection(connection_input.ConnectionInput):
         """Hold a blocking command. Input is buffered meanwhile, so that its end is seen."""
         self.held = (spec, args, NEVER, self.session.account)
         self.awaits = BLOCKED[self.awaits]
-        self.session.blocked = command
-        if self.backlog is None:
-            self.backlog = QueryBuffer()
-        self.replies.resume_reading()
+        self.session.blocked, self.blocked = command, True
 
     def unblock(self) -> None:
         """Called when the blocking command has ended."""
-        self.session.blocked = None
-        self.backlog = self.backlog or None
-        self.on_write_taken()
+        self.session.blocked, self.blocked = None, False
+        if not self._end_hold():
+            self.service.waiting.resume_later(self)
+
+    def _end_hold(self) -> bool:
+        """End the wait of the held command; return False if the connection has to be resumed."""
+        self.held, self.awaits = None, DONE[self.awaits]
+        if self.backlog is not None or (not self.closed and self.parser.buffered_bytes):
+            return False
+        self.awaits = RESUMED[self.awaits]
+        return True
 
     # Replies
 
@@ -556,8 +559,15 @@ class Connection(connection_input.ConnectionInput):
         self.read_later(shard, rest, rest)
 
     def reroute(self, pending: PendingReply, commands: list[list[bytes]]) -> None:
-        """Route reads again that a replica could not serve."""
-        self.service.waiting.reroute(self, pending, commands)
+        """Route reads again that a replica could not serve. A direct one goes into the relay."""
+        if self.replies.writing != resp.DIRECT_READ:
+            self.service.waiting.reroute(self, pending, commands)
+            return
+        turn, (args,) = self.turn, commands
+        pending.names, waited_s = args[:1], turn.now_s + turn.answer_s - pending.deadline_s
+        queue = self.service.relays.queue(self.session.database, relay_frames.READS)
+        queue.adopt([Run(pending, [relay_frames.encode_command(args)])], waited_s)
+        self.on_read_done()
 
     # The end
 

@@ -54,8 +54,6 @@ class Invocation:
         calls.reads_only = self._reads_only
         if (account := caller.session.account) is not None:
             calls.fast_path_commands = account.permissions.fast_commands
-            if calls.protocol >= features.COLLECTIONS:
-                calls.allowed = account.permissions.unrestricted
         monitors = caller.monitors
         recorded = RecordedCalls(calls) if monitors.active else None
         call = calls if recorded is None else recorded

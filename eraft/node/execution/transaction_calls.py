@@ -12,7 +12,7 @@ from eraft.node.shards.script_calls import ScriptCalls, TooLong
 from eraft.shardkv import pubsub
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.fast_commands import all_commands
-from eraft.shardkv.command_table.specs import ALL_COMMANDS, CommandSpec, Kind, spec_of
+from eraft.shardkv.command_table.specs import CommandSpec, Kind, spec_of
 from eraft.shardkv.errors import REPLY_TOO_LARGE, Aborted
 from eraft.shardkv.transactions import KEYLESS, split
 
@@ -20,7 +20,6 @@ TOO_MUCH_WORK = (
     b"the transaction copies too much at once (%d bytes)" % limits.TRANSACTION_WORK_BYTES
 )
 _TOO_LONG = b"the scripts of the transaction take too long together (%g ms)"
-_ALL_NAMES = frozenset(ALL_COMMANDS)
 _WORK_PER_COST = 4
 """A write set counts each copy of a value, as from the store and into a row; an estimate one."""
 
@@ -51,7 +50,7 @@ class AdmittedCalls(fast_calls.CallsBase):
 
     def __init__(self, caller: Caller, calls: ScriptCalls) -> None:
         self.fast, self.bucket, self.writes = calls.fast, calls.bucket, calls.writes
-        self.fast_path_commands, self.allowed = all_commands(), _ALL_NAMES
+        self.fast_path_commands = all_commands()
         self.key, self.tag, self.reads_only = b"", b"", False
         self._caller = caller
         self._calls = calls

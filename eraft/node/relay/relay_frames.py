@@ -18,7 +18,7 @@ from enum import IntEnum
 from typing import Final, TypeAlias
 
 from eraft import limits
-from eraft._impl import resp
+from eraft._impl import apply, resp
 from eraft.databases import DATABASES
 from eraft.errors import InvariantViolation, ProtocolError
 from eraft.shardkv import transactions
@@ -139,9 +139,11 @@ def encode_command(args: list[bytes]) -> bytes:
 
 def decode_command(data: bytes) -> list[bytes]:
     """Return the argument of `encode_command`; ProtocolError if there is none."""
-    commands = split(data)
-    args = next(commands, None)
-    if args is None or next(commands, None) is not None:
+    try:
+        args, end = apply.read_command(data, 0)
+    except InvariantViolation as error:
+        raise ProtocolError(f"relay: {error}") from None
+    if end != len(data):
         raise ProtocolError(f"relay: {data[:40]!r} is not one command")
     return args
 

@@ -29,6 +29,7 @@ cdef class RelayQueue:
     cdef list _backlog
     cdef set _dropped
 
+    cpdef add(self, list args, waiter)
     cpdef wake(self)
 
     @cython.locals(batch=WriteBatch)

@@ -150,8 +150,11 @@ class RelayQueue:
         if self._flight is not None and waiter in self._flight.waiters:
             self._flight.is_emptied = True
 
-    def adopt(self, runs: list[Run]) -> None:
-        """Take over all unanswered commands of a connection from another queue."""
+    def adopt(self, runs: list[Run], waited_s: float = 0.0) -> None:
+        """Take over all unanswered commands of a connection, which a fault may have delayed."""
+        self._note_delay(waited_s)
+        if self._flight is not None:  # they end with it
+            self._flight.alive_s = min(self._flight.alive_s, self._turn.now_s - self._delay_s)
         self._backlog += runs
         last = runs[-1].waiter
         if isinstance(last, PendingReply) and last.data is None:
@@ -388,6 +391,10 @@ class RelayQueue:
         if duration_s >= self._turn.slow_s:
             self._front.on_slow(flight.waiters[0], flight.commands, duration_s)
 
+    def _note_delay(self, delay_s: float) -> None:
+        longest_s = limits.HOLD_LONGEST_S - limits.RELAY_SILENT_S
+        self._delay_s = max(self._delay_s, min(delay_s, longest_s))
+
     def _finish(self, flight: _Flight, replies: list[Any]) -> None:
         self._flight = None
         flight.drop_pieces()
@@ -395,8 +402,7 @@ class RelayQueue:
         self._share = (clients - RELAY_FEW_CLIENTS) * RELAY_SHARE
         self._linger_until_s = self._turn.now_s + RELAY_LINGER_S
         if flight.attempts > 1:
-            longest_s = limits.HOLD_LONGEST_S - limits.RELAY_SILENT_S
-            self._delay_s = min(self._turn.now_s - flight.alive_s, longest_s)
+            self._note_delay(self._turn.now_s - flight.alive_s)
         if replies:
             self._note_slow(flight)
         if len(replies) == flight.count:

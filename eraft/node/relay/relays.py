@@ -54,10 +54,11 @@ class Relays:
 
     def queue(self, database: int, kind: int) -> RelayQueue:
         """Return the queue for the commands of this kind."""
-        if (database, kind) not in self.queues:
-            self.queues[database, kind] = RelayQueue(self, self.routes[database], kind)
-            self._by_database[database].append(self.queues[database, kind])
-        return self.queues[database, kind]
+        queue = self.queues.get((database, kind))
+        if queue is None:
+            queue = self.queues[database, kind] = RelayQueue(self, self.routes[database], kind)
+            self._by_database[database].append(queue)
+        return queue
 
     def gets_pieces(self) -> bool:
         """Return whether all leaders send the replies to long reads in pieces."""

@@ -13,13 +13,14 @@ from eraft.node.relay.relay_frames import decode_command
 from eraft.shardkv import idempotency, pubsub, scan, transactions, watching
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.fast_commands import fast_path_commands
-from eraft.shardkv.command_table.specs import Kind
+from eraft.shardkv.command_table.specs import COMMANDS, Kind
 from eraft.shardkv.errors import CommandError
 from eraft.shardkv.transactions import KEYLESS
 from eraft.shardkv.waits import BLOCKING_COMMANDS, BlockingRequest
 
 RELAY_CACHED_WAITS = 256  # blocking commands that a leader need not check again
 RELAY_CACHED_WAIT_BYTES = 1 * limits.KIB  # of each
+_SCRIPT = Kind.SCRIPT
 _SMALL_VALUES = resp.WriteBatch(b"", 0)
 _SMALL_VALUES.large_rows = set()
 
@@ -57,6 +58,12 @@ def _read_blocking(command: bytes, tag: bytes) -> BlockingRequest:
     if request is None or len(request.conditions) > limits.WAIT_KEYS:
         raise ProtocolError(f"relay: this {args[0][:20]!r} cannot wait")
     return request
+
+
+def is_script(args: list[bytes]) -> bool:
+    """Return whether a command runs a script: its calls are checked as it makes them."""
+    spec = COMMANDS.get(args[0])
+    return spec is not None and spec.kind is _SCRIPT and spec.accepts(len(args))
 
 
 class Checker:
@@ -117,7 +124,7 @@ class Checker:
         spec = validation.lookup([args[0].partition(b"|")[0], *args[1:]])  # also a subcommand
         if spec.name != args[0] or spec.kind not in self._kinds:
             return args[0] in KEYLESS
-        if spec.kind is Kind.SCRIPT:
+        if spec.kind is _SCRIPT:
             return True
         validation.admit(spec, args)
         if spec.kind is Kind.KEYSPACE:

@@ -19,7 +19,7 @@ from eraft.node.execution.write_sets import WriteSetRequest
 from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import SHA1_CHARS, Answer
 from eraft.node.relay_leader import absent_keys
-from eraft.node.relay_leader.checks import Checker
+from eraft.node.relay_leader.checks import Checker, is_script
 from eraft.node.relay_leader.logged_batch import LoggedBatch
 from eraft.node.replica.proposals import Waiter
 from eraft.node.replica.read_request import LoneRead, Read
@@ -34,6 +34,7 @@ from eraft.shardkv.types.keyspace import TurnOver
 from eraft.shardkv.watching import Watched, has_absent_key
 from eraft.shardkv.write_set import WriteSet
 
+_AS, _EXEC = relay_frames.AS, transactions.EXEC
 _KINDS: Final = (Kind.READ, Kind.WRITE, Kind.SCRIPT, Kind.KEYSPACE, Kind.PUBLISH)
 _PREFETCHED_BYTES: Final = 64 * limits.KIB  # of a batch: the rest may come again with the next one
 _TOO_LARGE: Final = (
@@ -60,17 +61,20 @@ class WriteSetBatch(Script):
     @property
     def lacks_scripts(self) -> bool:
         """Whether the front has to send the texts of its scripts."""
-        named = (it[2] for it in self._commands if it[0] == relay_frames.AS)
+        named = {it[2] for it in self._commands if it[0] == _AS}
         return any(it not in self._texts for sha1s in named for it in self._uncached(sha1s))
 
     def _uncached(self, sha1s: bytes) -> list[bytes]:
-        names = (sha1s[at : at + SHA1_CHARS] for at in range(0, len(sha1s), SHA1_CHARS))
-        return [sha1 for sha1 in names if sha1 not in self._scripts.cache]
+        cache = self._scripts.cache
+        if sha1s in cache:  # most commands have one script
+            return []
+        names = [sha1s[at : at + SHA1_CHARS] for at in range(0, len(sha1s), SHA1_CHARS)]
+        return [sha1 for sha1 in names if sha1 not in cache]
 
     def row_keys(self) -> list[bytes]:
         commands, left_bytes = [], _PREFETCHED_BYTES
         for args in self._commands:
-            is_wrapped = args[0] == relay_frames.AS
+            is_wrapped = args[0] == _AS
             commands.append(relay_frames.decode_command(args[-1]) if is_wrapped else args)
             if (left_bytes := left_bytes - sum(map(len, args))) < 0:
                 break
@@ -97,8 +101,8 @@ class WriteSetBatch(Script):
         """Return the replies, the writes, and whether the write set has further ones."""
         replies, writes, self.used_bytes = [], [], 0
         shard, turn, budget = self._batch.shard, self._batch.turn, self._batch.turn.answer_budget
-        epoch_of = shard.state_machine.ownership.epoch_of
-        calls, stop_bytes = total, data.work_bytes + limits.APPLY_WORK_BYTES
+        epoch_of, rows = shard.state_machine.ownership.epoch_of, data.rows
+        calls, stop_bytes = total, rows.work_bytes + limits.APPLY_WORK_BYTES
         for args in self._commands:
             try:
                 request = self._prepare(args, calls, data)
@@ -117,7 +121,7 @@ class WriteSetBatch(Script):
             replies.append(reply)
             writes.append(_in_batch(command, data))
             self.used_bytes += len(reply) + len(writes[-1])
-            is_enough = self.used_bytes >= limits.RELAY_BATCH_BYTES or data.work_bytes >= stop_bytes
+            is_enough = self.used_bytes >= limits.RELAY_BATCH_BYTES or rows.work_bytes >= stop_bytes
             if is_dropped or is_enough or self.is_long or turn.scripts_wait or budget.spent:
                 break
             if len(replies) == len(self._commands) or not data.serve():
@@ -128,8 +132,8 @@ class WriteSetBatch(Script):
     def _prepare(self, args: list[bytes], calls: ScriptCalls, data: WriteSet) -> WriteSetRequest:
         request = WriteSetRequest(self._caller, self._unwrap(args, data))
         args, calls.key, calls.tag = request.args, data.tag, data.tag
-        if args[0] == transactions.EXEC and self._is_only_forgotten(args[2], calls, data):
-            request.args = transactions.command(transactions.EXEC, args[1], args[3], None)
+        if args[0] == _EXEC and self._is_only_forgotten(args[2], calls, data):
+            request.args = transactions.command(_EXEC, args[1], args[3], None)
         return request
 
     def encode(self, reply: Any, command: list[bytes] | None) -> bytes:
@@ -148,7 +152,7 @@ class WriteSetBatch(Script):
 
     def _unwrap(self, args: list[bytes], data: WriteSet) -> list[bytes]:
         """Return the command in an `_AS`, once its user and its scripts are ready."""
-        if args[0] != relay_frames.AS:
+        if args[0] != _AS:
             return args
         _, user, sha1s, command = args
         for sha1 in self._uncached(sha1s):
@@ -159,7 +163,8 @@ class WriteSetBatch(Script):
         self._caller.session.account = self._batch.service.authenticator.accounts.get(user)
         args = relay_frames.decode_command(command)
         try:
-            Checker(data.tag, _KINDS, data.work).check(args)
+            if not is_script(args):
+                Checker(data.tag, _KINDS, data.work).check(args)
         except TurnOver:
             raise TooLong(TOO_MUCH_WORK) from None
         return args
@@ -178,10 +183,10 @@ def _in_batch(command: list[bytes] | None, data: WriteSet) -> bytes:
     """
     if command is None:
         return b""
-    if command[0] == transactions.EXEC:
+    if command[0] == _EXEC:
         if not data.rows.signalled:
             return command[-1]
-        command = transactions.command(transactions.EXEC, data.tag, command[-1], None)
+        command = transactions.command(_EXEC, data.tag, command[-1], None)
     return relay_frames.encode_command(command)
 
 

@@ -114,17 +114,12 @@ class ReplyQueue(pending_replies.Queue):
         """Call back with True once the kernel has the output so far, or else with False."""
         self.receipts.append(receipt)
         if self.closed:
-            self._settle(is_sent=False)
+            self.settle_receipts(is_sent=False)
 
     def confirm(self) -> None:
         """Called when the kernel has all output that the shell has taken."""
         if not self.output:
-            self._settle(is_sent=True)
-
-    def _settle(self, *, is_sent: bool) -> None:
-        receipts, self.receipts = self.receipts, []
-        for receipt in receipts:
-            receipt(is_sent)
+            self.settle_receipts(is_sent=True)
 
     def has_room(self, size_bytes: int) -> bool:
         """Return whether a reply may grow by so much, without making other connections wait."""
@@ -175,7 +170,7 @@ class ReplyQueue(pending_replies.Queue):
         self.closed = True
         self._memory.count_memory(self, 0)
         self.clear()
-        self._settle(is_sent=False)
+        self.settle_receipts(is_sent=False)
         self.on_output = self.on_large = self._on_aborted = self.on_watch_failed = do_nothing
         self.on_error, self.on_exception = self._count_error, _log_exception
 

@@ -18,11 +18,12 @@ cdef class Proposing:
     cdef public bint next_is_outdated
     cdef object _growths
     cdef bint _expensive_first
-    cdef double _linger_until_s
+    cdef double _linger_until_s, _unhurried_until_s
 
     @cython.locals(batch=WriteBatch, enough_bytes=Py_ssize_t)
     cpdef bint lingers(self) except -1
 
+    @cython.locals(batch=WriteBatch, is_unhurried=bint, is_shared=bint)
     cpdef bint lingers_for_share(self) except -1
 
     @cython.locals(batch=WriteBatch, written=WriteBatch, loads=Loads, count=int64_t, waiters=list)

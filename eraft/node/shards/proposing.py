@@ -19,6 +19,7 @@ from eraft.node.turn import Turn
 from eraft.shardkv import group_config, idempotency
 
 EXPIRE_AT_ONCE = 64  # expired keys in an entry: takes each replica less than 1 ms
+UNHURRIED_S = 0.001  # for which a command that nobody waits for lingers
 
 
 class Proposing:
@@ -42,7 +43,7 @@ class Proposing:
         """The index of the last entry that may have such commands."""
         self._growths: deque[tuple[int, resp.WriteBatch, int]] = deque()
         """Unapplied entries that may make values grow: index, batch, and its `growth_bytes`."""
-        self._linger_until_s = 0.0
+        self._linger_until_s = self._unhurried_until_s = 0.0
         self._removals = 0
         """How many expired keys may still be removed before the next tick."""
         self._expensive_first = False
@@ -89,14 +90,24 @@ class Proposing:
         turn.linger(replica, self._linger_until_s)
         return True
 
+    def linger_for_next(self) -> None:
+        """Let the only command of the write batch linger for another one: it is in no hurry."""
+        self._unhurried_until_s = self.replica.turn.now_s + UNHURRIED_S
+
     def lingers_for_share(self) -> bool:
-        """Return whether the next entry lingers for more commands, while other groups are busy."""
-        return (
-            self.pacing.share > 1
-            and self.commit_s <= limits.BATCH_COMMIT_S
-            and not (self.scripts.waiting or self.scripts.running or self.expensive.waiting)
-            and self.pacing.lingers(self.replica.batch, bool(self.replica.proposals.pending))
-        )
+        """Return whether the next entry lingers, for a second command or for its group's share."""
+        replica, turn, batch = self.replica, self.replica.turn, self.replica.batch
+        is_unhurried = batch.count == 1 and turn.now_s < self._unhurried_until_s
+        is_shared = self.pacing.share > 1 and self.commit_s <= limits.BATCH_COMMIT_S
+        if not (is_unhurried or is_shared):
+            return False
+        if self.scripts.waiting or self.scripts.running or self.expensive.waiting:
+            return False
+        if not is_unhurried:
+            return self.pacing.lingers(batch, bool(replica.proposals.pending))
+        batch.rearm(0)
+        turn.linger(replica, self._unhurried_until_s)
+        return True
 
     def propose(self) -> None:
         """Propose one entry of the writes that wait."""
@@ -120,7 +131,7 @@ class Proposing:
         if not batch.count and written is None:
             self._release_reads()
             return
-        full, count = batch.full, batch.count
+        full, count, self._unhurried_until_s = batch.full, batch.count, 0.0
         self.pacing.on_entry(batch, self.commit_s)
         waiters = batch.take_waiters()
         payload = batch.take(clock_ms)

@@ -31,7 +31,6 @@ from eraft.types import PROTOCOL
 
 CALL_WORK_BYTES = 64 * limits.KIB  # of a command that is left to its declared function
 _UNKNOWN: Final = b"Unknown Redis command called from script: '%b'"
-_NONE: Final[frozenset[bytes]] = frozenset()
 _ARITY: Final = error(b"Wrong number of args calling Redis command from script")
 _REFUSED: Final = b"This Redis command is not allowed from script"
 _READS_ONLY: Final = error(b"Write commands are not allowed from read-only scripts.")
@@ -93,7 +92,6 @@ class ScriptCalls(fast_calls.CallsBase):
         """The version that the cluster uses: newer commands are unknown."""
         self.reads_only = False
         self.fast_path_commands = None
-        self.allowed = _NONE
         self.refusals: list[bytes] = []
         """The texts of the errors that the present script would not have got from Redis."""
         self._epoch_of = epoch_of

@@ -13,7 +13,6 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Callable
-from dataclasses import dataclass, field
 from functools import partial
 from itertools import count
 from math import inf
@@ -39,6 +38,7 @@ from eraft.shardkv.tickets.messages import RETURN, Head, Message
 MESSAGE_KEYS = 2048  # of the new tickets in a message, which the leader checks: takes 10 ms
 MESSAGE_SERIALS = 4096  # in each of its other lists
 _SMALLEST_CALL_KEYS = 8  # that a ticket counts, for its own work
+_ANSWER, _OUTCOMES, _FILLED = Notice.ANSWER, Notice.OUTCOMES, Outcome.FILLED
 
 Receipt = Callable[[bool], None]
 """Called once: with True when the kernel has a reply, or with False if it never will."""
@@ -91,18 +91,17 @@ class SessionHost(Protocol):
     def wake(self, session: BucketSession) -> None: ...
 
 
-@dataclass(eq=False, slots=True)
 class Claim:
     """A ticket that its holder waits for."""
 
-    session: BucketSession
-    holder: Holder
-    serial: int
-    call: bytes
-    asked_s: float
-    is_leaving: bool = False
-    is_doubted: bool = False
-    """Whether its holder asks again once it has left: it may not have waited until then."""
+    def __init__(
+        self, session: BucketSession, holder: Holder, serial: int, call: bytes, asked_s: float
+    ) -> None:
+        self.session, self.holder, self.serial = session, holder, serial
+        self.call, self.asked_s = call, asked_s
+        self.is_leaving = False
+        self.is_doubted = False
+        """Whether its holder asks again once it has left: it may not have waited until then."""
 
     @property
     def can_cancel(self) -> bool:
@@ -118,30 +117,29 @@ class Claim:
         return self.session.cancel(self)
 
 
-@dataclass(slots=True)
 class _Flight:
     """The message that is under way."""
 
-    message: Message
-    began_s: float
-    alive_s: float
-    """Also the last time at which a long command was known to delay it."""
-    body: bytes = b""
-    leader: int = 0
-    """The node that has got it last."""
-    resend_s: float = 0.0
+    def __init__(self, message: Message, now_s: float) -> None:
+        self.message = message
+        self.began_s = self.alive_s = now_s
+        """`alive_s` is also the last time at which a long command was known to delay it."""
+        self.body = b""
+        self.leader = 0
+        """The node that has got it last."""
+        self.resend_s = 0.0
 
 
-@dataclass(slots=True)
 class _Next:
     """The lists of the next message."""
 
-    new: dict[int, Claim] = field(default_factory=dict)
-    done: list[int] = field(default_factory=list)
-    back: list[int] = field(default_factory=list)
-    leave: list[int] = field(default_factory=list)
-    is_due: bool = False
-    """Whether it leaves even if they are empty."""
+    def __init__(self) -> None:
+        self.new: dict[int, Claim] = {}
+        self.done: list[int] = []
+        self.back: list[int] = []
+        self.leave: list[int] = []
+        self.is_due = False
+        """Whether it leaves even if they are empty."""
 
     def __bool__(self) -> bool:
         return bool(self.new or self.done or self.back or self.leave or self.is_due)
@@ -166,6 +164,8 @@ class BucketSession:
         """How many replies wait for their receipts, or for the end of their graces."""
         self._next = _Next()
         self._flight: _Flight | None = None
+        self._start = 0
+        """That of this node, 0 until it is durable."""
         self._number = self._evictions = 0
         self._sent_s = self._leased_s = -inf
         """When the last message was first sent, and when the lease began."""
@@ -251,7 +251,7 @@ class BucketSession:
         if self._flight is None:
             if not self.is_sending:
                 return
-            self._flight = _Flight(self._take(), now_s, now_s)
+            self._flight = _Flight(self._take(), now_s)
             self._sent_s = now_s
         flight, leader = self._flight, self._route.find()
         if not leader or (leader == flight.leader and now_s < flight.resend_s):
@@ -259,14 +259,17 @@ class BucketSession:
         if not flight.body:
             if not (start := host.start_number()):
                 return
-            flight.message = flight.message._replace(head=flight.message.head._replace(start=start))
+            if start != (head := flight.message.head).start:
+                flight.message = flight.message._replace(head=head._replace(start=start))
+            self._start = start
             flight.body = relay_frames.encode_command(flight.message.command())
         flight.leader, flight.resend_s = leader, now_s + limits.RELAY_SILENT_S
         host.channel.send(leader, frames.TICKETS, flight.body)
 
     def _take(self) -> Message:
         lists, new, keys, size_bytes = self._next, [], 0, 0
-        done, back, leave = map(_take_serials, (lists.done, lists.back, lists.leave))
+        done, back = _take_serials(lists.done), _take_serials(lists.back)
+        leave = _take_serials(lists.leave)
         for claim in lists.new.values():
             if keys >= MESSAGE_KEYS or size_bytes >= limits.PEER_BULK_BYTES // 2:
                 break
@@ -278,8 +281,8 @@ class BucketSession:
         for serial, _ in new:
             del lists.new[serial]
         lists.is_due, self._number = False, self._number + 1
-        node_id, start = self._host.router.node_id, 0  # it may not be durable yet
-        head = Head(self._bucket, node_id, start, self._number, self._evictions)
+        node_id = self._host.router.node_id
+        head = Head(self._bucket, node_id, self._start, self._number, self._evictions)
         return Message(head, new, done, back, leave)
 
     def _want_message(self) -> None:
@@ -338,11 +341,11 @@ class BucketSession:
     def on_notice(self, node_id: int, notice: Notice, head: Head, data: bytes) -> None:
         """Called with a TICKETED frame for this start; ProtocolError if it is malformed."""
         flight = self._flight
-        if notice is Notice.OUTCOMES:
+        if notice is _OUTCOMES:
             self._on_outcomes(node_id, head.evictions, data)
         elif flight is None or head.number != self._number:
             pass
-        elif notice is Notice.ANSWER:
+        elif notice is _ANSWER:
             self._on_answer(flight, head.evictions, data)
         elif notice is Notice.BUSY:
             flight.alive_s = self._turn.now_s
@@ -380,8 +383,9 @@ class BucketSession:
         held, self._held = self._held, {}
         for serial, reply in held.items():
             if serial in self._claims:
-                self._deliver(self._claims[serial], reply)
-        self._host.wake(self)
+                self._deliver(self._claims[serial], reply, self._host.confirms_first())
+        if self._next:
+            self._host.wake(self)
 
     def _note_evictions(self, evictions: int) -> None:
         if evictions > self._evictions:
@@ -396,11 +400,12 @@ class BucketSession:
         router = self._host.router
         if node_id == router.node_id and (shard := router.leader_here(self._bucket)):
             self._leased_s = max(self._leased_s, shard.confirmed_s)
+        confirms_first = self._host.confirms_first()
         for serial, outcome, body in ticket_frames.decode_outcomes(data):
             if (claim := self._claims.get(serial)) is None:
                 pass
-            elif outcome is Outcome.FILLED:
-                self._deliver(claim, reply_codec.decode(body))
+            elif outcome is _FILLED:
+                self._deliver(claim, reply_codec.decode(body), confirms_first)
             elif outcome is Outcome.ENDED:
                 claim.holder.unblock(resp.ReplyError(body))
             else:
@@ -408,14 +413,14 @@ class BucketSession:
                 self.cancel(claim)
                 claim.holder.on_gone(calls.split(body)[1])
 
-    def _deliver(self, claim: Claim, reply: Any) -> None:
+    def _deliver(self, claim: Claim, reply: Any, confirms_first: bool) -> None:
         holder, serial = claim.holder, claim.serial
         if not holder.takes_reply():
             return
         if holder.takes_elements and self._turn.now_s - self._leased_s >= limits.TICKET_LEASE_S:
             self._held[serial] = reply
             self._want_message()
-        elif holder.takes_elements and self._host.confirms_first():
+        elif holder.takes_elements and confirms_first:
             del self._claims[serial]
             self._confirming[serial] = holder, reply, self._evictions
             self._next.done.append(serial)

@@ -16,6 +16,7 @@ from eraft.shardkv.tickets.records import State, Ticket
 RESEND_S = 1.0  # it doubles: a client that reads slowly keeps its ticket for long
 RESEND_LONGEST_S = 8.0
 RESENT_BYTES = 4 * limits.MIB  # in a tick, and one more reply
+_AGAIN, _FILLED = State.AGAIN, Outcome.FILLED
 
 
 class Deliveries:
@@ -33,7 +34,8 @@ class Deliveries:
         """Send the tickets that entries have filled."""
         table = self._table
         if not self._shard.rows.torn:  # an eviction may have raised its count, but not be done
-            filled, table.filled = dict.fromkeys(table.filled), []
+            filled = dict.fromkeys(table.filled)
+            table.filled.clear()
             self._send_filled(filled, limits.COUNT_LIMIT)
 
     def tick(self) -> None:
@@ -53,14 +55,14 @@ class Deliveries:
         self._send([(ticket, Outcome.ENDED, bytes(error)) for ticket, error in ended])
 
     def _send_filled(self, tickets: Iterable[Ticket], left_bytes: int) -> None:
-        table, now_s, outcomes = self._table, self._shard.turn.now_s, []
+        index, now_s, outcomes = self._table.index, self._shard.turn.now_s, []
         for ticket in tickets:
-            if left_bytes > 0 and table.index.holds(ticket):
+            if left_bytes > 0 and index.holds(ticket):
                 _, pause_s = self._due.get(ticket, (0, RESEND_S))
                 self._due[ticket] = now_s + pause_s, min(2 * pause_s, RESEND_LONGEST_S)
-                reply = table.index.reply(ticket)
+                reply = index.reply(ticket)
                 left_bytes -= len(reply)
-                outcome = Outcome.AGAIN if ticket.state is State.AGAIN else Outcome.FILLED
+                outcome = Outcome.AGAIN if ticket.state is _AGAIN else _FILLED
                 outcomes.append((ticket, outcome, reply))
         self._send(outcomes)
 

@@ -63,7 +63,8 @@ class Front:
 
     def start_number(self) -> int:
         """Return the number of this start, 0 while it is not durable."""
-        self._start.count(self.route_again)
+        if not self._start.number:
+            self._start.count(self.route_again)
         return self._start.number
 
     def wake(self, session: BucketSession) -> None:

@@ -7,7 +7,6 @@ The head has the bucket's count of evictions in an ANSWER and in OUTCOMES.
 """
 
 import struct
-from collections.abc import Iterator
 from enum import IntEnum
 from typing import Final
 
@@ -64,12 +63,14 @@ def encode_outcome(serial: int, outcome: Outcome, data: bytes) -> bytes:
     return _OUTCOME.pack(serial, outcome, len(data)) + data
 
 
-def decode_outcomes(data: bytes) -> Iterator[tuple[int, Outcome, bytes]]:
-    """Yield the arguments of `encode_outcome`; ProtocolError at a part that is malformed."""
-    end = 0
+def decode_outcomes(data: bytes) -> list[tuple[int, Outcome, bytes]]:
+    """Return the arguments of each `encode_outcome`; ProtocolError if a part is malformed."""
+    outcomes, end = [], 0
     while end < len(data):
-        start = end + _OUTCOME.size
-        serial, outcome, size = _OUTCOME.unpack(data[end:start].ljust(_OUTCOME.size, b"\xff"))
+        if (start := end + _OUTCOME.size) > len(data):
+            raise ProtocolError(f"tickets: an outcome at byte {end} of {len(data)}")
+        serial, outcome, size = _OUTCOME.unpack_from(data, end)
         if (end := start + size) > len(data) or outcome >= len(_OUTCOMES):
             raise ProtocolError(f"tickets: outcome {outcome} of {size} bytes, in {len(data)}")
-        yield serial, _OUTCOMES[outcome], data[start:end]
+        outcomes.append((serial, _OUTCOMES[outcome], data[start:end]))
+    return outcomes

@@ -22,6 +22,8 @@ from eraft.shardkv.tickets import calls, messages
 from eraft.shardkv.tickets.messages import Answer, Head
 from eraft.shardkv.transactions import ERROR
 
+LINGERING_CALLS = 32  # different ones in a message; with more it is worth an entry of its own
+
 
 class _Led(NamedTuple):
     """A group whose replica here is `serving`."""
@@ -159,6 +161,19 @@ class Request:
                 args[messages.CALLS_AT :] = map(self._unless_refused, args[messages.CALLS_AT :])
             self.deadline_s = server.turn.now_s + server.turn.answer_s
             shard.add(args, self)
+            if shard.batch.count == 1 and self._only_waits():
+                shard.proposing.linger_for_next()
+
+    def _only_waits(self) -> bool:
+        """Return whether it has new tickets, and no client waits for its entry.
+
+        They would all wait for a push. If that comes soon, both share an entry.
+        """
+        rows, new = self._shard.rows, self._args[messages.CALLS_AT :]
+        if not 0 < len(new) <= LINGERING_CALLS or self._args[messages.LEAVE_AT] or rows.partial:
+            return False
+        table = self._shard.state_machine.tickets
+        return all(table.has_to_wait(calls.read(call, rows.data_prefix)) for call in new)
 
     def _unless_refused(self, call: bytes) -> bytes:
         """Return a call, or its error if the disks are too full for it."""
@@ -172,9 +187,10 @@ class Request:
             self._redirect()
             return
         self._close()
-        tickets = table.of_fronts.get(self.head[:2], {})
-        table.filled += [tickets[it] for it in answer.kept if it in tickets]
-        head = self.head._replace(evictions=answer.evictions)
+        if answer.kept:
+            tickets = table.of_fronts.get(self.head[:2], {})
+            table.filled.extend(tickets[it] for it in answer.kept if it in tickets)
+        head = Head(*self.head[:4], answer.evictions)
         data = messages.encode_serials([answer.evictions_before, *answer.kept])
         self._server.notify(Notice.ANSWER, head, data)
 

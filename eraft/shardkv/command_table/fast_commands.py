@@ -2,7 +2,8 @@
 
 They need no more checks than the kinds of their arguments. A read needs a reply shape, by which
 compiled code makes the reply from the row. A write must not cost more than its own size and, if it
-copies the old value, that of its one key: otherwise the leader has to estimate its cost.
+copies the old value, that of its one key or of one element. Otherwise the leader has to estimate
+its cost.
 """
 
 from functools import cache
@@ -41,7 +42,7 @@ def _is_fast(spec: CommandSpec) -> bool:
         return False
     if spec.kind is Kind.READ:
         return spec.shape is not None
-    if spec.copies and spec.last_key != 1:  # the parser looks at the size of the first key only
+    if spec.copies and spec.last_key != 1 and spec.elements is None:  # it copies whole values
         return False
     if spec.elements is not None and (  # it reserves room for one element
         syntax.repeated or syntax.options or spec.elements([b""] * abs(spec.arity)) != 1
@@ -64,6 +65,8 @@ def _syntax(spec: CommandSpec) -> FastSyntax:
         spec.shape or 0,
         spec.copies is True,
         _returns(spec),
+        # The parser would not see that options name further keys, which need permissions.
+        syntax.open and spec.kind is Kind.READ and spec.key_patterns is None,
     )
 
 

@@ -50,6 +50,8 @@ Values: TypeAlias = tuple[list[Any], dict[str, Any]]
 
 TOO_FEW_KEYS: Final = error(b"Number of keys can't be greater than number of args")
 _NO_KEYS: Final = error(b"numkeys should be greater than 0")
+_CODES: Final = {"int": b"i", "offset": b"o", "bit": b"b", "wanted": b"b"}
+"""By kind of argument: one of `FastSyntax` whose texts are all valid."""
 _WORD: Final = "[A-Z][A-Z0-9_.-]*"
 _ARGUMENT: Final = "[a-z][a-z0-9_-]*(:[a-z]+)?"
 _OPTION: Final = f"{_WORD}( {_ARGUMENT})*"
@@ -215,7 +217,7 @@ class Syntax:
         if not kind:
             return Argument(name, None, b"k" if names_key(name) else b"v")
         self._require(kind in self._kinds, f"{text} is of an unknown kind")
-        return Argument(name, self._kinds[kind], b"i" if kind == "int" else b"")
+        return Argument(name, self._kinds[kind], _CODES.get(kind, b""))
 
     def _add_option(self, words: list[str], group: int) -> None:
         values = tuple(map(self._argument, words[1:]))
@@ -374,6 +376,7 @@ class RawSyntax(Syntax):
         if find_keys is None:
             self.key_range = self.skipped, self.skipped, 1
             self.repeated = int(self.arity < 0 and bool(others))
+            self.open = self.arity < 0 and not others
         else:
             self.key_range = leading_keys(split(self.line), self.skipped)
             self.regular = False

@@ -4,6 +4,7 @@ from typing import Final
 
 from eraft import features, limits
 from eraft._impl import bulk_ops
+from eraft.fast_syntax import ReplyShape
 from eraft.shardkv.command_table.specs import CommandGroup
 from eraft.shardkv.commands.many_keys import to_read
 from eraft.shardkv.commands.strings import overwrite
@@ -63,7 +64,13 @@ bitmap = CommandGroup(
 )
 
 
-@bitmap.read("GETBIT key offset:offset", "2.2.0", "Returns a bit of a value", flags="fast")
+@bitmap.read(
+    "GETBIT key offset:offset",
+    "2.2.0",
+    "Returns a bit of a value",
+    flags="fast",
+    shape=ReplyShape.CALL,
+)
 def getbit(view: View, key: bytes, offset: int) -> Reply:
     return int(_byte(view, key, offset) & _mask(offset) > 0)
 
@@ -124,7 +131,10 @@ def _unit(args: list[bytes]) -> bytes:
 
 
 @bitmap.read(
-    "BITCOUNT key [start:int end:int [BYTE|BIT]]", "2.6.0", "Counts the bits of a value that are 1"
+    "BITCOUNT key [start:int end:int [BYTE|BIT]]",
+    "2.6.0",
+    "Counts the bits of a value that are 1",
+    shape=ReplyShape.CALL,
 )
 def bitcount(view: View, key: bytes, args: list[bytes]) -> Reply:
     head = view.string_head(key)
@@ -147,6 +157,7 @@ def bitcount(view: View, key: bytes, args: list[bytes]) -> Reply:
     "BITPOS key bit:wanted [start:int [end:int [BYTE|BIT]]]",
     "2.8.7",
     "Returns the place of the first bit that is 1, or 0",
+    shape=ReplyShape.CALL,
 )
 def bitpos(view: View, key: bytes, bit: int, args: list[bytes]) -> Reply:
     """Without `end`, zeros follow the value."""

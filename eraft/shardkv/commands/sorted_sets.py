@@ -3,6 +3,7 @@
 import math
 from collections.abc import Iterable, Iterator
 from itertools import chain
+from operator import itemgetter
 from typing import Final, TypeAlias
 
 from eraft import limits
@@ -61,7 +62,7 @@ def as_reply(view: View, members: Iterable[Scored], *, with_scores: bool) -> Rep
     """Return members as a reply."""
     if with_scores:
         return whole_reply(view, members, resp.Pairs)
-    return whole_reply(view, (member for member, _ in members))
+    return whole_reply(view, map(itemgetter(0), members))
 
 
 def store(data: Data, destination: bytes, members: Iterable[Scored], notification: bytes) -> int:

@@ -23,16 +23,20 @@ from __future__ import annotations
 import struct
 from collections.abc import Sequence
 from enum import IntEnum
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeAlias
 
+from eraft._impl import ticket_index
 from eraft.errors import ProtocolError
 from eraft.shardkv.tickets import calls
 from eraft.types import BUCKETS
 
+Answer: TypeAlias = ticket_index.Answer
+
 TICKETS: Final = b"_TICKETS"
 EVICT: Final = b"_EVICT"
+LEAVE_AT: Final = 5
 CALLS_AT: Final = 6
-"""The index of the first call in `_TICKETS`."""
+"""The indexes of `leave` and of the first call in `_TICKETS`."""
 RETURN: Final = 1 << 32
 """What an eviction counts that may return elements; others count 1. So a front can tell them."""
 
@@ -92,16 +96,6 @@ class Message(NamedTuple):
         new = [_NEW.pack(it, indexes.setdefault(call, len(indexes))) for it, call in self.new]
         lists = map(encode_serials, (self.done, self.back, self.leave))
         return [TICKETS, self.head.encode(), b"".join(new), *lists, *indexes]
-
-
-class Answer(NamedTuple):
-    """The reply to `_TICKETS`."""
-
-    evictions: int
-    kept: Sequence[int]
-    """The tickets that were to leave, but are filled."""
-    evictions_before: int
-    """Those before the message was executed: the answer may be to a repeat of it."""
 
 
 def check(args: list[bytes]) -> Head:

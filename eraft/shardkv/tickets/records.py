@@ -17,7 +17,6 @@ from __future__ import annotations
 import struct
 from collections.abc import Iterator
 from contextlib import closing
-from enum import IntEnum
 from typing import Final, NamedTuple, TypeAlias
 
 from eraft._impl import reply_codec, resp, ticket_index
@@ -28,6 +27,7 @@ from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.types import BUCKETS
 
+State: TypeAlias = ticket_index.State
 Ticket: TypeAlias = ticket_index.Ticket
 
 COPY: Final = b"_TICKET_ROW"
@@ -39,20 +39,6 @@ these kinds: the digest covers each range, and earlier releases delete none."""
 _SESSION_KEY: Final = struct.Struct(">IBHQ")
 _TICKET: Final = ticket_index.HEAD
 _SESSION: Final = struct.Struct(">QQQQ")
-
-
-class State(IntEnum):
-    """The state of a ticket."""
-
-    WAITING = ticket_index.WAITING
-    FILLED = 1
-    """It has the reply to its command."""
-    FLUSHED = 2
-    """It has the reply, but a flush has come since: its elements are never returned."""
-    AGAIN = 3
-    """Its command was not executed. In place of a reply it has the call to ask for next."""
-    LASTING = 4
-    """It has the reply to a move that an eviction could not undo, and that must not be repeated."""
 
 
 class FrontSession(NamedTuple):

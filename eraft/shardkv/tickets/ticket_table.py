@@ -34,7 +34,9 @@ _WAITING, _FILLED, _FLUSHED, _AGAIN, _LASTING = State
 class TicketTable:
     """The tickets of the buckets that a group serves. They follow from the rows.
 
-    `execute` runs a command of a ticket, given its tag, and returns the reply.
+    `execute` runs a command of a ticket, given its tag, and returns the reply. The compiled
+    handlers in `eraft._core.kv.ticket_handlers` take the ordinary steps first, and leave the rest
+    to this.
     """
 
     def __init__(
@@ -45,10 +47,9 @@ class TicketTable:
         execute: Callable[[bytes, bytes], Steps],
     ) -> None:
         self.records = Records(rows)
-        self.index = ticket_index.TicketIndex(rows, layout.prefix(rows.generation, layout.TICKETS))
-        self.of_fronts = self.index.of_fronts
-        self.filled: list[Ticket] = []
-        """The tickets that were filled since the replica has taken these."""
+        prefix = layout.prefix(rows.generation, layout.TICKETS)
+        self.index = ticket_index.TicketIndex(rows, prefix, calls.read)
+        self.of_fronts, self.filled = self.index.of_fronts, self.index.filled
         self.returned = 0
         """How many elements were returned since the replica has taken this number."""
         self._rows = rows
@@ -56,8 +57,6 @@ class TicketTable:
         self._data = data
         self._execute = execute
         self._loaded = bytes(BUCKETS)
-        self._entry_index = self._entry_bytes = 0
-        """The last entry that has filled a ticket, and the size of its replies."""
         self._stop_bytes = 0
         self.load()
 
@@ -90,13 +89,19 @@ class TicketTable:
 
     # Log commands
 
-    def on_message(self, message: Message) -> Steps:
-        """Execute `_TICKETS` on a bucket that is served; return an `Answer`, or LATE."""
+    def on_message(self, message: Message, issued: int | None = None) -> Steps:
+        """Execute `_TICKETS` on a bucket that is served; return an `Answer`, or LATE.
+
+        If the compiled handler has begun, it has written the session and `issued` so many tickets.
+        """
         head = message.head
         front, session = head[:2], self.records.session(head.bucket, head.node)
         if (head.start, head.number) < session[:2]:
             return LATE
-        if (head.start, head.number) > session[:2]:
+        if issued is not None:
+            self._begin_work()
+            yield from self._execute_lists(message._replace(new=message.new[issued:]))
+        elif (head.start, head.number) > session[:2]:
             self._begin_work()
             last_number, evictions = session[1:3] if head.start == session.start else (0, 0)
             if head.number != last_number + 1 or head.evictions > evictions:
@@ -172,11 +177,11 @@ class TicketTable:
         if (ticket := self.index.issue(number, node, serial, call)) is None:
             return
         if (resolved := self._resolve_ids(call)) is not None:
-            self._settle(ticket, _AGAIN, resolved)
-        elif not self._has_to_wait(call):
+            self.index.settle(ticket, _AGAIN, resolved)
+        elif not self.has_to_wait(call):
             yield from self._fill(ticket)
         elif self.index.keys + call.keys > limits.WAITED_KEYS:
-            self._settle(ticket, _FILLED, reply_codec.encode(_TOO_MANY))
+            self.index.settle(ticket, _FILLED, reply_codec.encode(_TOO_MANY))
         else:
             self.index.wait(ticket)
         if self._is_turn_over(len(call.conditions)):
@@ -193,7 +198,8 @@ class TicketTable:
             return None  # the command fails in the same way
         return calls.encode(call.tag, resolved.args)
 
-    def _has_to_wait(self, call: calls.Call) -> bool:
+    def has_to_wait(self, call: calls.Call) -> bool:
+        """Return whether a new ticket would get nothing now."""
         rows, clock_ms, lacks = self._rows, self._data.clock_ms, self._rows.key_index.lacks
         try:
             for row_key, condition in call.conditions:
@@ -208,17 +214,17 @@ class TicketTable:
 
     def _fill(self, ticket: Ticket) -> Steps:
         """Execute the command of a ticket that is in no line."""
-        call = ticket.call
-        if self._entry_index != self._data.version:
-            self._entry_index, self._entry_bytes = self._data.version, 0
-        if self._entry_bytes >= limits.ENTRY_TICKET_BYTES:
-            self._settle(ticket, _AGAIN, call.encoded)
+        call, index = ticket.call, self.index
+        if index.entry_index != self._data.version:
+            index.entry_index, index.entry_bytes = self._data.version, 0
+        if index.entry_bytes >= limits.ENTRY_TICKET_BYTES:
+            index.settle(ticket, _AGAIN, call.encoded)
         else:
             ticket.expiry_ms = self._expiry_of_first(call.sources)
             reply = yield from self._execute(call.tag, call.command)
             encoded = encode_reply(reply)
-            self._entry_bytes += 0 if type(reply) is resp.ReplyError else len(encoded)
-            self._settle(ticket, _FILLED, encoded)
+            index.entry_bytes += 0 if type(reply) is resp.ReplyError else len(encoded)
+            index.settle(ticket, _FILLED, encoded)
         if self._is_turn_over(len(call.conditions)):
             yield
 
@@ -231,10 +237,6 @@ class TicketTable:
                 if (head := self._data.head(row_key)) is not None:
                     return head[0]
         return 0
-
-    def _settle(self, ticket: Ticket, state: State, reply: bytes) -> None:
-        self.index.settle(ticket, state, reply)
-        self.filled.append(ticket)
 
     def _take_back(self, tickets: Iterable[Ticket], *, keeps_moves: bool = False) -> Steps:
         """Delete tickets, and return their elements: those that were popped last come first."""

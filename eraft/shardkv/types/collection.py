@@ -5,13 +5,15 @@ SHA-256 of all, and the whole name comes before the value, behind a u32 size.
 """
 
 from collections.abc import Iterable, Iterator
+from functools import partial
 from hashlib import sha256
 from heapq import merge
-from itertools import islice
-from typing import Any, ClassVar, Self, TypeVar
-from zlib import crc32
+from itertools import chain, islice
+from operator import itemgetter
+from typing import Any, ClassVar, NoReturn, Self, TypeVar
 
 from eraft import features, limits
+from eraft._impl import primitives
 from eraft.shardkv.errors import REPLY_TOO_LARGE, CommandError, limit_error
 from eraft.shardkv.glob_patterns import Pattern
 from eraft.shardkv.notifications import DECLARED, report_undeclared
@@ -22,8 +24,8 @@ from eraft.shardkv.types.value_types import HASHED_BYTES, TreeType
 T = TypeVar("T")
 
 _SIZE_BYTES = 4
-_REPLY_OVERHEAD_BYTES = 8
-"""Of an element in a reply. Logs depend on it."""
+name_of_item, value_of_item = itemgetter(0), itemgetter(1)
+_field_of_name = itemgetter(slice(HASHED_BYTES, None))
 TOO_LONG = limit_error(
     b"the command would run for too long: use it on fewer keys, elements or patterns at a time"
 )
@@ -113,19 +115,29 @@ class Collection:
     ) -> Iterator[tuple[bytes, bytes]]:
         """Yield `count` existing names and values from a rank on; the tree must stay as it is.
 
-        Without `values` these may be empty.
+        Without `values` these may be empty. The interpreter takes a step for each leaf, not for
+        each item: callers keep that by using `map`.
         """
+        return chain.from_iterable(self._leaves(rank, count, backwards, values))
+
+    def _leaves(
+        self, rank: int, count: int, backwards: bool, values: bool
+    ) -> Iterator[Iterable[tuple[bytes, bytes]]]:
         while count > 0:
             items = self._tree.items(rank, count, backwards, values)
-            for name, value in items:
-                if len(name) <= limits.ITEM_NAME_BYTES:
-                    yield name, value
-                else:
-                    whole = value or self._tree.get(name) or b""
-                    end = _SIZE_BYTES + int.from_bytes(whole[:_SIZE_BYTES], "big")
-                    yield whole[_SIZE_BYTES:end], whole[end:]
+            has_long = max(map(len, map(name_of_item, items))) > limits.ITEM_NAME_BYTES
+            yield map(self._whole, items) if has_long else items
             count -= len(items)
             rank += -len(items) if backwards else len(items)
+
+    def _whole(self, item: tuple[bytes, bytes]) -> tuple[bytes, bytes]:
+        """Return the name and the value that an item stands for."""
+        name, value = item
+        if len(name) <= limits.ITEM_NAME_BYTES:
+            return item
+        whole = value or self._tree.get(name) or b""
+        end = _SIZE_BYTES + int.from_bytes(whole[:_SIZE_BYTES], "big")
+        return whole[_SIZE_BYTES:end], whole[end:]
 
 
 class Hashed(Collection):
@@ -139,7 +151,10 @@ class Hashed(Collection):
     _section: ClassVar[bytes]
 
     def _name(self, field: bytes) -> bytes:
-        return b"%b%b%b" % (self._section, crc32(field).to_bytes(4, "big"), field)
+        return primitives.hashed_name(self._section, field)
+
+    def _members(self, rank: int, count: int) -> Iterator[bytes]:
+        return map(_field_of_name, map(name_of_item, self._items(rank, count)))
 
     def _fields(self, rank: int, count: int, *, values: bool) -> Iterator[tuple[bytes, bytes]]:
         for name, value in self._items(rank, count, values=values):
@@ -200,12 +215,7 @@ def within_reply(view: View, elements: Iterable[T]) -> Iterator[T]:
     Raises:
         CommandError: all that the command has passed here exceed limits.ELEMENTS_REPLY_BYTES.
     """
-    for element in elements:
-        roots = view.roots
-        roots.reply_bytes -= _reply_bytes(element)
-        if roots.reply_bytes < 0:
-            raise CommandError(REPLY_TOO_LARGE)
-        yield element
+    return map(partial(primitives.charge_reply, view, _refuse_reply), elements)
 
 
 def for_reply(view: View, elements: Iterable[T]) -> list[T]:
@@ -227,16 +237,12 @@ def whole_reply(view: View, elements: Iterable[Any], kind: type = list) -> Reply
 
 def check_reply_count(count: int) -> None:
     """Raise CommandError at once if not even so many empty elements fit a reply."""
-    if count * _REPLY_OVERHEAD_BYTES > limits.ELEMENTS_REPLY_BYTES:
+    if count * primitives.REPLY_OVERHEAD_BYTES > limits.ELEMENTS_REPLY_BYTES:
         raise CommandError(REPLY_TOO_LARGE)
 
 
-def _reply_bytes(element: Any) -> int:
-    if type(element) is bytes:
-        return _REPLY_OVERHEAD_BYTES + len(element)
-    if isinstance(element, (list, tuple)):
-        return sum(map(_reply_bytes, element))
-    return _REPLY_OVERHEAD_BYTES
+def _refuse_reply() -> NoReturn:
+    raise CommandError(REPLY_TOO_LARGE)
 
 
 def gather(view: View, size_bytes: int) -> None:

@@ -7,6 +7,7 @@ here returns NaN.
 import math
 from typing import Final, NamedTuple
 
+_FINITE_DIGITS: Final = 300
 _BLANKS: Final = b" \t\n\v\f\r"
 _DECIMAL_CHARS: Final = b"0123456789+-.e"
 _HEX_CHARS: Final = b"0123456789abcdef+-.xp"
@@ -22,6 +23,8 @@ class Double(NamedTuple):
 
 def parse(text: bytes) -> Double | None:
     """Read a text that is a number and nothing else; otherwise return None."""
+    if text.isdigit() and len(text) < _FINITE_DIGITS:
+        return Double(float(text))
     text = text.lower()
     unsigned = text[1:] if text[:1] in (b"+", b"-") else text
     if unsigned in (b"inf", b"infinity"):

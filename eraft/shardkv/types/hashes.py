@@ -51,7 +51,7 @@ class Set(Hashed):
         return self._get(self._name(member)) is not None
 
     def __iter__(self) -> Iterator[bytes]:
-        return (member for member, _ in self._fields(0, len(self), values=True))
+        return self._members(0, len(self))
 
     def add(self, member: bytes) -> bool:
         """Add a member; return whether it is new. Otherwise the key has not changed, for WATCH."""
@@ -69,4 +69,4 @@ class Set(Hashed):
 
     def at(self, rank: int) -> bytes:
         """Return the member at a rank of the iteration."""
-        return next(self._fields(rank, 1, values=True))[0]
+        return next(self._members(rank, 1))

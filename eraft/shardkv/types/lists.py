@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from eraft.shardkv.types.collection import Collection
+from eraft.shardkv.types.collection import Collection, value_of_item
 from eraft.shardkv.types.value_types import LIST
 
 
@@ -15,7 +15,7 @@ class List(Collection):
 
     def elements(self, rank: int, count: int, *, backwards: bool = False) -> Iterator[bytes]:
         """Yield `count` elements from a rank on."""
-        return (value for _, value in self._items(rank, count, backwards=backwards))
+        return map(value_of_item, self._items(rank, count, backwards=backwards))
 
     def at(self, rank: int) -> bytes:
         """Return one element."""

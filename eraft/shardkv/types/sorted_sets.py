@@ -13,11 +13,11 @@ from collections.abc import Callable, Iterator
 from typing import Final
 
 from eraft import limits
-from eraft.shardkv.types.collection import Hashed, gather
+from eraft._impl import primitives
+from eraft.shardkv.types.collection import Hashed, gather, name_of_item
 from eraft.shardkv.types.value_types import SORTED_SET
 
-_DOUBLE, _BITS = struct.Struct(">d"), struct.Struct(">Q")
-_SIGN, _ALL = 1 << 63, (1 << 64) - 1
+_BITS = struct.Struct(">Q")
 _BY_SCORE = b"s"
 _BATCH = 256
 """Short members that are read at a time while they are removed."""
@@ -41,20 +41,20 @@ class SortedSet(Hashed):
         return self.score(member) is not None
 
     def __iter__(self) -> Iterator[bytes]:
-        return (member for member, _ in self.members(0, len(self)))
+        return map(name_of_item, self.members(0, len(self)))
 
     def score(self, member: bytes) -> float | None:
         """Return the score of a member, None if there is none."""
         stored = self._get(self._name(member))
-        return None if stored is None else _decode(stored)
+        return None if stored is None else primitives.decode_score(stored)
 
     def set(self, member: bytes, score: float, old: float | None) -> None:
         """Give a member a score; `old` is what `score` has returned."""
         if score == old:
             return
         if old is not None:
-            self._remove(_BY_SCORE + _encode(old) + member)
-        stored = _encode(score)
+            self._remove(_BY_SCORE + primitives.encode_score(old) + member)
+        stored = primitives.encode_score(score)
         self._put(self._name(member), stored)
         self._put(_BY_SCORE + stored + member, b"")
 
@@ -68,7 +68,7 @@ class SortedSet(Hashed):
 
     def rank_of(self, score: float, member: bytes = b"") -> int:
         """Return the number of members before where this one is, or would be."""
-        return self._rank_of(_BY_SCORE + _encode(score) + member) - len(self)
+        return self._rank_of(_BY_SCORE + primitives.encode_score(score) + member) - len(self)
 
     def ranking(self) -> Callable[[bytes], int | None]:
         """Return the function that finds a member's rank, None for others."""
@@ -76,7 +76,7 @@ class SortedSet(Hashed):
 
     def rank_above(self, score: float) -> int:
         """Return the number of members whose scores are at most this one."""
-        following = _BITS.pack(_BITS.unpack(_encode(score))[0] + 1)
+        following = _BITS.pack(_BITS.unpack(primitives.encode_score(score))[0] + 1)
         return self._rank_of(_BY_SCORE + following) - len(self)
 
     def rank_by_bytes(self, member: bytes, *, above: bool) -> int:
@@ -100,8 +100,8 @@ class SortedSet(Hashed):
         self, rank: int, count: int, *, backwards: bool = False
     ) -> Iterator[tuple[bytes, float]]:
         """Yield `count` existing members with their scores, from a rank on."""
-        for name, _ in self._items(len(self) + rank, count, backwards=backwards):
-            yield name[_MEMBER_AT:], _decode(name[1:_MEMBER_AT])
+        items = self._items(len(self) + rank, count, backwards=backwards)
+        return map(primitives.scored_member, map(name_of_item, items))
 
     def remove_ranks(self, rank: int, count: int) -> None:
         """Remove `count` existing members from a rank on.
@@ -131,14 +131,3 @@ class SortedSet(Hashed):
             batch = min(count - done, 1 if self._tree.largest_bytes else _BATCH)
             yield from [name for name, _ in self._items(rank + done * (1 + shift), batch)]
             done += batch
-
-
-def _encode(score: float) -> bytes:
-    (bits,) = _BITS.unpack(_DOUBLE.pack(score or 0.0))
-    return _BITS.pack(bits ^ (_ALL if bits & _SIGN else _SIGN))
-
-
-def _decode(stored: bytes) -> float:
-    (bits,) = _BITS.unpack(stored)
-    score: float = _DOUBLE.unpack(_BITS.pack(bits ^ (_SIGN if bits & _SIGN else _ALL)))[0]
-    return score

@@ -11,6 +11,7 @@ from eraft._core.client import resp as compiled
 from eraft._core.kv import row_codec
 from eraft._pure.client import pending_replies as pure_replies
 from eraft._pure.client import resp as pure
+from eraft._pure.wire.hashing import bucket_of
 from eraft.types import BUCKETS
 from tests.hot.parsing import PLAIN_COMMANDS, PREFIXES, Connection, command
 
@@ -19,6 +20,7 @@ GET, SET = command(b"GET", b"a"), command(b"SET", b"a", b"v")
 REQUESTS = [
     *["GET #"] * 6,
     *("get #", "EXISTS #", "EXISTS # #", "STRLEN #", "GETRANGE # -1 1", "GET", "PING"),
+    *("DEL" + " #" * count for count in (8, 9, 98, 99, 127, 128)),
     *("SET # v", "SET # v", "SET # v GET", "APPEND # v", "DEL # b", "ERAFT.ONCE # t GET #"),
     *("MULTI,GET #,SET # v,EXEC", "MULTI,APPEND # v,EXISTS #,SET # v GET,EXEC", "MULTI,GET #,EXEC"),
 ]
@@ -73,22 +75,25 @@ def relayed_steps(twins: Any, seed: int, pieces: list[bytes]) -> list[Any]:
     parser, batches = connection.parser, [twins[0].WriteBatch(b"", 1500) for _ in range(3)]
     parser.tag, parser.relayed, parser.admits_multi = b"{db12}", tuple(batches[:2]), True
     parser.queue = rng.choice((None, None, batches[2]))
+    parser.queue_bucket = rng.choice((-1, *map(bucket_of, (b"a", b"b", b"c"))))
     for piece in pieces:
         parser.replies.writing = rng.choice((0, 0, pure.RELAYED_WRITES, pure.RELAYED_READS))
-        items = parser.feed_and_parse(piece, False)
+        items = parser.feed_and_parse(piece, rng.random() < 0.1)
         found.append((parser.stopped, items, [it.take(0) for it in batches], connection.calls))
     return found
 
 
 def test_random_pipelines_of_standalone_mode() -> None:
-    rng, stops = random.Random(1), set()
-    for seed in range(400):
+    rng, stops, kinds = random.Random(1), set(), set()
+    for seed in range(600):
         data = random_input(rng)
         cut = rng.randint(0, len(data))
         ours, theirs = (relayed_steps(it, seed, [data[:cut], data[cut:], b"", b""]) for it in TWINS)
         assert ours == theirs, data
         stops.update(step[0] for step in ours)
+        kinds.update(item[0] for step in ours for item in step[1])
     assert {pure.READS_FIRST, pure.BATCH_FULL} <= stops
+    assert pure.READS in kinds
 
 
 @pytest.mark.parametrize("twins", TWINS, ids=["compiled", "pure"])

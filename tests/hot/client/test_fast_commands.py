@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from eraft import limits
 from eraft._core.client import resp as compiled
 from eraft._pure.client import resp as pure
-from eraft.fast_syntax import FastOption, FastSyntax, ReplyShape, range_of, range_shape
+from eraft.fast_syntax import FAST_ARGS, FastOption, FastSyntax, ReplyShape, range_of, range_shape
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.fast_commands import fast_path_commands
 from eraft.shardkv.command_table.specs import COMMANDS, Kind
@@ -35,7 +35,7 @@ def connection(twin: Any) -> Connection:
         ([FastSyntax(b"GET", b"")], "no arguments"),
         ([FastSyntax(b"GET", b"vk")], "no arguments"),
         ([FastSyntax(b"GET", b"kx")], "no arguments"),
-        ([FastSyntax(b"GET", b"k" * 32)], "no arguments"),
+        ([FastSyntax(b"GET", b"k" * FAST_ARGS)], "no arguments"),
         ([FastSyntax(b"GET", b"k", repeats=2)], "cannot repeat"),
         ([FastSyntax(b"DEL", b"k", repeats=1, options=(NX,))], "cannot repeat"),
         ([FastSyntax(b"GET", b"k", form=ReplyShape.RANGE)], "a range has"),
@@ -59,9 +59,9 @@ WRITTEN = "WRITES", 2, 1
     ("line", "plain"),
     [
         ("SETEX k 1 v", True),
-        ("SETEX k 9999999999 v", True),
+        ("SETEX k 999999999999999 v", True),
         *((f"SETEX k {number} v", False) for number in ("''", "0", "01", "-1", "+1", "x", "1e9")),
-        ("SETEX k 10000000000 v", False),
+        ("SETEX k 1000000000000000 v", False),
         *((f"INCRBY k {number}", True) for number in ("0", "-1", "9" * 18, "-" + "9" * 18)),
         *((f"INCRBY k {it}", False) for it in ("''", "-", "-0", "01", "1" * 19, "-" + "1" * 19)),
         ("SET k v ex 10", True),
@@ -76,8 +76,8 @@ WRITTEN = "WRITES", 2, 1
         ("SET k v NX", False),
         ("DEL k {k}1 {k}2", True),
         ("DEL k {k}1 a", False),  # of another bucket, but the same batch
-        ("DEL " + "k " * 31, True),
-        ("DEL " + "k " * 32, False),
+        ("DEL " + "k " * (FAST_ARGS - 1), True),
+        ("DEL " + "k " * FAST_ARGS, False),
         ("MSET k 1 {k}2 2", True),
         ("MSET k 1 {k}2", False),
         ("MSET k", False),
@@ -193,7 +193,9 @@ BY_KIND = {
     ord("k"): KEYS,
     ord("v"): st.binary(max_size=9),
     ord("i"): st.integers(1 - 10**18, 10**18 - 1).map(lambda number: b"%d" % number),
-    ord("t"): st.integers(1, 10**10 - 1).map(lambda number: b"%d" % number),
+    ord("t"): st.integers(1, 10**15 - 1).map(lambda number: b"%d" % number),
+    ord("o"): st.integers(0, 10**9 - 1).map(lambda number: b"%d" % number),
+    ord("b"): st.sampled_from([b"0", b"1"]),
 }
 
 
@@ -203,6 +205,8 @@ def calls(draw: st.DrawFn) -> list[bytes]:
     plain = draw(st.sampled_from(PLAIN_COMMANDS))
     repeated = plain.kinds[-plain.repeats :] * draw(st.integers(0, 9)) if plain.repeats else b""
     args = [plain.name, *(draw(BY_KIND[kind]) for kind in plain.kinds + repeated)]
+    if plain.open:
+        args += draw(st.lists(BY_KIND[ord("v")], max_size=4))
     if plain.options:
         for option in draw(st.lists(st.sampled_from(plain.options), max_size=3)):
             args += [draw(st.sampled_from([option.word, option.word.lower()]))]

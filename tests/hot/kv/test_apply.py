@@ -28,6 +28,7 @@ class Entry:
     left_bytes: int = limits.REPLY_SIZE_BYTES
     begun: Any = None
     tag: bytes = b""
+    tickets: Any = None
 
 
 def test_the_commands_follow_the_timestamp(twin: Any) -> None:
@@ -148,12 +149,12 @@ def test_fast_path_writes_have_compiled_handlers(
     "text",
     [
         *(b"SET n", b"SETX n 1", b"GET n 1", b"_TICK", b"set n 1", b"INCR n 1"),
-        *(b"SET n 1 PERSIST", b"SET n 1 NX XX", b"SET n 1 EX", b"SET n 1 EXAT 5", b"SET n 1 E 5"),
+        *(b"SET n 1 PERSIST", b"SET n 1 NX XX", b"SET n 1 EX", b"SET n 1 E 5"),
         *(b"SET n 1 EX 0", b"SET n 1 EX 12345678901", b"SETEX n 05 1", b"SETEX n 5x 1"),
         *(b"GETEX n KEEPTTL", b"GETEX n GET", b"GETEX n NX", b"EXPIRE n -1"),
         *(b"INCRBY n x", b"INCRBY n 01", b"INCRBY n -", b"INCRBY n -0", b"INCRBY n " + b"1" * 19),
         *(b"INCR large", b"GETSET large 1", b"APPEND large 1", b"EXPIRE large 1", b"GETDEL large"),
-        *(b"MSET n 1 m", b"MSETNX m 1 l", b"MSET" + b" n 1" * 16, b"DEL" + b" n" * 32),
+        *(b"MSET n 1 m", b"MSETNX m 1 l", b"MSET" + b" n 1" * 512, b"DEL" + b" n" * 1024),
         *(b"_PUT n 0 1", b"_PUT n 9223372036854775808 1", b"_EXPIRE 5 12345 5"),
         *(b"_EXPIRE 5 123456 -5", b"_EXPIRE 5 \xff23456 5"),
     ],

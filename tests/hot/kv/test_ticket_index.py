@@ -21,7 +21,7 @@ def run(twin, seed):
     """Yield all that can be seen, after each random step."""
     rng, rows = random.Random(seed), ReplicaRows(MemoryStore(), 1)
     rows.key_index = SimpleNamespace(lacks=lambda key: key == b"c" and rng.random() < 0.5)
-    index = twin.TicketIndex(rows, b"prefix")
+    index = twin.TicketIndex(rows, b"prefix", print)
     for _ in range(600):
         tickets = [it for bucket in index.buckets() for it in index.of_bucket(bucket)]
         step, ticket = rng.randrange(8), rng.choice(tickets) if tickets else None
@@ -37,11 +37,11 @@ def run(twin, seed):
             for served in twin.ready(rows, lambda *_: rng.random() < 0.8, ()):
                 index.leave_lines(served)
                 served.expiry_ms = rng.randrange(2**63)
-                index.settle(served, 1, rng.randbytes(4))
+                index.settle(served, pure.State.FILLED, rng.randbytes(4))
                 rows.signalled[rng.choice(KEYS)] = None
                 yield served.serial, index.reply(served)
-        elif step == 4 and ticket.state != twin.WAITING:
-            index.restate(ticket, 2)
+        elif step == 4 and ticket.state != pure.State.WAITING:
+            index.restate(ticket, pure.State.FLUSHED)
         elif step == 5:
             kept = index.of_bucket(ticket.bucket)
             for it in kept:

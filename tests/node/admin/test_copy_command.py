@@ -51,7 +51,7 @@ def test_no_copy_begins_within_an_entry_whose_rows_will_be_staged(
     world.tick()
     rows = world.nodes[1].replicas[1].rows
     monkeypatch.setattr(limits, "APPLY_WORK_BYTES", 10 * limits.ELEMENT_WORK_BYTES)
-    world.connect(1).send("SET a 1", "SADD k " + " ".join(map(str, range(100))))
+    world.connect(1).send("SET a 1", "SADD k " + " ".join(map(str, range(1024))))
     while not rows.partial:
         world.step()
     monkeypatch.setattr(limits, "STAGED_ROWS", 1)

@@ -10,6 +10,7 @@ from eraft.shardkv.waits import BLOCKING_COMMANDS
 from tests.node.clients.pipelines import pipeline, redis_says
 from tests.node.clients.steering import keys_of, led_by_one, propose
 from tests.node.relay.fronts import answer
+from tests.node.tickets.workers import let_tickets_be_logged
 from tests.shardkv.commands.redis_server import Connection
 from tests.sim.conditions import Conditions
 from tests.sim.conversation import Conversation, encoded
@@ -42,7 +43,7 @@ def blocked(world: World, *commands: str, node_id: int = 0) -> list[Conversation
     clients = [world.connect(node_id or world.leader(1)) for _ in commands]
     for client, command in zip(clients, commands, strict=True):
         client.send(command)
-    world.settle()
+    let_tickets_be_logged(world)
     assert not any(client.received for client in clients)
     return clients
 

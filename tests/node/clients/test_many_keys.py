@@ -7,10 +7,10 @@ from eraft.shardkv import transactions
 from tests.sim.conversation import encoded
 from tests.sim.opening import opened
 
-KEYS = [b"{k}%d" % number for number in range(200)]
+KEYS = [b"{k}%d" % number for number in range(1024)]
+"""Too many for a compiled handler."""
 PAIRS = [word for key in KEYS for word in (key, b"1")]
-SETS = [encoded(b"SET", key, b"1", b"EXAT", b"4000000000") for key in KEYS]
-"""Python executes these: compiled code does not see a changed limit of work."""
+SETS = [encoded(b"SETRANGE", key, b"0", b"1") for key in KEYS]
 NONE, ALL = b":0\r\n", b":2\r\n"
 
 
@@ -20,7 +20,7 @@ NONE, ALL = b":0\r\n", b":2\r\n"
         ([encoded(b"MSET", *PAIRS)], NONE, ALL),
         ([encoded(b"MSETNX", *PAIRS)], NONE, ALL),
         ([encoded(b"DEL", *KEYS, KEYS[0])], ALL, NONE),
-        ([b"MULTI\r\n", *SETS, b"EXEC\r\n"], NONE, ALL),
+        ([b"MULTI\r\n", *SETS[:100], *SETS[-100:], b"EXEC\r\n"], NONE, ALL),
     ],
     ids=["MSET", "MSETNX", "DEL", "EXEC"],
 )
@@ -31,7 +31,7 @@ def test_a_write_of_many_keys_is_atomic_over_several_turns(
     writer, reader, rows = world.connect(1), world.connect(1), world.nodes[1].replicas[1].rows
     if before == ALL:
         writer.ask(encoded(b"MSET", *PAIRS))
-    monkeypatch.setattr(limits, "APPLY_WORK_BYTES", 16 * limits.COMMAND_WORK_BYTES)
+    monkeypatch.setattr(limits, "APPLY_WORK_BYTES", 64 * limits.COMMAND_WORK_BYTES)
     writer.send(*sent)
     torn = 0
     for _ in range(100):
@@ -44,7 +44,9 @@ def test_a_write_of_many_keys_is_atomic_over_several_turns(
 
 
 @pytest.mark.parametrize(
-    ("name", "reply"), [(b"MGET", b"*200\r\n" + b"$1\r\n1\r\n" * 200), (b"EXISTS", b":200\r\n")]
+    ("name", "reply"),
+    [(b"MGET", b"*1024\r\n" + b"$1\r\n1\r\n" * 1024), (b"EXISTS", b":1024\r\n")],
+    ids=["MGET", "EXISTS"],
 )
 def test_a_read_of_many_keys_takes_several_turns(
     monkeypatch: pytest.MonkeyPatch, name: bytes, reply: bytes
@@ -75,4 +77,4 @@ def test_the_leader_notes_only_the_large_values_of_many() -> None:
 def test_the_first_command_of_a_transaction_is_found_without_reading_the_others() -> None:
     """The slow log shows it. Here the others cannot be read."""
     request = transactions.command(transactions.EXEC, KEYS[0], SETS[0] + b"?", None)
-    assert next(transactions.parts(request)) == [b"SET", KEYS[0], b"1", b"EXAT", b"4000000000"]
+    assert next(transactions.parts(request)) == [b"SETRANGE", KEYS[0], b"0", b"1"]

@@ -5,9 +5,9 @@ from collections import Counter
 import pytest
 
 from eraft._impl import frames
+from eraft.node.execution import reading
 from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import WRITES, Answer
-from eraft.node.relay_leader.write_set_batch import WriteSetBatch
 from eraft.shardkv import keys_read
 from tests.node.relay.fronts import deliver, intercept
 from tests.sim.conversation import encoded
@@ -36,8 +36,10 @@ def test_a_malformed_request_is_refused_while_reads_are_slow(command) -> None:
 def test_only_the_beginning_of_a_batch_is_searched_for_keys(monkeypatch) -> None:
     world, seen, original = opened(mode="standalone"), [], keys_read.keys_read
     clients = [world.connect(world.leader(1)) for _ in range(40)]
-    batches, row_keys = [None], WriteSetBatch.row_keys
-    monkeypatch.setattr(WriteSetBatch, "row_keys", lambda it: batches.append(it) or row_keys(it))
+    batches, row_keys = [0], reading.row_keys
+    monkeypatch.setattr(
+        reading, "row_keys", lambda *it: batches.append(len(batches)) or row_keys(*it)
+    )
     monkeypatch.setattr(
         keys_read, "keys_read", lambda *it: seen.append(batches[-1]) or original(*it)
     )

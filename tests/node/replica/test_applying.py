@@ -10,7 +10,7 @@ from tests.sim.opening import opened
 def test_the_rows_can_be_written_between_two_long_entries(monkeypatch: pytest.MonkeyPatch) -> None:
     world = opened(nodes=1)
     monkeypatch.setattr(limits, "APPLY_WORK_BYTES", 10 * limits.ELEMENT_WORK_BYTES)
-    members = [b"%d" % number for number in range(100)]
+    members = [b"%d" % number for number in range(1024)]
     with world.acting(1) as node:
         replica = node.replicas[1]
         payloads = [encode(replica.clock_ms, [b"SADD", key, *members]) for key in (b"a", b"b")]

@@ -2,6 +2,7 @@
 
 from eraft import limits
 from eraft._impl import frames
+from eraft.node.shards.proposing import UNHURRIED_S
 from tests.node.relay.fronts import intercept, replies, shard_of
 from tests.sim.conditions import Conditions
 from tests.sim.conversation import Conversation
@@ -20,9 +21,16 @@ def standalone() -> World:
     return world
 
 
+def let_tickets_be_logged(world: World) -> None:
+    """A front's first message lingers, and so does the next one, with all other tickets."""
+    world.settle()
+    world.run_for(round(2 * UNHURRIED_S * 1e6) + 2)
+
+
 def worker(world: World, command: str = "BLPOP q 0", node_id: int = FRONT) -> Conversation:
     client = world.connect(node_id)
     client.ask(command)
+    let_tickets_be_logged(world)
     return client
 
 

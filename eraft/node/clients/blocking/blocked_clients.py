@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from heapq import heappop, heappush
+from heapq import heapify, heappop, heappush
 from itertools import count
 from math import inf
 
 from eraft.node.session.session import BlockedCommand
+
+_SPARE_TIMEOUTS = 64  # or a single worker would have the heap rebuilt for each job
 
 
 class BlockedClients:
@@ -20,7 +22,7 @@ class BlockedClients:
         self._commands: dict[int, BlockedCommand] = {}
         """By the id of the client."""
         self._timeouts: list[tuple[float, int]] = []
-        """A heap of deadlines with the ids of clients. Up to half are of commands that have
+        """A heap of deadlines with the ids of clients. About half may be of commands that have
         ended."""
 
     def add(self, client_id: int, command: BlockedCommand) -> None:
@@ -34,12 +36,15 @@ class BlockedClients:
         """Forget the command of a client."""
         commands = self._commands
         self.keys -= commands.pop(client_id).keys
-        if len(self._timeouts) > 2 * len(commands):
-            deadlines = ((it.deadline_s, number) for number, it in commands.items())
-            self._timeouts = sorted(it for it in deadlines if it[0] < inf)
+        if len(self._timeouts) > 2 * len(commands) + _SPARE_TIMEOUTS:
+            deadlines = [(it.deadline_s, number) for number, it in commands.items()]
+            self._timeouts = [it for it in deadlines if it[0] < inf]
+            heapify(self._timeouts)
 
     def tick(self, now_s: float) -> None:
         """Let the commands time out whose deadline has passed."""
+        if not self._commands:
+            self._timeouts.clear()
         while self._timeouts and self._timeouts[0][0] <= now_s:
             command = self._commands.get(heappop(self._timeouts)[1])
             if command is not None and command.deadline_s <= now_s:

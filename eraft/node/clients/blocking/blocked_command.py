@@ -9,7 +9,7 @@ A command waits as a ticket in the log of its group: see `eraft.node.tickets`. T
 
 from __future__ import annotations
 
-from typing import Any, Final, NamedTuple, Protocol
+from typing import Any, Final, Protocol
 
 from eraft import features, limits
 from eraft._impl import resp
@@ -29,7 +29,6 @@ from eraft.shardkv.tickets import calls
 from eraft.shardkv.tickets.returns import RETURNED
 from eraft.shardkv.waits import BLOCKING_COMMANDS, MOVES
 
-_WRITE: Final = Kind.WRITE
 _RESOLVED_ID_BYTES: Final = 41  # by which a call grows at most when an id replaces `$`
 _TOO_MANY_KEYS: Final = limit_error(b"a command can wait for at most %d keys" % limits.WAIT_KEYS)
 _TOO_MANY_WAITS: Final = limit_error(
@@ -40,20 +39,24 @@ _TOO_LONG: Final = limit_error(
 )
 
 
-class Plan(NamedTuple):
+class Plan:
     """An admitted command that takes a ticket."""
 
-    spec: CommandSpec
-    args: list[bytes]
-    """As the client has sent them."""
-    tag: bytes
-    stored: list[bytes]
-    """With the names of the stored keys."""
-    call: bytes
-    bucket: int
-    keys: int
-    """How many it waits for; 0 for a pop that never waits."""
-    timeout_s: float
+    def __init__(
+        self, spec: CommandSpec, args: list[bytes], tag: bytes, stored: list[bytes]
+    ) -> None:
+        self.spec, self.name, self.tag = spec, spec.name, tag
+        self.args = args
+        """As the client has sent them."""
+        self.stored = stored
+        """With the names of the stored keys."""
+        self.call = calls.encode(tag, stored)
+        self.bucket = validation.bucket_of_command(spec, stored)
+        self.keys = 0
+        """How many it waits for; 0 for a pop that never waits."""
+        self.timeout_s = 0.0
+        self.takes_elements, self.is_move = spec.name in RETURNED, spec.name in MOVES
+        self.is_write = spec.kind is Kind.WRITE
 
 
 def admit_or(dispatch: Dispatch, connection: Connection, args: list[bytes]) -> None:
@@ -61,9 +64,8 @@ def admit_or(dispatch: Dispatch, connection: Connection, args: list[bytes]) -> N
     plan = connection.session.last_plan
     if (
         plan is None
-        or args[1:] != plan.args[1:]
-        or args[0].upper() != plan.spec.name
-        or plan.spec.name not in connection.allowed
+        or (args != plan.args and (args[1:] != plan.args[1:] or args[0].upper() != plan.name))
+        or plan.name not in connection.allowed
         or plan.tag != connection.parser.tag
         or not connection.may_skip_dispatch()
         or len(connection.replies)
@@ -71,7 +73,7 @@ def admit_or(dispatch: Dispatch, connection: Connection, args: list[bytes]) -> N
     ):
         dispatch(connection, args)
     else:
-        connection.count_fast_call(plan.spec.name, limits.REQUEST_WORK_BYTES)
+        connection.count_fast_call(plan.name, limits.REQUEST_WORK_BYTES)
         Blocked(connection, plan).resume()
 
 
@@ -83,9 +85,10 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
         return
     if (keys := len(request.conditions)) > limits.WAIT_KEYS:
         raise CommandError(_TOO_MANY_KEYS)
-    timeout_s = request.timeout_ms / 1000 or NEVER
     growth_bytes = keys * _RESOLVED_ID_BYTES if request.resolve_ids else 0
-    plan = _plan(connection, spec, args, request.args, keys, timeout_s, growth_bytes)
+    plan = Plan(spec, args, connection.parser.tag, request.args)
+    plan.keys, plan.timeout_s = keys, request.timeout_ms / 1000 or NEVER
+    _check_size(len(plan.call) + growth_bytes)
     connection.session.last_plan = plan if len(plan.call) <= calls.CACHED_CALL_BYTES else None
     _begin(connection, plan)
 
@@ -95,25 +98,16 @@ def execute_pop(
 ) -> None:
     """Execute a pop that never waits. With `redeliver` as `all` it takes a ticket too."""
     if connection.service.context.redeliver is Redeliver.ALL:
-        _begin(connection, _plan(connection, spec, args, _stored(connection, spec, args), 0, 0))
+        plan = Plan(spec, args, connection.parser.tag, _stored(connection, spec, args))
+        _check_size(len(plan.call))
+        _begin(connection, plan)
     else:
         _execute_plainly(connection, spec, args, since_s)
 
 
-def _plan(
-    connection: Connection,
-    spec: CommandSpec,
-    args: list[bytes],
-    stored: list[bytes],
-    keys: int,
-    timeout_s: float,
-    growth_bytes: int = 0,
-) -> Plan:
-    tag = connection.parser.tag
-    if len(call := calls.encode(tag, stored)) + growth_bytes > limits.TICKET_CALL_BYTES:
+def _check_size(call_bytes: int) -> None:
+    if call_bytes > limits.TICKET_CALL_BYTES:
         raise CommandError(_TOO_LONG)
-    bucket = validation.bucket_of_command(spec, stored)
-    return Plan(spec, args, tag, stored, call, bucket, keys, timeout_s)
 
 
 def _begin(connection: Connection, plan: Plan) -> None:
@@ -158,15 +152,14 @@ class Blocked:
     """The command of a blocked connection: a `Holder` and a `BlockedCommand`."""
 
     def __init__(self, connection: Connection, plan: Plan) -> None:
-        spec, self._args, _, self.stored, self._call, self.bucket, self.keys, timeout_s = plan
+        self._plan = plan
+        self.stored, self._call, self.bucket = plan.stored, plan.call, plan.bucket
+        self.keys, self.is_write = plan.keys, plan.is_write
+        self.takes_elements, self.is_move = plan.takes_elements, plan.is_move
         self.connection = connection
         self.client_id = connection.session.id
-        self._spec = spec
-        self.takes_elements = spec.name in RETURNED
-        self.is_move = spec.name in MOVES
         self.follows_leader = connection.session.standalone
-        self.is_write = spec.kind is _WRITE
-        self.deadline_s = connection.turn.now_s + timeout_s
+        self.deadline_s = connection.turn.now_s + plan.timeout_s
         self._service, self._turn = connection.service, connection.turn
         self._account = connection.session.account
         """The user that was authorized to call it."""
@@ -176,8 +169,10 @@ class Blocked:
         """Its reply if it leaves without anything."""
         self._stuck_s = NEVER
         """Since when no leader has been known."""
+        self._has_waited = False
+        """Whether `WaitingClients` may have it."""
         self._ended = False
-        connection.block(self, spec, self.stored)
+        connection.block(self, plan.spec, self.stored)
         self._service.blocked.add(self.client_id, self)
 
     def resume(self) -> None:
@@ -211,10 +206,11 @@ class Blocked:
             if not isinstance(decision, router.Hold) or self.connection.is_late(self._stuck_s):
                 self._answer(decision.reply)
                 return False
+        self._has_waited = True
         self._service.waiting.hold(self)
         return False
 
-    def _close_if_gone(self, *, asks_kernel: bool) -> bool:
+    def _close_if_gone(self, asks_kernel: bool) -> bool:
         """Close the connection if its client has hung up; return whether that is so.
 
         One that has closed only its own side still gets a reply that takes nothing from others, or
@@ -233,7 +229,7 @@ class Blocked:
 
     @property
     def is_followed(self) -> bool:
-        return self.connection.session.blocked is not None
+        return self.connection.blocked
 
     def takes_reply(self) -> bool:
         if self._close_if_gone(asks_kernel=True):
@@ -241,7 +237,7 @@ class Blocked:
         account = self.connection.session.account
         if account is not self._account or not self._service.authenticator.admits(account):
             try:
-                authorize(self.connection, self._spec, self._args)
+                authorize(self.connection, self._plan.spec, self._plan.args)
             except CommandError as refusal:
                 self._give_up(self._encode(refusal.reply))
                 return False
@@ -268,7 +264,7 @@ class Blocked:
             return
         if args is not None:
             self.stored, self._call = args, calls.encode(self.connection.parser.tag, args)
-        self._service.waiting.resume_later(self)
+        self._resume_later()
 
     def on_failed(self, error: resp.ReplyError) -> None:
         self._answer(OUTCOME_UNKNOWN if error is CLUSTER_DOWN and self._may_last else error)
@@ -282,6 +278,10 @@ class Blocked:
 
     def time_out(self) -> None:
         self.deadline_s = min(self.deadline_s, self._turn.now_s)
+        self._resume_later()
+
+    def _resume_later(self) -> None:
+        self._has_waited = True
         self._service.waiting.resume_later(self)
 
     def unblock(self, reply: resp.Reply) -> bool:
@@ -320,6 +320,7 @@ class Blocked:
         if not self._ended:
             self._ended, self._claim = True, None
             self._service.blocked.remove(self.client_id)
-            self._service.waiting.forget(self)
+            if self._has_waited:
+                self._service.waiting.forget(self)
             self.connection.session.active_s = self._turn.now_s  # its idle time begins now
             self.connection.unblock()

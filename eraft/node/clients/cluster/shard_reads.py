@@ -24,7 +24,7 @@ from eraft.storage.replica_rows import ReplicaRows
 from eraft.storage.rows import NAME_OFFSET
 
 SETTLED_REPLY_BYTES = 1 * limits.KIB  # of a read-only script; later commands wait for more
-ROWS_PER_FETCH = 64
+ROWS_PER_FETCH = 128  # more than the keys of a fast-path read
 
 
 class ShardClient(ReadClient, Protocol):
@@ -189,6 +189,9 @@ class FastPathReads(connection_input.PendingRead):
 
     def expire(self) -> None:
         """Answer that nothing was executed, as the deadline of the reads has passed."""
+        if self.queue.writing == resp.DIRECT_READ:  # the relay knows how long its clients wait
+            self.reroute()
+            return
         self.names = [args[0] for args in self.commands()]
         self.fail(CLUSTER_DOWN)
         self.client.on_read_done()

@@ -29,14 +29,17 @@ _ALL_QUEUES: Final = resp.RELAYED_WRITES + KINDS
 """`Queue.writing` during FLUSHALL, for which any command waits."""
 _TOO_LARGE: Final = b"the request and its scripts exceed %d bytes" % limits.ENTRY_COMMAND_BYTES
 _BY_SHA1: Final = (b"EVALSHA", b"EVALSHA_RO")
+_KEYSPACE, _WRITE = Kind.KEYSPACE, Kind.WRITE
+_KEYS_AT: Final = 3
+_SHORT_KEY_BYTES: Final = limits.KEY_SIZE_BYTES // 2  # which passes all checks, also with a tag
 
 
 def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
     """Relay a read or write of some keys of the database, or of all."""
-    if spec.kind is Kind.KEYSPACE:
+    if spec.kind is _KEYSPACE:
         kind = WRITES if "write" in spec.flags else LONG_READS
     else:
-        kind = WRITES if spec.kind is Kind.WRITE else READS
+        kind = WRITES if spec.kind is _WRITE else READS
     if (queue := enter(connection, kind, spec, args, since_s)) is not None:
         send(connection, queue, tags.add(spec, args, connection.parser.tag), since_s)
 
@@ -78,7 +81,9 @@ def run_script(
     """Relay a script or function. This node caches a text too, for the next leader."""
     if spec.name not in _BY_SHA1:
         Invocation(connection.caller, spec, args)
-    validation.check_keys(spec, args, connection.parser.tag)
+    has_one = args[2] == b"1" and len(args) > _KEYS_AT and len(args[_KEYS_AT]) < _SHORT_KEY_BYTES
+    if not has_one:
+        validation.check_keys(spec, args, connection.parser.tag)
     if (queue := enter(connection, WRITES, spec, args, since_s)) is not None:
         command = [spec.name, *args[1:]]
         send_to_write_set(connection, queue, command, [command], since_s)
@@ -143,11 +148,17 @@ def send_to_write_set(
     since_s: float,
 ) -> None:
     """Send a command that needs a write set, and may run these scripts."""
-    known = connection.service.context.scripts
-    named = (it[1].lower() for it in scripts if it[0] in _BY_SHA1)
-    texts = {sha1: known.find(sha1).source for sha1 in named if sha1 in known.cache}
-    wrapper = [relay_frames.AS, connection.session.user, b"".join(texts)]
-    wrapper.append(relay_frames.encode_command(command))
-    if texts and len(wrapper[-1]) + sum(map(len, texts.values())) > limits.ENTRY_COMMAND_BYTES:
+    known, encoded = connection.service.context.scripts, resp.encode([command], 0, 1, 2)
+    sha1s: list[bytes] = []
+    texts: list[bytes] = []
+    size_bytes = len(encoded)
+    for script in scripts:
+        sha1 = script[1].lower() if script[0] in _BY_SHA1 else b""
+        if sha1 in known.cache and sha1 not in sha1s:
+            sha1s.append(sha1)
+            texts.append(known.find(sha1).source)
+            size_bytes += len(texts[-1])
+    if texts and size_bytes > limits.ENTRY_COMMAND_BYTES:
         raise Aborted(_TOO_LARGE)  # a leader that lacks the scripts gets all in one frame
-    send(connection, queue, wrapper, since_s, PendingScripts).texts = list(texts.values())
+    wrapper = [relay_frames.AS, connection.session.user, b"".join(sha1s), encoded]
+    send(connection, queue, wrapper, since_s, PendingScripts).texts = texts

@@ -1,0 +1,277 @@
+"""Compiled handlers for the ordinary steps of a ticket: it waits, is filled, and is deleted.
+
+`eraft.shardkv.tickets.ticket_table` has the rules. Each step is done whole or not at all, and
+Python goes on behind the last one.
+"""
+
+from libc.stdint cimport uint32_t, uint64_t
+from libc.string cimport memcmp
+
+from eraft._core.kv.handler_table cimport MAX_ARGS, Command, find_command, read_args, register
+from eraft._core.kv.key_cursor cimport Key
+from eraft._core.kv.row_codec cimport Bulk, bulk_of, digest_row, read_big_endian
+from eraft._core.kv.stream_handlers cimport has_new_entry
+from eraft._core.kv.ticket_index cimport Ticket, TicketIndex
+from eraft._core.wire.checksum_h cimport eraft_checksum_init
+from eraft._core.wire.reply_codec cimport encode as encode_kept
+
+from eraft import limits
+from eraft._core.kv.key_cursor import SlowPath
+from eraft._pure.kv.ticket_index import Answer, State
+
+cdef enum:
+    GENERATION_BYTES = 4
+    PREFIX_BYTES = 5
+    # The arguments of `_TICKETS`, and the fields of its head: see `eraft.shardkv.tickets.messages`.
+    HEAD = 1
+    NEW = 2
+    DONE = 3
+    BACK = 4
+    LEAVE = 5
+    CALLS = 6
+    NODE_AT = 2
+    START_AT = 10
+    NUMBER_AT = 18
+    EVICTIONS_AT = 26
+    HEAD_BYTES = 34
+    NEW_BYTES = 10
+    SERIAL_BYTES = 8
+    SESSION_BYTES = 32
+    # Each ticket is found by a look at all signalled keys and their lines. Python has a heap.
+    MAX_LOOKS = 8
+    # The work of a step, and of each key that its ticket waits for.
+    STEP_BYTES = 1024
+    KEY_BYTES = 512
+
+eraft_checksum_init()
+
+cdef bytes _sessions = b"\x14"  # `eraft.storage.rows.SESSIONS`
+cdef object _WAITING = State.WAITING, _FILLED = State.FILLED
+cdef Py_ssize_t _reply_bytes = limits.LARGE_READ_BYTES
+
+
+cdef int _begin_step(Key key, tuple conditions) except -1:
+    if key.work_bytes > key.turn_bytes:
+        raise SlowPath
+    key.work_bytes += STEP_BYTES + KEY_BYTES * len(conditions)
+    return 0
+
+
+cdef int _go_to(Key key, bytes row_key) except -1:
+    cdef Bulk row = bulk_of(row_key)
+    cdef Bulk tail = Bulk(row.data + PREFIX_BYTES, row.size - PREFIX_BYTES)
+    key.move_to_row(&tail)
+    if not key.owned:
+        raise SlowPath
+    return 0
+
+
+cdef bint _holds(Key key, bytes row_key, condition) except -1:
+    """See `eraft.shardkv.waits`, where only the condition of streams is a tuple."""
+    cdef bint holds
+    _go_to(key, row_key)
+    if not isinstance(condition, tuple):
+        return key.find() and key.open(condition.type.number).count() > 0
+    if condition.group is None:
+        raise SlowPath
+    holds = has_new_entry(key, condition.group)
+    key.write_pages()
+    return holds
+
+
+cdef int _put(Key key, TicketIndex index, Ticket ticket, bytes reply) except -1:
+    cdef bytes row_key = index.row_key(ticket), covered = ticket.covered()
+    cdef uint32_t digest = digest_row(key._digest, row_key, covered)
+    key._change(row_key, covered + reply if reply else covered)
+    key._digest = digest
+    return 0
+
+
+cdef uint64_t _expiry_of_first(Key key, tuple row_keys) except? 0:
+    for row_key in row_keys:
+        _go_to(key, row_key)
+        if key.find():
+            return key.expiry_ms
+    return 0
+
+
+cdef bytes _execute(Key key, TicketIndex index, call):
+    """Execute the command of a ticket, and return its encoded reply."""
+    cdef Bulk command = bulk_of(call.command)
+    cdef Bulk[MAX_ARGS] args
+    cdef const Command *found = NULL
+    cdef Py_ssize_t reply_bytes = key.reply_bytes
+    cdef bint answers = key.answers
+    cdef bytes tag = key.tag, reply
+    cdef int count = 0
+    if index.entry_index != key._version:
+        index.entry_index, index.entry_bytes = key._version, 0
+    if read_args(command.data, command.data + command.size, args, &count) != NULL:
+        found = find_command(args, count)
+    if found == NULL or index.entry_bytes >= limits.ENTRY_TICKET_BYTES:
+        raise SlowPath
+    if found.keyed:
+        key.move(&args[1])
+    key.answers, key.reply_bytes, key.tag = True, _reply_bytes, call.tag
+    try:
+        reply = encode_kept(found.function(key, args, count))
+    finally:
+        key.answers, key.reply_bytes, key.tag = answers, reply_bytes, tag
+    index.entry_bytes += len(reply)
+    return reply
+
+
+cdef int _settle(
+    Key key, TicketIndex index, Ticket ticket, uint64_t expiry_ms, bytes reply
+) except -1:
+    ticket.expiry_ms = expiry_ms
+    index.mark_settled(ticket, _FILLED)
+    return _put(key, index, ticket, reply)
+
+
+cdef Ticket _oldest_ready(Key key, dict signalled, dict awaited):
+    """Return the next ticket to serve, if any. Forget the signals of keys that have none."""
+    cdef Ticket oldest = None, first
+    cdef Py_ssize_t looks = len(signalled)
+    cdef bint is_ready
+    cdef dict lines
+    for row_key in tuple(signalled):
+        is_ready, lines = False, awaited.get(row_key)
+        looks += 0 if lines is None else len(lines)
+        if looks > MAX_LOOKS:
+            raise SlowPath
+        if lines is not None:
+            for condition, line in lines.items():
+                if _holds(key, row_key, condition):
+                    is_ready, first = True, next(iter(line))
+                    if oldest is None or first.place < oldest.place:
+                        oldest = first
+        if not is_ready:
+            del signalled[row_key]
+    return oldest
+
+
+cdef bint serve(Key key) except -1:
+    """Fill the tickets for which the signalled keys have something; False if Python has to."""
+    cdef dict signalled = key._rows.signalled
+    cdef TicketIndex index = key.tickets
+    cdef uint64_t expiry_ms
+    cdef Ticket ticket
+    cdef bytes reply
+    if index is None:
+        return False
+    try:
+        while (ticket := _oldest_ready(key, signalled, key._awaited)) is not None:
+            _begin_step(key, ticket._conditions)
+            expiry_ms = _expiry_of_first(key, ticket.call.sources)
+            reply = _execute(key, index, ticket.call)
+            index.leave_lines(ticket)
+            _settle(key, index, ticket, expiry_ms, reply)
+    except SlowPath:
+        return False
+    key.signalled = False
+    return True
+
+
+cdef bint _has_to_wait(Key key, tuple conditions) except -1:
+    cdef dict awaited = key._rows.awaited
+    for row_key, condition in conditions:
+        is_awaited = isinstance(condition, tuple) and condition in awaited.get(row_key, ())
+        if not (is_awaited and condition.group is not None) and _holds(key, row_key, condition):
+            return False
+    return True
+
+
+cdef int _issue(Key key, TicketIndex index, tuple front, serial, call) except -1:
+    cdef tuple conditions = call.conditions
+    cdef uint64_t expiry_ms
+    cdef Ticket ticket
+    cdef bytes reply
+    _begin_step(key, conditions)
+    if serial in index.of_fronts.get(front, ()):
+        raise SlowPath
+    if not conditions or not _has_to_wait(key, conditions):
+        expiry_ms = _expiry_of_first(key, call.sources)
+        reply = _execute(key, index, call)
+        return _settle(key, index, index.issue(front[0], front[1], serial, call), expiry_ms, reply)
+    if index.keys + call.keys > limits.WAITED_KEYS:
+        raise SlowPath
+    ticket = index.issue(front[0], front[1], serial, call)
+    index.enter_lines(ticket)
+    return _put(key, index, ticket, b"")
+
+
+cdef list _delete(Key key, TicketIndex index, tuple front, const Bulk *serials, bint spares_filled):
+    """Delete tickets; return the serial numbers of those that are spared."""
+    cdef dict tickets = index.of_fronts.get(front, {})
+    cdef list spared = []
+    cdef Ticket ticket
+    cdef Py_ssize_t i
+    for i in range(serials.size // SERIAL_BYTES):
+        ticket = tickets.get(read_big_endian(serials.data + i * SERIAL_BYTES, SERIAL_BYTES))
+        if ticket is None:
+            continue
+        if spares_filled and ticket.state is not _WAITING:
+            spared.append(ticket.serial)
+        else:
+            _begin_step(key, ticket._conditions)
+            key._change(index.row_key(ticket), None)
+            index.forget(ticket)
+    return spared
+
+
+cdef uint64_t _advance_session(Key key, const Bulk *head) except? 0:
+    """Note a message that simply follows its front's last one; return the count of evictions."""
+    cdef bytes row_key = key._prefix[:GENERATION_BYTES] + _sessions + head.data[:START_AT]
+    cdef bytes row = key._unwritten.get(row_key) or key._rows.get(row_key)
+    cdef const unsigned char *session
+    cdef uint64_t number = read_big_endian(head.data + NUMBER_AT, 8), evictions
+    if row is None or len(row) != SESSION_BYTES:
+        raise SlowPath
+    session = row
+    evictions = read_big_endian(session + 16, 8)
+    if (
+        memcmp(session, head.data + START_AT, 8) != 0
+        or number <= 1 or number - 1 != read_big_endian(session + 8, 8)
+        or read_big_endian(head.data + EVICTIONS_AT, 8) > evictions
+    ):
+        raise SlowPath
+    key._change(row_key, head.data[START_AT:EVICTIONS_AT] + row[16:24] * 2)
+    return evictions
+
+
+cdef object _tickets(Key key, const Bulk *args, int count):
+    """`_TICKETS head new done back leave [call ...]`."""
+    cdef TicketIndex index = key.tickets
+    cdef const unsigned char *new = args[NEW].data
+    cdef Py_ssize_t issued = 0, at
+    cdef uint64_t evictions
+    cdef list calls, kept
+    cdef tuple front
+    if index is None or args[HEAD].size != HEAD_BYTES:
+        raise SlowPath
+    key.move_to_row(&args[HEAD])
+    if not key.owned:
+        raise SlowPath
+    front = read_big_endian(args[HEAD].data, 2), read_big_endian(args[HEAD].data + NODE_AT, 8)
+    calls = [index.read_call(it.data[:it.size], key._prefix) for it in args[CALLS:count]]
+    evictions = _advance_session(key, &args[HEAD])
+    try:
+        while issued < args[NEW].size // NEW_BYTES:
+            at = <Py_ssize_t>read_big_endian(new + SERIAL_BYTES, 2)
+            if at >= len(calls):
+                raise SlowPath
+            _issue(key, index, front, read_big_endian(new, SERIAL_BYTES), calls[at])
+            issued, new = issued + 1, new + NEW_BYTES
+            if key.signalled and not serve(key):
+                raise SlowPath
+        if args[BACK].size:
+            raise SlowPath
+        _delete(key, index, front, &args[DONE], spares_filled=False)
+        kept = _delete(key, index, front, &args[LEAVE], spares_filled=True)
+    except SlowPath:
+        key.begun = issued, None, None  # Python repeats the deletions, which changes nothing
+        raise
+    return Answer(evictions, kept, evictions) if key.answers else None
+
+register(b"_TICKETS", CALLS, MAX_ARGS, _tickets, keyed=False)

@@ -1,0 +1,42 @@
+cimport cython
+from libc.stdint cimport int64_t
+
+from eraft._core.client.shared_state cimport Budget
+from eraft.node.execution.write_sets cimport WriteSetRequest
+from eraft.node.relay_leader.request cimport Request
+from eraft.node.shards.script_calls cimport ScriptCalls
+from eraft.node.shards.script_queue cimport Script
+from eraft.node.turn cimport Turn
+
+
+cdef bytes _AS, _EXEC
+
+
+cdef class WriteSetBatch(Script):
+    cdef Request _batch
+    cdef list _commands
+    cdef object _caller, _scripts
+    cdef dict _texts
+
+    cdef list _uncached(self, bytes sha1s)
+    cpdef tuple execute(self, ScriptCalls calls, data)
+
+    @cython.locals(
+        replies=list, writes=list, turn=Turn, budget=Budget, calls=ScriptCalls, args=list,
+        request=WriteSetRequest, reply=bytes, is_dropped=bint, is_enough=bint, stop_bytes=int64_t,
+    )
+    cdef tuple _execute_all(self, ScriptCalls total, data)
+
+    @cython.locals(request=WriteSetRequest)
+    cdef WriteSetRequest _prepare(self, list args, ScriptCalls calls, data)
+
+    @cython.locals(encoded=bytes, command_bytes=Py_ssize_t)
+    cpdef bytes encode(self, reply, list command)
+
+    cdef bint _is_only_forgotten(self, watched, ScriptCalls calls, data) except -1
+    cdef list _unwrap(self, list args, data)
+    cpdef logged(self, bytes reply)
+    cpdef settled(self, bytes reply)
+
+
+cdef bytes _in_batch(list command, data)

@@ -1,0 +1,76 @@
+cimport cython
+from libc.stdint cimport int64_t
+
+from eraft.node.turn cimport Turn
+
+
+cdef object _ANSWER, _OUTCOMES, _FILLED
+
+cdef class BucketSession
+
+
+@cython.final
+cdef class Claim:
+    cdef readonly BucketSession session
+    cdef readonly object holder, serial, call
+    cdef readonly double asked_s
+    cdef public bint is_leaving, is_doubted
+
+
+@cython.final
+cdef class _Flight:
+    cdef readonly object message, body, leader
+    cdef readonly double began_s, alive_s, resend_s
+
+
+@cython.final
+cdef class _Next:
+    cdef readonly dict new
+    cdef readonly list done, back, leave
+    cdef bint is_due
+
+
+@cython.final
+cdef class BucketSession:
+    cdef object _host, _bucket, _route, _serials, _home, _start, _number, _evictions
+    cdef Turn _turn
+    cdef dict _claims, _held, _confirming
+    cdef int64_t _unconfirmed
+    cdef _Next _next
+    cdef _Flight _flight
+    cdef double _sent_s, _leased_s
+
+    @cython.locals(claim=Claim)
+    cpdef Claim ask(self, holder, call)
+
+    cpdef leave(self, Claim claim)
+    cpdef bint cancel(self, Claim claim) except -1
+    cpdef bint is_confirming(self, Claim claim) except -1
+    cpdef _confirm(self, serial, bint is_sent)
+
+    @cython.locals(flight=_Flight, now_s=double)
+    cpdef send(self)
+
+    @cython.locals(lists=_Next, claim=Claim, new=list, leave=list, keys=int64_t, size_bytes=int64_t)
+    cdef _take(self)
+
+    cdef _want_message(self)
+    cdef _find_home(self)
+
+    @cython.locals(claim=Claim)
+    cdef _doubt(self, list claims)
+
+    cdef _fail(self, list claims, error)
+
+    @cython.locals(claim=Claim, held=dict)
+    cdef _on_answer(self, _Flight flight, evictions, data)
+
+    cdef _note_evictions(self, evictions)
+
+    @cython.locals(claim=Claim)
+    cdef _on_outcomes(self, node_id, evictions, data)
+
+    cdef _deliver(self, Claim claim, reply, bint confirms_first)
+
+
+cdef list _take_serials(list serials)

@@ -1,0 +1,19 @@
+cimport cython
+
+from eraft.node.tickets.bucket_session cimport BucketSession
+from eraft.node.tickets.graces cimport Graces
+from eraft.node.turn cimport Turn
+
+
+@cython.final
+cdef class Front:
+    cdef readonly Turn turn
+    cdef readonly object router, channel, confirms_first
+    cdef readonly Graces graces
+    cdef readonly dict sessions
+    cdef object _start
+    cdef readonly dict _active
+    cdef dict _ticking, _woken
+
+    @cython.locals(woken=dict, session=BucketSession)
+    cpdef drain(self)

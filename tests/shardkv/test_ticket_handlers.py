@@ -1,0 +1,101 @@
+"""The compiled handlers of tickets do the same as `TicketTable`."""
+
+import random
+
+import pytest
+
+from eraft import limits
+from eraft._core.kv import apply as compiled
+from eraft._impl import apply, resp
+from eraft._pure.kv import apply as pure
+from eraft.shardkv import batches, transactions
+from eraft.shardkv.tickets.ticket_table import TicketTable
+from tests.hot.parsing import command
+from tests.shardkv.test_tickets import TAG, Front, words
+
+WAITS = """
+    BLPOP $a 0 | BRPOP $b $a 0 | BLPOP $a $b $c 0 | BLMOVE $a $b LEFT RIGHT 0 | BRPOPLPUSH $b $a 0
+    BLMOVE $a $a LEFT LEFT 0 | BZPOPMIN $b $a 0 | BLMPOP 0 2 $a $b LEFT COUNT 2 | LPOP $a | SPOP $c
+    XREADGROUP GROUP g c COUNT 1 BLOCK 0 STREAMS $x > | XREADGROUP GROUP h c BLOCK 0 STREAMS $x >
+    XREADGROUP GROUP g d COUNT 2 BLOCK 0 STREAMS $x $b > > | XREAD BLOCK 0 STREAMS $x 1700000000100
+"""
+WRITES = """
+    LPUSH $a 1 | RPUSH $a 2 3 4 | RPUSH $b 5 | LPUSH $c 6 | ZADD $a 1 m | ZADD $b 2 n 3 o | DEL $a
+    $b XADD $x * f v | XADD $x * g w | XADD $x * f v | XGROUP|CREATE CREATE $x g 0 MKSTREAM | DEL $x
+    XGROUP|CREATE CREATE $x h 0 MKSTREAM | XGROUP|DESTROY DESTROY $x g | XTRIM $x MAXLEN 0 | DEL $c
+    PEXPIRE $a 100 | PEXPIRE $b 100 | SET $c text | RENAME $b $a | LMOVE $a $c LEFT LEFT | SADD $c 1
+"""
+
+
+def lines(text):
+    return [it.strip() for line in text.strip().splitlines() for it in line.split(" | ")]
+
+
+def draw_write(rng, depth=0):
+    if depth < 2 and rng.random() < 0.15:
+        inner = b"".join(command(*draw_write(rng, 2)) for _ in range(rng.randint(1, 4)))
+        return [transactions.EXEC, TAG, b"", inner]
+    return words(rng.choice(lines(WRITES)))
+
+
+def draw_command(rng, front):
+    if rng.random() < 0.4:
+        return draw_write(rng)
+    if rng.random() < 0.4:
+        inner = b"".join(command(*draw_write(rng)) for _ in range(rng.randint(1, 4)))
+        return [batches.BATCH, TAG, batches.ID.pack(7, 1, front.index), b"", inner]
+    known = [*front.tickets, 0]
+    lists = {
+        name: rng.choices(known, k=rng.randint(1, 4))
+        for name, share in (("done", 0.7), ("leave", 0.5), ("back", 0.1))
+        if rng.random() < share
+    }
+    front.serial -= front.serial > 0 and rng.random() < 0.03
+    if rng.random() < 0.03 and front.head.number > 1:
+        number = front.head.number + rng.choice((-2, -1, 1))
+        front.head = front.head._replace(number=number, evictions=rng.randrange(2))
+    return front.message(*rng.choices(lines(WAITS), k=rng.randrange(4)), **lists)
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_handlers_make_the_same_replies_and_rows(seed, monkeypatch):
+    monkeypatch.setattr(pure, "OK", resp.OK)
+    if seed % 3 == 2:
+        monkeypatch.setattr(limits, "ENTRY_TICKET_BYTES", 30)
+        monkeypatch.setattr(limits, "WAITED_KEYS", 6)
+    rng, fast, reference = random.Random(seed), Front(), Front()
+    for _ in range(500):
+        commands = [draw_command(rng, fast) for _ in range(rng.randint(1, 3))]
+        step_ms, found = rng.choice((0, 0, 1, 60)), []
+        for group, implementation in ((fast, compiled), (reference, pure)):
+            monkeypatch.setattr(apply, "apply_fast_path", implementation.apply_fast_path)
+            group.wall_ms += step_ms
+            replies, table = group.entry(*commands), group.state_machine.tickets
+            filled = [(it.serial, it.place) for it in table.filled]
+            found.append((replies, group.rows.digest, filled, table.count(), group.replies()))
+            table.filled.clear()
+            assert not group.rows.signalled
+        assert found[0] == found[1], commands
+    assert fast.dump() == reference.dump()
+
+
+@pytest.mark.parametrize(
+    ("wait", "push"),
+    [
+        ("BRPOP $b $a 0", "LPUSH $a 1"),
+        ("BLMOVE $a $b LEFT RIGHT 0", "LPUSH $a 1"),
+        ("BZPOPMIN $a 0", "ZADD $a 1 m"),
+        ("XREADGROUP GROUP g c COUNT 1 BLOCK 0 STREAMS $x >", "XADD $x * f v"),
+    ],
+)
+def test_an_ordinary_job_takes_no_step_in_python(wait, push, monkeypatch):
+    monkeypatch.setattr(apply, "apply_fast_path", compiled.apply_fast_path)
+    front = Front()
+    front.run("XGROUP CREATE $x g 0 MKSTREAM")
+    front.send()
+    monkeypatch.delattr(TicketTable, "on_message")
+    monkeypatch.delattr(TicketTable, "serve")
+    front.send(wait, wait)
+    front.run(push, push, push)
+    front.send(wait, wait, done=[1], leave=[2, 4])
+    assert [*front.tickets] == [*front.replies()] == [2, 3]
