@@ -178,6 +178,7 @@ LONG_SCRIPT_REPLY_ITEMS = 500_000  # more do not fit into that memory
 HOLD_NO_LEADER_S = 1.5
 HOLD_LONGEST_S = 3.75  # with slow elections
 ANSWER_DEADLINE_S = 2.5
+OVERLOAD_S = 20.0  # for which no deadline passes while a leader waits for a slow majority
 LEAD_STALE_S = 3.0
 CUT_OFF_LEADER_S = 15.0  # without any leader, after which even a node with a majority is cut off
 CUT_OFF_TICKS = 5  # of further silence: a node that was paused first reads what has arrived

@@ -104,3 +104,9 @@ def pytest_runtest_logfinish() -> None:
     if pages * os.sysconf("SC_PAGE_SIZE") > MEMORY_BYTES:
         gc.collect()
         ctypes.CDLL(None).malloc_trim(0)
+
+
+@pytest.fixture
+def short_overload(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let deadlines pass at once while disks stall, as they do after limits.OVERLOAD_S."""
+    monkeypatch.setattr("eraft.limits.OVERLOAD_S", 0)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Protocol, runtime_checkable
 
-from eraft import features
+from eraft import features, limits
 from eraft._impl import apply, connection_input, entry_log
 from eraft.node.peers.clocks import UNKNOWN
 from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, NOT_APPLIED, Proposal
@@ -16,6 +16,7 @@ from eraft.node.shards.bucket_loads import Loads
 from eraft.node.shards.proposing import Proposing
 from eraft.node.shards.shard_base import ShardBase, ShardHost
 from eraft.raft.kinds import READ_INDEX
+from eraft.raft.quorum import VoteResult, vote_result
 from eraft.shardkv.shard_state_machine import NotOwned
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.types import GroupState, HardState, Message
@@ -47,6 +48,7 @@ class ShardReplica(ShardBase):
         self.confirmed_s = -NEVER
         """When the last applied entry of this replica was proposed: no other one led before."""
         self._ownership = self._applied_at_tick = -1
+        self._overloaded_until_s = -NEVER
         self.wake_at = NEVER
         """The applied index at which a move can resume."""
         self.loads = Loads(self.turn.now_s)
@@ -61,7 +63,30 @@ class ShardReplica(ShardBase):
             self.proposing.maintain()
             self.scripts.end_prefetches()
             self._probe_disk()
+            if self._is_overloaded():
+                self._overloaded_until_s = self.turn.now_s + self.turn.answer_s
         super().tick()
+
+    def _is_overloaded(self) -> bool:
+        """Return whether an entry is late although a majority has answered since it was proposed.
+
+        Then disks or stores are busy, and its outcome is about to be known.
+        """
+        raft, pending = self.raft, self.proposals.pending
+        waited_s = self.turn.now_s - pending[0].proposed_s if pending else 0.0
+        if not (raft.config.election_ticks + 1) * limits.TICK_S < waited_s < limits.OVERLOAD_S:
+            return False
+        heard = {it.replica_id: it.active for it in raft.status().peers} | {raft.replica_id: True}
+        return vote_result(raft.conf.voters, heard, raft.conf.outgoing) is VoteResult.WON
+
+    @property
+    def has_long_work(self) -> bool:
+        """Whether a long command or a staged write delays all others, or has just done so."""
+        return super().has_extended_deadlines
+
+    @property
+    def has_extended_deadlines(self) -> bool:
+        return self.has_long_work or self.turn.now_s < self._overloaded_until_s
 
     def _probe_disk(self) -> None:
         """Log an entry while a committed one waits for its rows: an idle log shows no stall."""

@@ -56,7 +56,7 @@ class Evictions:
         """Log the evictions that are due."""
         shard, now_s = self._shard, self._shard.turn.now_s
         passed_s, self._checked_s = min(now_s - self._checked_s, 2 * CHECK_S), now_s
-        if shard.has_extended_deadlines or shard.rows.torn or shard.refusal_of_all:
+        if shard.has_long_work or shard.rows.torn or shard.refusal_of_all:
             return
         table, node_id = shard.state_machine.tickets, shard.host.node_id
         before, self._silences = self._silences, {}

@@ -14,6 +14,7 @@ from tests.sim.world import World
 OK = b"+OK\r\n"
 
 
+@pytest.mark.usefixtures("short_overload")
 def test_a_read_that_is_late_does_not_overtake_the_write_before_it(world: World) -> None:
     leader = world.leader(1)
     other, client = world.connect(leader), world.connect(leader)

@@ -95,6 +95,7 @@ def test_a_deposed_leader_answers_no_riding_read(world: World, client: Conversat
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("short_overload")
 def test_the_outcome_of_a_riding_read_is_never_unknown(world: World, client: Conversation) -> None:
     world.stalled.update(world.others(world.leader(1)))
     client.send(pipeline("SET k 1, GET k"))

@@ -117,6 +117,7 @@ def test_expensive_writes_are_refused_when_nobody_can_take_them(world: World) ->
     assert sum(it.startswith(b"-TIMEOUT") for it in refused) <= 1  # others were never proposed
 
 
+@pytest.mark.usefixtures("short_overload")
 def test_what_follows_an_expensive_write_that_waited_in_vain_is_answered(world: World) -> None:
     """Its leader goes on to lead, but nothing is committed."""
     leader = world.leader(1)

@@ -1,0 +1,78 @@
+"""A group that is slow, but has its majority, makes clients wait: their outcome stays known."""
+
+import pytest
+
+from eraft import limits
+from tests.node.relay.fronts import OK, leader_of, shard_of
+from tests.node.tickets import workers
+from tests.sim.conversation import encoded
+from tests.sim.opening import opened
+from tests.sim.world import TICK_US
+
+
+def pass_time(world, seconds):
+    world.tick(round(seconds * 1e6 / TICK_US))
+
+
+@pytest.fixture(params=["cluster", "standalone"])
+def world(request):
+    world = opened(mode=request.param)
+    world.tick(4)
+    return world
+
+
+@pytest.mark.parametrize("where", ["leader", "followers"])
+def test_writes_wait_for_stores_that_stall(world, where, monkeypatch):
+    monkeypatch.setattr(limits, "WRITE_BEHIND_BYTES", 2000)
+    monkeypatch.setattr(limits, "OVERLAY_BYTES", 4000)
+    leader = world.leader(1)
+    client, write = world.connect(leader), encoded(b"SET", b"k", bytes(5000))
+    stores = [world.disks[it].store for it in world.ids if (it == leader) == (where == "leader")]
+    for store in stores:
+        store.stalls = True
+    assert client.ask(write) == OK
+    world.tick(4)
+    client.ask(write)
+    before = client.received
+    client.send(write)
+    pass_time(world, limits.STORE_STALL_S - 2)
+    assert client.received == before
+    for store in stores:
+        store.stalls = False
+    world.until(lambda: client.received == OK * 3)
+
+
+def test_a_write_waits_for_slow_disks_but_not_for_ever(world):
+    client = world.connect(world.leader(1))
+    assert client.ask("SET k 1") == OK
+    world.stalled = set(world.others(client.node_id))
+    client.send("SET k 2")
+    pass_time(world, limits.OVERLOAD_S)
+    assert client.received == OK
+    pass_time(world, limits.ANSWER_DEADLINE_S + limits.HOLD_LONGEST_S + 1)
+    assert client.received.startswith(OK + b"-TIMEOUT")
+
+
+@pytest.mark.parametrize("phase", range(0, 10, 3))
+def test_a_leader_that_is_cut_off_keeps_its_deadlines(phase):
+    world = opened()
+    world.tick(phase)
+    client = world.connect(world.leader(1))
+    world.isolate(client.node_id)
+    client.ask("SET k v")
+    pass_time(world, limits.ANSWER_DEADLINE_S + 2 * limits.TICK_S)
+    assert client.received.startswith(b"-TIMEOUT")
+
+
+def test_the_tickets_of_a_dead_front_are_evicted_meanwhile():
+    world = workers.standalone()
+    workers.worker(world)
+    shard, producer = shard_of(world), world.connect(workers.PRODUCER)
+    world.stalled = set(shard.members.nodes.values()) - {leader_of(world)}
+    producer.ask("SET k v")
+    world.until(lambda: shard.has_extended_deadlines)
+    world.crash(workers.FRONT)
+    pass_time(world, limits.EVICT_WAITING_S + 1)
+    world.stalled.clear()
+    world.tick(2)
+    assert workers.counts(world) == (0, 0)
