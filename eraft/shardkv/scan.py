@@ -6,6 +6,7 @@ whichever group serves them. Inside a bucket keys are in the order of their hash
 
 A position in the key space is the number `bucket << 32 | crc32(key)`. It is also SCAN's cursor,
 which therefore means the same on every node. Keys that are due by the log's clock do not count.
+One that is due only by its group's time raises ClockBehind, as in any read.
 
 In a script or a transaction, the same functions read one bucket of a write set.
 """
@@ -31,7 +32,7 @@ from eraft.shardkv.key_count import count_keys
 from eraft.shardkv.reply_encoder import Container, ReplyEncoder
 from eraft.shardkv.shard_state_machine import ShardStateMachine
 from eraft.shardkv.types.chance import Chance
-from eraft.shardkv.types.keyspace import Reply
+from eraft.shardkv.types.keyspace import ClockBehind, Reply
 from eraft.shardkv.types.value_types import type_of
 from eraft.shardkv.write_set import WriteSet
 from eraft.storage import rows as layout
@@ -75,6 +76,7 @@ def execute(
     shards: Sequence[ShardStateMachine],
     random_u64: int,
     encoder: ReplyEncoder | None = None,
+    times_ms: Sequence[int] = (),
 ) -> Slices:
     """Begin a command that admission returned; each step of the generator is one slice of work.
 
@@ -83,8 +85,9 @@ def execute(
         shards: The groups whose keys are the node's; no bucket is owned by two of them.
         random_u64: A random number below 2**64; only RANDOMKEY uses it.
         encoder: Takes a list of all keys as they come; its CommandError ends the command.
+        times_ms: The time of each group at the first attempt.
     """
-    return _begin(Space(shards, random_u64), args, encoder)
+    return _begin(Space(shards, random_u64, times_ms), args, encoder)
 
 
 def execute_in_database(
@@ -92,10 +95,11 @@ def execute_in_database(
     shard: ShardStateMachine,
     database: int,
     random_u64: int,
-    encoder: ReplyEncoder | None = None,
+    encoder: ReplyEncoder | None,
+    now_ms: int,
 ) -> Slices:
     """Begin a command of OF_BUCKET on the keys of one database; each step is one slice of work."""
-    return _begin(_Database(shard, database, random_u64), args, encoder)
+    return _begin(_Database(shard, database, random_u64, now_ms), args, encoder)
 
 
 def is_in_bucket(spec: CommandSpec, tag: bytes) -> bool:
@@ -188,7 +192,9 @@ class _Run(NamedTuple):
     """Returns whether a key with this expiry time exists."""
 
 
-def _lives_in(shard: ShardStateMachine, expiry_ms: int) -> bool:
+def _lives_in(shard: ShardStateMachine, now_ms: int, expiry_ms: int) -> bool:
+    if shard.clock_ms < expiry_ms <= now_ms:
+        raise ClockBehind(f"due at {expiry_ms}, the log's clock is {shard.clock_ms}")
     return expiry_ms > shard.clock_ms
 
 
@@ -200,16 +206,16 @@ class Space:
     """In place of DEFAULT_COUNT: a call asks a majority, which costs more than 100 keys."""
     encoder: ReplyEncoder | None = None
 
-    def __init__(self, shards: Sequence[ShardStateMachine], random_u64: int = 0) -> None:
+    def __init__(
+        self, shards: Sequence[ShardStateMachine], random_u64: int = 0, times_ms: Sequence[int] = ()
+    ) -> None:
         self.shards = shards
         self.random_u64 = random_u64
-        runs = [
-            _Run(
-                first << _HASH_BITS, (last + 1) << _HASH_BITS, shard.rows, partial(_lives_in, shard)
-            )
-            for shard in shards
-            for first, last in shard.ownership.served_runs
-        ]
+        runs = []
+        for shard, now_ms in zip(shards, times_ms or [0] * len(shards), strict=True):
+            lives = partial(_lives_in, shard, now_ms)
+            for first, last in shard.ownership.served_runs:
+                runs.append(_Run(first << _HASH_BITS, (last + 1) << _HASH_BITS, shard.rows, lives))
         self.runs = sorted(runs, key=lambda run: run.start)
         self.tag = b""
         """The tag of a database, which its clients do not see."""
@@ -278,12 +284,14 @@ class _Database(Space):
     slice_rows = 8 * ROWS_PER_SLICE
     """Takes 1 to 2 ms. Only limits.LONG_READS such scans of a group share a turn."""
 
-    def __init__(self, shard: ShardStateMachine, database: int, random_u64: int) -> None:
+    def __init__(
+        self, shard: ShardStateMachine, database: int, random_u64: int, now_ms: int
+    ) -> None:
         super().__init__((), random_u64)
         self.shards, self.tag = (shard,), databases.TAGS[database]
         self._bucket = databases.BUCKET_OF[database]
-        start = self._bucket << _HASH_BITS
-        self.runs = [_Run(start, start + (1 << _HASH_BITS), shard.rows, partial(_lives_in, shard))]
+        start, lives = self._bucket << _HASH_BITS, partial(_lives_in, shard, now_ms)
+        self.runs = [_Run(start, start + (1 << _HASH_BITS), shard.rows, lives)]
 
     def count(self) -> Generator[None, None, int]:
         return _count_bucket(self.shards, self._bucket)

@@ -191,8 +191,10 @@ class ReadBatch(Request):
         self._scanner.offset = self._first_offset  # it may have to begin anew
         state_machine, counts = shard.state_machine, self.turn.counts
         if args[0] in scan.OF_BUCKET:
-            chance = self.service.random.getrandbits(64)
-            return scan.execute_in_database(args, state_machine, self.attempt[1], chance, encoder)
+            chance, database = self.service.random.getrandbits(64), self.attempt[1]
+            return scan.execute_in_database(
+                args, state_machine, database, chance, encoder, self.now_ms
+            )
         return state_machine.read_in_slices(args, self.now_ms, counts, encoder, self.tag)
 
     def row_keys(self, shard: ShardBase) -> list[bytes]:

@@ -17,6 +17,7 @@ from eraft.node.clients.cluster import masters
 from eraft.node.clients.cluster.shard_reads import ReadBase
 from eraft.node.clients.connection import Connection
 from eraft.node.clients.service import Service
+from eraft.node.execution.reading import Deferred
 from eraft.node.replica.proposals import CLUSTER_DOWN, NOT_APPLIED, OUTCOME_UNKNOWN
 from eraft.node.routing.router import FROZEN, HOLD, PAUSED
 from eraft.node.session.large_reply import LargeReply
@@ -28,7 +29,7 @@ from eraft.shardkv.command_table.arguments import scan_cursor
 from eraft.shardkv.command_table.specs import CommandSpec
 from eraft.shardkv.ownership import State
 from eraft.shardkv.reply_encoder import ReplyEncoder
-from eraft.shardkv.shard_state_machine import ShardStateMachine
+from eraft.shardkv.shard_state_machine import ClockBehind, ShardStateMachine
 
 READ_ONLY = resp.ReplyError(b"READONLY You can't write against a read only replica.")
 SCAN_LOST = resp.ReplyError(b"ERR a group of this scan has left the node, scan again from cursor 0")
@@ -109,6 +110,8 @@ class _KeyspaceRead:
         self._unasked = shards
         """The replicas that have yet to be asked for a read index."""
         self._begun_s = client.turn.now_s
+        self._times_ms: list[int] = []
+        """That of each group at the first attempt, so that one tick of its log is enough."""
         self._ended = False
         self._large = LargeReply(client.replies)
 
@@ -151,15 +154,17 @@ class _KeyspaceRead:
         """Go through the keys, a slice in each turn."""
         service, client = self._client.service, self._client
         state_machines = [shard.state_machine for shard in self._shards]
+        self._times_ms = self._times_ms or [shard.now_ms for shard in self._shards]
         begin = partial(self._execute, state_machines, service.random.getrandbits(64))
         steps = self._large.read(begin, self._pending.protocol)
-        service.turn.start(Job(self._guarded(steps), self.answer, lambda: client.gone))
+        service.turn.start(Job(self._guarded(steps), self._on_scanned, lambda: client.gone))
 
     def _execute(
         self, state_machines: list[ShardStateMachine], random_u64: int, encoder: ReplyEncoder
     ) -> Generator[Any, None, Any]:
         """Execute the command, and remember the groups of a SCAN for its next call."""
-        reply: Any = yield from scan.execute(self._args, state_machines, random_u64, encoder)
+        slices = scan.execute(self._args, state_machines, random_u64, encoder, self._times_ms)
+        reply: Any = yield from slices
         if self._args[0] == b"SCAN" and type(reply) is list:
             service, gids = self._client.service, frozenset(it.gid for it in self._shards)
             service.scans.advance(_cursor_of(self._args), int(reply[0]), gids, service.turn.now_s)
@@ -178,8 +183,23 @@ class _KeyspaceRead:
             return CLUSTER_DOWN
         except StopIteration as end:
             return end.value
+        except ClockBehind:
+            return Deferred.BEHIND_CLOCK
         except Exception as error:
             self._client.replies.close_on_error(error)
+
+    def _on_scanned(self, reply: Any) -> None:
+        if reply is not Deferred.BEHIND_CLOCK:
+            self.answer(reply)
+            return
+        client, turn = self._client, self._client.turn
+        self._large.close()
+        self._large, self._waiting = LargeReply(client.replies), len(self._shards)
+        self._begun_s = turn.now_s  # a long KEYS has used its time, but not by waiting
+        for shard in self._shards:
+            read = _ReadIndex(client, self._pending, self, shard)
+            read.deadline_s = turn.now_s + turn.answer_s
+            shard.read_behind_clock(read)
 
     def answer(self, reply: Any) -> None:
         if not self._ended:
