@@ -53,6 +53,17 @@ def test_a_write_waits_for_slow_disks_but_not_for_ever(world):
     assert client.received.startswith(OK + b"-TIMEOUT")
 
 
+def test_later_writes_do_not_hide_that_the_first_one_is_late(world):
+    client = world.connect(world.leader(1))
+    assert client.ask("SET k 1") == OK
+    world.stalled = set(world.others(client.node_id))
+    client.send("SET k 2")
+    for _ in range(round((limits.ANSWER_DEADLINE_S + limits.HOLD_LONGEST_S) / 0.2)):
+        world.connect(client.node_id).send("SET k 3")
+        pass_time(world, 0.2)
+    assert client.received == OK
+
+
 @pytest.mark.parametrize("phase", range(0, 10, 3))
 def test_a_leader_that_is_cut_off_keeps_its_deadlines(phase):
     world = opened()

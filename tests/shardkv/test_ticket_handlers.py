@@ -9,9 +9,11 @@ from eraft._core.kv import apply as compiled
 from eraft._impl import apply, resp
 from eraft._pure.kv import apply as pure
 from eraft.shardkv import batches, transactions
-from eraft.shardkv.tickets.ticket_table import TicketTable
+from eraft.shardkv.tickets.ticket_table import LATE, TicketTable
 from tests.hot.parsing import command
-from tests.shardkv.test_tickets import TAG, Front, words
+from tests.shardkv.group import Group
+from tests.shardkv.mover import Mover
+from tests.shardkv.test_tickets import BUCKET, TAG, Front, words
 
 WAITS = """
     BLPOP $a 0 | BRPOP $b $a 0 | BLPOP $a $b $c 0 | BLMOVE $a $b LEFT RIGHT 0 | BRPOPLPUSH $b $a 0
@@ -99,3 +101,47 @@ def test_an_ordinary_job_takes_no_step_in_python(wait, push, monkeypatch):
     front.run(push, push, push)
     front.send(wait, wait, done=[1], leave=[2, 4])
     assert [*front.tickets] == [*front.replies()] == [2, 3]
+
+
+@pytest.fixture
+def front(monkeypatch):
+    """A front with a session, so that the compiled handlers take its messages."""
+    monkeypatch.setattr(apply, "apply_fast_path", compiled.apply_fast_path)
+    front = Front()
+    front.send()
+    return front
+
+
+def test_a_message_from_before_a_restart_is_late_even_with_the_next_number(front):
+    front.run("RPUSH $a 1")
+    late = front.message("BLPOP $a 0")
+    front.head = front.head._replace(start=2, number=0)
+    front.send()
+    assert front.entry(late) == [LATE]
+    assert front.run("LLEN $a") == [1]
+
+
+def test_a_frozen_bucket_takes_no_message(front):
+    front.run("RPUSH $a 1")
+    front.send("BLPOP $a 0")
+    mover = Mover(2, BUCKET, BUCKET, front, Group(own=None))
+    mover.begin()
+    mover.freeze()
+    before = front.rows.digest
+    assert front.send(done=[1]) is None
+    assert front.rows.digest == before
+
+
+def test_leave_spares_a_ticket_that_was_filled_before_a_flush(front):
+    front.run("RPUSH $a 1")
+    front.send("BLPOP $a 0")
+    front.run("FLUSHALL")
+    assert front.send(leave=[1]).kept == [1]
+
+
+def test_the_last_element_of_a_key_returns_with_its_expiry(front):
+    front.send("BLPOP $a 0")
+    push = command(*words("RPUSH $a 1")) + command(*words("PEXPIRE $a 5000"))
+    front.entry([transactions.EXEC, TAG, b"", push])
+    front.send(back=[1])
+    assert front.run("PTTL $a") == [5000]

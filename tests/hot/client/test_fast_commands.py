@@ -93,6 +93,19 @@ def test_writes_that_fit_are_admitted(connection: Connection, line: str, plain: 
     assert connection.gathered(2) == (2 * command(*args) if plain else b"")
 
 
+@pytest.mark.parametrize(
+    ("name", "fitting", "others"),
+    [(b"GETBIT", b"0 999999999", b"-1 01 x 4294967296"), (b"BITPOS", b"0 1", b"2 -1 01 10")],
+)
+def test_only_valid_offsets_and_bits_are_admitted(
+    connection: Connection, name: bytes, fitting: bytes, others: bytes
+) -> None:
+    connection.parser.table = connection.resp.CommandTable(PLAIN_COMMANDS)
+    for arg in fitting.split() + others.split():
+        (item,) = connection.parse(command(name, KEY, arg))
+        assert item[0] == ("READS" if arg in fitting.split() else "COMMAND"), arg
+
+
 def test_each_form_is_a_run_and_some_commands_are_runs_of_their_own(
     twin: Any, connection: Connection
 ) -> None:

@@ -4,7 +4,16 @@ import pytest
 
 from eraft import limits
 from eraft._impl import frames
-from tests.node.relay.fronts import OK, answer, intercept, leader_of, move, replies, shard_of
+from tests.node.relay.fronts import (
+    OK,
+    answer,
+    intercept,
+    leader_of,
+    move,
+    release,
+    replies,
+    shard_of,
+)
 from tests.sim.conversation import encoded
 from tests.sim.world import TICK_US
 
@@ -34,6 +43,16 @@ def test_only_a_lone_read_skips_the_relay(world, client):
     assert not relayed
     assert client.ask(GET * 2) == b""
     assert len(relayed) == 1
+
+
+def test_it_does_not_overtake_relayed_reads(world, client):
+    intercept(world, client.node_id, frames.RELAY)
+    client.ask(GET * 2)
+    client.ask(GET)
+    other = world.connect(world.others(client.node_id)[0])
+    assert answer(world, other, "SELECT 3", "SET k new") == OK * 2
+    release(world, client.node_id)
+    assert answer(world, client) == replies(b"new") * 3
 
 
 def test_what_it_cannot_answer_goes_to_the_relay(world, client):

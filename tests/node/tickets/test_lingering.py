@@ -3,7 +3,7 @@
 import pytest
 
 from eraft.node.shards.proposing import UNHURRIED_S
-from tests.node.relay.fronts import shard_of
+from tests.node.relay.fronts import leader_of, shard_of
 from tests.node.tickets.workers import FRONT, JOB, PRODUCER, counts, standalone
 
 
@@ -30,3 +30,11 @@ def test_without_a_push_it_is_logged_a_moment_later(world):
 def test_a_pop_that_gets_something_does_not_linger(world):
     world.connect(PRODUCER).ask("RPUSH q a")
     assert world.connect(FRONT).ask("BLPOP q 0") == JOB
+
+
+def test_rows_of_a_partly_applied_entry_are_not_looked_at(world):
+    worker, rows = world.connect(leader_of(world)), shard_of(world).rows
+    world.connect(PRODUCER).send("MULTI", *["SPOP s", "SADD s a"] * 1000, "RPUSH q a", "EXEC")
+    while not rows.torn:
+        world.step()
+    assert worker.ask("BLPOP q 0") == JOB
