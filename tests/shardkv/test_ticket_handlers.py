@@ -13,7 +13,7 @@ from eraft.shardkv.tickets.ticket_table import LATE, TicketTable
 from tests.hot.parsing import command
 from tests.shardkv.group import Group
 from tests.shardkv.mover import Mover
-from tests.shardkv.test_tickets import BUCKET, TAG, Front, words
+from tests.shardkv.ticket_front import BUCKET, TAG, Front, words
 
 WAITS = """
     BLPOP $a 0 | BRPOP $b $a 0 | BLPOP $a $b $c 0 | BLMOVE $a $b LEFT RIGHT 0 | BRPOPLPUSH $b $a 0

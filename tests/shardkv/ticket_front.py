@@ -1,0 +1,51 @@
+"""A group with a front that sends it the messages of tickets."""
+
+from eraft import databases
+from eraft._impl import hashing, reply_codec
+from eraft.shardkv.tickets import calls, messages
+from eraft.shardkv.tickets.messages import Head, Message
+from eraft.shardkv.tickets.records import State
+from tests.shardkv.group import Group
+
+TAG = databases.TAGS[0]
+BUCKET = hashing.bucket_of(TAG)
+
+
+def words(text):
+    """Return a command; `$` stands for the tag of the keys."""
+    return text.encode().replace(b"$", TAG).split()
+
+
+class Front(Group):
+    """A group, and a node that sends it messages."""
+
+    def __init__(self):
+        super().__init__()
+        self.configure()
+        self.head, self.serial = Head(BUCKET, 7, 1, 0, 0), 0
+
+    def message(self, *commands, done=(), back=(), leave=()):
+        self.head = self.head._replace(number=self.head.number + 1)
+        new = [
+            (self.serial + at, calls.encode(TAG, words(it))) for at, it in enumerate(commands, 1)
+        ]
+        self.serial += len(new)
+        return Message(self.head, new, done, back, leave).command()
+
+    def send(self, *commands, **lists):
+        return self.entry(self.message(*commands, **lists))[0]
+
+    def run(self, *commands):
+        return [self.execute(*words(it)) for it in commands]
+
+    def evict(self, *, of_all):
+        self.entry(messages.eviction(self.head, messages.Extent(of_all)))
+
+    @property
+    def tickets(self):
+        return self.state_machine.tickets.of_fronts.get((BUCKET, 7), {})
+
+    def replies(self):
+        index = self.state_machine.tickets.index
+        filled = (it for it in self.tickets.values() if it.state is State.FILLED)
+        return {it.serial: reply_codec.decode(index.reply(it)) for it in filled}
