@@ -98,7 +98,9 @@ class ReadBatch(Request):
             )
             budget.left_bytes -= work_bytes
             self._size_bytes += work_bytes
-            if scanner.offset == len(self.commands) or self._size_bytes >= limits.REPLY_PIECE_BYTES:
+            # Work in vain counts too, but a list without a reply would come again for ever.
+            is_enough = scanner.count and self._size_bytes >= limits.REPLY_PIECE_BYTES
+            if scanner.offset == len(self.commands) or is_enough:
                 return None
             start, before_bytes = scanner.offset, shard.rows.work_bytes
             args = checks.read_next(scanner, self.commands)
