@@ -49,8 +49,6 @@ _LAST_POS: Final = BUCKETS << _HASH_BITS
 _POS = slice(layout.PREFIX_BYTES, layout.PREFIX_BYTES + 6)
 _POS_BYTES = 6
 ROWS_PER_SLICE = 128
-DEFAULT_COUNT: Final = 10
-"""That of Redis, which many clients also send by themselves."""
 SCAN_PAUSES = 50
 """After so many pauses of the store, SCAN answers with fewer keys than its COUNT."""
 _ALL_SHARDS = "request_policy:all_shards"
@@ -202,8 +200,6 @@ class Space:
     """The keys of several groups in the order of their positions."""
 
     slice_rows = ROWS_PER_SLICE
-    default_count = 64
-    """In place of DEFAULT_COUNT: a call asks a majority, which costs more than 100 keys."""
     encoder: ReplyEncoder | None = None
 
     def __init__(
@@ -299,8 +295,6 @@ class _Database(Space):
 
 class _Bucket(Space):
     """The keys of one bucket in a write set."""
-
-    default_count = DEFAULT_COUNT
 
     def __init__(self, data: WriteSet, bucket: int) -> None:
         super().__init__((), Chance.of_read(data).below(1 << 64))
@@ -407,22 +401,19 @@ def _collect(space: Space, keys: Iterator[Slice], pattern: Pattern, limit: int |
     "Walks over the keys, a few at each call",
     flags="readonly",
     tips="nondeterministic_output request_policy:special",
-    differs=f"COUNT is at most {limits.SCAN_COUNT}. With the default of {DEFAULT_COUNT} a client's"
-    f" call looks at {Space.default_count} keys. A cursor stays valid when another node becomes the"
-    " leader",
+    differs=f"COUNT is at most {limits.SCAN_COUNT}. A cursor stays valid when another node becomes"
+    " the leader",
 )
 def scan(
     space: Space,
     cursor: int,
     *,
     pattern: bytes = b"*",
-    count: int = DEFAULT_COUNT,
+    count: int = 10,
     kind: bytes | None = None,
 ) -> Slices:
     """The cursor is the position of the next key. Keys of equal hashes go out together."""
     wanted, kind = Pattern(pattern), kind and kind.lower()
-    if count == DEFAULT_COUNT:
-        count = space.default_count
     found: list[Reply] = []
     seen = size_bytes = last_pos = 0
     for row_keys, rows in space.keys(cursor, needed=count + 1):

@@ -43,8 +43,7 @@ def test_a_scan_returns_every_key_once_in_order(group: Group, count: int) -> Non
 def test_a_call_returns_about_count_keys(group: Group) -> None:
     for n in range(100):
         group.execute("SET", n, "v")
-    counts = ((), ("COUNT", 7), ("COUNT", 10), ("COUNT", 11))
-    assert [len(group.execute("SCAN", 0, *it)[1]) for it in counts] == [64, 7, 64, 11]
+    assert [len(group.execute("SCAN", 0, *options)[1]) for options in ((), ("COUNT", 7))] == [10, 7]
     cursor, keys = group.execute("SCAN", 0, "COUNT", 100)
     assert (cursor, len(keys)) == (b"0", 100)
     matching = group.execute("SCAN", 0, "MATCH", "nothing", "COUNT", 60)
