@@ -713,10 +713,10 @@ class Node:
         """Called when there is a newer version of the config table to act on."""
         before, self.table = self.table, table
         self.router.set_table(table)
-        if table.mode != before.mode:
+        if table.opened != before.opened or table.mode != before.mode:
             for client in self.service.clients.values():
-                if client.session.transaction is not None:  # its keys have no tag
-                    client.session.transaction.refused = True
+                if client.session.transaction is not None and table.mode != before.mode:
+                    client.session.transaction.refused = True  # its channels have no tag
                 client.sync_session()
         self.relays.route_again()
         self.authenticator.use_protocol(table.protocol)

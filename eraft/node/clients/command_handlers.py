@@ -48,6 +48,7 @@ from eraft.shardkv.tickets.returns import PLAIN_POPS
 from eraft.shardkv.waits import BLOCKING_COMMANDS
 
 _VALIDATED_BY_HANDLER: Final = (Kind.LOCAL, Kind.SCRIPT, Kind.ONCE, Kind.PUBLISH, Kind.SUBSCRIBE)
+_ON_KEYS: Final = (Kind.READ, Kind.WRITE, Kind.KEYSPACE, Kind.SCRIPT, Kind.ONCE)
 _NEED_NEWEST_USERS = frozenset(
     (b"ACL", b"AUTH", b"FCALL", b"FCALL_RO", b"FUNCTION", b"HELLO", b"RESET")
 )
@@ -94,6 +95,9 @@ def _on_command(connection: Connection, args: list[bytes], since_s: float = NEVE
         _count_call(connection, spec.name)
         if spec.name not in connection.allowed:
             authorize(connection, spec, args)
+        # Until then the mode is unknown, and so is what a key is called. Replicas may serve before.
+        if not connection.service.router.table.opened and spec.kind in _ON_KEYS:
+            raise validation.CommandError(router.NOT_SERVED)
         if session.subscriptions and session.only_listens:
             subscribe_commands.check_allowed(spec)
         if connection.service.monitors.active:
@@ -181,8 +185,6 @@ def _count_call(connection: Connection, name: bytes) -> None:
 
 def _refuse(connection: Connection, args: list[bytes], reply: resp.ReplyError) -> None:
     """Answer a command that is not executed; nor is the transaction that it belongs to."""
-    if reply is validation.CROSSSLOT and not connection.service.router.table.opened:
-        reply = router.NOT_SERVED  # the cluster may turn out to be in standalone mode
     if args[0].upper() == b"EXEC":
         connection.end_transaction()
         reply = resp.ReplyError(_ABORTED_BY + reply.removeprefix(b"ERR "))

@@ -185,7 +185,8 @@ class Connection(connection_input.ConnectionInput):
         """Let the parser admit fast-path commands to the transaction, or to their groups."""
         parser, session = self.parser, self.session
         needs_dispatch = self.service.monitors.active or self.service.context.pause.stops(True)
-        parser.fast = session.allows_fast_path and not needs_dispatch
+        is_open = self.service.router.table.opened
+        parser.fast = session.allows_fast_path and is_open and not needs_dispatch
         parser.queue = None if session.transaction is None else session.transaction.batch
         parser.queue_bucket = -1
         parser.admits_multi = self.service.router.logs_transactions and not session.watching
