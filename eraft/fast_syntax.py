@@ -4,8 +4,9 @@ Releases have offered these in `eraft.types`, so fields and arguments keep their
 reply shape.
 """
 
+from collections.abc import Callable
 from enum import IntEnum
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeAlias
 
 FAST_ARGS: Final = 128
 """The most arguments of a fast-path command, with its name."""
@@ -62,7 +63,7 @@ class FastSyntax(NamedTuple):
 
     The kinds of arguments are `k` for a key, `v` for any bytes, `i` for an integer of at most 18
     digits, `t` for a positive number of at most 15, `o` for an offset of at most 9, and `b` for a
-    bit. The first argument is a key.
+    bit. In a table, the first argument is a key.
     """
 
     name: bytes
@@ -80,6 +81,13 @@ class FastSyntax(NamedTuple):
     """Whether its reply may be the old value, if it copies that."""
     open: bool = False
     """Whether any arguments may follow, which its function checks."""
+    values: int = 1
+    """How many old values or elements its reply may have, if it returns any."""
+
+
+Inspector: TypeAlias = Callable[[list[bytes]], FastSyntax | None]
+"""Returns the syntax of just this call, with only the kinds `k` and `v`; None for the slow path.
+Its name replaces the first argument."""
 
 
 READ: Final = 1

@@ -69,7 +69,7 @@ def sizes_of_all(args: list[bytes], size_of: SizeOf) -> Iterable[tuple[bytes, in
 def filled_keys(args: list[bytes]) -> Iterator[tuple[bytes, list[bytes]]]:
     """Yield each key that a write or a transaction fills from others, as RENAME does, and those."""
     for part in parts(args) if args[0] in INTERNAL else [args]:
-        if part[0] not in WITHOUT_ROWS:
+        if part[0] not in WITHOUT_ROWS and ALL_COMMANDS[part[0]].fills_key:
             uses = list(keys_with_use(ALL_COMMANDS[part[0]], part))
             if sources := [key for key, use in uses if "OW" not in use]:
                 yield from ((key, sources) for key, use in uses if "OW" in use)

@@ -17,6 +17,7 @@ from eraft.metaserver.users import RuleError, User
 from eraft.shardkv import pubsub
 from eraft.shardkv.command_table import redis_names
 from eraft.shardkv.command_table.fast_commands import fast_path_commands
+from eraft.shardkv.command_table.inspection import inspectors
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, CATEGORIES, CommandSpec, KeyUse
 from eraft.shardkv.command_table.validation import keys_with_use
 from eraft.shardkv.errors import CommandError
@@ -96,12 +97,16 @@ class Permissions:
         rules = [] if self.every_key else self._keys
         self._prefixes = prefixes = tuple(rule.prefix for rule in rules if rule.is_prefix)
         patterns = tuple(_fast_patterns(rules))
-        plain = [it for it in fast_path_commands(protocol) if it.name in self.commands]
-        fast = plain if self.every_key or prefixes or patterns else ()
-        self.fast_commands = resp.CommandTable(fast, prefixes, self.commands, patterns)
+
+        def table_of(names: frozenset[bytes]) -> resp.CommandTable:
+            fast = [it for it in fast_path_commands(protocol) if it.name in names]
+            inspected = inspectors(names, protocol)
+            return resp.CommandTable(fast, prefixes, self.commands, patterns, inspected)
+
+        names = self.commands if self.every_key or prefixes or patterns else frozenset()
+        self.fast_commands = table_of(names)
         """The commands that the parser of the user's connections admits by itself."""
-        others = [it for it in fast if it.name not in PLAIN_POPS]
-        self.fast_without_pops = resp.CommandTable(others, prefixes, self.commands, patterns)
+        self.fast_without_pops = table_of(names - PLAIN_POPS)
         """The same while all pops take tickets."""
         self.operates = all(
             spec.name in self.commands

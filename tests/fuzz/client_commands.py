@@ -9,12 +9,13 @@ from eraft import limits
 from eraft.fast_syntax import KeyPattern
 from eraft.shardkv import handlers  # noqa: F401 (declares all commands)
 from eraft.shardkv.command_table.fast_commands import fast_path_commands
+from eraft.shardkv.command_table.inspection import inspectors
 from eraft.shardkv.permissions import _fast_patterns, _key_rule
 from tests.hot.parsing import command
 
 _MAX_BYTES: Final = 2 * limits.CHEAP_WRITE_BYTES
 _ARGUMENTS: Final = dict(zip(b"kvitob", b"{a}x value -5 100 7 1".split(), strict=True))
-EXAMPLES: Final = [
+EXAMPLES = [
     b" ".join([it.name, *(_ARGUMENTS[kind] for kind in it.kinds), *more])
     for it in fast_path_commands()
     for more in (
@@ -22,7 +23,12 @@ EXAMPLES: Final = [
         *([option.word, *(_ARGUMENTS[kind] for kind in option.value)] for option in it.options),
     )
 ]
-"""An example of each fast-path command, and of each of its options."""
+"""An example of each fast-path command, and of each of its options; then some inspected ones."""
+EXAMPLES += (
+    b"RPOP {a}x 2;LMPOP 2 {a}x {a}y LEFT COUNT 2;SETBIT {a}x 7 1;SETRANGE {a}x 3 value;"
+    b"BITFIELD {a}x INCRBY u8 0 1;XINFO GROUPS {a}x;XGROUP CREATE {a}x g 0 MKSTREAM;"
+    b"XREADGROUP GROUP g c COUNT 1 STREAMS {a}x >;XREAD STREAMS {a}x 0;ZUNION 1 {a}x"
+).split(b";")
 
 
 def key_patterns(text: bytes) -> tuple[KeyPattern, ...]:
@@ -37,7 +43,7 @@ def command_table(
 ) -> Any:
     """Return the table of a user who may call every command on these keys."""
     wrappers = b"MULTI", b"EXEC", b"ERAFT.ONCE"
-    return resp.CommandTable(fast_path_commands(), prefixes, wrappers, patterns)
+    return resp.CommandTable(fast_path_commands(), prefixes, wrappers, patterns, inspectors())
 
 
 def canonical(text: bytes) -> bytes:

@@ -9,6 +9,7 @@ from eraft import databases
 from eraft._pure.kv.apply import read_command
 from eraft._pure.kv.row_codec import data_key
 from eraft.shardkv import batches, transactions
+from eraft.shardkv.command_table.specs import spec_of
 from tests.fuzz.client_commands import EXAMPLES, canonical, command_table
 from tests.fuzz.inputs import Target, number, steps
 from tests.fuzz.oracle import same
@@ -31,7 +32,7 @@ _FILL: Final = {
 
 
 def _scanner(replica: Replica, commands: bytes) -> Any:
-    return replica.impl.relayed.Scanner(command_table(replica.impl.resp), _TAG, commands)
+    return replica.impl.relayed.Scanner(command_table(replica.impl.resp), _TAG, commands, 64)
 
 
 def _skip_cheap(replica: Replica, commands: bytes) -> Any:
@@ -50,7 +51,7 @@ def _compare_reads(compiled: Replica, python: Replica, commands: bytes) -> None:
     expected, offset = b"", 0
     for _ in range(scanner.count):
         args, offset = read_command(commands, offset)
-        assert args[1].startswith(_TAG), args
+        assert spec_of(args).key_of(args).startswith(_TAG), args
         reply = python.machine.read(args, *times_ms, expected_counts, _TAG)
         expected += python.impl.reply_codec.encode(reply)
     assert (b"".join(parts), scanner.offset) == (expected, offset), (parts, expected)

@@ -38,7 +38,7 @@ WRITES: Final = (
     ("PERSIST", "PERSIST key"),
     ("GET", "GETEX key"),
 )
-"""DUMP and RESTORE take the slow path, the other commands the fast path."""
+"""RESTORE takes the slow path. DUMP and PEXPIRE with 0 are inspected."""
 
 UNWATCHES: Final = (
     ("UNWATCH",),

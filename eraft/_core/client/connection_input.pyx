@@ -24,6 +24,7 @@ from eraft._core.kv.key_cursor import SlowPath
 from eraft.fast_syntax import CALL_OFFSET, ReplyShape
 from eraft.types import BUCKETS
 
+cdef Py_ssize_t _inspection_bytes = limits.INSPECTION_WORK_BYTES
 cdef int64_t _call = ReplyShape.CALL
 cdef Py_ssize_t _call_offset = CALL_OFFSET
 cdef bytes _served = b"\1" * BUCKETS  # the version of the ownership tells that
@@ -122,6 +123,7 @@ cdef class ConnectionInput:
             self.parser.reserved_bytes += _max_reserved_bytes
         items = self.parser.take(data, size, self.reads > 0)
         budget.left_bytes -= size * _work_per_byte if items else size
+        budget.left_bytes -= self.parser.inspections * _inspection_bytes
         if items:
             self.admit(items)
         if self.parser is not None and self.parser.stopped and self.parser.buffered():
@@ -240,7 +242,7 @@ cdef class _Serving(RowFinder):
                 return None
             key = self.key = Key(self.rows, _served)
             key.begin(0, self.clock_ms)
-            key.answers = True
+            key.answers, key.tag = True, b""
         key.now_ms, key.reply_bytes = pending.now_ms or self.now_ms, self.large_bytes
         key.work_bytes = key.hits = key.misses = 0
         try:

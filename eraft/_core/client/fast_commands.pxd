@@ -4,6 +4,7 @@ from cpython.ref cimport PyObject
 from libc.stdint cimport int64_t, uint64_t
 
 from eraft._core.client.request_scanner cimport FAST_ARGS, Measure
+from eraft._core.client.write_batch cimport WriteBatch
 
 cdef enum:
     MAX_COMMANDS = 192
@@ -41,6 +42,9 @@ cdef struct FastCommand:
     bint copies
     bint returns
     bint open
+    # Whether one of its kinds is `v`.
+    bint has_value
+    int values
     int rights
     # The next command with the same hash, or NULL.
     const FastCommand *next
@@ -52,12 +56,18 @@ cdef struct Call:
     int64_t shape
     bint copies
     bint extended
+    bint is_inspected
     int keys
     unsigned char[FAST_ARGS] key_at
 
 
 cdef bint may_be_logged(const Call *call) noexcept
-cdef bint returns_value(const Call *call) noexcept
+cdef int values_of(const Call *call) noexcept
+cdef bint appends(const Call *call) noexcept
+cdef bint may_be_large(
+    const Call *call, WriteBatch batch, int bucket, Measure measure, const unsigned char *data
+) except -1
+cdef object inspect(inspector, list args, FastCommand *fast, Call *call)
 cdef bint is_named(Measure measure, const unsigned char *data, bytes name) noexcept
 
 
@@ -65,6 +75,7 @@ cdef class CommandTable:
     # Whether MULTI and EXEC, and ERAFT.ONCE, take the fast path around fast-path writes.
     cdef readonly bint transactions
     cdef readonly bint tokens
+    cdef readonly dict inspectors
     cdef FastCommand[MAX_COMMANDS] _fast
     cdef Option[MAX_OPTIONS] _options
     cdef const FastCommand *_heads[HEADS]

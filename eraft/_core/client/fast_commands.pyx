@@ -7,6 +7,7 @@ from libc.string cimport memcmp, memcpy
 
 from eraft._core.wire.checksum_h cimport eraft_bucket, eraft_checksum_init
 from eraft._core.client.request_scanner cimport Measure, read_number
+from eraft._core.client.write_batch cimport WriteBatch, row_key
 from eraft._core.wire.resp_h cimport eraft_range_form
 
 from eraft import limits
@@ -51,7 +52,8 @@ cdef class _Pattern:
 
 
 cdef class CommandTable:
-    def __init__(self, fast, prefixes=(), wrappers=(), patterns=()):
+    def __init__(self, fast, prefixes=(), wrappers=(), patterns=(), inspectors=None):
+        self.inspectors = dict(inspectors or {})
         self._kept = checked(fast)  # the words of the table point into these commands
         self._prefixes = tuple(prefixes)
         self._patterns = tuple([_Pattern(*it) for it in patterns])
@@ -64,15 +66,7 @@ cdef class CommandTable:
         cdef FastCommand *fast = &self._fast[self._count]
         cdef const FastCommand **head
         cdef Option *option
-        fast.name = _word(command.name)
-        fast.text = <PyObject *>command.name
-        fast.kinds = _word(command.kinds)
-        fast.repeats = command.repeats
-        fast.shape = command.form
-        fast.copies = command.copies
-        fast.returns = command.returns
-        fast.open = command.open
-        fast.rights = rights_of(command)
+        _describe(command, fast)
         fast.options = &self._options[self._option_count]
         fast.option_count = len(command.options)
         for it in command.options:
@@ -149,6 +143,7 @@ cdef class CommandTable:
         call.shape = fast.shape
         call.copies = fast.copies
         call.extended = fast.repeats != 0 and rest != 0
+        call.is_inspected = False
         call.keys = 0
         for i in range(count if fast.repeats else fast.kinds.size):
             kind = fast.kinds.data[
@@ -172,8 +167,61 @@ cdef bint may_be_logged(const Call *call) noexcept:
     return _logged_shapes >> (call.shape & 0xFF) & 1
 
 
-cdef bint returns_value(const Call *call) noexcept:
-    return call.shape == _value or call.shape == _element or (call.copies and call.command.returns)
+cdef int values_of(const Call *call) noexcept:
+    if call.shape == _value or call.shape == _element or (call.copies and call.command.returns):
+        return call.command.values
+    return 0
+
+
+cdef bint appends(const Call *call) noexcept:
+    return call.copies and not call.command.returns and call.command.has_value
+
+
+cdef bint may_be_large(
+    const Call *call, WriteBatch batch, int bucket, Measure measure, const unsigned char *data
+) except -1:
+    """Return whether the value of one of a command's keys may be large."""
+    cdef int at
+    if not batch.large_rows:
+        return batch.large_rows is None
+    for at in call.key_at[:call.keys]:
+        key = row_key(batch, bucket, data + measure.offsets[at], measure.sizes[at])
+        if key in batch.large_rows:
+            return True
+    return False
+
+
+cdef object inspect(inspector, list args, FastCommand *fast, Call *call):
+    """Return the inspector's answer. Unless that is None, `fast` and `call` point into it."""
+    cdef Py_ssize_t i
+    command = inspector(args)
+    if command is None:
+        return None
+    _describe(command, fast)
+    if not fast.kinds.size + 1 == len(args) <= FAST_ARGS:
+        raise ValueError(f"{command} is not the syntax of {len(args)} arguments")
+    call.command, call.shape, call.copies = fast, fast.shape, fast.copies
+    call.extended, call.is_inspected, call.keys = True, True, 0
+    for i in range(fast.kinds.size):
+        if fast.kinds.data[i] == b"k":
+            call.key_at[call.keys] = <unsigned char>(i + 1)
+            call.keys += 1
+    return command
+
+
+cdef int _describe(command, FastCommand *fast) except -1:
+    """Copy a `FastSyntax`, but for its options."""
+    cdef bytes name = command.name, kinds = command.kinds
+    fast.name, fast.text, fast.kinds = _word(name), <PyObject *>name, _word(kinds)
+    fast.repeats = command.repeats
+    fast.shape = command.form
+    fast.copies = command.copies
+    fast.returns = command.returns
+    fast.open = command.open
+    fast.has_value = b"v" in kinds
+    fast.values = command.values
+    fast.rights = rights_of(command)
+    return 0
 
 
 cdef bint is_named(Measure measure, const unsigned char *data, bytes name) noexcept:

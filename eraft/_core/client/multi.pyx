@@ -14,7 +14,7 @@ from eraft._core.wire.checksum_h cimport (
     eraft_bucket, eraft_checksum_init, eraft_crc32,
 )
 from eraft._core.client.fast_commands cimport (
-    READ, WRITE, Call, CommandTable, is_named, may_be_logged, returns_value,
+    READ, WRITE, Call, CommandTable, appends, is_named, may_be_logged, values_of,
 )
 from eraft._core.client.write_batch cimport WriteBatch, row_key
 from eraft._core.client.request_scanner cimport ARRAY, FAST_ARGS, Measure
@@ -156,8 +156,7 @@ cdef class Multi:
         """Add the next command; return whether it may be logged, and has the same bucket."""
         cdef Measure measure = self._measure
         cdef Call call
-        cdef int bucket, at
-        cdef bint returns
+        cdef int bucket, at, values
         measure.clear()
         if size == 0 or measure.measure(data, size) != ARRAY:
             measure.clear()
@@ -175,11 +174,11 @@ cdef class Multi:
         if bucket < 0 or self.bucket not in (-1, bucket):
             return False
         self.bucket = bucket
-        returns = returns_value(&call)
-        self.values += returns
-        self.appends |= call.copies and not returns
+        values = values_of(&call)
+        self.values += values
+        self.appends |= appends(&call)
         self._writes |= call.shape == 0
-        if call.copies or returns:
+        if call.copies or values:
             for at in call.key_at[:call.keys]:
                 self._copied.append((data + measure.offsets[at])[:measure.sizes[at]])
         if self._inner.count == 0:

@@ -3,14 +3,16 @@
 cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING
 from libc.stdint cimport int64_t, uint64_t
-from libc.string cimport memchr, memcmp
+from libc.string cimport memcmp
 
-from eraft._core.client.fast_commands cimport Call, CommandTable, may_be_logged, returns_value
+from eraft._core.client.fast_commands cimport (
+    Call, CommandTable, FastCommand, appends, inspect, may_be_large, may_be_logged, values_of,
+)
 from eraft._core.client.fast_reads cimport count_replies, encode as encode_rows
 from eraft._core.client.pending_replies cimport Counts
 from eraft._core.client.request_scanner cimport FAST_ARGS, Measure
 from eraft._core.client.row_finder cimport RowFinder
-from eraft._core.client.write_batch cimport WriteBatch, row_key
+from eraft._core.client.write_batch cimport WriteBatch
 from eraft._core.kv.handler_table cimport MAX_ARGS, Command, find_command, read_args
 from eraft._core.kv.key_cursor cimport Key
 from eraft._core.kv.row_codec cimport Bulk, new_key
@@ -32,6 +34,7 @@ eraft_checksum_init()
 cdef Py_ssize_t _max_bytes = limits.CACHED_ROW_BYTES
 cdef Py_ssize_t _reply_bytes = limits.LARGE_READ_BYTES
 cdef Py_ssize_t _command_bytes = limits.COMMAND_WORK_BYTES
+cdef Py_ssize_t _inspection_bytes = limits.INSPECTION_WORK_BYTES
 cdef int64_t _call_shape = ReplyShape.CALL
 cdef bytes _served = b"\1" * BUCKETS  # the caller looks at the bucket
 
@@ -39,28 +42,42 @@ cdef bytes _served = b"\1" * BUCKETS  # the caller looks at the bucket
 cdef Measure _measure = Measure(_max_bytes, _max_bytes, FAST_ARGS, _max_bytes)
 cdef Bulk[MAX_ARGS] _args
 cdef Call _call
+cdef const unsigned char *_start
+# If it is inspected: its syntax, and the object that this points into.
+cdef FastCommand _inspected
+cdef object _syntax
 
 
 @cython.final
 cdef class Scanner:
     cdef public Py_ssize_t offset, count
+    cdef readonly Py_ssize_t growth_bytes
+    cdef Py_ssize_t _inspections
     cdef CommandTable _table
     cdef bytes _tag, _commands
 
-    def __cinit__(self, CommandTable table not None, bytes tag not None, bytes commands not None):
+    def __cinit__(
+        self, CommandTable table not None, bytes tag not None, bytes commands not None,
+        Py_ssize_t inspections=0,
+    ):
+        self._inspections = inspections
         self._table = table
         self._tag = tag
         self._commands = commands
 
     def skip_cheap(self, WriteBatch batch not None, Py_ssize_t max_values):
-        cdef Py_ssize_t values = 0
+        cdef Py_ssize_t values = 0, own, growth_bytes
+        cdef int bucket = eraft_bucket(self._tag, <size_t>len(self._tag))
+        self.growth_bytes = 0
         while self._read() and may_be_logged(&_call):
-            if returns_value(&_call):
-                if values >= max_values or _may_be_large(batch):
-                    break
-                values += 1
-            elif _call.copies and (_has_value(&_call) or _may_be_large(batch)):
+            own = values_of(&_call)
+            growth_bytes = self.growth_bytes + _measure.size * appends(&_call)
+            if growth_bytes > _max_bytes or values + own > max(max_values, 0):
                 break
+            if (_call.copies or own) and may_be_large(&_call, batch, bucket, _measure, _start):
+                break
+            values += own
+            self.growth_bytes = growth_bytes
             self.offset += _measure.size
             self.count += 1
         return values
@@ -85,9 +102,10 @@ cdef class Scanner:
                 if key is None:
                     key = Key(rows, _served)
                     key.begin(0, clock_ms)
-                    key.answers, key.now_ms = True, now_ms
+                    key.answers, key.now_ms, key.tag = True, now_ms, self._tag
                 data = self._handle(key, counts)
                 work_bytes += _command_bytes + key.work_bytes + len(data)
+                work_bytes += _inspection_bytes * _call.is_inspected
             if not data:
                 break
             parts.append(data)
@@ -138,6 +156,7 @@ cdef class Scanner:
 
     cdef bint _read(self) except -1:
         """Read the command at `offset`; return whether it is a small fast-path one."""
+        global _start
         cdef const unsigned char *start = <const unsigned char *>PyBytes_AS_STRING(self._commands)
         cdef const unsigned char *end = start + len(self._commands)
         cdef Py_ssize_t tag_size = len(self._tag)
@@ -145,7 +164,7 @@ cdef class Scanner:
         cdef int count = 0, i
         if not 0 <= self.offset < end - start:
             return False
-        start += self.offset
+        _start = start = start + self.offset
         end = read_args(start, end, _args, &count)
         if end == NULL or end - start > _max_bytes or count > FAST_ARGS:
             return False
@@ -153,26 +172,23 @@ cdef class Scanner:
         for i in range(count):
             _measure.offsets[i] = <int>(_args[i].data - start)
             _measure.sizes[i] = <int>_args[i].size
-        if not self._table.find(_measure, start, &_call):
+        if not (self._table.find(_measure, start, &_call) or self._inspect()):
             return False
         for i in range(_call.keys):
             key = &_args[_call.key_at[i]]
             if key.size < tag_size or memcmp(key.data, <char *>self._tag, <size_t>tag_size) != 0:
                 return False
-        return memcmp(_args[0].data, _call.command.name.data, <size_t>_args[0].size) == 0
+        return _args[0].size == _call.command.name.size and not memcmp(
+            _args[0].data, _call.command.name.data, <size_t>_args[0].size
+        )
 
-
-cdef bint _has_value(const Call *call) noexcept:
-    return memchr(call.command.kinds.data, ord("v"), <size_t>call.command.kinds.size) != NULL
-
-
-cdef bint _may_be_large(WriteBatch batch) except -1:
-    """Return whether the value of one of the present command's keys may be large."""
-    cdef int bucket, at
-    if not batch.large_rows:
-        return batch.large_rows is None
-    bucket = eraft_bucket(_args[1].data, <size_t>_args[1].size)
-    for at in _call.key_at[:_call.keys]:
-        if row_key(batch, bucket, _args[at].data, _args[at].size) in batch.large_rows:
-            return True
-    return False
+    cdef bint _inspect(self) except -1:
+        global _syntax
+        cdef bytes name = (<const char *>_args[0].data)[:_args[0].size]
+        inspector = self._table.inspectors.get(name.partition(b"|")[0])
+        if inspector is None or self._inspections <= 0:
+            return False
+        self._inspections -= 1
+        args = [(<const char *>it.data)[:it.size] for it in _args[:_measure.args]]
+        _syntax = inspect(inspector, args, &_inspected, &_call)
+        return _syntax is not None

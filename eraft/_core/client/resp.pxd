@@ -39,6 +39,7 @@ cdef class Parser:
     cdef public tuple relayed
     cdef public Queue replies
     cdef public int64_t reserved_bytes
+    cdef readonly Py_ssize_t inspections
     cdef list _batches
     cdef Py_buffer _admit_view
     cdef const unsigned char *_admit
@@ -86,6 +87,10 @@ cdef class Parser:
     ) except -1
     cdef int _emit(self, list args) except -1
     cdef int _fast(self, Measure measure, const unsigned char *data, Py_ssize_t size) except -1
+    cdef int _inspect(self, Measure measure, const unsigned char *data) except -1
+    cdef int _admit_call(
+        self, const Call *call, Measure measure, const unsigned char *data, Py_ssize_t size
+    ) except -1
     cdef int _relay(
         self, const Call *call, Measure measure, const unsigned char *data, Py_ssize_t size
     ) except -1

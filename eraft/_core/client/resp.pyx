@@ -17,7 +17,8 @@ from eraft import limits
 from eraft._core.client import inline_commands
 from eraft._core.wire.checksum_h cimport eraft_checksum_init
 from eraft._core.client.fast_commands cimport (
-    Call, CommandTable as CTable, FastCommand, may_be_logged, returns_value,
+    Call, CommandTable as CTable, FastCommand, appends, inspect, may_be_large, may_be_logged,
+    values_of,
 )
 from eraft._core.client.multi cimport Multi, append_tagged
 from eraft._core.kv.row_codec cimport write_big_endian
@@ -82,6 +83,8 @@ cdef Py_ssize_t _buckets = BUCKETS
 cdef Py_ssize_t _cheap_bytes = limits.CHEAP_WRITE_BYTES
 cdef Py_ssize_t _key_bytes = limits.KEY_SIZE_BYTES
 cdef Py_ssize_t _relayed_bytes = limits.RELAY_COMMAND_BYTES
+cdef Py_ssize_t _inspected_bytes = limits.RELAY_BATCH_BYTES // limits.RELAY_INSPECTIONS
+cdef Py_ssize_t _max_inspections = limits.PARSED_INSPECTIONS
 cdef Py_ssize_t _large_bytes = limits.CACHED_ROW_BYTES
 cdef int64_t _max_reserved_bytes = limits.RESERVED_REPLY_BYTES
 cdef int64_t _reserved_replies = limits.RESERVED_REPLY_BYTES // limits.CACHED_ROW_BYTES
@@ -89,6 +92,7 @@ cdef Py_ssize_t _reply_charge_bytes = limits.CACHED_ROW_BYTES // limits.COPIES_P
 cdef Py_ssize_t _max_queued = limits.TRANSACTION_COMMANDS
 cdef Multi _command = Multi()  # of any parser: it keeps nothing of it
 cdef Measure _following = Measure(0, 0, 0, LINE_LIMIT_MIN_BYTES)  # shared by all parsers
+cdef Measure _logged = Measure(0, 0, 0, LINE_LIMIT_MIN_BYTES)  # of an inspected command
 cdef CBatch _tagged = CBatch(b"", 0)  # shared too
 cdef Py_ssize_t _reads_before_write = limits.READS_BEFORE_WRITE
 cdef dict _missing_key_replies = {int(shape): it for shape, it in MISSING_KEY_REPLIES.items()}
@@ -96,20 +100,6 @@ cdef int64_t _values = ReplyShape.VALUES
 cdef int64_t _count = ReplyShape.COUNT
 cdef int64_t _call = ReplyShape.CALL
 cdef Py_ssize_t _call_offset = CALL_OFFSET
-
-
-cdef inline bint _may_be_large(
-    const Call *call, CBatch batch, int bucket, Measure measure, const unsigned char *data
-) except -1:
-    """Return whether the value of one of a command's keys may be large."""
-    cdef int at
-    if not batch.large_rows:
-        return batch.large_rows is None
-    for at in call.key_at[:call.keys]:
-        key = row_key(batch, bucket, data + measure.offsets[at], measure.sizes[at])
-        if key in batch.large_rows:
-            return True
-    return False
 
 
 cdef bytes _as_call(
@@ -202,6 +192,7 @@ cdef class Parser:
 
     cpdef list parse(self, bint reads_pending):
         cdef list items = []
+        self.inspections = 0
         if self.stopped == _BROKEN or self._end - self._start < self._measure.needed:
             return items
         self._start += self._parse(
@@ -262,7 +253,7 @@ cdef class Parser:
         cdef Py_ssize_t pos = 0
         cdef int measured, outcome
         self._items = items
-        self._reads_first = reads_pending
+        self._reads_first, self.inspections = reads_pending, 0
         if self.replies is not None:
             self._writing, self._riding = self.replies.writing, self.replies.riding
         self._called = NULL
@@ -334,21 +325,57 @@ cdef class Parser:
     cdef int _fast(self, Measure measure, const unsigned char *data, Py_ssize_t size) except -1:
         """Admit the command if it takes the fast path; the input has `size` bytes from it on."""
         cdef Call call
+        if not self.fast or measure.args > FAST_ARGS:
+            return GENERAL
+        if self.table.find(measure, data, &call):
+            return self._admit_call(&call, measure, data, size)
+        return self._inspect(measure, data)
+
+    cdef int _inspect(self, Measure measure, const unsigned char *data) except -1:
+        cdef FastCommand fast
+        cdef Call call
+        cdef bytes encoded
+        cdef list args
+        if (
+            self.queue is not None or self.inspections >= _max_inspections
+            or measure.size > _large_bytes
+        ):
+            return GENERAL
+        name = (<const char *>data + measure.offsets[0])[:measure.sizes[0]]
+        inspector = self.table.inspectors.get(name.upper())
+        if inspector is None:
+            return GENERAL
+        self.inspections += 1
+        args = measure.arguments(data)
+        command = inspect(inspector, args, &fast, &call)
+        if command is None:
+            return GENERAL
+        args[0] = command.name
+        encoded = encode([args], 0, 1, 2)
+        _logged.clear()
+        _logged.limit(len(encoded), len(encoded), FAST_ARGS)
+        _logged.measure(encoded, len(encoded))
+        try:
+            return self._admit_call(&call, _logged, encoded, len(encoded))
+        finally:
+            self._count_calls()  # `_called` must not outlive `fast`
+
+    cdef int _admit_call(
+        self, const Call *call, Measure measure, const unsigned char *data, Py_ssize_t size
+    ) except -1:
         cdef int bucket, outcome
         cdef Py_ssize_t k
         cdef CBatch batch
-        if not self.fast or measure.args > FAST_ARGS or not self.table.find(measure, data, &call):
-            return GENERAL
         if self.tag:
-            return self._relay(&call, measure, data, size)
-        bucket = self.table.bucket_of(&call, measure, data)
+            return self._relay(call, measure, data, size)
+        bucket = self.table.bucket_of(call, measure, data)
         if bucket < 0:
             return GENERAL
         k = self._admit[bucket]
         if self.queue is not None:
             if k == 0 or call.copies or not self._queues(bucket):
                 return GENERAL
-            outcome = self._write(&call, QUEUE, self.queue, bucket, measure, data)
+            outcome = self._write(call, QUEUE, self.queue, bucket, measure, data)
             if outcome == ADMITTED:
                 self.queue_bucket = bucket
             return outcome
@@ -358,15 +385,15 @@ cdef class Parser:
         if batch is None:
             return GENERAL
         if not call.shape:
-            outcome = self._write(&call, k, batch, bucket, measure, data)
-        elif self._may_ride(&call, k, batch, bucket, measure, data) and self._joins_write(
+            outcome = self._write(call, k, batch, bucket, measure, data)
+        elif self._may_ride(call, k, batch, bucket, measure, data) and self._joins_write(
             k, data + measure.size, size - measure.size
         ):
-            outcome = self._ride(&call, k, batch, measure, data)
+            outcome = self._ride(call, k, batch, measure, data)
         else:
-            outcome = self._read(&call, k, batch, bucket, measure, data)
+            outcome = self._read(call, k, batch, bucket, measure, data)
         if outcome == ADMITTED:
-            Parser._count(self, &call)
+            Parser._count(self, call)
         return outcome
 
     cdef int _count(self, const Call *call) except -1:
@@ -403,7 +430,9 @@ cdef class Parser:
             self._reads_first = self._writing != 0 and self._writing != k
             if self._waits(k, batch):
                 return HELD
-            batch._charged_bytes += _relayed_bytes
+            batch._charged_bytes += (
+                _inspected_bytes * max(values_of(call), 1) if call.is_inspected else _relayed_bytes
+            )
             self._writing = k
             self._count(call)
         elif batch.is_full() or batch.count >= _max_queued:
@@ -515,19 +544,19 @@ cdef class Parser:
         const unsigned char *data,
     ) except -1:
         """Append a fast-path write to its write batch, unless it is much work or has to wait."""
-        cdef Py_ssize_t i
+        cdef Py_ssize_t i, values = values_of(call)
         if measure.size > _cheap_bytes:
             return GENERAL
-        if call.copies and _may_be_large(call, batch, bucket, measure, data):
+        if call.copies and may_be_large(call, batch, bucket, measure, data):
             return GENERAL
-        if call.copies and call.command.returns and self.reserved_bytes >= _max_reserved_bytes:
+        if call.copies and values and self.reserved_bytes >= _max_reserved_bytes:
             return GENERAL
         if self._waits(k, batch):
             return HELD
         measure.copy(data, call.command.name.data, batch.room(measure.size))
-        if call.copies and call.command.returns:
-            self._reserve(batch, 1)
-        elif call.copies:
+        if call.copies and values:
+            self._reserve(batch, values)
+        elif appends(call):
             self._may_append(batch, measure.size)
         if measure.size > _large_bytes and batch.large_rows is not None:
             for i in range(call.keys):
@@ -568,9 +597,9 @@ cdef class Parser:
             and self.reserved_bytes < _max_reserved_bytes
             and batch.bucket_states is not None and bucket < len(batch.bucket_states)
             and batch.bucket_states[bucket] == OWNED
-            and not (returns_value(call) and (
+            and not (values_of(call) and (
                 batch.growth_bytes - batch.applied_growth_bytes > _large_bytes
-                or _may_be_large(call, batch, bucket, measure, data)
+                or may_be_large(call, batch, bucket, measure, data)
             ))
         )
 
@@ -621,7 +650,7 @@ cdef class Parser:
         if self._waits(k, batch):
             return HELD
         measure.copy(data, call.command.name.data, batch.room(measure.size))
-        self._reserve(batch, returns_value(call))
+        self._reserve(batch, values_of(call))
         self._written(k, <object>call.command.text)
         if self._rides is None:
             self._rides = {}

@@ -205,6 +205,7 @@ class ConnectionInput:
             self.parser.reserved_bytes += limits.RESERVED_REPLY_BYTES
         items = self.parser.feed_and_parse(data, self.reads > 0)
         budget.left_bytes -= len(data) * (limits.REQUEST_WORK_PER_BYTE if items else 1)
+        budget.left_bytes -= self.parser.inspections * limits.INSPECTION_WORK_BYTES
         self.admit(items)
         if self.parser.stopped and self.parser.buffered_bytes:
             self._callbacks.parse_input(self)

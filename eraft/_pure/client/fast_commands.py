@@ -1,7 +1,7 @@
 """The table of fast-path commands, which the parser admits without further checks."""
 
 import re
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from eraft import limits
@@ -12,12 +12,13 @@ from eraft.fast_syntax import (
     WRITE,
     FastOption,
     FastSyntax,
+    Inspector,
     KeyPattern,
     ReplyShape,
     range_shape,
 )
 
-__all__ = ["MISSING_KEY_REPLIES", "Call", "CommandTable", "checked", "rights_of"]
+__all__ = ["MISSING_KEY_REPLIES", "Call", "CommandTable", "checked", "inspect", "rights_of"]
 
 
 _COMMANDS = 192
@@ -58,13 +59,18 @@ class Call(NamedTuple):
     """Whether it copies the old value of its key."""
     extended: bool
     """Whether it has more than its usual arguments: further keys, or an option without a value."""
+    is_inspected: bool = False
 
     @property
-    def returns_value(self) -> bool:
-        """Whether its reply may be the whole value of its one key, or an element of its keys."""
-        return self.shape in (ReplyShape.VALUE, ReplyShape.ELEMENT) or (
-            self.copies and self.command.returns
-        )
+    def values(self) -> int:
+        """How many values its reply may have: the whole one of its key, or elements of its keys."""
+        is_value = self.shape in (ReplyShape.VALUE, ReplyShape.ELEMENT)
+        return self.command.values if is_value or (self.copies and self.command.returns) else 0
+
+    @property
+    def appends(self) -> bool:
+        """Whether it may make a value larger, by as much as its own size."""
+        return self.copies and not self.command.returns and b"v" in self.command.kinds
 
     def tagged(self, tag: bytes, args: Sequence[bytes]) -> list[bytes]:
         """Return the command with its canonical name, and with a tag before each of its keys."""
@@ -76,7 +82,8 @@ class Call(NamedTuple):
 class CommandTable:
     """The fast-path commands, on the keys that a prefix or a pattern allows; without any, on all.
 
-    `wrappers` are the names of commands around others that the user may call.
+    `wrappers` are the names of commands around others that the user may call. `inspectors` are by
+    the first word of a command, in upper case.
 
     Raises:
         ValueError: a command that the parser could not tell apart or read, or too many of them.
@@ -88,7 +95,9 @@ class CommandTable:
         prefixes: Iterable[bytes] = (),
         wrappers: Collection[bytes] = (),
         patterns: Iterable[KeyPattern] = (),
+        inspectors: Mapping[bytes, Inspector] | None = None,
     ) -> None:
+        self.inspectors = dict(inspectors or {})
         self._prefixes = tuple(prefixes)
         self._patterns = tuple(patterns)
         self.transactions = b"MULTI" in wrappers and b"EXEC" in wrappers
@@ -149,6 +158,15 @@ class CommandTable:
                 return None
             shape = range_shape(start, end)
         return Call(command, keys, shape, copies, extended)
+
+
+def inspect(inspector: Inspector, args: list[bytes]) -> Call | None:
+    """Return the fast-path command that an inspector makes of these arguments, if any."""
+    command = inspector(args)
+    if command is None:
+        return None
+    keys = [arg for kind, arg in zip(command.kinds, args[1:], strict=True) if kind == _KEY]
+    return Call(command, keys, command.form, command.copies, extended=True, is_inspected=True)
 
 
 def rights_of(command: FastSyntax) -> int:

@@ -103,7 +103,7 @@ def _transaction(
     shapes = {call.shape for call in calls}
     if shapes - MISSING_KEY_REPLIES.keys() != {0}:  # without a write it is not logged
         return None
-    if sum(call.returns_value for call in calls) > limits.TRANSACTION_VALUES:
+    if sum(call.values for call in calls) > limits.TRANSACTION_VALUES:
         return None
     return Multi(
         [b"MULTI", *(call.command.name for call in calls), b"EXEC"],
@@ -118,7 +118,7 @@ def _transaction(
 def _once(table: CommandTable, args: Sequence[bytes], end: int) -> Multi | None:
     _, key, token, *command = args
     call = table.find(command)
-    if call is None or call.shape or call.returns_value or not 0 < len(token) <= limits.TOKEN_BYTES:
+    if call is None or call.shape or call.values or not 0 < len(token) <= limits.TOKEN_BYTES:
         return None
     if len(encode([[*args]], 0, 1, 2)) > limits.CACHED_ROW_BYTES:
         return None

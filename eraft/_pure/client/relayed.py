@@ -7,24 +7,33 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from eraft import limits
-from eraft._pure.client.fast_commands import MISSING_KEY_REPLIES, Call, CommandTable
+from eraft._pure.client.fast_commands import MISSING_KEY_REPLIES, Call, CommandTable, inspect
 from eraft._pure.client.pending_replies import Counts
 from eraft._pure.client.write_batch import WriteBatch
 from eraft._pure.kv.apply import Rows, read_command
 from eraft._pure.kv.row_codec import data_key
 from eraft.errors import InvariantViolation
+from eraft.fast_syntax import FAST_ARGS
 
 __all__ = ["Scanner"]
 
 
 class Scanner:
-    """A position in the commands of one database; `table` has all fast-path commands."""
+    """A position in the commands of one database; `table` has all fast-path commands.
 
-    def __init__(self, table: CommandTable, tag: bytes, commands: bytes) -> None:
+    It gives at most `inspections` commands to the table's inspectors.
+    """
+
+    def __init__(
+        self, table: CommandTable, tag: bytes, commands: bytes, inspections: int = 0
+    ) -> None:
         self.offset = 0
         """Where the next command begins."""
         self.count = 0
         """How many commands it has passed over."""
+        self.growth_bytes = 0
+        """The size of the appends that the last call of `skip_cheap` has passed over."""
+        self._inspections = inspections
         self._table = table
         self._tag = tag
         self._commands = commands
@@ -32,20 +41,20 @@ class Scanner:
     def skip_cheap(self, batch: WriteBatch, max_values: int) -> int:
         """Pass over the commands that may be logged without an estimate of their cost.
 
-        They are small, append nothing, and neither copy nor return a value that may be large, as
-        far as the group's write batch knows. Return how many return a value: at most `max_values`.
+        They are small, append little, and neither copy nor return a value that may be large, as far
+        as the group's write batch knows. Return how many values they return: at most `max_values`.
         """
-        values = 0
+        values = self.growth_bytes = 0
         for call, end in self._calls():
             if call.shape and call.shape not in MISSING_KEY_REPLIES:
                 break
-            if call.returns_value:
-                if values >= max_values or _may_be_large(batch, call):
-                    break
-                values += 1
-            elif call.copies and (b"v" in call.command.kinds or _may_be_large(batch, call)):
+            growth_bytes = self.growth_bytes + (end - self.offset) * call.appends
+            if growth_bytes > limits.CACHED_ROW_BYTES or values + call.values > max(max_values, 0):
                 break
-            self.offset = end
+            if (call.copies or call.values) and _may_be_large(batch, call):
+                break
+            values += call.values
+            self.offset, self.growth_bytes = end, growth_bytes
             self.count += 1
         return values
 
@@ -70,15 +79,23 @@ class Scanner:
         with suppress(InvariantViolation):
             while self.offset < len(self._commands):
                 args, end = read_command(self._commands, self.offset)
-                call = self._table.find(args)
+                if end - self.offset > limits.CACHED_ROW_BYTES or not 1 < len(args) <= FAST_ARGS:
+                    return
+                call = self._table.find(args) or self._inspect(args)
                 if (
                     call is None
                     or args[0] != call.command.name
-                    or end - self.offset > limits.CACHED_ROW_BYTES
                     or not all(key.startswith(self._tag) for key in call.keys)
                 ):
                     return
                 yield call, end
+
+    def _inspect(self, args: list[bytes]) -> Call | None:
+        inspector = self._table.inspectors.get(args[0].partition(b"|")[0])
+        if inspector is None or self._inspections <= 0:
+            return None
+        self._inspections -= 1
+        return inspect(inspector, args)
 
 
 def _may_be_large(batch: WriteBatch, call: Call) -> bool:

@@ -33,7 +33,7 @@ from zlib import crc32
 
 from eraft import limits
 from eraft._pure.client import inline_commands, multi
-from eraft._pure.client.fast_commands import MISSING_KEY_REPLIES, Call, CommandTable
+from eraft._pure.client.fast_commands import MISSING_KEY_REPLIES, Call, CommandTable, inspect
 from eraft._pure.client.oversized import Limit, Oversized
 from eraft._pure.client.pending_replies import Calls, Queue
 from eraft._pure.client.write_batch import WriteBatch
@@ -51,7 +51,7 @@ from eraft._pure.wire.reply import (
     Verbatim,
     encode,
 )
-from eraft.fast_syntax import CALL_OFFSET, CALLS, ReplyShape
+from eraft.fast_syntax import CALL_OFFSET, CALLS, FAST_ARGS, ReplyShape
 from eraft.types import BUCKETS
 
 __all__ = [
@@ -117,6 +117,8 @@ _Following: TypeAlias = Iterable[tuple[list[bytes], int]]
 
 _ROW_KEY = struct.Struct(">HI")
 _LINE_LIMIT_MIN_BYTES = 64
+_INSPECTED = limits.RELAY_BATCH_BYTES // limits.RELAY_INSPECTIONS // limits.RELAY_COMMAND_BYTES
+"""An inspected command counts as so many for each value: then the leader takes the whole batch."""
 _OWNED = 1
 """The state of a bucket that is served, and does not move."""
 
@@ -195,6 +197,8 @@ class Parser:
         rides. The caller resets it when all are answered."""
         self.last_fast_command = b""
         """The name of the last command if it took the fast path, otherwise empty."""
+        self.inspections = 0
+        """How many commands the last call has given to an inspector."""
         self._admit = admit
         self._batches = batches
         self.limit(value_limit_bytes, command_limit_bytes, args_limit)
@@ -266,6 +270,7 @@ class Parser:
             reads_pending: whether reads of this connection wait for a read index, so that
                 fast-path writes have to wait (READS_FIRST).
         """
+        self.inspections = 0
         if self.stopped == BROKEN:
             return []
         pos = self._parse(self._pending, reads_pending)
@@ -281,7 +286,7 @@ class Parser:
 
     def _parse(self, data: bytes | bytearray, reads_pending: bool) -> int:
         """Fill `_items`; return how many bytes of `data` are consumed."""
-        self._reads_first = reads_pending
+        self._reads_first, self.inspections = reads_pending, 0
         if self.replies is not None:
             self._writing, self._riding = self.replies.writing, self.replies.riding
         self.stopped = NEED_DATA
@@ -405,7 +410,9 @@ class Parser:
                 return True
             k = RELAYED_WRITES if is_logged else RELAYED_READS
             batch = self.relayed[k - RELAYED_WRITES]
-            if not self._enter_relay(k, 1):
+            if not self._enter_relay(
+                k, _INSPECTED * max(call.values, 1) if call.is_inspected else 1
+            ):
                 return False
             self._count(call)
         batch.add(call.tagged(self.tag, read_command(encoded, 0)[0]))
@@ -512,7 +519,7 @@ class Parser:
         if k != QUEUE:  # EXEC admits the transaction as a whole
             if any(self._copies_much(batch, bucket, call) for call in calls):
                 return False
-            values = sum(call.returns_value for call in calls)
+            values = sum(call.values for call in calls)
         if values and self.reserved_bytes >= limits.RESERVED_REPLY_BYTES:
             return False
         if self._reads_first or self._riding not in (0, k):
@@ -523,7 +530,7 @@ class Parser:
             return False
         batch.append(encoded)
         self._reserve(batch, values)
-        if any(call.copies and not call.returns_value for call in calls):
+        if any(call.appends for call in calls):
             # It may append to a value, which each of the later replies may have.
             replies = limits.RESERVED_REPLY_BYTES // limits.CACHED_ROW_BYTES
             self.reserved_bytes += len(encoded) * replies
@@ -534,7 +541,7 @@ class Parser:
 
     def _copies_much(self, batch: WriteBatch, bucket: int, call: Call) -> bool:
         """Return whether a command copies or returns a value that may be large."""
-        if not (call.copies or call.returns_value):
+        if not (call.copies or call.values):
             return False
         large_rows = batch.large_rows
         return large_rows is None or not large_rows.isdisjoint(self._row_keys(batch, bucket, call))
@@ -565,7 +572,7 @@ class Parser:
             and batch.bucket_states is not None
             and batch.bucket_states[bucket] == _OWNED
             and not self._copies_much(batch, bucket, call)
-            and not (call.returns_value and may_grow)
+            and not (call.values and may_grow)
         )
 
     def _joins_write(self, k: int, following: _Following) -> bool:
@@ -589,7 +596,7 @@ class Parser:
             self.stopped = BATCH_FULL
             return False
         batch.append(encoded)
-        self._reserve(batch, call.returns_value)
+        self._reserve(batch, call.values)
         names = self._names(k)
         if self._items[-1][0] == WRITES:
             self._items[-1] = (MIXED, k, (names, {}))
@@ -627,7 +634,7 @@ class Parser:
     def _emit(self, following: _Following) -> bool:
         """Admit the command in `_args` or make it an item; return whether to continue."""
         args = self._args
-        call = self.table.find(args) if self.fast else None
+        call = (self.table.find(args) or self._inspect(args)) if self.fast else None
         admitted = False
         if call is not None:
             bulks = [b"$%d\r\n%b\r\n" % (len(arg), arg) for arg in (call.command.name, *args[1:])]
@@ -643,6 +650,20 @@ class Parser:
             self.stopped = COMMAND
         self._reset()
         return admitted
+
+    def _inspect(self, args: list[bytes]) -> Call | None:
+        """Return what an inspector makes of a small command that is in no transaction."""
+        if self.queue is not None or self.inspections >= limits.PARSED_INSPECTIONS:
+            return None
+        if (
+            len(args) > FAST_ARGS
+            or (inspector := self.table.inspectors.get(args[0].upper())) is None
+        ):
+            return None
+        if len(encode([args], 0, 1, 2)) > limits.CACHED_ROW_BYTES:
+            return None
+        self.inspections += 1
+        return inspect(inspector, args)
 
     def _begin(self, data: bytes | bytearray, pos: int) -> int:
         """Read the first line of a command; return its end, -1 if incomplete or malformed."""

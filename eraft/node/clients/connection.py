@@ -322,6 +322,7 @@ class Connection(connection_input.ConnectionInput):
             items = parser.parse(self.reads > 0)
             parsed_bytes = before_bytes - parser.buffered_bytes
             budget.left_bytes -= parsed_bytes * limits.REQUEST_WORK_PER_BYTE
+            budget.left_bytes -= parser.inspections * limits.INSPECTION_WORK_BYTES
             if not items and parser.stopped in (resp.NEED_DATA, resp.BROKEN):
                 if self.backlog is None:
                     return

@@ -22,7 +22,6 @@ from typing import Any, Final, Protocol, cast
 from eraft import limits
 from eraft._impl import apply, frames, pending_replies, reply_codec, resp
 from eraft.errors import ProtocolError
-from eraft.node.auth.authenticator import Authenticator
 from eraft.node.peers.channel import Channel
 from eraft.node.relay import backlog, relay_frames
 from eraft.node.relay.backlog import Run, Sender
@@ -47,10 +46,12 @@ class Front(Protocol):
 
     turn: Turn
     channel: Channel
-    authenticator: Authenticator
     is_stalled: Callable[[Any], bool]
     on_batch_drained: Callable[[], None]
 
+    def send(
+        self, leader: int, attempt: AttemptId, commands: bytes, scripts: list[bytes]
+    ) -> None: ...
     def start_of(self, kind: int) -> int: ...
     def gets_pieces(self) -> bool: ...
     def for_long_reads(self, database: int) -> RelayQueue: ...
@@ -264,11 +265,10 @@ class RelayQueue:
             flight.drop_pieces()
             if commands and type(first) is PendingReply and front.gets_pieces():
                 commands = relay_frames.PIECES[first.protocol] + commands
-        users = front.authenticator.revision
-        body = relay_frames.encode_request(attempt, users, commands, scripts)
-        silent_s = limits.RELAY_SILENT_S + len(body) / RELAY_BYTES_PER_S
+        size_bytes = len(commands) + (sum(map(len, scripts)) if scripts else 0)
+        silent_s = limits.RELAY_SILENT_S + size_bytes / RELAY_BYTES_PER_S
         flight.leader, flight.resend_s = leader, self._turn.now_s + silent_s
-        front.channel.send(leader, frames.RELAY, body)
+        front.send(leader, attempt, commands, scripts)
 
     def _ask_for_piece(self, flight: _Flight) -> None:
         assert flight.pieces is not None, "the first one comes unasked"

@@ -15,7 +15,7 @@ from eraft.node.peers.channel import Channel
 from eraft.node.relay import relay_frames
 from eraft.node.relay.backlog import Sender
 from eraft.node.relay.leader_route import DatabaseRoute
-from eraft.node.relay.relay_frames import KINDS, LONG_READS, WRITES
+from eraft.node.relay.relay_frames import KINDS, LONG_READS, WRITES, Answer, AttemptId
 from eraft.node.relay.relay_queue import RelayQueue
 from eraft.node.relay.starts import Start
 from eraft.node.routing.router import Router
@@ -30,6 +30,8 @@ class Relays:
     is_stalled: Callable[[Any], bool]
     """Returns whether the connection of these pending replies has no room for further ones."""
     on_batch_drained: Callable[[], None]
+    serve: Callable[[int, AttemptId, int, bytes, list[bytes]], None]
+    """Takes a batch as its leader: the front, and what a RELAY frame has."""
 
     def __init__(
         self,
@@ -42,15 +44,16 @@ class Relays:
     ) -> None:
         self.turn = turn
         self.channel = channel
-        self.authenticator = authenticator
+        self._authenticator = authenticator
         self.routes = [DatabaseRoute(turn, router, it) for it in range(databases.DATABASES)]
         self.queues: dict[tuple[int, int], RelayQueue] = {}
         """By database and kind."""
         self._by_database: list[list[RelayQueue]] = [[] for _ in self.routes]
         self._router = router
+        self._node_id = router.node_id
         self.start = start
         self._random = random
-        channel.handlers[frames.RELAYED] = self._on_answer
+        channel.handlers[frames.RELAYED] = self._on_frame
 
     def queue(self, database: int, kind: int) -> RelayQueue:
         """Return the queue for the commands of this kind."""
@@ -111,8 +114,37 @@ class Relays:
             args = relay_frames.decode_command(args[-1])
         note_slow(self.turn, duration_s, args, session)
 
-    def _on_answer(self, _node_id: int, body: bytes) -> None:
-        head, answer, data = relay_frames.decode_answer(body)
+    # A front that leads makes no frames for itself.
+
+    def send(self, leader: int, attempt: AttemptId, commands: bytes, scripts: list[bytes]) -> None:
+        """Send an attempt at a batch."""
+        users = self._authenticator.revision
+        if leader == self._node_id:
+            self.serve(leader, attempt, users, commands, scripts)
+        else:
+            body = relay_frames.encode_request(attempt, users, commands, scripts)
+            self.channel.send(leader, frames.RELAY, body)
+
+    def answer(
+        self,
+        front: int,
+        attempt: AttemptId,
+        answer: Answer,
+        data: bytes,
+        gid: int = 0,
+        events_index: int = 0,
+    ) -> None:
+        """Answer an attempt, as its leader."""
+        if front == self._node_id:
+            self._on_answer(attempt, answer, data)
+        else:
+            body = relay_frames.encode_answer(attempt, answer, data, gid, events_index)
+            self.channel.send(front, frames.RELAYED, body)
+
+    def _on_frame(self, _node_id: int, body: bytes) -> None:
+        self._on_answer(*relay_frames.decode_answer(body))
+
+    def _on_answer(self, head: AttemptId, answer: Answer, data: bytes) -> None:
         kind, database, start, number, attempt = head
         queue = self.queues.get((database, kind))
         if queue is not None:

@@ -12,4 +12,4 @@ cdef class Admission:
     cdef int64_t _left_bytes, _value_bytes
     cdef bint _is_expensive
 
-    cdef _skip_cheap(self, scanner)
+    cdef _skip_cheap(self, scanner, max_values)

@@ -36,14 +36,15 @@ class Admission:
         self._value_bytes = limits.CACHED_ROW_BYTES
         """How large a small value can be behind the commands so far."""
         self._is_expensive = False
-        scanner = relayed.Scanner(checks.batch_commands(), tag, commands)
-        self._skip_cheap(scanner)
+        scanner = relayed.Scanner(checks.batch_commands(), tag, commands, limits.RELAY_INSPECTIONS)
+        self._skip_cheap(scanner, self._left_bytes // self._value_bytes)
         end = scanner.offset if scanner.offset == len(commands) else self._admit(scanner, commands)
         self.count += scanner.count
         self.commands = commands[:end]
 
-    def _skip_cheap(self, scanner: relayed.Scanner) -> None:
-        values = scanner.skip_cheap(self._shard.batch, self._left_bytes // self._value_bytes)
+    def _skip_cheap(self, scanner: relayed.Scanner, max_values: int) -> None:
+        values = scanner.skip_cheap(self._shard.batch, max_values)
+        self._value_bytes += scanner.growth_bytes
         self._left_bytes -= values * self._value_bytes
 
     def _admit(self, scanner: relayed.Scanner, commands: bytes) -> int:
@@ -57,7 +58,7 @@ class Admission:
             if not self._add(args, checker, end == 0):
                 break
             self.count += 1
-            self._skip_cheap(scanner)
+            self._skip_cheap(scanner, self._left_bytes // self._value_bytes)
         return end
 
     def _add(self, args: list[bytes], checker: checks.Checker, is_first: bool) -> bool:
@@ -92,8 +93,7 @@ class Admission:
         if not (is_transaction and args[1].startswith(self._tag)):
             return False
         scanner = relayed.Scanner(checks.batch_commands(), self._tag, args[3])
-        values = scanner.skip_cheap(self._shard.batch, limits.TRANSACTION_VALUES)
-        self._left_bytes -= values * self._value_bytes
+        self._skip_cheap(scanner, limits.TRANSACTION_VALUES)
         return scanner.offset == len(args[3])
 
     def _note_growth(self, args: list[bytes], cost_bytes: int, copies: bool) -> None:

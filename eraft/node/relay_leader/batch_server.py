@@ -27,6 +27,7 @@ class BatchServer:
         self._router = service.router
         self._newest: dict[tuple[int, int, int], AttemptId] = {}
         self._requests: dict[tuple[int, int, int], Request] = {}
+        service.relays.serve = self._serve
         service.relays.channel.handlers[frames.RELAY] = self._on_frame
         service.relays.channel.handlers[frames.NEXT_PIECE] = self._on_next_piece
 
@@ -39,7 +40,11 @@ class BatchServer:
                 request.tick()
 
     def _on_frame(self, front: int, body: bytes) -> None:
-        attempt, users, commands, texts = relay_frames.decode_request(body)
+        self._serve(front, *relay_frames.decode_request(body))
+
+    def _serve(
+        self, front: int, attempt: AttemptId, users: int, commands: bytes, texts: list[bytes]
+    ) -> None:
         kind, database = attempt[0], attempt[1]
         key = front, kind, database
         if not self._is_new(key, attempt, commands):
@@ -48,8 +53,7 @@ class BatchServer:
         shard = self._router.leader_here(bucket)
         if shard is None or self._router.protocol < features.RELAY:
             leader = self._router.server_of(bucket, self._service.turn.now_s)
-            answer = relay_frames.encode_answer(attempt, Answer.AGAIN, b"%d" % leader)
-            self._service.relays.channel.send(front, frames.RELAYED, answer)
+            self._service.relays.answer(front, attempt, Answer.AGAIN, b"%d" % leader)
         elif kind == WRITES and (refusal := shard.refusal_of_all):
             refused = RefusedBatch(self._service, shard, front, attempt, commands)
             self._requests[key] = refused

@@ -13,6 +13,7 @@ from eraft.node.relay.relay_frames import decode_command
 from eraft.shardkv import idempotency, pubsub, scan, transactions, watching
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.fast_commands import fast_path_commands
+from eraft.shardkv.command_table.inspection import inspectors
 from eraft.shardkv.command_table.specs import COMMANDS, Kind
 from eraft.shardkv.errors import CommandError
 from eraft.shardkv.transactions import KEYLESS
@@ -29,7 +30,7 @@ _SMALL_VALUES.large_rows = set()
 def batch_commands() -> resp.CommandTable:
     """Return the fast-path commands and messages, which only batches of writes have."""
     messages = (FastSyntax(name, b"kvvi") for name in pubsub.LOGGED)
-    return resp.CommandTable((*fast_path_commands(), *messages))
+    return resp.CommandTable((*fast_path_commands(), *messages), inspectors=inspectors())
 
 
 def read_next(scanner: relayed.Scanner, commands: bytes) -> list[bytes]:

@@ -42,7 +42,9 @@ class ReadBatch(Request):
         """Ask for the read index."""
         self.after_writes = self.reads_large = self._is_sliced = False
         self.barrier = self.now_ms = self._size_bytes = 0
-        self._scanner = relayed.Scanner(all_commands(), self.tag, self.commands)
+        self._scanner = relayed.Scanner(
+            all_commands(), self.tag, self.commands, limits.RELAY_INSPECTIONS
+        )
         if self.attempt[0] >= relay_frames.LONG_READS:
             for protocol, command in relay_frames.PIECES.items():
                 if self.commands.startswith(command):

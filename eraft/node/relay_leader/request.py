@@ -6,7 +6,6 @@ import logging
 from typing import Final
 
 from eraft import databases, limits
-from eraft._impl import frames
 from eraft.errors import stops_node
 from eraft.node.clients.service import Service
 from eraft.node.relay import relay_frames
@@ -87,5 +86,6 @@ class Request:
 
     def _send(self, answer: Answer, data: bytes) -> None:
         events_index = self.shard.ring.last_index if self.newest[0] == relay_frames.WRITES else 0
-        body = relay_frames.encode_answer(self.newest, answer, data, self.shard.gid, events_index)
-        self.service.relays.channel.send(self.front, frames.RELAYED, body)
+        self.service.relays.answer(
+            self.front, self.newest, answer, data, self.shard.gid, events_index
+        )

@@ -3,7 +3,7 @@
 They need no more checks than the kinds of their arguments. A read needs a reply shape, by which
 compiled code makes the reply from the row. A write must not cost more than its own size and, if it
 copies the old value, that of its one key or of one element. Otherwise the leader has to estimate
-its cost.
+its cost. `inspection.py` admits the forms that need more checks.
 """
 
 from functools import cache
@@ -11,6 +11,7 @@ from functools import cache
 from eraft._impl import resp
 from eraft.fast_syntax import FastOption, FastSyntax
 from eraft.shardkv.command_table.grammar import Option
+from eraft.shardkv.command_table.inspection import inspectors
 from eraft.shardkv.command_table.specs import CommandSpec, Kind, in_order
 from eraft.types import PROTOCOL
 
@@ -80,4 +81,4 @@ def _option(spec: CommandSpec, option: Option) -> FastOption:
 @cache
 def all_commands() -> resp.CommandTable:
     """Return the table of all fast-path commands, on any keys."""
-    return resp.CommandTable(fast_path_commands())
+    return resp.CommandTable(fast_path_commands(), inspectors=inspectors())

@@ -128,6 +128,12 @@ class CommandSpec:
         return self.elements is not None or self.group in _COLLECTION_GROUPS
 
     @property
+    def fills_key(self) -> bool:
+        """Whether it may overwrite a key with what it reads from others, as RENAME does."""
+        first, others = self.key_uses
+        return ("OW" in first) != ("OW" in others)
+
+    @property
     def subcommands(self) -> list["CommandSpec"]:
         """The commands that it contains, in the order of their names."""
         if not self.contains:

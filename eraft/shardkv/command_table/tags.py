@@ -3,7 +3,6 @@
 The keys of a script stay as they are: it gets the client's names, and its calls get the tag.
 """
 
-from collections.abc import Iterable
 from typing import Any
 
 from eraft.shardkv.command_table.specs import CommandSpec, Kind
@@ -20,7 +19,7 @@ def add(spec: CommandSpec, args: list[bytes], tag: bytes) -> list[bytes]:
     if spec.kind is Kind.KEYSPACE and "write" in spec.flags:  # admission makes it a FLUSHALL
         return [spec.name]
     args = args.copy()
-    for index in _key_indexes(spec, args):
+    for index in key_indexes(spec, args):
         args[index] = tag + args[index]
     return args
 
@@ -28,15 +27,16 @@ def add(spec: CommandSpec, args: list[bytes], tag: bytes) -> list[bytes]:
 def remove(spec: CommandSpec, args: list[bytes], tag: bytes) -> list[bytes]:
     """Return the command as the client has sent it."""
     args = args.copy()
-    for index in _key_indexes(spec, args):
+    for index in key_indexes(spec, args):
         args[index] = args[index].removeprefix(tag)
     return args
 
 
-def _key_indexes(spec: CommandSpec, args: list[bytes]) -> Iterable[int]:
+def key_indexes(spec: CommandSpec, args: list[bytes]) -> range | frozenset[int]:
+    """Return where the keys of a command are, in any order."""
     syntax = spec.syntax
     if spec.kind is Kind.SCRIPT or not syntax.has_keys:
-        return ()
+        return range(0)
     if not syntax.movable_keys:
         first, last, step = syntax.key_range
         return range(len(args))[first : last + 1 or None : step]
@@ -44,4 +44,4 @@ def _key_indexes(spec: CommandSpec, args: list[bytes]) -> Iterable[int]:
     for position, arg in enumerate(placed):
         arg.position = position
     keys: list[Any] = syntax.keys(placed)
-    return {key.position for key in keys}
+    return frozenset(key.position for key in keys)

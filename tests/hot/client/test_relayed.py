@@ -13,7 +13,7 @@ STOPS = {
     "cut": command(b"GET", b"{db1}k")[:-1],
     "large value": command(b"GET", b"{db1}large"),
     "large command": command(b"SET", b"{db1}k", bytes(limits.CACHED_ROW_BYTES)),
-    "growth": command(b"APPEND", b"{db1}k", b"v"),
+    "growth": command(b"APPEND", b"{db1}large", b"v"),
     "no riding read": command(b"STRLEN", b"{db1}k"),
 }
 
@@ -28,6 +28,16 @@ def scan(twin, commands: bytes, max_values: int) -> tuple[int, int, int]:
 @pytest.mark.parametrize("name", STOPS)
 def test_only_cheap_commands_are_passed_over(twin, name):
     assert scan(twin, CHEAP + STOPS[name], 9) == (1, 2, len(CHEAP))
+
+
+def test_appends_are_passed_over_until_a_small_value_could_double(twin):
+    append = command(b"APPEND", b"{db1}k", bytes(limits.CACHED_ROW_BYTES // 3))
+    batch = twin.resp.WriteBatch(PREFIXES[1], 1)
+    batch.large_rows = set()
+    scanner = twin.relayed.Scanner(twin.resp.CommandTable(PLAIN_COMMANDS), b"{db1}", 3 * append)
+    for count, grown in ((2, 2), (3, 1)):
+        scanner.skip_cheap(batch, 0)
+        assert (scanner.count, scanner.growth_bytes) == (count, grown * len(append))
 
 
 def test_the_values_are_limited(twin):

@@ -216,7 +216,7 @@ def test_other_machines_need_a_password_unless_told_otherwise(world: World) -> N
     assert authenticator.refusal().startswith(b"DENIED the cluster has no password yet")
 
 
-@pytest.mark.parametrize("command", ["SETRANGE a 0 x", "ACL SETUSER y on nopass +@all"])
+@pytest.mark.parametrize("command", ["INCRBYFLOAT a 1", "ACL SETUSER y on nopass +@all"])
 def test_a_command_that_waits_needs_the_permissions_of_its_turn(world: World, command: str) -> None:
     admin, client = world.connect(2), world.connect(world.leader(1))
     ask(world, admin, "ACL SETUSER x on >p ~* +@all")

@@ -134,12 +134,20 @@ def test_large_replies_of_one_group_do_not_keep_back_a_read_of_another_before_th
     assert client.received[:30].startswith(OK + b"$1\r\nx\r\n$8388608\r\n")
 
 
-@pytest.mark.parametrize("command", ["COMMAND LIST", "INFO", "GETRANGE n 0 99999999"])
-def test_a_long_pipeline_lets_others_have_their_turn(world: World, command: str) -> None:
+@pytest.mark.parametrize(
+    ("command", "work_bytes"),
+    [
+        *((it, limits.REQUEST_WORK_BYTES) for it in ("COMMAND LIST", "INFO", "SORT_RO n BY {n}*")),
+        ("GETRANGE n 0 99999999", limits.INSPECTION_WORK_BYTES),
+    ],
+)
+def test_a_long_pipeline_lets_others_have_their_turn(
+    world: World, command: str, work_bytes: int
+) -> None:
     """What it asks for is done in parts, and what is answered leaves between them."""
     node = world.nodes[world.leader(1)]
     client = world.connect(node.identity.node_id)
-    at_once = limits.ANSWER_WORK_BYTES // limits.REQUEST_WORK_BYTES
+    at_once = limits.ANSWER_WORK_BYTES // work_bytes
     count = 4 * at_once
     client.send(f"{command}\r\n".encode() * count + b"ECHO end\r\n")
     name = validation.lookup(command.encode().split()).name
@@ -149,6 +157,18 @@ def test_a_long_pipeline_lets_others_have_their_turn(world: World, command: str)
     assert node.service.statistics.command_calls[name] == count
     assert client.received.endswith(b"$3\r\nend\r\n")
     assert not client.closed
+
+
+def test_inspections_count_as_work_of_the_turn(world: World) -> None:
+    leader = world.leader(1)
+    clients = [world.connect(leader) for _ in range(40)]
+    with world.acting(leader) as node:  # all in one round of the event loop
+        for client in clients:
+            client.client.receive(b"RPOP k 1\r\n" * 100)
+        calls = node.service.statistics.command_calls[b"RPOP"]
+    assert 100 < calls <= limits.ANSWER_WORK_BYTES // limits.INSPECTION_WORK_BYTES + 100
+    world.settle()
+    assert [client.received for client in clients] == [b"*-1\r\n" * 100] * 40
 
 
 def test_reads_go_on_when_connections_hold_no_more_than_they_may(world: World) -> None:

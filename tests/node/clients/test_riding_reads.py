@@ -112,7 +112,9 @@ def test_no_read_rides_past_one_that_waits_for_its_read_index(
     assert log.entries == ["SET", "SET GET"]
 
 
-@pytest.mark.parametrize("write", ["SET # 2", "SETRANGE # 0 2", "MULTI, SET # 2, EXEC"])
+@pytest.mark.parametrize(
+    "write", ["SET # 2", "SETRANGE # 0 2", "INCRBYFLOAT # 2", "MULTI, SET # 2, EXEC"]
+)
 def test_a_write_to_another_group_waits_for_riding_reads(alone: World, write: str) -> None:
     (first,), (second,) = keys_of(alone, 1, 1), keys_of(alone, 2, 1)
     client, log = alone.connect(1), Log(alone)

@@ -250,8 +250,8 @@ def test_a_client_that_sends_little_does_not_wait_for_others_that_send_much(worl
     client = world.connect(leader)
     with world.acting(leader):  # all in one round of the event loop
         for other in others:
-            other.client.receive(b"PEXPIRE k -1\r\n" * 1000)
-        client.client.receive(b"SETRANGE light 0 1\r\n")
+            other.client.receive(b"COPY k {k}2\r\n" * 1000)
+        client.client.receive(b"INCRBYFLOAT light 1\r\n")
     while not client.received:
         world.step()
     answered = sum(other.received.count(b"\n") for other in others)
@@ -267,6 +267,6 @@ def test_of_many_clients_with_little_input_none_is_forgotten(
     clients = [world.connect(world.leader(1)) for _ in range(30)]
     with world.acting(world.leader(1)):
         for client in clients:
-            client.client.receive(b"PEXPIRE k -1\r\n")
+            client.client.receive(b"COPY k {k}2\r\n")
     world.settle()
     assert [client.received for client in clients] == [b":0\r\n"] * 30

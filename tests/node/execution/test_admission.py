@@ -8,14 +8,13 @@ import pytest
 from eraft import databases, limits
 from eraft.node.execution.admission import Way, classify
 from eraft.shardkv.command_table import tags, validation
-from eraft.shardkv.command_table.fast_commands import fast_path_commands
-from eraft.shardkv.command_table.specs import ALL_COMMANDS
+from eraft.shardkv.command_table.specs import Kind
 from eraft.shardkv.errors import CommandError
-from tests.fuzz.odd_commands import draw
+from tests.fuzz.odd_commands import draw, specs
 from tests.sim.conversation import encoded
 from tests.sim.opening import opened
 
-WRITES = [ALL_COMMANDS[it.name] for it in fast_path_commands() if not it.form]
+WRITES = [it for it in specs(Kind.WRITE) if "blocking" not in it.flags]
 FILLS = {"list": "RPUSH", "set": "SADD", "hash": "HSET f", "sorted-set": "ZADD 1"}
 SIZES = (1, limits.CACHED_ROW_BYTES // 2, limits.CHEAP_WRITE_BYTES + 1)
 
@@ -34,9 +33,8 @@ def test_a_write_that_is_admitted_without_an_estimate_is_cheap(mode) -> None:
         except CommandError:
             continue
         fill, *rest = FILLS.get(spec.group, "SET").encode().split()
-        client.ask(
-            encoded(b"DEL", args[1]), encoded(fill, args[1], *rest, bytes(rng.choice(SIZES)))
-        )
+        key = spec.key_of(args)
+        client.ask(encoded(b"DEL", key), encoded(fill, key, *rest, bytes(rng.choice(SIZES))))
         way = classify(shard, logged).way
         estimated.clear()
         client.ask(encoded(*args))

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.node.disk.cold_store import KEYS, ColdStore, apply_everywhere, make_cold, waits
-from tests.node.execution.places import FRONTS, Place
+from tests.node.execution.places import Place
 from tests.sim.conversation import Conversation, encoded
 from tests.sim.world import World
 
@@ -35,12 +35,12 @@ def test_no_node_waits_for_the_disk(
     assert not any(waits(world))
 
 
-def test_only_the_estimate_of_a_relayed_append_waits_for_the_disk(
+def test_no_write_that_needs_an_old_row_waits_for_the_disk(
     place: Place, client: Conversation
 ) -> None:
     assert client.ask("INCR {k}1", "APPEND {k}2 x", "SET {k}3 x GET") == b":2\r\n:2\r\n$1\r\n1\r\n"
     apply_everywhere(place.world)
-    assert sum(waits(place.world)) == (place.name in FRONTS)
+    assert not any(waits(place.world))
 
 
 def test_writes_that_need_no_old_row_prefetch_nothing(world: World, client: Conversation) -> None:

@@ -117,10 +117,10 @@ def test_no_write_overtakes_an_expensive_one_that_waits_while_its_bucket_moves(
         f"key{n}" for n in range(99) if world.table.owner(hashing.bucket_of(b"key%d" % n)) == source
     )
     for _ in range(100):  # an entry for each
-        world.connect(1).send(f"SETRANGE {other} 0 {'x' * 100}")
+        world.connect(1).send(f"SETRANGE {other} 9999 x")
     client = world.connect(1)
-    client.send(f"SETRANGE {KEY} 0 {'x' * 100}", f"SET {KEY} 2")
-    world.until(lambda: client.received == b":100\r\n+OK\r\n")
+    client.send(f"SETRANGE {KEY} 9999 x", f"SET {KEY} 2")
+    world.until(lambda: client.received == b":10000\r\n+OK\r\n")
     client.send(f"GET {KEY}")
     world.tick()
     assert client.received.endswith(b"$1\r\n2\r\n")

@@ -48,6 +48,7 @@ def intercept(world: World, node_id: int, kind: int) -> list[tuple[int, bytes]]:
     """Keep a node's frames of a kind back from now on; return the list of receivers and bodies."""
     channel, kept = world.nodes[node_id].relays.channel, []
     send = channel.send
+    world.nodes[node_id].relays._node_id = 0  # so that it makes frames for itself too
 
     def keep(to: int, sent: int, body: bytes) -> None:
         if sent == kind:
@@ -62,6 +63,7 @@ def intercept(world: World, node_id: int, kind: int) -> list[tuple[int, bytes]]:
 def release(world: World, node_id: int) -> None:
     """End `intercept`. The frames so far stay lost."""
     del world.nodes[node_id].relays.channel.send
+    world.nodes[node_id].relays._node_id = node_id
 
 
 def deliver(world: World, sender: int, kind: int, to: int, body: bytes) -> None:

@@ -4,9 +4,11 @@ import pytest
 
 from eraft import limits
 from eraft._impl import resp
+from eraft.metaserver.table import ConfigTable
 from eraft.node.relay.relay_queue import RELAY_LINGER_S
 from tests.node.relay.fronts import FRONT, OK, answer, replies, shard_of
 from tests.sim.conversation import encoded
+from tests.sim.opening import opened
 from tests.sim.world import World
 
 QUEUED = b"+QUEUED\r\n"
@@ -176,6 +178,20 @@ def test_a_node_that_does_not_know_the_mode_takes_nothing_for_database_0():
     assert client.ask("MGET a b").startswith(b"-CLUSTERDOWN")
     assert client.ask("SELECT 1").startswith(b"-LOADING")
     assert client.closed
+
+
+@pytest.mark.slow
+def test_a_leader_that_does_not_know_the_mode_yet_writes_no_key_without_a_tag():
+    world = opened(nodes=1, mode="standalone")
+    node = world.nodes[1]
+    table = node.table
+    node.router.set_table(ConfigTable())  # as after a crash that came before the table's flush
+    node.table, client = node.router.table, world.connect(1)
+    for line in ("SET k v", "GET k", "EVAL return(1) 1 k", "DBSIZE", "FLUSHDB"):
+        assert client.ask(line).startswith(b"-CLUSTERDOWN"), line
+    assert b"EXECABORT" in client.ask("MULTI", "SET k v", "EXEC")
+    node._on_table(table)
+    assert client.ask("SET k v", "KEYS *") == b"+OK\r\n" + replies([b"k"])
 
 
 @pytest.mark.slow

@@ -8,7 +8,7 @@ from eraft.shardkv.ownership import Run, State
 from tests.sim.opening import opened
 
 
-@pytest.mark.parametrize("write", [f"SETRANGE k 0 {'x' * 100}", "BITOP NOT k k"])
+@pytest.mark.parametrize("write", ["SETRANGE k 9999 x", "BITOP NOT k k"])
 def test_a_move_waits_for_all_expensive_writes_that_came_before_it(
     monkeypatch: pytest.MonkeyPatch, write: str
 ) -> None:

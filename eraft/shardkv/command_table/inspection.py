@@ -1,0 +1,100 @@
+"""The inspection of commands whose syntax is beyond the parser's table.
+
+The parser and the relay's scanner call an inspector with the arguments. It checks them by the
+declaration, finds the keys, and returns the `FastSyntax` of just this call. From there on the call
+is a fast-path command like any other.
+
+A write passes only if it is cheap whenever its keys are not known to be large. All else is left to
+the slow path, which has the errors and estimates costs from the rows.
+"""
+
+from collections.abc import Collection, Container, Mapping
+from functools import lru_cache, partial
+from typing import Final
+
+from eraft import limits
+from eraft.fast_syntax import FastSyntax, Inspector, ReplyShape
+from eraft.shardkv import internal_errors
+from eraft.shardkv.command_table import tags
+from eraft.shardkv.command_table.specs import ALL_COMMANDS, CommandSpec, Kind
+from eraft.shardkv.errors import CommandError
+from eraft.types import PROTOCOL
+
+INSPECTED_ELEMENTS: Final = 16  # of a write; each reserves the room of the largest small value
+INSPECTED_REACH_BYTES: Final = limits.CACHED_ROW_BYTES // 2  # so that the row stays small
+CACHED_SYNTAXES: Final = 1024
+_FAILURES: Final = (CommandError, *internal_errors.BUGS)
+_READ: Final = Kind.READ
+
+
+def inspectors(
+    names: Container[bytes] = ALL_COMMANDS, protocol: int = PROTOCOL
+) -> dict[bytes, Inspector]:
+    """Return the inspectors of these commands, by their first word."""
+    found: dict[bytes, Inspector] = {}
+    containers: dict[bytes, dict[bytes, CommandSpec]] = {}
+    for name, spec in ALL_COMMANDS.items():
+        if name in names and spec.protocol <= protocol and _may_pass(spec):
+            container, _, subcommand = name.partition(b"|")
+            if subcommand:
+                containers.setdefault(container, {})[subcommand] = spec
+            else:
+                found[name] = partial(_inspect_unless_blocking if _blocks(spec) else _inspect, spec)
+    return found | {name: partial(_inspect_subcommand, it) for name, it in containers.items()}
+
+
+def _blocks(spec: CommandSpec) -> bool:
+    return "blocking" in spec.flags
+
+
+def _may_pass(spec: CommandSpec) -> bool:
+    """Return whether any call of a command can take the fast path."""
+    if spec.name == b"WATCH" or spec.check_protocol is not None:
+        return False
+    if _blocks(spec) and "[BLOCK " not in spec.syntax.line:
+        return False
+    return spec.kind is _READ or (
+        spec.kind is Kind.WRITE and spec.work is None and not spec.fills_key
+    )
+
+
+def _inspect_subcommand(specs: Mapping[bytes, CommandSpec], args: list[bytes]) -> FastSyntax | None:
+    spec = specs.get(args[1].upper()) if len(args) > 1 else None
+    return None if spec is None else _inspect(spec, args)
+
+
+def _inspect_unless_blocking(spec: CommandSpec, args: list[bytes]) -> FastSyntax | None:
+    return None if b"BLOCK" in map(bytes.upper, args) else _inspect(spec, args)
+
+
+def _inspect(spec: CommandSpec, args: list[bytes]) -> FastSyntax | None:
+    if not spec.accepts(len(args)):
+        return None
+    try:
+        if spec.check is not None:
+            spec.check(args)
+        values, _ = spec.syntax.read(args)
+        keys = tags.key_indexes(spec, args)
+        if spec.key_patterns is not None and spec.key_patterns(args):  # they need permissions
+            return None
+        if spec.kind is _READ:
+            return _syntax(spec, len(args), keys, False, 1)
+        copies = spec.copies_value(args)
+        count = 1 if spec.elements is None else spec.elements(args) * len(keys)
+        if spec.reaches is not None and spec.reaches(*values) > INSPECTED_REACH_BYTES:
+            return None
+    except _FAILURES:
+        return None
+    if count > INSPECTED_ELEMENTS or (copies and len(keys) > 1 and spec.elements is None):
+        return None
+    return _syntax(spec, len(args), keys, copies, count)
+
+
+@lru_cache(CACHED_SYNTAXES)
+def _syntax(
+    spec: CommandSpec, length: int, keys: Collection[int], copies: bool, values: int
+) -> FastSyntax:
+    kinds = b"".join(b"k" if index in keys else b"v" for index in range(1, length))
+    shape = ReplyShape.CALL if spec.kind is _READ else 0
+    returns = spec.elements is not None or "access" in spec.key_uses[0]
+    return FastSyntax(spec.name, kinds, form=shape, copies=copies, returns=returns, values=values)
