@@ -9,6 +9,8 @@ from eraft._core.kv import apply as compiled
 from eraft._impl import apply, resp
 from eraft._pure.kv import apply as pure
 from eraft.shardkv import batches, transactions
+from eraft.shardkv.shard_state_machine import ShardStateMachine
+from eraft.shardkv.tickets import messages
 from eraft.shardkv.tickets.ticket_table import LATE, TicketTable
 from tests.hot.parsing import command
 from tests.shardkv.group import Group
@@ -41,6 +43,12 @@ def draw_write(rng, depth=0):
 
 
 def draw_command(rng, front):
+    if rng.random() < 0.01:
+        return [b"FLUSHALL"]
+    if rng.random() < 0.02:
+        return messages.eviction(front.head, rng.choice([*messages.Extent]))
+    if rng.random() < 0.01:  # the front restarts
+        front.head = front.head._replace(start=front.head.start + 1, number=0)
     if rng.random() < 0.4:
         return draw_write(rng)
     if rng.random() < 0.4:
@@ -69,9 +77,12 @@ def test_handlers_make_the_same_replies_and_rows(seed, monkeypatch):
     for _ in range(500):
         commands = [draw_command(rng, fast) for _ in range(rng.randint(1, 3))]
         step_ms, found = rng.choice((0, 0, 1, 60)), []
+        restarts = rng.random() < 0.02
         for group, implementation in ((fast, compiled), (reference, pure)):
             monkeypatch.setattr(apply, "apply_fast_path", implementation.apply_fast_path)
             group.wall_ms += step_ms
+            if restarts:
+                group.state_machine = ShardStateMachine(group.rows)
             replies, table = group.entry(*commands), group.state_machine.tickets
             filled = [(it.serial, it.place) for it in table.filled]
             found.append((replies, group.rows.digest, filled, table.count(), group.replies()))

@@ -12,6 +12,7 @@ from typing import Any, Generic, Literal, Protocol, Self, TypeVar
 from eraft import limits
 from eraft._pure.client import fast_reads
 from eraft._pure.client.pending_replies import Counts, PendingReply, Queue
+from eraft._pure.client.request_reader import Item
 from eraft._pure.client.resp import (
     ANSWERED,
     COMMAND,
@@ -22,7 +23,6 @@ from eraft._pure.client.resp import (
     READS,
     RELAYED_WRITES,
     WRITES,
-    Item,
     Limit,
     Parser,
 )
