@@ -82,7 +82,8 @@ class FastSyntax(NamedTuple):
     open: bool = False
     """Whether any arguments may follow, which its function checks."""
     values: int = 1
-    """How many old values or elements its reply may have, if it returns any."""
+    """How many values or elements the reply to a write may have. An inspected one always counts
+    them; one of a table only if it returns what it copies."""
 
 
 Inspector: TypeAlias = Callable[[list[bytes]], FastSyntax | None]

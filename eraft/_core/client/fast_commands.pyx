@@ -168,9 +168,9 @@ cdef bint may_be_logged(const Call *call) noexcept:
 
 
 cdef int values_of(const Call *call) noexcept:
-    if call.shape == _value or call.shape == _element or (call.copies and call.command.returns):
-        return call.command.values
-    return 0
+    if call.shape:
+        return call.shape == _value or call.shape == _element
+    return call.command.values if call.is_inspected or (call.copies and call.command.returns) else 0
 
 
 cdef bint appends(const Call *call) noexcept:

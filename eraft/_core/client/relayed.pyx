@@ -68,11 +68,11 @@ cdef class Scanner:
     def skip_cheap(self, WriteBatch batch not None, Py_ssize_t max_values):
         cdef Py_ssize_t values = 0, own, growth_bytes
         cdef int bucket = eraft_bucket(self._tag, <size_t>len(self._tag))
-        self.growth_bytes = 0
+        self.growth_bytes, max_values = 0, max(max_values, 0)
         while self._read() and may_be_logged(&_call):
             own = values_of(&_call)
             growth_bytes = self.growth_bytes + _measure.size * appends(&_call)
-            if growth_bytes > _max_bytes or values + own > max(max_values, 0):
+            if growth_bytes > _max_bytes or (values + own) << (growth_bytes > 0) > max_values:
                 break
             if (_call.copies or own) and may_be_large(&_call, batch, bucket, _measure, _start):
                 break

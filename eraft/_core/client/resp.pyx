@@ -544,19 +544,18 @@ cdef class Parser:
         const unsigned char *data,
     ) except -1:
         """Append a fast-path write to its write batch, unless it is much work or has to wait."""
-        cdef Py_ssize_t i, values = values_of(call)
+        cdef Py_ssize_t i, values = 0 if k == QUEUE else values_of(call)
         if measure.size > _cheap_bytes:
             return GENERAL
-        if call.copies and may_be_large(call, batch, bucket, measure, data):
+        if (call.copies or values) and may_be_large(call, batch, bucket, measure, data):
             return GENERAL
-        if call.copies and values and self.reserved_bytes >= _max_reserved_bytes:
+        if values and self.reserved_bytes >= _max_reserved_bytes:
             return GENERAL
         if self._waits(k, batch):
             return HELD
         measure.copy(data, call.command.name.data, batch.room(measure.size))
-        if call.copies and values:
-            self._reserve(batch, values)
-        elif appends(call):
+        self._reserve(batch, values)
+        if appends(call):
             self._may_append(batch, measure.size)
         if measure.size > _large_bytes and batch.large_rows is not None:
             for i in range(call.keys):

@@ -64,8 +64,10 @@ class Call(NamedTuple):
     @property
     def values(self) -> int:
         """How many values its reply may have: the whole one of its key, or elements of its keys."""
-        is_value = self.shape in (ReplyShape.VALUE, ReplyShape.ELEMENT)
-        return self.command.values if is_value or (self.copies and self.command.returns) else 0
+        if self.shape:
+            return int(self.shape in (ReplyShape.VALUE, ReplyShape.ELEMENT))
+        is_short = not self.is_inspected and not (self.copies and self.command.returns)
+        return 0 if is_short else self.command.values
 
     @property
     def appends(self) -> bool:

@@ -43,13 +43,15 @@ class Scanner:
 
         They are small, append little, and neither copy nor return a value that may be large, as far
         as the group's write batch knows. Return how many values they return: at most `max_values`.
+        Appends may double the size of a value, so beside them each counts twice.
         """
         values = self.growth_bytes = 0
         for call, end in self._calls():
             if call.shape and call.shape not in MISSING_KEY_REPLIES:
                 break
             growth_bytes = self.growth_bytes + (end - self.offset) * call.appends
-            if growth_bytes > limits.CACHED_ROW_BYTES or values + call.values > max(max_values, 0):
+            counted = (values + call.values) * (2 if growth_bytes else 1)
+            if growth_bytes > limits.CACHED_ROW_BYTES or counted > max(max_values, 0):
                 break
             if (call.copies or call.values) and _may_be_large(batch, call):
                 break

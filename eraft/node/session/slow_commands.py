@@ -23,4 +23,7 @@ def _as_sent(args: list[bytes], tag: bytes) -> list[bytes]:
         return first if args[0] == ONCE or not first else [b"EXEC", *first]
     if args[0] in pubsub.LOGGED:
         return [args[0][1:], *args[2:4]]
-    return tags.remove(ALL_COMMANDS[args[0]], args, tag) if args[0] in ALL_COMMANDS else []
+    if args[0] not in ALL_COMMANDS:
+        return []
+    name, *rest = tags.remove(ALL_COMMANDS[args[0]], args, tag)
+    return [name.partition(b"|")[0], *rest]

@@ -85,7 +85,8 @@ def _inspect(spec: CommandSpec, args: list[bytes]) -> FastSyntax | None:
             return None
     except _FAILURES:
         return None
-    if count > INSPECTED_ELEMENTS or (copies and len(keys) > 1 and spec.elements is None):
+    copies_several = copies and len(keys) > 1 and spec.elements is None
+    if copies_several or not 0 < count <= INSPECTED_ELEMENTS:
         return None
     return _syntax(spec, len(args), keys, copies, count)
 

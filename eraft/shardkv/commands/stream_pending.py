@@ -188,7 +188,7 @@ def xclaim(data: Data, key: bytes, args: list[bytes]) -> resp.Reply:
 
 def _autoclaimed(args: list[bytes]) -> int:
     counts = (parse_int(text) or 0 for text in args[6:])
-    return max(counts, default=0) or _AUTOCLAIMED
+    return max([0, *counts]) or _AUTOCLAIMED
 
 
 @stream.write(

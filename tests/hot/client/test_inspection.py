@@ -1,6 +1,7 @@
 """Commands beyond the parser's table: an inspector admits them, as the slow path would."""
 
 from collections import Counter
+from itertools import product
 from random import Random
 
 import pytest
@@ -13,6 +14,7 @@ from eraft.shardkv.command_table import tags, validation
 from eraft.shardkv.command_table.fast_commands import fast_path_commands
 from eraft.shardkv.command_table.inspection import INSPECTED_ELEMENTS, inspectors
 from eraft.shardkv.command_table.specs import Kind
+from eraft.shardkv.cost import count_values
 from eraft.shardkv.permissions import Permissions
 from eraft.types import BUCKETS, PROTOCOL
 from tests.fuzz.odd_commands import draw, specs
@@ -65,10 +67,14 @@ def test_every_command_is_admitted_as_on_the_slow_path(twin, tag):
         if spec.name == b"ERAFT.RESTORE" and rng.random() < 0.5:
             args = [spec.name, b"k", twin.row_codec.encode_row(1, 0, b"v")]
         args[0] = rng.choice((args[0], args[0].lower()))
-        found = admitted(connect(twin.resp, tag, table), args)
+        connection = connect(twin.resp, tag, table)
+        found = admitted(connection, args)
         if found is not None:
             spec = validation.lookup(args)
-            assert found == command(*tags.add(spec, validation.admit(spec, args, tag), tag))
+            logged = tags.add(spec, validation.admit(spec, args, tag), tag)
+            assert found == command(*logged)
+            if spec.kind is Kind.WRITE and not tag:
+                assert connection.parser.reserved_bytes >= count_values(logged) * VALUE_BYTES
             counts[spec.name] += 1
     never = {spec.name.decode() for spec in on_keys if not counts[spec.name]}
     assert never == {*ESTIMATED.split(), *WAITING.split()}
@@ -88,6 +94,8 @@ def test_every_command_is_admitted_as_on_the_slow_path(twin, tag):
         ("XREADGROUP GROUP g c COUNT 1 STREAMS k >", True),
         ("XREADGROUP GROUP g c STREAMS k >", False),
         ("XREADGROUP GROUP g c COUNT 1 block 0 STREAMS k >", False),
+        ("XAUTOCLAIM k g c 0 0 COUNT 2", True),
+        ("XAUTOCLAIM k g c 0 0 -2147483649", False),
         ("xinfo groups k", True),
         ("XINFO|GROUPS GROUPS k", False),
         ("XINFO HELP", False),
@@ -101,6 +109,16 @@ def test_every_command_is_admitted_as_on_the_slow_path(twin, tag):
 )
 def test_only_calls_with_a_small_bound_are_admitted(twin, line, fast):
     assert is_fast(connect(twin.resp), line) == fast
+
+
+def test_no_number_makes_a_write_reserve_less_than_one_value(twin):
+    rng, table = Random(2), twin.resp.CommandTable((), inspectors=inspectors())
+    for spec in specs(Kind.WRITE):
+        args = draw(rng, spec, 0)
+        for index, number in product(range(2, len(args) + 1), (b"0", b"-1", b"%d" % -(2**63))):
+            connection = connect(twin.resp, table=table)
+            if admitted(connection, [*args[:index], number, *args[index + 1 :]]):
+                assert connection.parser.reserved_bytes >= VALUE_BYTES, (args, index)
 
 
 def test_a_large_key_is_left_to_the_estimate(twin):
@@ -119,11 +137,11 @@ def test_each_element_reserves_room(twin):
 
 
 def test_a_call_of_the_parser_inspects_only_so_many(twin):
-    connection, args = connect(twin.resp), [b"XGROUP", b"DESTROY", b"k", b"g"]
+    connection, args = connect(twin.resp), [b"OBJECT", b"ENCODING", b"k"]
     found = connection.parse(command(*args) * (limits.PARSED_INSPECTIONS + 2))
-    assert found == [("WRITES", 1, limits.PARSED_INSPECTIONS), ("COMMAND", args, 0)]
+    assert (len(found[0][2]), found[1:]) == (limits.PARSED_INSPECTIONS, [("COMMAND", args, 0)])
     assert connection.parser.inspections == limits.PARSED_INSPECTIONS
-    assert (connection.go_on(), connection.parser.inspections) == ([("WRITES", 1, 1)], 1)
+    assert (connection.go_on()[0][0], connection.parser.inspections) == ("READS", 1)
     assert (connection.go_on(), connection.parser.inspections) == ([], 0)
 
 
@@ -169,7 +187,7 @@ def skip_cheap(twin, *lines, max_values=9, inspections=9):
 @pytest.mark.parametrize(
     "stop",
     [
-        "RPOP @k 8",
+        "RPOP @k 7",
         "LMPOP 2 @k @large LEFT",
         "LMPOP 2 @k {db2}k LEFT",
         "LMPOP 3 @k LEFT",
@@ -180,7 +198,7 @@ def skip_cheap(twin, *lines, max_values=9, inspections=9):
     ],
 )
 def test_the_scanner_passes_only_what_a_front_has_admitted_and_is_cheap(twin, stop):
-    assert skip_cheap(twin, "RPOP @k 2", "XGROUP|DESTROY destroy @k g", stop) == (2, 2)
+    assert skip_cheap(twin, "RPOP @k 2", "XGROUP|DESTROY destroy @k g", stop) == (3, 2)
 
 
 def test_the_scanner_inspects_only_so_many(twin):

@@ -40,5 +40,11 @@ def test_appends_are_passed_over_until_a_small_value_could_double(twin):
         assert (scanner.count, scanner.growth_bytes) == (count, grown * len(append))
 
 
+def test_beside_an_append_each_value_counts_twice(twin):
+    append = command(b"APPEND", b"{db1}k", b"v")
+    assert scan(twin, append + 5 * CHEAP, 4)[:2] == (2, 6)
+    assert scan(twin, 3 * CHEAP + append, 4)[:2] == (3, 6)
+
+
 def test_the_values_are_limited(twin):
     assert scan(twin, 5 * CHEAP, 2)[:2] == (2, 5)

@@ -47,7 +47,10 @@ def test_only_slow_commands_are_counted_until_a_reset(place: Place, client: Conv
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "command",
-    ["SET k 1 EX 100", "GET k", "MSET k 1 {k}2 2", "SCAN 0", "PUBLISH news 1", *IN_CLUSTER_MODE],
+    [
+        *("SET k 1 EX 100", "GET k", "MSET k 1 {k}2 2", "OBJECT ENCODING k", "SCAN 0"),
+        *("PUBLISH news 1", *IN_CLUSTER_MODE),
+    ],
 )
 def test_a_command_is_noted_as_it_was_sent_at_the_node_of_its_client(
     place: Place, client: Conversation, command: str

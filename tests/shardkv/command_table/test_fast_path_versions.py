@@ -8,6 +8,7 @@ import pytest
 from eraft._impl import resp
 from eraft.metaserver.users import User
 from eraft.shardkv.command_table.fast_commands import fast_path_commands
+from eraft.shardkv.command_table.inspection import inspectors
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, COMMANDS, CommandGroup
 from eraft.shardkv.permissions import Permissions
 from eraft.types import BUCKETS
@@ -48,6 +49,17 @@ def test_a_newer_write_takes_the_fast_path_from_its_version_on(
 
 
 @pytest.mark.parametrize(
+    ("facts", "passes"), [({}, True), ({"copies": True}, False), ({"work": len}, False)]
+)
+def test_an_inspector_passes_no_write_that_needs_an_estimate(
+    declare: Callable[..., None], facts: dict[str, Any], passes: bool
+) -> None:
+    declare("NEW key [key ...] timeout", **facts)
+    inspector = inspectors().get(b"NEW")
+    assert bool(inspector and inspector([b"NEW", b"a", b"b", b"1"])) == passes
+
+
+@pytest.mark.parametrize(
     ("line", "facts"),
     [
         (HSET, {"check": print}),
@@ -56,7 +68,7 @@ def test_a_newer_write_takes_the_fast_path_from_its_version_on(
         ("NEW key [key ...] timeout", {}),
     ],
 )
-def test_what_the_parser_cannot_check_stays_on_the_slow_path(
+def test_what_the_parser_cannot_check_is_not_in_its_table(
     declare: Callable[..., None], line: str, facts: dict[str, Any]
 ) -> None:
     declare(line, **facts)
