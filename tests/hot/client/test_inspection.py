@@ -136,6 +136,12 @@ def test_each_element_reserves_room(twin):
     assert connection.calls == {b"RPOP": (1, 1, 0), b"XCLAIM": (1, 1, 0)}
 
 
+def test_an_old_value_reserves_room(twin):
+    connection = connect(twin.resp)
+    assert is_fast(connection, f"GETEX k PXAT {10**15}")  # too many digits for the table
+    assert (connection.parser.inspections, connection.parser.reserved_bytes) == (1, VALUE_BYTES)
+
+
 def test_a_call_of_the_parser_inspects_only_so_many(twin):
     connection, args = connect(twin.resp), [b"OBJECT", b"ENCODING", b"k"]
     found = connection.parse(command(*args) * (limits.PARSED_INSPECTIONS + 2))
@@ -150,6 +156,13 @@ def test_a_relayed_batch_has_no_more_elements_than_the_leader_takes(twin):
     ((_, _, count),) = connection.parse(command(b"RPOP", b"k", b"16") * 100)
     assert connection.stopped == "BATCH_FULL"
     assert 16 * count * VALUE_BYTES == limits.RELAY_RESERVED_BYTES
+
+
+def test_a_relayed_batch_has_no_more_inspections_than_the_leader_makes(twin):
+    connection, destroy = connect(twin.resp, TAG), command(b"XGROUP", b"DESTROY", b"k", b"g")
+    for _ in range(limits.RELAY_INSPECTIONS + 1):
+        connection.parse(destroy)
+    assert connection.stopped == "BATCH_FULL"
 
 
 def test_a_transaction_is_queued_by_the_slow_path(twin):

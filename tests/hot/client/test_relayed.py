@@ -48,3 +48,7 @@ def test_beside_an_append_each_value_counts_twice(twin):
 
 def test_the_values_are_limited(twin):
     assert scan(twin, 5 * CHEAP, 2)[:2] == (2, 5)
+
+
+def test_writes_without_values_are_passed_over_when_the_room_is_overdrawn(twin):
+    assert scan(twin, CHEAP, -1)[:2] == (0, 1)

@@ -1,11 +1,13 @@
 """Before `eraft upgrade finish`, no node gets a frame of pub/sub that it does not know."""
 
+import struct
+
 import pytest
 
 from eraft._impl import frames
 from eraft.node.events import event_frames
 from tests.node.events.subscribers import subscribed
-from tests.node.relay.fronts import answer, intercept, release
+from tests.node.relay.fronts import answer, intercept, release, shard_of
 from tests.sim.opening import opened
 
 
@@ -31,6 +33,19 @@ def test_a_new_node_sends_nothing_before_it_knows_the_protocol(monkeypatch, comm
     assert reply.startswith(refusal)
 
 
+def test_a_client_of_a_new_node_gets_the_fast_path_with_the_first_table():
+    world = opened()
+    node = world.nodes[world.add(world.metaserver)]
+    with world.acting(node.node_id):
+        node.authenticator.learn(world.nodes[1].authenticator.copy)
+        node.authenticator.use_protocol(world.table.protocol)  # a change would sync all sessions
+    parser = world.connect(node.node_id).client.parser
+    assert not parser.fast
+    with world.acting(node.node_id):
+        node._on_table(world.table)
+    assert parser.fast
+
+
 def test_nodes_of_protocol_3_get_nothing_of_barriers(monkeypatch) -> None:
     monkeypatch.setattr("tests.sim.world.PROTOCOL", 3)
     world = opened(mode="standalone")
@@ -47,3 +62,17 @@ def test_nodes_of_protocol_3_get_nothing_of_barriers(monkeypatch) -> None:
     release(world, front)
     world.until(lambda: len(answers) > 1)
     assert [it[0] for it in event_frames.decode_events(answers[-1][1])[2]] == [b"message"] * 3
+
+
+def test_a_front_of_protocol_3_is_told_the_last_event_of_its_writes(monkeypatch) -> None:
+    monkeypatch.setattr("tests.sim.world.PROTOCOL", 3)
+    world = opened(mode="standalone")
+    leader = world.leader(1)
+    front = leader % 3 + 1
+    subscribed(world, front)
+    answers = intercept(world, leader, frames.RELAYED)
+    world.connect(front).send("PUBLISH news 1")
+    world.until(lambda: bool(answers))
+    *_, gid, index = struct.unpack_from("<BBQQQBIQ", answers[0][1])
+    assert gid == 1
+    assert index == shard_of(world).ring.last_index > 0

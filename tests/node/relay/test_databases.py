@@ -189,6 +189,7 @@ def test_a_leader_that_does_not_know_the_mode_yet_writes_no_key_without_a_tag():
     node.table, client = node.router.table, world.connect(1)
     for line in ("SET k v", "GET k", "EVAL return(1) 1 k", "DBSIZE", "FLUSHDB"):
         assert client.ask(line).startswith(b"-CLUSTERDOWN"), line
+    assert client.ask("ERAFT.ONCE k t SET k v").startswith(b"-CLUSTERDOWN")
     assert b"EXECABORT" in client.ask("MULTI", "SET k v", "EXEC")
     node._on_table(table)
     assert client.ask("SET k v", "KEYS *") == b"+OK\r\n" + replies([b"k"])

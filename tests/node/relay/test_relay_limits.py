@@ -7,6 +7,7 @@ from eraft._impl import frames, reply_codec
 from eraft.errors import ProtocolError
 from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import READS, WRITES, Answer
+from eraft.node.relay_leader.batch_admission import Admission
 from eraft.node.relay_leader.checks import Checker
 from eraft.shardkv import batches
 from eraft.shardkv.command_table.specs import Kind
@@ -71,6 +72,16 @@ def test_a_long_read_delays_only_its_own_connection(world, ask, monkeypatch):
 def test_a_long_script_runs_once_between_other_commands(ask):
     script = "for i = 1, 3000 do redis.call('INCRBYFLOAT', 'n', 1) end"
     assert ask("INCR n", f'EVAL "{script}" 0', "INCR n") == replies(1, None, 3002)
+
+
+def test_reads_behind_an_append_reserve_room_for_what_it_adds(world, ask):
+    ask("SET k v")
+    added_bytes = limits.CACHED_ROW_BYTES // 2
+    append = encoded(b"APPEND", b"{db0}k", bytes(added_bytes))
+    estimated = encoded(b"INCRBYFLOAT", b"{db0}n", b"1")
+    reads = encoded(b"GET", b"{db0}k") * (limits.RELAY_RESERVED_BYTES // limits.CACHED_ROW_BYTES)
+    count = Admission(shard_of(world), b"{db0}", append + estimated + reads).count
+    assert (count - 3) * (limits.CACHED_ROW_BYTES + added_bytes) <= limits.RELAY_RESERVED_BYTES
 
 
 def test_only_the_replies_that_do_not_fit_are_lost(monkeypatch):
