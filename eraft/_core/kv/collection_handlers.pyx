@@ -72,6 +72,15 @@ cdef object _read(Key key, object reply):
     return reply
 
 
+cdef object _read_declared(Key key, const Bulk *args, int count):
+    """Leave a read to its declared function, which opens the key and counts it again."""
+    if key.value.size:
+        key.hits -= 1
+    else:
+        key.misses -= 1
+    return run_declared(key, args, count)
+
+
 cdef uint64_t _length(Key key, int kind) except? 0:
     """Read the number of items."""
     return key.open(kind).count() if key.answers else 0
@@ -178,8 +187,7 @@ cdef object _hgetall(Key key, const Bulk *args, int count):
     cdef dict fields = {}
     cdef bytes name, value
     if tree.is_paged():
-        key.hits -= 1  # the function opens the key and counts it again
-        return run_declared(key, args, count)
+        return _read_declared(key, args, count)
     if tree.count():
         for name, value in tree.items(0, <int64_t>tree.count()):
             if PyBytes_GET_SIZE(name) > key._pages.name_bytes:
@@ -512,6 +520,28 @@ cdef object _zpopmin(Key key, const Bulk *args, int count):
     return [member, score_of(_read_score(by_score[1:1 + SCORE_BYTES]))]
 
 register(b"ZPOPMIN", 2, 2, _zpopmin)
+
+
+cdef object _zrangebyscore(Key key, const Bulk *args, int count):
+    """Handle only an empty range, perhaps with LIMIT: job queues poll for due jobs that way."""
+    cdef Tree tree = key.open(SORTED_SET)
+    cdef uint64_t lowest, above
+    cdef Name name
+    if not (_is_plain(&args[2]) and _is_plain(&args[3])):
+        return _read_declared(key, args, count)
+    lowest, above = _score(&args[2]), _score(&args[3]) + 1
+    if count > 4:
+        if count != 7 or not is_word(&args[4], b"LIMIT"):
+            return _read_declared(key, args, count)
+        read_integer(&args[5])
+        read_integer(&args[6])
+    if tree.rank_below(_named(key, &name, b"s", lowest, SCORE_BYTES, &_nothing)) < (
+        tree.rank_below(_named(key, &name, b"s", above, SCORE_BYTES, &_nothing))
+    ):
+        return _read_declared(key, args, count)
+    return _read(key, [])
+
+register(b"ZRANGEBYSCORE", 4, 7, _zrangebyscore)
 
 
 cdef object _zcard(Key key, const Bulk *args, int count):
