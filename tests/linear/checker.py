@@ -23,7 +23,9 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
+from heapq import heappop, heappush
 from math import inf
 from typing import Any
 
@@ -31,6 +33,7 @@ from eraft.shardkv.errors import INT64_MAX, INT64_MIN
 from tests.linear import model
 
 STATES_LIMIT = 2_000_000
+_TRIAL_PARTS = 20
 
 State = tuple[Any, bytes]
 """The value of the key, None if it does not exist, and the value whose write gave the key its
@@ -342,13 +345,24 @@ class _Search:
         self._values = values
 
     def run(self, limit: int) -> str:
-        """Return "" if there is an order, otherwise the furthest state that was found."""
+        """Return "" if there is an order, otherwise the furthest state that was found.
+
+        Behind one wrong step, a depth-first search tries all orders of the unknown operations. A
+        frugal one avoids that, but is slow if many of them have taken effect.
+        """
+        for is_frugal in (False, True):
+            with suppress(Undecided):
+                return self._run(limit // _TRIAL_PARTS, is_frugal)
+        return self._run(limit, is_frugal=False)
+
+    def _run(self, limit: int, is_frugal: bool) -> str:
+        """If the search `is_frugal`, states with fewer unknown operations come first."""
         start = (0, 0, 0, self.initial)
-        stack = [start]
+        heap = [(0, 0, start)]
         seen = {start}
         furthest = start
-        while stack:
-            place = stack.pop()
+        while heap:
+            spent, _, place = heappop(heap)
             if place[0] == len(self.known):
                 return ""
             if place[0] > furthest[0]:
@@ -356,7 +370,8 @@ class _Search:
             for following in self._after(*place):
                 if following not in seen:
                     seen.add(following)
-                    stack.append(following)
+                    is_unknown = is_frugal and following[:2] == place[:2]
+                    heappush(heap, (spent + is_unknown, -len(seen), following))
             if len(seen) > limit:
                 raise Undecided(f"no answer after {limit} states\n{self._show(furthest)}")
         return self._show(furthest)

@@ -361,3 +361,16 @@ def test_a_write_that_shows_only_by_its_lapse_is_found_without_trying_all_other_
     history.append(Operation("SETPX", b"unseen;", 2, lapses=(2, inf)))
     history.append(Operation("GET", b"", 4, 5, None))
     assert explain(history, limit=1000) == ""
+
+
+def test_one_wrong_step_before_many_unknown_writes_is_taken_back() -> None:
+    def declared(text: str, *times: float, result: object = None) -> Operation:
+        return Operation("ANY", b"", *times, result=result, args=tuple(text.encode().split()))
+
+    unknown = [declared(f"SETBIT k {bit} 1", 0) for bit in range(30)]
+    history = [
+        declared("SET k v", 1, 2, result=b"OK"),
+        Operation("FLUSHALL", b"", 3, 5),
+        declared("GETEX k", 3, 6, result=b"v"),
+    ]
+    assert explain(unknown + history, limit=20_000) == ""

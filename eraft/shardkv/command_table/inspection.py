@@ -8,7 +8,7 @@ A write passes only if it is cheap whenever its keys are not known to be large. 
 the slow path, which has the errors and estimates costs from the rows.
 """
 
-from collections.abc import Collection, Container, Mapping
+from collections.abc import Collection, Mapping
 from functools import lru_cache, partial
 from typing import Final
 
@@ -22,19 +22,21 @@ from eraft.types import PROTOCOL
 
 INSPECTED_ELEMENTS: Final = 16  # of a write; each reserves the room of the largest small value
 INSPECTED_REACH_BYTES: Final = limits.CACHED_ROW_BYTES // 2  # so that the row stays small
+CACHED_TABLES: Final = 64  # most users have the same commands
 CACHED_SYNTAXES: Final = 1024
 _FAILURES: Final = (CommandError, *internal_errors.BUGS)
 _READ: Final = Kind.READ
 
 
+@lru_cache(CACHED_TABLES)
 def inspectors(
-    names: Container[bytes] = ALL_COMMANDS, protocol: int = PROTOCOL
-) -> dict[bytes, Inspector]:
-    """Return the inspectors of these commands, by their first word."""
+    names: frozenset[bytes] | None = None, protocol: int = PROTOCOL
+) -> Mapping[bytes, Inspector]:
+    """Return the inspectors of these commands, or of all, by their first word."""
     found: dict[bytes, Inspector] = {}
     containers: dict[bytes, dict[bytes, CommandSpec]] = {}
     for name, spec in ALL_COMMANDS.items():
-        if name in names and spec.protocol <= protocol and _may_pass(spec):
+        if (names is None or name in names) and spec.protocol <= protocol and _may_pass(spec):
             container, _, subcommand = name.partition(b"|")
             if subcommand:
                 containers.setdefault(container, {})[subcommand] = spec

@@ -4,6 +4,7 @@ import pytest
 
 from eraft import limits
 from eraft.shardkv.command_table.fast_commands import fast_path_commands
+from eraft.shardkv.command_table.inspection import inspectors
 from eraft.shardkv.command_table.specs import COMMANDS
 from tests.sim import world as simulated
 from tests.sim.opening import opened
@@ -45,8 +46,9 @@ def test_a_newer_write_takes_the_fast_path_once_the_upgrade_is_finished(
     monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest
 ) -> None:
     monkeypatch.setattr(COMMANDS[b"SETNX"], "protocol", 2)
-    fast_path_commands.cache_clear()
-    request.addfinalizer(fast_path_commands.cache_clear)
+    for cached in (fast_path_commands, inspectors):
+        cached.cache_clear()
+        request.addfinalizer(cached.cache_clear)
     with monkeypatch.context() as older:
         older.setattr(simulated, "PROTOCOL", 1)
         world = opened()

@@ -24,10 +24,12 @@ def declare() -> Iterator[Callable[..., None]]:
     def declare(line: str, **facts: Any) -> None:
         CommandGroup("hash").write(line, "2.0.0", "", protocol=2, **facts)(print)
         fast_path_commands.cache_clear()
+        inspectors.cache_clear()
 
     yield declare
     del ALL_COMMANDS[b"NEW"], COMMANDS[b"NEW"]
     fast_path_commands.cache_clear()
+    inspectors.cache_clear()
 
 
 def path_of(protocol: int, *args: bytes) -> str:
