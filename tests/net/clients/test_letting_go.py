@@ -11,7 +11,7 @@ from eraft import limits
 from eraft.net.clients.connections import RespConnection
 from eraft.shardkv import scan
 from tests.cluster.nodes import Node, command
-from tests.net.serving import Stream, serving, until
+from tests.net.serving import Stream, open_cluster, serving, until
 
 LARGE_BYTES = 30 * limits.MIB
 """More than the sockets hold."""
@@ -50,6 +50,7 @@ async def test_work_for_a_client_that_may_be_gone_ends(
     monkeypatch.setattr(scan, "execute", endless)
     monkeypatch.setattr(limits, "HALF_CLOSED_S", 0.1)
     async with serving(node.options()) as server:
+        await open_cluster(server)
         stream = await Stream.to(node.client)
         stream.writer.write(command("DBSIZE"))
         await until(lambda: server.node.turn.jobs)
@@ -76,6 +77,7 @@ async def test_a_slow_client_that_sends_no_more_gets_its_reply(
     monkeypatch.setattr(scan, "execute", late)
     monkeypatch.setattr(limits, "HALF_CLOSED_S", 0.1)
     async with serving(node.options()) as server:
+        await open_cluster(server)
         stream = await Stream.to(node.client)
         stream.writer.write(command("DBSIZE"))
         stream.writer.write_eof()
