@@ -20,7 +20,9 @@ from eraft.shardkv.command_table.specs import ALL_COMMANDS, CommandSpec, Kind
 from eraft.shardkv.errors import CommandError
 from eraft.types import PROTOCOL
 
-INSPECTED_ELEMENTS: Final = 16  # of a write; each reserves the room of the largest small value
+INSPECTED_ELEMENTS: Final = 4
+"""Of a write. Each reserves the room of the largest small value. With more, a pipeline would take
+more entries than it does with estimates."""
 INSPECTED_REACH_BYTES: Final = limits.CACHED_ROW_BYTES // 2  # so that the row stays small
 CACHED_TABLES: Final = 64  # most users have the same commands
 CACHED_SYNTAXES: Final = 1024

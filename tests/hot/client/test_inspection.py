@@ -153,9 +153,9 @@ def test_a_call_of_the_parser_inspects_only_so_many(twin):
 
 def test_a_relayed_batch_has_no_more_elements_than_the_leader_takes(twin):
     connection = connect(twin.resp, TAG)
-    ((_, _, count),) = connection.parse(command(b"RPOP", b"k", b"16") * 100)
+    ((_, _, count),) = connection.parse(command(b"RPOP", b"k", b"4") * 400)
     assert connection.stopped == "BATCH_FULL"
-    assert 16 * count * VALUE_BYTES == limits.RELAY_RESERVED_BYTES
+    assert count == limits.RELAY_RESERVED_BYTES // VALUE_BYTES // 4 - 2  # their bytes count too
 
 
 def test_a_relayed_batch_has_no_more_inspections_than_the_leader_makes(twin):
@@ -188,7 +188,7 @@ def test_permissions_versions_and_tickets_count():
     assert not allows("LMPOP 1 a LEFT", table="fast_without_pops")
 
 
-def skip_cheap(twin, *lines, max_values=9, inspections=9):
+def skip_cheap(twin, *lines, max_values=6, inspections=9):
     table = twin.resp.CommandTable(fast_path_commands(), inspectors=inspectors())
     batch = twin.resp.WriteBatch(PREFIXES[0], 1)
     batch.large_rows = {twin.row_codec.data_key(PREFIXES[0], TAG + b"large")}
@@ -200,7 +200,7 @@ def skip_cheap(twin, *lines, max_values=9, inspections=9):
 @pytest.mark.parametrize(
     "stop",
     [
-        "RPOP @k 7",
+        "RPOP @k 4",
         "LMPOP 2 @k @large LEFT",
         "LMPOP 2 @k {db2}k LEFT",
         "LMPOP 3 @k LEFT",

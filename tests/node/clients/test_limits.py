@@ -159,6 +159,16 @@ def test_a_long_pipeline_lets_others_have_their_turn(
     assert not client.closed
 
 
+@pytest.mark.parametrize("count", [4, 10])
+def test_a_pipeline_of_pops_with_a_count_shares_its_entries(world: World, count: int) -> None:
+    client, replica = world.connect(world.leader(1)), world.nodes[world.leader(1)].replicas[1]
+    client.ask(encoded(b"RPUSH", b"q", *[b"job"] * 500 * count))
+    before = replica.applied
+    client.send(encoded(b"RPOP", b"q", b"%d" % count) * 500)
+    world.until(lambda: client.received.count(b"job") == 500 * count)
+    assert replica.applied - before <= 10
+
+
 def test_inspections_count_as_work_of_the_turn(world: World) -> None:
     leader = world.leader(1)
     clients = [world.connect(leader) for _ in range(40)]
