@@ -92,11 +92,15 @@ def _on_command(connection: Connection, args: list[bytes], since_s: float = NEVE
         if session.barriers and not subscribe_commands.may_follow_barrier(session, spec):
             connection.hold_for_replies(None, args)
             return
+        # Until then the mode is unknown, and so is what a key is called. Replicas may serve before.
+        is_early = not connection.service.router.table.opened and spec.kind in _ON_KEYS
+        if is_early and connection.service.router.has_buckets and not connection.is_late(since_s):
+            connection.hold_for_route(None, args, since_s, router.HOLD)
+            return
         _count_call(connection, spec.name)
         if spec.name not in connection.allowed:
             authorize(connection, spec, args)
-        # Until then the mode is unknown, and so is what a key is called. Replicas may serve before.
-        if not connection.service.router.table.opened and spec.kind in _ON_KEYS:
+        if is_early:
             raise validation.CommandError(router.NOT_SERVED)
         if session.subscriptions and session.only_listens:
             subscribe_commands.check_allowed(spec)

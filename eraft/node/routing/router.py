@@ -188,6 +188,11 @@ class Router:
         """Whether the version that the cluster uses is known, and has transactions in the log."""
         return self.table.opened and self.table.protocol >= features.TRANSACTIONS
 
+    @property
+    def has_buckets(self) -> bool:
+        """Whether a replica here has buckets. Then the cluster is open, whatever the table says."""
+        return any(1 in group.state_machine.ownership.served for group in self.groups.values())
+
     def reachable(self, node_id: int) -> bool:
         """Whether no connection to the node is known to be gone."""
         return node_id not in self._down

@@ -180,19 +180,40 @@ def test_a_node_that_does_not_know_the_mode_takes_nothing_for_database_0():
     assert client.closed
 
 
-@pytest.mark.slow
-def test_a_leader_that_does_not_know_the_mode_yet_writes_no_key_without_a_tag():
+def without_its_table():
+    """Return a world whose node is as after a crash before the table's flush, and the table."""
     world = opened(nodes=1, mode="standalone")
     node = world.nodes[1]
-    table = node.table
-    node.router.set_table(ConfigTable())  # as after a crash that came before the table's flush
-    node.table, client = node.router.table, world.connect(1)
-    for line in ("SET k v", "GET k", "EVAL return(1) 1 k", "DBSIZE", "FLUSHDB"):
-        assert client.ask(line).startswith(b"-CLUSTERDOWN"), line
-    assert client.ask("ERAFT.ONCE k t SET k v").startswith(b"-CLUSTERDOWN")
-    assert b"EXECABORT" in client.ask("MULTI", "SET k v", "EXEC")
-    node._on_table(table)
-    assert client.ask("SET k v", "KEYS *") == b"+OK\r\n" + replies([b"k"])
+    table, node.table = node.table, ConfigTable()
+    node.router.set_table(node.table)
+    return world, table
+
+
+@pytest.mark.slow
+def test_a_leader_that_does_not_know_the_mode_yet_holds_commands_on_keys():
+    world, table = without_its_table()
+    expected = {
+        "SET k v": OK,
+        "GET absent": replies(None),
+        "EVAL return(1) 1 k": replies(1),
+        "DBSIZE": b":",
+        "ERAFT.ONCE once t SET once v": OK,
+    }
+    clients = {line: world.connect(1) for line in expected}
+    assert not any(client.ask(line) for line, client in clients.items())
+    world.nodes[1]._on_table(table)
+    world.until(lambda: all(client.received for client in clients.values()))
+    assert all(clients[line].received.startswith(reply) for line, reply in expected.items())
+    assert answer(world, world.connect(1), "MGET k once") == replies([b"v", b"v"])
+
+
+@pytest.mark.slow
+def test_a_command_that_has_waited_for_the_mode_in_vain_ends_its_transaction():
+    world, _ = without_its_table()
+    client = world.connect(1)
+    client.send("MULTI", "SET k v", "EXEC")
+    world.until(lambda: b"EXECABORT" in client.received)
+    assert client.received.startswith(OK + b"-CLUSTERDOWN")
 
 
 @pytest.mark.slow
