@@ -15,7 +15,6 @@ import hashlib
 from collections.abc import Iterator
 from fnmatch import fnmatchcase
 from importlib import import_module
-from itertools import takewhile
 from typing import NamedTuple, TypeVar
 
 from bench import commands
@@ -63,6 +62,12 @@ GROUP = (
     STREAM[-1],
 )
 """A stream with a group, in which two entries are pending and two are new."""
+PLACES = collection("ZCARD g:KEY", "GEOADD g:KEY 1 1 one 1 1.001 two 1.001 1 three 2 2 four")
+SKETCH = (
+    Request("DEL p:KEY", b":"),
+    Request("PFADD p:KEY one two three four", b":1"),
+    Request("PFCOUNT p:KEY", b":4"),
+)
 
 
 def _each(names: str, value: T) -> dict[str, T]:
@@ -76,7 +81,9 @@ STATES: dict[str, State] = {
     "set": commands.SET,
     "sorted-set": commands.SORTED_SET,
     "stream": STREAM,
-    **_each("XACK XAUTOCLAIM XCLAIM XGROUP XINFO XPENDING XREADGROUP", GROUP),
+    "geo": PLACES,
+    "hyperloglog": SKETCH,
+    **_each("XACK XACKDEL XAUTOCLAIM XCLAIM XGROUP XINFO XPENDING XREADGROUP", GROUP),
     "XGROUP|CREATE": STREAM,
     **_each("INCR INCRBY INCRBYFLOAT DECR DECRBY ERAFT.ONCE", DIGITS),
     **_each("TTL PTTL EXPIRETIME PEXPIRETIME PERSIST GETEX", EXPIRING),
@@ -90,6 +97,7 @@ STATES: dict[str, State] = {
 """The state of a form's keys, by the first of its `_scopes` that is here."""
 CREATED = ("destination", "destkey", "newkey")
 """The keys that are missing before."""
+COUNTED = {"numfields": "field", "numids": "id"}
 
 VALUES: dict[str, dict[str, str]] = {
     "": {
@@ -121,8 +129,10 @@ VALUES: dict[str, dict[str, str]] = {
         "last-id": "9-1",
         "entries-added": "9",
     },
-    **_each("HSET HSETNX HMSET HINCRBY HINCRBYFLOAT", {"field": "five"}),
-    **_each("SADD ZADD", {"member": "five"}),
+    "geo": {"member1": "one", "member2": "two", **_each("radius width height", "500")},
+    "PFADD": {"element": "five"},
+    **_each("HSET HSETEX HSETNX HMSET HINCRBY HINCRBYFLOAT", {"field": "five"}),
+    **_each("SADD ZADD GEOADD", {"member": "five"}),
     **_each("ZADD:XX ZADD:GT ZADD:INCR", {"member": "one", "score": "5"}),
     **_each(
         "ZLEXCOUNT ZRANGEBYLEX ZREVRANGEBYLEX ZREMRANGEBYLEX ZRANGE:BYLEX ZRANGESTORE:BYLEX",
@@ -253,7 +263,9 @@ def _form(spec: CommandSpec, line: list[str]) -> Form:
             states.append(MISSING if name in CREATED else state)
             word = states[-1][-1].words.split()[1]
         elif name == "numkeys":
-            word = str(len(list(takewhile(names_key, line[index + 1 :]))))
+            word = str(sum(map(names_key, line[index + 1 :])))
+        elif name in COUNTED:
+            word = str(line.count(COUNTED[name]))
         else:
             word = values.get(name, "1" if name.islower() else name)
             states += [state] * word.split().count("KEY")

@@ -3,9 +3,14 @@
 # Usage: ci/release_check.sh [STEP...], all steps by default. docs/testing.md describes them.
 source "$(dirname "$0")/common.sh"
 
-steps=(clients lowest newest containers moves drain spec mutations sanitize fuzz)
+steps=(clients servers lowest newest containers moves drain spec mutations sanitize fuzz)
 
 check_clients() { make test-clients; }
+
+check_servers() {
+    ci/newer_servers.sh "$work/servers"
+    ERAFT_NEWER_SERVERS=$work/servers make test ARGS="tests/shardkv/commands tests/shardkv/test_notifications.py tests/docs"
+}
 
 check_lowest() { ci/lowest.sh; }
 

@@ -27,3 +27,7 @@ WRITE_RANKS: Final = 4  # nodes tell for which writes their disks have room
 LINK_HEALTH: Final = 4  # nodes tell which nodes and how many leaders they reach
 LEASES: Final = 4  # the setting `lease-reads`
 CLAIMS: Final = 4  # nodes agree on Sentinel's master, and tell their ports for Sentinel
+REDIS_7_4: Final = 4  # its commands and replies, and some later ones: fields of hashes expire
+PAGED_STRINGS: Final = 4  # SETBIT and its kin make a large string a tree
+TRACKING: Final = 4  # leaders tell the keys that change, for the caches of clients
+RELAYED_MONITORS: Final = 4  # leaders send the calls of scripts to fronts that have monitors

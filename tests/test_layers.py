@@ -38,6 +38,7 @@ LAYERS: tuple[tuple[str, ...], ...] = (
     ("node.tickets",),
     ("node.relay",),
     ("node.commands",),
+    ("node.tracking",),
     ("node.events",),
     ("node.table",),
     ("node.routing",),

@@ -126,6 +126,8 @@ def _changed(user: User, rule: str) -> User:
         return replace(user, keys=_with_pattern(user.keys, rule, _key_rule(rule), "~*"))
     if sign == "&":
         return replace(user, channels=_with_pattern(user.channels, rule, rule, "&*"))
+    if rule.startswith("("):
+        raise RuleError(rule, "Selectors are not supported: make a user for each of them")
     raise RuleError(rule, "Syntax error")
 
 

@@ -19,6 +19,7 @@ execution/         the leader's work on a command, in both modes
 tickets/           blocked commands, between their front and their leader
 relay/             the front's side: commands go to the leader of their database
 commands/          server commands, which a node answers without its groups
+tracking/          client-side caching: invalidations of the keys that this node's clients have read
 events/            pub/sub: messages from the logs of all groups to this node's subscribers
 table/             the config table: this node's copy, its requests, the metaserver's replica
 routing/           the node that serves each bucket

@@ -82,6 +82,7 @@ from eraft.types import METASERVER_GID, GroupState, HardState, NodeAddress
 
 logger = logging.getLogger("eraft.node")
 
+ID_NODES, ID_SESSIONS = 10**4, 10**11  # the ids of clients stay exact in a double
 LONG_RECORD_BYTES = 2 * limits.MIB  # a turn that logs this much has no time to apply entries
 
 
@@ -122,7 +123,8 @@ class Node:
         self._initial_table = bootstrap_table(identity.metaserver)
         self.peers_changed = False
         """Whether the set of peers has changed, so that the shell has to update its links."""
-        self._session_count = 0
+        self._session_id = self.node_id % ID_NODES * ID_SESSIONS
+        """The last one. CLIENT TRACKING REDIRECT must not take another node's for one of these."""
         self._long_turn = False
         """Whether the first half of this turn was so long that the second has to wait."""
 
@@ -346,6 +348,8 @@ class Node:
         self.older_fronts.tick()
         self.relays.tick()
         self.events.tick(self._misses_messages)
+        self.service.tracking.tick()
+        self.service.monitors.tick()
         self.generations.tick()
         self.sending.tick()
         self.receiving.tick()
@@ -431,10 +435,10 @@ class Node:
         port: Port = Port.CLIENT,
     ) -> Connection:
         """Return a new client connection; `encrypted` if it speaks TLS."""
-        self._session_count += 1
+        self._session_id += 1
         self.service.statistics.connections_received += 1
         session = Session(
-            id=self._session_count,
+            id=self._session_id,
             addr=addr,
             laddr=laddr,
             created_s=self.turn.now_s,
@@ -450,6 +454,7 @@ class Node:
         client.on_lost()
         self.events.subscriptions.end(client)
         self.service.sentinel_events.subscriptions.end(client)
+        self.service.tracking.table.end(client.session)
         self.service.clients.pop(client.session.id, None)
         self.service.tickets.graces.end(client.session.id)
         if client.session.monitor:

@@ -230,6 +230,7 @@ class Runtime:
             b"more": self._part,
             b"sha1hex": _sha1hex,
             b"log": self._log,
+            b"rewrite": self._rewrite,
             b"set_protocol": self._set_protocol,
         }
         callbacks = {name: calls.leave(method) for name, method in python.items()}
@@ -430,6 +431,19 @@ class Runtime:
             self._failure = error
             return _STOP
         return -(-len(self._parts) // _PART), *part
+
+    def _rewrite(self, dump: bytes) -> Any:
+        """Return the code that a script loads, and whether it had tail calls; None to stop it."""
+        if len(dump) > limits.SCRIPT_LOADED_BYTES:
+            self._failure = Stopped(f"it loads over {limits.SCRIPT_LOADED_BYTES} bytes of bytecode")
+            return None
+        try:
+            code = rewrite(dump)
+            self._make_room(len(code.code))
+        except BaseException as error:
+            self._failure = error
+            return None
+        return code.code, code.had_tail_calls
 
     def _set_protocol(self, protocol: float) -> None:
         self._protocol = int(protocol)

@@ -1,7 +1,7 @@
 -- The sandbox of scripts. It is made once for a runtime, with new KEYS and ARGV for each run.
 -- Shared state is behind empty read-only tables, so no write of a script outlives its run.
-local locations, protection, libraries, resets, forget_window, python, stop, encode, decode,
-  flatten_short, memory_kib, copied_bytes, SELECT, register, collect = ...
+local locations, protection, libraries, resets, forget_window, python, stop, follow, encode,
+  decode, flatten_short, memory_kib, copied_bytes, SELECT, register, collect = ...
 
 local type, rawget, rawset, setmetatable, getmetatable = type, rawget, rawset, setmetatable, getmetatable
 local error, pcall, xpcall, select, unpack, tostring = error, pcall, xpcall, select, unpack, tostring
@@ -314,17 +314,134 @@ local function handled(handler, ok, ...)
   return false, result
 end
 
--- Returns the stand-in for a function that only Redis has.
-local function lacking(name)
-  return function()
-    stop("it calls " .. name .. ", which eraft does not have")
+function libraries.string.dump()
+  stop("it calls string.dump, which eraft does not have")
+end
+
+-- Coroutines. Lua ends the process if the stack of one that is suspended has no memory to grow. So
+-- no values are put there: it takes them by itself, once it runs.
+
+local create, resume, yield = coroutine.create, coroutine.resume, coroutine.yield
+local passed
+
+local function take_passed()
+  local values = passed
+  passed = nil
+  return unpack(values, 1, values.n)
+end
+
+local function resumed(thread, ok, ...)
+  passed = nil
+  follow(thread)
+  if ok then
+    return true, ...
+  end
+  stop_at_limit((...))
+  return false, locations.seen((...))
+end
+
+local function unwrapped(ok, ...)
+  if ok then
+    return ...
+  elseif type((...)) == "string" or type((...)) == "number" then
+    locations.complain((...))
+  end
+  error((...), 0)
+end
+
+local coroutines = { running = coroutine.running, status = coroutine.status }
+libraries.coroutine = coroutines
+
+function coroutines.create(body)
+  if type(body) ~= "function" or getinfo(body, "S").what == "C" then
+    locations.bad_argument(1, "create", "Lua function expected")
+  end
+  local thread = create(function()
+    return body(take_passed())
+  end)
+  follow(thread)
+  return thread
+end
+
+function coroutines.resume(thread, ...)
+  if type(thread) ~= "thread" then
+    locations.bad_argument(1, "resume", "coroutine expected")
+  end
+  passed = { n = select("#", ...), ... }
+  need_memory()
+  return resumed(thread, resume(thread))
+end
+
+function coroutines.yield(...)
+  yield(...)
+  return take_passed()
+end
+
+function coroutines.wrap(body)
+  local thread = coroutines.create(body)
+  return function(...)
+    return unwrapped(coroutines.resume(thread, ...))
   end
 end
 
-libraries.string.dump = lacking("string.dump")
-libraries.coroutine = {}
-for name in pairs(coroutine) do
-  libraries.coroutine[name] = lacking("coroutine." .. name)
+-- Compiling.
+
+-- Returns the byte code of a text, or nil and why it has none.
+local function parse(source, name)
+  -- In small parts, as the guard can only stop Lua's parser while it asks for the next one.
+  if source:byte() == 27 then
+    return nil, name:sub(2) .. ":1: byte code is not allowed"
+  end
+  local at = 1
+  local body, problem = load(function()
+    at = at + 256
+    return source:sub(at - 256, at - 1)
+  end, name)
+  if problem == NO_MEMORY then
+    stop(NO_MEMORY)
+  end
+  return body and dump(body), problem
+end
+
+local tail_calling = {} -- true by SHA1, for the code that bytecode.py has taken tail calls from
+local running -- the SHA1 of the script or library
+local environment -- of the code that it loads
+
+local function load_text(source, name)
+  if type(source) ~= "string" and type(source) ~= "number" then
+    locations.wrong_type(1, "loadstring", "string", source)
+  end
+  source = tostring(source)
+  name = sub(type(name) == "string" and name or source, 1, 100) -- errors show less
+  local code, problem = parse(source, name)
+  if not code then
+    return nil, problem
+  end
+  need_memory()
+  local rewritten, had_tail_calls = python.rewrite(code)
+  if not rewritten then
+    stop("")
+  end
+  tail_calling[running] = tail_calling[running] or had_tail_calls or nil
+  return setfenv(loadstring(rewritten) or stop(NO_MEMORY), environment)
+end
+
+local function load_pieces(next_piece, name)
+  if type(next_piece) ~= "function" then
+    locations.wrong_type(1, "load", "function", next_piece)
+  end
+  local pieces = {}
+  while true do
+    local ok, piece = caught(pcall(next_piece))
+    if not ok then
+      return nil, piece
+    elseif piece == nil or piece == "" then
+      return load_text(table.concat(pieces), name or "=(load)")
+    elseif type(piece) ~= "string" and type(piece) ~= "number" then
+      return nil, "reader function must return a string"
+    end
+    pieces[#pieces + 1] = piece
+  end
 end
 
 local globals = {
@@ -341,8 +458,8 @@ local globals = {
   tonumber = tonumber,
   tostring = tostring,
   type = type,
-  load = lacking("load"),
-  loadstring = lacking("loadstring"),
+  load = load_pieces,
+  loadstring = load_text,
   [SELECT] = select,
   redis = redis,
   server = redis, -- as Valkey calls it
@@ -420,26 +537,9 @@ local whole = setmetatable({}, present)
 local of_run = setmetatable({ _G = whole }, found) -- with KEYS and ARGV; no script gets this table
 present.__index = of_run
 
+local of_functions = protection.read_only(setmetatable({}, found)) -- no KEYS and ARGV of others
+
 -- Called from Python.
-
-local function parse(source, name)
-  -- In small parts, as the guard can only stop Lua's parser while it asks for the next one.
-  if source:byte() == 27 then
-    return nil, name:sub(2) .. ":1: byte code is not allowed"
-  end
-  local at = 1
-  local body, problem = load(function()
-    at = at + 256
-    return source:sub(at - 256, at - 1)
-  end, name)
-  if problem == NO_MEMORY then
-    stop(NO_MEMORY)
-  end
-  return body and dump(body), problem
-end
-
-local tail_calling = {} -- true by SHA1, for the code that bytecode.py has taken tail calls from
-local running -- the SHA1 of the script or library
 
 -- The message handler. Returns nothing for an overflow that Redis might not have.
 local function described(problem)
@@ -488,12 +588,12 @@ local function divided(key_count, key, ...)
   return keys, args
 end
 
-local function start(sha1)
+local function start(sha1, for_loaded)
   for n = 1, #resets do
     resets[n]()
   end
   forget_window()
-  protocol, running = 2, sha1
+  protocol, running, environment = 2, sha1, for_loaded
 end
 
 local scripts = {} -- their functions by their SHA1
@@ -516,7 +616,7 @@ local function forget_script(sha1)
 end
 
 local function run(sha1, key_count, ...)
-  start(sha1)
+  start(sha1, whole)
   of_run.KEYS, of_run.ARGV = divided(key_count, ...)
   return finish(xpcall(scripts[sha1], described))
 end
@@ -542,7 +642,7 @@ loading = protection.read_only(setmetatable(loading, { __index = missing }))
 local callbacks = {} -- by the SHA1 of the library, and the name of the function
 
 local function load_library(sha1, code, had_tail_calls)
-  start(sha1)
+  start(sha1, of_functions)
   local own = setmetatable({ redis = loading, [SELECT] = select }, { __index = missing })
   local all = protection.read_only(own) -- functions of the library keep it
   local body = loaded(sha1, code, had_tail_calls, all)
@@ -565,7 +665,7 @@ local function load_library(sha1, code, had_tail_calls)
 end
 
 local function run_function(sha1, name, key_count, ...)
-  start(sha1)
+  start(sha1, of_functions)
   local keys, args = divided(key_count, ...)
   local callback = callbacks[sha1][name]
   return finish(xpcall(function()

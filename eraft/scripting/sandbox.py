@@ -37,6 +37,7 @@ def load_sandbox(
         scanning[b"forget"],
         lua.table_from(callbacks),
         guard.stop,
+        guard.follow,
         *load("values", guard.stop, limits.SCRIPT_REPLY_DEPTH),
         calls.flatten_short,
         memory_bytes // limits.KIB,

@@ -21,19 +21,31 @@ CountOf: TypeAlias = Callable[[bytes], int]
 """Returns the number of a key's elements."""
 
 
+IsPaged: TypeAlias = Callable[[bytes], bool]
+"""Returns whether a key has a paged string."""
+
+
+def _none(_key: bytes) -> bool:
+    return False
+
+
 def _one(_key: bytes) -> int:
     return 1
 
 
-def estimate(args: list[bytes], size_of: SizeOf, count_of: CountOf = _one) -> int:
+def estimate(
+    args: list[bytes], size_of: SizeOf, count_of: CountOf = _one, is_paged: IsPaged = _none
+) -> int:
     """Return what an admitted write costs each replica, in bytes.
 
     Work on many elements is spread over turns. So of them only the size in the reply counts.
     """
     if args[0] in INTERNAL:
-        return max(_estimate_transaction(args, size_of, count_of)[0], sum(map(len, args)))
+        return max(_estimate_transaction(args, size_of, count_of, is_paged)[0], sum(map(len, args)))
     spec = ALL_COMMANDS[args[0]]
     own_bytes = sum(map(len, args))
+    if spec.in_place and is_paged(args[1]):  # growth counts, so that later replies get room
+        return own_bytes + limits.PAGE_BYTES + max(_reach(spec, args) - size_of(args[1]), 0)
     if spec.elements is not None:
         count, keys = spec.elements(args), keys_of(spec, args)
         elements_bytes = sum(min(count, max(count_of(key), 1)) * size_of(key) for key in keys)
@@ -66,6 +78,13 @@ def sizes_of_all(args: list[bytes], size_of: SizeOf) -> Iterable[tuple[bytes, in
     return sizes_after(args, size_of)
 
 
+def replaced_keys(args: list[bytes]) -> Iterator[bytes]:
+    """Yield each key at which a write or a transaction may replace a paged string."""
+    for part in parts(args) if args[0] in INTERNAL else [args]:
+        if part[0] not in WITHOUT_ROWS and not (spec := ALL_COMMANDS[part[0]]).in_place:
+            yield from (key for key, use in keys_with_use(spec, part) if "RO" not in use)
+
+
 def filled_keys(args: list[bytes]) -> Iterator[tuple[bytes, list[bytes]]]:
     """Yield each key that a write or a transaction fills from others, as RENAME does, and those."""
     for part in parts(args) if args[0] in INTERNAL else [args]:
@@ -76,7 +95,7 @@ def filled_keys(args: list[bytes]) -> Iterator[tuple[bytes, list[bytes]]]:
 
 
 def _estimate_transaction(
-    args: list[bytes], size_of: SizeOf, count_of: CountOf = _one
+    args: list[bytes], size_of: SizeOf, count_of: CountOf = _one, is_paged: IsPaged = _none
 ) -> tuple[int, dict[bytes, int]]:
     """Return what a transaction costs, and the largest sizes of its values afterwards.
 
@@ -86,12 +105,16 @@ def _estimate_transaction(
     """
     sizes: dict[bytes, int] = {}
     counts: dict[bytes, int] = {}
+    replaced: set[bytes] = set()
 
     def size_now(key: bytes) -> int:
         return sizes[key] if key in sizes else size_of(key)
 
     def count_now(key: bytes) -> int:
         return counts[key] if key in counts else count_of(key)
+
+    def is_paged_now(key: bytes) -> bool:
+        return key not in replaced and is_paged(key)
 
     work_bytes = elements_bytes = 0
     for part in parts(args):
@@ -101,11 +124,12 @@ def _estimate_transaction(
         if spec.on_collections:
             elements_bytes += estimate(part, size_now, count_now)
         else:
-            work_bytes += estimate(part, size_now, count_now)
+            work_bytes += estimate(part, size_now, count_now, is_paged_now)
         if work_bytes > limits.TRANSACTION_WORK_BYTES:
             break
         if spec.kind is Kind.WRITE:
             sizes.update(sizes_after(part, size_now))
+            replaced.update(replaced_keys(part))
             for key, sources in filled_keys(part):
                 count = min(sum(map(count_now, sources)), limits.COUNT_LIMIT)
                 counts[key] = max(count_now(key), count)
@@ -146,9 +170,15 @@ def _new_bytes(spec: CommandSpec, args: list[bytes], size_of: SizeOf) -> int:
     size_bytes = sum(map(len, args))
     if spec.copies_value(args):
         size_bytes += _old_bytes(spec, args, size_of)
-    if spec.reaches is not None:
-        values, _ = spec.syntax.read(args)
-        # A command that reaches further is refused. It is expensive all the same, so that its
-        # transaction is executed on a write set first, and refused as a whole.
-        size_bytes = max(size_bytes, min(spec.reaches(*values), limits.LARGEST_VALUE_BYTES))
-    return size_bytes
+    return max(size_bytes, _reach(spec, args))
+
+
+def _reach(spec: CommandSpec, args: list[bytes]) -> int:
+    """Return how large a value becomes at least, as far as a reply could have it.
+
+    A command that reaches too far is refused. It is expensive all the same, so that its transaction
+    is executed on a write set first, and refused as a whole.
+    """
+    if spec.reaches is None:
+        return 0
+    return min(spec.reaches(*spec.syntax.read(args)[0]), limits.REPLY_SIZE_BYTES)

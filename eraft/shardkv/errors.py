@@ -32,7 +32,9 @@ def is_limit_error(reply: object) -> bool:
 SYNTAX_ERROR: Final = error(b"syntax error")
 NOT_AN_INTEGER: Final = error(b"value is not an integer or out of range")
 NOT_A_FLOAT: Final = error(b"value is not a valid float")
-TWO_DATABASES: Final = error(b"commands on two databases are not supported")
+TWO_DATABASES: Final = error(
+    b"commands on two databases are not supported: use DUMP and RESTORE, or one database"
+)
 VALUE_TOO_LARGE: Final = limit_error(b"string exceeds maximum allowed size (proto-max-bulk-len)")
 REPLY_TOO_LARGE: Final = limit_error(b"the reply exceeds %d bytes" % limits.REPLY_SIZE_BYTES)
 
@@ -54,6 +56,11 @@ class Aborted(CommandError):
 
     def __init__(self, reason: bytes) -> None:
         super().__init__(error(reason.removeprefix(b"ERR ") + b"; nothing was executed"))
+
+
+def not_yet(what: bytes) -> resp.ReplyError:
+    """Return the error for something that nodes of an earlier release would not understand."""
+    return error(what + b" needs the upgrade of the cluster to be finished: `eraft upgrade finish`")
 
 
 def wrong_arity(name: bytes) -> resp.ReplyError:

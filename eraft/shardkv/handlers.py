@@ -60,11 +60,11 @@ def runs_on_cursor(spec: CommandSpec) -> bool:
     """
     if spec.kind not in (Kind.READ, Kind.WRITE) or spec.key_patterns is not None:
         return False
-    if spec.name == b"DUMP" or spec.name.endswith(b"STORE"):  # also RESTORE
+    if spec.fills_key or spec.name in (b"DUMP", b"RESTORE", b"ERAFT.RESTORE"):
         return False
     if spec.group in ("string", "bitmap", "generic"):
         return spec.first_key == spec.last_key == 1
-    return spec.on_collections
+    return spec.on_collections or spec.name in (b"PFADD", b"PFCOUNT")
 
 
 cursor_view.declare(

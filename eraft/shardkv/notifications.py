@@ -23,12 +23,12 @@ KEYS_LOST: Final = b"keys lost"
 
 CLASSES: Final = {
     "g": b"copy_to del expire persist rename_from rename_to restore",
-    "$": b"append incrby incrbyfloat set setbit setrange",
+    "$": b"append incrby incrbyfloat pfadd set setbit setrange",
     "l": b"linsert lpop lpush lrem lset ltrim rpop rpush sortstore",
     "s": b"sadd sdiffstore sinterstore spop srem sunionstore",
-    "h": b"hdel hincrby hincrbyfloat hset",
+    "h": b"hdel hexpire hexpired hincrby hincrbyfloat hpersist hset",
     "z": b"zadd zdiffstore zincr zinterstore zpopmax zpopmin zrangestore zrem zremrangebylex"
-    b" zremrangebyrank zremrangebyscore zunionstore",
+    b" zremrangebyrank zremrangebyscore zunionstore georadiusstore geosearchstore",
     "x": b"expired",
     "e": b"",
     "t": b"xadd xdel xgroup-create xgroup-createconsumer xgroup-delconsumer xgroup-destroy"

@@ -147,6 +147,13 @@ class Permissions:
                 return Denied(b"key", key)
         return None
 
+    def readable(self, keys: list[bytes]) -> list[bytes]:
+        """Return those of the keys that the user may read."""
+        if self.every_key or self._reads_every_key:
+            return keys
+        rules = self._rules_for(("access",))
+        return [key for key in keys if any(rule.pattern.matches(key) for rule in rules)]
+
     def authorize_names(self, scope: pubsub.Scope, names: Iterable[bytes]) -> Denied | None:
         """Return why the user may not use these channels. A pattern has to be one of the user's."""
         for name in () if self._every_channel else names:

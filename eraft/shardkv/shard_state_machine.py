@@ -18,6 +18,8 @@ from eraft.shardkv import (
     transactions,
 )
 from eraft.shardkv.bucket_transfer import Import, Moves
+from eraft.shardkv.changed_keys import EVERYTHING, note_change
+from eraft.shardkv.commands import hash_expiry
 from eraft.shardkv.entry_executor import UNKNOWN, Entry, EntryExecutor, NotOwned, execute_in_turns
 from eraft.shardkv.errors import REPLY_TOO_LARGE, parse_int
 from eraft.shardkv.fiber import Steps, YieldTurn, in_slices
@@ -27,7 +29,7 @@ from eraft.shardkv.reply_encoder import ReplyEncoder
 from eraft.shardkv.row_checks import DATA_KEY_BYTES
 from eraft.shardkv.sweeping import Sweeper
 from eraft.shardkv.tickets import messages, records
-from eraft.shardkv.types import measuring, pages
+from eraft.shardkv.types import expiry_index, measuring, pages
 from eraft.shardkv.types.keyspace import ClockBehind, Data, EntryUnfinished, Reply, TurnOver
 from eraft.shardkv.watching import Watched, changed
 from eraft.storage import rows as layout
@@ -86,6 +88,7 @@ class ShardStateMachine(EntryExecutor):
             idempotency.COPY: self._copy_token,
             idempotency.FORGET: self._forget,
             b"_EXPIRE": self._expire,
+            expiry_index.EXPIRE_FIELDS: self._expire_fields,
             pages.SWEEP: self.garbage.sweep,
             measuring.MEASURE: self._measure,
             pages.COPY: self._copy_page,
@@ -95,6 +98,7 @@ class ShardStateMachine(EntryExecutor):
             b"_CHUNK": self._chunk,
             **dict.fromkeys(bucket_transfer.COMMANDS, self._move),
             **dict.fromkeys(transactions.KEYLESS, self._answer),
+            transactions.ORIGIN: self._note_origin,
         }
 
     @property
@@ -280,6 +284,10 @@ class ShardStateMachine(EntryExecutor):
         """Execute a command without keys in a transaction."""
         return transactions.KEYLESS[args[0]](args, self.clock_ms)
 
+    def _note_origin(self, args: list[bytes]) -> Reply:
+        note_change(self.rows, int(args[1]))
+        return resp.OK
+
     def _flush(self, args: list[bytes]) -> Reply:
         """FLUSHALL: delete every key of the buckets that are served, unless some are frozen."""
         rows, states = self.rows, self.ownership.states
@@ -294,6 +302,7 @@ class ShardStateMachine(EntryExecutor):
             rows.delete_range(*layout.kind_range(generation, layout.DATA))
             rows.delete_range(*layout.kind_range(generation, layout.EXPIRY))
             pages.drop(rows, 0, BUCKETS - 1)
+        note_change(rows, EVERYTHING)
         self._moves.on_flushed(self._entry.index)
         self.tickets.on_flushed()
         return resp.OK
@@ -329,6 +338,16 @@ class ShardStateMachine(EntryExecutor):
         self._data.remove(row_key, row_expiry_ms)
         self._data.notify(b"expired", row_key)
         return 1
+
+    def _expire_fields(self, args: list[bytes]) -> Any:
+        numbers = [parse_int(it) or 0 for it in args[2:]]
+        if len(numbers) != 2 or min(numbers) < 1 or len(args[1]) < DATA_KEY_BYTES - 1:
+            return _MALFORMED
+        bucket = int.from_bytes(args[1][:2], "big")
+        if numbers[0] > self.clock_ms or bucket >= BUCKETS or not self._entry.served[bucket]:
+            return None
+        row_key = self._data.prefix + args[1]
+        return execute_in_turns(hash_expiry.remove_expired, self._data, args, row_key)
 
     def _move(self, args: list[bytes]) -> Reply:
         """Execute a command that begins or ends a move of buckets, or freezes them."""

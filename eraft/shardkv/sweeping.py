@@ -7,6 +7,7 @@ replica deletes them by itself: they prove nothing, and the digest does not cove
 from eraft.shardkv.ownership import Ownership, State
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows
+from eraft.types import BUCKETS
 
 SWEEP_EXPIRY_ENTRIES = 2 * 1024  # of the expiry index, per tick after buckets left: takes 2 ms
 _BUCKET = slice(layout.PREFIX_BYTES + 8, layout.PREFIX_BYTES + 10)
@@ -40,6 +41,6 @@ class Sweeper:
             if row is None or looked == SWEEP_EXPIRY_ENTRIES:
                 self._next = key
                 break
-            if states[int.from_bytes(key[_BUCKET], "big")] == State.GONE:
+            if states[int.from_bytes(key[_BUCKET], "big") % BUCKETS] == State.GONE:
                 rows.discard(key)
         scan.close()

@@ -30,7 +30,10 @@ READ: Final = b"_EXEC_RO"
 ERROR: Final = b"_ERROR"
 """Stands for a command that is answered with its argument, an error."""
 REPLY: Final = b"_REPLY"
-"""Stands for a command whose reply is its argument, in `reply_codec`. Only in standalone mode."""
+"""Stands for a command whose reply is its argument, in `reply_codec`. Only fronts of protocol 3
+make it."""
+ORIGIN: Final = b"_ORIGIN"
+"""Tells the tracking of keys whose changes follow: a client's with NOLOOP, or with 0 anybody's."""
 
 
 def _declare(name: bytes, kind: Kind) -> None:
@@ -42,6 +45,12 @@ def _declare(name: bytes, kind: Kind) -> None:
 def command(name: bytes, key: bytes, commands: bytes, watched: Watched | None) -> list[bytes]:
     """Return `_EXEC` or `_EXEC_RO` with commands in canonical form."""
     return [name, key, b"" if watched is None else watched.encode(), commands]
+
+
+def with_origin(commands: bytes, origin: int) -> bytes:
+    """Return commands between two `_ORIGIN`."""
+    begin, end = (resp.encode([[ORIGIN, b"%d" % it]], 0, 1, 2) for it in (origin, 0))
+    return begin + commands + end
 
 
 def split(commands: bytes) -> Iterator[list[bytes]]:
@@ -81,6 +90,7 @@ def _answer(function: Keyless, args: list[bytes], now_ms: int) -> Reply:
 _FUNCTIONS: Final[Mapping[bytes, Keyless]] = {
     ERROR: lambda args, _: resp.ReplyError(args[1]),
     REPLY: lambda args, _: reply_codec.decode(args[1]),
+    ORIGIN: lambda _, __: resp.OK,
     b"ERAFT.ONCE": lambda _, __: resp.OK,
     b"ECHO": lambda args, _: args[1],
     b"PING": _ping,

@@ -17,7 +17,7 @@ from eraft.shardkv import internal_errors
 from eraft.shardkv.command_table.arguments import counted_keys
 from eraft.shardkv.commands import blocking_pops, lists, sorted_sets
 from eraft.shardkv.commands.stream_ids import to_id
-from eraft.shardkv.commands.stream_reads import StreamRead, with_last_ids
+from eraft.shardkv.commands.stream_reads import AT_END, StreamRead, with_last_ids
 from eraft.shardkv.errors import CommandError
 from eraft.shardkv.types.keyspace import View
 from eraft.shardkv.types.stream_groups import last_id_of
@@ -77,7 +77,7 @@ class Entries(NamedTuple):
     def holds(self, rows: ReplicaRows, clock_ms: int, row_key: bytes) -> bool:
         if self.group is None:
             items = _stream_of(rows, clock_ms, row_key)
-            return self.id_text != b"$" and has_entry_behind(items, to_id(self.id_text))
+            return self.id_text not in AT_END and has_entry_behind(items, to_id(self.id_text))
         try:
             items = _stream_of(rows, clock_ms, row_key)
         except CommandError:
@@ -118,6 +118,12 @@ class BlockingRequest:
     resolve_ids: Callable[[View], BlockingRequest] | None = None
     """Set if the command depends on the keys as they are when it begins: returns the command that
     means the same from then on, or raises CommandError."""
+    renewal_ms: int = 0
+    """If time alone can give it something: after how long the command has to begin anew.
+
+    No condition may depend on time, as replicas look at them at different moments. So such a
+    command is executed once before it waits.
+    """
 
     def row_conditions(self, prefix: bytes) -> tuple[tuple[bytes, Condition], ...]:
         """Return the conditions with the keys of their DATA rows, each pair once."""
@@ -155,8 +161,9 @@ def _read(args: list[bytes]) -> BlockingRequest | None:
     conditions: list[tuple[bytes, Condition]] = [
         (key, Entries(text, read.group)) for key, text in zip(read.keys, read.ids, strict=True)
     ]
-    resolve_ids = partial(_resolve_ids, args) if b"$" in read.ids else None
-    return BlockingRequest(args, read.block_ms, conditions, resolve_ids)
+    resolve_ids = partial(_resolve_ids, args) if any(it in AT_END for it in read.ids) else None
+    renewal_ms = 0 if read.min_idle_ms is None else min(max(read.min_idle_ms // 2, 100), 1000)
+    return BlockingRequest(args, read.block_ms, conditions, resolve_ids, renewal_ms)
 
 
 def _resolve_ids(args: list[bytes], view: View) -> BlockingRequest:

@@ -126,10 +126,6 @@ class WriteSet(Data):
         return extent_of(self._known(row_key)).size_bytes
 
     def lives(self, expiry_ms: int) -> bool:
-        """Return whether a row that a scan has found is a key."""
-        return self._lives(expiry_ms)
-
-    def _lives(self, expiry_ms: int) -> bool:
         if expiry_ms == 0 or expiry_ms > self.clock_ms:
             return True
         self.expired_ms = max(self.expired_ms, expiry_ms)

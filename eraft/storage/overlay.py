@@ -115,7 +115,9 @@ class Overlay:
         """Add the row of a client's key to `key_index`, and to `large` if it has large elements."""
         paged = bool(row[0] & layout.PAGED)
         self.key_index.put(key, expiry_ms, paged)
-        if paged and tree.decode_root(codec.decode_row(row)[2])[0] > limits.CACHED_ROW_BYTES:
+        if row[0] == layout.PAGED_STRING or (
+            paged and tree.decode_root(codec.decode_row(row)[2])[0] > limits.CACHED_ROW_BYTES
+        ):
             self.large.add(key)
 
     def _deleted(self, key: bytes) -> bool:

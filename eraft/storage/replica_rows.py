@@ -24,6 +24,7 @@ from eraft.types import ConfState, ReplicaAddress
 __all__ = ["MemoryStore", "ReplicaRows", "RocksStore", "StateStore"]
 
 LARGE_ROWS = 64 * 1024  # rows too large for the row cache, whose keys a replica keeps in memory
+FLUSH_SPARED_KEYS = 64  # watched absent keys that a flush looks up; older ones count as changed
 NO_TOKENS = -1
 """The token period of a group that has never had an idempotency token."""
 _PAUSES_PER_LOAD = 4
@@ -95,6 +96,9 @@ class ReplicaRows(Overlay):
         """Whether the entry that is applied has rows of another group."""
         self.notifier: KeyObserver | None = None
         """None while keyspace notifications are off."""
+        self.changed: list[bytes | int] | None = None
+        """While clients track keys of this group, and it is led here: the keys of the DATA rows
+        that have changed. A number is the origin of those behind it: see `shardkv.changed_keys`."""
         self.has_pages = False
         """Whether the group has ever had PAGE rows; `shardkv.types.pages` keeps this and the next
         two up to date."""
@@ -172,9 +176,11 @@ class ReplicaRows(Overlay):
 
     def delete_range(self, start: bytes, end: bytes) -> None:
         """Remove every row with start <= key < end."""
+        still_absent = self._find_absent(start, end)
         for key in codec.sorted_rows(self.rows, start, end)[0]:
             del self.rows[key]
         self.key_index.drop(start, end)
+        self.key_index.absent.update(still_absent)
         self.large -= {key for key in self.large if start <= key < end}
         if start <= self.data_prefix and end >= layout.prefix_end(self.data_prefix):
             self._too_many_large = False
@@ -183,6 +189,15 @@ class ReplicaRows(Overlay):
             self.size_hint += len(start) + len(end)
             last = _UP_TO + end[layout.GENERATION_BYTES :]
             self.digest = codec.digest_change(self.digest, start, last)
+
+    def _find_absent(self, start: bytes, end: bytes) -> list[tuple[bytes, int]]:
+        """Return the newest items of `key_index.absent` in a range that still have no row."""
+        items = [it for it in self.key_index.absent.items() if start <= it[0] < end]
+        return [it for it in items[-FLUSH_SPARED_KEYS:] if self._is_empty(it[0])]
+
+    def _is_empty(self, prefix: bytes) -> bool:
+        with closing(self.sliced_scan(prefix, layout.prefix_end(prefix), verify=False)) as scan:
+            return all(row is None for _, row in scan)
 
     def meta(self, name: bytes) -> bytes | None:
         """Return the META row of that name, None if there is none."""

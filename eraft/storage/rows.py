@@ -35,6 +35,8 @@ PAGE = 4
 has the next number of the bucket, a u64."""
 PAGED = 8
 """The bit in the flags of a DATA row which says that it refers to PAGE rows."""
+PAGED_STRING = 6 | PAGED
+"""The flags of a string that is a tree. It counts as large, however small its root is."""
 DIRTY = 5
 """Dirty marks, which exist only while a bucket is copied to another group.
 
@@ -44,8 +46,9 @@ EXPIRY = 6
 """The expiry index, which finds the keys whose TTL has run out.
 
 u64 expiry time in ms, rounded up (see `expiry_index_ms`), then a DATA key without its prefix ->
-nothing.
+nothing. The entry for the fields of a hash has `OF_FIELDS` in the first byte of the bucket.
 """
+OF_FIELDS = 0x80
 TOKENS = (8, 9)
 """Idempotency tokens: see `eraft.shardkv.idempotency`.
 

@@ -30,6 +30,7 @@ CACHE = (
 )
 GO_MODULES = {
     "go_redis": "github.com/redis/go-redis/v9",
+    "rueidis": "github.com/redis/rueidis",
     "redsync": "github.com/go-redsync/redsync/v4",
 }
 BUILD_S = 600.0
@@ -58,6 +59,17 @@ def build_go(name: str) -> list[str]:
         run(["go", "build", "-o", str(place / name), "."], source)
 
     return [str(cached(name, install) / name)]
+
+
+def build_java(name: str) -> list[str]:
+    def install(source: Path, place: Path) -> None:
+        copy = ("dependency:copy-dependencies", f"-DoutputDirectory={place}")
+        download(["mvn", "--quiet", "--batch-mode", *copy], source)
+        run(["javac", "-cp", f"{place}/*", "-d", str(place), "Main.java"], source)
+
+    require("javac")
+    place = cached(name, install)
+    return ["java", "-cp", f"{place}{os.pathsep}{place}/*", "Main"]
 
 
 def build_node(name: str) -> list[str]:

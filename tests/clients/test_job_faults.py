@@ -24,8 +24,9 @@ from tests.clients.library import Missing
 
 JOBS = int(os.environ.get("ERAFT_JOBS", "400"))
 FAULTS = int(os.environ.get("ERAFT_FAULTS", "10"))
-BUSY = {"celery": 5 * (os.cpu_count() or 1), "rq": 1, "huey": 1, "sidekiq": 10}
-"""How many jobs a worker holds at a time. Celery prefetches four for each of its processes."""
+BUSY = {"celery": 5 * (os.cpu_count() or 1), "rq": 1, "huey": 2, "sidekiq": 10}
+"""How many jobs a worker holds at a time. Celery prefetches four for each of its processes. huey
+shares two connections with its scheduler, and each can have a job in its grace."""
 SHORT_S, LONG_S = 2.0, limits.EVICT_FILLED_S + 2
 
 pytestmark = [pytest.mark.downloads, real]

@@ -1,7 +1,8 @@
 """The tests of Redis 7.0.15 pass, but for those in redis_units/left_out/.
 
 Each file there names its `units`, and has a table for each reason: the tests that fail, by unit.
-Those of a table with `race = true` pass now and then. A table may count only in one `mode`.
+Those of a table with `race = true` pass now and then. Those with `skip = true` are not run: they
+would hang, or leave replies unread for the next tests. A table may count only in one `mode`.
 Redis itself leaves out more against a server that it has not started: tests that start or end
 servers, and in cluster mode those of several databases and of keys in several slots.
 """
@@ -29,14 +30,14 @@ TAGS = {
 """Of tests that are not run, with the reasons."""
 
 
-def _left_out(mode: str) -> dict[str, dict[str, bool]]:
-    """Return the tests that fail for each unit: their names, and whether they always do."""
+def _left_out(mode: str) -> dict[str, dict[str, dict]]:
+    """Return the tests that fail for each unit, each with the table of its reason."""
     found = {}
     for path in sorted(Path(redis_units.__file__).with_name("left_out").glob("*.toml")):
         reasons = tomllib.loads(path.read_text())
         for unit in reasons.pop("units"):
             found[unit] = {
-                name: not table.get("race")
+                name: table
                 for table in reasons.values()
                 if table.get("mode", mode) == mode
                 for name in table.get(unit, ())
@@ -71,10 +72,13 @@ def address(mode: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str
 @pytest.mark.parametrize("unit", LEFT_OUT[STANDALONE])
 def test_a_unit_of_redis_passes(mode: str, address: str, unit: str) -> None:
     left_out = LEFT_OUT[mode][unit]
-    options = () if mode == STANDALONE else ("--cluster-mode",)
+    options = [] if mode == STANDALONE else ["--cluster-mode"]
+    options += [
+        it for name in left_out if left_out[name].get("skip") for it in ("--skiptest", name)
+    ]
     tests = redis_units.failures(Path(SOURCE or ""), address, f"unit/{unit}", TAGS, *options)
     assert tests
     failed = [f"{name}: {why}" for name, why in tests.items() if why and name not in left_out]
     assert not failed, "\n".join([f"{len(failed)} of {len(tests)} tests failed:", *failed])
-    passed = {name for name, always in left_out.items() if always and tests.get(name) == []}
+    passed = {it for it in left_out if tests.get(it) == [] and not left_out[it].get("race")}
     assert not passed, "they pass now"

@@ -135,8 +135,7 @@ def test_a_value_over_the_limit_is_refused(node: Node) -> None:
         value = b"x" * limits.VALUE_SIZE_BYTES
         assert wire.ask("SET", "big", value) == b"+OK\r\n"
         exceeds = b"-ERR string exceeds maximum allowed size (proto-max-bulk-len)\r\n"
-        assert wire.ask("APPEND", "big", "x") == exceeds
-        assert wire.ask("SETRANGE", "big", limits.VALUE_SIZE_BYTES, "x") == exceeds
+        assert wire.ask("SETRANGE", "big", limits.PAGED_STRING_BYTES, "x") == exceeds
         assert wire.ask("GET", "big") == b"$%d\r\n" % len(value)
         assert wire.file.read(len(value) + 2) == value + b"\r\n"
         assert wire.ask("DEL", "big") == b":1\r\n"

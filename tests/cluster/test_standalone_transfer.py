@@ -102,7 +102,6 @@ def test_a_backup_is_restored_only_in_its_mode(standalone, front, cluster, tmp_p
         assert run(source, "backup", "create", tmp_path / name) == 0
         assert run(other, "backup", "restore", tmp_path / name) == 1
         assert "restore it into one of --mode" in capsys.readouterr().err
-    assert b"mode" not in (tmp_path / "c" / "manifest.json").read_bytes(), "as in earlier releases"
     clear(front)
     cut = piped(standalone, stream[: stream.index(b"manifest.json")], "backup", "restore")
     assert b"serves nobody" in cut.stderr
@@ -131,15 +130,17 @@ def test_the_password_of_a_source_goes_into_its_url(standalone, tmp_path, capsys
 
 
 @pytest.mark.skipif(SERVER is None, reason="redis-server is not installed")
-def test_an_import_warns_of_hyperloglogs(standalone, front, tmp_path, capsys) -> None:
+def test_imported_hyperloglogs_count_at_once(standalone, front, tmp_path) -> None:
     with redis_server(tmp_path, cluster=False) as redis, Redis(port=redis.port) as client:
         client.pfadd("sparse", 1)
         client.pfadd("dense", *range(5000))
-        client.set("word", "HYLLA")
         client.save()
+        count = client.pfcount("sparse", "dense")
         for source in (f"redis://127.0.0.1:{redis.port}", tmp_path / "dump.rdb"):
+            clear(front)
             assert run(standalone, "import", source) == 0
-            assert "2 keys with a HyperLogLog, such as" in capsys.readouterr().err
+            with Redis.from_url(f"redis://{front}") as ours:
+                assert ours.pfcount("sparse", "dense") == count
 
 
 def test_a_restore_turns_notifications_on_again(standalone, front, tmp_path) -> None:

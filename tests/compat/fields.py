@@ -55,7 +55,8 @@ def info(text: str) -> Iterator[str]:
 
 def commands(found: Any) -> Iterator[str]:
     for it in found:
-        yield f"command {it[0].decode()} with {it[1]} words"
+        for count in {it[1], abs(it[1])}:  # a negative arity allows that number too
+            yield f"command {it[0].decode()} with {count} words"
         yield from commands(it[9] if len(it) > 9 else ())
 
 

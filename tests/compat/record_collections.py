@@ -32,7 +32,7 @@ def words(rng: random.Random, count: int) -> list[bytes]:
 def random_commands() -> list[Entry]:
     """Each write, right and wrong, on small collections and on those with pages."""
     entries = []
-    for name in random_types.TYPES:
+    for name in filter(random_types.is_of_protocol_3, random_types.TYPES):
         group, rng = Recorded(f"random {name}"), random.Random(1)
         while len(group.entries) < 400:
             args = random_types.mixed(rng, name)

@@ -9,6 +9,7 @@ from itertools import groupby
 from pathlib import Path
 
 import eraft.node.node  # noqa: F401  declares all commands
+from eraft.shardkv.command_table.missing_commands import MISSING
 from eraft.shardkv.command_table.specs import CommandSpec, Kind, in_order
 
 PAGE = Path(__file__).parents[2] / "docs" / "commands.md"
@@ -48,10 +49,15 @@ OTHERS = (
 UPGRADE = """\
 A cluster that was upgraded from commit 040397c or b6acc8a uses protocol version 1 until
 [`eraft upgrade finish`](operations.md#upgrading). Until then EXEC refuses every transaction,
-and these commands are unknown:"""
+and these commands are refused:"""
 UPGRADE_TO_3 = """\
 One that was upgraded from commit fe358ae uses version 2. Until `finish` both lack all commands on
 hashes, lists, sets, sorted sets and streams, and these:"""
+UPGRADE_TO_4 = """\
+One that was upgraded from commit 35ac6e2f uses version 3. Until `finish` all of them lack the
+options that came after Redis 7.0, strings of more than 8 MiB, and these:"""
+MISSING_TOO = """\
+Nor does eraft have eviction, selectors of ACL rules, or the parts of Redis 8 not listed below."""
 
 
 def page() -> str:
@@ -74,6 +80,12 @@ def _tables() -> Iterator[str]:
     yield from ("", "## Commands that wait for `upgrade finish`", "", UPGRADE, "", f"{newer}.")
     newer = ", ".join(_name(it) for it in commands if it.protocol == 3 and it.group in OTHERS)
     yield from ("", f"{UPGRADE_TO_3} {newer}.")
+    newer = ", ".join(_name(spec) for spec in commands if spec.protocol == 4)
+    yield from ("", f"{UPGRADE_TO_4} {newer}.")
+    yield from ("", "## Missing commands", "", "| commands | the way out |", "|-|-|")
+    for names, way_out in MISSING:
+        yield f"| {', '.join(names.split()).replace('|', ' ')} | {way_out} |"
+    yield from ("", MISSING_TOO)
     for group, found in groupby(sorted(commands, key=_place), key=lambda spec: spec.group):
         yield from ("", f"## {group.capitalize().replace('-', ' ')}", "")
         yield from ("| command | what it does | difference from Redis |", "|-|-|-|")

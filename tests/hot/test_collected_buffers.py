@@ -20,6 +20,7 @@ def parser(buffer: bytearray) -> None:
 def key(buffer: bytearray) -> None:
     rows = SimpleNamespace(data_prefix=b"", expiry_prefix=b"", in_memory=({}, {}), large=set())
     rows.late_expiries, rows.digest, rows.key_index, rows.notifier = False, 0, None, None
+    rows.changed = None
     rows.in_memory[0][b""] = Key(rows, buffer)
 
 

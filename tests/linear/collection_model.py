@@ -1,14 +1,16 @@
 """Commands on collections, as dicts, lists and sets. This model shares no code with eraft.
 
 It knows only the arguments that the simulator sends (`tests.sim.collection_commands`). A stream has
-at most one consumer group, and all its ids are `1-N`.
+at most one consumer group, and all its ids are `1-N`. The fields of a hash that begin with `brief`
+are set together, and expire together; other fields outlive the history. A HyperLogLog is a *sketch*
+of so few elements that it counts exactly.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
-from itertools import combinations
+from itertools import combinations, product
 from typing import Any, NamedTuple, TypeAlias
 
 from tests.linear.checker import Operation, State
@@ -38,6 +40,8 @@ class Value(NamedTuple):
     type: str
     elements: Any
     expires: bool = False
+    lasting: frozenset[bytes] = frozenset()
+    """The fields that expire after ages."""
 
 
 _THAW: dict[str, Callable[[Any], Any]] = {
@@ -45,9 +49,13 @@ _THAW: dict[str, Callable[[Any], Any]] = {
     "hash": dict,
     "list": list,
     "set": set,
+    "sketch": set,
     "zset": dict,
     "stream": lambda stream: stream or Stream(),
 }
+
+
+_BRIEF = frozenset(b"brief%d" % number for number in range(5))
 
 
 class _Refused(Exception):
@@ -85,6 +93,17 @@ class Keys:
             elements = tuple(elements)
         if elements:
             self.values[key] = Value(kind, elements, old is not None and old.expires)
+        if elements and old is not None and old.lasting:
+            self.let_last(key, old.lasting & {field for field, _ in elements})
+
+    def let_last(self, key: bytes, fields: Iterable[bytes]) -> None:
+        """Replace the fields of a key that expire after ages, if the key exists."""
+        if key in self.values:
+            self.values[key] = self.values[key]._replace(lasting=frozenset(fields))
+
+    def lasting(self, key: bytes) -> frozenset[bytes]:
+        """Return these fields."""
+        return self.values[key].lasting if key in self.values else frozenset()
 
     def store(self, key: bytes, kind: str, elements: Any) -> int:
         """Replace a key of any type; return the number of its elements."""
@@ -114,10 +133,18 @@ class Request(Operation):
         name, key, *_ = self.commands[0]
         ranks = len(values[key].elements) if name == b"SPOP" and key in values else 1
         for expired in _subsets(mortal):
-            for rank in range(ranks):
-                keys = Keys((it for it in values.items() if it[0] not in expired), rank)
+            left = [it for it in values.items() if it[0] not in expired]
+            brief = sorted(key for key, value in left if key in words and _has_brief(value))
+            for emptied, rank in product(_subsets(brief), range(ranks)):
+                keys = Keys(left, rank)
+                for hash_key in emptied:
+                    _hdel(keys, hash_key, *_BRIEF)
                 replies = [keys.execute(command) for command in self.commands]
                 yield replies, (frozenset(keys.values.items()) or None, b"")
+
+
+def _has_brief(value: Value) -> bool:
+    return value.type == "hash" and any(field in _BRIEF for field, _ in value.elements)
 
 
 def _subsets(keys: list[bytes]) -> Iterator[tuple[bytes, ...]]:
@@ -130,8 +157,12 @@ def canonical(command: Command, reply: Any) -> Any:
     match command[0]:
         case b"HGETALL":
             return _pairs(reply)
-        case b"SMEMBERS" | b"SINTER":
+        case b"SMEMBERS" | b"SINTER" | b"GEOSEARCH":
             return sorted(reply)
+        case b"HTTL":
+            return [min(it, 1) for it in reply]
+        case b"GET" if reply and reply.startswith(b"HYLL"):
+            return b"HYLL"
         case b"XPENDING" if len(command) == 3:
             return reply[0]
     return reply
@@ -182,12 +213,14 @@ def _remove(keys: Keys, key: bytes, kind: str, names: Iterable[bytes]) -> int:
 
 @_read
 def _type(keys: Keys, key: bytes) -> bytes:
-    return keys.values[key].type.encode() if key in keys.values else b"none"
+    kind = keys.values[key].type if key in keys.values else "none"
+    return kind.replace("sketch", "string").encode()
 
 
 @_read
 def _get(keys: Keys, key: bytes) -> Any:
-    return keys.get(key, "string")
+    is_sketch = key in keys.values and keys.values[key].type == "sketch"
+    return b"HYLL" if is_sketch else keys.get(key, "string")
 
 
 @_write
@@ -231,12 +264,122 @@ def _persist(keys: Keys, key: bytes) -> int:
     return int(expires)
 
 
+# Strings
+
+
+def _text(keys: Keys, key: bytes) -> bytes:
+    return keys.get(key, "string") or b""
+
+
+@_write
+def _setrange(keys: Keys, key: bytes, offset: bytes, part: bytes) -> int:
+    text, at = _text(keys, key), int(offset)
+    keys.put(key, "string", text := text[:at].ljust(at, b"\0") + part + text[at + len(part) :])
+    return len(text)
+
+
+@_write
+def _append(keys: Keys, key: bytes, part: bytes) -> int:
+    return _setrange(keys, key, b"%d" % _strlen(keys, key), part)
+
+
+@_write
+def _setbit(keys: Keys, key: bytes, offset: bytes, bit: bytes) -> int:
+    (at, shift), old = divmod(int(offset), 8), _getbit(keys, key, offset)
+    byte = sum(_text(keys, key)[at : at + 1]) + (int(bit) - old) * (128 >> shift)
+    _setrange(keys, key, b"%d" % at, bytes([byte]))
+    return old
+
+
+@_write
+def _delex(keys: Keys, key: bytes, _ifne: bytes, text: bytes) -> int:
+    if key in keys.values and keys.values[key].type != "string":
+        raise _Refused(b"ERR")
+    return 0 if _text(keys, key) == text else _del(keys, key)
+
+
+@_read
+def _getbit(keys: Keys, key: bytes, offset: bytes) -> int:
+    at, shift = divmod(int(offset), 8)
+    return sum(_text(keys, key)[at : at + 1]) >> (7 - shift) & 1
+
+
+@_read
+def _strlen(keys: Keys, key: bytes) -> int:
+    return len(_text(keys, key))
+
+
+@_read
+def _getrange(keys: Keys, key: bytes, start: bytes, end: bytes) -> bytes:
+    return _text(keys, key)[int(start) : int(end) + 1]
+
+
+@_read
+def _bitcount(keys: Keys, key: bytes) -> int:
+    return int.from_bytes(_text(keys, key)).bit_count()
+
+
+@_write
+def _pfadd(keys: Keys, key: bytes, *elements: bytes) -> int:
+    return min(_add(keys, key, "sketch", elements), 1)
+
+
+@_write
+def _pfmerge(keys: Keys, key: bytes, other: bytes) -> bytes:
+    _pfadd(keys, key, b"", *keys.get(other, "sketch"))  # an empty sketch exists too
+    return b"OK"
+
+
+@_read
+def _pfcount(keys: Keys, *names: bytes) -> int:
+    return len({element for key in names for element in keys.get(key, "sketch")} - {b""})
+
+
 # Hashes
 
 
 @_write
 def _hset(keys: Keys, key: bytes, *words: bytes) -> int:
-    return _add(keys, key, "hash", zip(words[::2], words[1::2], strict=True))
+    added = _add(keys, key, "hash", zip(words[::2], words[1::2], strict=True))
+    keys.let_last(key, keys.lasting(key) - {*words[::2]})
+    return added
+
+
+@_write
+def _hsetex(keys: Keys, key: bytes, *words: bytes) -> int:
+    _hset(keys, key, *words[4:])
+    return 1
+
+
+@_write
+def _hgetdel(keys: Keys, key: bytes, *words: bytes) -> Any:
+    values = []
+    for field in words[2:]:
+        values += _hmget(keys, key, field)
+        _hdel(keys, key, field)
+    return values
+
+
+@_write
+def _hpexpire(keys: Keys, key: bytes, _ages: bytes, *words: bytes) -> Any:
+    fields = keys.get(key, "hash")
+    keys.let_last(key, keys.lasting(key) | fields.keys() & words[2:])
+    return _httl(keys, key, *words)
+
+
+@_write
+def _hpersist(keys: Keys, key: bytes, *words: bytes) -> Any:
+    outcomes = []
+    for field in words[2:]:
+        outcomes += _httl(keys, key, *words[:2], field)
+        keys.let_last(key, keys.lasting(key) - {field})
+    return outcomes
+
+
+@_read
+def _httl(keys: Keys, key: bytes, *words: bytes) -> Any:
+    fields, lasting = keys.get(key, "hash"), keys.lasting(key)
+    return [1 if it in lasting else -1 if it in fields else -2 for it in words[2:]]
 
 
 @_write
@@ -449,6 +592,27 @@ def _zrange(keys: Keys, key: bytes, start: bytes, stop: bytes, _withscores: byte
     return [word for member in found for word in (member, b"%d" % scores[member])]
 
 
+def _cell(longitude: bytes, latitude: bytes) -> int:
+    """Return the score of a place: the bits of both coordinates in turn."""
+    east = int((int(longitude) + 180) / 360 * 2**26)
+    north = int((int(latitude) + 85.05112878) / (2 * 85.05112878) * 2**26)
+    return int("".join(map("".join, zip(f"{east:026b}", f"{north:026b}", strict=True))), 2)
+
+
+@_write
+def _geoadd(keys: Keys, key: bytes, *words: bytes) -> int:
+    return _add(
+        keys, key, "zset", zip(words[2::3], map(_cell, words[::3], words[1::3]), strict=True)
+    )
+
+
+@_read
+def _geosearch(keys: Keys, key: bytes, _from: bytes, *words: bytes) -> Any:
+    """Places are whole degrees apart, and ZINCRBY moves one by metres."""
+    scores, middle = keys.get(key, "zset"), _cell(*words[:2])
+    return sorted(member for member, score in scores.items() if 0 <= score - middle < 1000)
+
+
 # Streams
 
 
@@ -523,6 +687,20 @@ def _xack(keys: Keys, key: bytes, _group: bytes, *ids: bytes) -> int:
     if found:
         keys.put(key, "stream", stream._replace(pending=stream.pending - found))
     return len(found)
+
+
+@_write
+def _xackdel(keys: Keys, key: bytes, group: bytes, *words: bytes) -> list[int]:
+    if not _xack(keys, key, group, words[-1]):
+        return [-1]
+    _xdel(keys, key, words[-1])
+    return [1]
+
+
+@_write
+def _xdelex(keys: Keys, key: bytes, _delref: bytes, *words: bytes) -> list[int]:
+    _xack(keys, key, b"", words[-1])
+    return [_xdel(keys, key, words[-1]) or -1]
 
 
 @_read

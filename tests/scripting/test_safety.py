@@ -135,10 +135,11 @@ LIMITS = {
     "local function g(n) if n > 0 then return g(n - 1) end end g(30000)": "it nests",
     "cmsgpack.unpack(('\\145'):rep(1e5))": "it nests more than 16000 calls",
     "local function f() pcall(f) end f()": "or 195 through pcall",
-    "loadstring('return 1')": "it calls loadstring, which eraft does not have",
-    "load(error)": "it calls load,",
-    "coroutine.wrap(error)": "it calls coroutine.wrap,",
-    "string.dump(error)": "it calls string.dump,",
+    "coroutine.resume(coroutine.create(function() return ('x'):rep(1e9) end))": NO_MEMORY,
+    "local function f() coroutine.resume(coroutine.create(f)) end f()": "it nests",
+    "load(function() string.dump(error) end)": "it calls string.dump,",
+    "coroutine.resume(coroutine.create(function() pcall(string.dump) end))": "string.dump,",
+    "string.dump(error)": "it calls string.dump, which eraft does not have",
 }
 
 

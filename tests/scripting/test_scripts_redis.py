@@ -118,6 +118,35 @@ return {xpcall(function() table.insert({}, 1, 2, 3) end, function(e) return e en
 return {type(load), type(loadstring), type(coroutine.wrap), type(string.dump)}
 """
 
+COROUTINES = r"""
+local c = coroutine.wrap(function(a, b) return a + coroutine.yield(b) end) return {c(1, 2), c(3)}
+local c = coroutine.create(function(...) return ... end) return {coroutine.resume(c, 1, nil, 3)}
+local c = coroutine.create(function() end) coroutine.resume(c) return {coroutine.resume(c)}
+local k = coroutine local c = k.create(function() k.yield() end) k.resume(c) return k.status(c)
+return {coroutine.resume(coroutine.create(function() error('no') end))}
+return {pcall(coroutine.wrap(function() error({1}) end))}
+return coroutine.wrap(function() return redis.call('get', KEYS[1]) end)()
+local k = coroutine return k.wrap(function() return type(k.running()) end)() .. type(k.running())
+return coroutine.wrap(function() error('no') end)()
+return coroutine.wrap(function() return {pcall(coroutine.yield)} end)()
+return coroutine.create(error)
+return coroutine.resume(5)
+coroutine.wrap(function() x = 1 end)()
+coroutine.wrap = nil
+return loadstring('return 1 + 2, ...')(5)
+return loadstring('return KEYS[1] .. redis.call("get", KEYS[1])')()
+return {loadstring('return +')}
+return {type(loadstring('return +')), select(2, loadstring('return +', 'name'))}
+return {pcall(loadstring('error("no")'))}
+return loadstring('return function(a, b, c, ...) return {a, c, ...} end')()(1, 2, 3, 4)
+return (pcall(loadstring('x = 1')))
+return {pcall(loadstring('return os'))}
+return type(loadstring('\27Lua'))
+return loadstring({})
+local parts, n = {'return ', 4, '2'}, 0 return load(function() n = n + 1 return parts[n] end)()
+return type(load(function() error('no') end))
+"""
+
 REDIS = r"""
 return redis.call('set', KEYS[1], 1.5)
 return redis.call('get', KEYS[1])
@@ -408,7 +437,7 @@ return cjson.encode_invalid_numbers('x')
 LIBRARIES = (STRINGS, TABLES, BIT, STRUCT, CMSGPACK, CJSON)
 SCRIPTS = [
     line
-    for block in (VALUES, ERRORS, VARARGS, REDIS, PROTECTED, *LIBRARIES)
+    for block in (VALUES, ERRORS, VARARGS, COROUTINES, REDIS, PROTECTED, *LIBRARIES)
     for line in block.strip().splitlines()
 ]
 

@@ -1,6 +1,6 @@
 """Random commands on keys, most of them plausible. They follow from how the commands are declared.
 
-No time to live in them depends on the moment of execution. Collections have `random_types`.
+No time to live in them depends on the moment of execution. Newer commands have `random_types`.
 """
 
 import random
@@ -56,9 +56,9 @@ OFTEN = 6
 """So many of the first texts that are right come as often as all others, so that texts meet."""
 
 
-def only_on_collections(spec: CommandSpec) -> bool:
-    """Return whether a command came with the collections, unlike DUMP, which takes any type."""
-    return spec.on_collections and spec.protocol >= 3
+def is_in_random_types(spec: CommandSpec) -> bool:
+    """Return whether a command came with the collections or later. DUMP takes any type."""
+    return (spec.on_collections and spec.protocol == 3) or spec.protocol > 3
 
 
 @cache
@@ -70,7 +70,7 @@ def _commands(own: bool) -> list[CommandSpec]:
         for spec in found
         if spec.kind in (Kind.READ, Kind.WRITE)
         and spec.group != "transactions"
-        and not only_on_collections(spec)
+        and not is_in_random_types(spec)
         and (own or (redis_has(spec) and spec.group != "server"))
     ]
 

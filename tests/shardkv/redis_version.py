@@ -3,6 +3,13 @@
 from eraft.shardkv.command_table.specs import CommandSpec
 
 VERSION = (7, 0)
+DESCRIBED_OTHERWISE = (b"ZRANK", b"ZREVRANK", b"GEORADIUS", b"GEORADIUSBYMEMBER")
+"""The first two have got another arity. Of the others only COMMAND GETKEYS tells the second key."""
+
+
+def is_as_in_redis(spec: CommandSpec) -> bool:
+    """Return whether that Redis describes a command as eraft does."""
+    return redis_has(spec) and spec.name not in DESCRIBED_OTHERWISE
 
 
 def redis_has(spec: CommandSpec) -> bool:

@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from eraft import limits
-from eraft._impl import pending_replies
-from eraft.shardkv import cost
+from eraft._impl import pending_replies, resp
+from eraft.shardkv import cost, transactions
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import ALL_COMMANDS
 from eraft.shardkv.handlers import READS, WRITES
@@ -21,6 +21,8 @@ SMALL_BYTES = 64 * limits.KIB
 SPECIAL = {
     b"BITFIELD": ["k", "SET", "u8", 0, 1],
     b"BITOP": ["NOT", "k", "k"],
+    b"DELEX": ["k", "IFEQ", 1],
+    b"MSETEX": [1, "k", 1, "KEEPTTL"],
     b"ERAFT.RESTORE": ["k", bytes(17)],
     b"RESTORE": ["k", 0, dump_format.dump(b"x"), "REPLACE"],
 }
@@ -112,7 +114,7 @@ def test_a_read_that_needs_no_value_does_not_copy_it(group: Group, name: str) ->
     others = {"GETRANGE": [0, 0], "SUBSTR": [0, 0], "GETBIT": [0], "LCS": ["k"]}
     args = [name, "k", *others.get(name, [])]
     copies = work(group, *args) > SMALL_BYTES
-    assert copies == (name in ("GET", "MGET", "BITCOUNT", "DUMP"))
+    assert copies == (name in ("GET", "MGET", "BITCOUNT", "DUMP", "PFCOUNT"))
 
 
 def test_an_entry_that_is_much_work_is_executed_in_parts() -> None:
@@ -154,3 +156,14 @@ class _ForgetfulStore(MemoryStore):
             self.known.add(key)
             self.copied_bytes += len(LARGE)
         return bytes(17), len(LARGE)
+
+
+def test_a_string_that_a_transaction_replaces_counts_as_paged_no_longer() -> None:
+    def estimate(*commands: list[bytes]) -> int:
+        encoded = resp.encode(list(commands), 0, len(commands), 2)
+        request = transactions.command(transactions.EXEC, b"k", encoded, None)
+        return cost.estimate(request, lambda _: len(LARGE), is_paged=lambda _: True)
+
+    changes = [[b"SETBIT", b"k", b"0", b"1"]] * 10
+    assert estimate(*changes) < len(LARGE)
+    assert estimate([b"SET", b"k", LARGE], *changes) > 10 * len(LARGE)

@@ -6,7 +6,7 @@ import pytest
 
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, Kind
-from tests.shardkv.random_commands import command, only_on_collections
+from tests.shardkv.random_commands import command, is_in_random_types
 from tests.shardkv.random_types import generated
 
 
@@ -27,7 +27,7 @@ def test_every_command_and_option_comes_in_a_form_that_is_admitted() -> None:
         (spec.name, option)
         for spec in ALL_COMMANDS.values()
         if spec.kind in (Kind.READ, Kind.WRITE) and spec.group != "transactions"
-        if not only_on_collections(spec)
+        if not is_in_random_types(spec)
         for option in (b"", *spec.syntax.options)
     }
     assert declared - seen == set()
@@ -38,7 +38,7 @@ def test_every_command_on_collections_comes_from_the_module_of_its_type() -> Non
     declared = {
         name
         for name, spec in ALL_COMMANDS.items()
-        if only_on_collections(spec) and spec.kind in (Kind.READ, Kind.WRITE)
+        if is_in_random_types(spec) and spec.kind in (Kind.READ, Kind.WRITE)
         if "blocking" not in spec.flags and not name.startswith(b"ERAFT.")
     }
-    assert declared - generated() == set()
+    assert declared - generated() == {b"DELIFEQ"}, "only Valkey has it: see test_newer_servers.py"

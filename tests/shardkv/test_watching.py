@@ -50,3 +50,13 @@ def test_a_second_watch_does_not_hide_a_move_since_the_first() -> None:
     watched.add(watch(target))
     assert not executes(target, watched)
     assert executes(target, watch(target))
+
+
+@pytest.mark.parametrize("was_set", [False, True])
+def test_a_flush_changes_an_absent_key_only_if_that_was_set_meanwhile(was_set: bool) -> None:
+    group = Group()
+    watched = watch(group)
+    group.execute("SET", "k" if was_set else "other", 1)
+    group.rows.write()
+    group.execute("FLUSHALL")
+    assert executes(group, watched) != was_set

@@ -14,15 +14,25 @@ WHOLE = {
     "set": ("SMEMBERS key",),
     "zset": ("ZRANGE key 0 -1 WITHSCORES",),
     "stream": ("XRANGE key - +", "XPENDING key group"),
+    "string": ("GET key",),
+    "sketch": ("PFCOUNT key",),
 }
 """By type: the reads that show all of a key. Some lower-case words stand for random arguments."""
 TYPES = tuple(WHOLE)
+STRAY_TYPES = TYPES[:-2]
+"""The model does not know the bytes of a sketch, so commands on strings must not meet one."""
 READS = {
-    "hash": ("HMGET key name...", "HLEN key"),
+    "hash": ("HMGET key name...", "HLEN key", "HTTL key FIELDS 2 name name"),
     "list": ("LRANGE key rank -rank", "LLEN key"),
     "set": ("SISMEMBER key name", "SINTER key other"),
-    "zset": ("ZRANK key name", "ZRANGE key rank -rank WITHSCORES"),
+    "zset": (
+        "ZRANK key name",
+        "ZRANGE key rank -rank WITHSCORES",
+        "GEOSEARCH key FROMLONLAT count 7 BYRADIUS 10 km",
+    ),
     "stream": ("XLEN key",),
+    "string": ("STRLEN key", "GETRANGE key rank offset", "BITCOUNT key", "GETBIT key bit"),
+    "sketch": ("PFCOUNT key other",),
 }
 ADDITIONS = {
     "hash": ("HSET key name,value...",),
@@ -30,9 +40,18 @@ ADDITIONS = {
     "set": ("SADD key name...",),
     "zset": ("ZADD key rank,name...",),
     "stream": ("XADD key 1-* field value",),
+    "string": ("APPEND key value", "SETRANGE key offset value"),
+    "sketch": ("PFADD key name...",),
 }
 CHANGES = {
-    "hash": ("HDEL key name...", "HSET key name value"),
+    "hash": (
+        "HDEL key name...",
+        "HSET key name value",
+        "HGETDEL key FIELDS 2 name name",
+        "HPEXPIRE key ages FIELDS 4 name name name name",
+        "HPERSIST key FIELDS 4 name name name name",
+        *[f"HSETEX key PX ttl FIELDS 5 {' '.join(f'brief{it} value' for it in range(5))}"] * 2,
+    ),
     "list": (
         "LPOP key count",
         "RPOP key",
@@ -49,6 +68,7 @@ CHANGES = {
         "ZPOPMIN key count",
         "ZREMRANGEBYSCORE key rank rank",
         "ZRANGESTORE other key rank -rank",
+        "GEOADD key count 7 name count 7 name",
     ),
     "stream": (
         "XGROUP CREATE key group 0 MKSTREAM",
@@ -56,7 +76,11 @@ CHANGES = {
         "XACK key group id...",
         "XDEL key id id",
         "XTRIM key MAXLEN rank",
+        "XACKDEL key group IDS 1 id",
+        "XDELEX key DELREF IDS 1 id",
     ),
+    "string": ("SETBIT key bit 1", "SETBIT key bit 0", "DELEX key IFNE value"),
+    "sketch": ("PFMERGE key other",),
 }
 ON_KEYS = (
     "DEL key",
@@ -96,6 +120,9 @@ class CollectionCommands:
             "rank": lambda: b"%d" % rng.randrange(20),
             "-rank": lambda: b"%d" % -rng.randint(1, 20),
             "id": lambda: b"1-%d" % rng.randrange(20),
+            "offset": lambda: b"%d" % rng.randrange(rng.choice((50, 500))),
+            "bit": lambda: b"%d" % rng.randrange(rng.choice((400, 4000))),
+            "ages": lambda: b"%d" % 10**12,
             "ttl": lambda: b"%d" % rng.choice((20, 300)),
         }
 
@@ -120,7 +147,7 @@ class CollectionCommands:
 
     def last(self) -> list[Command]:
         """Return commands that read all of all keys, and delete them."""
-        forms = ("TYPE key", "GET key", *(form for forms in WHOLE.values() for form in forms))
+        forms = ("TYPE key", *(form for forms in WHOLE.values() for form in forms))
         reads = [self.fill_in(form, key) for key in self._keys for form in forms]
         return [*reads, (b"DEL", *self._keys)]
 
@@ -133,7 +160,7 @@ class CollectionCommands:
         return tuple(self._arguments.get(word, word.encode)() for word in words)
 
     def _draw(self, forms: dict[str, tuple[str, ...]]) -> Command:
-        kind = self._rng.choice(TYPES) if self._rng.random() < STRAYS else self._kind
+        kind = self._rng.choice(STRAY_TYPES) if self._rng.random() < STRAYS else self._kind
         return self.fill_in(self._rng.choice(forms[kind]))
 
     def _name(self) -> bytes:

@@ -15,7 +15,7 @@ from tests.sim.check_state import Violation
 
 Reply: TypeAlias = bytes | int | list["Reply"] | None
 
-_LINE = re.compile(rb"([+:\-$*%,_])([^\r]*)\r\n")
+_LINE = re.compile(rb"([+:\-$*%,_>])([^\r]*)\r\n")
 _OF_PAIRS = {"SET": b"MSET", "SETNX": b"MSETNX", "GET": b"MGET", "DEL": b"DEL"}
 _OPTIONS = {"SETNX": b"NX", "SETXX": b"XX"}
 

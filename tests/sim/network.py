@@ -25,7 +25,7 @@ CHANNELS = (handshake.MAIN, handshake.BULK)
 KIND_OFFSET = frames.FRAME_HEADER_BYTES
 UNRELIABLE = frozenset(
     (frames.RAFT, frames.RELAY, frames.RELAYED, frames.FOLLOW, frames.EVENTS, frames.CHANNELS)
-) | {frames.NEXT_PIECE, frames.TICKETS, frames.TICKETED}
+) | {frames.NEXT_PIECE, frames.TICKETS, frames.TICKETED, frames.TRACK, frames.CHANGES}
 """The kinds of frames that may be lost, doubled or late on a sound connection."""
 ASKED_AGAIN_US = (1_000, 15_000_000)
 UNACKED_US = int(PEER_UNACKED_S * 1e6)

@@ -2,20 +2,18 @@
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Callable
 from functools import partial
 from itertools import count
 from typing import Any
 
 from eraft.databases import BUCKET_OF
+from tests.sim.callback_client import CallbackClient
 from tests.sim.check_messages import Inbox, Message
 from tests.sim.check_state import Violation
 from tests.sim.clients import NOT_EXECUTED, Histories
-from tests.sim.commands import Refusal, parse
+from tests.sim.commands import Refusal
 from tests.sim.event_faults import lose_events
 from tests.sim.portable_random import PortableRandom
-from tests.sim.world import World
 
 DATABASE = 2
 PAUSE_US = (2_000, 300_000)
@@ -44,45 +42,6 @@ NOTIFYING = ("SETBIT {text} 0 1", "MULTI; SET {key} {number}; SETBIT {text} 0 1;
 NOTIFIED = f"__keyevent@{DATABASE}__:setbit"
 
 
-class _Client:
-    """A connection that passes each reply to a callback, and gives up at its first error."""
-
-    def __init__(self, world: World, node_id: int, name: str) -> None:
-        self.node_id = node_id
-        self.name = name
-        self.callbacks: deque[Callable[[Any], object]] = deque()
-        self.on_push: Callable[[Any], object] = bool
-        self.conversation = world.connect(node_id)
-        self.conversation.on_data = self._listen
-        self.is_ready = False
-        self._world = world
-
-    def ask(self, request: str, on_last: Callable[[Any], object]) -> None:
-        commands = request.split("; ")
-        self._world.trace(f"{self.name} at node {self.node_id} asks: {request}")
-        self.callbacks += [*[bool] * (len(commands) - 1), on_last]
-        self.conversation.send("\r\n".join(commands))
-
-    def _listen(self) -> None:
-        conversation = self.conversation
-        while (found := parse(conversation.received, 0)) is not None:
-            reply, conversation.received = found[0], conversation.received[found[1] :]
-            self._world.trace(f"{self.name} hears: {reply!r}")
-            is_push = isinstance(reply, list) and reply[:1] in ([b"message"], [b"pmessage"])
-            (self.callbacks.popleft() if self.callbacks and not is_push else self.on_push)(reply)
-            self.is_ready = not isinstance(reply, Refusal)
-            if not self.is_ready:
-                self.leave()
-                return
-
-    def leave(self) -> None:
-        conversation = self.conversation
-        conversation.on_data = None
-        if not conversation.closed:
-            conversation.closed = "the client has given up"
-            conversation.hang_up()
-
-
 class PubSubClients:
     """A publisher and a subscriber at each node, which are replaced when they are closed."""
 
@@ -94,9 +53,9 @@ class PubSubClients:
         self._world = histories.world
         self._rng = rng
         self._numbers = count(1)
-        self._publishers: dict[int, _Client] = {}
-        self._subscribers: dict[int, _Client] = {}
-        self._inboxes: dict[_Client, Inbox] = {}
+        self._publishers: dict[int, CallbackClient] = {}
+        self._subscribers: dict[int, CallbackClient] = {}
+        self._inboxes: dict[CallbackClient, Inbox] = {}
         self._published: dict[bytes, Message] = {}
         self._stopped = False
         self._ticks = 0
@@ -116,7 +75,9 @@ class PubSubClients:
             elif self._subscribers[node_id] in self._inboxes and rng.random() < COMMAND_SHARE:
                 self._ask_behind_messages(self._subscribers[node_id])
             if not self._is_open(self._publishers.get(node_id)):
-                self._publishers[node_id] = _Client(world, node_id, f"p{next(self._numbers)}")
+                self._publishers[node_id] = CallbackClient(
+                    world, node_id, f"p{next(self._numbers)}"
+                )
                 self._publishers[node_id].ask(f"SELECT {DATABASE}", bool)
             elif self._publishers[node_id].is_ready and not self._publishers[node_id].callbacks:
                 self._send_some(self._publishers[node_id])
@@ -142,13 +103,11 @@ class PubSubClients:
             if "malformed" in client.conversation.closed:
                 raise Violation(f"events: {client.name} is closed: {client.conversation.closed}")
 
-    def _is_open(self, client: _Client | None) -> bool:
-        if client is None or client.conversation.closed:
-            return False
-        return client.node_id not in self._world.checks.destroyed
+    def _is_open(self, client: CallbackClient | None) -> bool:
+        return client is not None and client.is_open
 
     def _subscribe(self, node_id: int) -> None:
-        client = self._subscribers[node_id] = _Client(
+        client = self._subscribers[node_id] = CallbackClient(
             self._world, node_id, f"s{next(self._numbers)}"
         )
 
@@ -164,7 +123,7 @@ class PubSubClients:
             client.callbacks.append(bool)  # each name is confirmed
         client.ask(request, on_subscribed)
 
-    def _ask_behind_messages(self, client: _Client) -> None:
+    def _ask_behind_messages(self, client: CallbackClient) -> None:
         command, asked_us = self._rng.choice(COMMANDS), self._world.now_us
 
         def on_reply(reply: Any) -> None:
@@ -175,7 +134,7 @@ class PubSubClients:
 
         client.ask(command, on_reply)
 
-    def _send_some(self, client: _Client) -> None:
+    def _send_some(self, client: CallbackClient) -> None:
         requests, nodes = REQUESTS, self._world.nodes
         if all(node.authenticator.copy.notifications for node in nodes.values()):
             requests += NOTIFYING
@@ -186,7 +145,7 @@ class PubSubClients:
         for _ in range(self._rng.choice((1, 1, 3))):
             self._publish(client, self._rng.choice(requests))
 
-    def _publish(self, client: _Client, request: str) -> None:
+    def _publish(self, client: CallbackClient, request: str) -> None:
         message = Message(client.name.encode(), next(self._numbers), self._world.now_us)
         message.writes = "{key}" in request
         self._published[str(message).encode()] = message

@@ -12,6 +12,7 @@ from eraft import databases, limits
 from eraft.node.relay_leader import request
 from tests.sim.applications import Application
 from tests.sim.availability import FailoverCheck
+from tests.sim.caching_clients import CachingClients
 from tests.sim.check_databases import check_output, check_tags
 from tests.sim.clients import RELAYED_PATIENCE_US, SimulatedClient
 from tests.sim.cluster_clients import Client
@@ -23,7 +24,7 @@ from tests.sim.relay_faults import RelayFaults
 from tests.sim.run import Outcome, Profile, Simulation
 from tests.sim.with_types import SHORT, MovingTypesSimulation, TypesSimulation
 
-APPLICATIONS: tuple[type[Application], ...] = (LedgerClients, PubSubClients)
+APPLICATIONS: tuple[type[Application], ...] = (LedgerClients, PubSubClients, CachingClients)
 MOVING = (0, 0, 0, 1, 2, 4)
 """The databases at which moves aim."""
 SMALL_BATCHES = {

@@ -27,6 +27,7 @@ cdef class PendingReply:
     cdef public dict rides
     cdef public bytes prefix
     cdef public bytes data
+    cdef public object editor
 
     cdef int put(self, bytes data) except -1
     cdef int _resolve(self, list replies, Py_ssize_t start) except -1

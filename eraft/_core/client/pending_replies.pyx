@@ -76,6 +76,9 @@ cdef class PendingReply:
         cdef Queue queue = self.queue
         if self.data is not None:
             return 0
+        if self.editor is not None:
+            self.editor.on_reply(self, data)
+            return 0
         if PyBytes_GET_SIZE(self.name) and PyBytes_AS_STRING(data)[0] == b"-":
             queue.on_error(self.name, data)
         if self.muted or queue.closed:

@@ -63,6 +63,11 @@ cdef class Root:
         return self.old_expiry_ms is not None
 
     @property
+    def field_expiry_ms(self):
+        """The cursor opens no row that has one."""
+        return 0
+
+    @property
     def is_empty(self):
         return self._kind != STREAM and self.tree.count() == 0
 
@@ -131,6 +136,9 @@ cdef class CursorView:
 
     def add_work(self, Py_ssize_t work_bytes):
         self.work(work_bytes)
+
+    def pause(self):
+        pass
 
     def gather(self, Py_ssize_t size_bytes):
         """Only reads may gather: a write would take room from the next commands of its entry."""

@@ -74,6 +74,8 @@ cdef class Key:
     # None while keyspace notifications are off.
     cdef object _notifier
     cdef frozenset _notified
+    # None unless clients track keys: see `ReplicaRows.changed`.
+    cdef list _changed
 
     cdef void begin(self, uint64_t version, uint64_t clock_ms) noexcept
     cdef int move(self, const Bulk *key) except -1
@@ -99,6 +101,7 @@ cdef class Key:
     cdef int _move(self, int bucket) except -1
     cdef int _put(self, bytes row, uint64_t expiry_ms, bint is_large) except -1
     cdef int _remove(self) except -1
+    cdef int _note_change(self) except -1
     cdef int _before_put(self) except -1
     cdef int _begin_pages(self) except -1
     cdef int _release_pages(self) except -1

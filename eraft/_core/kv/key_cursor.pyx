@@ -71,6 +71,7 @@ cdef class Key:
         self._lazy_expiry_index = rows.late_expiries
         self._digest = rows.digest
         self.index = rows.key_index
+        self._changed = rows.changed
         self._notifier = rows.notifier
         if self._notifier is not None:
             self._notified = self._notifier.names
@@ -213,6 +214,7 @@ cdef class Key:
         elif self._large:
             self._large.discard(self._row_key)
         self._change(self._row_key, row)
+        self._note_change()
         if self._known:
             put_at(&self._pos, expiry_ms, _flags(row) & PAGED)
         return self.reindex_expiry(self.expiry_ms, expiry_ms)
@@ -228,8 +230,14 @@ cdef class Key:
             self._large.discard(self._row_key)
         self.index.end_absence(self._row_key)
         self._change(self._row_key, None)
+        self._note_change()
         remove_at(&self._pos)
         return self.reindex_expiry(self.expiry_ms, 0)
+
+    cdef int _note_change(self) except -1:
+        if self._changed is not None and not self._rows.importing:
+            self._changed.append(self._row_key)
+        return 0
 
     # Keyspace notifications
 

@@ -53,16 +53,21 @@ cdef bytes _id_text(uint64_t time_ms, uint64_t sequence):
     return PyBytes_FromStringAndSize(<const char *>line + 1, end - line - 1)
 
 
-cdef bint _has_slack(Tree tree, const Bulk *args, int64_t added) except -1:
-    """Return whether the arguments are a `MAXLEN ~ n` that has nothing to trim yet."""
-    cdef int64_t length
+cdef inline bint _is_approximate(const Bulk *args) noexcept:
     cdef bint by_length = is_word(&args[0], b"MAXLEN") or is_word(&args[0], b"maxlen")
-    if not (by_length and is_word(&args[1], b"~")):
+    return by_length and is_word(&args[1], b"~")
+
+
+cdef bint _has_slack(Tree tree, const Bulk *length, bytes added) except -1:
+    """Return whether `MAXLEN ~` has nothing to trim yet, perhaps with a further entry."""
+    cdef int64_t wanted = read_integer(length), excess
+    if wanted <= 0:
         return False
-    length = read_integer(&args[2])
-    return length > 0 and (
-        <int64_t>(tree.count() - tree.rank_below(&_entries)) + added - length < limits.TRIM_SLACK
-    )
+    excess = <int64_t>(tree.count() - tree.rank_below(&_entries)) + (added is not None) - wanted
+    if excess <= 0 or excess >= limits.TRIM_SLACK:
+        return excess <= 0
+    last = tree.items(tree.count() - 1, 1)[0][1] if added is None else added
+    return (excess + 1) * len(last) <= limits.TRIM_SLACK_BYTES
 
 
 cdef object _xadd(Key key, const Bulk *args, int count):
@@ -73,7 +78,7 @@ cdef object _xadd(Key key, const Bulk *args, int count):
     cdef Bulk name = Bulk(&stored[0], 1 + ID_BYTES), value
     cdef bytes old = tree.state or bytes(STREAM_STATE), fields
     cdef uint64_t time_ms, sequence
-    cdef int id_at = 5 if count > 5 and _has_slack(tree, args + 2, 1) else 2
+    cdef int id_at = 5 if count > 5 and _is_approximate(args + 2) else 2
     if (
         not is_word(&args[id_at], b"*") or count - id_at < 3 or (count - id_at) % 2 == 0
         or PyBytes_GET_SIZE(old) != STREAM_STATE
@@ -92,6 +97,8 @@ cdef object _xadd(Key key, const Bulk *args, int count):
     fields = _array(args + id_at + 1, count - id_at - 1)
     if PyBytes_GET_SIZE(fields) > limits.STREAM_ENTRY_BYTES:
         raise SlowPath
+    if id_at > 2 and not _has_slack(tree, &args[4], fields):
+        return run_declared(key, args, count)
     value = bulk_of(fields)
     tree.change(&name, &value)
     tree.state = PyBytes_FromStringAndSize(<const char *>state, STREAM_STATE)
@@ -103,7 +110,7 @@ register(b"XADD", 5, MAX_ARGS, _xadd)
 
 cdef object _xtrim(Key key, const Bulk *args, int count):
     """Handle only a `MAXLEN ~` that has nothing to trim yet."""
-    if not _has_slack(key.open(STREAM), args + 2, 0):
+    if not (_is_approximate(args + 2) and _has_slack(key.open(STREAM), &args[4], None)):
         return run_declared(key, args, count)
     key.write_pages()
     return 0

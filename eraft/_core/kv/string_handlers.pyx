@@ -217,9 +217,9 @@ cdef object _append(Key key, const Bulk *args, int count):
     cdef bytes value
     cdef Bulk whole = args[2]
     if key.find():
-        if args[2].size > _large_row:
-            raise SlowPath
         key.read()
+        if key.value.size + args[2].size > <Py_ssize_t>limits.PLAIN_STRING_BYTES:
+            raise SlowPath
         value = PyBytes_FromStringAndSize(NULL, key.value.size + args[2].size)
         whole.data, whole.size = <const unsigned char *>PyBytes_AS_STRING(value), len(value)
         memcpy(PyBytes_AS_STRING(value), key.value.data, <size_t>key.value.size)

@@ -194,7 +194,7 @@ cdef int _issue(Key key, TicketIndex index, tuple front, serial, call) except -1
         expiry_ms = _expiry_of_first(key, call.sources)
         reply = _execute(key, index, call)
         return _settle(key, index, index.issue(front[0], front[1], serial, call), expiry_ms, reply)
-    if index.keys + call.keys > limits.WAITED_KEYS:
+    if index.keys + call.keys > limits.WAITED_KEYS or call.request.renewal_ms:
         raise SlowPath
     ticket = index.issue(front[0], front[1], serial, call)
     index.enter_lines(ticket)

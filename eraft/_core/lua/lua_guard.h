@@ -51,6 +51,7 @@ static __thread struct {
     Renew renew;       /* NULL if its time is final */
     void *callable;
     int step;
+    int is_stopped;
     char reason[128];
 } guarded;
 
@@ -81,6 +82,7 @@ static void refuse(lua_State *lua, void *activation)
 static void end_script(lua_State *lua, const char *reason)
 {
     snprintf(guarded.reason, sizeof guarded.reason, "%s", reason);
+    guarded.is_stopped = 1;
     lua_sethook_(lua, refuse, LUA_MASKCOUNT, 1);
 }
 
@@ -90,11 +92,21 @@ static void stop_for(lua_State *lua, const char *reason)
     refuse(lua, NULL);
 }
 
+/* A hook belongs to one coroutine. So stop this one too, if another one was stopped. */
+static void stop_if_stopped(lua_State *lua)
+{
+    if (guarded.is_stopped) {
+        lua_sethook_(lua, refuse, LUA_MASKCOUNT, 1);
+        refuse(lua, NULL);
+    }
+}
+
 static void look(lua_State *lua, void *activation)
 {
     int64_t now = clock_ns(CLOCK_MONOTONIC);
     int step = now - guarded.looked_ns > SLOW_NS ? 1 : STEP;
     (void)activation;
+    stop_if_stopped(lua);
     guarded.instructions -= guarded.step;
     guarded.looked_ns = now;
     if (guarded.instructions <= 0)
@@ -129,6 +141,7 @@ static void eraft_lua_begin(
     guarded.looked_ns = now;
     guarded.due_ns = now + limit_ns;
     guarded.step = STEP;
+    guarded.is_stopped = 0;
     lua_sethook_(lua, look, LUA_MASKCOUNT, STEP);
 }
 
@@ -143,6 +156,13 @@ static double eraft_lua_used_s(void)
 __attribute__((visibility("default"))) int eraft_lua_stop(lua_State *lua)
 {
     stop_for(lua, luaL_checklstring_(lua, 1, NULL));
+    return 0;
+}
+
+/* follow(coroutine). A new one has the hook of its creator. */
+__attribute__((visibility("default"))) int eraft_lua_follow(lua_State *lua)
+{
+    stop_if_stopped(lua);
     return 0;
 }
 

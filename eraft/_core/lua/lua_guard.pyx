@@ -19,7 +19,7 @@ cdef double _call_renew(void *callable) noexcept with gil:
 
 
 cdef class Guard:
-    cdef readonly object stop, shift
+    cdef readonly object stop, shift, follow
     cdef lua_State *_lua
     cdef object _renew  # the hook borrows it
 
@@ -32,6 +32,7 @@ cdef class Guard:
         if not callable(self.stop):  # nil, and the reason
             raise ImportError(f"the Lua in {path} cannot load C functions")
         self.shift = load(__file__.encode(), b"eraft_lua_shift")
+        self.follow = load(__file__.encode(), b"eraft_lua_follow")
         load(__file__.encode(), b"eraft_lua_watch")()
         self._lua = watched
 

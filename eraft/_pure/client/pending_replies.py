@@ -46,6 +46,16 @@ class Calls:
         """Fast-path commands that another node serves."""
 
 
+class Editor(Protocol):
+    """Takes the answers to a pending reply, until it removes itself and fills that."""
+
+    def add_piece(self, piece: bytes) -> None:
+        """Called with each piece of a large reply, before `on_reply`."""
+
+    def on_reply(self, pending: PendingReply, data: bytes) -> None:
+        """Called with encoded replies; only the first call counts."""
+
+
 class PendingReply:
     """The placeholder for the replies to `count` consecutive commands of a connection.
 
@@ -57,6 +67,7 @@ class PendingReply:
         "count",
         "data",
         "deadline_s",
+        "editor",
         "muted",
         "name",
         "names",
@@ -88,6 +99,7 @@ class PendingReply:
         self.prefix = b""
         """Encoded replies that leave with these, and before them: those to MULTI and QUEUED."""
         self.data: bytes | None = None
+        self.editor: Editor | None = None
 
     @property
     def whole(self) -> PendingReply:
@@ -117,7 +129,9 @@ class PendingReply:
 
     def fill(self, data: bytes) -> None:
         """Answer with encoded replies."""
-        if self.data is None:
+        if self.data is None and self.editor is not None:
+            self.editor.on_reply(self, data)
+        elif self.data is None:
             queue = self.queue
             if self.name and data.startswith(b"-"):
                 queue.on_error(self.name, data)

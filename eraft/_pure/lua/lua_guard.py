@@ -48,8 +48,16 @@ local function look()
 end
 
 local function begin(instructions, seconds, began_s, on_time_over)
+  reason = nil
   left, due_s, end_s, renew = instructions, clock() + seconds, began_s + seconds, on_time_over
   sethook(look, "", STEP)
+end
+
+local function follow(thread)
+  if reason then
+    stop(reason)
+  end
+  sethook(thread, look, "", STEP)
 end
 
 -- Tells whether a range has neither nil nor false, with about one instruction for each item.
@@ -84,18 +92,18 @@ local function shift(t, first, last, step)
   end
 end
 
-return begin, stop, shift, sethook
+return begin, stop, shift, follow, sethook
 """
 
 
 class Guard:
     """The limits of what runs in one runtime of lupa."""
 
-    __slots__ = ("_began_s", "_begin", "_sethook", "shift", "stop")
+    __slots__ = ("_began_s", "_begin", "_sethook", "follow", "shift", "stop")
 
     def __init__(self, lua: Any) -> None:
         """Begin with a new runtime, which has all functions of Lua."""
-        self._begin, self.stop, self.shift, self._sethook = lua.execute(
+        self._begin, self.stop, self.shift, self.follow, self._sethook = lua.execute(
             _SOURCE, thread_time, name=b"=[sandbox]"
         )
         """`stop(reason)` is a function of Lua that ends what runs.
@@ -104,6 +112,9 @@ class Guard:
         index in that direction, within the limits. It moves the end of a list: either `step` is 1
         and `last` is `#t - 1`, or `step` is -1 and `first` is `#t + 1`. The range is not empty.
         The caller sets the vacated index.
+
+        `follow(coroutine)` has to be called when one is made, and each time that it has run. A hook
+        belongs to one coroutine: this gives it one, and stops the caller if it was stopped.
         """
         self._began_s = 0.0
 

@@ -80,6 +80,12 @@ TICKETS: Final = 23
 """A front's message about its blocked clients: `eraft.node.tickets.ticket_frames`."""
 TICKETED: Final = 24
 """The leader's answer, or the replies of tickets: see `ticket_frames`."""
+TRACK: Final = 25
+"""A node asks a group's leader for the keys that change: `eraft.node.tracking.change_frames`."""
+CHANGES: Final = 26
+"""The next frame of the leader's answer: see `change_frames`."""
+MONITOR: Final = 27
+"""A front has monitors, or gets the calls of a script: `eraft.node.events.monitors`."""
 
 FRAME_HEADER_BYTES: Final = 8
 """Length and checksum; the kind is the first byte after this header."""

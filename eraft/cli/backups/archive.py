@@ -31,15 +31,17 @@ from eraft.metaserver.users import Accounts
 from eraft.storage.log_files import names_in
 from eraft.types import BUCKETS
 
-FORMAT: Final = 2
-"""The newest one. It has added collections, as pieces: see `eraft.shardkv.types.pieces`."""
+FORMAT: Final = 3
+"""The newest one. 2 has added collections, as pieces: see `eraft.shardkv.types.pieces`. 3 has added
+pieces of strings, and of hashes whose fields expire."""
 MANIFEST: Final = "manifest.json"
 USERS: Final = "users.json"
 
 
 def format_of(nodes: Nodes) -> int:
     """Return the format that a cluster writes, which is also the newest one that it can take."""
-    return 2 if nodes.ask("STATUS", "TABLE").get("protocol", 1) >= features.COLLECTIONS else 1
+    protocol: int = nodes.ask("STATUS", "TABLE").get("protocol", 1)
+    return 1 + (protocol >= features.COLLECTIONS) + (protocol >= features.PAGED_STRINGS)
 
 
 def mode_of(nodes: Nodes) -> str:
@@ -91,7 +93,10 @@ class Manifest:
     """The version of the program that has made the backup; `write` sets it."""
     format: int = FORMAT
     mode: Annotated[str, schema.Since(3)] = CLUSTER
-    """In standalone mode the keys have the tags of their databases. The default is not written."""
+    """In standalone mode the keys have the tags of their databases.
+
+    Before format 3, the default is not written.
+    """
 
     @property
     def keys(self) -> int:

@@ -23,7 +23,6 @@ from eraft.cli.arguments import (
 from eraft.cli.backups import archive, group_copies, restoring, retention, stream
 from eraft.cli.backups.archive import Manifest, Part
 from eraft.cli.backups.command_reader import Damaged
-from eraft.cli.backups.command_sender import NO_COLLECTIONS
 from eraft.cli.backups.meter import Meter
 from eraft.cli.files import text_files
 from eraft.cli.nodes import Nodes, add_nodes, all_nodes
@@ -185,7 +184,10 @@ def _verify(backup: archive.Reader | stream.Reader) -> Meter:
 def run_restore(args: argparse.Namespace) -> int:
     nodes, backup = all_nodes(args), _open(args.directory)
     if backup.format > archive.format_of(nodes):
-        raise CommandFailed(f"the cluster cannot take format {backup.format}: {NO_COLLECTIONS}")
+        raise CommandFailed(
+            f"the cluster cannot take format {backup.format}: upgrade all nodes, and run"
+            " `eraft upgrade finish`"
+        )
     if backup.mode != (mode := archive.mode_of(nodes)):
         raise CommandFailed(
             f"the backup is of {backup.mode} mode, and this cluster of {mode} mode: restore it into"

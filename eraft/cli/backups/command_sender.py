@@ -247,6 +247,6 @@ class CommandSender:
 def _refusal(key: bytes, why: str) -> str:
     is_of_old_node = why.startswith(admin.UNREADABLE)  # newer ones name the setting
     hint = "; see `value_size_bytes`" if is_of_old_node else ""
-    if why.startswith(f"unknown command '{pieces.FILL.decode()}'"):
+    if why.startswith(f"unknown command '{pieces.FILL.decode()}'"):  # newer nodes say why
         why = NO_COLLECTIONS
     return f"the cluster refuses the key {shown(key)}: {why}{hint}"

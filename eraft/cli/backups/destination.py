@@ -3,23 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import Final
 
 from eraft import limits
 from eraft.cli import admin
 from eraft.cli.backups.collection_pieces import command_of
 from eraft.cli.backups.command_reader import Command, shown
 from eraft.cli.backups.command_sender import CommandSender
-from eraft.cli.backups.left_behind import HYPERLOGLOG, TOO_LARGE, LeftBehind, Reason, Unsupported
+from eraft.cli.backups.left_behind import FIELD_TTLS, TOO_LARGE, LeftBehind, Reason, Unsupported
 from eraft.databases import DATABASES, STANDALONE, TAGS
 from eraft.errors import ConfigError
-from eraft.shardkv.types import row_commands
+from eraft.shardkv.types import pieces, row_commands, string_pieces
 from eraft.shardkv.types.elements import Element
 from eraft.shardkv.types.pieces import Cutter, Piece
+from eraft.shardkv.types.value_types import HASH, PAGED_STRING
 
 IMPORT_BATCH_BYTES = 1 * limits.MIB  # of whole keys that an import sends together
-_HYPERLOGLOG: Final = (b"HYLL\0\0\0\0", b"HYLL\1\0\0\0")
-"""How the strings begin in which Redis keeps a dense and a sparse HyperLogLog."""
 
 
 class Destination:
@@ -38,8 +36,8 @@ class Destination:
         self.left = LeftBehind()
         self.keys = self.libraries = 0
         """How many the cluster has acknowledged."""
-        self.unusable = LeftBehind()
-        """The keys that are imported, but whose commands eraft lacks."""
+        self.is_upgraded = True
+        """Whether the cluster takes paged strings, and fields that expire."""
         self.on_send: Callable[[int], None] = lambda _size_bytes: None
         self._sender = sender
         self._mode = mode
@@ -85,14 +83,17 @@ class Destination:
             self._send_piece(command)
             self.keys += command.ends_key
 
-    def add_string(self, key: bytes, value: bytes, *expiry: bytes) -> None:
-        """Take a string; `expiry` has the options of SET."""
-        if len(value) > self.max_value_bytes:
-            self.leave(key, TOO_LARGE)
+    def add_string(
+        self, key: bytes, value: bytes, time_ms: int = 0, end: bytes = pieces.AT
+    ) -> None:
+        """Take a string; its expiry time is as for `Cutter.finish`."""
+        if len(value) <= self.max_value_bytes:
+            expiry = (end, b"%d" % time_ms) if time_ms else ()
+            self.add(Command(key, row_commands.encode([b"SET", key, value, *expiry])))
             return
-        if value.startswith(_HYPERLOGLOG):
-            self.unusable.add_key(HYPERLOGLOG, self._database, key)
-        self.add(Command(key, row_commands.encode([b"SET", key, value, *expiry])))
+        cutter = Cutter(key, PAGED_STRING)
+        elements = ((b"%d" % at, it) for at, it in string_pieces.cut(value, 0, is_last=True))
+        self.add_collection(cutter, elements, lambda: cutter.finish(time_ms, end))
 
     def add_collection(
         self, cutter: Cutter, elements: Iterable[Element], last: Callable[[], Piece | None]
@@ -103,12 +104,14 @@ class Destination:
         """
         is_empty = True
         try:
-            if not self._fits(cutter.key):
+            if not self._fits(cutter.key) or (cutter.type is PAGED_STRING and not self.is_upgraded):
                 raise Unsupported(TOO_LARGE)
             for element in elements:
                 is_empty = False
                 if max(map(len, element)) > self.max_value_bytes:
                     raise Unsupported(TOO_LARGE)
+                if cutter.type is HASH and len(element) > 2 and not self.is_upgraded:
+                    raise Unsupported(FIELD_TTLS)
                 if piece := cutter.add(element):  # a scan may return an element twice
                     cutter.offset = self._send_piece(command_of(piece))
             if not is_empty and (piece := last()):

@@ -9,7 +9,7 @@ from eraft.cli.backups.command_reader import shown
 
 
 class Reason(NamedTuple):
-    """Why keys stay behind, or cannot be used."""
+    """Why keys stay behind."""
 
     keys: str
     """The words after the number of keys, as in "3 keys of type array"."""
@@ -17,17 +17,11 @@ class Reason(NamedTuple):
 
 
 FIELD_TTLS: Final = Reason(
-    "with hash fields that expire",
-    "eraft expires only whole keys, so HPERSIST or HDEL those fields in the source",
+    "with hash fields that expire", "run `eraft upgrade finish`, and import again"
 )
 TOO_LARGE: Final = Reason(
     "with a name, value or element beyond eraft's limits",
     "split them in the source, or see `value_size_bytes`",
-)
-HYPERLOGLOG: Final = Reason(
-    "with a HyperLogLog",
-    "they are imported as strings, but eraft lacks PFADD, PFCOUNT and PFMERGE, so count with sets"
-    " or keep them in Redis",
 )
 PRODUCER_IDS: Final = (
     "the ids of XADD IDMP: their streams are imported, but producers need ERAFT.ONCE here"

@@ -7,8 +7,10 @@ from collections.abc import Callable, Iterator
 from itertools import islice
 from typing import Any, Final, NamedTuple, TypeAlias
 
+from eraft import limits
 from eraft.cli import admin
-from eraft.cli.backups.left_behind import FIELD_TTLS, Unsupported
+from eraft.cli.backups.left_behind import TOO_LARGE, Unsupported
+from eraft.shardkv.types import string_pieces
 from eraft.shardkv.types.elements import (
     CONSUMER,
     ENTRY,
@@ -20,12 +22,22 @@ from eraft.shardkv.types.elements import (
 )
 from eraft.shardkv.types.stream_groups import UNKNOWN
 from eraft.shardkv.types.streams import MAX_ID, id_text
-from eraft.shardkv.types.value_types import HASH, LIST, SET, SORTED_SET, STREAM, TreeType
+from eraft.shardkv.types.value_types import (
+    HASH,
+    LIST,
+    PAGED_STRING,
+    SET,
+    SORTED_SET,
+    STREAM,
+    TreeType,
+)
 
 Ask: TypeAlias = Callable[..., Any]
 """Returns the source's reply to a command."""
 _COUNT: Final = 256
 """The elements that one command asks for."""
+_STRING_PIECES: Final = 2048
+_NO_EXPIRY: Final = -1
 
 
 class Source(NamedTuple):
@@ -47,12 +59,23 @@ def _scanned(command: str, elements: Callable[[list[bytes]], Iterator[Element]])
     return Source(lambda key: (command, key, 0, "COUNT", _COUNT), scan)
 
 
-def without_field_ttls(ask: Ask, key: bytes, pairs: Iterator[Element]) -> Iterator[Element]:
-    """Yield the elements of a hash; Unsupported if a field expires."""
+def with_field_ttls(ask: Ask, key: bytes, pairs: Iterator[Element]) -> Iterator[Element]:
+    """Yield the elements of a hash with their times to live, but for those that have gone."""
     while page := list(islice(pairs, _COUNT)):
-        if max(ask("HPTTL", key, "FIELDS", len(page), *(it[0] for it in page)), default=-1) >= 0:
-            raise Unsupported(FIELD_TTLS)
-        yield from page
+        ttls_ms = ask("HPTTL", key, "FIELDS", len(page), *(it[0] for it in page))
+        for pair, ttl_ms in zip(page, ttls_ms, strict=False):
+            if ttl_ms >= _NO_EXPIRY:
+                yield pair if ttl_ms == _NO_EXPIRY else (*pair, b"+%d" % max(ttl_ms, 1))
+
+
+def _string(ask: Ask, key: bytes, size_bytes: int) -> Iterator[Element]:
+    if size_bytes > limits.PAGED_STRING_BYTES:
+        raise Unsupported(TOO_LARGE)
+    step = _STRING_PIECES * limits.STRING_PIECE_BYTES
+    for start in range(0, size_bytes, step):
+        part = ask("GETRANGE", key, start, min(start + step, size_bytes) - 1)
+        pieces = string_pieces.cut(part, start, is_last=start + step >= size_bytes)
+        yield from ((b"%d" % offset, piece) for offset, piece in pieces)
 
 
 def has_producer_ids(ask: Ask, key: bytes) -> bool:
@@ -124,5 +147,6 @@ SOURCES: Final[dict[TreeType, Source]] = {
     SET: _scanned("SSCAN", zip),
     SORTED_SET: _scanned("ZSCAN", lambda words: zip(words[1::2], words[::2], strict=True)),
     LIST: Source(lambda key: ("LRANGE", key, 0, _COUNT - 1), _list),
+    PAGED_STRING: Source(lambda key: ("STRLEN", key), _string),
     STREAM: Source(lambda key: ("XINFO", "GROUPS", key), _stream),
 }

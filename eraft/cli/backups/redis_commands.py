@@ -1,6 +1,8 @@
 """Collections in exported files: pieces as commands for any Redis, and such commands as pieces.
 
     DEL key, <HSET | RPUSH | SADD | ZADD> key element... again and again, [PEXPIREAT key time]
+        behind an HSET perhaps HPEXPIREAT key time FIELDS count and all of its fields
+    DEL key, SETRANGE key offset piece for each piece of a paged string, [PEXPIREAT key time]
     DEL key, RESTORE key 0 groups, XADD key id field value... for each entry,
         XSETID key id MAXDELETEDID id, XSETID key last-id ENTRIESADDED count, [PEXPIREAT key time]
 
@@ -12,6 +14,7 @@ the last id, which a single XSETID refuses.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import chain, groupby
 from typing import Final
 
 from eraft.cli.arguments import CommandFailed
@@ -21,12 +24,26 @@ from eraft.shardkv.errors import CommandError, parse_int
 from eraft.shardkv.types import dump_collections, dump_format, pieces, row_commands
 from eraft.shardkv.types.elements import ENTRY, FORMS, IDS, Element, read_id
 from eraft.shardkv.types.pieces import Cutter, Piece
-from eraft.shardkv.types.value_types import HASH, LIST, SET, SORTED_SET, STREAM, Command
+from eraft.shardkv.types.value_types import (
+    HASH,
+    LIST,
+    PAGED_STRING,
+    SET,
+    SORTED_SET,
+    STREAM,
+    Command,
+)
 
-_ADDS: Final = {HASH: b"HSET", LIST: b"RPUSH", SET: b"SADD", SORTED_SET: b"ZADD"}
+_ADDS: Final = {
+    HASH: b"HSET",
+    LIST: b"RPUSH",
+    SET: b"SADD",
+    SORTED_SET: b"ZADD",
+    PAGED_STRING: b"SETRANGE",
+}
 _TYPES: Final = {name: it for it, name in _ADDS.items()} | {b"RESTORE": STREAM}
 """By the first command behind DEL."""
-NAMES: Final = (b"DEL", *_TYPES, b"XADD", b"XSETID", b"PEXPIREAT")
+NAMES: Final = (b"DEL", *_TYPES, b"XADD", b"XSETID", b"HPEXPIREAT", b"PEXPIREAT")
 _NO_IDS: Final = (IDS, b"0-0", b"0-0", b"0")
 
 
@@ -77,6 +94,10 @@ class Exporter:
             yield [b"DEL", piece.key]
         if piece.type is STREAM:
             yield from self._of_stream(piece)
+        elif piece.type is PAGED_STRING:
+            yield from ([_ADDS[PAGED_STRING], piece.key, *it] for it in piece.elements())
+        elif piece.has_times:
+            yield from _of_expiring_fields(piece)
         else:
             yield [_ADDS[piece.type], piece.key, *piece.words]
         if piece.time_ms:
@@ -100,6 +121,18 @@ class Exporter:
                 yield [b"XSETID", piece.key, last_id, b"ENTRIESADDED", added]
 
 
+def _of_expiring_fields(piece: Piece) -> Iterator[Command]:
+    for time, run in groupby(piece.elements(), lambda it: it[2:]):
+        pairs = [it[:2] for it in run]
+        yield [b"HSET", piece.key, *chain.from_iterable(pairs)]
+        if time:
+            yield [b"HPEXPIREAT", piece.key, *time, *_named(pairs)]
+
+
+def _named(pairs: list[Element]) -> list[bytes]:
+    return [b"FIELDS", b"%d" % len(pairs), *(it[0] for it in pairs)]
+
+
 class Importer:
     """Makes pieces of the commands of an `Exporter`: those can be sent again, RPUSH cannot.
 
@@ -110,6 +143,8 @@ class Importer:
         self._key: bytes | None = None
         """The collection whose DEL has come, until its last piece is made."""
         self._cutter: Cutter | None = None
+        self._last: list[Element] = []
+        """The elements of the last command, which may still get an expiry time."""
         self._is_whole = False
         """Whether the collection may end here."""
         self._deleted_id: bytes | None = None
@@ -125,12 +160,13 @@ class Importer:
             raise ProtocolError(f"`eraft export` writes no {name.decode()} without a DEL before it")
         elif name == b"PEXPIREAT" and len(args) == 3 and (time_ms := parse_int(args[2])):
             yield from self.finish(time_ms)
+        elif name == b"HPEXPIREAT" and self._is_hash and args[3:] == _named(self._last):
+            self._last = [(*it[:2], args[2]) for it in self._last]
         else:
             if self._cutter is None and name in _TYPES:
                 self._cutter = Cutter(args[1], _TYPES[name])
-            elements = self._elements(name, args[2:])
-            assert self._cutter is not None, "there are elements"
-            yield from filter(None, map(self._cutter.add, elements))
+            yield from self._cut_last()
+            self._last = list(self._elements(name, args[2:]))
             self._is_whole = name not in (b"RESTORE", b"XADD") and self._deleted_id is None
 
     def finish(self, time_ms: int = 0) -> Iterator[Piece]:
@@ -138,8 +174,17 @@ class Importer:
         if self._key is not None:
             if self._cutter is None or not self._is_whole:
                 raise ProtocolError("the collection before it is not complete")
+            yield from self._cut_last()
             yield self._cutter.finish(time_ms)
         self._key, self._cutter, self._is_whole = None, None, False
+
+    @property
+    def _is_hash(self) -> bool:
+        return self._cutter is not None and self._cutter.type is HASH
+
+    def _cut_last(self) -> Iterator[Piece]:
+        elements, self._last = self._last, []
+        return filter(None, map(self._cutter.add, elements)) if self._cutter else iter(())
 
     def _elements(self, name: bytes, words: list[bytes]) -> Iterator[Element]:
         value_type = self._cutter.type if self._cutter else None

@@ -15,7 +15,7 @@ from eraft.cli.arguments import CommandFailed
 from eraft.cli.backups.command_reader import shown
 from eraft.cli.backups.destination import Destination
 from eraft.cli.backups.left_behind import PRODUCER_IDS, LeftBehind, of_type
-from eraft.cli.backups.redis_collections import SOURCES, Ask, has_producer_ids, without_field_ttls
+from eraft.cli.backups.redis_collections import SOURCES, Ask, has_producer_ids, with_field_ttls
 from eraft.cli.credentials import Credentials
 from eraft.databases import DATABASES
 from eraft.errors import ConfigError
@@ -226,7 +226,7 @@ class _Copier:
         for name, kind in zip(others, map(_unless_refused, types), strict=True):
             if kind in pieces.TYPES:
                 cutters.append(Cutter(name, pieces.TYPES[kind]))
-            elif kind not in (b"none", b"string"):  # these have been written meanwhile
+            elif kind != b"none":
                 self._destination.leave(name, of_type(kind.decode(errors="replace")))
         firsts = [SOURCES[it.type].first(it.key) for it in cutters]
         replies = self._ask_all([*firsts, *(("PTTL", it.key) for it in cutters)])
@@ -240,15 +240,18 @@ class _Copier:
         return self._connection.pipeline(data, len(commands))
 
     def _read_strings(self, names: list[bytes]) -> list[bytes]:
-        """Return the keys that have other types."""
-        replies = self._ask_all([(command, it) for it in names for command in ("PTTL", "GET")])
-        others = []
-        for name, left_ms, value in zip(names, replies[::2], replies[1::2], strict=True):
+        """Return the keys that have other types, or are too large for one command."""
+        small, others = list[bytes](), list[bytes]()
+        for name, size in zip(names, self._ask_all([("STRLEN", it) for it in names]), strict=True):
+            fits = isinstance(size, int) and size <= self._destination.max_value_bytes
+            (small if fits else others).append(name)
+        replies = self._ask_all([(command, it) for it in small for command in ("PTTL", "GET")])
+        for name, left_ms, value in zip(small, replies[::2], replies[1::2], strict=True):
             if isinstance(value, admin.Refused) and str(value).startswith(_WRONG_TYPE):
                 others.append(name)
             elif _unless_refused(value) is not None:
-                expiry = (b"PX", b"%d" % max(left_ms, 1)) if left_ms >= 0 else ()
-                self._destination.add_string(name, value, *expiry)
+                time_ms = max(left_ms, 1) if left_ms >= 0 else 0
+                self._destination.add_string(name, value, time_ms, pieces.AFTER)
         return others
 
     def _read_collection(self, cutter: Cutter, first: Any, left_ms: int) -> None:
@@ -273,7 +276,7 @@ class _Copier:
         try:
             elements = SOURCES[cutter.type].elements(ask, key, _unless_refused(first))
             if cutter.type is HASH and self._fields_expire:
-                elements = without_field_ttls(ask, key, elements)
+                elements = with_field_ttls(ask, key, elements)
             yield from elements
             if cutter.type is STREAM and has_producer_ids(ask, key):
                 self._destination.left.notes.add(PRODUCER_IDS)

@@ -36,9 +36,9 @@ from eraft.errors import ConfigError, EraftError, ProtocolError
 
 EXPORT_TEXT = """
 Writes all keys and functions as commands, for `eraft import FILE` into a cluster of either
-mode, or for any Redis from 6.2 on (7.0 for streams and functions): redis-cli --pipe < FILE.
-Each group's keys are as of one moment. With - the commands go to standard output. Until all
-keys are there, a file of that name stays as it was.
+mode, or for any Redis from 6.2 on (7.0 for streams and functions, 7.4 for fields that
+expire): redis-cli --pipe < FILE. Each group's keys are as of one moment. With - the commands go to
+standard output. Until all keys are there, a file of that name stays as it was.
 """
 EXPORT_EXAMPLES = """
   eraft export keys.resp --node 10.0.0.1:26379
@@ -55,7 +55,7 @@ Brings keys, times to live and functions from one of these sources:
 A cluster in standalone mode takes the databases 0 to 15, one in cluster mode database 0.
 Keys and libraries of the same name are replaced, and others stay, so the command can be
 repeated. What stays behind is named, with exit status 1: other databases, types of modules,
-and hashes with fields that expire.
+and values beyond eraft's limits.
 """
 IMPORT_EXAMPLES = """
   eraft import dump.rdb --node 127.0.0.1:26379          into `eraft dev`
@@ -168,6 +168,7 @@ def run_import(args: argparse.Namespace) -> int:
         raise ConfigError(f"{server.where} is this cluster itself: give the address of the source")
     with interruptible(), _sender(nodes, addresses, mode) as sender, _only_whole_keys(sender):
         destination = Destination(sender, mode, only, args.into)
+        destination.is_upgraded = archive.format_of(nodes) == archive.FORMAT
         if server:
             meter = Meter("import")
             destination.on_send = meter.add
@@ -187,8 +188,6 @@ def _report(destination: Destination, outcome: str) -> None:
     print(f"{destination.keys} keys are {outcome}", flush=True)
     if destination.libraries:
         print(f"{destination.libraries} libraries of functions are loaded", flush=True)
-    for line in destination.unusable.lines():
-        print(f"eraft: {line}", file=sys.stderr)
     if lines := destination.left.lines():
         raise CommandFailed("\n  ".join(("not imported:", *lines)))
 

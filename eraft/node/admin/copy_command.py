@@ -112,7 +112,8 @@ class Copy:
 
     def _read_collection(self, row_key: bytes, cutter: Cutter) -> Iterator[bytes | None]:
         form = FORMS[cutter.type]
-        collection = form.kind.open(View(self._rows, self._clock_ms, self._clock_ms), row_key)
+        # With the fields that have expired: a hash may have no others, and is counted already.
+        collection = form.kind.open(View(self._rows, 0, 0), row_key)
         for element in form.read(collection):
             if piece := cutter.add(element):
                 yield row_commands.encode(piece.command())

@@ -20,9 +20,11 @@ from eraft._impl import connection_input, resp
 from eraft.node.auth.authenticator import BEHIND
 from eraft.node.clients import (
     idempotent_requests,
+    local_commands,
     publish_commands,
     sentinel_port,
     subscribe_commands,
+    tracked_commands,
     transaction_commands,
 )
 from eraft.node.clients.authorization import authorize
@@ -33,7 +35,7 @@ from eraft.node.clients.cluster.script_commands import Handler
 from eraft.node.clients.connection import Connection, Held
 from eraft.node.clients.service import Service
 from eraft.node.clients.standalone import relayed_commands
-from eraft.node.commands import dispatch, transactions
+from eraft.node.commands import transactions
 from eraft.node.commands.context import Later
 from eraft.node.commands.error_texts import NO_REPLY
 from eraft.node.commands.statistics import NO_COMMAND
@@ -75,6 +77,11 @@ def _on_command(connection: Connection, args: list[bytes], since_s: float = NEVE
     if connection.watch_pending and connection.replies.writing >= resp.RELAYED_READS:
         connection.hold_for_replies(None, args)
         return
+    if connection.session.finishes_exec or (
+        connection.turn.scripts_wait and _compiles(connection, args)
+    ):
+        connection.hold_for_replies(None, args)
+        return
     if connection.provisional:
         connection.hold_for_route(None, args, since_s, router.Hold(BEHIND))
         if connection.held is None:  # or the commands behind a MULTI could be executed without it
@@ -106,9 +113,10 @@ def _on_command(connection: Connection, args: list[bytes], since_s: float = NEVE
             subscribe_commands.check_allowed(spec)
         if connection.service.monitors.active:
             connection.service.monitors.on_command(session, spec, args)
+        if session.tracker is not None:
+            spec, args = tracked_commands.admit(connection, session.tracker, spec, args)
         if session.transaction is not None:
-            is_harmless = session.standalone and spec.name in transactions.HARMLESS
-            if spec.name not in transactions.EXECUTED and not is_harmless:
+            if spec.name not in transactions.EXECUTED:
                 transaction_commands.queue(connection, session.transaction, spec, args)
                 return
             if spec.name == b"WATCH":
@@ -124,6 +132,11 @@ def _on_command(connection: Connection, args: list[bytes], since_s: float = NEVE
         if refusal.command:
             _count_call(connection, refusal.command)
         _refuse(connection, args, refusal.reply)
+
+
+def _compiles(connection: Connection, args: list[bytes]) -> bool:
+    """Return whether queueing a command may compile a script."""
+    return connection.session.transaction is not None and args[0].upper() == b"SCRIPT"
 
 
 def _retry(connection: Connection, held: Held) -> None:
@@ -167,7 +180,9 @@ def _execute(connection: Connection, spec: CommandSpec, args: list[bytes], since
 def _needs_newest_users(session: Session, spec: CommandSpec, args: list[bytes]) -> bool:
     """Return whether a command logs in, shows users or functions, or may call a function."""
     if session.transaction is not None and spec.name == b"EXEC":
-        return any(name in _NEED_NEWEST_USERS for name, _ in session.transaction.scripts)
+        names = [it[0] for it in session.transaction.scripts]
+        names += (it[0].upper() for _, _, it in session.transaction.deferred)
+        return not _NEED_NEWEST_USERS.isdisjoint(names)
     name = args[3] if spec.kind is Kind.ONCE and len(args) > 3 else args[0]
     return name.upper() in _NEED_NEWEST_USERS
 
@@ -196,6 +211,8 @@ def _refuse(connection: Connection, args: list[bytes], reply: resp.ReplyError) -
         connection.session.transaction.refused = True
     elif args[0].upper() == b"WATCH" and is_limit_error(reply):
         connection.on_watch_failed()
+    if connection.session.tracker is not None and connection.session.transaction is None:
+        tracked_commands.end_opting(connection, connection.session.tracker)
     connection.reply(reply)
 
 
@@ -229,7 +246,6 @@ def _server_command(
 ) -> None:
     """Execute a command that the node answers by itself. EXEC is one only without MULTI."""
     session = connection.session
-    account, was_monitor = session.account, session.monitor
     if session.transaction is not None and spec.name == b"EXEC":
         transaction_commands.execute(connection, session.transaction, spec, args, since_s)
         return
@@ -239,32 +255,26 @@ def _server_command(
         return
     if subscribe_commands.hold_for_messages(connection, spec, args):
         return
-    value = dispatch.execute(connection.service.context, session, args)
-    connection.sync_session()
-    connection.sync_redirects()
-    if session.account is not account:
-        connection.sync_account()
-    if session.monitor != was_monitor:
-        connection.service.monitors.update()
+    value = local_commands.execute(connection, args)
     if isinstance(value, Later):
         if connection.reads:
             connection.hold(spec, args)
         elif is_relaying:
             connection.hold_for_replies(spec, args)
         else:
-            _answer_later(connection, spec, value)
+            _answer_later(connection, value)
     elif value is not NO_REPLY:
-        connection.reply(transaction_commands.queue_reply(connection, spec, value))
+        connection.reply(value)
     if session.closing:
         connection.close("the client asked for it")
 
 
-def _answer_later(connection: Connection, spec: CommandSpec, value: Later) -> None:
+def _answer_later(connection: Connection, value: Later) -> None:
     pending = connection.open_reply(NEVER)
     connection.awaits = METASERVER_ASKED[connection.awaits]
 
     def answer(reply: Any) -> None:
-        pending.resolve([transaction_commands.queue_reply(connection, spec, reply)], 0)
+        pending.resolve([reply], 0)
         if not connection.replies.closed:
             connection.awaits = DONE[connection.awaits]
             connection.resume_later()

@@ -12,7 +12,7 @@ cdef object _ON, _SKIP
 
 
 cdef class Connection(connection_input.ConnectionInput):
-    cdef public object service, caller, hung_up, has_eof
+    cdef public object service, caller, hung_up, has_eof, editor
     cdef public Turn turn
     cdef public tuple held
     cdef public frozenset allowed

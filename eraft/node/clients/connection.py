@@ -127,6 +127,8 @@ class Connection(connection_input.ConnectionInput):
         """The commands that the connection's user may call with any keys."""
         self.provisional = False
         """Whether an old copy of the users has authenticated the connection; its commands wait."""
+        self.editor: Any = None
+        """The `Editor` for the reply to the present command, if that is not final."""
         self._retry = retry
         self._on_close = on_close
         self.sync_redirects()
@@ -173,7 +175,7 @@ class Connection(connection_input.ConnectionInput):
         held_bytes = sum(map(len, held)) + ARGUMENT_BYTES * len(held)
         held_bytes += self.input_bytes + self.unanswered_bytes
         if self.session.transaction is not None:
-            held_bytes += self.session.transaction.batch.size_bytes
+            held_bytes += self.session.transaction.size_bytes
         watched = self.session.watched
         if watched is not None:
             held_bytes += watched.size_bytes + _WATCHED_KEY_BYTES * len(watched.versions)
@@ -250,7 +252,8 @@ class Connection(connection_input.ConnectionInput):
             self._log_in_as_default()
         elif (now := self.service.authenticator.accounts.get(account.name)) is None:
             # A client that has removed its own user gets the reply before the end.
-            self.close("its user was removed", at_once=self.awaits is not METASERVER)
+            is_asking = self.awaits is METASERVER or self.session.finishes_exec
+            self.close("its user was removed", at_once=not is_asking)
         else:
             self.session.account = now
             self.sync_account()
@@ -521,6 +524,12 @@ class Connection(connection_input.ConnectionInput):
         deadline_s = since_s + self.turn.answer_s
         pending = kind(self.replies, 1, session.protocol, deadline_s, muted, session.last_command)
         self.replies.add(pending)
+        if self.editor is not None:
+            pending.editor, self.editor = self.editor, None
+        if (tracker := session.tracker) is not None:
+            keys, tracker.reading, tracker.has_read = tracker.reading, [], bool(tracker.reading)
+            if keys:
+                self.service.tracking.table.remember(session.id, keys)
         return pending
 
     def reply(self, value: Any) -> None:

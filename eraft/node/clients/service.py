@@ -27,6 +27,8 @@ from eraft.node.session.reply_queue import ClientMemory, ReplyQueue, do_nothing
 from eraft.node.shards.shard_base import ShardHost
 from eraft.node.tickets.front import Front
 from eraft.node.tickets.ticket_server import TicketServer
+from eraft.node.tracking.node_tracking import NodeTracking
+from eraft.node.tracking.tracking_table import TrackingTable
 from eraft.shardkv import scan
 
 
@@ -67,7 +69,10 @@ class Service:
         """By id, oldest first."""
         self.masters = Masters(router, self.clients)
         self.scans = OpenScans()
-        self.context = ServerContext(
+        slow = SlowSubscribers(turn, self.memory, lambda: self.context.settings.subscriber_limits)
+        tracked = TrackingTable(self.clients, slow, lambda: self.context.settings.tracked_keys)
+        self.tracking = NodeTracking(turn, router, random, relays.channel, tracked)
+        self.context: ServerContext = ServerContext(
             turn,
             router,
             options,
@@ -82,12 +87,12 @@ class Service:
             clients=self.clients,
             memory=self.memory,
             statistics=self.statistics,
+            tracking=self.tracking,
             count_blocked=lambda: self.waiting.held + self.count_waits(),
             count_keys=self._count_keys,
         )
         self.context.pause.on_change = self._on_pause
-        subscriber_counts, settings = self.context.subscriber_counts, self.context.settings
-        slow = SlowSubscribers(turn, self.memory, lambda: settings.subscriber_limits)
+        subscriber_counts = self.context.subscriber_counts
         self.events = NodeEvents(
             turn, router, random, host.peers, relays.channel, subscriber_counts, slow
         )
@@ -97,7 +102,7 @@ class Service:
             self.events.delivery.announce,
             self.sentinel_events.delivery.announce,
         )
-        self.monitors = Monitors(turn, self.clients, slow)
+        self.monitors = Monitors(turn, router, relays.channel, self.clients, slow)
         self.count_receivers = subscriber_counts.receivers
         self.relays = relays
         relays.is_stalled = self.is_stalled

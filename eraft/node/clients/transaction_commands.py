@@ -2,21 +2,23 @@
 
 from __future__ import annotations
 
-from eraft import limits
+from contextlib import suppress
+
+from eraft import databases, limits
 from eraft._impl import resp
 from eraft.node.clients.authorization import authorize
 from eraft.node.clients.cluster import key_commands, keyless_scripts, script_commands
 from eraft.node.clients.connection import Connection
+from eraft.node.clients.exec_replies import ExecReply
 from eraft.node.clients.standalone import relayed_commands
-from eraft.node.commands.transactions import HARMLESS
 from eraft.node.execution.write_sets import WriteSetRequest
 from eraft.node.relay.relay_frames import READS, WRITES
 from eraft.node.routing import router
-from eraft.node.session.transaction import Transaction
+from eraft.node.session.transaction import Transaction, not_allowed
 from eraft.shardkv import transactions
 from eraft.shardkv.command_table import tags, validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind, spec_of
-from eraft.shardkv.errors import TWO_DATABASES, error, limit_error
+from eraft.shardkv.errors import TWO_DATABASES, error, limit_error, parse_int
 from eraft.shardkv.transactions import KEYLESS, split
 from eraft.shardkv.watching import Watched
 
@@ -26,6 +28,10 @@ _TOKEN_AND_WATCH = error(
 _TOO_MANY_WATCHED = limit_error(
     b"a connection watches at most %d keys, of %d bytes together"
     % (limits.WATCHED_KEYS, limits.WATCHED_BYTES)
+)
+_NO_MONITOR = error(b"MONITOR isn't allowed for DENY BLOCKING client")
+_FUNCTIONS_LATER = error(
+    b"a transaction changes functions behind its commands on keys: call them after EXEC"
 )
 _QUEUED = resp.Simple(b"QUEUED")
 _QUEUED_LINE = b"+QUEUED\r\n"
@@ -49,15 +55,21 @@ def queue(
     connection: Connection, transaction: Transaction, spec: CommandSpec, args: list[bytes]
 ) -> None:
     """Add a command to the transaction, or redirect the client."""
+    tag = connection.parser.tag
+    if (spec.kind is Kind.LOCAL and spec.name not in KEYLESS) or (tag and spec.name == b"FLUSHALL"):
+        _queue_server_command(connection, transaction, spec, args)
+        connection.reply(_QUEUED)
+        return
+    if transaction.changes_functions and spec.name.startswith(b"FCALL"):
+        raise validation.CommandError(_FUNCTIONS_LATER)
     try:
         validation.keys_of(spec, args)
     except validation.CommandError as refusal:
         if spec.kind is Kind.SCRIPT:
             raise
-        transaction.add_reply(refusal.reply)  # as in Redis, EXEC answers that for this command
+        transaction.add_error(refusal.reply)  # as in Redis, EXEC answers that for this command
         connection.reply(_QUEUED)
         return
-    tag = connection.parser.tag
     validation.check_keys(spec, args, tag)
     if spec.kind is Kind.ONCE and connection.session.watching:
         raise validation.CommandError(_TOKEN_AND_WATCH)
@@ -70,22 +82,23 @@ def queue(
     connection.reply(_QUEUED)
 
 
-def queue_reply(connection: Connection, spec: CommandSpec, reply: resp.Reply) -> resp.Reply:
-    """Keep the reply to a server command for EXEC, if it is due there; return the one for now."""
-    transaction = connection.session.transaction
-    if transaction is None or spec.name not in HARMLESS:
-        return reply
-    if transaction.refused:
-        return _QUEUED
-    before_bytes = transaction.batch.size_bytes
-    try:
-        transaction.add_reply(reply)
-    except validation.CommandError as refusal:
-        transaction.refused = True
-        return refusal.reply
-    size_bytes = transaction.batch.size_bytes - before_bytes
-    connection.service.context.add_work(size_bytes * limits.REQUEST_WORK_PER_BYTE)
-    return _QUEUED
+def _queue_server_command(
+    connection: Connection, transaction: Transaction, spec: CommandSpec, args: list[bytes]
+) -> None:
+    session = connection.session
+    if spec.name == b"CLIENT|REPLY":  # the reply to EXEC would lack items
+        raise validation.CommandError(not_allowed(spec))
+    if spec.name == b"SELECT" and session.standalone:
+        database = parse_int(args[1])
+        if database != session.database and database in range(databases.DATABASES):
+            raise validation.CommandError(TWO_DATABASES)
+    if spec.name == b"SCRIPT|LOAD":  # an EVALSHA may follow
+        with suppress(validation.CommandError):
+            connection.service.context.scripts.add(args[2])
+    if spec.name == b"MONITOR":
+        transaction.add_error(_NO_MONITOR)
+    else:
+        transaction.defer(spec, args, connection.parser.tag)
 
 
 def on_queued(connection: Connection, names: list[bytes]) -> None:
@@ -109,6 +122,8 @@ def execute(
     """Execute the connection's transaction, as one command."""
     session, turn = connection.session, connection.turn
     watched, watch_failed, tag = session.watched, session.watch_failed, connection.parser.tag
+    if transaction.deferred or transaction.origin:
+        connection.editor = ExecReply(connection, transaction)
     relay = None
     if tag:
         kind = WRITES if transaction.needs_write_set or transaction.is_logged else READS

@@ -146,6 +146,8 @@ def describe(context: ServerContext, session: Session) -> bytes:
     channels, patterns, shards = map(len, session.subscriptions or ({}, {}, {}))
     flags = b"O" * session.monitor + b"P" * bool(session.subscriptions)
     flags += b"x" * (queued >= 0) + b"b" * (session.blocked is not None)
+    if (tracker := session.tracker) is not None:
+        flags += b"t" + b"R" * tracker.is_broken + b"B" * bool(tracker.prefixes)
     flags += b"r" * session.readonly + b"e" * spared
     fields = (
         (b"id", b"%d" % session.id),
@@ -171,7 +173,7 @@ def describe(context: ServerContext, session: Session) -> bytes:
         (b"events", b"r"),
         (b"cmd", b"NULL" if command in (b"", NO_COMMAND) else command.lower()),
         (b"user", session.user),
-        (b"redir", b"-1"),
+        (b"redir", b"%d" % session.redirect),
         (b"resp", b"%d" % session.protocol),
         (b"lib-name", session.lib_name),
         (b"lib-ver", session.lib_ver),
@@ -263,16 +265,6 @@ def _no_touch(_context: ServerContext, _session: Session, args: Args) -> Any:
     return resp.OK if args[2].upper() in _ON_OFF else SYNTAX_ERROR
 
 
-@_client.local("CLIENT GETREDIR", "6.0.0", "Returns -1: there is no tracking")
-def _getredir(_context: ServerContext, _session: Session, _args: Args) -> Any:
-    return -1
-
-
-@_client.local("CLIENT TRACKINGINFO", "6.2.0", "Tells that the client's reads are not tracked")
-def _trackinginfo(_context: ServerContext, _session: Session, _args: Args) -> Any:
-    return {b"flags": [b"off"], b"redirect": -1, b"prefixes": []}
-
-
 # CLIENT KILL
 
 
@@ -281,7 +273,7 @@ _Test: TypeAlias = Callable[[Session], bool]
 
 @_client.local(
     "CLIENT KILL <address|ID client-id|TYPE type|USER username|ADDR address|LADDR address"
-    "|SKIPME yes/no> ...",
+    "|MAXAGE seconds|SKIPME yes/no> ...",
     "2.4.0",
     "Closes connections",
     flags="admin",
@@ -323,6 +315,13 @@ def _kill_test(context: ServerContext, option: bytes, value: bytes) -> _Test | r
         if value not in context.authenticator.accounts:
             return error(b"No such user '%b'", value)
         return lambda other: other.user == value
+    if option == b"MAXAGE":
+        age_s = parse_int(value)
+        if age_s is None:
+            return resp.ReplyError(b"ERR maxage is not an integer or out of range")
+        if age_s <= 0:
+            return resp.ReplyError(b"ERR maxage should be greater than 0")
+        return lambda other: context.turn.now_s - other.created_s >= age_s
     if option == b"ADDR":
         return lambda other: other.addr.encode() == value
     if option == b"LADDR":

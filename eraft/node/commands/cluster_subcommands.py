@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from hashlib import sha1
 from typing import Any
 
 from eraft._impl import hashing, resp
@@ -92,6 +93,18 @@ def _links(context: ServerContext, session: Session, _args: Args) -> Any:
 @_cluster.local("CLUSTER MYID", "3.0.0", "Returns the node's id")
 def _myid(context: ServerContext, session: Session, _args: Args) -> Any:
     return view(context, session).name(context.router.node_id).encode()
+
+
+@_cluster.local(
+    "CLUSTER MYSHARDID",
+    "7.2.0",
+    "Returns the id of the node's shard",
+    tips="nondeterministic_output",
+    differs="a node can be in several groups: this is the id of its first one",
+)
+def _myshardid(context: ServerContext, _session: Session, _args: Args) -> Any:
+    name = f"{context.cluster_id} group {min(context.router.groups, default=0)}"
+    return sha1(name.encode(), usedforsecurity=False).hexdigest().encode()
 
 
 @_cluster.local("CLUSTER KEYSLOT key:text", "3.0.0", "Returns the slot of a key")

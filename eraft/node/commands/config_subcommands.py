@@ -89,8 +89,8 @@ def _config_get(context: ServerContext, session: Session, args: Args) -> Any:
     "2.0.0",
     "Changes settings of a node until it restarts",
     tips="request_policy:all_nodes response_policy:all_succeeded",
-    differs="changes `timeout`, `maxclients`, `loglevel`, `slowlog-log-slower-than` and"
-    " `slowlog-max-len`."
+    differs="changes `timeout`, `maxclients`, `loglevel`, `slowlog-log-slower-than`,"
+    " `slowlog-max-len` and `tracking-table-max-keys`."
     " [`notify-keyspace-events`](notifications.md), [`redeliver`](jobs.md) and"
     " [`lease-reads`](operations.md#lease-reads) count for all nodes, and last."
     " Other settings that tools set are taken without effect. A value that would promise what eraft"

@@ -12,7 +12,7 @@ from eraft.node.commands.error_texts import error, wrong_arity
 from eraft.node.commands.wrong_mode import NO_SELECT
 from eraft.node.session.session import Session
 from eraft.shardkv.command_table.specs import CommandGroup
-from eraft.shardkv.errors import NOT_AN_INTEGER, TWO_DATABASES, CommandError, parse_int
+from eraft.shardkv.errors import NOT_AN_INTEGER, parse_int
 
 _connection = CommandGroup("connection", "connection")
 _cluster = CommandGroup("cluster", "connection")
@@ -68,6 +68,7 @@ def _quit(_context: ServerContext, session: Session, _args: Args) -> Any:
 @_connection.local("RESET", "6.2.0", "Clears the connection's state", **_ALWAYS)
 def _reset(context: ServerContext, session: Session, _args: Args) -> Any:
     session.reset()
+    context.tracking.table.end(session)
     session.account = context.authenticator.enter(session.addr, session.laddr)
     return resp.Simple(b"RESET")
 
@@ -88,8 +89,6 @@ def _select(context: ServerContext, session: Session, args: Args) -> Any:
         return NO_SELECT
     if not 0 <= database < databases.DATABASES:
         return _NO_DATABASE
-    if session.transaction is not None and database != session.database:
-        raise CommandError(TWO_DATABASES)
     session.database = database
     return resp.OK
 
@@ -103,6 +102,8 @@ def _select(context: ServerContext, session: Session, args: Args) -> Any:
     " database 3 is `{db3}k`",
 )
 def _stored(_context: ServerContext, session: Session, _args: Args) -> Any:
+    if session.tracker:
+        return resp.ReplyError(b"ERR ERAFT.STORED does not work with CLIENT TRACKING")
     session.stored, session.database = True, 0
     return resp.OK
 
@@ -130,7 +131,7 @@ def _hello(context: ServerContext, session: Session, args: Args) -> Any:
     session.protocol = version
     return {
         b"server": b"redis",
-        b"version": info.REDIS_VERSION.encode(),
+        b"version": info.redis_version(context).encode(),
         b"proto": version,
         b"id": session.id,
         b"mode": session.mode.encode(),

@@ -26,6 +26,7 @@ from eraft.node.routing.sentinel_master import SentinelMaster
 from eraft.node.session.connected_client import ConnectedClient
 from eraft.node.session.reply_queue import ClientMemory
 from eraft.node.session.session import Session
+from eraft.node.tracking.node_tracking import NodeTracking
 from eraft.node.turn import Turn
 
 Args: TypeAlias = list[bytes]
@@ -93,6 +94,7 @@ class ServerContext:
     """By id, oldest first."""
     memory: ClientMemory
     statistics: Statistics
+    tracking: NodeTracking
     count_blocked: Callable[[], int]
     """Returns how many connections wait for elements, a leader or the end of a pause."""
     count_keys: Callable[[], tuple[int, int]]

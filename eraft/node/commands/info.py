@@ -5,15 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final, TypeAlias
 
-from eraft import IMPL, __version__
+from eraft import IMPL, __version__, features
 from eraft.node.commands import replication, sentinel
 from eraft.node.commands.context import ServerContext
 from eraft.node.routing.cluster_view import info_lines
 from eraft.node.session.session import Port, Session
 from eraft.types import split_address
-
-REDIS_VERSION: Final = "7.0.15"
-"""The version that clients are told: eraft behaves as this one does."""
 
 _SECONDS_PER_DAY: Final = 86400
 _ON_REQUEST: Final = frozenset(("commandstats",))
@@ -22,6 +19,11 @@ _ON_REQUEST: Final = frozenset(("commandstats",))
 _TITLES: Final = {"cpu": "CPU"}
 
 Fields: TypeAlias = Mapping[str, object]
+
+
+def redis_version(context: ServerContext) -> str:
+    """Return the version that clients are told: they choose their commands by it."""
+    return "7.4.0" if context.router.protocol >= features.REDIS_7_4 else "7.0.15"
 
 
 def text(context: ServerContext, session: Session, wanted: Iterable[str]) -> bytes:
@@ -44,7 +46,7 @@ def _server(context: ServerContext, session: Session) -> Fields:
     uptime_s = int(context.turn.now_s - context.started_s)
     hz = _setting(context, b"hz")
     return {
-        "redis_version": REDIS_VERSION,
+        "redis_version": redis_version(context),
         "redis_git_sha1": "00000000",
         "redis_git_dirty": 0,
         "redis_mode": session.mode,
@@ -82,7 +84,7 @@ def _clients(context: ServerContext, _session: Session) -> Fields:
         "cluster_connections": len(context.describe_links()),
         "maxclients": _setting(context, b"maxclients"),
         "blocked_clients": context.count_blocked(),
-        "tracking_clients": 0,
+        "tracking_clients": len(context.tracking.table.trackers),
         "clients_in_timeout_table": 0,
         "redeliver": context.redeliver.value,
         "tickets_waiting": tickets.waiting,
@@ -165,6 +167,9 @@ def _stats(context: ServerContext, _session: Session) -> Fields:
         "keyspace_hits": counts.hits,
         "keyspace_misses": counts.misses,
         **dict(zip(_SUBSCRIBED, map(len, context.subscriber_counts.own.tables), strict=True)),
+        "tracking_total_keys": len(context.tracking.table.keys),
+        "tracking_total_items": context.tracking.table.readers,
+        "tracking_total_prefixes": len(context.tracking.table.prefixes),
         "total_error_replies": sum(statistics.errors.values()),
         **dict.fromkeys(_NEVER, 0),
         **dict(sorted(counters.items())),

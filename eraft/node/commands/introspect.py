@@ -77,7 +77,7 @@ def _search(keys: MovableKeys) -> tuple[dict[bytes, Any], dict[bytes, Any]]:
     """Return where a client begins to search for movable keys, and how it finds them there."""
     match keys.kind:
         case "keynum":
-            find = _step(b"keynum", keynumidx=0, firstkey=1, keystep=1)
+            find = _step(b"keynum", keynumidx=0, firstkey=1, keystep=keys.step)
             return _step(b"index", index=keys.position), find
         case "keyword":
             begin = _step(b"keyword", keyword=keys.keyword.encode(), startfrom=keys.position)

@@ -1,4 +1,4 @@
-"""WAIT and ROLE: the replicas of the groups that a node leads, in the terms of Redis.
+"""WAIT, WAITAOF and ROLE: the replicas of the groups that a node leads, in the terms of Redis.
 
 All groups of a node are one master to clients. There are no offsets: each group has a log.
 In standalone mode every node is a master without replicas, except at its port `sentinel_replica`.
@@ -17,7 +17,7 @@ from eraft.node.routing.router import Router
 from eraft.node.routing.sentinel_master import client_address
 from eraft.node.session.session import Port, Session
 from eraft.shardkv.command_table.specs import CommandGroup
-from eraft.shardkv.errors import NOT_AN_INTEGER, parse_int
+from eraft.shardkv.errors import NOT_AN_INTEGER, parse_int, to_int
 from eraft.types import split_address
 
 _generic = CommandGroup("generic", "connection")
@@ -27,6 +27,10 @@ _NOT_A_MASTER: Final = resp.ReplyError(
     b"ERR WAIT cannot be used with replica instances. Please also note that since Redis 4.0 if a"
     b" replica is configured to be writable (which is not the default) writes to replicas are just"
     b" local and are not propagated."
+)
+_NO_AOF_MASTER: Final = resp.ReplyError(
+    b"ERR WAITAOF cannot be used with replica instances. Please also note that writes to replicas"
+    b" are just local and are not propagated."
 )
 
 
@@ -127,6 +131,26 @@ def _wait(context: ServerContext, session: Session, args: Args) -> Any:
     if isinstance(timeout_ms, resp.ReplyError):
         return timeout_ms
     return min(voter_counts) // 2
+
+
+@_generic.local(
+    "WAITAOF numlocal:int numreplicas:int timeout:int",
+    "7.2.0",
+    "Counts the nodes that have the connection's writes on disk",
+    flags="noscript",
+    tips="request_policy:all_shards response_policy:agg_min",
+    differs="answers at once. The first number is 1, for the leader; the second is that of WAIT",
+)
+def _wait_aof(context: ServerContext, session: Session, args: Args) -> Any:
+    if to_int(args[1]) not in (0, 1):
+        return resp.ReplyError(b"ERR value is out of range, value must between 0 and 1")
+    if to_int(args[2]) < 0:
+        return resp.ReplyError(b"ERR value is out of range, must be positive")
+    timeout_ms = read_timeout_ms(args[3])
+    if isinstance(timeout_ms, resp.ReplyError):
+        return timeout_ms
+    voter_counts = _count_voters(context.router, session)
+    return [1, min(voter_counts) // 2] if voter_counts else _NO_AOF_MASTER
 
 
 def _count_voters(router: Router, session: Session) -> list[int]:

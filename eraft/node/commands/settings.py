@@ -38,7 +38,9 @@ REDELIVER: Final = b"redeliver"
 
 _INT_MAX: Final = 2**31 - 1
 _UINT_MAX: Final = 2**32 - 1
-_NO_EVICTION: Final = b"a node evicts no keys: it refuses writes when its disk is full"
+_NO_EVICTION: Final = (
+    b"a node evicts no keys: it refuses writes when its disk is full, so give cached keys a TTL"
+)
 _NO_DUMPS: Final = b"there are no dumps: each write is in the log on disk before its reply"
 _LOGGED: Final = b"each write is in the log on disk before its reply"
 _REPLICATED: Final = b"each write is on a majority of the group's nodes before its reply"
@@ -154,6 +156,7 @@ def _own(options: NodeOptions, client_address: str) -> dict[bytes, _Setting]:
             b"%d" % limits.SLOW_COMMANDS, number(0, limits.SLOW_COMMANDS_MAX)
         ),
         b"timeout": _Setting(b"0", _count),
+        b"tracking-table-max-keys": _Setting(b"%d" % limits.TRACKED_KEYS, number()),
     }
 
 
@@ -208,6 +211,11 @@ class Settings:
     def idle_s(self) -> int:
         """The idle timeout of client connections, 0 for none."""
         return int(self._changed.get(b"timeout", 0))
+
+    @property
+    def tracked_keys(self) -> int:
+        """For how many keys the node remembers who caches them, 0 for no limit of its own."""
+        return int(self._changed.get(b"tracking-table-max-keys", limits.TRACKED_KEYS))
 
     def limit_clients(self, count: int, on_change: Callable[[int], None]) -> None:
         """Set the machine's max number of clients, and a callback for a lower limit."""

@@ -15,16 +15,6 @@ _FLAGS = "noscript loading stale fast allow_busy"
 
 EXECUTED: Final = frozenset((b"DISCARD", b"EXEC", b"MULTI", b"QUIT", b"RESET", b"WATCH"))
 """Commands that are executed at once inside MULTI, instead of being queued."""
-HARMLESS: Final = frozenset(
-    (
-        *(b"ACL|WHOAMI", b"CLIENT|GETNAME", b"CLIENT|ID", b"CLIENT|INFO", b"CLIENT|LIST"),
-        *(b"COMMAND", b"COMMAND|COUNT", b"COMMAND|INFO", b"CONFIG|GET", b"FUNCTION|LIST", b"INFO"),
-        *(b"MODULE|LIST", b"PUBSUB|CHANNELS", b"PUBSUB|NUMPAT", b"PUBSUB|NUMSUB", b"ROLE"),
-        *(b"SCRIPT|EXISTS", b"SCRIPT|LOAD", b"SELECT", b"SLOWLOG|GET", b"SLOWLOG|LEN", b"WAIT"),
-    )
-)
-"""Server commands that leave nothing to undo. In standalone mode they are executed at once inside
-MULTI, and their replies are queued: a pipeline of redis-py is a transaction by default."""
 NO_WATCH: Final = resp.ReplyError(b"ERR WATCH inside MULTI is not allowed")
 _NESTED: Final = resp.ReplyError(b"ERR MULTI calls can not be nested")
 _NO_EXEC: Final = resp.ReplyError(b"ERR EXEC without MULTI")
@@ -35,7 +25,9 @@ _NO_DISCARD: Final = resp.ReplyError(b"ERR DISCARD without MULTI")
 def _multi(_context: ServerContext, session: Session, _args: Args) -> Any:
     if session.transaction is not None:
         return _NESTED
-    session.transaction = Transaction(session.account)
+    session.transaction = Transaction(
+        session.account, session.tracker.origin if session.tracker else 0
+    )
     return resp.OK
 
 

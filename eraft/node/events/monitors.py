@@ -2,6 +2,9 @@
 
 While there is a monitor, no connection takes the fast path. Commands only join a queue here, and a
 job makes their lines: a large value takes many turns to quote, and a script may run in a fiber.
+
+A relayed script runs at the leader. So a front with monitors tells all nodes by an empty MONITOR
+frame at each tick, and gets such frames with a byte for the database, and calls as RESP arrays.
 """
 
 from __future__ import annotations
@@ -10,8 +13,12 @@ from collections import deque
 from collections.abc import Callable, Generator, Mapping
 from typing import Any, Final, NamedTuple
 
-from eraft import databases, limits
+from eraft import databases, features, limits
+from eraft._impl import frames, resp
+from eraft.errors import InvariantViolation, ProtocolError
 from eraft.node.events.slow_subscribers import SlowSubscribers
+from eraft.node.peers.channel import Channel
+from eraft.node.routing.router import Router
 from eraft.node.session.connected_client import ConnectedClient
 from eraft.node.session.reply_queue import do_nothing
 from eraft.node.session.session import Session
@@ -20,9 +27,13 @@ from eraft.node.turn import Job, Turn
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import CommandSpec
 from eraft.shardkv.errors import CommandError
+from eraft.shardkv.transactions import split
 
 MONITOR_PIECE_BYTES = 64 * limits.KIB  # of an argument that is quoted in one step
 MONITOR_WORK_PER_BYTE = 32
+MONITOR_SILENT_S = 1.0  # after which a front counts as having no monitors
+_FRAME_BYTES = limits.PEER_BULK_BYTES // 2
+_SHOWN_ARGS, _SHOWN_BYTES = 32, 1024  # of a large call
 _REDACTED: Final = b"(redacted)"
 _ESCAPES: Final = dict(zip(b'\\"\n\r\t\a\b', '\\"nrtab', strict=True))
 _QUOTED: Final = [
@@ -49,10 +60,20 @@ class Monitors:
     """The connections of a node that have sent MONITOR, and the commands still to be shown."""
 
     def __init__(
-        self, turn: Turn, clients: Mapping[int, ConnectedClient], slow: SlowSubscribers
+        self,
+        turn: Turn,
+        router: Router,
+        channel: Channel,
+        clients: Mapping[int, ConnectedClient],
+        slow: SlowSubscribers,
     ) -> None:
         self.active: tuple[ConnectedClient, ...] = ()
+        self.fronts: dict[int, float] = {}
+        """The other nodes that have monitors, and when each has said so last."""
         self._turn = turn
+        self._router = router
+        self._send = channel.sender(frames.MONITOR)
+        channel.handlers[frames.MONITOR] = self._on_frame
         self._clients = clients
         self._slow = slow
         self._queue: deque[_Command] = deque()
@@ -68,6 +89,27 @@ class Monitors:
         if bool(self.active) != was_active:
             for client in self._clients.values():
                 client.sync_session()
+            self.tick()
+
+    def tick(self) -> None:
+        """Tell the other nodes of this one's monitors, and forget those that are silent."""
+        router, oldest_s = self._router, self._turn.now_s - MONITOR_SILENT_S
+        if self.fronts:
+            self.fronts = {it: told_s for it, told_s in self.fronts.items() if told_s >= oldest_s}
+        if self.active and router.standalone and router.protocol >= features.RELAYED_MONITORS:
+            for node_id in router.table.nodes:
+                if node_id != router.node_id and router.reachable(node_id):
+                    self._send(node_id, b"")
+
+    def _on_frame(self, node_id: int, body: bytes) -> None:
+        if not body:
+            self.fronts[node_id] = self._turn.now_s
+            return
+        try:
+            commands = list(split(body[1:]))
+        except InvariantViolation:
+            raise ProtocolError(f"malformed MONITOR body of {len(body)} bytes") from None
+        self._show_calls(body[0], commands)
 
     def on_command(self, session: Session, spec: CommandSpec, args: list[bytes]) -> None:
         """Called with an authorized command. Those for administrators may have secrets."""
@@ -78,10 +120,15 @@ class Monitors:
             database = _DATABASES.get(args[1], database)
         self._add(database, session.addr.encode(), _without_passwords(spec, args))
 
-    def on_script(self, recorded: RecordedCalls) -> None:
+    def on_script(self, recorded: RecordedCalls, front: int) -> None:
         """Called when a script has run to its end. One that was stopped may run again."""
         database = databases.TAGS.index(recorded.tag) if recorded.tag else 0
-        for args in recorded.commands:
+        self._show_calls(database, recorded.commands)
+        for calls in _in_frames(recorded.commands) if front in self.fronts else ():
+            self._send(front, bytes([database]) + resp.encode(calls, 0, len(calls), 2))
+
+    def _show_calls(self, database: int, commands: list[list[bytes]]) -> None:
+        for args in commands if self.active else ():
             self._add(database, b"lua", args)
 
     def _add(self, database: int, source: bytes, args: list[bytes]) -> None:
@@ -142,6 +189,21 @@ class RecordedCalls:
             self._size_bytes += _size_bytes(args)
             self.commands.append(args.copy())
         return self._call(args)
+
+
+def _in_frames(calls: list[list[bytes]]) -> list[list[list[bytes]]]:
+    """Return the calls as a front gets them: a large frame would be overtaken by the others."""
+    parts: list[list[list[bytes]]] = []
+    left_bytes = 0
+    for args in calls:
+        if _size_bytes(args) > _FRAME_BYTES:
+            args = [*(arg[:_SHOWN_BYTES] for arg in args[:_SHOWN_ARGS]), b"(cut off)"]
+        if (size_bytes := _size_bytes(args)) > left_bytes:
+            parts.append([])
+            left_bytes = _FRAME_BYTES
+        parts[-1].append(args)
+        left_bytes -= size_bytes
+    return parts
 
 
 def _is_shown_in_scripts(args: list[bytes]) -> bool:

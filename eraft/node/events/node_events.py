@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from random import Random
 
 from eraft._impl import frames
@@ -35,9 +34,7 @@ class NodeEvents:
         subscriber_counts: SubscriberCounts,
         slow: SlowSubscribers,
     ) -> None:
-        def sender(kind: int) -> Callable[[int, bytes], None]:
-            return lambda node_id, body: channel.send(node_id, kind, body)
-
+        sender = channel.sender
         self.slow = slow
         self.exchange = CountsExchange(
             turn, router, peers, subscriber_counts, sender(frames.CHANNELS)

@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
+from typing import Any
 
+from eraft.node.commands import dispatch
 from eraft.node.commands.client_subcommands import describe
-from eraft.node.commands.context import ServerContext
+from eraft.node.commands.context import Later, ServerContext
+from eraft.node.commands.wrong_mode import NOT_STANDALONE
 from eraft.node.events.monitors import Monitors
 from eraft.node.session.session import Session
 from eraft.shardkv.command_table.specs import CommandSpec
+from eraft.shardkv.errors import error
 from eraft.shardkv.permissions import Denied
+
+_TAKES_TURNS = error(b"this reply takes too long for a script: send the command by itself")
 
 
 @dataclass(slots=True)
@@ -20,6 +26,15 @@ class Caller:
     context: ServerContext
     monitors: Monitors
     session: Session
+    front: int = 0
+    """The node of the client, if that has relayed the command."""
+
+    def call_server(self, args: list[bytes]) -> Any:
+        """Return the reply to a script's server command, which cannot change the session."""
+        if self.session.standalone and args[0].upper() in NOT_STANDALONE:
+            return NOT_STANDALONE[args[0].upper()]
+        reply = dispatch.execute(self.context, replace(self.session), args)
+        return _TAKES_TURNS if isinstance(reply, Later) else reply
 
     def authorize(
         self, spec: CommandSpec, args: list[bytes], where: bytes = b"lua"

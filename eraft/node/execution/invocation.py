@@ -55,7 +55,8 @@ class Invocation:
         if (account := caller.session.account) is not None:
             calls.fast_path_commands = account.permissions.fast_commands
         monitors = caller.monitors
-        recorded = RecordedCalls(calls) if monitors.active else None
+        is_shown = monitors.active or caller.front in monitors.fronts
+        recorded = RecordedCalls(calls) if is_shown else None
         call = calls if recorded is None else recorded
         try:
             if type(script) is CachedFunction:
@@ -72,7 +73,7 @@ class Invocation:
             used_s = runner.last_s
             calls.left_s -= used_s
         if recorded is not None:
-            monitors.on_script(recorded)
+            monitors.on_script(recorded, caller.front)
         if calls.refusals:
             calls.check_reply(reply)
         if calls.protocol < features.COLLECTIONS:  # it may be cached with a token

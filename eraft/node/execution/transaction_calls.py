@@ -14,7 +14,7 @@ from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.fast_commands import all_commands
 from eraft.shardkv.command_table.specs import CommandSpec, Kind, spec_of
 from eraft.shardkv.errors import REPLY_TOO_LARGE, Aborted
-from eraft.shardkv.transactions import KEYLESS, split
+from eraft.shardkv.transactions import KEYLESS, ORIGIN, split
 
 TOO_MUCH_WORK = (
     b"the transaction copies too much at once (%d bytes)" % limits.TRANSACTION_WORK_BYTES
@@ -57,6 +57,8 @@ class AdmittedCalls(fast_calls.CallsBase):
 
     def call_declared(self, args: list[bytes]) -> Any:
         calls = self._calls
+        if args[0] == ORIGIN:
+            calls.origin = calls.origin or int(args[1])
         if args[0] in KEYLESS:
             return KEYLESS[args[0]](args, calls.now_ms)
         if args[0] in pubsub.LOGGED:

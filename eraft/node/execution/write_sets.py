@@ -43,7 +43,7 @@ class WriteSetRequest:
             context.router.protocol,
             context.subscriber_counts.receivers,
         )
-        calls.authorize = caller.authorize
+        calls.authorize, calls.call_server = caller.authorize, caller.call_server
         if self.invocation is not None:
             return self.invocation.run(calls)
         if args[0] == EXEC:
@@ -76,7 +76,10 @@ class WriteSetRequest:
             data.tokens.add(once.name)
         try:
             reply = self.run(calls)
-            command, is_dropped = self._command(calls.writes.commands, calls.key, reply), False
+            writes = calls.writes.commands
+            if calls.origin and writes:
+                writes = transactions.with_origin(writes, calls.origin)
+            command, is_dropped = self._command(writes, calls.key, reply), False
             encoded = script.encode(reply, command)
         except Aborted as end:  # it uses its token: a late copy must have no effect either
             if script.used_bytes or (type(end) is TooLong and not script.is_long):

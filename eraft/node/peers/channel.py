@@ -16,6 +16,10 @@ class Channel:
         self._node_id = node_id
         self._outbox = outbox
 
+    def sender(self, kind: int) -> Callable[[int, bytes], None]:
+        """Return a function that sends the body of a frame of this kind to a node."""
+        return lambda node_id, body: self.send(node_id, kind, body)
+
     def send(self, node_id: int, kind: int, body: bytes) -> None:
         """Send a frame. A large one takes the bulk connection, so that no heartbeat waits."""
         if node_id == self._node_id:

@@ -15,7 +15,7 @@ from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.fast_commands import fast_path_commands
 from eraft.shardkv.command_table.inspection import inspectors
 from eraft.shardkv.command_table.specs import COMMANDS, Kind
-from eraft.shardkv.errors import CommandError
+from eraft.shardkv.errors import CommandError, parse_int
 from eraft.shardkv.transactions import KEYLESS
 from eraft.shardkv.waits import BLOCKING_COMMANDS, BlockingRequest
 
@@ -119,6 +119,8 @@ class Checker:
             return pubsub.receivers_of(args) is not None and self._are_tagged(args[1:2])
         if args[0] == transactions.ERROR:
             return len(args) == 2
+        if args[0] == transactions.ORIGIN:
+            return len(args) == 2 and args[1].isdigit() and parse_int(args[1]) is not None
         if args[0] == transactions.REPLY and len(args) == 2:
             reply_codec.decode(args[1])
             return True

@@ -53,7 +53,7 @@ class WriteSetBatch(Script):
         session = Session(
             0, "relay:0", "relay:0", now_s, database=batch.attempt[1], standalone=True
         )
-        self._caller = Caller(service.context, service.monitors, session)
+        self._caller = Caller(service.context, service.monitors, session, batch.front)
         self._scripts = service.context.scripts
         self._texts = {LuaScript.sha1_of(text): text for text in texts}
         self.slack_bytes = limits.CACHED_ROW_BYTES  # the replies to a batch have to fit a frame

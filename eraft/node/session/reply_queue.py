@@ -105,7 +105,9 @@ class ReplyQueue(pending_replies.Queue):
 
     def send_before(self, pending: PendingReply, piece: bytes) -> None:
         """Queue the next piece of a pending reply that is not filled yet."""
-        if pending.data is None and not self.closed:
+        if pending.editor is not None:
+            pending.editor.add_piece(piece)
+        elif pending.data is None and not self.closed:
             part = PendingReply(self, 0, 2, 0.0, pending.muted)
             self.add_before(pending, part)
             part.fill(piece)

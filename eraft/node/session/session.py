@@ -8,6 +8,7 @@ from eraft._impl import resp, shared_state
 from eraft.databases import CLUSTER, STANDALONE
 from eraft.metaserver.users import DEFAULT
 from eraft.node.auth.authenticator import Account
+from eraft.node.session.tracker import Tracker
 from eraft.node.session.transaction import Transaction
 from eraft.shardkv.watching import Watched
 
@@ -85,6 +86,9 @@ class Session(shared_state.SessionBase):
     """The user that the connection acts for, None if it may do nothing yet."""
     transaction: Transaction | None = None
     """The commands since MULTI, None outside of a transaction."""
+    finishes_exec: bool = False
+    """Whether server commands of its last transaction have yet to be executed."""
+    tracker: Tracker | None = None
     watched: Watched | None = None
     """The keys that may not change before the next EXEC."""
     watch_failed: bool = False
@@ -114,7 +118,9 @@ class Session(shared_state.SessionBase):
     @property
     def allows_fast_path(self) -> bool:
         """Whether all commands are executed and answered, as the fast path assumes."""
-        is_free = self.account is not None and not self.barriers
+        if self.tracker is not None and self.tracker.needs_dispatch:
+            return False
+        is_free = self.account is not None and not self.barriers and not self.finishes_exec
         is_free = is_free and self.port is not Port.SENTINEL
         return is_free and self.reply_mode is ReplyMode.ON and not self.only_listens
 
@@ -122,6 +128,11 @@ class Session(shared_state.SessionBase):
     def only_listens(self) -> bool:
         """Whether it is a subscriber in RESP2, whose client cannot tell replies from messages."""
         return bool(self.subscriptions) and self.protocol == 2
+
+    @property
+    def redirect(self) -> int:
+        """The connection that gets its invalidations: 0 for its own, -1 without tracking."""
+        return -1 if self.tracker is None else self.tracker.redirect
 
     @property
     def is_redis_py(self) -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import cached_property
 
 from eraft import features, limits
-from eraft._impl import apply, hashing, reply_codec, resp
+from eraft._impl import apply, hashing, resp
 from eraft.node.auth.authenticator import Account
 from eraft.shardkv import idempotency, pubsub, scan, transactions
 from eraft.shardkv.command_table import tags, validation
@@ -23,10 +23,18 @@ _TOO_EARLY = resp.ReplyError(
 _ONCE = b"ERAFT.ONCE"
 _PUBLISHING = (b"PUBLISH", b"SPUBLISH")
 _TOKEN_ARGS = 3
+_PLACEHOLDER = [b"PING"]
+_ARGUMENT_BYTES = 48  # the memory of a deferred argument besides its bytes
 _NOT_FIRST = error(b"ERAFT.ONCE key token, without a command, begins a transaction")
+_NO_TOKEN = b"%b is not allowed behind ERAFT.ONCE: a repeated transaction would execute it again"
 _TOO_MANY = error(b"a transaction has at most %d commands" % limits.TRANSACTION_COMMANDS)
 _TOO_MANY_SCRIPTS = error(b"a transaction has at most %d scripts" % limits.TRANSACTION_SCRIPTS)
 _TOO_LARGE = error(b"a transaction has at most %d bytes" % limits.TRANSACTION_BYTES)
+
+
+def not_allowed(spec: CommandSpec) -> resp.ReplyError:
+    """Return the error for a command that Redis would queue."""
+    return error(b"%b is not allowed in transactions" % spec.name)
 
 
 class Transaction:
@@ -35,9 +43,18 @@ class Transaction:
     The parser appends fast-path commands to `batch` by itself. All others come through `add`.
     """
 
-    def __init__(self, account: Account | None) -> None:
+    def __init__(self, account: Account | None, origin: int = 0, is_implicit: bool = False) -> None:
         self.account = account
         """The user who was allowed to call all queued commands."""
+        self.origin = origin
+        """That of a client with NOLOOP: then `commands` has two more, and so has the reply."""
+        self.is_implicit = is_implicit
+        """Whether the client has sent only one command, and expects the reply to that."""
+        self.deferred: list[tuple[int, CommandSpec, list[bytes]]] = []
+        """The server commands with their positions, which placeholders have in `batch`."""
+        self._deferred_bytes = 0
+        self.changes_functions = False
+        """Whether one of those does."""
         self.refused = False
         """Whether one of the commands was refused, so that none is executed."""
         self.batch = resp.WriteBatch(b"", limits.TRANSACTION_BYTES)
@@ -46,12 +63,17 @@ class Transaction:
         """The name and the first argument of each command that runs a script."""
         self.cheap = True
         """Whether all queued commands only write their own arguments."""
-        self._writes = self._scans = False
+        self._writes = self._scans = self._has_token = False
         self._messages = 0
         self._key: bytes | None = None
         """The first key that `add` has seen."""
         self._buckets: set[int] = set()
         """The buckets of all keys."""
+
+    @property
+    def size_bytes(self) -> int:
+        """The size of the queued commands."""
+        return self.batch.size_bytes + self._deferred_bytes
 
     @property
     def needs_write_set(self) -> bool:
@@ -83,14 +105,14 @@ class Transaction:
             CommandError: it cannot be in a transaction, or that becomes too large.
         """
         scans = scan.is_in_bucket(spec, tag)
-        if spec.kind in (Kind.LOCAL, Kind.KEYSPACE, Kind.SUBSCRIBE) and not (
-            scans or spec.name in KEYLESS
-        ):
-            raise CommandError(error(b"%b is not allowed in transactions" % spec.name))
+        if spec.kind is Kind.SUBSCRIBE or (spec.kind is Kind.KEYSPACE and not scans):
+            raise CommandError(not_allowed(spec))
         if spec.kind is Kind.ONCE and (self.batch.count or len(args) > _TOKEN_ARGS):
             raise CommandError(_NOT_FIRST)
         if spec.kind is Kind.ONCE:
             idempotency.check_length(args[2])
+            self._has_token = True
+            self.origin = 0  # another connection has to be able to repeat the same commands
         if spec.kind is Kind.PUBLISH:
             pubsub.check_message(spec, args)
             self._messages += 1
@@ -119,19 +141,33 @@ class Transaction:
             args = tags.add(spec, args, tag)
         self.batch.add(args)
 
-    def add_reply(self, reply: resp.Reply) -> None:
-        """Add a command whose reply is known already; raises as `add`."""
-        if isinstance(reply, resp.ReplyError):
-            args = [transactions.ERROR, bytes(reply)]
-        else:
-            args = [transactions.REPLY, reply_codec.encode(reply)]
+    def add_error(self, reply: resp.ReplyError) -> None:
+        """Add a command that is known to fail; raises as `add`."""
+        args = [transactions.ERROR, bytes(reply)]
         self._make_room(args)
         self.batch.add(args)
+
+    def defer(self, spec: CommandSpec, args: list[bytes], tag: bytes) -> None:
+        """Add a command that the node executes behind those on keys; raises as `add`.
+
+        Of a FLUSHALL these are the databases of other groups.
+        """
+        if self._has_token and ("write" in spec.flags or "admin" in spec.flags):
+            raise CommandError(error(_NO_TOKEN % spec.name))
+        position = self.batch.count
+        if spec.name == b"FLUSHALL":
+            self.add(ALL_COMMANDS[b"FLUSHDB"], args, tag)
+        else:
+            self._make_room(args)
+            self.batch.add(_PLACEHOLDER)
+        self.deferred.append((position, spec, args))
+        self.changes_functions |= spec.name.startswith(b"FUNCTION|") and "write" in spec.flags
+        self._deferred_bytes += sum(len(arg) + _ARGUMENT_BYTES for arg in args)
 
     def _make_room(self, args: list[bytes]) -> None:
         if self.batch.count == limits.TRANSACTION_COMMANDS:
             raise CommandError(_TOO_MANY)
-        if self.batch.size_bytes + sum(map(len, args)) > limits.TRANSACTION_BYTES:
+        if self.size_bytes + sum(map(len, args)) > limits.TRANSACTION_BYTES:
             raise CommandError(_TOO_LARGE)
         self.cheap = False
 
@@ -156,7 +192,8 @@ class Transaction:
     @cached_property
     def commands(self) -> bytes:
         """All commands, as in a payload. Nothing can be added any longer."""
-        return self.batch.take(0)[apply.COMMANDS_OFFSET :]
+        commands = self.batch.take(0)[apply.COMMANDS_OFFSET :]
+        return transactions.with_origin(commands, self.origin) if self.origin else commands
 
     @cached_property
     def once(self) -> Token | None:

@@ -43,6 +43,8 @@ class ExpensiveWrites:
         self.waiting: deque[tuple[list[bytes], Waiter, Writer]] = deque()
         self.sizes: dict[bytes, int] = {}
         """By row key: how large unapplied expensive writes and scripts may make values."""
+        self._replaced: set[bytes] = set()
+        """Those of these keys whose strings may no longer be paged."""
         self._sizes_index = 0
         """The index of the last entry that has such writes."""
         self._filled: OrderedDict[bytes, tuple[Extent, int]] = OrderedDict()
@@ -61,7 +63,7 @@ class ExpensiveWrites:
         An estimate only decides when a write is executed. So one that fails is taken as high.
         """
         try:
-            return cost.estimate(args, self._size_of, self._count_of)
+            return cost.estimate(args, self._size_of, self._count_of, self._is_paged)
         except internal_errors.BUGS as bug:
             internal_errors.report(args[0], bug)
             return limits.EXPENSIVE_WRITE_BYTES
@@ -127,6 +129,7 @@ class ExpensiveWrites:
         """Called when entries are applied while there are `sizes`."""
         if self._shard.applied >= self._sizes_index:
             self.sizes.clear()  # the rows have them, and cheap writes may have changed them
+            self._replaced.clear()
         for row_key, size_bytes in self.sizes.items():
             self._mark_large(row_key, size_bytes)  # an earlier write may have removed the mark
 
@@ -134,6 +137,7 @@ class ExpensiveWrites:
         """Refuse all writes that wait: they are certainly not executed."""
         self._index = self._sizes_index = 0
         self.sizes.clear()
+        self._replaced.clear()
         self._filled.clear()
         waiting, self.waiting = self.waiting, deque()
         for _, pending, client in waiting:
@@ -158,6 +162,10 @@ class ExpensiveWrites:
     def _count_of(self, key: bytes) -> int:
         return self._extent_of(codec.data_key(self._shard.batch.prefix, key)).length
 
+    def _is_paged(self, key: bytes) -> bool:
+        row_key = codec.data_key(self._shard.batch.prefix, key)
+        return row_key not in self._replaced and self._extent_of(row_key).is_paged_string
+
     def _extent_of(self, row_key: bytes) -> Extent:
         rows = self._shard.rows
         before_bytes = rows.work_bytes
@@ -166,7 +174,8 @@ class ExpensiveWrites:
         filled, index = self._filled.get(row_key, (None, 0))
         if filled is None or index <= self._shard.applied:
             return extent_of(head)
-        return Extent(*map(max, extent_of(head), filled))
+        own = extent_of(head)
+        return Extent(max(own.size_bytes, filled.size_bytes), max(own.length, filled.length))
 
     def note_filled_keys(self, args: list[bytes]) -> None:
         """Note the large values that a write of the next entry passes on, as RENAME does.
@@ -191,6 +200,9 @@ class ExpensiveWrites:
         for key, size_bytes in _unless_bug(cost.sizes_of_all, args, self._size_of):
             if size_bytes > limits.CACHED_ROW_BYTES:
                 self.expect(codec.data_key(prefix, key), size_bytes, index)
+        if self.sizes:
+            replaced = (codec.data_key(prefix, it) for it in _unless_bug(cost.replaced_keys, args))
+            self._replaced.update(it for it in replaced if it in self.sizes)
 
     def expect(self, row_key: bytes, size_bytes: int, index: int) -> None:
         """Note how large a value becomes in the entry at `index`, which is not proposed yet."""

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Any, Final
 
-from eraft import features, limits
+from eraft import databases, features, limits
 from eraft._impl import fast_calls, hashing, resp
 from eraft._impl import row_codec as codec
 from eraft.errors import Overloaded
@@ -18,6 +18,7 @@ from eraft.shardkv.errors import (
     CommandError,
     error,
     is_limit_error,
+    parse_int,
     printable,
 )
 from eraft.shardkv.handlers import READS, WRITES
@@ -66,6 +67,8 @@ class ScriptCalls(fast_calls.CallsBase):
     authorize: Callable[[CommandSpec, list[bytes]], Denied | None]
     """Returns why the script's user may not call a command. Each request sets it."""
     count_receivers: pubsub.CountReceivers
+    call_server: Callable[[list[bytes]], Any]
+    """Returns the reply to a server command."""
 
     def __init__(
         self, data: WriteSet | None, bucket: int, epoch_of: Callable[[int], int], now_ms: int = 0
@@ -79,6 +82,8 @@ class ScriptCalls(fast_calls.CallsBase):
         self.bucket = bucket
         self.key = self.tag = b""
         self.writes = resp.WriteBatch(b"", 0)
+        self.origin = 0
+        """That of the writes, if their transaction has one."""
         self.later_writes = 0
         """How many writes the commands behind this one in a relayed batch have made."""
         self.left_s = limits.TRANSACTION_SCRIPTS_S
@@ -146,10 +151,12 @@ class ScriptCalls(fast_calls.CallsBase):
         spec = self._find(args)
         if spec.name in KEYLESS:
             return KEYLESS[spec.name](args, self.now_ms)
-        if spec.name == b"SELECT":
-            if b"{db%b}" % args[1] != self.tag:
+        if spec.name == b"SELECT" and self.tag:
+            database = parse_int(args[1])
+            if database in range(databases.DATABASES) and b"{db%b}" % args[1] != self.tag:
                 raise self._refuse(TWO_DATABASES.removeprefix(b"ERR "))
-            return resp.OK
+        if spec.kind is Kind.LOCAL:
+            return self.call_server(args)
         if self.tag:
             admitted = validation.admit(spec, args, self.tag)
             return self.execute(spec, tags.add(spec, admitted, self.tag))
@@ -176,6 +183,8 @@ class ScriptCalls(fast_calls.CallsBase):
             if refusal.command:
                 raise CommandError(_ARITY) from None
             name = _name(args)
+            if name.upper() in ALL_COMMANDS:  # it waits for the upgrade
+                raise self._refuse(refusal.reply.removeprefix(b"ERR ")) from None
             if _is_of_redis(name):
                 raise self._refuse(_UNKNOWN % name + b", which eraft does not have") from None
             raise CommandError(error(_UNKNOWN % name)) from None
@@ -183,8 +192,7 @@ class ScriptCalls(fast_calls.CallsBase):
             raise CommandError(error(_REFUSED))
         is_logged = spec.kind is Kind.WRITE or spec.kind is Kind.PUBLISH
         is_keyed = is_logged or spec.kind is Kind.READ
-        is_keyless = spec.name in KEYLESS or (spec.name == b"SELECT" and bool(self.tag))
-        if not (is_keyed or is_keyless or scan.is_in_bucket(spec, self.tag)):
+        if not (is_keyed or spec.kind is Kind.LOCAL or scan.is_in_bucket(spec, self.tag)):
             raise self._refuse(b"%b: '%b'" % (_REFUSED, spec.name.lower()))
         if self.reads_only and (is_logged or "write" in spec.flags):
             raise CommandError(_READS_ONLY)

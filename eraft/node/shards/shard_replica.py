@@ -17,6 +17,7 @@ from eraft.node.shards.proposing import Proposing
 from eraft.node.shards.shard_base import ShardBase, ShardHost
 from eraft.raft.kinds import READ_INDEX
 from eraft.raft.quorum import VoteResult, vote_result
+from eraft.shardkv.changed_keys import EVERYTHING
 from eraft.shardkv.shard_state_machine import NotOwned
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.types import GroupState, HardState, Message
@@ -165,6 +166,10 @@ class ShardReplica(ShardBase):
             self._ownership = self.state_machine.ownership.version
             self.proposing.on_ownership_changed()
             self.host.on_ownership_changed(self.gid)
+            if self.rows.changed is not None:  # keys may change in another group from now on
+                self.rows.changed.append(EVERYTHING)
+        if self.rows.changed:
+            self.on_keys_changed()
         self.proposing.on_applied()
         tickets = self.state_machine.tickets
         if tickets.filled or tickets.returned:
@@ -185,6 +190,8 @@ class ShardReplica(ShardBase):
         commit_s = self.proposing.commit_s = self.turn.now_s - proposal.proposed_s
         if commit_s >= self.turn.slow_s:
             self._note_slow_write(proposal, commit_s)
+        if self.rows.changed:
+            self.on_keys_changed()
         if self.state_machine.not_owned is None:
             proposal.resolve(replies)
             return

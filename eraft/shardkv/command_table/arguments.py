@@ -3,13 +3,14 @@
 from collections.abc import Callable
 from typing import Final, NamedTuple, TypeAlias
 
-from eraft import limits
+from eraft import features, limits
 from eraft.shardkv.errors import (
     INT64_MAX,
     INT64_MIN,
     SYNTAX_ERROR,
     CommandError,
     error,
+    not_yet,
     parse_digits,
     parse_int,
     to_int,
@@ -46,6 +47,16 @@ def counted_by_option(args: list[bytes]) -> int:
 def scanned_elements(args: list[bytes]) -> int:
     """The `Elements` of HSCAN and its kin."""
     return limits.SCAN_COUNT if len(args) > 3 else limits.SMALL_INTEGER_SET
+
+
+def new_form(is_new: Callable[[list[bytes]], bool]) -> Callable[[list[bytes], int], None]:
+    """Return the fact `check_protocol` of a command that older nodes refuse in some forms."""
+
+    def check(args: list[bytes], protocol: int) -> None:
+        if protocol < features.REDIS_7_4 and is_new(args):
+            raise CommandError(not_yet(b"this form of '%b'" % args[0].lower()))
+
+    return check
 
 
 def in_range(text: bytes, low: int, high: int = INT64_MAX, problem: bytes = b"") -> int:
@@ -147,15 +158,16 @@ def scan_cursor(text: bytes) -> int:
     return -cursor % 2**64 if text[:1] == b"-" else cursor
 
 
-def scan_options(args: list[bytes]) -> tuple[Pattern, int]:
-    """Read `[MATCH pattern] [COUNT count]` of HSCAN and its kin."""
-    pattern, count = b"*", 10
-    for index in range(3, len(args), 2):
-        word = args[index].upper() if index + 1 < len(args) else b""
-        if word == b"MATCH":
-            pattern = scan_pattern(args[index + 1])
-        elif word == b"COUNT":
-            count = scan_count(args[index + 1])
-        else:
+def scan_options(args: list[bytes], flag: bytes | None = None) -> tuple[Pattern, int, bool]:
+    """Read `[MATCH pattern] [COUNT count]` of HSCAN and its kin, and whether a `flag` is given."""
+    pattern, count, has_flag, rest = b"*", 10, False, iter(args[3:])
+    for word in map(bytes.upper, rest):
+        if word == flag:
+            has_flag = True
+        elif word not in (b"MATCH", b"COUNT") or (value := next(rest, None)) is None:
             raise CommandError(SYNTAX_ERROR)
-    return Pattern(pattern), count
+        elif word == b"MATCH":
+            pattern = scan_pattern(value)
+        else:
+            count = scan_count(value)
+    return Pattern(pattern), count, has_flag

@@ -19,7 +19,7 @@ from eraft.types import PROTOCOL
 @cache
 def fast_path_commands(protocol: int = PROTOCOL) -> tuple[FastSyntax, ...]:
     """Return the fast-path commands of a protocol version, once all command groups are imported."""
-    return tuple(_syntax(it) for it in in_order() if it.protocol <= protocol and _is_fast(it))
+    return tuple(_syntax(it) for it in in_order() if it.is_whole_in(protocol) and _is_fast(it))
 
 
 def has_short_reply(spec: CommandSpec, args: list[bytes]) -> bool:
@@ -67,7 +67,9 @@ def _syntax(spec: CommandSpec) -> FastSyntax:
         spec.copies is True,
         _returns(spec),
         # The parser would not see that options name further keys, which need permissions.
-        syntax.open and spec.kind is Kind.READ and spec.key_patterns is None,
+        syntax.open
+        and (spec.kind is Kind.READ or spec.elements is None)
+        and spec.key_patterns is None,
     )
 
 

@@ -364,11 +364,13 @@ class RawSyntax(Syntax):
     """The syntax of a command whose function gets its key, and then all arguments as sent.
 
     The key is the first argument behind the name. A command with other keys has `find_keys`, which
-    raises CommandError if it cannot tell them, and its function gets the list of them.
+    raises CommandError if it cannot tell them, and its function gets the list of them. The line
+    counts a choice as one argument: where that is too few, the `arity` is given.
     """
 
-    def __init__(self, line: str, find_keys: FindKeys | None) -> None:
+    def __init__(self, line: str, find_keys: FindKeys | None, arity: int = 0) -> None:
         super().__init__(line, {}, parsed=False)
+        self.arity = arity or self.arity
         self._find_keys = find_keys
         others = [Argument("argument", None, b"v")] * (abs(self.arity) - self.skipped - 1)
         self.arguments = [Argument("key", None, b"k"), *others]

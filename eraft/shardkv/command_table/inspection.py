@@ -38,7 +38,7 @@ def inspectors(
     found: dict[bytes, Inspector] = {}
     containers: dict[bytes, dict[bytes, CommandSpec]] = {}
     for name, spec in ALL_COMMANDS.items():
-        if (names is None or name in names) and spec.protocol <= protocol and _may_pass(spec):
+        if (names is None or name in names) and spec.is_whole_in(protocol) and _may_pass(spec):
             container, _, subcommand = name.partition(b"|")
             if subcommand:
                 containers.setdefault(container, {})[subcommand] = spec
@@ -53,7 +53,7 @@ def _blocks(spec: CommandSpec) -> bool:
 
 def _may_pass(spec: CommandSpec) -> bool:
     """Return whether any call of a command can take the fast path."""
-    if spec.name == b"WATCH" or spec.check_protocol is not None:
+    if spec.name == b"WATCH":
         return False
     if _blocks(spec) and "[BLOCK " not in spec.syntax.line:
         return False

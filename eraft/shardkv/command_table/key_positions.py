@@ -19,6 +19,8 @@ class MovableKeys(NamedTuple):
     keyword: str = ""
     lists: int = 1
     """The number of lists of equal length behind the keyword; the first one has the keys."""
+    step: int = 1
+    """From one key to the next, behind their number."""
 
 
 def names_key(name: str) -> bool:
@@ -42,7 +44,7 @@ def movable_keys(tokens: list[str], start: int) -> Iterator[MovableKeys]:
     for at, token in enumerate(tokens[start:], start):
         rest = tokens[at + 1 :]
         if token.partition(":")[0] == "numkeys":
-            yield MovableKeys("keynum", index)
+            yield MovableKeys("keynum", index, step=[it[0] for it in rest].index("["))
         elif token.isalpha() and token.isupper() and rest and names_key(rest[0]):
             yield MovableKeys("keyword", index, token, sum(it[0] != "[" for it in rest))
         elif re.match(r"\[(STORE destination|BY pattern)", token):  # a pattern can stand for keys

@@ -15,6 +15,7 @@ from eraft import features
 from eraft._impl import resp
 from eraft.fast_syntax import ReplyShape
 from eraft.shardkv.command_table.grammar import FindKeys, RawSyntax, Reader, Syntax
+from eraft.types import PROTOCOL
 
 __all__ = [
     "ALL_COMMANDS",
@@ -82,6 +83,8 @@ class CommandSpec:
     copies: bool | frozenset[bytes] = False
     """Whether a write reads or copies the whole old values of its keys, or the options with which
     it does."""
+    in_place: bool = False
+    """Whether it reads and copies only a page of a paged string."""
     reaches: Callable[..., int] | None = None
     """Returns how large the value becomes at least, from the function's arguments. Only needed if
     a short command can make a large value other than by a copy."""
@@ -163,6 +166,10 @@ class CommandSpec:
         """Distance between two keys."""
         return self.syntax.key_range[2]
 
+    def is_whole_in(self, protocol: int) -> bool:
+        """Return whether a cluster with this version has all forms of the command."""
+        return self.protocol <= protocol and (self.check_protocol is None or protocol == PROTOCOL)
+
     def key_of(self, args: list[bytes]) -> bytes:
         """Return the first key of an admitted command that has keys."""
         index = self.syntax.key_range[0]
@@ -194,7 +201,7 @@ ALL_COMMANDS: Final[dict[bytes, CommandSpec]] = {}
 INTERNAL: Final[dict[bytes, CommandSpec]] = {}
 """Commands that eraft makes of clients' requests. Clients cannot call them, nor need know them."""
 
-_COLLECTION_GROUPS: Final = frozenset(("hash", "list", "set", "sorted-set", "stream"))
+_COLLECTION_GROUPS: Final = frozenset(("hash", "list", "set", "sorted-set", "stream", "geo"))
 _CONTAINERS: Final[set[bytes]] = set()
 """The names of the commands that have subcommands."""
 
@@ -325,10 +332,11 @@ class CommandGroup:
         copies: bool | str = False,
         raw: bool = False,
         keys: FindKeys | None = None,
+        arity: int = 0,
         **facts: Any,
     ) -> Callable[[F], F]:
         if raw or keys is not None:
-            syntax: Syntax = RawSyntax(line, keys)
+            syntax: Syntax = RawSyntax(line, keys, arity)
         else:
             syntax = Syntax(line, self._kinds, parsed=kind not in (Kind.LOCAL, Kind.SCRIPT))
         all_flags = (*flag.split(), *flags.split(), *self._flags)

@@ -11,12 +11,14 @@ from eraft import limits
 from eraft._impl import hashing, resp
 from eraft.shardkv import handlers, internal_errors
 from eraft.shardkv.command_table.grammar import TOO_FEW_KEYS
+from eraft.shardkv.command_table.missing_commands import WAY_OUT
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, COMMANDS, CommandSpec, KeyUse, Kind
 from eraft.shardkv.errors import (
     VALUE_TOO_LARGE,
     CommandError,
     error,
     limit_error,
+    not_yet,
     printable,
     to_int,
     wrong_arity,
@@ -42,6 +44,7 @@ _SCRIPT_KEYS = 3
 """Where the keys of a script begin."""
 _NEGATIVE = error(b"Number of keys can't be negative")
 _SHOWN_CHARS = 128
+_MISSING = b"Not in eraft: %b"
 CROSSSLOT = resp.ReplyError(b"CROSSSLOT Keys in request don't hash to the same slot")
 _KEY_TOO_LARGE = limit_error(b"key exceeds maximum allowed size (%d)" % limits.KEY_SIZE_BYTES)
 _TOO_MANY_KEYS = limit_error(b"more keys than one command may have (%d)" % limits.COMMAND_KEYS)
@@ -68,10 +71,12 @@ def lookup(args: list[bytes], protocol: int = PROTOCOL) -> CommandSpec:
         subcommand = ALL_COMMANDS.get(spec.name + b"|" + args[1].upper())
         if subcommand is None:
             text = printable(args[1], _SHOWN_CHARS)
-            raise CommandError(error(b"unknown subcommand '%b'. Try %b HELP." % (text, spec.name)))
+            way_out = WAY_OUT.get(spec.name + b"|" + args[1].upper())
+            hint = b"Try %b HELP." % spec.name if way_out is None else _MISSING % way_out
+            raise CommandError(error(b"unknown subcommand '%b'. %b" % (text, hint)))
         spec = subcommand
     if spec.protocol > protocol:
-        raise CommandError(unknown(args))
+        raise CommandError(not_yet(b"'%b'" % spec.name.lower()))
     if not spec.accepts(len(args)):
         raise CommandError(wrong_arity(spec.name), spec.name)
     if spec.kind is Kind.LOCAL and len(args) > limits.SERVER_COMMAND_ARGS:
@@ -155,6 +160,8 @@ def bucket_of_command(spec: CommandSpec, args: list[bytes]) -> int:
 
 def unknown(args: list[bytes]) -> resp.ReplyError:
     """Return the error for a command that does not exist."""
+    if (way_out := WAY_OUT.get(args[0].upper())) is not None:
+        return error(b"unknown command '%b'. %b" % (args[0], _MISSING % way_out))
     shown = b""
     for arg in args[1:]:
         if len(shown) >= _SHOWN_CHARS:

@@ -1,14 +1,16 @@
 """BITFIELD, which reads and changes integers of any width within a string value."""
 
 import re
+from bisect import bisect_right
 from functools import lru_cache
 from typing import Final, NamedTuple
 
 from eraft import features, limits
 from eraft.shardkv.command_table.specs import CommandGroup
-from eraft.shardkv.commands.bits import OFFSET_TOO_LARGE, bit_offset
+from eraft.shardkv.commands.bits import OFFSET_TOO_LARGE, bit_offset, write_bits
 from eraft.shardkv.errors import SYNTAX_ERROR, CommandError, error, limit_error, to_int
-from eraft.shardkv.types.keyspace import Data, Reply, View
+from eraft.shardkv.types.keyspace import Data, Head, Reply, View
+from eraft.shardkv.types.strings import Patch, is_paged, max_size_bytes
 
 _NO_ENCODING = error(
     b"Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is."
@@ -127,18 +129,39 @@ def _reach(operations: list[Operation]) -> int:
     return max((it.field.end for it in operations if it.word != b"GET"), default=0)
 
 
-def _run(
-    view: View, key: bytes, operations: list[Operation], size_bytes: int
-) -> tuple[list[Reply], int, bytearray]:
-    """Execute operations on a value, which becomes so long at least.
+def _spans(operations: list[Operation], row_bytes: int) -> dict[int, int]:
+    """Return the ends of the parts that operations touch, by their starts.
 
-    Return their replies, and a part of the new value with the offset where it begins.
+    A plain string of `row_bytes` has no gap, as each read would copy all of it.
     """
-    start = min((it.field.first for it in operations), default=0)
-    end = max((it.field.end for it in operations), default=0)
-    old = b"" if view.string_head(key) is None else view.part(key, start, end)
-    part = bytearray(old).ljust(size_bytes - start, b"\0")
-    return [it.run(part, start) for it in operations], start, part
+    spans: dict[int, int] = {}
+    start = end = -1
+    for first, behind in sorted((it.field.first, it.field.end) for it in operations):
+        if not spans:
+            start = first
+        elif first > max(end, row_bytes):
+            spans[start], start = max(end, row_bytes), first
+        spans[start] = end = max(end, behind)
+    return spans
+
+
+def _run(
+    view: View, key: bytes, head: Head, operations: list[Operation]
+) -> tuple[list[Reply], list[Patch], bool]:
+    """Return the replies to operations, the parts of the new value, and whether it differs."""
+    spans = _spans(operations, 0 if head is None or is_paged(view, key, head) else head[1])
+    starts, size_bytes = list(spans), _reach(operations)
+    old = [view.part(key, *it) if head and it[0] < head[1] else b"" for it in spans.items()]
+    parts = [
+        bytearray(part).ljust(min(spans[start], size_bytes) - start, b"\0")
+        for start, part in zip(starts, old, strict=True)
+    ]
+    replies: list[Reply] = []
+    for operation in operations:
+        at = bisect_right(starts, operation.field.first) - 1
+        replies.append(operation.run(parts[at], starts[at]))
+    patches = [(start, bytes(part)) for start, part in zip(starts, parts, strict=True) if part]
+    return replies, patches, parts != old
 
 
 @bitfield.read(
@@ -146,6 +169,7 @@ def _run(
     "6.0.0",
     "Returns integers of any width within a value",
     flags="fast",
+    in_place=True,
     check=_check,
     differs=f"takes at most {limits.BITFIELD_OPERATIONS} operations",
 )
@@ -153,7 +177,7 @@ def bitfield_ro(view: View, key: bytes, args: list[bytes]) -> Reply:
     operations = _operations(args)
     if _reach(operations):
         return _ONLY_GET
-    return _run(view, key, operations, 0)[0]
+    return _run(view, key, view.string_head(key), operations)[0]
 
 
 @bitfield.write(
@@ -165,6 +189,7 @@ def bitfield_ro(view: View, key: bytes, args: list[bytes]) -> Reply:
     use="RW access update",
     lesser_use="RO access",
     copies="SET INCRBY",
+    in_place=True,
     reaches=lambda key, args: _reach(_operations(args)),
     check=_check,
     protocol=features.COPYING_WRITES,
@@ -174,17 +199,10 @@ def bitfield_ro(view: View, key: bytes, args: list[bytes]) -> Reply:
 def bitfield_and_change(data: Data, key: bytes, args: list[bytes]) -> Reply:
     operations = _operations(args)
     size_bytes = _reach(operations)
-    if size_bytes > limits.VALUE_SIZE_BYTES:
+    if size_bytes > max_size_bytes(data):
         return OFFSET_TOO_LARGE
-    replies, start, part = _run(data, key, operations, size_bytes)
-    if not size_bytes:
-        return replies
-    head = data.head(key)
-    changes = head is None or data.part(key, start, start + len(part)) != part
-    if head is not None:
-        data.patch(key, start, part, head[0], head[0])
-    else:
-        data.put(key, bytes(start) + part)
-    if changes:
-        data.notify(b"setbit", key)
+    head = data.string_head(key)
+    replies, patches, changes = _run(data, key, head, operations)
+    if size_bytes:
+        write_bits(data, key, head, patches, changes)
     return replies

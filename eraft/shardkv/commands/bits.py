@@ -6,8 +6,6 @@ from eraft import features, limits
 from eraft._impl import bulk_ops
 from eraft.fast_syntax import ReplyShape
 from eraft.shardkv.command_table.specs import CommandGroup
-from eraft.shardkv.commands.many_keys import to_read
-from eraft.shardkv.commands.strings import overwrite
 from eraft.shardkv.errors import (
     SYNTAX_ERROR,
     CommandError,
@@ -16,16 +14,17 @@ from eraft.shardkv.errors import (
     parse_int,
     to_int,
 )
-from eraft.shardkv.types.keyspace import Data, Reply, View
+from eraft.shardkv.types.keyspace import Data, Head, Reply, View
+from eraft.shardkv.types.strings import Patch, is_paged, max_size_bytes, overwrite
 
 NO_OFFSET: Final = error(b"bit offset is not an integer or out of range")
 OFFSET_TOO_LARGE: Final = limit_error(NO_OFFSET.removeprefix(b"ERR "))
 _NO_BIT = error(b"bit is not an integer or out of range")
 _NO_WANTED_BIT = error(b"The bit argument must be 1 or 0.")
-_ONE_SOURCE = error(b"BITOP NOT must be called with a single source key.")
-_TOO_LONG = limit_error(b"BITOP takes values of at most %d bytes together" % limits.BITOP_BYTES)
 _BITS = 1 << 32
 """In the largest value of Redis. Behind the end of a value, GETBIT answers 0 for so many."""
+SLICE_BYTES: Final = 256 * limits.KIB
+"""Of a paged string, that is in memory at a time."""
 _PIECE_BYTES = 16 * limits.KIB
 """Looked at in one step to find a bit."""
 
@@ -51,16 +50,14 @@ def _wanted_bit(text: bytes) -> int:
     return bit
 
 
-def _operation(text: bytes) -> bytes:
-    if text.upper() not in (b"AND", b"OR", b"XOR", b"NOT"):
-        raise CommandError(SYNTAX_ERROR)
-    return text.upper()
+def write_bits(data: Data, key: bytes, head: Head, patches: list[Patch], changes: bool) -> None:
+    """Write parts of a string. If that `changes` nothing, older replicas still write the row."""
+    if changes or data.protocol < features.PAGED_STRINGS:
+        overwrite(data, key, head, patches, b"setbit" if changes else b"")
 
 
 bitmap = CommandGroup(
-    "bitmap",
-    "bitmap",
-    {"offset": bit_offset, "bit": _bit, "wanted": _wanted_bit, "operation": _operation},
+    "bitmap", "bitmap", {"offset": bit_offset, "bit": _bit, "wanted": _wanted_bit}
 )
 
 
@@ -70,9 +67,10 @@ bitmap = CommandGroup(
     "Returns a bit of a value",
     flags="fast",
     shape=ReplyShape.CALL,
+    in_place=True,
 )
 def getbit(view: View, key: bytes, offset: int) -> Reply:
-    return int(_byte(view, key, offset) & _mask(offset) > 0)
+    return int(_byte(view, key, view.string_head(key), offset) & _mask(offset) > 0)
 
 
 @bitmap.write(
@@ -83,23 +81,23 @@ def getbit(view: View, key: bytes, offset: int) -> Reply:
     use="RW access update",
     copies=True,
     reaches=lambda key, offset, bit: offset // 8 + 1,
-    differs="costs as much as a SET of the whole value: spread a large bitmap over several keys",
+    in_place=True,
     protocol=features.COPYING_WRITES,
 )
 def setbit(data: Data, key: bytes, offset: int, bit: int) -> Reply:
-    if offset // 8 >= limits.VALUE_SIZE_BYTES:
+    if offset // 8 >= max_size_bytes(data):
         return OFFSET_TOO_LARGE
-    old, mask = _byte(data, key, offset), _mask(offset)
-    head, new = data.head(key), old | mask if bit else old & ~mask
-    overwrite(data, key, offset // 8, bytes([new]), head)
-    if head is None or head[1] <= offset // 8 or new != old:
-        data.notify(b"setbit", key)
+    head, mask = data.string_head(key), _mask(offset)
+    old = _byte(data, key, head, offset)
+    new = old | mask if bit else old & ~mask
+    changes = head is None or head[1] <= offset // 8 or new != old
+    write_bits(data, key, head, [(offset // 8, bytes((new,)))], changes)
     return int(old & mask > 0)
 
 
-def _byte(view: View, key: bytes, offset: int) -> int:
+def _byte(view: View, key: bytes, head: Head, offset: int) -> int:
     """Return the byte that has the bit at `offset`."""
-    head, pos = view.string_head(key), offset // 8
+    pos = offset // 8
     return 0 if head is None or pos >= head[1] else view.part(key, pos, pos + 1)[0]
 
 
@@ -148,9 +146,15 @@ def bitcount(view: View, key: bytes, args: list[bytes]) -> Reply:
     first, last = _range(head[1], start, end, _unit(args[2:]))
     if first > last:
         return 0
-    part = view.part(key, first // 8, last // 8 + 1)
-    before, after = part[0] >> 8 - first % 8, part[-1] & 0x7F >> last % 8
-    return bulk_ops.count_bits(part) - before.bit_count() - after.bit_count()
+    count, stop = 0, last // 8 + 1
+    step = SLICE_BYTES if is_paged(view, key, head) else head[1]
+    for pos in range(first // 8, stop, step):
+        part = view.part(key, pos, min(pos + step, stop))
+        view.pause()
+        count += bulk_ops.count_bits(part)
+        if pos == first // 8:
+            count -= (part[0] >> 8 - first % 8).bit_count()
+    return count - (part[-1] & 0x7F >> last % 8).bit_count()
 
 
 @bitmap.read(
@@ -181,6 +185,7 @@ def _find_bit(view: View, key: bytes, bit: int, first: int, last: int) -> int:
     stop = last // 8 + 1
     for pos in range(first // 8, stop, _PIECE_BYTES):
         piece = view.part(key, pos, min(pos + _PIECE_BYTES, stop))
+        view.pause()
         if piece == others[: len(piece)]:
             continue
         found = int.from_bytes(piece, "big") ^ int.from_bytes(others[: len(piece)], "big")
@@ -190,45 +195,3 @@ def _find_bit(view: View, key: bytes, bit: int, first: int, last: int) -> int:
         if found:
             return end - found.bit_length()
     return -1
-
-
-# Operations on whole values
-
-
-def _check_sources(args: list[bytes]) -> None:
-    if args[1].upper() == b"NOT" and len(args) > 4:
-        raise CommandError(_ONE_SOURCE)
-
-
-@bitmap.write(
-    "BITOP operation:operation destkey key [key ...]",
-    "2.6.0",
-    "Sets a key to AND, OR, XOR or NOT of the bits of values",
-    flags="denyoom",
-    use="OW update, RO access",
-    copies=True,
-    work=lambda old_bytes, *_: min(old_bytes, limits.BITOP_BYTES),
-    check=_check_sources,
-    protocol=features.COPYING_WRITES,
-    differs=f"the values may have {limits.BITOP_BYTES} bytes together, because other clients wait"
-    " meanwhile",
-)
-def bitop(data: Data, operation: bytes, destkey: bytes, keys: list[bytes]) -> Reply:
-    """Zeros follow the values that are shorter than others."""
-    heads = [data.string_head(key) for key in to_read(data, keys)]
-    sizes = [0 if head is None else head[1] for head in heads]
-    if sum(sizes) > limits.BITOP_BYTES:
-        return _TOO_LONG
-    sized = to_read(data, zip(keys, sizes, strict=True))
-    values = [data.part(key, 0, size) if size else b"" for key, size in sized]
-    if operation == b"NOT":
-        operation, values = b"XOR", [*values, b"\xff" * sizes[0]]
-    value, old = bulk_ops.combine_bits(operation, values), data.head(destkey)
-    old_expiry_ms = 0 if old is None else old[0]
-    if value:
-        data.put(destkey, value, 0, old_expiry_ms)
-        data.notify(b"set", destkey)
-    elif old is not None:
-        data.remove(destkey, old_expiry_ms)
-        data.notify(b"del", destkey)
-    return len(value)

@@ -55,7 +55,7 @@ def restore(data: Data, key: bytes, row: bytes) -> Reply:
 def fill(data: Data, key: bytes, args: list[bytes]) -> Reply:
     """Return the number of elements, which is the offset of the next piece."""
     try:
-        piece = pieces.Piece.read(args)
+        piece = pieces.Piece.read(args, data.protocol)
         form = FORMS[piece.type]
         found = form.kind.open(data, key) if piece.offset else form.kind.replace(data, key)
         data.roots.pages.limit(_PIECE_PAGES, data.check_pages)
@@ -66,6 +66,7 @@ def fill(data: Data, key: bytes, args: list[bytes]) -> Reply:
     except ProtocolError as problem:
         return error(str(problem).encode())
     count = form.count(found)
+    form.end_piece(found, is_last=piece.end != pieces.MORE)
     found.notifying(b"restore")
     if piece.end != pieces.MORE:
         time = Time(piece.time_ms, piece.end == pieces.AFTER, b"eraft.fill")

@@ -8,13 +8,13 @@ from eraft.shardkv.command_table.specs import CommandGroup
 from eraft.shardkv.command_table.times import Time
 from eraft.shardkv.commands.copies import expire
 from eraft.shardkv.commands.strings import store
-from eraft.shardkv.errors import VALUE_TOO_LARGE, CommandError, error, limit_error, to_int
+from eraft.shardkv.errors import VALUE_TOO_LARGE, CommandError, error, limit_error, not_yet, to_int
 from eraft.shardkv.types import dump_collections, dump_format
 from eraft.shardkv.types.collection import Collection, gather, within_reply
-from eraft.shardkv.types.dump_collections import ENCODINGS
+from eraft.shardkv.types.dump_collections import encoding_of, newer_encoding
 from eraft.shardkv.types.elements import FORMS
 from eraft.shardkv.types.keyspace import Data, Reply, View
-from eraft.shardkv.types.value_types import STRING, WRONG_TYPE, TreeType
+from eraft.shardkv.types.value_types import NOT_YET_MS, STRING, WRONG_TYPE, TreeType
 
 DUMP_WORK_PER_BYTE = 4  # of the payload of DUMP or RESTORE, for its checksum
 _BUSY_KEY = resp.ReplyError(b"BUSYKEY Target key name already exists.")
@@ -24,7 +24,7 @@ _NO_FREQUENCY = error(b"Invalid FREQ value, must be >= 0 and <= 255")
 _NOT_INTACT = error(b"DUMP payload version or checksum are wrong")
 _BAD_FORMAT = error(b"Bad data format")
 _UNKNOWN_TYPE = limit_error(
-    b"eraft does not restore values of modules, zipmaps, or the types that came after Redis 7.2"
+    b"eraft does not restore values of modules, zipmaps, arrays, or types that it does not know"
 )
 _ONLY_STRINGS = limit_error(b"eraft restores only strings until `eraft upgrade finish`")
 _OTHER_TYPES = range(1, 22)
@@ -51,18 +51,16 @@ generic = CommandGroup(
 )
 
 
-def _is_collection(payload: bytes) -> bool:
-    return len(payload) > dump_format.FOOTER_BYTES and payload[0] in ENCODINGS
-
-
 def _check_protocol(args: list[bytes], protocol: int) -> None:
     """Refuse a collection while a replica may be of a release that takes it for damaged.
 
     No such release has logged one either, so its entries keep their effect.
     """
-    is_early = protocol < features.COLLECTIONS
-    if is_early and _is_collection(args[3]) and dump_format.is_intact(args[3]):
+    payload = args[3]
+    if protocol < features.COLLECTIONS and encoding_of(payload) and dump_format.is_intact(payload):
         raise CommandError(_ONLY_STRINGS)
+    if protocol < features.REDIS_7_4 and newer_encoding(payload):
+        raise CommandError(not_yet(b"a payload with a type of Redis 7.4 or later"))
 
 
 def _admit_payload(args: list[bytes]) -> None:
@@ -70,10 +68,13 @@ def _admit_payload(args: list[bytes]) -> None:
 
     All releases have to give a logged RESTORE the same effect. So the log gets no payload of which
     a later release could make another type of value, and `restore` keeps refusing newer versions.
+    Only a type that Redis 7.2 lacks keeps its version, which says whose type it is.
     """
     payload = args[3]
+    if newer_encoding(payload):
+        return
     is_newer = dump_format.is_newer(payload)
-    is_known = _is_collection(payload) or dump_format.is_one_string(payload)
+    is_known = encoding_of(payload) or dump_format.is_one_string(payload)
     other_types = _NEWER_OTHER_TYPES if is_newer else _OTHER_TYPES
     if not is_known and payload and payload[0] in other_types and dump_format.is_intact(payload):
         raise CommandError(_UNKNOWN_TYPE)
@@ -87,21 +88,30 @@ def _admit_payload(args: list[bytes]) -> None:
     "Returns a value in the form that RESTORE takes",
     tips="nondeterministic_output",
     elements=all_elements,
-    differs="does not compress, and writes the oldest encodings of collections",
+    differs="does not compress, and writes the oldest encodings of collections. Valkey does not"
+    " take a hash whose fields expire, nor Redis 7 a stream with a value of exactly 16,378 or"
+    " 2,097,146 bytes",
 )
 def dump(view: View, key: bytes) -> Reply:
     head = view.head(key)
     if head is None:
         return None
     value_type = view.type_of(key)
-    if isinstance(value_type, TreeType):
-        form = FORMS[value_type]
-        elements = within_reply(view, form.read(form.kind.open(view, key)))
-        payload = dump_collections.dump(value_type, elements)
-    elif value_type is STRING:
+    if value_type.name == STRING.name:
         payload = dump_format.dump(view.part(key, 0, head[1]))
-    else:
+    elif not isinstance(value_type, TreeType):
         return WRONG_TYPE
+    else:
+        form = FORMS[value_type]
+        found = form.kind.open(view, key)
+        elements, earliest_ms = within_reply(view, form.read(found)), found.root.field_expiry_ms
+        if not earliest_ms:
+            is_older = view.protocol < features.REDIS_7_4
+            payload = dump_collections.dump(value_type, elements, as_redis_7=is_older)
+        elif found:
+            payload = dump_collections.dump_expiring(elements, earliest_ms % NOT_YET_MS or 1)
+        else:
+            return None
     view.add_work(len(payload) * DUMP_WORK_PER_BYTE)
     return payload
 
@@ -121,7 +131,7 @@ def dump(view: View, key: bytes) -> Reply:
     check=_admit_payload,
     check_protocol=_check_protocol,
     protocol=features.COPYING_WRITES,
-    differs="takes any version, but no types from after Redis 7.2;"
+    differs="takes any version, but no arrays or types of modules, and drops the ids of XADD IDMP;"
     " IDLETIME and FREQ change nothing",
 )
 def restore(
@@ -141,12 +151,14 @@ def restore(
     if ttl_ms < 0:
         return _NO_TTL
     data.add_work(len(payload) * DUMP_WORK_PER_BYTE)
-    if dump_format.is_newer(payload) or not dump_format.is_intact(payload):
+    has_newer_type = data.protocol >= features.REDIS_7_4 and newer_encoding(payload)
+    if (dump_format.is_newer(payload) and not has_newer_type) or not dump_format.is_intact(payload):
         return _NOT_INTACT
     if dump_format.size_of(payload) > limits.VALUE_SIZE_BYTES:
         return VALUE_TOO_LARGE
     try:
-        value = _load(data, key, payload) if _is_collection(payload) else dump_format.load(payload)
+        encoding = encoding_of(payload)
+        value = _load(data, key, payload, encoding.type) if encoding else dump_format.load(payload)
     except ProtocolError:
         return _BAD_FORMAT
     expiry_ms = Time(ttl_ms, not absttl, b"restore").expiry_ms(data.clock_ms) if ttl_ms else 0
@@ -164,14 +176,14 @@ def restore(
     return resp.OK
 
 
-def _load(data: Data, key: bytes, payload: bytes) -> Collection:
+def _load(data: Data, key: bytes, payload: bytes, value_type: TreeType) -> Collection:
     """Return the collection in a payload, which replaces a key; ProtocolError if it is damaged."""
 
     def on_read(size_bytes: int) -> None:
         gather(data, size_bytes)
         data.work(limits.ELEMENT_WORK_BYTES + size_bytes * DUMP_WORK_PER_BYTE)
 
-    form = FORMS[ENCODINGS[payload[0]].type]
+    form = FORMS[value_type]
     made: Collection = form.kind.replace(data, key)
     for element in dump_collections.load(payload, on_read):
         if not form.add(made, element):

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Final
 
-from eraft import limits
+from eraft import features, limits
 from eraft._impl import resp
 from eraft.fast_syntax import ReplyShape
 from eraft.shardkv.command_table.arguments import (
@@ -71,7 +71,7 @@ def hmget(view: View, key: bytes, fields: list[bytes]) -> Reply:
     shape=ReplyShape.NUMBER,
 )
 def hexists(view: View, key: bytes, field: bytes) -> Reply:
-    return int(Hash.open(view, key).get(field) is not None)
+    return int(field in Hash.open(view, key))
 
 
 @hash_.read(
@@ -128,7 +128,7 @@ def hrandfield(view: View, key: bytes, args: list[bytes]) -> Reply:
 
 
 @hash_.read(
-    "HSCAN key cursor:int [MATCH pattern:pattern] [COUNT count:int]",
+    "HSCAN key cursor:int [MATCH pattern:pattern] [COUNT count:int] [NOVALUES]",
     "2.8.0",
     "Walks over the fields, a few at each call",
     tips="nondeterministic_output",
@@ -140,7 +140,8 @@ def hscan(view: View, key: bytes, args: list[bytes]) -> Reply:
     found = Hash.open(view, key)
     if not found:
         return [b"0", []]
-    pattern, count = scan_options(args)
+    flag = b"NOVALUES" if view.protocol >= features.REDIS_7_4 else None
+    pattern, count, only_fields = scan_options(args, flag)
     if found.is_small(limits.SMALL_HASH):
         cursor, fields = 0, [field for field, _ in found.items(values=False)]
     else:
@@ -148,7 +149,7 @@ def hscan(view: View, key: bytes, args: list[bytes]) -> Reply:
 
     def flat() -> Iterator[bytes | None]:
         for field in matching(view, pattern, fields):
-            yield from (field, found.get(field))
+            yield from (field,) if only_fields else (field, found.get(field))
 
     return [b"%d" % cursor, for_reply(view, flat())]
 
@@ -199,7 +200,7 @@ def hincrby(data: Data, key: bytes, field: bytes, increment: int) -> Reply:
         return _NO_INTEGER
     if not INT64_MIN <= old + increment <= INT64_MAX:
         return OVERFLOW
-    found.set(field, b"%d" % (old + increment))
+    found.update(field, b"%d" % (old + increment))
     return old + increment
 
 
@@ -225,5 +226,5 @@ def hincrbyfloat(data: Data, key: bytes, field: bytes, increment: bytes) -> Repl
     if total is None:
         return NOT_FINITE
     text = longdouble.to_text(total)
-    found.set(field, text)
+    found.update(field, text)
     return text

@@ -170,7 +170,8 @@ def _check_conditions(args: list[bytes]) -> None:
         raise CommandError(error(b"GT and LT options at the same time are not compatible"))
 
 
-_EXPIRY = {"flags": "fast", "copies": True, "check": _check_conditions, "skippable_check": True}
+_PATCH = {"flags": "fast", "copies": True, "in_place": True}
+_EXPIRY = {**_PATCH, "check": _check_conditions, "skippable_check": True}
 
 
 @generic.write(
@@ -225,7 +226,7 @@ def expire(
     return 1
 
 
-@generic.write("PERSIST key", "2.2.0", "Lets a key expire no more", flags="fast", copies=True)
+@generic.write("PERSIST key", "2.2.0", "Lets a key expire no more", **_PATCH)
 def persist(data: Data, key: bytes) -> Reply:
     head = data.head(key)
     if head is None or not head[0]:

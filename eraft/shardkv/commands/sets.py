@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Iterator
 from itertools import chain, islice
 from typing import Final, TypeAlias
 
-from eraft import limits
+from eraft import features, limits
 from eraft._impl import resp
 from eraft.fast_syntax import ReplyShape
 from eraft.shardkv.command_table.arguments import (
@@ -113,6 +113,12 @@ def srandmember(view: View, key: bytes, args: list[bytes]) -> Reply:
     return _ordered(members) if count >= len(found) else members
 
 
+def _is_small(found: Set) -> bool:
+    if len(found) > limits.SMALL_COLLECTION and found.view.protocol >= features.REDIS_7_4:
+        return len(found) <= limits.SMALL_INTEGER_SET and None not in map(parse_int, found)
+    return found.is_small(limits.SMALL_INTEGER_SET)
+
+
 @set_.read(
     "SSCAN key cursor:int [MATCH pattern:pattern] [COUNT count:int]",
     "2.8.0",
@@ -126,8 +132,8 @@ def sscan(view: View, key: bytes, args: list[bytes]) -> Reply:
     found = Set.open(view, key)
     if not found:
         return [b"0", []]
-    pattern, count = scan_options(args)
-    if found.is_small(limits.SMALL_INTEGER_SET):
+    pattern, count, _ = scan_options(args)
+    if _is_small(found):
         cursor, members = 0, _ordered(list(found))
     else:
         cursor, members = found.scan(cursor, count)

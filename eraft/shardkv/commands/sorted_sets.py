@@ -14,6 +14,7 @@ from eraft.shardkv.command_table.arguments import (
     counted_at,
     counted_by_option,
     counted_keys,
+    new_form,
     not_negative,
     random_count,
     scan_cursor,
@@ -21,7 +22,7 @@ from eraft.shardkv.command_table.arguments import (
     scanned_elements,
 )
 from eraft.shardkv.command_table.specs import CollectionCommands
-from eraft.shardkv.errors import NOT_A_FLOAT, SYNTAX_ERROR, CommandError, error
+from eraft.shardkv.errors import NOT_A_FLOAT, SYNTAX_ERROR, CommandError, error, wrong_arity
 from eraft.shardkv.types import doubles
 from eraft.shardkv.types.chance import draw
 from eraft.shardkv.types.collection import (
@@ -103,21 +104,32 @@ def zmscore(view: View, key: bytes, members: list[bytes]) -> Reply:
     return list(map(SortedSet.open(view, key).score, members))
 
 
-def _rank(found: SortedSet, member: bytes) -> int | None:
-    score = found.score(member)
-    return None if score is None else found.rank_of(score, member)
-
-
-@sorted_set.read("ZRANK key member", "2.0.0", "Counts the members below one", flags="fast")
-def zrank(view: View, key: bytes, member: bytes) -> Reply:
-    return _rank(SortedSet.open(view, key), member)
-
-
-@sorted_set.read("ZREVRANK key member", "2.0.0", "Counts the members above one", flags="fast")
-def zrevrank(view: View, key: bytes, member: bytes) -> Reply:
+def _rank(view: View, key: bytes, args: list[bytes], *, backwards: bool) -> resp.Reply:
+    with_score = len(args) > 3
+    if with_score and (len(args) > 4 or args[3].upper() != b"WITHSCORE"):
+        return wrong_arity(args[0]) if len(args) > 4 else SYNTAX_ERROR
     found = SortedSet.open(view, key)
-    rank = _rank(found, member)
-    return None if rank is None else len(found) - 1 - rank
+    score = found.score(args[2])
+    if score is None:
+        return resp.NO_ARRAY if with_score else None
+    rank = found.rank_of(score, args[2])
+    rank = len(found) - 1 - rank if backwards else rank
+    return [rank, score] if with_score else rank
+
+
+_RANKS = {"flags": "fast", "raw": True, "check_protocol": new_form(lambda args: len(args) > 3)}
+
+
+@sorted_set.read("ZRANK key member [WITHSCORE]", "2.0.0", "Counts the members below one", **_RANKS)
+def zrank(view: View, key: bytes, args: list[bytes]) -> resp.Reply:
+    return _rank(view, key, args, backwards=False)
+
+
+@sorted_set.read(
+    "ZREVRANK key member [WITHSCORE]", "2.0.0", "Counts the members above one", **_RANKS
+)
+def zrevrank(view: View, key: bytes, args: list[bytes]) -> resp.Reply:
+    return _rank(view, key, args, backwards=True)
 
 
 @sorted_set.read(
@@ -151,7 +163,7 @@ def zscan(view: View, key: bytes, args: list[bytes]) -> Reply:
     found = SortedSet.open(view, key)
     if not found:
         return [b"0", []]
-    pattern, count = scan_options(args)
+    pattern, count, _ = scan_options(args)
     if found.is_small():
         cursor, members = 0, [member for member, _ in found.members(0, len(found))]
     else:
@@ -202,7 +214,11 @@ def _new_score(old: float | None, score: float, options: set[bytes]) -> float | 
 
 
 def _add(data: Data, key: bytes, args: list[bytes], options: set[bytes]) -> Reply:
-    additions = _read_additions(data, args, options)
+    return add_members(data, key, _read_additions(data, args, options), options)
+
+
+def add_members(data: Data, key: bytes, additions: Iterable[Scored], options: set[bytes]) -> Reply:
+    """Do what ZADD does with these options."""
     found = SortedSet.open(data, key).notifying(b"zincr" if b"INCR" in options else b"zadd")
     count, score = 0, None
     for member, given in additions:

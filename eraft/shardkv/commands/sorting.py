@@ -26,7 +26,7 @@ from eraft.shardkv.types.hashes import Hash, Set
 from eraft.shardkv.types.keyspace import Data, Reply, View
 from eraft.shardkv.types.lists import List
 from eraft.shardkv.types.sorted_sets import SortedSet
-from eraft.shardkv.types.value_types import STRING
+from eraft.shardkv.types.value_types import PAGED_STRING, STRING
 
 Option: TypeAlias = tuple[bytes, list[bytes]]
 """A word in upper case, with its values. The word is empty if any of them is missing."""
@@ -82,7 +82,7 @@ def _find(view: View, pattern: bytes, element: bytes) -> bytes | None:
     if sum(map(len, name)) > limits.KEY_SIZE_BYTES:
         return None
     key = row_codec.data_key(view.prefix, b"".join(name))
-    if view.stored_type(key) is not (Hash.type if hash_field else STRING):
+    if view.stored_type(key) not in ((Hash.type,) if hash_field else (STRING, PAGED_STRING)):
         return None
     if not hash_field:
         found = view.find(key)

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from typing import Final, TypeAlias
 
-from eraft import limits
+from eraft import features, limits
 from eraft._impl import resp
 from eraft.shardkv.command_table.arguments import all_elements
 from eraft.shardkv.commands.stream_groups import group_of, wrong_subcommand
@@ -40,6 +40,10 @@ def _maps_for_reply(view: View, maps: Iterable[Map]) -> list[Map]:
     return counted
 
 
+def _since_7_2(view: View, name: bytes, number: int) -> Map:
+    return {name: number} if view.protocol >= features.REDIS_7_4 else {}
+
+
 def _position(group: ConsumerGroup) -> Map:
     return {
         b"last-delivered-id": id_text(group.last_id),
@@ -68,6 +72,7 @@ def groups(view: View, key: bytes) -> Reply:
     "Describes the consumers of a group",
     tips="nondeterministic_output",
     elements=all_elements,
+    differs="`idle` is the same as `inactive`: a read without entries writes nothing",
 )
 def consumers(view: View, key: bytes, name: bytes) -> Reply:
     group = group_of(_existing(view, key), key, name)
@@ -76,6 +81,7 @@ def consumers(view: View, key: bytes, name: bytes) -> Reply:
             b"name": consumer.name,
             b"pending": group.count_pending(consumer.name),
             b"idle": idle_ms(view, consumer.seen_ms),
+            **_since_7_2(view, b"inactive", idle_ms(view, consumer.seen_ms)),
         }
         for consumer in group.consumers()
     )
@@ -148,6 +154,7 @@ def _full_consumer(view: View, group: ConsumerGroup, consumer: Consumer, count: 
     return {
         b"name": consumer.name,
         b"seen-time": consumer.seen_ms,
+        **_since_7_2(view, b"active-time", consumer.seen_ms),
         b"pel-count": group.count_pending(consumer.name),
         b"pending": for_reply(view, pending),
     }

@@ -6,11 +6,13 @@ is far behind gets on even without COUNT.
 
 from collections.abc import Iterable
 from dataclasses import dataclass
+from heapq import nsmallest
 from itertools import takewhile
 from typing import Final, Self
 
-from eraft import limits
+from eraft import features, limits
 from eraft._impl import resp, row_codec
+from eraft.shardkv.command_table.arguments import new_form
 from eraft.shardkv.commands.stream_groups import open_group
 from eraft.shardkv.commands.stream_ids import entry_reply, to_id
 from eraft.shardkv.commands.streams import stream
@@ -27,16 +29,20 @@ _ENTRY_FRAMING_BYTES, _STRING_FRAMING_BYTES = 64, 16
 _UNBALANCED: Final = error(
     b"Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified."
 )
-_LAST_IN_GROUP: Final = error(
-    b"The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this"
-    b" consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just"
-    b" return an empty result set."
+AT_END: Final = (b"$", b"+")
+"""The ids that stand for the end of a stream, and for its last entry."""
+_LAST_IN_GROUP: Final = (
+    b"The %b ID is meaningless in the context of XREADGROUP: you want to read the history of this"
+    b" consumer by specifying a proper ID, or use the > ID to get new messages. The %b ID would"
+    b" just return an empty result set."
 )
 _NEW_WITHOUT_GROUP: Final = error(
     b"The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer>"
     b" option."
 )
 _ONLY_IN_GROUP: Final = b"The %b option is only supported by XREADGROUP. You called XREAD instead."
+_GROUP_OPTIONS: Final = {b"NOACK": 1, b"CLAIM": 2, b"GROUP": 3}
+"""With the numbers of their arguments."""
 _OPTIONS: Final = "[COUNT count:int] [BLOCK milliseconds:int]"
 _STREAMS: Final = "STREAMS key [key ...] id [id ...]"
 _FITTING: Final = "returns fewer entries if more would exceed the limit of a reply"
@@ -47,17 +53,17 @@ _PAGES_PER_DELIVERY: Final = 3
 class Room:
     """The room for entries in a reply that may end early."""
 
-    __slots__ = ("_left_bytes", "_left_entries")
+    __slots__ = ("_left_bytes", "left_entries")
 
     def __init__(self, max_entries: int = INT64_MAX) -> None:
-        self._left_entries = max_entries
+        self.left_entries = max_entries
         self._left_bytes = limits.ELEMENTS_REPLY_BYTES
 
     def take(self, strings: list[bytes]) -> bool:
         """Count the fields of an entry, or a key; return whether all so far have fitted."""
         framing_bytes = _ENTRY_FRAMING_BYTES + len(strings) * _STRING_FRAMING_BYTES
         self._left_bytes -= framing_bytes + sum(map(len, strings))
-        self._left_entries -= 1
+        self.left_entries -= 1
         return not self.exceeded
 
     def fitting(self, entries: Iterable[Entry]) -> list[Entry]:
@@ -69,7 +75,7 @@ class Room:
     @property
     def exceeded(self) -> bool:
         """Whether something did not fit."""
-        return self._left_bytes < 0 or self._left_entries < 0
+        return self._left_bytes < 0 or self.left_entries < 0
 
 
 @dataclass(slots=True)
@@ -90,6 +96,8 @@ class StreamRead:
     consumer: bytes = b""
     acknowledges: bool = False
     """NOACK: entries do not become pending."""
+    min_idle_ms: int | None = None
+    """CLAIM: entries that have been pending for so long come before new ones."""
 
     @classmethod
     def parse(cls, args: list[bytes]) -> Self:
@@ -114,27 +122,33 @@ class StreamRead:
         if word == b"BLOCK" and len(args) > 1:
             self.block_ms = _to_timeout_ms(args[1])
             return 2
-        if word != b"NOACK" and (word != b"GROUP" or len(args) < 3):
+        if len(args) < _GROUP_OPTIONS.get(word, INT64_MAX):
             raise CommandError(SYNTAX_ERROR)
         if not in_group:
             raise CommandError(error(_ONLY_IN_GROUP % word))
         if word == b"NOACK":
             self.acknowledges = True
             return 1
+        if word == b"CLAIM":
+            self.min_idle_ms = _to_min_idle_ms(args[1])
+            return 2
         self.group, self.consumer = args[1:]
         return 3
 
     def position(self, view: View, index: int) -> int:
         """Return the id behind which a key is read; CommandError if the key or its id is wrong."""
         key, text = row_codec.data_key(view.prefix, self.keys[index]), self.ids[index]
+        is_at_end = text == b"$" or (text == b"+" and view.protocol >= features.REDIS_7_4)
         if self.group is None:
             found = Stream.open(view, key)
             if text == b">":
                 raise CommandError(_NEW_WITHOUT_GROUP)
-            return found.state.last_id if text == b"$" else to_id(text)
+            if not is_at_end:
+                return to_id(text)
+            return found.edge_id(last=True) - 1 if text == b"+" and found else found.state.last_id
         open_group(view, key, self.group, b" in XREADGROUP with GROUP option")
-        if text == b"$":
-            raise CommandError(_LAST_IN_GROUP)
+        if is_at_end:
+            raise CommandError(error(_LAST_IN_GROUP % (text, text)))
         return _NEW if text == b">" else to_id(text)
 
     def positions(self, view: View) -> list[int]:
@@ -143,10 +157,10 @@ class StreamRead:
 
 
 def with_last_ids(view: View, args: list[bytes]) -> list[bytes]:
-    """Return a command whose every `$` is the present last id; raises as `StreamRead.position`."""
+    """Return a command with an id in place of each of `AT_END`; raises as `StreamRead.position`."""
     read = StreamRead.parse(args)
     pairs = zip(read.ids, read.positions(view), strict=True)
-    return args[: -len(read.ids)] + [id_text(at) if text == b"$" else text for text, at in pairs]
+    return args[: -len(read.ids)] + [id_text(at) if text in AT_END else text for text, at in pairs]
 
 
 def _to_timeout_ms(text: bytes) -> int:
@@ -158,16 +172,37 @@ def _to_timeout_ms(text: bytes) -> int:
     return timeout_ms
 
 
+def _to_min_idle_ms(text: bytes) -> int:
+    min_idle_ms = parse_int(text)
+    if min_idle_ms is None:
+        raise CommandError(error(b"min-idle-time is not an integer or out of range"))
+    if min_idle_ms < 0:
+        raise CommandError(error(b"min-idle-time must be a positive integer"))
+    return min_idle_ms
+
+
+def _claims(args: list[bytes]) -> bool:
+    try:
+        return StreamRead.parse(args).min_idle_ms is not None
+    except CommandError:
+        return False
+
+
 _FACTS = {
     "flags": "blocking",
     "use": "RO access",
     "keys": lambda args: StreamRead.parse(args).keys,
     "elements": lambda args: StreamRead.parse(args).max_count,
-    "differs": _FITTING,
 }
 
 
-@stream.read(f"XREAD {_OPTIONS} {_STREAMS}", "5.0.0", "Returns the entries behind ids", **_FACTS)
+@stream.read(
+    f"XREAD {_OPTIONS} {_STREAMS}",
+    "5.0.0",
+    "Returns the entries behind ids",
+    differs=_FITTING,
+    **_FACTS,
+)
 def xread(view: View, keys: list[bytes], args: list[bytes]) -> resp.Reply:
     read, room, reply = StreamRead.parse(args), Room(), resp.NamedPairs()
     for key, behind in zip(keys, read.positions(view), strict=True):
@@ -180,35 +215,62 @@ def xread(view: View, keys: list[bytes], args: list[bytes]) -> resp.Reply:
 
 
 @stream.write(
-    f"XREADGROUP <GROUP> group consumer {_OPTIONS} [NOACK] {_STREAMS}",
+    f"XREADGROUP <GROUP> group consumer {_OPTIONS} [CLAIM min-idle-time:int] [NOACK] {_STREAMS}",
     "5.0.0",
     "Delivers new entries to a consumer, or those again that are pending with it",
+    check_protocol=new_form(_claims),
+    differs=f"{_FITTING}. Only a delivery creates a consumer. CLAIM reads all pending entries of"
+    " the group, and with BLOCK again after half of `min-idle-time`, but every 0.1 to 1 s",
     **_FACTS,
 )
 def xreadgroup(data: Data, keys: list[bytes], args: list[bytes]) -> resp.Reply:
     read, room, reply = StreamRead.parse(args), Room(), resp.NamedPairs()
-    if data.budget.is_logged and not read.acknowledges:  # or a full disk would never drain
+    writes_pending = not read.acknowledges or read.min_idle_ms is not None
+    if data.budget.is_logged and writes_pending:  # or a full disk would never drain
         room = Room(data.budget.room_pages // _PAGES_PER_DELIVERY)
     assert read.group is not None, "`parse` demands one"
     for key, behind in zip(keys, read.positions(data), strict=True):
         name, group = data.name_of(key), open_group(data, key, read.group)
-        if behind == _NEW:
-            entries = _deliver(group, read, room)
+        if behind != _NEW:
+            entries = _replies(data, _deliver_again(group, read, room, behind))
+        elif read.min_idle_ms is None:
+            entries = _replies(data, _deliver(group, read, room, read.max_count))
         else:
-            entries = _deliver_again(group, read, room, behind)
+            entries = _claim_and_deliver(group, read, room, read.min_idle_ms)
         # An empty list says that nothing is pending, so it must not stand for a lack of room.
         if entries or (behind != _NEW and not room.exceeded):
             if entries or not group.has_consumer(read.consumer):
                 group.on_consumer_seen(read.consumer, data.clock_ms)
-            reply.append((name, for_reply(data, map(entry_reply, paced(data, entries)))))
+            reply.append((name, for_reply(data, entries)))
             room.take([name])
     return reply or resp.NO_ARRAY
 
 
-def _deliver(group: ConsumerGroup, read: StreamRead, room: Room) -> list[Entry]:
+def _replies(view: View, entries: list[Entry]) -> list[resp.Reply]:
+    return list(map(entry_reply, paced(view, entries)))
+
+
+def _claim_and_deliver(
+    group: ConsumerGroup, read: StreamRead, room: Room, min_idle_ms: int
+) -> list[resp.Reply]:
+    """Return the longest idle entries and then new ones, with their idle times and deliveries."""
+    found, replies = group.stream, list[resp.Reply]()
+    clock_ms, count = found.view.clock_ms, min(read.max_count, room.left_entries)
+    for pending in nsmallest(count, group.idle(min_idle_ms), key=lambda it: it.delivered_ms):
+        entry = found.get(pending.id)
+        if entry is None or not room.take(entry.fields):
+            break
+        group.put_pending(Pending(entry.id, read.consumer, clock_ms, pending.deliveries + 1))
+        idle_ms = max(clock_ms - pending.delivered_ms, 0)
+        replies.append([id_text(entry.id), entry.fields, idle_ms, pending.deliveries])
+    new = _deliver(group, read, room, read.max_count - len(replies))
+    return replies + [[id_text(it.id), it.fields, 0, 0] for it in paced(found.view, new)]
+
+
+def _deliver(group: ConsumerGroup, read: StreamRead, room: Room, count: int) -> list[Entry]:
     """Return entries that are new to a group, and make them pending."""
     view = group.stream.view
-    entries = room.fitting(group.stream.entries(group.last_id + 1, count=read.max_count))
+    entries = room.fitting(group.stream.entries(group.last_id + 1, count=count))
     if entries:
         group.advance(entry.id for entry in paced(view, entries))
     if not read.acknowledges:

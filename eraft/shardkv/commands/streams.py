@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import Final
 
-from eraft import limits
+from eraft import features, limits
 from eraft._impl import resp
 from eraft.shardkv.command_table.arguments import all_elements, counted_by_option
 from eraft.shardkv.command_table.specs import CollectionCommands
@@ -11,13 +11,16 @@ from eraft.shardkv.commands.stream_ids import entry_reply, to_end, to_id, to_sta
 from eraft.shardkv.errors import INT64_MAX, SYNTAX_ERROR, CommandError, error, to_int, wrong_arity
 from eraft.shardkv.types.collection import paced, whole_reply
 from eraft.shardkv.types.keyspace import Data, Reply, View
+from eraft.shardkv.types.stream_references import POLICIES, Policy, References
 from eraft.shardkv.types.streams import MAX_ID, SEQUENCES, Stream, id_text
 
 NO_KEY: Final = error(b"no such key")
 _STRATEGIES: Final = (b"MAXLEN", b"MINID")
+POLICY: Final = "[KEEPREF|DELREF|ACKED]"
 _TRIM: Final = "<MAXLEN|MINID> [=|~] threshold [LIMIT count:int]"
 _APPROXIMATE: Final = (
-    f"`~` trims once {limits.TRIM_SLACK} entries of any size are too many, and has no default LIMIT"
+    f"`~` trims once {limits.TRIM_SLACK} entries or {limits.TRIM_SLACK_BYTES // limits.KIB} KiB are"
+    " too many, and has no default LIMIT"
 )
 
 stream = CollectionCommands("stream", "stream")
@@ -77,11 +80,13 @@ def xrevrange(view: View, key: bytes, args: list[bytes]) -> resp.Reply:
 class _Trim:
     """The options with which XADD and XTRIM remove the oldest entries."""
 
+    protocol: int
     strategy: bytes = b""
     threshold: int = 0
     approximate: bool = False
     max_count: int | None = None
     """LIMIT, where 0 is none as well."""
+    policy: Policy | None = None
 
     def read_option(self, args: list[bytes], index: int) -> int:
         """Read the option at an index; return how many arguments it has, 0 if there is none."""
@@ -89,6 +94,9 @@ class _Trim:
         if word == b"LIMIT" and values:
             self.max_count = _not_negative(word, values[0])
             return 2
+        if word in POLICIES and self.policy is None and self.protocol >= features.REDIS_7_4:
+            self.policy = POLICIES[word]
+            return 1
         if word not in _STRATEGIES or not values:
             return 0
         if self.strategy:
@@ -117,19 +125,27 @@ class _Trim:
     def apply(self, found: Stream, *, rounded: bool) -> int:
         """Remove entries, and return their number.
 
-        If `rounded`, a block of limits.TRIM_SLACK entries has to be too many, and the removal ends
-        with a block. As in Redis, blocks count from the first entry that was ever added.
+        If `rounded`, a block of entries has to be too many, and the removal ends with a block. As
+        in Redis, blocks count from the first entry that was ever added.
         """
         count = self.count_excess(found)
-        if rounded:
-            if count < limits.TRIM_SLACK:
+        if rounded and count:
+            block = self._block(found)
+            if count < block:
                 return 0
-            count -= (found.state.entries_added - len(found) + count) % limits.TRIM_SLACK
-        count = min(count, self.max_count or count)
-        found.trim(count)
+            count -= (found.state.entries_added - len(found) + count) % block
+        if count := min(count, self.max_count or count):
+            last_id = self.threshold - 1 if self.strategy == b"MINID" else MAX_ID
+            count = References(found, self.policy or Policy.KEEPREF).trim(count, last_id)
         if count:
             found.notifying(b"xtrim")
         return count
+
+    def _block(self, found: Stream) -> int:
+        """Return about how many entries Redis would keep together, if all were like the last."""
+        if self.protocol < features.REDIS_7_4:
+            return limits.TRIM_SLACK
+        return min(max(limits.TRIM_SLACK_BYTES // found.last_entry_bytes(), 1), limits.TRIM_SLACK)
 
 
 def _syntax_error(problem: bytes) -> CommandError:
@@ -154,7 +170,7 @@ def _allowed_ids(text: bytes, clock_ms: int) -> tuple[int, int]:
 
 
 @stream.write(
-    f"XADD key [NOMKSTREAM] [{_TRIM}] <*|id> field value [field value ...]",
+    f"XADD key [NOMKSTREAM] {POLICY} [{_TRIM}] <*|id> field value [field value ...]",
     "5.0.0",
     "Adds an entry, and returns its id",
     flags="denyoom fast",
@@ -163,7 +179,7 @@ def _allowed_ids(text: bytes, clock_ms: int) -> tuple[int, int]:
     differs=_APPROXIMATE,
 )
 def xadd(data: Data, key: bytes, args: list[bytes]) -> Reply:
-    trim, creates, index = _Trim(), True, 2
+    trim, creates, index = _Trim(data.protocol), True, 2
     while index < len(args):
         if args[index].upper() == b"NOMKSTREAM":
             creates, index = False, index + 1
@@ -195,7 +211,7 @@ def xadd(data: Data, key: bytes, args: list[bytes]) -> Reply:
 
 
 @stream.write(
-    f"XTRIM key {_TRIM}",
+    f"XTRIM key {_TRIM} {POLICY}",
     "5.0.0",
     "Removes the oldest entries",
     use="RW delete",
@@ -204,7 +220,7 @@ def xadd(data: Data, key: bytes, args: list[bytes]) -> Reply:
     differs=_APPROXIMATE,
 )
 def xtrim(data: Data, key: bytes, args: list[bytes]) -> Reply:
-    trim, index = _Trim(), 2
+    trim, index = _Trim(data.protocol), 2
     while index < len(args):
         width = trim.read_option(args, index)
         if not width:

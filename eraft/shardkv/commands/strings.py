@@ -4,11 +4,14 @@ from collections.abc import Iterator
 from itertools import chain
 from typing import Any
 
-from eraft import limits
+from eraft import features, limits
 from eraft._impl import resp
 from eraft.fast_syntax import ReplyShape
+from eraft.shardkv.command_table.arguments import in_range
+from eraft.shardkv.command_table.grammar import Syntax
 from eraft.shardkv.command_table.specs import CommandGroup
 from eraft.shardkv.command_table.times import LateTime, Time
+from eraft.shardkv.commands.keys import delete
 from eraft.shardkv.commands.many_keys import to_read, to_write
 from eraft.shardkv.errors import (
     REPLY_TOO_LARGE,
@@ -16,8 +19,10 @@ from eraft.shardkv.errors import (
     CommandError,
     error,
     to_int,
+    wrong_arity,
 )
 from eraft.shardkv.types.keyspace import Data, Head, Reply, View
+from eraft.shardkv.types.strings import max_size_bytes, overwrite
 from eraft.shardkv.types.value_types import STRING
 
 _ROWS_PER_FETCH = 16
@@ -65,7 +70,7 @@ def mget(view: View, keys: list[bytes]) -> Reply:
             whole_bytes = size_bytes
             for key in to_read(view, keys[len(values) :]):
                 head = view.head(key)
-                if head is not None and view.type_of(key) is STRING:
+                if head is not None and view.type_of(key).name == STRING.name:
                     whole_bytes += head[1]
                 if whole_bytes > limits.REPLY_SIZE_BYTES:  # now: each size can cost a whole read
                     return REPLY_TOO_LARGE
@@ -120,15 +125,17 @@ def getrange(view: View, key: bytes, start: int, end: int) -> Reply:
 # Writes
 
 
+_EXPIRY = "[EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-milliseconds|KEEPTTL]"
+
+
 @string.write(
-    "SET key value [NX|XX|IFEQ wanted|IFNE unwanted] [GET]"
-    " [EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-milliseconds|KEEPTTL]",
+    f"SET key value [NX|XX|IFEQ wanted|IFNE unwanted] [GET] {_EXPIRY}",
     "1.0.0",
     "Sets a value, with conditions and expiry",
     flags="denyoom",
     use="RW access update",
     lesser_use="OW update",
-    copies="GET IFEQ IFNE",
+    copies="GET",
     differs="`IFEQ value` and `IFNE value` write only if the current value equals, or does not"
     " equal, this one. For a missing key IFEQ fails and IFNE succeeds",
 )
@@ -156,9 +163,10 @@ def _set_if(
     expiry_ms = 0 if time is None else time.expiry_ms(data.clock_ms)
     head = data.head(key)
     old_value = None
-    if head is not None and (get or wanted is not None or unwanted is not None):
-        found = data.find(key)
-        old_value = None if found is None else found[2]
+    compared = unwanted if wanted is None else wanted
+    if (get or compared is not None) and (head := data.string_head(key)):
+        is_needed = get or head[1] == len(compared or b"")  # it may be too large to be read
+        old_value = data.part(key, 0, head[1]) if is_needed else None
     if (
         (nx and head is not None)
         or (xx and head is None)
@@ -260,6 +268,44 @@ def getdel(data: Data, key: bytes) -> Reply:
     return found[2]
 
 
+def _delete_if(data: Data, key: bytes, value: bytes, *, is_equal: bool) -> Reply:
+    head = data.string_head(key)
+    if head is None or (head[1] == len(value) and data.part(key, 0, head[1]) == value) != is_equal:
+        return 0
+    return delete(data, [key])
+
+
+_COMPARES = {"flags": "fast", "protocol": features.REDIS_7_4}
+
+
+@string.write(
+    "DELIFEQ key value", "9.0.0", "Deletes a key that has this value", use="RM delete", **_COMPARES
+)
+def delifeq(data: Data, key: bytes, value: bytes) -> Reply:
+    return _delete_if(data, key, value, is_equal=True)
+
+
+@string.write(
+    "DELEX key [IFEQ wanted|IFNE unwanted]",
+    "8.4.0",
+    "Deletes a key, perhaps only if it has a value, or not",
+    use="RW delete",
+    raw=True,
+    differs="has no IFDEQ and IFDNE",
+    **_COMPARES,
+)
+def delex(data: Data, key: bytes, args: list[bytes]) -> Reply:
+    if len(args) not in (2, 4):
+        return wrong_arity(args[0])
+    if len(args) == 2 or data.head(key) is None:
+        return delete(data, [key])
+    if data.type_of(key).name != STRING.name:
+        return error(b"Key should be of string type if conditions are specified")
+    if args[2].upper() not in (b"IFEQ", b"IFNE"):
+        return error(b"Invalid condition. Use IFEQ or IFNE")
+    return _delete_if(data, key, args[3], is_equal=args[2].upper() == b"IFEQ")
+
+
 @string.write(
     "GETEX key [EX seconds:late|PX milliseconds:late|EXAT unix-time-seconds:late"
     "|PXAT unix-time-milliseconds:late|PERSIST]",
@@ -278,13 +324,13 @@ def getex(data: Data, key: bytes, *, time: LateTime | None = None, persist: bool
     if time is not None:
         expiry_ms = time.expiry_ms(data.clock_ms)
         if expiry_ms > data.clock_ms:
-            data.change(key, value, expiry_ms, old_expiry_ms)
+            data.patch(key, 0, b"", expiry_ms, old_expiry_ms)
             data.notify(b"expire", key)
         else:
             data.remove(key, old_expiry_ms)
             data.notify(b"del", key)
     elif persist and old_expiry_ms:
-        data.change(key, value, 0, old_expiry_ms)
+        data.patch(key, 0, b"", 0, old_expiry_ms)
         data.notify(b"persist", key)
     return value
 
@@ -319,14 +365,48 @@ def msetnx(data: Data, pairs: list[tuple[bytes, bytes]]) -> Reply:
     return 1
 
 
+_MSETEX = Syntax(f"MSETEX numkeys key value [key value ...] [NX|XX] {_EXPIRY}", {})
+
+
+def _keys_of_pairs(args: list[bytes]) -> list[bytes]:
+    count = in_range(args[1], 1, 2**31 - 1, b"invalid numkeys value")
+    if 2 + 2 * count > len(args):
+        raise CommandError(error(b"wrong number of key-value pairs"))
+    return args[2 : 2 + 2 * count : 2]
+
+
+@string.write(
+    _MSETEX.line,
+    "8.4.0",
+    "Sets several values at once, with conditions and expiry",
+    flags="denyoom",
+    use="OW update",
+    tips=f"{_MANY} response_policy:all_succeeded",
+    keys=_keys_of_pairs,
+    protocol=features.REDIS_7_4,
+)
+def msetex(data: Data, _keys: list[bytes], args: list[bytes]) -> Reply:
+    (pairs,), options = _MSETEX.read(args, data.prefix)
+    nx, xx = options.pop("nx", False), options.pop("xx", False)
+    if "time" in options:
+        options["time"].expiry_ms(data.clock_ms)  # it may be invalid
+    if (nx or xx) and any((data.head(key) is None) == xx for key, _ in to_read(data, pairs)):
+        return 0
+    for key, value in to_write(data, pairs):
+        _set_if(data, key, value, **options)
+    return 1
+
+
+_IN_PLACE = {"copies": True, "in_place": True}
+
+
 @string.write(
     "APPEND key value",
     "2.0.0",
     "Adds to the end of a value",
     flags="denyoom fast",
     use="RW insert",
-    copies=True,
-    differs="costs as much as a SET of the whole value",
+    **_IN_PLACE,
 )
 def append(data: Data, key: bytes, value: bytes) -> Reply:
     head = data.string_head(key)
@@ -334,12 +414,10 @@ def append(data: Data, key: bytes, value: bytes) -> Reply:
         data.put(key, value)
         data.notify(b"append", key)
         return len(value)
-    expiry_ms, old_bytes = head
-    size_bytes = old_bytes + len(value)
-    if size_bytes > limits.VALUE_SIZE_BYTES:
+    size_bytes = head[1] + len(value)
+    if size_bytes > max_size_bytes(data):
         return VALUE_TOO_LARGE
-    data.patch(key, old_bytes, value, expiry_ms, expiry_ms)
-    data.notify(b"append", key)
+    overwrite(data, key, head, [(head[1], value)], b"append")
     return size_bytes
 
 
@@ -348,9 +426,8 @@ def append(data: Data, key: bytes, value: bytes) -> Reply:
     "2.2.0",
     "Overwrites a part of a value",
     flags="denyoom",
-    copies=True,
     reaches=lambda key, offset, value: offset + len(value),
-    differs="costs as much as a SET of the whole value",
+    **_IN_PLACE,
 )
 def setrange(data: Data, key: bytes, offset: int, value: bytes) -> Reply:
     head = data.string_head(key)
@@ -358,16 +435,7 @@ def setrange(data: Data, key: bytes, offset: int, value: bytes) -> Reply:
     if not value:
         return old_bytes
     end = offset + len(value)
-    if end > limits.VALUE_SIZE_BYTES:
+    if end > max_size_bytes(data):
         return VALUE_TOO_LARGE
-    overwrite(data, key, offset, value, head)
-    data.notify(b"setrange", key)
+    overwrite(data, key, head, [(offset, value)], b"setrange")
     return max(old_bytes, end)
-
-
-def overwrite(data: Data, key: bytes, offset: int, value: bytes, head: Head) -> None:
-    """Write a part of a string, which may not exist. A gap is filled with zeros."""
-    if head is None:
-        data.put(key, bytes(offset) + value)
-    else:
-        data.patch(key, offset, value, head[0], head[0])

@@ -178,14 +178,18 @@ class TicketTable:
             return
         if (resolved := self._resolve_ids(call)) is not None:
             self.index.settle(ticket, _AGAIN, resolved)
-        elif not self.has_to_wait(call):
-            yield from self._fill(ticket)
-        elif self.index.keys + call.keys > limits.WAITED_KEYS:
+        elif self.has_to_wait(call):
+            self._wait(ticket)
+        else:
+            yield from self._fill(ticket, may_wait=bool(call.request and call.request.renewal_ms))
+        if self._is_turn_over(len(call.conditions)):
+            yield
+
+    def _wait(self, ticket: Ticket) -> None:
+        if self.index.keys + ticket.call.keys > limits.WAITED_KEYS:
             self.index.settle(ticket, _FILLED, reply_codec.encode(_TOO_MANY))
         else:
             self.index.wait(ticket)
-        if self._is_turn_over(len(call.conditions)):
-            yield
 
     def _resolve_ids(self, call: calls.Call) -> bytes | None:
         """Return the call for a read from `$`. The front has to keep it, as it may ask again."""
@@ -199,7 +203,9 @@ class TicketTable:
         return calls.encode(call.tag, resolved.args)
 
     def has_to_wait(self, call: calls.Call) -> bool:
-        """Return whether a new ticket would get nothing now."""
+        """Return whether a new ticket is sure to get nothing now."""
+        if call.request is None or call.request.renewal_ms:
+            return False
         rows, clock_ms, lacks = self._rows, self._data.clock_ms, self._rows.key_index.lacks
         try:
             for row_key, condition in call.conditions:
@@ -210,10 +216,10 @@ class TicketTable:
                     return False
         except CommandError:
             return False
-        return call.request is not None
+        return True
 
-    def _fill(self, ticket: Ticket) -> Steps:
-        """Execute the command of a ticket that is in no line."""
+    def _fill(self, ticket: Ticket, *, may_wait: bool = False) -> Steps:
+        """Execute the command of a ticket that is in no line. With `may_wait`, for an element."""
         call, index = ticket.call, self.index
         if index.entry_index != self._data.version:
             index.entry_index, index.entry_bytes = self._data.version, 0
@@ -222,6 +228,9 @@ class TicketTable:
         else:
             ticket.expiry_ms = self._expiry_of_first(call.sources)
             reply = yield from self._execute(call.tag, call.command)
+            if may_wait and reply is resp.NO_ARRAY:
+                self._wait(ticket)
+                return
             encoded = encode_reply(reply)
             index.entry_bytes += 0 if type(reply) is resp.ReplyError else len(encoded)
             index.settle(ticket, _FILLED, encoded)

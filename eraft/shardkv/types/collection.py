@@ -160,9 +160,22 @@ class Hashed(Collection):
         for name, value in self._items(rank, count, values=values):
             yield name[HASHED_BYTES:], value
 
+    @property
+    def stored_count(self) -> int:
+        """The number of items in the first section."""
+        return len(self)
+
+    def __contains__(self, field: bytes) -> bool:
+        return self._get(self._name(field)) is not None
+
     def is_small(self, max_count: int = limits.SMALL_COLLECTION) -> bool:
         """Return whether Redis would keep the elements in one block, and scan them in one call."""
-        return len(self) <= max_count and not self._tree.largest_bytes
+        count = self.stored_count
+        if count > max_count or self._tree.largest_bytes:
+            return False
+        words = chain.from_iterable(self._fields(0, count, values=True))
+        is_older = self.view.protocol < features.REDIS_7_4
+        return is_older or all(len(it) <= limits.SMALL_ELEMENT_BYTES for it in words)
 
     def scan(self, cursor: int, count: int) -> tuple[int, list[bytes]]:
         """Return the next cursor, 0 at the end, and about `count` fields.
@@ -174,9 +187,9 @@ class Hashed(Collection):
         start = self._section + cursor.to_bytes(4, "big")
         if self._tree.height or not self.type.unordered:
             rank = self._rank_of(start)
-            names = (name for name, _ in self._items(rank, len(self) - rank, values=False))
+            names = (name for name, _ in self._items(rank, self.stored_count - rank, values=False))
         else:
-            items = sorted(self._items(0, len(self), values=False))
+            items = sorted(self._items(0, self.stored_count, values=False))
             names = (name for name, _ in items if name >= start)
         fields: list[bytes] = []
         left_bytes = limits.REPLY_PIECE_BYTES

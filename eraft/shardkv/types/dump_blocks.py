@@ -48,9 +48,9 @@ def read_intset(block: bytes) -> Iterator[bytes]:
         yield _integer(block, pos, size)[0]
 
 
-def listpack(items: Sequence[bytes]) -> bytes:
-    """Return the listpack of items."""
-    body = b"".join(it + _size_backwards(len(it)) for it in map(_encode, items)) + _END
+def listpack(items: Sequence[bytes], *, as_redis_7: bool = False) -> bytes:
+    """Return the listpack of items. Redis 7 and 8 differ for sizes of 2**14 - 1 and 2**21 - 1."""
+    body = b"".join(it + _size_backwards(len(it), as_redis_7) for it in map(_encode, items)) + _END
     return _LISTPACK.pack(_LISTPACK.size + len(body), min(len(items), _UNKNOWN_COUNT)) + body
 
 
@@ -87,9 +87,7 @@ def _listpack_item(block: bytes, pos: int) -> tuple[bytes, int]:
         item, end = _string(block, pos + 5, int.from_bytes(block[pos + 1 : pos + 5], "little"))
     else:
         item, end = _integer(block, pos + 1, _LISTPACK_INTEGERS[head])
-    size = _size_backwards(end - pos)
-    if not size[0] and block[end]:  # Redis 8.8 and Valkey 9.1 write no leading zero
-        size = b"\x7f" + size[2:]
+    size = _size_backwards(end - pos, as_redis_7=not block[end])
     if not block.startswith(size, end):
         raise ProtocolError("an item has the wrong size")
     return item, end + len(size)
@@ -135,10 +133,10 @@ def _encode(item: bytes) -> bytes:
     return bytes((head,)) + number.to_bytes(size, "little", signed=True)
 
 
-def _size_backwards(size: int) -> bytes:
+def _size_backwards(size: int, as_redis_7: bool) -> bytes:
     """Return the end of a listpack's item: 7 bits a byte, the top one set in all but the first."""
     if size < 1 << 7:
         return bytes((size,))
-    highest = 7 * (((size + 1).bit_length() - 1) // 7)  # Redis takes a byte more for 2**14 - 1
+    highest = 7 * (((size + as_redis_7).bit_length() - 1) // 7)  # that has a leading zero
     lower = (size >> shift & 0x7F | 0x80 for shift in range(highest - 7, -1, -7))
     return bytes((size >> highest, *lower))

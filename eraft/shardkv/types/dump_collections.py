@@ -1,18 +1,29 @@
 """Collections in Redis's dumps, by the type in their first byte.
 
 The oldest types are a count and then strings, and only those are written. Newer ones have blocks of
-`dump_blocks.py`. Redis 7.2 and Valkey have added types 20 and 21, and differ from there on.
+`dump_blocks.py`. From type 22 on, Redis and Valkey give the same numbers to different types.
+Neither reads the other's hashes whose fields expire, so these are written for Redis.
 """
 
 import struct
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
+from itertools import islice
 from typing import Final, NamedTuple
 
 from eraft.errors import ProtocolError
 from eraft.shardkv.types import dump_streams
 from eraft.shardkv.types.dump_blocks import read_intset, read_listpack, read_ziplist
-from eraft.shardkv.types.dump_format import FOOTER_BYTES, Reader, encode, encode_length, sealed
+from eraft.shardkv.types.dump_format import (
+    FOOTER_BYTES,
+    VALKEY_VERSION,
+    VERSION_7_4,
+    Reader,
+    encode,
+    encode_length,
+    sealed,
+    version_of,
+)
 from eraft.shardkv.types.elements import Element, read_score, score_text
 from eraft.shardkv.types.value_types import HASH, LIST, SET, SORTED_SET, STREAM, TreeType
 
@@ -21,6 +32,8 @@ _SPECIAL_SCORES: Final = {253: b"nan", 254: b"inf", 255: b"-inf"}
 """By the byte that otherwise is the length of a score's text."""
 _ONE_ELEMENT, _LISTPACK = 1, 2
 """The kinds of nodes in a quicklist of version 2."""
+_TIME_BYTES: Final = 8
+_EXPIRING_HASH: Final = 24
 _WRITTEN: Final = {LIST: 1, SET: 2, HASH: 4, SORTED_SET: 5, STREAM: 19}
 
 
@@ -74,6 +87,33 @@ def _quicklist_2(reader: Reader) -> Iterator[Element]:
         yield from _packed(read_listpack, reader) if kind == _LISTPACK else [(reader.string(),)]
 
 
+def _field(field: bytes, value: bytes, expiry_ms: int) -> Element:
+    return (field, value, b"%d" % expiry_ms) if expiry_ms else (field, value)
+
+
+def _redis_hash(reader: Reader) -> Iterator[Element]:
+    """Each time counts from just before the earliest. The type stays when no field expires."""
+    before_ms = reader.integer(_TIME_BYTES) - 1
+    for _ in range(reader.length()):
+        later_ms = reader.length()
+        yield _field(reader.string(), reader.string(), later_ms and before_ms + later_ms)
+
+
+def _redis_packed_hash(reader: Reader) -> Iterator[Element]:
+    reader.take(_TIME_BYTES)  # the earliest time
+    items = reader.block(read_listpack)
+    while triple := tuple(islice(items, 3)):
+        if len(triple) < 3:
+            raise ProtocolError("a field lacks its value or its expiry time")
+        yield triple[:2] if triple[2] == b"0" else triple
+
+
+def _valkey_hash(reader: Reader) -> Iterator[Element]:
+    for _ in range(reader.length()):
+        field, value, expiry_ms = reader.string(), reader.string(), reader.integer(_TIME_BYTES)
+        yield _field(field, value, 0 if expiry_ms < 0 else expiry_ms or 1)
+
+
 class Encoding(NamedTuple):
     """A type of dumps."""
 
@@ -103,25 +143,58 @@ ENCODINGS: Final = {
     21: Encoding(STREAM, partial(dump_streams.read, 3)),
 }
 """By their first byte. Logs depend on it: a further one needs a new version of the protocols."""
+OF_REDIS: Final = {
+    _EXPIRING_HASH: Encoding(HASH, _redis_hash),
+    25: Encoding(HASH, _redis_packed_hash),
+    26: Encoding(STREAM, partial(dump_streams.read, 4)),
+    27: Encoding(STREAM, partial(dump_streams.read, 5)),
+}
+OF_VALKEY: Final = {22: Encoding(HASH, _valkey_hash)}
+"""These two came with protocol 4. The version of a payload tells which of them counts."""
+
+
+def newer_encoding(payload: bytes) -> Encoding | None:
+    """Return the encoding of a payload if it is one of only Redis, or only Valkey."""
+    version = version_of(payload) if len(payload) > FOOTER_BYTES else 0
+    if version < VERSION_7_4:
+        return None
+    return (OF_REDIS if version < VALKEY_VERSION else OF_VALKEY).get(payload[0])
+
+
+def encoding_of(payload: bytes) -> Encoding | None:
+    """Return the encoding of a payload, None if that has no collection which eraft knows."""
+    is_long_enough = len(payload) > FOOTER_BYTES
+    return ENCODINGS.get(payload[0]) or newer_encoding(payload) if is_long_enough else None
 
 
 def load(payload: bytes, on_read: Callable[[int], None]) -> Iterator[Element]:
-    """Yield the elements in a payload of one of the `ENCODINGS`; takes and raises as `Reader`."""
-    data = payload[:-FOOTER_BYTES]
+    """Yield the elements in a payload that has an encoding; takes and raises as `Reader`."""
+    data, encoding = payload[1:-FOOTER_BYTES], encoding_of(payload)
+    assert encoding is not None, "the caller has seen it"
     reader = Reader(data, on_read)
-    yield from ENCODINGS[reader.take(1)[0]].read(reader)
+    yield from encoding.read(reader)
     if reader.pos != len(data):
         raise ProtocolError("something follows the value")
 
 
-def dump(value_type: TreeType, elements: Iterable[Element]) -> bytes:
-    """Return the payload of a collection."""
+def dump(value_type: TreeType, elements: Iterable[Element], *, as_redis_7: bool = False) -> bytes:
+    """Return the payload of a collection in which no field expires; see `listpack`."""
     if value_type is STREAM:
-        parts = dump_streams.write(elements)
+        parts = dump_streams.write(elements, as_redis_7)
     else:
         parts = list(map(_encode_scored if value_type is SORTED_SET else _encode_all, elements))
         parts.insert(0, encode_length(len(parts)))
     return sealed(b"".join((bytes((_WRITTEN[value_type],)), *parts)))
+
+
+def dump_expiring(elements: Iterable[Element], earliest_ms: int) -> bytes:
+    """Return the payload of a hash whose fields do not expire before a time."""
+    parts = [
+        encode_length(int(it[2]) - earliest_ms + 1 if it[2:] else 0) + _encode_all(it[:2])
+        for it in elements
+    ]
+    head = b"%c%b" % (_EXPIRING_HASH, earliest_ms.to_bytes(_TIME_BYTES, "little"))
+    return sealed(b"".join((head, encode_length(len(parts)), *parts)), VERSION_7_4)
 
 
 def _encode_all(element: Element) -> bytes:

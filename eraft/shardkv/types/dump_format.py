@@ -20,6 +20,9 @@ from eraft.errors import ProtocolError
 from eraft.shardkv.errors import VALUE_TOO_LARGE, CommandError, parse_int
 
 _VERSION: Final = 10
+VERSION_7_4: Final = 12
+VALKEY_VERSION: Final = 80
+"""The first of its own; before, Valkey has written that of Redis 7.2."""
 _STRING = b"\0"
 _VERSION_BYTES = 2
 _CRC_BYTES = 8
@@ -35,9 +38,9 @@ def dump(value: bytes) -> bytes:
     return sealed(_STRING + encode(value))
 
 
-def sealed(data: bytes) -> bytes:
+def sealed(data: bytes, version: int = _VERSION) -> bytes:
     """Return a payload with its version and checksum."""
-    data += _VERSION.to_bytes(_VERSION_BYTES, "little")
+    data += version.to_bytes(_VERSION_BYTES, "little")
     return data + bulk_ops.crc64(data).to_bytes(_CRC_BYTES, "little")
 
 
@@ -69,7 +72,7 @@ def is_intact(payload: bytes) -> bool:
 
 def is_newer(payload: bytes) -> bool:
     """Return whether a payload has a version that Redis 7.0 does not read."""
-    return _version(payload) > _VERSION
+    return version_of(payload) > _VERSION
 
 
 def is_one_string(payload: bytes) -> bool:
@@ -86,13 +89,14 @@ def downgraded(payload: bytes) -> bytes:
     The CRC is linear, so the new checksum follows from the old one without a pass over the value,
     and a damaged payload stays damaged.
     """
-    difference = (_version(payload) ^ _VERSION).to_bytes(_VERSION_BYTES, "little")
+    difference = (version_of(payload) ^ _VERSION).to_bytes(_VERSION_BYTES, "little")
     crc = _crc(payload) ^ bulk_ops.crc64(difference)
     footer = _VERSION.to_bytes(_VERSION_BYTES, "little") + crc.to_bytes(_CRC_BYTES, "little")
     return payload[:-FOOTER_BYTES] + footer
 
 
-def _version(payload: bytes) -> int:
+def version_of(payload: bytes) -> int:
+    """Return the version in the footer of a payload."""
     return int.from_bytes(payload[-FOOTER_BYTES:-_CRC_BYTES], "little")
 
 
@@ -203,6 +207,13 @@ class Reader:
         if self.pos > len(self._data):
             raise ProtocolError("the data is cut off")
         return self._data[start : self.pos]
+
+    def integer(self, size_bytes: int) -> int:
+        """Return a signed little-endian number."""
+        return int.from_bytes(self.take(size_bytes), "little", signed=True)
+
+    def on_producer_id(self) -> None:
+        """Called for each id of XADD IDMP, which eraft drops."""
 
     def length(self) -> int:
         """Return a length, or another number."""

@@ -11,7 +11,7 @@
 Brackets have the additions of versions 2 and 3. Plurals begin with their count, except in nodes.
 Other ids are two lengths, and times have 8 bytes, little-endian.
 
-Only RDB files are read in later versions. Version 4 appends to the stream, which the caller reads.
+Version 4 appends the state of XADD IDMP to the stream, which eraft drops.
 Version 5 appends to each group the ids of the pending entries that XNACK took from their consumers.
 """
 
@@ -74,6 +74,19 @@ def read(version: int, reader: Reader) -> Iterator[Element]:
         yield GROUP, group, delivered_id, b"%d" % entries_read
         yield from _read_consumers(version, reader, group)
     yield IDS, last_id, deleted_id, b"%d" % wrapped(added)
+    if version > 3:
+        _skip_producers(reader)
+
+
+def _skip_producers(reader: Reader) -> None:
+    _duration, _max_count = reader.length(), reader.length()
+    for _ in range(reader.length()):
+        reader.string()
+        for _ in range(reader.length()):
+            reader.string()
+            _read_id(reader)
+            reader.on_producer_id()
+    _added, _duplicates = reader.length(), reader.length()
 
 
 def _read_node(reader: Reader) -> Iterator[Element]:
@@ -162,15 +175,15 @@ def _read_id(reader: Reader) -> bytes:
 
 
 def _read_time(reader: Reader) -> bytes:
-    return b"%d" % int.from_bytes(reader.take(_TIME_BYTES), "little", signed=True)
+    return b"%d" % reader.integer(_TIME_BYTES)
 
 
 # Writing
 
 
-def write(elements: Iterable[Element]) -> list[bytes]:
-    """Return the parts of a stream, from elements in the order of a backup."""
-    entries, ids = _Entries(), list[bytes]()
+def write(elements: Iterable[Element], as_redis_7: bool) -> list[bytes]:
+    """Return the parts of a stream, from elements in the order of a backup; see `listpack`."""
+    entries, ids = _Entries(as_redis_7), list[bytes]()
     groups: dict[bytes, _Group] = {}
     for kind, *words in elements:
         if kind == ENTRY:
@@ -196,6 +209,7 @@ def write(elements: Iterable[Element]) -> list[bytes]:
 
 @dataclass
 class _Entries:
+    as_redis_7: bool
     nodes: list[bytes] = field(default_factory=list)
     length: int = 0
     first_id: int = 0
@@ -214,11 +228,11 @@ class _Entries:
 
     def end_node(self) -> None:
         if self._waiting:
-            self.nodes.append(_encode_node(self._waiting))
+            self.nodes.append(_encode_node(self._waiting, self.as_redis_7))
             self._waiting, self._size_bytes = [], 0
 
 
-def _encode_node(entries: list[tuple[int, list[bytes]]]) -> bytes:
+def _encode_node(entries: list[tuple[int, list[bytes]]], as_redis_7: bool) -> bytes:
     base_id, fields = entries[0][0], entries[0][1][::2]
     items = [b"%d" % len(entries), b"0", b"%d" % len(fields), *fields, b"0"]
     for entry_id, words in entries:
@@ -227,7 +241,7 @@ def _encode_node(entries: list[tuple[int, list[bytes]]]) -> bytes:
         entry = [b"%d" % wrapped(it) for it in (_SAME_FIELDS * is_same, ms, sequence)]
         entry += words[1::2] if is_same else [b"%d" % (len(words) // 2), *words]
         items += (*entry, b"%d" % len(entry))
-    return encode(encode_id(base_id)) + encode(listpack(items))
+    return encode(encode_id(base_id)) + encode(listpack(items, as_redis_7=as_redis_7))
 
 
 class _Group:

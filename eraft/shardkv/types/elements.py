@@ -2,10 +2,11 @@
 
 An element is a few arguments of a command. Backups have them, so their meaning never changes:
 
-    hash    field value
+    hash    field value [expiry]          Unix time in ms; with a `+`, ms from now on
     list    element
     set     member
     zset    score member
+    string  offset piece                  the stored pieces of a paged one, in their order
     stream  GROUP name last-delivered-id entries-read         -1 if that is unknown
             CONSUMER group name seen-ms
             PENDING group id consumer delivered-ms deliveries
@@ -20,16 +21,18 @@ import re
 from collections.abc import Callable, Iterator
 from typing import Any, Final, Generic, TypeAlias, TypeVar
 
+from eraft import limits
 from eraft.errors import ProtocolError
 from eraft.shardkv.errors import INT64_MIN, parse_int
 from eraft.shardkv.types import doubles
 from eraft.shardkv.types.collection import Collection
-from eraft.shardkv.types.hashes import Hash, Set
+from eraft.shardkv.types.hashes import ExpiringHash, Set
 from eraft.shardkv.types.lists import List
 from eraft.shardkv.types.sorted_sets import SortedSet
 from eraft.shardkv.types.stream_groups import ConsumerGroup, Pending
 from eraft.shardkv.types.streams import SEQUENCES, Stream, id_text
-from eraft.shardkv.types.value_types import TreeType
+from eraft.shardkv.types.strings import PagedString
+from eraft.shardkv.types.value_types import NOT_YET_MS, TreeType
 
 C = TypeVar("C", bound=Collection)
 Element: TypeAlias = tuple[bytes, ...]
@@ -67,6 +70,9 @@ class Form(Generic[C]):
         """Return the number of the elements that were added."""
         return len(collection)
 
+    def end_piece(self, collection: C, *, is_last: bool) -> None:
+        """Called when the elements of a piece are added."""
+
     def split(self, words: list[bytes]) -> Iterator[Element]:
         """Yield the elements in arguments; ProtocolError if one is not complete."""
         start = 0
@@ -81,15 +87,47 @@ class Form(Generic[C]):
         return self._width
 
 
-class _Hashes(Form[Hash]):
-    kind = Hash
+class _Hashes(Form[ExpiringHash]):
+    kind = ExpiringHash
     _width = 2
 
-    def read(self, collection: Hash) -> Iterator[Element]:
-        return collection.items()
+    def read(self, collection: ExpiringHash) -> Iterator[Element]:
+        for field, value in collection.items():
+            expiry_ms = collection.expiry_ms(field)
+            yield (field, value, b"%d" % expiry_ms) if expiry_ms else (field, value)
 
-    def add(self, collection: Hash, element: Element) -> bool:
-        return collection.set(*element)
+    def add(self, collection: ExpiringHash, element: Element) -> bool:
+        field, value, *time = element
+        expiry_ms = 0
+        if time:
+            since_ms = collection.view.clock_ms if time[0].startswith(b"+") else 0
+            expiry_ms = min(since_ms + _number(time[0].removeprefix(b"+"), 1), NOT_YET_MS - 1)
+        return collection.set(field, value, expiry_ms)
+
+    def count(self, collection: ExpiringHash) -> int:
+        return collection.stored_count
+
+    def end_piece(self, collection: ExpiringHash, *, is_last: bool) -> None:
+        collection.suspend_expiry(not is_last)
+
+
+class _Strings(Form[PagedString]):
+    kind = PagedString
+    _width = 2
+
+    def read(self, collection: PagedString) -> Iterator[Element]:
+        return ((b"%d" % offset, piece) for offset, piece in collection.pieces())
+
+    def add(self, collection: PagedString, element: Element) -> bool:
+        offset, piece, width = (
+            _number(element[0], collection.size_bytes),
+            element[1],
+            limits.STRING_PIECE_BYTES,
+        )
+        if offset % width or not 0 < len(piece) <= min(width, limits.PAGED_STRING_BYTES - offset):
+            raise ProtocolError("a piece of a string has the wrong offset or size")
+        collection.write(offset, piece)
+        return True
 
 
 class _Lists(Form[List]):
@@ -214,7 +252,7 @@ _ADD_TO_STREAM: Final[dict[bytes, Callable[..., bool]]] = {
     IDS: _set_ids,
 }
 FORMS: Final[dict[TreeType, Form[Any]]] = {
-    it.kind.type: it for it in (_Hashes(), _Lists(), _Sets(), _SortedSets(), _Streams())
+    it.kind.type: it for it in (_Hashes(), _Lists(), _Sets(), _SortedSets(), _Streams(), _Strings())
 }
 
 

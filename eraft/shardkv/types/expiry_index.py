@@ -3,13 +3,20 @@
 For each row with an expiry time there is an expiry index entry at that time or before, a row in
 the order of the expiry times. An entry may outlive its row or the row's expiry time; it proves
 nothing. One that finds its row alive makes way for an entry at the row's present expiry time.
+
+A hash whose fields expire has a further entry, by the same rules, for the earliest of their times.
 """
 
 from eraft import limits
 from eraft._impl import row_codec as codec
+from eraft.shardkv.types.value_types import NOT_YET_MS
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows
 
+EXPIRE_FIELDS = b"_EXPIRE_FIELDS"
+"""See `eraft.shardkv.commands.hash_expiry`."""
+_LEAST_FIELDS = 4
+"""That each of these commands removes, however many share an entry."""
 _TIME_BYTES = 8
 _LAST_KEY = b"\xff" * _TIME_BYTES
 
@@ -65,16 +72,29 @@ class ExpiryIndex:
         rows.size_hint += len(key)
         self.expect(expiry_index_ms)
 
+    def move_fields(self, row_key: bytes, old_ms: int, expiry_ms: int) -> None:
+        """Move the entry for the fields of a hash; 0 is no time. The digest does not cover it."""
+        rows, at = self._rows, layout.PREFIX_BYTES
+        marked = b"%b%c%b" % (row_key[:at], row_key[at] | layout.OF_FIELDS, row_key[at + 1 :])
+        if 0 < old_ms < NOT_YET_MS:
+            rows.discard(layout.expiry_key(rows.generation, _of_fields_ms(old_ms), marked))
+        if 0 < expiry_ms < NOT_YET_MS:
+            key = layout.expiry_key(rows.generation, _of_fields_ms(expiry_ms), marked)
+            rows.rows[key] = b""
+            rows.size_hint += len(key)
+            self.expect(_of_fields_ms(expiry_ms))
+
     def expect(self, expiry_ms: int) -> None:
         """Record that the expiry index has a new entry at this time."""
         self.next_key = min(self.next_key, expiry_ms.to_bytes(_TIME_BYTES, "big"))
 
     def due(self, now_ms: int, limit: int, served: bytearray) -> list[list[bytes]]:
-        """Return up to `limit` commands `_EXPIRE` for due entries of the served buckets."""
+        """Return up to `limit` commands for due entries of the served buckets."""
         if now_ms < self.next_ms:
             return []
         rows = self._rows
         commands: list[list[bytes]] = []
+        hashes: list[list[bytes]] = []
         start, end = layout.kind_range(rows.generation, layout.EXPIRY)
         first, next_key = b"", _LAST_KEY
         scan = rows.sliced_scan(start + self.next_key, end)
@@ -86,10 +106,21 @@ class ExpiryIndex:
                 next_key = expiry_key
                 break
             row_tail = expiry_key[_TIME_BYTES:]
-            bucket = row_tail[0] << 8 | row_tail[1]
+            high = row_tail[0] & ~layout.OF_FIELDS
+            bucket = high << 8 | row_tail[1]
             if served[bucket]:
                 first = first or expiry_key
-                commands.append([b"_EXPIRE", b"%d" % bucket, row_tail, b"%d" % expiry_ms])
+                if high == row_tail[0]:
+                    commands.append([b"_EXPIRE", b"%d" % bucket, row_tail, b"%d" % expiry_ms])
+                else:
+                    hashes.append([EXPIRE_FIELDS, b"%c" % high + row_tail[1:], b"%d" % expiry_ms])
+                    commands.append(hashes[-1])
         scan.close()
         self.next_key = first or next_key  # the commands may get lost
+        for command in hashes:
+            command.append(b"%d" % max(limits.EXPIRED_FIELDS // len(hashes), _LEAST_FIELDS))
         return commands
+
+
+def _of_fields_ms(expiry_ms: int) -> int:
+    return expiry_ms + -expiry_ms % limits.FIELD_EXPIRY_INDEX_MS

@@ -1,13 +1,27 @@
-"""Hashes and sets, as trees: `f, u32 crc32(field), field` -> the value, which a set leaves empty.
+"""Hashes and sets, as trees. All integers are big-endian:
+
+    f, u32 crc32(field), field  -> the value, which a set leaves empty
+    t, u32 crc32(field), field  -> u64 expiry time in ms, for each field of a hash that has one
+    u, u64 expiry time, field   -> nothing
 
 While the root is a leaf, the fields are in the order of their insertion. Redis returns small hashes
-so, and programs come to rely on it.
+so, and programs come to rely on it. The first expiry time ends that, as the sections need an order.
+The row of such a hash has the earliest expiry time as `FIELD_EXPIRY`.
 """
 
+from bisect import bisect_right
 from collections.abc import Callable, Iterator
+from typing import Final
 
-from eraft.shardkv.types.collection import Hashed
-from eraft.shardkv.types.value_types import HASH, SET
+from eraft._impl import primitives, tree
+from eraft.shardkv.types.collection import Hashed, name_of_item
+from eraft.shardkv.types.keyspace import View
+from eraft.shardkv.types.roots import Root
+from eraft.shardkv.types.value_types import HASH, NOT_YET_MS, SET
+
+_TIMES, _BY_TIME = b"t", b"u"
+_TIME_BYTES: Final = 8
+_FIELD_AT: Final = len(_BY_TIME) + _TIME_BYTES
 
 
 class Hash(Hashed):
@@ -18,13 +32,22 @@ class Hash(Hashed):
     type = HASH
     _section = b"f"
 
+    @classmethod
+    def open(cls, view: View, row_key: bytes) -> "Hash":
+        root = view.open_root(row_key, HASH)
+        return (ExpiringHash if root.field_expiry_ms else Hash)(view, root)
+
     def get(self, field: bytes) -> bytes | None:
         """Return the value of a field, None if there is none."""
         return self._get(self._name(field))
 
     def set(self, field: bytes, value: bytes) -> bool:
-        """Set a field; return whether it is new."""
+        """Set a field, which then does not expire; return whether it is new."""
         return self._put(self._name(field), value)
+
+    def update(self, field: bytes, value: bytes) -> None:
+        """Set a field, which keeps its expiry time."""
+        self.set(field, value)
 
     def remove(self, field: bytes) -> bool:
         """Remove a field; return whether it was there."""
@@ -32,11 +55,154 @@ class Hash(Hashed):
 
     def items(self, *, values: bool = True) -> Iterator[tuple[bytes, bytes]]:
         """Yield all fields with their values, which may be empty without `values`."""
-        return self._fields(0, len(self), values=values)
+        return self._fields(0, self.stored_count, values=values)
 
     def at(self, rank: int, *, values: bool = True) -> tuple[bytes, bytes]:
         """Return one of `items`."""
         return next(self._fields(rank, 1, values=values))
+
+
+class ExpiringHash(Hash):
+    """A hash whose fields may expire. Those that have are hidden, until a write removes them."""
+
+    __slots__ = ("_expired", "_hidden_ranks")
+
+    @classmethod
+    def open(cls, view: View, row_key: bytes) -> "ExpiringHash":
+        return cls(view, view.open_root(row_key, HASH))
+
+    def __init__(self, view: View, root: Root) -> None:
+        super().__init__(view, root)
+        self._expired = 0
+        """The number of hidden fields."""
+        self._hidden_ranks: list[int] | None = None
+        if 0 < root.field_expiry_ms <= view.now_ms:
+            first = self._tree.rank_of(_BY_TIME)
+            self._expired = self._tree.rank_of(_BY_TIME + _encode(view.now_ms + 1)) - first
+            view.lives(self._time_at(first + self._expired - 1))  # the clocks have to agree
+
+    def __len__(self) -> int:
+        return self.stored_count - self._expired
+
+    @property
+    def stored_count(self) -> int:
+        return self._tree.rank_of(_TIMES) if self.root.field_expiry_ms else len(self._tree)
+
+    def expiry_ms(self, field: bytes) -> int:
+        """Return the expiry time of a field, also if that has passed; 0 for none."""
+        if not self.root.field_expiry_ms:
+            return 0
+        return int.from_bytes(self._get(primitives.hashed_name(_TIMES, field)) or b"", "big")
+
+    def _is_hidden(self, field: bytes) -> bool:
+        return self._expired > 0 and 0 < self.expiry_ms(field) <= self.view.now_ms
+
+    def __contains__(self, field: bytes) -> bool:
+        return not self._is_hidden(field) and super().__contains__(field)
+
+    def get(self, field: bytes) -> bytes | None:
+        return None if self._is_hidden(field) else super().get(field)
+
+    def items(self, *, values: bool = True) -> Iterator[tuple[bytes, bytes]]:
+        return (it for it in super().items(values=values) if not self._is_hidden(it[0]))
+
+    def at(self, rank: int, *, values: bool = True) -> tuple[bytes, bytes]:
+        if self._hidden_ranks is None:
+            ranks = sorted(self._rank_of(self._name(it)) for it in self._due(self._expired))
+            self._hidden_ranks = [it - before for before, it in enumerate(ranks)]
+        return super().at(rank + bisect_right(self._hidden_ranks, rank), values=values)
+
+    def scan(self, cursor: int, count: int) -> tuple[int, list[bytes]]:
+        cursor, fields = super().scan(cursor, count)
+        return cursor, [it for it in fields if not self._is_hidden(it)]
+
+    def set(self, field: bytes, value: bytes, expiry_ms: int = 0) -> bool:
+        self._remove_if_hidden(field)
+        is_new = super().set(field, value)
+        self.set_expiry(field, expiry_ms)
+        return is_new
+
+    def update(self, field: bytes, value: bytes) -> None:
+        self._remove_if_hidden(field)
+        super().set(field, value)
+
+    def remove(self, field: bytes) -> bool:
+        if self._is_hidden(field) or not self._remove_whole(field):
+            return False
+        if not self:
+            self.remove_expired(self._expired)
+        return True
+
+    def set_expiry(self, field: bytes, expiry_ms: int) -> None:
+        """Give a stored field another expiry time, 0 for none."""
+        old_ms, name = self.expiry_ms(field), primitives.hashed_name(_TIMES, field)
+        if expiry_ms == old_ms:
+            return
+        if not self.root.field_expiry_ms:
+            self._sort_root()
+        if old_ms:
+            self._remove(_BY_TIME + _encode(old_ms) + field)
+        if expiry_ms:
+            self._put(name, _encode(expiry_ms))
+            self._put(_BY_TIME + _encode(expiry_ms) + field, b"")
+        else:
+            self._remove(name)
+        if old_ms == self.root.field_expiry_ms or 0 < expiry_ms < self.root.field_expiry_ms:
+            self._note_earliest()
+
+    def remove_expired(self, max_count: int) -> None:
+        """Remove the fields that have expired first; if there are no others, all of them."""
+        if self._expired and not self:
+            self.clear()
+            self._expired = self.root.field_expiry_ms = 0
+            self._report_expiry()
+        for field in list(self._due(min(max_count, self._expired))):
+            self._remove_if_hidden(field)
+
+    def suspend_expiry(self, is_suspended: bool) -> None:
+        """Let no field expire while the hash is incomplete, or let them again."""
+        if self.root.field_expiry_ms and is_suspended:
+            self.root.field_expiry_ms = NOT_YET_MS
+        elif self.root.field_expiry_ms:
+            self._note_earliest()
+
+    def _remove_if_hidden(self, field: bytes) -> None:
+        if self._is_hidden(field):
+            self._remove_whole(field)
+            self._expired -= 1
+            self._report_expiry()
+
+    def _remove_whole(self, field: bytes) -> bool:
+        self.set_expiry(field, 0)
+        return super().remove(field)
+
+    def _report_expiry(self) -> None:
+        """The fields had expired before the command began."""
+        notifications = self.view.roots.notifications
+        if not notifications or notifications[0][1] != b"hexpired":
+            notifications.insert(0, (self.root, b"hexpired"))
+
+    def _due(self, count: int) -> Iterator[bytes]:
+        first = self._tree.rank_of(_BY_TIME) if count else 0
+        return (name[_FIELD_AT:] for name in map(name_of_item, self._items(first, count)))
+
+    def _time_at(self, rank: int) -> int:
+        name = self._tree.items(rank, 1, False, False)[0][0]
+        return int.from_bytes(name[len(_BY_TIME) : _FIELD_AT], "big")
+
+    def _note_earliest(self) -> None:
+        first = self._tree.rank_of(_BY_TIME)
+        self.root.field_expiry_ms = self._time_at(first) if first < len(self._tree) else 0
+
+    def _sort_root(self) -> None:
+        largest_bytes, state, page = tree.decode_root(self._tree.encode())
+        height, items = tree.decode_page(page)
+        root = tree.encode_root(largest_bytes, state, tree.encode_page(height, sorted(items)))
+        self._tree = self.root.tree = tree.Tree(self.view.roots.pages, root)
+
+
+def _encode(time_ms: int) -> bytes:
+    return time_ms.to_bytes(_TIME_BYTES, "big")
 
 
 class Set(Hashed):
@@ -46,9 +212,6 @@ class Set(Hashed):
 
     type = SET
     _section = b"f"
-
-    def __contains__(self, member: bytes) -> bool:
-        return self._get(self._name(member)) is not None
 
     def __iter__(self) -> Iterator[bytes]:
         return self._members(0, len(self))

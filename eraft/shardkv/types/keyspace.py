@@ -8,15 +8,25 @@ from eraft import limits
 from eraft._impl import row_codec as codec
 from eraft._impl import tree
 from eraft.errors import EraftError
-from eraft.shardkv.errors import CommandError
+from eraft.shardkv.changed_keys import EVERYTHING, note_change
+from eraft.shardkv.errors import REPLY_TOO_LARGE, CommandError
 from eraft.shardkv.notifications import DECLARED, report_undeclared
 from eraft.shardkv.reply_encoder import Encoded, ReplyEncoder
-from eraft.shardkv.types import pages
+from eraft.shardkv.types import pages, string_pieces
 from eraft.shardkv.types.budget import OVERHEAD_BYTES, Budget
 from eraft.shardkv.types.expiry_index import ExpiryIndex
 from eraft.shardkv.types.measuring import Unmeasured
 from eraft.shardkv.types.roots import Root, Roots, notify_changes
-from eraft.shardkv.types.value_types import WRONG_TYPE, TreeType, ValueType, is_string, type_of
+from eraft.shardkv.types.value_types import (
+    FIELD_EXPIRY,
+    WRONG_TYPE,
+    TreeType,
+    ValueType,
+    field_expiry_ms,
+    is_string,
+    type_of,
+    value_bytes,
+)
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows
 
@@ -95,14 +105,15 @@ class View:
 
         Raises:
             ClockBehind: the key is due between the two clocks; impossible if `now_ms` is not ahead.
-            CommandError: the key has another type.
+            CommandError: the key has another type, or no reply could have its value.
+            TurnOver: as `pause`, for a paged string.
         """
         rows = self._rows
         row = rows.get(row_key)
         if row is None:
             return None
         rows.add_work(len(row))
-        return self._string(row)
+        return self._string(row_key, row)
 
     @property
     def protocol(self) -> int:
@@ -189,8 +200,9 @@ class View:
             if head is not None and type_of(row[0]) is not value_type:
                 raise CommandError(WRONG_TYPE)
             value_at = codec.value_at(row[0])
-            found = tree.Tree(roots.pages, row[value_at:], value_type.unordered)
-            root = roots.opened[row_key] = Root(row_key, value_type, found, b"", None)
+            fields_ms = field_expiry_ms(row)
+            found = tree.Tree(roots.pages, row[value_at:], value_type.unordered and not fields_ms)
+            root = roots.opened[row_key] = Root(row_key, value_type, found, b"", None, 0, fields_ms)
             if head is not None:
                 root.header, root.old_expiry_ms, root.expiry_ms = row[:value_at], head[0], head[0]
                 if len(roots.opened) > limits.SMALL_CHANGE_PAGES and self.budget.is_logged:
@@ -249,7 +261,7 @@ class View:
             ClockBehind, CommandError: as `find`.
         """
         head = self._rows.head(row_key)
-        return None if head is None else self._string(head[0])
+        return None if head is None else self._string(row_key, head[0], limits.CACHED_ROW_BYTES)
 
     def head(self, row_key: bytes) -> Head:
         """Return expiry time and size of a key of any type, without reading its value if possible.
@@ -260,11 +272,8 @@ class View:
         head = self._rows.head(row_key)
         if head is None:
             return None
-        row, size_bytes = head
-        flags, _, expiry_ms = codec.decode_header(row)
-        if not self._lives(expiry_ms):
-            return None
-        return expiry_ms, size_bytes - codec.value_at(flags)
+        expiry_ms = codec.decode_header(head[0])[2]
+        return (expiry_ms, value_bytes(head)) if self.lives(expiry_ms) else None
 
     def version_of(self, row_key: bytes) -> int:
         """Return the index of the entry that changed a key last, 0 if it does not exist."""
@@ -272,7 +281,7 @@ class View:
         if head is None:
             return 0
         _, version, expiry_ms = codec.decode_header(head[0])
-        return version if self._lives(expiry_ms) else 0
+        return version if self.lives(expiry_ms) else 0
 
     def watch_absence(self, row_key: bytes) -> int:
         """Note deletions of a key that does not exist, from now on; return the applied index."""
@@ -330,13 +339,24 @@ class View:
         return head
 
     def part(self, row_key: bytes, start: int, end: int) -> bytes:
-        """Return `value[start:end]` of a key that exists; the rest is not copied."""
+        """Return `value[start:end]` of a string that exists; raises as `find`."""
         rows = self._rows
         row = rows.get(row_key)
         assert row is not None, "the caller has seen its head"
         value_at = codec.value_at(row[0])
+        if row[0] == layout.PAGED_STRING:
+            return self._from_pieces(row_key, row[value_at:], start, end)
         part = row[value_at + start : value_at + end]
         rows.add_work(len(part))
+        return part
+
+    def _from_pieces(self, row_key: bytes, root: bytes, start: int, end: int) -> bytes:
+        of_bucket = tree.Pages(self._rows, row_key, self.work)
+        pieces = tree.Tree(of_bucket, root)
+        if min(end, string_pieces.length_in(pieces.state)) - start > limits.REPLY_SIZE_BYTES:
+            raise CommandError(REPLY_TOO_LARGE)
+        part = string_pieces.read(pieces, start, end)
+        self._rows.add_work(of_bucket.work_bytes + len(part))
         return part
 
     def values(self, row_keys: Sequence[bytes]) -> list[bytes | None]:
@@ -346,24 +366,31 @@ class View:
         """
         rows = self._rows
         values: list[bytes | None] = []
-        for row in rows.get_many(row_keys):
+        for row_key, row in zip(row_keys, rows.get_many(row_keys), strict=False):
             found = None
             if row is not None:
                 rows.add_work(len(row))
                 if is_string(row[0]):
-                    found = self._string(row)
+                    found = self._string(row_key, row)
             values.append(None if found is None else found[2])
+            if row is not None and row[0] == layout.PAGED_STRING:
+                break
         return values
 
-    def _string(self, row: bytes) -> Found:
-        found = codec.decode_row(row)
-        if not self._lives(found[1]):
+    def _string(self, row_key: bytes, row: bytes, max_bytes: float = _ANY) -> Found:
+        version, expiry_ms, value = found = codec.decode_row(row)
+        if not self.lives(expiry_ms):
             return None
         if not is_string(row[0]):
             raise CommandError(WRONG_TYPE)
-        return found
+        if row[0] != layout.PAGED_STRING:
+            return found
+        size_bytes = value_bytes((row, len(row)))
+        end = size_bytes if size_bytes <= max_bytes else 0
+        return version, expiry_ms, self._from_pieces(row_key, value, 0, end)
 
-    def _lives(self, expiry_ms: int) -> bool:
+    def lives(self, expiry_ms: int) -> bool:
+        """Return whether a key or a field with this expiry time exists; may raise ClockBehind."""
         if expiry_ms == 0 or expiry_ms > self.now_ms:
             return True
         if expiry_ms > self.clock_ms:
@@ -406,8 +433,11 @@ class Data(View):
         self._replace(row_key, row, expiry_ms, old_expiry_ms)
 
     def change(self, row_key: bytes, value: bytes, expiry_ms: int, old_expiry_ms: int) -> None:
-        """Replace the value of a key that exists. Its type and its further fields stay."""
+        """Replace the value of a string that exists. Its further fields stay."""
         old = self._known(row_key)[0]
+        if old[0] == layout.PAGED_STRING:
+            self.put(row_key, value, expiry_ms, old_expiry_ms)
+            return
         header = old[: codec.value_at(old[0])]
         row = codec.patch_row(header, self.version, expiry_ms, 0, value)
         self._put(row_key, row, expiry_ms, old_expiry_ms)
@@ -420,7 +450,7 @@ class Data(View):
         expiry_ms: int,
         old_expiry_ms: int,
     ) -> None:
-        """Change a part of the value of a key that exists; zeros fill a gap.
+        """Change a part of the value in the row of a key that exists; zeros fill a gap.
 
         Its type and its further fields stay.
         """
@@ -466,6 +496,8 @@ class Data(View):
                     continue
                 if not root.header:
                     pages.release(self._rows, row_key)
+                elif root.header[0] & FIELD_EXPIRY.flag:
+                    self.expiries.move_fields(row_key, field_expiry_ms(root.header), 0)
                 if row is None:
                     self._remove(row_key, root.old_expiry_ms or 0)
                 else:
@@ -528,8 +560,11 @@ class Data(View):
             pages.use(rows)
         rows.put(row_key, row)
         rows.index_key(row_key, row, expiry_ms)
+        note_change(rows, row_key)
         if row_key in rows.awaited:
             rows.signalled[row_key] = None
+        if row[0] & FIELD_EXPIRY.flag:
+            self.expiries.move_fields(row_key, 0, field_expiry_ms(row))
         self.expiries.move(row_key, old_expiry_ms, expiry_ms)
 
     def clear(self, bucket: int) -> None:
@@ -537,6 +572,7 @@ class Data(View):
         rows = self._rows
         rows.delete_range(*layout.bucket_range(rows.generation, layout.DATA, bucket, bucket))
         pages.drop(rows, bucket, bucket)
+        note_change(rows, EVERYTHING)
 
     def remove(self, row_key: bytes, expiry_ms: int) -> None:
         """Delete a key that has this expiry time (0 for none)."""
@@ -547,4 +583,5 @@ class Data(View):
         rows = self._rows
         rows.delete(row_key)
         rows.key_index.remove(row_key)
+        note_change(rows, row_key)
         self.expiries.move(row_key, expiry_ms, 0)

@@ -4,23 +4,25 @@
 
 `type` is the answer to TYPE, and `elements.py` has the arguments of each type's elements. `offset`
 is the number of elements in the pieces before. Only the last piece has the expiry time, so no part
-of a collection can expire before the rest has come. Backups have these commands: their meaning
-never changes.
+of a collection can expire before the rest has come; nor does a field. A piece in which any field
+expires has the type `hash+ttl`, and gives each field a time, 0 for none. Backups have these
+commands: their meaning never changes.
 """
 
 from collections.abc import Iterator
 from itertools import chain
 from typing import Final, NamedTuple, Self
 
-from eraft import limits
+from eraft import features, limits
 from eraft.errors import ProtocolError
 from eraft.shardkv.errors import parse_int
 from eraft.shardkv.types.elements import FORMS, Element
-from eraft.shardkv.types.value_types import Command, TreeType
+from eraft.shardkv.types.value_types import HASH, PAGED_STRING, Command, TreeType
 
 FILL: Final = b"ERAFT.FILL"
 MORE, LAST, AT, AFTER = b"MORE", b"LAST", b"PXAT", b"PX"
 TYPES: Final = {it.name: it for it in FORMS}
+_WITH_TIMES: Final = b"hash+ttl"
 _END_AT: Final = 4
 _ARGUMENT_BYTES: Final = 16
 """The size of an argument without its data."""
@@ -38,30 +40,40 @@ class Piece(NamedTuple):
     """0 unless the end is AT or AFTER."""
     words: list[bytes]
     """The arguments of all elements."""
+    has_times: bool = False
+    """Whether each field of a hash has an expiry time."""
 
     @classmethod
-    def read(cls, args: Command) -> Self:
-        """Return the piece in a command; ProtocolError if it is none."""
+    def read(cls, args: Command, protocol: int = features.PAGED_STRINGS) -> Self:
+        """Return the piece in a command; ProtocolError if it is none in this version."""
         end = args[_END_AT].upper() if len(args) > _END_AT else b""
         start = _END_AT + 1 + (end in (AT, AFTER))
         if end not in (MORE, LAST, AT, AFTER) or len(args) <= start:
             raise ProtocolError("a piece has MORE, LAST, PXAT or PX, and then elements")
-        value_type, offset = TYPES.get(args[2].lower()), parse_int(args[3])
+        has_times, offset = args[2].lower() == _WITH_TIMES, parse_int(args[3])
+        value_type = HASH if has_times else TYPES.get(args[2].lower())
         time_ms = parse_int(args[start - 1]) or 0
-        if value_type is None:
+        is_newer = has_times or value_type is PAGED_STRING
+        if value_type is None or (is_newer and protocol < features.PAGED_STRINGS):
             raise ProtocolError(f"this program does not know the type {args[2][:20]!r}")
         if offset is None or offset < 0 or (end in (AT, AFTER) and time_ms <= 0):
             raise ProtocolError("the offset or the time of a piece is out of range")
-        return cls(args[1], value_type, offset, end, time_ms, args[start:])
+        return cls(args[1], value_type, offset, end, time_ms, args[start:], has_times)
 
     def command(self) -> Command:
         """Return what `read` takes."""
         time = [b"%d" % self.time_ms] if self.time_ms else []
-        return [FILL, self.key, self.type.name, b"%d" % self.offset, self.end, *time, *self.words]
+        name = _WITH_TIMES if self.has_times else self.type.name
+        return [FILL, self.key, name, b"%d" % self.offset, self.end, *time, *self.words]
 
     def elements(self) -> Iterator[Element]:
         """Yield the elements; ProtocolError if the last one is not complete."""
-        return FORMS[self.type].split(self.words)
+        if not self.has_times:
+            return FORMS[self.type].split(self.words)
+        if len(self.words) % 3:
+            raise ProtocolError("the last element is not complete")
+        triples = zip(*[iter(self.words)] * 3, strict=True)
+        return (it[:2] if it[2] == b"0" else it for it in triples)
 
 
 class Cutter:
@@ -89,8 +101,10 @@ class Cutter:
         return self._cut(end if time_ms else LAST, time_ms)
 
     def _cut(self, end: bytes, time_ms: int) -> Piece:
-        words = list(chain.from_iterable(self._elements))
-        piece = Piece(self.key, self.type, self.offset, end, time_ms, words)
+        has_times = self.type is HASH and any(len(it) > 2 for it in self._elements)
+        elements = ((*it, b"0")[:3] for it in self._elements) if has_times else self._elements
+        words = list(chain.from_iterable(elements))
+        piece = Piece(self.key, self.type, self.offset, end, time_ms, words, has_times)
         self.offset += len(self._elements)
         self._elements, self._size_bytes = [], 0
         return piece

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from eraft import limits
 from eraft._impl import row_codec as codec
 from eraft._impl import tree
-from eraft.shardkv.types.value_types import TreeType
+from eraft.shardkv.types.value_types import FIELD_EXPIRY, PAGED_STRING, TreeType
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import KeyObserver, ReplicaRows
 
@@ -29,6 +29,8 @@ class Root:
     old_expiry_ms: int | None
     """The expiry time of the key so far, 0 for none; None if there is no such key."""
     expiry_ms: int = 0
+    field_expiry_ms: int = 0
+    """The `FIELD_EXPIRY` of a hash, 0 for none."""
 
     @property
     def is_empty(self) -> bool:
@@ -40,8 +42,15 @@ class Root:
         if self.is_empty:
             return None
         header = self.header or bytes(codec.ROW_HEADER_BYTES)
-        flags = header[0] & ~layout.PAGED | self.type.number | layout.PAGED * self.tree.paged
-        header = bytes((flags,)) + header[1:]
+        is_paged = self.tree.paged or self.type is PAGED_STRING
+        flags = header[0] & ~layout.PAGED | self.type.number | layout.PAGED * is_paged
+        header, fields = header[1 : codec.ROW_HEADER_BYTES], header[codec.ROW_HEADER_BYTES :]
+        if flags & FIELD_EXPIRY.flag:
+            flags, fields = flags - FIELD_EXPIRY.flag, fields[codec.FIELD_BYTES :]
+        if self.field_expiry_ms:
+            first = self.field_expiry_ms.to_bytes(codec.FIELD_BYTES, "big")
+            flags, fields = flags + FIELD_EXPIRY.flag, first + fields
+        header = bytes((flags,)) + header + fields
         return codec.patch_row(header, version, self.expiry_ms, 0, self.tree.encode())
 
 
@@ -68,7 +77,7 @@ def notify_changes(
 ) -> None:
     """Report the changes of collections, while their old rows are still there."""
     created: set[bytes] = set()
-    for root, name in notifications:
+    for count, (root, name) in enumerate(notifications, 1):
         is_new, is_empty = root.old_expiry_ms is None, root.is_empty
         if not root.tree.changed or (is_new and is_empty):
             continue
@@ -77,5 +86,5 @@ def notify_changes(
             notifier.before_put(index, root.row_key, clock_ms)
         if root.header or not is_empty:  # an empty result only deletes its destination
             notifier.notify(index, name, root.row_key)
-        if is_empty:
+        if is_empty and not any(it is root for it, _ in notifications[count:]):
             notifier.notify(index, b"del", root.row_key)

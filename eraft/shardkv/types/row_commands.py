@@ -64,7 +64,11 @@ def shifted(commands: bytes, offset_ms: int) -> bytes:
         if args[0] == pieces.FILL:
             piece = pieces.Piece.read(args)
             if piece.end == pieces.AT:
-                args = piece._replace(time_ms=_later(piece.time_ms, offset_ms)).command()
+                piece = piece._replace(time_ms=_later(piece.time_ms, offset_ms))
+            for at in range(2, len(piece.words), 3) if piece.has_times else ():
+                if _TIME.fullmatch(piece.words[at]):
+                    piece.words[at] = b"%d" % _later(int(piece.words[at]), offset_ms)
+            args = piece.command()
         elif args[0].upper() == RESTORE:
             _, version, expiry_ms = codec.decode_header(args[2])
             later_ms = expiry_ms and _later(expiry_ms, offset_ms)

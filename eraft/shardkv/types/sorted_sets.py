@@ -37,9 +37,6 @@ class SortedSet(Hashed):
     def __len__(self) -> int:
         return len(self._tree) // 2
 
-    def __contains__(self, member: bytes) -> bool:
-        return self.score(member) is not None
-
     def __iter__(self) -> Iterator[bytes]:
         return map(name_of_item, self.members(0, len(self)))
 

@@ -7,6 +7,7 @@ from typing import Final, NamedTuple, Self
 from eraft import limits
 from eraft._impl import tree
 from eraft.shardkv.errors import INT64_MAX, CommandError, limit_error
+from eraft.shardkv.types.collection import count_steps
 from eraft.shardkv.types.streams import MAX_ID, Section, Stream, decode_id, encode_id, wrapped
 
 UNKNOWN: Final = -1
@@ -191,6 +192,15 @@ class ConsumerGroup:
             owned = self._owned_by(consumer)
             ids = owned.ids(owned.between(first_id, last_id)[:count])
             yield from filter(None, map(self.find_pending, ids))
+
+    def idle(self, min_idle_ms: int) -> Iterator[Pending]:
+        """Yield the pending entries that exist, and were not delivered for so long."""
+        view = self.stream.view
+        for pending in self.pending():
+            count_steps(view, 1)
+            is_idle = max(view.clock_ms - pending.delivered_ms, 0) >= min_idle_ms
+            if is_idle and self.stream.count_between(pending.id, pending.id):
+                yield pending
 
     def put_pending(self, pending: Pending) -> None:
         """Add or replace a pending entry. The caller also puts its consumer."""

@@ -188,6 +188,14 @@ class Stream(Collection):
         ranks = self._entries.ranks()
         return next(self._entries.ids(ranks[-1:] if last else ranks[:1]), 0)
 
+    def id_behind(self, entry_id: int) -> int:
+        """Return the id of the next entry, 0 if there is none."""
+        return next(self._entries.ids(self._entries.between(entry_id + 1, MAX_ID)[:1]), 0)
+
+    def last_entry_bytes(self) -> int:
+        """Return the stored size of the last entry, which exists."""
+        return len(self._tree.items(len(self._tree) - 1, 1)[0][1])
+
     def count_between(self, first_id: int, last_id: int = MAX_ID) -> int:
         """Return the number of entries with these ids, both included."""
         return len(self._entries.between(first_id, last_id))
@@ -228,9 +236,13 @@ class Stream(Collection):
         self.put(entry_id, fields)
         self.set_state(entry_id, max_deleted_id, entries_added + 1)
 
+    def remove(self, entry_id: int) -> bool:
+        """Remove an entry as `trim` does; return whether it was there."""
+        return self._entries.remove(encode_id(entry_id))
+
     def delete(self, entry_id: int) -> bool:
         """Remove an entry; return whether it was there."""
-        if not self._entries.remove(encode_id(entry_id)):
+        if not self.remove(entry_id):
             return False
         last_id, max_deleted_id, entries_added = self.state
         self.set_state(last_id, max(max_deleted_id, entry_id), entries_added)

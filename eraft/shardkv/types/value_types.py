@@ -15,6 +15,7 @@ from eraft._impl import resp, tree
 from eraft._impl import row_codec as codec
 from eraft.errors import InvariantViolation, ProtocolError
 from eraft.shardkv.errors import INT64_MAX, parse_int
+from eraft.shardkv.types import string_pieces
 from eraft.storage import rows as layout
 from eraft.storage.cache import Head
 
@@ -92,7 +93,8 @@ class TreeType(ValueType):
         tree.check_page(page, ordered=not self.unordered)
         refers = bool(page[0]) or any(item.is_long for item in tree.decode_page(page)[1])
         has_size = largest_bytes or page[0] or not refers
-        return bool(has_size) and refers == paged and len(state) == self.state_bytes
+        is_paged = refers or self is PAGED_STRING
+        return bool(has_size) and is_paged == paged and len(state) == self.state_bytes
 
     def encoding(self, value: bytes, size_bytes: int) -> bytes:
         height, items = tree.decode_page(tree.decode_root(value)[2])
@@ -103,7 +105,7 @@ class TreeType(ValueType):
 
 
 class Field:
-    """A further field of a key, a number of 64 bits that keys of any type can have."""
+    """A further field of a key: a number of 64 bits."""
 
     flag: int
     """The bit of the flags that announces it: 16, 32, 64 or 128."""
@@ -113,23 +115,47 @@ class Field:
         raise NotImplementedError
 
 
+class FieldExpiry(Field):
+    """The earliest expiry time of the fields of a hash, NOT_YET_MS while a restore fills that."""
+
+    flag = 16
+
+
+FIELD_EXPIRY: Final = FieldExpiry()
+NOT_YET_MS: Final = INT64_MAX
 STRING: Final = String()
 HASH: Final = TreeType(1, b"hash", (b"listpack", b"hashtable"), unordered=True)
 LIST: Final = TreeType(2, b"list", (b"quicklist", b"quicklist"))
 SET: Final = TreeType(3, b"set", (b"intset", b"hashtable"), unordered=True)
 SORTED_SET: Final = TreeType(4, b"zset", (b"listpack", b"skiplist"))
 STREAM: Final = TreeType(5, b"stream", (b"stream", b"stream"), state_bytes=40)
+PAGED_STRING: Final = TreeType(6, b"string", (b"raw", b"raw"), state_bytes=4)
+"""See `string_pieces.py`."""
 TYPES: Final[dict[int, ValueType]] = {
-    it.number: it for it in (STRING, HASH, LIST, SET, SORTED_SET, STREAM)
+    it.number: it for it in (STRING, HASH, LIST, SET, SORTED_SET, STREAM, PAGED_STRING)
 }
 """By number."""
-FIELDS: Final[dict[int, Field]] = {}
+FIELDS: Final[dict[int, Field]] = {FIELD_EXPIRY.flag: FIELD_EXPIRY}
 """By flag."""
 
 
 def is_string(flags: int) -> bool:
-    """Whether a row with these flags has a string."""
-    return flags & _TYPE_BITS == STRING.number
+    """Whether a row with these flags has a string, plain or paged."""
+    return flags & _TYPE_BITS in (STRING.number, PAGED_STRING.number)
+
+
+def field_expiry_ms(row: bytes) -> int:
+    """Return the `FIELD_EXPIRY` of a row, 0 if it has none."""
+    at = codec.ROW_HEADER_BYTES
+    return row[0] & FIELD_EXPIRY.flag and int.from_bytes(row[at : at + codec.FIELD_BYTES], "big")
+
+
+def value_bytes(head: Head) -> int:
+    """Return the size of the value in a row; for a paged string, that of the string."""
+    row, size_bytes = head
+    if row[0] == layout.PAGED_STRING:
+        return string_pieces.length_in(tree.decode_root(row[codec.ROW_HEADER_BYTES :])[1])
+    return size_bytes - codec.value_at(row[0])
 
 
 def type_of(flags: int) -> ValueType:
@@ -147,6 +173,7 @@ class Extent(NamedTuple):
     """The size of a string's row. No element of a collection is larger."""
     length: int = 1
     """The number of items of a collection."""
+    is_paged_string: bool = False
 
 
 def extent_of(head: Head | None) -> Extent:
@@ -156,6 +183,8 @@ def extent_of(head: Head | None) -> Extent:
     row, size_bytes = head
     if not isinstance(type_of(row[0]), TreeType):
         return Extent(size_bytes)
+    if row[0] == layout.PAGED_STRING:
+        return Extent(value_bytes(head), is_paged_string=True)
     largest_bytes, _, page = tree.decode_root(row[codec.value_at(row[0]) :])
     return Extent(max(largest_bytes, limits.ITEM_BYTES), tree.count_elements(page))
 
@@ -183,5 +212,9 @@ def check(row: bytes) -> None:
         found = type_of(row[0])
         for _ in fields_of(row):
             pass
+        if row[0] & FIELD_EXPIRY.flag and not (
+            found is HASH and 0 < field_expiry_ms(row) <= NOT_YET_MS
+        ):
+            raise ProtocolError("only the fields of a hash expire, and not at such a time")
         if not found.is_readable(value, bool(row[0] & layout.PAGED)):
             raise ProtocolError(f"this is no {found.name.decode()}: {value[:40]!r}")

@@ -19,6 +19,10 @@ class Target(Group):
 
     libraries: tuple[bytes, ...] = ()
 
+    def __init__(self) -> None:
+        super().__init__()
+        self.configure()
+
     def max_value_bytes(self) -> int:
         return VALUE_BYTES
 

@@ -83,7 +83,7 @@ def change(path: Path, **fields: object) -> None:
     [
         ("manifest.json", Path.unlink, "has no manifest.json: it is no backup, or not complete"),
         ("manifest.json", cut, "manifest.json is damaged: manifest: not JSON"),
-        ("manifest.json", lambda it: change(it, format=3), "has format 3, this program knows 2"),
+        ("manifest.json", lambda it: change(it, format=4), "has format 4, this program knows 3"),
         ("manifest.json", lambda it: change(it, parts=[]), "16384 buckets are in no group"),
         ("manifest.json", lambda it: change(it, parts=[1]), "part: must be an object, not 1"),
         ("group-1.resp", cut, "group-1.resp: byte .*: this command is not complete"),

@@ -102,8 +102,9 @@ def test_keys_beyond_the_limits_leave_no_part(importing: Importing) -> None:
     in_pieces = b"\1\1l\x0a" + encode(bytes(500)) * 9 + encode(large)
     others = string(long), b"\1" + encode(long) + b"\1\1a", b"\x14\1p" + packed(large)
     data = rdb(string(b"s", large), in_pieces, *others, string(b"fits", large[1:]))
-    assert importing.load(data, STANDALONE).startswith("5 keys with a name, value or element")
-    assert importing.keys() == "{db0}fits"
+    assert importing.load(data, STANDALONE).startswith("4 keys with a name, value or element")
+    assert sorted(importing.keys().split()) == ["{db0}fits", "{db0}s"]
+    assert importing.target.execute("GET", "{db0}s") == large, "it came in pieces"
 
 
 def test_the_state_of_a_module_is_named(importing: Importing) -> None:

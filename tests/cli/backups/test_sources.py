@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from eraft import limits
-from eraft.cli.backups import redis_import
+from eraft.cli.backups import redis_collections, redis_import
 from eraft.cli.backups.destination import Destination
 from eraft.cli.backups.rdb import loading
 from eraft.cli.backups.redis_commands import Exporter, library_command
@@ -29,10 +29,10 @@ LEFT = {
     "redis-6.2": [],
     "redis-7.0": [],
     "redis-7.2": [],
-    "redis-7.4": [FIELDS],
-    "redis-8.6": [FIELDS, VECTORS, PRODUCERS],
-    "redis-8.8": [FIELDS, VECTORS, PRODUCERS, "1 keys of type array, such as b'array'"],
-    "valkey-9.1": [FIELDS],
+    "redis-7.4": [],
+    "redis-8.6": [VECTORS, PRODUCERS],
+    "redis-8.8": [VECTORS, PRODUCERS, "1 keys of type array, such as b'array'"],
+    "valkey-9.1": [],
 }
 """The beginnings of the lines about database 5."""
 
@@ -74,8 +74,9 @@ def expected() -> dict[bytes, Any]:
     return database(group)
 
 
-def load(path, target: Any) -> Destination:
+def load(path, target: Any, is_upgraded: bool = True) -> Destination:
     destination = Destination(target, STANDALONE)
+    destination.is_upgraded = is_upgraded
     with path.open("rb") as file:
         loading.load(file, "f", destination)
     return destination
@@ -93,7 +94,7 @@ def check(name: str, target: Target, destination: Destination) -> None:
     starts = sorted([*LEFT[name], "1 keys in database 20: eraft has 16 databases"])
     for line, start in zip(sorted(destination.left.lines()), starts, strict=True):
         assert line.startswith(start)
-    assert target.execute("EXISTS", "{db5}packed", "{db5}table") == 2 * (FIELDS not in starts)
+    assert target.execute("EXISTS", "{db5}packed", "{db5}table") == 2
     assert target.execute("XLEN", "{db5}produced") == (PRODUCERS in starts)
     claimed = target.execute("XCLAIM", "{db5}released", "g", "next", 10**12, "1-1", "JUSTID")
     assert len(claimed) == (name == "redis-8.8")
@@ -103,6 +104,20 @@ def check(name: str, target: Target, destination: Destination) -> None:
 def test_a_dump_is_imported_and_the_rest_is_named(name: str) -> None:
     target = Target()
     check(name, target, load(DUMPS / f"{name}.rdb", target))
+
+
+@pytest.mark.parametrize("name", ["redis-7.4", "redis-8.8", "valkey-9.1"])
+def test_fields_that_expire_are_imported_once_the_upgrade_is_finished(name: str) -> None:
+    target = Target()
+    assert any(
+        it.startswith(FIELDS) for it in load(DUMPS / f"{name}.rdb", target, False).left.lines()
+    )
+    assert not target.execute("EXISTS", "{db5}packed", "{db5}table")
+    load(DUMPS / f"{name}.rdb", target)
+    for key in ("{db5}packed", "{db5}table"):
+        fields = target.execute("HKEYS", key)
+        times = target.execute("HTTL", key, "FIELDS", len(fields), *fields)
+        assert min(times) == -1 < max(times)
 
 
 def test_a_running_server_is_imported_and_the_rest_is_named(server: Connection) -> None:
@@ -124,8 +139,18 @@ def test_large_values_of_a_server_do_not_end_the_import(server: Connection) -> N
     target: Any = Target()
     destination = Destination(target, STANDALONE)
     redis_import.copy(redis_import.parse(f"redis://127.0.0.1:{server.port}"), destination)
-    assert list(target.execute("KEYS", "*")) == [b"{db0}fits"]
-    assert destination.left.lines()[0].startswith("2 keys with a name, value or element beyond")
+    assert sorted(target.execute("KEYS", "*")) == [b"{db0}fits", b"{db0}large"]
+    assert target.execute("GET", "{db0}large") == bytes(VALUE_BYTES + 1)
+    assert destination.left.lines()[0].startswith("1 keys with a name, value or element beyond")
+
+
+def test_a_string_that_ends_with_a_whole_part_keeps_its_zeros(server: Connection) -> None:
+    value = b"x".ljust(redis_collections._STRING_PIECES * limits.STRING_PIECE_BYTES, b"\0")
+    server.execute(b"SET", b"bitmap", value)
+    target: Any = Target()
+    destination = Destination(target, STANDALONE)
+    redis_import.copy(redis_import.parse(f"redis://127.0.0.1:{server.port}"), destination)
+    assert target.execute("STRLEN", "{db0}bitmap") == len(value)
 
 
 def test_a_dump_brings_all_times_and_counts_of_streams(server: Connection, tmp_path) -> None:
@@ -141,7 +166,7 @@ def test_a_dump_brings_all_times_and_counts_of_streams(server: Connection, tmp_p
 def test_a_server_loads_the_export_of_several_databases(server: Connection) -> None:
     if make_dumps.name_of(server) == "redis-6.2":
         pytest.skip("it takes neither streams nor functions")
-    load(DUMPS / "redis-8.8.rdb", target := Target())
+    load(DUMPS / "redis-8.8.rdb", target := Target(), is_upgraded=False)  # 7.0 has no HEXPIRE
     exporter = Exporter(STANDALONE)
     data = exporter.translate(copy_of(target)) + exporter.finish() + library_command(LIBRARY)
     replies = server.pipeline([*row_commands.split(data * 2)])

@@ -192,6 +192,9 @@ def run(seed, errors):
 if __name__ == "__main__":
     for name in SIZES + COUNTS:
         setattr(limits, name, getattr(limits, name) // DIVISOR)
+    limits.PAGED_STRING_BYTES = limits.LARGEST_VALUE_BYTES  # or no APPEND would reach it
+    limits.PLAIN_STRING_BYTES = limits.VALUE_SIZE_BYTES // 2
+    limits.PAGE_BYTES, limits.STRING_PIECE_BYTES = 160, 36  # a root has to be a cached row
     limits.TRANSACTION_COMMANDS //= 8  # so that requests of large commands reach it, too
     limits.SCRIPT_TIME_S = limits.TRANSACTION_SCRIPTS_S = limits.SCRIPT_COMPILE_S = 60
     from eraft.node.shards import script_calls, script_queue  # only now: imports copy limits

@@ -10,8 +10,9 @@ from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import COMMANDS
 from tests.node.clients.pipelines import pipeline, redis_says
 from tests.shardkv.commands.redis_server import Connection
-from tests.shardkv.random_commands import only_on_collections
-from tests.shardkv.random_types import TYPES, module_of
+from tests.shardkv.random_commands import is_in_random_types
+from tests.shardkv.random_types import TYPES, module_of, server_of
+from tests.shardkv.redis_version import redis_has
 from tests.sim import world as simulated
 from tests.sim.conversation import Conversation, encoded
 from tests.sim.opening import opened
@@ -78,14 +79,15 @@ def test_a_cached_reply_has_the_form_of_the_first_one(
 def examples() -> list[list[bytes]]:
     """Return a short form of each command, with two different keys if it can have them."""
     rng, found = random.Random(1), {}
-    for type_name in TYPES * 1500:
+    for type_name in [it for it in TYPES if server_of(it) == "7.0"] * 1500:
         args = module_of(type_name).command(rng, [FIRST, SECOND])
         try:
             spec = validation.lookup(args)
             validation.admit(spec, args)
         except validation.CommandError:
             continue
-        found.setdefault(spec.name, []).append(args)
+        if redis_has(spec):
+            found.setdefault(spec.name, []).append(args)
     return [
         min(forms, key=lambda args: (-len({FIRST, SECOND} & {*args}), sum(map(len, args))))
         for forms in found.values()
@@ -132,12 +134,12 @@ def test_a_cluster_of_version_2_knows_none_of_them(monkeypatch: pytest.MonkeyPat
     world = opened(nodes=1)
     client = world.connect(world.leader(1))
     specs = [it for spec in COMMANDS.values() for it in spec.subcommands or [spec]]
-    for spec in (it for it in specs if only_on_collections(it) and it.syntax.has_keys):
+    for spec in (it for it in specs if is_in_random_types(it) and it.syntax.has_keys):
         args = spec.name.split(b"|")
         args += [b"1"] * (abs(spec.arity) - len(args))
-        assert client.ask(encoded(*args)).startswith(b"-ERR unknown command"), args
+        assert b"`eraft upgrade finish`" in client.ask(encoded(*args)), args
         once = encoded(b"ERAFT.ONCE", b"1", b"t", *args)
-        assert client.ask(once).startswith(b"-ERR unknown command"), args
+        assert b"`eraft upgrade finish`" in client.ask(once), args
         assert b"-EXECABORT" in client.ask("MULTI", encoded(*args), "EXEC"), args
         script = encoded(b"EVAL", b"return redis.call(unpack(ARGV))", b"1", b"1", *args)
-        assert b"Unknown Redis command" in client.ask(script), args
+        assert b"`eraft upgrade finish`" in client.ask(script), args

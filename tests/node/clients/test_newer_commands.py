@@ -9,15 +9,17 @@ from eraft.shardkv.command_table.specs import COMMANDS
 from tests.sim import world as simulated
 from tests.sim.opening import opened
 
+NOT_YET = b" needs the upgrade of the cluster to be finished: `eraft upgrade finish`\r\n"
 
-def test_setbit_is_unknown_until_the_cluster_uses_version_2(
+
+def test_setbit_is_refused_until_the_cluster_uses_version_2(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     with monkeypatch.context() as older:
         older.setattr(simulated, "PROTOCOL", 1)
         world = opened()
     client = world.connect(world.leader(1))
-    unknown = b"-ERR unknown command 'SETBIT', with args beginning with: 'k' '7' '1' \r\n"
+    unknown = b"-ERR 'setbit'" + NOT_YET
     assert client.ask("SETBIT k 7 1", "GETBIT k 7") == unknown + b":0\r\n"
     for node_id in world.ids:
         world.stop(node_id)
@@ -38,7 +40,7 @@ def test_transactions_and_scripts_wait_for_version_2(monkeypatch: pytest.MonkeyP
         assert replies.startswith(b"+OK\r\n+QUEUED\r\n+QUEUED\r\n-EXECABORT Transaction discarded")
         assert replies.endswith(b"upgrade of the cluster is finished\r\n$-1\r\n")
         for command in ("EVAL 'return 1' 0", "ERAFT.ONCE k t INCR k", "FUNCTION LIST"):
-            assert client.ask(command).startswith(b"-ERR unknown command")
+            assert client.ask(command).endswith(NOT_YET)
 
 
 @pytest.mark.slow
@@ -57,7 +59,7 @@ def test_a_newer_write_takes_the_fast_path_once_the_upgrade_is_finished(
         world.start(node_id)
         world.until(lambda: world.ready(0) and world.ready(1))
     client = world.connect(world.leader(1))
-    assert client.ask("SETNX k v").startswith(b"-ERR unknown command 'SETNX'")
+    assert client.ask("SETNX k v").endswith(NOT_YET)
     world.until(lambda: world.meta(1, "UPGRADE", "2").startswith(b"$"))
     world.until(lambda: all(node.table.protocol == 2 for node in world.nodes.values()))
     assert client.ask("SETNX k v") == b":1\r\n"

@@ -17,10 +17,11 @@ WRITE = "redis.call('set', '{k}a', 'new') "
 
 @pytest.fixture(scope="module")
 def world() -> World:
-    """One cluster for all tests, with a largest value."""
+    """One cluster for all tests, with a largest value of each kind."""
     world = opened(nodes=1)
     world.nodes[1].options = replace(world.nodes[1].options, script_time_s=0.5)
     world.connect(1).ask(encoded(b"SET", b"{k}large", bytes(limits.VALUE_SIZE_BYTES)))
+    world.connect(1).ask(f"SETBIT {{k}}paged {8 * limits.PAGED_STRING_BYTES - 1} 1")
     return world
 
 
@@ -45,9 +46,8 @@ ENDS = {
     "local v = ('x'):rep(9e3) while true do redis.call('set', 'k', v) end": b"much (33619968",
     "for i = 1, 9 do redis.call('copy', '{k}large', '{k}' .. i) end": b"too much (33554432",
     "local v = ('x'):rep(1e6) for i = 1, 99 do redis.call('set', 'k', v) end": b"much (33619968",
-    "redis.call('append', '{k}large', 'x')": b"string exceeds",
-    "redis.call('setbit', 'k', 1e9, 1)": b"bit offset",
-    "redis.call('bitfield', 'k', 'set', 'u8', 1e9, 1)": b"bit offset",
+    "redis.call('append', '{k}paged', 'x')": b"string exceeds",
+    "redis.call('bitfield', 'k', 'set', 'u8', 2^32 - 1, 1)": b"bit offset",
     "redis.call('lcs', 'k', '{k}large')": b"LCS takes",
     "local k = '{k}large' redis.call('mget', k, k, k, k, k)": b"the reply exceeds",
     "redis.call('get', '{k}' .. ('x'):rep(70000))": b"key exceeds",
@@ -56,10 +56,10 @@ REFUSALS = {
     "redis.call('set', 'other', 1)": b"non local key",
     "redis.call('del', 'k', 'other')": b"non local key",
     "redis.call('flushall')": b"not allowed from script: 'flushall'",
-    "redis.call('PFADD', 'k', 'f')": b"from script: 'pfadd', which eraft does not have",
+    "redis.call('MOVE', 'k', '1')": b"from script: 'move', which eraft does not have",
     "redis.call('memory', 'doctor')": b"'memory|doctor'",
-    "return redis.pcall('pfmerge', 'a', 'b')": b"'pfmerge'",
-    "error('oh: ' .. redis.pcall('select', 0).err)": b"'select'",
+    "return redis.pcall('swapdb', 0, 1)": b"'swapdb'",
+    "error('oh: ' .. redis.pcall('flushdb').err)": b"'flushdb'",
 }
 
 
@@ -81,7 +81,7 @@ def test_a_script_that_ends_at_a_refusal_has_no_effect(client: Conversation, bod
 
 
 def test_a_script_may_go_on_without_a_command(client: Conversation) -> None:
-    body = "redis.pcall('delex', 'k') return redis.acl_check_cmd('pfmerge', 'a', 'b') and 1 or 2"
+    body = "redis.pcall('digest', 'k') return redis.acl_check_cmd('swapdb', '0', '1') and 1 or 2"
     assert client.ask(script(body), "GET {k}a") == b":2\r\n$3\r\nnew\r\n"
 
 
@@ -89,7 +89,7 @@ def test_a_script_may_go_on_without_a_command(client: Conversation) -> None:
     ("body", "text"),
     [
         ("error('mine')", b"mine"),
-        ("redis.pcall('pfadd', 'k', 'f') error('mine')", b"mine"),
+        ("redis.pcall('move', 'k', '1') error('mine')", b"mine"),
         ("redis.call('incr', '{k}a')", b"not an integer"),
         ("redis.call('setbit', 'k', -1, 1)", b"bit offset"),
         ("redis.call('multi')", b"not allowed from script"),
@@ -119,14 +119,13 @@ def test_the_next_script_does_not_see_the_dropped_writes(
     "commands",
     [
         [script("while true do end")],
-        ["APPEND {k}large x"],
-        ["SETRANGE k 99999999 x"],
-        ["SETBIT k 4000000000 1"],
+        ["SETRANGE k 999999999 x"],
+        ["BITFIELD k SET u8 4294967295 1"],
         ["LCS k {k}large"],
         ["BITOP OR k" + " {k}large" * 5],
         ["GET {k}large"] * 5,
         ["MGET k" + " {k}large" * 5],
-        ["ERAFT.ONCE k t", "SETRANGE k 99999999 x"],
+        ["ERAFT.ONCE k t", "SETRANGE k 999999999 x"],
         ["ERAFT.ONCE k u", *["GET {k}large"] * 3],
     ],
     ids=lambda it: str(it[-1])[:24],
@@ -184,7 +183,7 @@ def test_a_limit_of_a_command_costs_no_new_runtime(world: World, client: Convers
     lua = world.nodes[1].service.context.scripts.lua
     client.ask(script("return 1"))
     runtime = lua._runtime
-    assert client.ask(script("redis.call('setbit', 'k', 1e9, 1)")).endswith(NOTHING)
+    assert client.ask(script("redis.call('setrange', 'k', 1e9, 1)")).endswith(NOTHING)
     assert lua._runtime is runtime
 
 

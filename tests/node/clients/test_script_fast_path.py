@@ -116,11 +116,11 @@ def test_a_user_with_key_patterns_takes_the_fast_path_with_one_allowed_key(
     assert find([b"EVALSHA_RO", b"0", b"2", b"k", b"{k}x"]) is None
 
 
-def test_a_script_is_unknown_before_the_cluster_uses_its_protocol(
+def test_a_script_is_refused_before_the_cluster_uses_its_protocol(
     client: Conversation, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(COMMANDS[b"EVALSHA"], "protocol", PROTOCOL + 1)
-    assert client.ask("EVALSHA 0 1 k").startswith(b"-ERR unknown command")
+    assert b"`eraft upgrade finish`" in client.ask("EVALSHA 0 1 k")
 
 
 def test_the_only_key_of_a_script_has_a_limit(client: Conversation) -> None:

@@ -166,8 +166,9 @@ def test_a_turn_serves_no_more_reads_from_memory_than_it_has_time_for(
 
 
 def test_a_crash_amid_an_entry_that_takes_several_turns_does_no_harm(
-    world: World, client: Conversation
+    world: World, client: Conversation, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.setattr(limits, "PLAIN_STRING_BYTES", limits.MIB)  # each APPEND copies the value
     leader = world.leader(1)
     client.ask(encoded(b"SET", b"k", bytes(100 * limits.KIB)))
     others = [world.connect(leader) for _ in range(50)]

@@ -28,6 +28,7 @@ class LocalNode:
         self.leader = self.world.leader(1)
         self.node_id = self.leader if leads else 3 - self.leader
         self.node = self.world.nodes[self.node_id]
+        self.node._session_id = 0  # so the connections are 1, 2, 3
         self.context = self.node.service.context
         self.closed: list[int] = []
         """The connections that had to end, by id."""

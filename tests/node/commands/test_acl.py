@@ -35,7 +35,7 @@ RULES = [
 def calls(spec: CommandSpec) -> list[list[bytes]]:
     """Return calls of a command with the right number of arguments, on different keys."""
     names = spec.name.split(b"|")
-    count = abs(spec.arity) - len(names)
+    count = abs(spec.arity) - len(names) + (spec.name == b"PFMERGE")  # 7.0 misses its only key
     found = [[*names, *[key] * count] for key in (b"a", b"b", b"abc")]
     return [*found, [b"set", b"a", b"x", b"get"]] if spec.name == b"SET" else found
 

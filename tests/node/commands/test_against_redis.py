@@ -10,7 +10,7 @@ from eraft.shardkv.command_table.specs import COMMANDS
 from tests.node.commands.conftest import RealRedis
 from tests.node.commands.decoding import decoded
 from tests.node.commands.local_node import LocalNode
-from tests.shardkv.redis_version import flags_as_in_eraft, redis_has
+from tests.shardkv.redis_version import flags_as_in_eraft, is_as_in_redis
 
 SAME = """
 PING | PING x | PING a b | ECHO a | ECHO | SELECT 0 | SELECT 00 | SELECT 1 | SELECT a | SELECT -1
@@ -117,7 +117,7 @@ def test_replies_are_those_of_redis(redis: RealRedis, protocol: int) -> None:
         args = line.encode().split()
         theirs = redis.ask(args)
         ours = resp.encode([node.execute(session, args)], 0, 1, session.protocol)
-        if as_arrays(theirs) != ours:
+        if ours not in (theirs, as_arrays(theirs)):
             differing.append((line, theirs, ours))
         if line == "RESET":
             redis.ask(hello.encode().split())
@@ -127,7 +127,7 @@ def test_replies_are_those_of_redis(redis: RealRedis, protocol: int) -> None:
 
 
 def as_arrays(reply: bytes) -> bytes:
-    """Return the reply with arrays for RESP3's sets, which eraft's server commands do not send."""
+    """Return the reply with arrays for RESP3's sets, which most of eraft's server commands lack."""
     return re.sub(rb"^~(?=\d+\r)", b"*", reply, flags=re.MULTILINE)
 
 
@@ -146,7 +146,7 @@ def test_commands_are_described_as_by_redis(redis: RealRedis) -> None:
     specs = [spec for one in COMMANDS.values() for spec in (one, *one.subcommands)]
     node = LocalNode()
     session = node.connect()
-    for spec in filter(redis_has, specs):
+    for spec in filter(is_as_in_redis, specs):
         ask = [b"COMMAND", b"INFO", spec.name]
         ours = resp.encode([node.execute(session, ask)], 0, 1, 2)
         assert comparable(decoded(ours)[0]) == comparable(decoded(redis.ask(ask))[0])

@@ -11,7 +11,7 @@ from eraft.shardkv.command_table.specs import ALL_COMMANDS
 from tests.node.commands.conftest import RealRedis
 from tests.node.commands.decoding import decoded
 from tests.node.commands.local_node import LocalNode
-from tests.shardkv.random_commands import only_on_collections
+from tests.shardkv.random_commands import is_in_random_types
 
 IMPORT_THE_REST = """
 import sys
@@ -68,6 +68,14 @@ DIFFERENT = {
     **dict.fromkeys((b"ZCOUNT", b"ZREMRANGEBYSCORE"), "a bound such as (1 is no double"),
     **dict.fromkeys((b"SORT", b"SORT_RO"), "Redis has a flag for words that are repeated"),
     **dict.fromkeys((b"XREADGROUP", b"XTRIM", b"ZRANGESTORE"), "other blocks, with the same hint"),
+    **dict.fromkeys(
+        b"GEOHASH GEOPOS HSCAN PFMERGE XADD ZRANK ZREVRANK".split(), "as in later versions of Redis"
+    ),
+    **dict.fromkeys(
+        b"CLIENT|TRACKING GEORADIUS GEORADIUS_RO GEORADIUSBYMEMBER GEORADIUSBYMEMBER_RO GEOSEARCH"
+        b" GEOSEARCHSTORE".split(),
+        "other blocks",
+    ),
 }
 
 
@@ -99,7 +107,7 @@ def test_arguments_are_described_as_by_redis(redis: RealRedis) -> None:
             continue  # it is not in Redis 7.0
         ours = resp.encode([node.execute(session, ask)], 0, 1, 2)
         # Commands on collections have many choices and blocks, whose names no hint shows.
-        ignored = SINCE | {b"name"} if only_on_collections(spec) else SINCE
+        ignored = SINCE | {b"name"} if is_in_random_types(spec) else SINCE
         if arguments(ours, ignored) != arguments(redis.ask(ask), ignored):
             differing.add(spec.name)
-    assert differing == set(DIFFERENT)
+    assert sorted(differing ^ set(DIFFERENT)) == []

@@ -241,7 +241,7 @@ def test_a_function_can_be_missing_in_a_transaction() -> None:
     ]
 
 
-def test_functions_are_unknown_until_an_upgrade_is_finished(
+def test_functions_are_refused_until_an_upgrade_is_finished(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(simulated, "PROTOCOL", 1)
@@ -251,4 +251,4 @@ def test_functions_are_unknown_until_an_upgrade_is_finished(
         *("FUNCTION LIST", "FUNCTION DELETE a", "FUNCTION FLUSH", "FUNCTION DUMP"),
         *("FUNCTION RESTORE x", "FUNCTION STATS", "FUNCTION KILL", "FCALL f 0", "FCALL_RO f 0"),
     ):
-        assert ask(world, client, *command.split()).startswith(b"-ERR unknown command '"), command
+        assert ask(world, client, *command.split()).endswith(b"`eraft upgrade finish`\r\n"), command

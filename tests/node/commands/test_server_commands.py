@@ -56,7 +56,7 @@ def test_hello(do: Do, session: Session) -> None:
     reply = do("HELLO 3 AUTH default anything SETNAME me")
     assert reply == {
         b"server": b"redis",
-        b"version": b"7.0.15",
+        b"version": b"7.4.0",
         b"proto": 3,
         b"id": session.id,
         b"mode": b"cluster",
@@ -360,7 +360,7 @@ def test_info(do: Do, node: LocalNode) -> None:
     server = found["Server"]
     uptime_s = int(context.turn.now_s - context.started_s)
     assert uptime_s >= 2
-    assert server["redis_version"] == "7.0.15"
+    assert server["redis_version"] == "7.4.0"
     assert server["redis_mode"] == "cluster"
     assert (server["run_id"], server["process_id"]) == (context.run_id, str(context.pid))
     assert (server["tcp_port"], server["uptime_in_seconds"]) == ("6379", str(uptime_s))

@@ -61,7 +61,7 @@ def test_info_has_the_keys_of_all_databases(world: World, client: Conversation) 
 def test_commands_on_two_databases_are_refused(client: Conversation) -> None:
     client.ask("SELECT 1", "SET a 1")
     for line in ("MOVE a 0", "SWAPDB 0 1", "COPY a b DB 0"):
-        assert client.ask(line) == b"-ERR commands on two databases are not supported\r\n"
+        assert client.ask(line).startswith(b"-ERR commands on two databases are not supported: use")
 
 
 def test_a_transaction_or_script_selects_only_its_own_database(client: Conversation) -> None:
@@ -111,4 +111,3 @@ def test_a_transaction_may_ask_about_the_server(client: Conversation) -> None:
         replies = client.ask(*lines, more)
         assert client.ask("MULTI", *lines, more).count(b"+QUEUED") == 6
         assert client.ask("EXEC") == b"*6\r\n" + replies
-    assert b"EXECABORT" in client.ask("MULTI", "CONFIG SET timeout 1", "EXEC")

@@ -8,7 +8,7 @@ import pytest
 
 from eraft import limits
 from tests.node.events.subscribers import MODES
-from tests.node.relay.fronts import OK, answer
+from tests.node.relay.fronts import FRONT, OK, answer, standalone
 from tests.shardkv.commands.redis_server import SERVER, Connection, redis_server
 from tests.sim.conversation import Conversation, encoded
 from tests.sim.opening import opened
@@ -129,3 +129,17 @@ def test_monitors_end_rather_than_miss_a_line(monkeypatch, commands: list[str]) 
     assert answer(world, client, *commands) == b"$-1\r\n" * len(commands)
     assert "faster than MONITOR" in monitor.closed
     assert world.connect(1).ask("MONITOR", "PING").endswith(b'"PING"\r\n')
+
+
+def test_a_front_shows_the_calls_of_a_script_that_its_leader_has_run() -> None:
+    world = standalone()
+    monitor, client = world.connect(FRONT), world.connect(FRONT)
+    monitor.ask("MONITOR")
+    script = b"redis.call('set', 'k', ('x'):rep(2e5)) return redis.call('incr', 'n')"
+    answer(world, client, "SELECT 3", encoded(b"EVAL", script, b"0"))
+    world.tick()
+    monitor.received = monitor.received.removeprefix(OK)
+    large, small = (it for it in lines(monitor) if b" lua " in it)
+    assert (large[-12:], small) == (b' "(cut off)"', b'3 lua "incr" "n"')
+    monitor.hang_up()
+    world.until(lambda: not any(it.service.monitors.fronts for it in world.nodes.values()))

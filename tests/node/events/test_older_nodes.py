@@ -14,8 +14,8 @@ from tests.sim.opening import opened
 @pytest.mark.parametrize(
     ("command", "refusal"),
     [
-        ("PUBLISH news 1", b"-ERR unknown command"),
-        ("SUBSCRIBE news", b"-ERR unknown command"),
+        ("PUBLISH news 1", b"-ERR 'publish' needs the upgrade"),
+        ("SUBSCRIBE news", b"-ERR 'subscribe' needs the upgrade"),
         ("CONFIG SET notify-keyspace-events EA", b"-LOADING"),
     ],
 )

@@ -1,18 +1,9 @@
-"""Conversations of several connections, byte for byte against a real redis-server."""
-
-import socket
-import subprocess
-from collections.abc import Iterator
-from contextlib import ExitStack
+"""Conversations of publishers and subscribers, byte for byte against a real redis-server."""
 
 import pytest
 
-from tests.cli.local import WAIT_S
-from tests.node.events.subscribers import MODES
-from tests.shardkv.commands.redis_server import SERVER, redis_server
-from tests.sim.opening import opened
+from tests.node.conversations import compare
 
-# Each step is the name of a connection, and its command.
 CONVERSATIONS = {
     "channels": """
         a UNSUBSCRIBE | a UNSUBSCRIBE x | a SUBSCRIBE | a SUBSCRIBE x y x | b subscribe x ""
@@ -54,41 +45,11 @@ CONVERSATIONS = {
 }
 
 
-@pytest.fixture(scope="module", params=MODES)
-def server(request, tmp_path_factory) -> Iterator[tuple[str, int]]:
-    if SERVER is None or b"v=7.0." not in subprocess.check_output([SERVER, "--version"]):
-        pytest.skip("needs redis-server 7.0")
-    mode = request.param
-    with redis_server(tmp_path_factory.mktemp("redis"), cluster=mode == "cluster") as connection:
-        yield mode, connection.port
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize("protocol", [2, 3])
 @pytest.mark.parametrize("name", CONVERSATIONS)
-def test_all_connections_get_the_bytes_that_redis_sends(server, name: str, protocol: int) -> None:
-    mode, port = server
-    steps = [it.split(None, 1) for it in CONVERSATIONS[name].strip().replace("\n", "|").split("|")]
+def test_all_connections_get_the_bytes_that_redis_sends(real, name: str, protocol: int) -> None:
+    steps = CONVERSATIONS[name]
     if protocol == 3:  # its subscribers may send anything, also what has other replies
-        steps = [it for it in steps if it[1].strip() != "CLIENT ID"]
-    world = opened(mode=mode)
-    world.tick(4)
-    with ExitStack() as stack:
-        pairs = {}
-        for number, who in enumerate(sorted({who for who, _ in steps})):
-            ours = world.connect(world.leader(1) if mode == "cluster" else 1 + number % 3)
-            real = stack.enter_context(socket.create_connection(("127.0.0.1", port), WAIT_S))
-            stream = stack.enter_context(real.makefile("rb"))
-            ours.ask(f"HELLO {protocol}")
-            real.sendall(b"HELLO %d\r\nPING\r\n" % protocol)
-            assert b"+PONG\r\n" in stream
-            ours.received = b""
-            pairs[who] = ours, real, stream
-        for who, command in [*steps, *((who, "RESET") for who in pairs)]:
-            pairs[who][0].ask(command)
-            pairs[who][1].sendall(command.encode() + b"\r\n")
-            world.tick()
-            for ours, _, stream in pairs.values():
-                for line in ours.received.splitlines(keepends=True):
-                    assert line == stream.readline(), (who, command, ours.received)
-                ours.received = b""
+        steps = steps.replace("| a CLIENT ID ", "")
+    compare(real, steps, protocol)

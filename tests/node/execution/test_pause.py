@@ -193,3 +193,14 @@ def test_a_blocking_pop_waits_as_a_write(place: Place, client: Conversation) -> 
     assert operator.ask("LLEN jobs") == replies(1)
     operator.ask("CLIENT UNPAUSE")
     assert client.received == replies([b"jobs", b"x"])
+
+
+@pytest.mark.parametrize(
+    "commands", [["SET k 1"], ["EVAL 'return 1' 1 k"], ["MULTI", "SET k 1", "EXEC"], ["BLPOP k 0"]]
+)
+def test_a_paused_client_counts_as_blocked(place: Place, commands: list[str]) -> None:
+    place.query(place.node_id, "CLIENT PAUSE 60000 WRITE")
+    place.connect().ask(*commands)
+    for _ in range(3):
+        assert b"blocked_clients:1\r\n" in place.query(place.node_id, "INFO clients")
+        place.world.tick()

@@ -8,14 +8,14 @@ import pytest
 
 from tests.shardkv.commands.frames import Frame
 from tests.shardkv.commands.redis_server import Connection
-from tests.shardkv.random_types import TYPES, mixed, module_of
+from tests.shardkv.random_types import TYPES, mixed, module_of, server_of
 from tests.sim.conversation import encoded
 
 KEYS = [b"k", b"{a}", b"other", b"{db1}k"]
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("type_name", TYPES)
+@pytest.mark.parametrize("type_name", [it for it in TYPES if server_of(it) == "7.0"])
 def test_random_commands_are_answered_as_by_redis(ask, standalone_redis, type_name):
     rng, module = random.Random(1), module_of(type_name)
     normalize = getattr(module, "normalize", lambda _, reply: reply)

@@ -6,7 +6,7 @@ import pytest
 
 from eraft.shardkv.command_table.specs import COMMANDS, CommandSpec, Kind
 from tests.shardkv.commands.redis_server import Connection
-from tests.shardkv.redis_version import flags_as_in_eraft, redis_has
+from tests.shardkv.redis_version import flags_as_in_eraft, is_as_in_redis, redis_has
 
 EVERY = list(COMMANDS.values()) + [
     subcommand for spec in COMMANDS.values() for subcommand in spec.subcommands
@@ -33,7 +33,7 @@ def ours(spec: CommandSpec) -> tuple[Any, ...]:
 def test_what_redis_says_of_every_command(redis: Connection) -> None:
     infos = redis.execute(b"COMMAND", b"INFO", *COMMANDS)
     for spec, info in zip(COMMANDS.values(), infos, strict=True):
-        if not redis_has(spec):
+        if not is_as_in_redis(spec):
             continue
         assert ours(spec) == described(info)
         theirs = {sub[0].upper(): sub for sub in info[9]}

@@ -1,5 +1,6 @@
 """A real redis-server on a free loopback port, for differential tests."""
 
+import os
 import shutil
 import socket
 import subprocess
@@ -13,6 +14,18 @@ from tests.hot.parsing import command
 from tests.shardkv.commands.frames import Frame
 
 SERVER = shutil.which("redis-server")
+NEWER = os.environ.get("ERAFT_NEWER_SERVERS", "")
+"""The directory into which `ci/newer_servers.sh` has installed."""
+
+
+def program_of(version: str) -> str | None:
+    """Return the server "7.0", "7.4", "8.8" or "valkey"; None if it is not installed."""
+    name = "valkey-server" if version == "valkey" else "redis-server"
+    return (
+        SERVER
+        if version == "7.0"
+        else (NEWER and shutil.which(f"{NEWER}/{version}/bin/{name}")) or None
+    )
 
 
 class ErrorReply(bytes):

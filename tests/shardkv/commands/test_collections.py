@@ -1,6 +1,8 @@
 """Random commands on collections, to the state machine and to a real redis-server."""
 
+import os
 import random
+from collections.abc import Callable
 from contextlib import closing
 from io import BytesIO
 
@@ -11,10 +13,10 @@ from tests.shardkv.commands.comparison import compare
 from tests.shardkv.commands.frames import Frame
 from tests.shardkv.commands.redis_server import Connection
 from tests.shardkv.group import Group
-from tests.shardkv.random_types import KEYS, TYPES, mixed, module_of
+from tests.shardkv.random_types import KEYS, TYPES, is_of_protocol_3, mixed, module_of, server_of
 from tests.shardkv.types.trees import check_trees, make_tiny
 
-COMMANDS = 2500
+COMMANDS = int(os.environ.get("ERAFT_COMPARED_COMMANDS", "2500"))
 
 
 @pytest.mark.slow
@@ -22,14 +24,21 @@ COMMANDS = 2500
 @pytest.mark.parametrize("protocol", [2, 3])
 @pytest.mark.parametrize("type_name", TYPES)
 def test_replies_are_equal_to_those_of_redis(
-    redis: Connection, monkeypatch: pytest.MonkeyPatch, type_name: str, protocol: int, pages: str
+    servers: Callable[[str], Connection],
+    monkeypatch: pytest.MonkeyPatch,
+    type_name: str,
+    protocol: int,
+    pages: str,
 ) -> None:
+    redis = servers(server_of(type_name))
     if pages == "tiny":
         make_tiny(monkeypatch)
     rng, module = random.Random(f"{protocol} {pages}"), module_of(type_name)
     normalize = getattr(module, "normalize", lambda _args, reply: reply)
     repair = getattr(module, "repair", lambda *_: [])
     group = Group(wall_ms=2_000_000_000_000)
+    if not is_of_protocol_3(type_name):
+        group.configure()
     commands = [mixed(rng, type_name) for _ in range(COMMANDS)]
     redis.execute(b"FLUSHALL")
     with closing(Connection(redis.port)) as connection:

@@ -90,9 +90,11 @@ def test_both_make_the_same_of_damaged_payloads(redis: Connection, seed: int) ->
 def test_other_versions_and_types(group: Group) -> None:
     assert group.execute("RESTORE", "k", 0, signed(b"\0\x01x", version=9)) == resp.OK
     assert group.execute("GET", "k") == b"x"
-    for payload in (signed(b"\x07\x01\x01x"), VALKEY_HASH):
-        reply = group.execute("RESTORE", "k", 0, payload, "REPLACE")
-        assert reply.startswith(b"ERR eraft does not restore values of modules")
+    reply = group.execute("RESTORE", "k", 0, signed(b"\x07\x01\x01x"), "REPLACE")
+    assert reply.startswith(b"ERR eraft does not restore values of modules")
+    group.configure()
+    assert group.execute("RESTORE", "k", 0, VALKEY_HASH, "REPLACE") == resp.OK
+    assert group.execute("HPEXPIRETIME", "k", "FIELDS", 1, "a") == [0x01A2AEF9D8C1]
 
 
 @pytest.mark.parametrize(("payload", "value"), NEWER_STRINGS)

@@ -11,7 +11,7 @@ from eraft.shardkv.command_table import validation
 from eraft.shardkv.errors import SYNTAX_ERROR
 from tests.shardkv.commands.redis_server import Connection, ErrorReply, SimpleReply
 from tests.shardkv.group import Group
-from tests.shardkv.random_commands import only_on_collections
+from tests.shardkv.random_commands import is_in_random_types
 from tests.shardkv.redis_version import redis_has
 
 # `command => reply`; the reply as +simple, -error, :number, "bulk", nil or [ ... ].
@@ -595,7 +595,7 @@ def test_every_command_on_keys_is_in_a_transcript() -> None:
     # These do not fit a transcript: an estimate, parts of backups, and a part of transactions.
     for name in {*READS, *WRITES} - {b"MEMORY|USAGE", b"ERAFT.FILL", b"ERAFT.RESTORE", b"WATCH"}:
         spec = ALL_COMMANDS[name]
-        if not only_on_collections(spec):  # `random_types` has those
+        if not is_in_random_types(spec):  # `random_types` has those
             assert name in (confirmed if redis_has(spec) else unconfirmed)
     assert set(WRITES) == {name for name, spec in ALL_COMMANDS.items() if spec.kind is Kind.WRITE}
     assert set(READS) == {name for name, spec in ALL_COMMANDS.items() if spec.kind is Kind.READ}

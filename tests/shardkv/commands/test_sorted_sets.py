@@ -257,3 +257,17 @@ def test_a_scan_of_a_large_set_returns_each_member_with_its_score() -> None:
 def test_a_small_set_is_scanned_in_order_with_whole_numbers_written_out() -> None:
     reply = filled([b"1e19", b"1e17", b"0.5"]).execute("ZSCAN", "k", 0)
     assert reply == [b"0", [b"0.5", b"0.5", b"1e17", b"100000000000000000", b"1e19", b"1e+19"]]
+
+
+@pytest.mark.parametrize(
+    "search",
+    [
+        "GEOSEARCHSTORE {k}2 k FROMLONLAT 15 37 BYRADIUS 200 km STOREDIST",
+        "GEORADIUS k 15 37 200 km STOREDIST {k}2",
+    ],
+)
+def test_a_stored_distance_has_the_unit_of_the_search(group: Group, search: str) -> None:
+    group.configure()
+    group.execute("GEOADD", "k", "13.361389", "38.115556", "Palermo")
+    assert group.execute(*search.split()) == 1
+    assert float(group.execute("ZSCORE", "{k}2", "Palermo")) == pytest.approx(190.4424, abs=1e-4)

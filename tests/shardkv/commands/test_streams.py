@@ -276,3 +276,26 @@ def test_a_waiting_reader_learns_its_ids_and_what_is_ready(group: Group) -> None
     assert next(in_groups)
     with pytest.raises(waits.Unblocked):
         next(in_groups)
+
+
+def test_claimed_and_new_entries_share_the_count(group: Group) -> None:
+    group.configure()
+    fill(group, 9)
+    run(group, "XREADGROUP GROUP g a COUNT 2 STREAMS s >")
+    ((_, entries),) = run(group, "XREADGROUP GROUP g b COUNT 3 CLAIM 0 STREAMS s >")
+    assert ids(entries) == [1, 2, 3]
+    ((_, entries),) = run(group, "XREADGROUP GROUP g c COUNT 2 CLAIM 0 STREAMS s >")
+    assert ids(entries) == [1, 2]
+
+
+@pytest.mark.parametrize(
+    "command",
+    ["XDELEX s ACKED IDS 2 1 2", "XACKDEL s g ACKED IDS 2 1 2", "XTRIM s MAXLEN 0 ACKED"],
+)
+def test_acked_keeps_what_the_slowest_group_has_not_read(group: Group, command: str) -> None:
+    group.configure()
+    fill(group, 2)
+    run(group, "XGROUP CREATE s slow 1", "XREADGROUP GROUP g a STREAMS s >")
+    if not command.startswith("XACKDEL"):
+        run(group, "XACK s g 1 2")
+    assert ids(run(group, command, "XRANGE s - +")) == [2]

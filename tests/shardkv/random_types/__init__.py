@@ -7,6 +7,7 @@ A module has:
   `Frame` that has to be equal. The name in `args` is in upper case, and the reply is no error.
 - If chance decides an effect: `repair(args, ours, theirs)`, which returns the commands that give
   Redis the effect of our reply in place of that of its own.
+- If it needs protocol 4: `SERVER`, the version of the Redis that answers in the same way.
 """
 
 import random
@@ -33,6 +34,14 @@ WHOLE = [b"COUNT", b"1000"]
 
 def module_of(type_name: str) -> ModuleType:
     return import_module(f"{__name__}.{type_name}")
+
+
+def server_of(type_name: str) -> str:
+    return getattr(module_of(type_name), "SERVER", "7.0")
+
+
+def is_of_protocol_3(type_name: str) -> bool:
+    return not hasattr(module_of(type_name), "SERVER")
 
 
 def element(rng: random.Random) -> bytes:

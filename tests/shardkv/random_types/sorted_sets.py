@@ -39,6 +39,8 @@ def command(rng: random.Random, keys: Sequence[bytes]) -> list[bytes]:
     if name == b"ZADD" and rng.random() < 0.1:
         return [name, lexical, *(text for it in several(rng, _member) for text in (b"0", it))]
     args = spoiled(rng, [name, *_arguments(rng, name, keys)], [*keys, lexical])
+    if name.endswith(b"RANK") and b"RANGE" not in name and len(args) > 3:  # an option since 7.2
+        return command(rng, keys)
     # Redis tries to return that many members.
     return (
         command(rng, keys) if name == b"ZRANDMEMBER" and b"-9223372036854775807" in args else args

@@ -143,6 +143,7 @@ def normalize(args: list[bytes], reply: Frame) -> Frame:
 
 def _masked(frame: Frame) -> Frame:
     """Return a part of XINFO's reply without times and the figures of the radix tree."""
+    frame = _as_in_redis_7_0(frame)
     items = list(map(_masked, frame.items))
     for index, name in enumerate(frame.items[:-1], 1):
         if name.text in (b"idle", b"seen-time", b"radix-tree-keys", b"radix-tree-nodes"):
@@ -150,6 +151,17 @@ def _masked(frame: Frame) -> Frame:
         elif name.text == b"pending":
             items[index] = _without_times(items[index])
     return frame._replace(items=tuple(items))
+
+
+def _as_in_redis_7_0(frame: Frame) -> Frame:
+    """Return a consumer without the field that Redis 7.2 has added."""
+    for at, name in enumerate(frame.items):
+        if name.text in (b"inactive", b"active-time") and not at % 2:
+            items = frame.items[:at] + frame.items[at + 2 :]
+            return frame._replace(
+                line=b"%d" % (len(items) // (1 + (frame.mark == b"%"))), items=items
+            )
+    return frame
 
 
 def _without_times(pending: Frame) -> Frame:

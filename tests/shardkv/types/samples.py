@@ -86,6 +86,8 @@ def contents(execute: Execute, key: bytes, *, times: bool = True) -> Any:
         case b"stream":
             words = ask(b"XINFO", b"STREAM", key, b"FULL", b"COUNT", b"0")
             del words[2:6]  # the nodes of a radix tree
+            while b"active-time" in words:  # Redis 7.0 lacks it
+                del words[(at := words.index(b"active-time")) : at + 2]
             value = [it for it in words if times or not (type(it) is int and it > START_MS // 2)]
         case _:
             value = ask(b"GET", key)

@@ -25,7 +25,7 @@ def test_a_large_collection_is_measured_over_several_turns(
     assert (group.rows.digest, group.rows.large) == (digest, {row_key})
     group.execute("LPOP", "k")
     group.entry([MEASURE, b"k"])
-    assert (extent_of(group.rows.head(row_key)), group.rows.large) == ((900, 601), set())
+    assert (extent_of(group.rows.head(row_key))[:2], group.rows.large) == ((900, 601), set())
     check_trees(group.dump())
 
 

@@ -36,7 +36,7 @@ WRONG_TYPE = b"WRONGTYPE Operation against a key holding the wrong kind of value
 class Numbers(ValueType):
     """A list of numbers of 64 bits."""
 
-    number = 6
+    number = 7
     name = b"numbers"
 
     def is_readable(self, value: bytes, paged: bool) -> bool:

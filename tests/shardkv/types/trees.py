@@ -9,7 +9,14 @@ import pytest
 from eraft import limits
 from eraft._impl import row_codec as codec
 from eraft._pure.kv import tree
-from eraft.shardkv.types.value_types import TreeType, type_of
+from eraft.shardkv.types.value_types import (
+    HASH,
+    NOT_YET_MS,
+    PAGED_STRING,
+    TreeType,
+    field_expiry_ms,
+    type_of,
+)
 from eraft.storage import rows as layout
 
 TINY = {
@@ -19,6 +26,9 @@ TINY = {
     "SWEEP_ROWS": 3,
     "TREE_WORK_BYTES": 1,
     "SORTED_AT_ONCE": 3,
+    "PLAIN_STRING_BYTES": 60,
+    "STRING_PIECE_BYTES": 25,
+    "EXPIRED_FIELDS": 3,
 }
 """Limits by name."""
 
@@ -51,11 +61,23 @@ def check_trees(rows: Mapping[bytes, bytes], served: bytes | bytearray | None = 
             assert not names or not names[0] or len(set(names)) == len(names), f"{key!r} has twins"
             assert len(state) == kind.state_bytes
             assert largest_bytes >= walk.largest_bytes
-            assert bool(row[0] & layout.PAGED) == (walk.references.total() > before)
+            refers = walk.references.total() > before
+            assert bool(row[0] & layout.PAGED) == (refers or kind is PAGED_STRING)
+            if kind is HASH:
+                _check_expiry_times(names, field_expiry_ms(row))
     pages = [key for key in mine if key[0] == layout.PAGE and any(key[3:])]
     assert walk.references == Counter(pages), "each page is referred to exactly once"
     for key in (it for it in mine if it[0] != layout.DATA and any(it[3:])):
         assert key[3:] < mine[bytes((layout.PAGE,)) + key[1:3] + bytes(8)], "the counter is behind"
+
+
+def _check_expiry_times(names: list[bytes], earliest_ms: int) -> None:
+    times = [int.from_bytes(name[1:9], "big") for name in names if name[:1] == b"u"]
+    expiring = {name[1:5] for name in names if name[:1] == b"t"}
+    assert len(times) == sum(name[:1] == b"t" for name in names)
+    assert expiring <= {name[1:5] for name in names if name[:1] == b"f"}
+    assert not times or names == sorted(names)
+    assert earliest_ms in (min(times, default=0), NOT_YET_MS)
 
 
 class _Walk:

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from typing import BinaryIO, Final
 
 from eraft import limits
-from eraft.cli.backups.left_behind import TOO_LARGE, Reason
+from eraft.cli.backups.left_behind import PRODUCER_IDS, TOO_LARGE, Reason
 from eraft.errors import ProtocolError
 from eraft.shardkv.types import dump_format
 
@@ -43,9 +43,8 @@ class FileReader(dump_format.Reader):
         self._fill(size_bytes)
         return super().take(size_bytes)
 
-    def integer(self, size_bytes: int) -> int:
-        """Return a signed little-endian number."""
-        return int.from_bytes(self.take(size_bytes), "little", signed=True)
+    def on_producer_id(self) -> None:
+        self.notes.add(PRODUCER_IDS)
 
     def length(self) -> int:
         self._fill(_HEAD_BYTES)

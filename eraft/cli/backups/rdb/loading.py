@@ -62,5 +62,4 @@ def _add_string(key: records.Key, destination: Destination) -> None:
     except Unsupported as error:
         destination.leave(key.name, error.reason)
         return
-    expiry = (b"PXAT", b"%d" % key.expiry_ms) if key.expiry_ms else ()
-    destination.add_string(key.name, value, *expiry)
+    destination.add_string(key.name, value, key.expiry_ms)

@@ -1,24 +1,18 @@
-"""The values in RDB files, by their type byte.
-
-Up to type 21 they are those of RESTORE (`eraft.shardkv.types.dump_collections`). From there on,
-Redis and Valkey give the same numbers to different types.
-"""
+"""The values in RDB files, by their type byte: those of RESTORE, and those that are skipped."""
 
 from __future__ import annotations
 
 import string
 from collections.abc import Callable, Iterator, Mapping
-from functools import partial
-from itertools import islice
 from typing import Final, NamedTuple
 
-from eraft.cli.backups.left_behind import FIELD_TTLS, PRODUCER_IDS, of_type
+from eraft import limits
+from eraft.cli.backups.left_behind import of_type
 from eraft.cli.backups.rdb.file_reader import FileReader
 from eraft.errors import ProtocolError
-from eraft.shardkv.types import dump_collections, dump_streams
-from eraft.shardkv.types.dump_blocks import read_listpack
+from eraft.shardkv.types import dump_collections
 from eraft.shardkv.types.elements import Element
-from eraft.shardkv.types.value_types import HASH, STREAM, TreeType
+from eraft.shardkv.types.value_types import TreeType
 
 TIME_BYTES: Final = 8
 _NAME_DIGITS: Final = string.ascii_uppercase + string.ascii_lowercase + string.digits + "-_"
@@ -70,7 +64,7 @@ def _skip_item(reader: FileReader, items: _Items, tag: int) -> None:
 
 
 def _string(reader: FileReader) -> Iterator[Element]:
-    yield (reader.string(),)
+    yield (reader.string(limits.PAGED_STRING_BYTES),)
 
 
 def _module(reader: FileReader) -> Iterator[Element]:
@@ -88,60 +82,17 @@ def _array(reader: FileReader) -> Iterator[Element]:
     return iter(())
 
 
-def _redis_hash(reader: FileReader) -> Iterator[Element]:
-    """Yield a hash whose fields may expire. It keeps this encoding when none does any longer."""
-    reader.take(TIME_BYTES)  # the earliest expiry time
-    for _ in range(reader.length()):
-        if reader.length():
-            reader.unsupported = FIELD_TTLS
-        yield reader.string(), reader.string()
-
-
-def _redis_packed_hash(reader: FileReader) -> Iterator[Element]:
-    reader.take(TIME_BYTES)
-    items = reader.block(read_listpack)
-    while triple := tuple(islice(items, 3)):
-        if len(triple) < 3:
-            raise ProtocolError("a field lacks its value or its expiry time")
-        if triple[2] != b"0":
-            reader.unsupported = FIELD_TTLS
-        yield triple[:2]
-
-
-def _valkey_hash(reader: FileReader) -> Iterator[Element]:
-    for _ in range(reader.length()):
-        yield reader.string(), reader.string()
-        if reader.integer(TIME_BYTES) >= 0:
-            reader.unsupported = FIELD_TTLS
-
-
-def _stream_with_producers(version: int, reader: FileReader) -> Iterator[Element]:
-    """Yield a stream, and skip the state of XADD IDMP behind it."""
-    yield from dump_streams.read(version, reader)
-    skip_lengths(2, reader)  # for how long ids are kept, and how many
-    for _producer in range(reader.length()):
-        reader.string()
-        for _id in range(reader.length()):
-            reader.string()
-            skip_lengths(2, reader)  # the id of its entry
-            reader.notes.add(PRODUCER_IDS)
-    skip_lengths(2, reader)  # statistics
+def _restorable(encodings: Mapping[int, dump_collections.Encoding]) -> dict[int, Encoding]:
+    return {number: Encoding(*it) for number, it in encodings.items()}
 
 
 _SHARED: Final = {
     0: Encoding(None, _string),
     7: Encoding(None, _module),
-    **{number: Encoding(*it) for number, it in dump_collections.ENCODINGS.items()},
+    **_restorable(dump_collections.ENCODINGS),
 }
 ENCODINGS: Final = {
-    b"REDIS": {
-        **_SHARED,
-        24: Encoding(HASH, _redis_hash),
-        25: Encoding(HASH, _redis_packed_hash),
-        26: Encoding(STREAM, partial(_stream_with_producers, 4)),
-        27: Encoding(STREAM, partial(_stream_with_producers, 5)),
-        28: Encoding(None, _array),
-    },
-    b"VALKEY": {**_SHARED, 22: Encoding(HASH, _valkey_hash)},
+    b"REDIS": {**_SHARED, **_restorable(dump_collections.OF_REDIS), 28: Encoding(None, _array)},
+    b"VALKEY": {**_SHARED, **_restorable(dump_collections.OF_VALKEY)},
 }
 """By the magic word of the file. Before version 9, Valkey writes the files of Redis 7.2."""

@@ -12,7 +12,7 @@ cdef class Plan:
     cdef readonly list args, stored
     cdef readonly bytes name, tag, call
     cdef readonly int64_t keys
-    cdef readonly double timeout_s
+    cdef readonly double timeout_s, renewal_s
     cdef readonly bint takes_elements, is_move, is_write
 
 
@@ -27,7 +27,7 @@ cdef class Blocked:
     cdef Plan _plan
     cdef Turn _turn
     cdef object _service, _account, _call, _claim, _last_reply
-    cdef double _stuck_s
+    cdef double _stuck_s, _end_s
     cdef bint _ended, _has_waited
 
     @cython.locals(is_over=bint)

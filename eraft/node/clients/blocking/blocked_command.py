@@ -54,7 +54,7 @@ class Plan:
         self.bucket = validation.bucket_of_command(spec, stored)
         self.keys = 0
         """How many it waits for; 0 for a pop that never waits."""
-        self.timeout_s = 0.0
+        self.timeout_s, self.renewal_s = 0.0, NEVER
         self.takes_elements, self.is_move = spec.name in RETURNED, spec.name in MOVES
         self.is_write = spec.kind is Kind.WRITE
 
@@ -88,6 +88,7 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
     growth_bytes = keys * _RESOLVED_ID_BYTES if request.resolve_ids else 0
     plan = Plan(spec, args, connection.parser.tag, request.args)
     plan.keys, plan.timeout_s = keys, request.timeout_ms / 1000 or NEVER
+    plan.renewal_s = request.renewal_ms / 1000 or NEVER
     _check_size(len(plan.call) + growth_bytes)
     connection.session.last_plan = plan if len(plan.call) <= calls.CACHED_CALL_BYTES else None
     _begin(connection, plan)
@@ -159,7 +160,9 @@ class Blocked:
         self.connection = connection
         self.client_id = connection.session.id
         self.follows_leader = connection.session.standalone
-        self.deadline_s = connection.turn.now_s + plan.timeout_s
+        self._end_s = connection.turn.now_s + plan.timeout_s
+        self.deadline_s = min(self._end_s, connection.turn.now_s + plan.renewal_s)
+        """When it leaves its place. Before `_end_s`, it then takes a new one."""
         self._service, self._turn = connection.service, connection.turn
         self._account = connection.session.account
         """The user that was authorized to call it."""
@@ -253,8 +256,15 @@ class Blocked:
         self.pending.fill(data)
 
     def on_left(self) -> None:
-        if self.connection.session.input_ended and self._turn.now_s < self.deadline_s:
+        is_early = self._turn.now_s < self._end_s
+        if self.connection.session.input_ended and is_early:
             self.connection.close("the client has hung up while it was blocked")
+        elif is_early and self.deadline_s < self._end_s and not self._ended:
+            self._service.blocked.remove(self.client_id)
+            self.deadline_s = min(self._end_s, self._turn.now_s + self._plan.renewal_s)
+            self._service.blocked.add(self.client_id, self)
+            self.on_gone()
+            return
         self._answer(self._last_reply)
 
     def on_gone(self, args: list[bytes] | None = None) -> None:
@@ -289,7 +299,7 @@ class Blocked:
         if not self.keys or not (claim is None or claim.can_cancel):
             return False
         if claim is not None and self._may_last:
-            self._last_reply = reply
+            self._last_reply, self._end_s = reply, self._turn.now_s
             self.time_out()
         else:
             self._give_up(self._encode(reply))

@@ -167,7 +167,7 @@ class ClientScript(Script):
 
     def execute(self, calls: ScriptCalls, data: WriteSet) -> Outcome:
         reply, command, is_dropped = self.request.execute(self.shard, self, calls, data)
-        if command and calls.writes.count == 1 and self.request.once is None:
+        if command and calls.writes.count == 1 and self.request.once is None and not calls.origin:
             command = apply.read_command(command[-1], 0)[0]  # one write needs no `_EXEC`
         return reply, command, is_dropped
 

@@ -6,7 +6,7 @@ held with the client's names for its keys, and gets the tag only as it leaves.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Final
 
 from eraft import databases, limits
@@ -49,9 +49,35 @@ def flush_all(connection: Connection, spec: CommandSpec, args: list[bytes], sinc
     if enter(connection, WRITES, spec, args, since_s) is not None:
         pending = connection.open_reply(connection.turn.now_s)
         connection.replies.mark_last(_ALL_QUEUES, pending)
-        flushes = Flushes(pending, databases.DATABASES)
-        for database in range(databases.DATABASES):
-            connection.service.relays.queue(database, WRITES).add([b"FLUSHDB"], flushes)
+        _flush(connection, pending, range(databases.DATABASES))
+
+
+def flush_others(connection: Connection, answer: Callable[[Any], None]) -> None:
+    """Flush all databases but the connection's own, and call back with the reply."""
+    turn, own = connection.turn, connection.session.database
+    pending = _Callback(connection.replies, 1, 2, turn.now_s + turn.answer_s)
+    pending.answers = [answer]
+    _flush(connection, pending, [it for it in range(databases.DATABASES) if it != own])
+
+
+def _flush(connection: Connection, pending: PendingReply, numbers: Sequence[int]) -> None:
+    flushes = Flushes(pending, len(numbers))
+    for database in numbers:
+        connection.service.relays.queue(database, WRITES).add([b"FLUSHDB"], flushes)
+
+
+class _Callback(PendingReply):
+    """A pending reply outside of the queue, whose first answer goes to a function."""
+
+    __slots__ = ("answers",)
+    answers: list[Callable[[Any], None]]
+
+    def resolve(self, replies: list[Any], start: int) -> None:
+        if self.answers:
+            self.answers.pop()(replies[start])
+
+    def fail(self, error: resp.ReplyError) -> None:
+        self.resolve([error], 0)
 
 
 def watch(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:

@@ -1,0 +1,152 @@
+"""The reply to an EXEC that a group's reply is only a part of.
+
+A group knows nothing of server commands, so the transaction has placeholders for them. Once it has
+taken effect, this node executes them in their order. No later command of the client runs before.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Generator
+from typing import Any, Final
+
+from eraft import limits
+from eraft._impl import resp
+from eraft.node.clients import local_commands, tracked_commands
+from eraft.node.clients.authorization import authorize
+from eraft.node.clients.connection import Connection
+from eraft.node.clients.standalone import relayed_commands
+from eraft.node.commands.context import Later
+from eraft.node.session.reply_queue import PendingReply
+from eraft.node.session.transaction import Transaction
+from eraft.node.turn import Job
+from eraft.shardkv.command_table.specs import CommandSpec
+from eraft.shardkv.errors import REPLY_TOO_LARGE, CommandError
+
+SPLIT_LINES = 10_000  # of a reply that are read in a turn
+_ORIGIN_BYTES: Final = len(b"+OK\r\n")
+"""Of the reply to each of the two `_ORIGIN`."""
+_BEGIN_CACHING: Final = (b"CLIENT|TRACKING", b"CLIENT|CACHING")
+_ITEMS_PER_COUNT: Final = {**dict.fromkeys(b"*~>", 1), ord("%"): 2}
+"""By the first byte of an aggregate."""
+
+
+class ExecReply:
+    """The `Editor` of the pending reply to EXEC."""
+
+    def __init__(self, connection: Connection, transaction: Transaction) -> None:
+        self._connection = connection
+        self._transaction = transaction
+        self._pieces: list[bytes] = []
+        self._pending: PendingReply | None = None
+        self._head = b""
+        self._replies: list[bytes] = []
+        """One for each command up to the last server command, and then all the others."""
+        self._left = list(reversed(transaction.deferred))
+        self._left_bytes = limits.REPLY_SIZE_BYTES
+        connection.session.finishes_exec = bool(self._left)
+
+    def add_piece(self, piece: bytes) -> None:
+        self._pieces.append(piece)
+
+    def on_reply(self, pending: PendingReply, data: bytes) -> None:
+        if self._pending is not None:
+            return
+        self._pending, data = pending, b"".join([*self._pieces, data])
+        self._pieces.clear()
+        if not data.startswith(b"*") or data.startswith(b"*-"):  # an error, or a watched key
+            self._finish(data)
+            return
+        head, _, items = data.partition(b"\r\n")
+        count = int(head[1:])
+        if self._transaction.origin:
+            count, items = count - 2, items[_ORIGIN_BYTES:-_ORIGIN_BYTES]
+        self._head = b"" if self._transaction.is_implicit else b"*%d\r\n" % count
+        if self._left:
+            self._connection.turn.start(Job(_split(items, self._left[0][0] + 1), self._on_split))
+        else:
+            self._finish(self._head + items)
+
+    def _on_split(self, replies: list[bytes]) -> None:
+        self._replies = replies
+        self._connection.service.waiting.resume_later(self)
+
+    def resume(self) -> None:
+        """Execute the next server command, or answer the client."""
+        connection, turn = self._connection, self._connection.turn
+        if connection.replies.closed:
+            return
+        if not self._left:
+            self._invalidate_reads()
+            self._finish(b"".join([self._head, *self._replies]))
+        elif turn.scripts_wait:
+            connection.service.waiting.for_next_turn(self)
+        elif isinstance(value := self._execute(*self._left[-1]), Later):
+            value.begin(self._on_executed)
+        else:
+            self._on_executed(value)
+
+    def close_on_error(self, error: Exception) -> None:
+        """Close the connection because of an error in `resume`."""
+        self._connection.close_on_error(error)
+
+    def _execute(self, position: int, spec: CommandSpec, args: list[bytes]) -> Any:
+        connection = self._connection
+        if spec.name == b"FLUSHALL":  # the transaction has flushed its own database
+            if self._replies[position].startswith(b"-"):
+                return resp.ReplyError(self._replies[position][1:-2])
+            return Later(lambda answer: relayed_commands.flush_others(connection, answer))
+        try:
+            authorize(connection, spec, args)
+            return local_commands.execute(connection, args)
+        except CommandError as refusal:
+            return refusal.reply
+
+    def _on_executed(self, value: Any) -> None:
+        connection = self._connection
+        data = resp.encode([value], 0, 1, connection.session.protocol)
+        work_bytes = limits.REQUEST_WORK_BYTES + len(data) * limits.REQUEST_WORK_PER_BYTE
+        connection.service.context.add_work(work_bytes)
+        if len(data) > self._left_bytes:
+            data = resp.encode([REPLY_TOO_LARGE], 0, 1, 2)
+        self._left_bytes -= len(data)
+        self._replies[self._left.pop()[0]] = data
+        connection.service.waiting.resume_later(self)
+
+    def _invalidate_reads(self) -> None:
+        """A client that has begun to cache within the transaction must not keep what that read."""
+        connection, transaction = self._connection, self._transaction
+        tracker = connection.session.tracker
+        if tracker and any(spec.name in _BEGIN_CACHING for _, spec, _ in transaction.deferred):
+            tracked_commands.end_opting(connection, tracker)
+            if keys := tracked_commands.keys_read_by(transaction, connection.parser.tag):
+                connection.service.tracking.table.send(connection.session.id, [keys])
+
+    def _finish(self, data: bytes) -> None:
+        connection, pending = self._connection, self._pending
+        assert pending is not None, "the group has answered"
+        pending.editor = None
+        pending.fill(data)
+        if self._transaction.deferred:
+            connection.session.finishes_exec = False
+            if not connection.closed:
+                connection.sync_session()
+        if connection.session.closing:
+            connection.close("the client asked for it")
+
+
+def _split(data: bytes, count: int) -> Generator[None, None, list[bytes]]:
+    """Return the first of some values that this program has encoded, and then the rest."""
+    items, end, lines = [], 0, 0
+    for _ in range(count):
+        start, left = end, 1
+        while left:
+            if (lines := lines + 1) % SPLIT_LINES == 0:
+                yield
+            kind, line_end = data[end], data.index(b"\r\n", end)
+            number, end, left = data[end + 1 : line_end], line_end + 2, left - 1
+            if kind in b"$=" and number != b"-1":
+                end += int(number) + 2
+            elif kind in _ITEMS_PER_COUNT:
+                left += max(int(number), 0) * _ITEMS_PER_COUNT[kind]
+        items.append(data[start:end])
+    return [*items, data[end:]]

@@ -1,0 +1,63 @@
+"""The bodies of TRACK and CHANGES frames, little-endian.
+
+    TRACK     u32 gid
+    CHANGES   u32 gid, u64 stream, u64 sequence number, u8 whether all keys may have changed, runs
+
+Each run is a RESP array: an origin in digits, and stored keys that it has changed.
+"""
+
+from __future__ import annotations
+
+import struct
+from typing import NamedTuple, TypeAlias
+
+from eraft._impl import resp
+from eraft.errors import InvariantViolation, ProtocolError
+from eraft.shardkv.transactions import split
+
+_TRACK = struct.Struct("<I")
+_CHANGES = struct.Struct("<IQQ?")
+
+Run: TypeAlias = tuple[int, list[bytes]]
+"""Keys, with the origin of the client with NOLOOP that has changed them; 0 for anybody else."""
+
+
+class Head(NamedTuple):
+    """The position of a CHANGES frame."""
+
+    gid: int
+    stream: int
+    """New each time that a leader begins to tell a node of changes."""
+    sequence: int
+    is_everything: bool
+
+
+def encode_track(gid: int) -> bytes:
+    """Return the body of a TRACK frame."""
+    return _TRACK.pack(gid)
+
+
+def decode_track(body: bytes) -> int:
+    """Return the group in a TRACK frame; ProtocolError if it is malformed."""
+    if len(body) != _TRACK.size:
+        raise ProtocolError(f"TRACK body of {len(body)} bytes instead of {_TRACK.size}")
+    return int(_TRACK.unpack(body)[0])
+
+
+def encode_runs(runs: list[Run]) -> bytes:
+    """Return the end of a CHANGES frame."""
+    return resp.encode([[b"%d" % origin, *keys] for origin, keys in runs], 0, len(runs), 2)
+
+
+def encode_changes(head: Head, runs: bytes) -> bytes:
+    """Return the body of a CHANGES frame."""
+    return _CHANGES.pack(*head) + runs
+
+
+def decode_changes(body: bytes) -> tuple[Head, list[Run]]:
+    """Return the contents of a CHANGES frame; ProtocolError if it is malformed."""
+    try:
+        head = Head(*_CHANGES.unpack_from(body))
+        return head, [(int(it[0]), it[1:]) for it in split(body[_CHANGES.size :])]
+    except (struct.error, InvariantViolation, ValueError):
+        raise ProtocolError(f"malformed CHANGES body of {len(body)} bytes") from None

@@ -1,0 +1,57 @@
+"""The commands of Redis and Valkey that eraft does not have, each with the way out.
+
+An error names the way out behind Redis's words for an unknown command, which clients look for.
+"""
+
+from typing import Final
+
+MISSING: Final = (
+    (
+        "MOVE SWAPDB",
+        "databases can be in different Raft groups; use DUMP and RESTORE, or one database",
+    ),
+    ("MIGRATE RESTORE-ASKING", "use DUMP and RESTORE, or `eraft import` and `eraft export`"),
+    ("PSYNC SYNC REPLCONF", "no replica of Redis can follow; copy the data with `eraft export`"),
+    (
+        "REPLICAOF SLAVEOF CLIENT|IMPORT-SOURCE",
+        "Raft chooses the leaders; to copy a Redis, use `eraft import`",
+    ),
+    (
+        "FAILOVER CLUSTER|FAILOVER",
+        "Raft chooses the leaders; a node that is stopped hands its groups over",
+    ),
+    (
+        "SAVE BGSAVE LASTSAVE BGREWRITEAOF",
+        "each write is on disk before its reply; for a copy, use `eraft backup`",
+    ),
+    ("SHUTDOWN", "send SIGTERM to the node"),
+    ("MODULE|LOAD MODULE|LOADEX MODULE|UNLOAD", "there are no modules; use Lua functions"),
+    (
+        "DEBUG PFDEBUG PFSELFTEST SCRIPT|DEBUG LOLWUT",
+        "it is about the insides of Redis; see INFO and `eraft status`",
+    ),
+    ("SCRIPT|SHOW", "keep the text in the application, or use FUNCTION LIST WITHCODE"),
+    (
+        "MEMORY|DOCTOR MEMORY|MALLOC-STATS MEMORY|PURGE MEMORY|STATS",
+        "the data are on disk; see INFO memory and `eraft status`",
+    ),
+    ("LATENCY|DOCTOR LATENCY|GRAPH COMMANDLOG", "see SLOWLOG and LATENCY HISTOGRAM"),
+    ("CLIENT|CAPA", "in standalone mode every node takes all commands, so none redirects"),
+    ("CLUSTERSCAN", "use SCAN at each master"),
+    (
+        "CLUSTER|MEET CLUSTER|FORGET CLUSTER|REPLICATE CLUSTER|RESET CLUSTER|SAVECONFIG"
+        " CLUSTER|BUMPEPOCH CLUSTER|SET-CONFIG-EPOCH CLUSTER|COUNT-FAILURE-REPORTS",
+        "the metaserver keeps the members; see `eraft machine` and `eraft meta`",
+    ),
+    (
+        "CLUSTER|ADDSLOTS CLUSTER|ADDSLOTSRANGE CLUSTER|DELSLOTS CLUSTER|DELSLOTSRANGE"
+        " CLUSTER|FLUSHSLOTS CLUSTER|SETSLOT CLUSTER|MIGRATESLOTS CLUSTER|GETSLOTMIGRATIONS"
+        " CLUSTER|CANCELSLOTMIGRATIONS CLUSTER|SYNCSLOTS CLUSTER|SLOT-STATS",
+        "the metaserver moves the slots; see `eraft meta`",
+    ),
+    ("CLUSTER|FLUSHSLOT", "use CLUSTER GETKEYSINSLOT and UNLINK"),
+)
+WAY_OUT: Final = {
+    name.encode(): way_out.encode() for names, way_out in MISSING for name in names.split()
+}
+"""By the full name of a command, in upper case."""

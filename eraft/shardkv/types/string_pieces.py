@@ -1,0 +1,73 @@
+"""Large strings that are changed in part, as trees. All integers are big-endian:
+
+    state       u32 length of the string
+    u32 number  -> the piece from the offset number * limits.STRING_PIECE_BYTES on
+
+Zeros stand for a piece that is missing, and for the rest of a short one. The last piece is always
+there, and ends with the string. Pieces lie in the leaves, so a small change writes one page.
+"""
+
+from collections.abc import Iterator
+
+from eraft import limits
+from eraft._impl import tree
+
+_NUMBER_BYTES = 4
+
+
+def length_in(state: bytes) -> int:
+    """Return the length of a string from the state of its tree."""
+    return int.from_bytes(state, "big")
+
+
+def read(pieces: tree.Tree, start: int, end: int) -> bytes:
+    """Return `value[start:end]`."""
+    end, width = min(end, length_in(pieces.state)), limits.STRING_PIECE_BYTES
+    if start >= end:
+        return b""
+    first, last = start // width, (end - 1) // width
+    start, end = start - first * width, end - first * width
+    if first == last:
+        return (pieces.get(_name(first)) or b"")[start:end].ljust(end - start, b"\0")
+    value = bytearray((last + 1 - first) * width)
+    ranks = range(pieces.rank_of(_name(first)), pieces.rank_of(_name(last + 1)))
+    for offset, piece in stored(pieces, ranks):
+        offset -= first * width
+        value[offset : offset + len(piece)] = piece
+    return bytes(memoryview(value)[start:end])
+
+
+def stored(pieces: tree.Tree, ranks: range) -> Iterator[tuple[int, bytes]]:
+    """Yield the pieces at these ranks, each with its offset."""
+    while ranks:
+        items = pieces.items(ranks.start, len(ranks))
+        for name, piece in items:
+            yield int.from_bytes(name, "big") * limits.STRING_PIECE_BYTES, piece
+        ranks = ranks[len(items) :]
+
+
+def write(pieces: tree.Tree, offset: int, part: bytes) -> None:
+    """Overwrite a part of a string, which grows if it has to."""
+    width, end = limits.STRING_PIECE_BYTES, offset + len(part)
+    length = length_in(pieces.state)
+    for start in range(offset - offset % width, end, width) if part else ():
+        name, at = _name(start // width), max(offset - start, 0)
+        new = part[start + at - offset : start + width - offset]
+        old = pieces.get(name) if start < length else None
+        if old is not None:
+            pieces.put(name, old[:at].ljust(at, b"\0") + new + old[at + len(new) :])
+        elif start + width >= end > length or new.count(0) < len(new):
+            pieces.put(name, bytes(at) + new)
+    pieces.state = max(length, end).to_bytes(_NUMBER_BYTES, "big")
+
+
+def cut(part: bytes, offset: int, *, is_last: bool) -> Iterator[tuple[int, bytes]]:
+    """Yield the pieces that are stored of a part that begins with a piece."""
+    for start in range(0, len(part), limits.STRING_PIECE_BYTES):
+        piece = part[start : start + limits.STRING_PIECE_BYTES]
+        if piece.count(0) < len(piece) or (is_last and start + len(piece) == len(part)):
+            yield offset + start, piece
+
+
+def _name(number: int) -> bytes:
+    return number.to_bytes(_NUMBER_BYTES, "big")
