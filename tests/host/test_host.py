@@ -114,8 +114,9 @@ async def test_the_largest_payload_is_accepted(options, monkeypatch):
         assert len(word) == limits.HOSTED_PAYLOAD_BYTES
 
 
-async def test_a_host_with_a_full_disk_refuses_proposals(options):
+async def test_a_host_with_a_full_disk_refuses_proposals(options, monkeypatch):
     async with serving(options) as host:
+        monkeypatch.setattr("eraft.storage.free_space.FileSystem.free_bytes", lambda _: 0)
         host._server.node.on_free_disk(0)
         with pytest.raises(NotApplied, match="free disk space"):
             await host.propose(GID, b"one")

@@ -72,7 +72,7 @@ async def browsing(node: Node, opened: bool = True) -> AsyncIterator[Browser]:
             browser.end()
 
 
-async def test_health_and_readiness_in_words(node: Node) -> None:
+async def test_health_and_readiness_in_words(node: Node, monkeypatch) -> None:
     async with browsing(node, opened=False) as browser:
         await until(lambda: browser.server.node.leader_of(0))
         assert await browser.get(b"/health") == (200, b"ok\n")
@@ -81,6 +81,7 @@ async def test_health_and_readiness_in_words(node: Node) -> None:
             (503, b"this node is not in the config table yet\n"),
             (503, b"the cluster is not open yet: see `eraft meta open`\n"),
         )
+        monkeypatch.setattr("eraft.storage.free_space.FileSystem.free_bytes", lambda _: 1)
         browser.server.node.on_free_disk(1)
         status, why = await browser.get(b"/health")
         assert (status, why[:40]) == (503, b"no writes are taken: free disk space 0 M")
