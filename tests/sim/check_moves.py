@@ -239,7 +239,7 @@ def left_over(replica: ShardReplica) -> str:
     places = dict.fromkeys(layout.DIRTY_MARKS, layout.PREFIX_BYTES)
     for kind, place in (*places.items(), (layout.EXPIRY, HINT_BUCKET)):
         for key, _ in rows.scan(*layout.kind_range(generation, kind)):
-            if not served[key[place] << 8 | key[place + 1]]:
+            if not served[(key[place] & ~layout.OF_FIELDS) << 8 | key[place + 1]]:
                 return f"the row {key[layout.GENERATION_BYTES :]!r}, which it does not serve"
     return ""
 
