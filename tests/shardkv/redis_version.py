@@ -3,8 +3,9 @@
 from eraft.shardkv.command_table.specs import CommandSpec
 
 VERSION = (7, 0)
-DESCRIBED_OTHERWISE = (b"ZRANK", b"ZREVRANK", b"GEORADIUS", b"GEORADIUSBYMEMBER")
-"""The first two have got another arity. Of the others only COMMAND GETKEYS tells the second key."""
+DESCRIBED_OTHERWISE = (b"ZRANK", b"ZREVRANK", b"GEORADIUS", b"GEORADIUSBYMEMBER", b"PFCOUNT")
+"""The first two have got another arity. Of the next two only COMMAND GETKEYS tells the second key.
+Redis's PFCOUNT writes its result into the key."""
 
 
 def is_as_in_redis(spec: CommandSpec) -> bool:

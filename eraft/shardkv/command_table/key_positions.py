@@ -44,7 +44,8 @@ def movable_keys(tokens: list[str], start: int) -> Iterator[MovableKeys]:
     for at, token in enumerate(tokens[start:], start):
         rest = tokens[at + 1 :]
         if token.partition(":")[0] == "numkeys":
-            yield MovableKeys("keynum", index, step=[it[0] for it in rest].index("["))
+            required = [it[0] for it in rest].index("[")  # none, if the keys are optional
+            yield MovableKeys("keynum", index, step=required or 1)
         elif token.isalpha() and token.isupper() and rest and names_key(rest[0]):
             yield MovableKeys("keyword", index, token, sum(it[0] != "[" for it in rest))
         elif re.match(r"\[(STORE destination|BY pattern)", token):  # a pattern can stand for keys
