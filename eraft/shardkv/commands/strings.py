@@ -162,16 +162,13 @@ def _set_if(
 ) -> Reply:
     expiry_ms = 0 if time is None else time.expiry_ms(data.clock_ms)
     head = data.head(key)
-    old_value = None
-    compared = unwanted if wanted is None else wanted
-    if (get or compared is not None) and (head := data.string_head(key)):
-        is_needed = get or head[1] == len(compared or b"")  # it may be too large to be read
-        old_value = data.part(key, 0, head[1]) if is_needed else None
+    found = data.find(key) if get and head is not None else None
+    old_value = None if found is None else found[2]
     if (
         (nx and head is not None)
         or (xx and head is None)
-        or (wanted is not None and wanted != old_value)
-        or (unwanted is not None and unwanted == old_value)
+        or (wanted is not None and not _has_value(data, key, wanted))
+        or (unwanted is not None and _has_value(data, key, unwanted))
     ):
         return old_value if get else None
     if time is None:
@@ -180,6 +177,12 @@ def _set_if(
     else:
         _set_expiring(data, key, value, expiry_ms, head)
     return old_value if get else resp.OK
+
+
+def _has_value(view: View, key: bytes, value: bytes) -> bool:
+    """A value of another size is not read: it may be too large for that."""
+    head = view.string_head(key)
+    return head is not None and head[1] == len(value) and view.part(key, 0, head[1]) == value
 
 
 def _set_expiring(data: Data, key: bytes, value: bytes, expiry_ms: int, old: Head) -> None:
@@ -269,8 +272,7 @@ def getdel(data: Data, key: bytes) -> Reply:
 
 
 def _delete_if(data: Data, key: bytes, value: bytes, *, is_equal: bool) -> Reply:
-    head = data.string_head(key)
-    if head is None or (head[1] == len(value) and data.part(key, 0, head[1]) == value) != is_equal:
+    if data.head(key) is None or _has_value(data, key, value) != is_equal:
         return 0
     return delete(data, [key])
 
