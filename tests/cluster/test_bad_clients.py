@@ -136,6 +136,9 @@ def test_a_value_over_the_limit_is_refused(node: Node) -> None:
         assert wire.ask("SET", "big", value) == b"+OK\r\n"
         exceeds = b"-ERR string exceeds maximum allowed size (proto-max-bulk-len)\r\n"
         assert wire.ask("SETRANGE", "big", limits.PAGED_STRING_BYTES, "x") == exceeds
+        assert wire.ask("SETBIT", "{big}paged", 8 * limits.PAGED_STRING_BYTES - 1, 1) == b":0\r\n"
+        assert wire.ask("APPEND", "{big}paged", "x") == exceeds
+        assert wire.ask("DEL", "{big}paged") == b":1\r\n"
         assert wire.ask("GET", "big") == b"$%d\r\n" % len(value)
         assert wire.file.read(len(value) + 2) == value + b"\r\n"
         assert wire.ask("DEL", "big") == b":1\r\n"

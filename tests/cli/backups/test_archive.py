@@ -137,3 +137,10 @@ def test_backups_of_another_cluster_are_not_pruned(tmp_path: Path) -> None:
         archive.write(directory, Manifest(cluster_id, 5, (part(1, [], (0, LAST)),)), None)
     retention.prune(made[2], keep=1)
     assert sorted(tmp_path.iterdir()) == [made[0], made[2]]
+
+
+@pytest.mark.parametrize("version", [1, 2])
+def test_an_older_format_names_no_cluster_mode_as_in_earlier_releases(tmp_path, version) -> None:
+    parts = (part(1, [], (0, LAST)),)
+    archive.write(tmp_path, Manifest("test", 5, parts, format=version), None)
+    assert b"mode" not in (tmp_path / "manifest.json").read_bytes()

@@ -137,6 +137,12 @@ def test_a_transaction_at_a_limit_has_no_effect(client: Conversation, commands: 
     assert client.ask("GET {k}a") == UNCHANGED
 
 
+def test_an_append_beyond_the_limit_of_redis_fails_alone_as_there(client: Conversation) -> None:
+    reply = client.ask("MULTI", "SET {k}a new", "APPEND {k}paged x", "EXEC", "GET {k}a")
+    refusal = b"-ERR string exceeds maximum allowed size (proto-max-bulk-len)\r\n"
+    assert reply.endswith(b"*2\r\n+OK\r\n" + refusal + b"$3\r\nnew\r\n")
+
+
 def test_a_transaction_has_no_effect_if_compiling_its_script_meets_a_limit(
     client: Conversation, monkeypatch: pytest.MonkeyPatch
 ) -> None:
