@@ -340,8 +340,18 @@ class Connection(connection_input.ConnectionInput):
                 self._pause()
                 replies.on_answered = self.resume_later
             elif parser.stopped == resp.BATCH_FULL:
-                self._pause()
-                self.service.waiting.wait_for_batch(self, self.has_little_input)
+                self._on_batch_full()
+
+    def _on_batch_full(self) -> None:
+        """Wait for space. In an outage, let the slow path do that: its wait has a deadline."""
+        if self.parser.tag and self.service.relays.is_stuck(self.session.database):
+            self.parser.fast = False
+            items = self.parser.parse(self.reads > 0)
+            self.sync_session()
+            self.admit(items)
+        else:
+            self._pause()
+            self.service.waiting.wait_for_batch(self, self.has_little_input)
 
     def buffer_input(self, data: bytes) -> None:
         """Buffer the input of a client that is blocked or does not read, and input behind that."""

@@ -81,6 +81,10 @@ class Relays:
         for queue in self._by_database[database]:
             queue.wake()
 
+    def is_stuck(self, database: int) -> bool:
+        """Return whether a batch of a database has had no answer for as long as clients wait."""
+        return any(queue.is_stuck for queue in self._by_database[database])
+
     @cached_property
     def nonce(self) -> int:
         """A number that tells this start from the others, and needs no disk."""

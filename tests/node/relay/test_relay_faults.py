@@ -176,3 +176,13 @@ def test_a_queued_write_of_a_client_that_has_hung_up_takes_effect(world, ask):
         world.settle()
     release(world, FRONT)
     assert ask("GETDEL k") == replies(b"v")
+
+
+@pytest.mark.slow
+def test_no_client_waits_out_an_outage_behind_the_pipelines_of_others(world):
+    intercept(world, FRONT, frames.RELAY)
+    clients = [world.connect(FRONT) for _ in range(6)]
+    for client in clients:
+        client.ask(*["SET k v"] * (limits.RELAY_BATCH_BYTES // limits.RELAY_COMMAND_BYTES))
+    world.tick(2 * OUTAGE_TICKS + 2)
+    assert all(it.received.startswith((b"-TIMEOUT", b"-CLUSTERDOWN")) for it in clients)
