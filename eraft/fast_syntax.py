@@ -86,9 +86,10 @@ class FastSyntax(NamedTuple):
     them; one of a table only if it returns what it copies."""
 
 
-Inspector: TypeAlias = Callable[[list[bytes]], FastSyntax | None]
+Inspector: TypeAlias = Callable[..., FastSyntax | None]
 """Returns the syntax of just this call, with only the kinds `k` and `v`; None for the slow path.
-Its name replaces the first argument."""
+Its name replaces the first argument. A script passes True behind the arguments: it executes the
+call at once, so no cost has to be foreseen."""
 
 
 READ: Final = 1

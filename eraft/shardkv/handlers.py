@@ -8,6 +8,7 @@ from eraft._impl import cursor_view, resp, tree
 from eraft.shardkv import commands, internal_errors
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, CommandSpec, Kind
 from eraft.shardkv.errors import CommandError, error
+from eraft.shardkv.types import string_pieces
 from eraft.shardkv.types.budget import Budget
 from eraft.shardkv.types.keyspace import Data, Reply, View
 from eraft.shardkv.types.roots import notify_changes
@@ -73,4 +74,5 @@ cursor_view.declare(
     type_of,
     Budget.least,
     notify_changes,
+    string_pieces.read,
 )

@@ -80,6 +80,7 @@ def test_both_views_make_the_same_replies_rows_and_notifications(kind, tiny, mon
 @pytest.mark.parametrize("flags", ["", "EA"])
 def test_ordinary_commands_do_not_leave_compiled_code(flags, monkeypatch):
     group = prepared()
+    group.execute("SETBIT", "paged", 8 * limits.MIB, 1)
     group.rows.notifier = Notifier(group.rows, flags) if flags else None
     monkeypatch.setattr(entry_executor, "_KEYED", {})
     lines = """
@@ -93,6 +94,9 @@ def test_ordinary_commands_do_not_leave_compiled_code(flags, monkeypatch):
         ZRANGE z 0 -1 WITHSCORES | ZPOPMAX z | BZPOPMIN z 0 | ZREMRANGEBYSCORE z 0 9
         XADD x MAXLEN 9 1-1 f v | XGROUP CREATE x g 0 | XRANGE x - + | XPENDING x g | XLEN x
         XREADGROUP GROUP g c NOACK STREAMS x > | XAUTOCLAIM x g c 0 0 | XDEL x 1-1 | XTRIM x MINID 5
+        SETBIT paged 99999 1 | GETBIT paged 99999 | APPEND paged x | BITFIELD paged INCRBY u8 0 1
+        HSET e a 1 b 2 | HEXPIRE e 99 FIELDS 1 a | HTTL e FIELDS 1 a | HPERSIST e FIELDS 1 a
+        HSETEX e EX 9 FIELDS 1 c 3 | HGETDEL e FIELDS 3 a b c
     """
     words = [it.encode().split() for it in lines.replace("\n", "|").split("|") if it.strip()]
     commands = [admitted(it)[1] for it in words]

@@ -4,12 +4,19 @@ import random
 
 import pytest
 
+import eraft
+from eraft._impl import resp
+from eraft.shardkv import transactions
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, Kind
+from eraft.shardkv.errors import Aborted
+from tests.shardkv import random_types
 from tests.shardkv.calling import calls_on
 from tests.shardkv.group import START_MS, Group, encode
 from tests.shardkv.random_writes import KEYS, draw
+from tests.shardkv.types.trees import make_tiny
 
 READS = (b"get", b"EXISTS", b"TTL", b"pttl", b"STRLEN", b"GETRANGE")
+BY_CHANCE = (b"SRANDMEMBER", b"HRANDFIELD", b"ZRANDMEMBER")
 
 
 def call(rng: random.Random) -> list[bytes]:
@@ -45,6 +52,41 @@ def test_both_ways_do_the_same(seed: int) -> None:
             group.rows, group.index, 1, encode(now_ms) + fast.writes.commands, replies := []
         )
         assert len(replies) == fast.writes.count
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("type_name", random_types.TYPES)
+def test_both_ways_do_the_same_for_each_type(type_name: str, monkeypatch) -> None:
+    make_tiny(monkeypatch)
+    rng, group = random.Random(type_name), Group()
+    group.configure()
+    for _ in range(150):
+        group.wall_ms += rng.choice((0, 1, 300))
+        index, now_ms = group.index + 1, group.wall_ms
+        fast, slow = (calls_on(group.rows, index, now_ms, plain=it) for it in (True, False))
+        for args in (random_types.mixed(rng, type_name) for _ in range(rng.choice((1, 12)))):
+            if args[0].upper() not in BY_CHANCE:
+                assert answer(fast, args) == answer(slow, args), args
+        assert fast.writes.commands == slow.writes.commands
+        group.entry(*transactions.split(fast.writes.commands))
+
+
+def answer(calls, args: list[bytes]) -> bytes:
+    try:
+        return resp.encode([calls(list(args))], 0, 1, 3)
+    except Aborted as end:
+        return bytes(end.reply)
+
+
+@pytest.mark.skipif(eraft.IMPL != "cython", reason="only compiled code has handlers")
+def test_compiled_code_serves_the_script_of_a_bloom_filter() -> None:
+    group = Group()
+    group.configure()
+    group.execute("SETBIT", KEYS[0], 10**7, 1)
+    calls = calls_on(group.rows, 9, START_MS, plain=True)
+    lines = ("getbit 10000000", "setbit 999999 1", "getbit 999999")
+    found = [calls([name, KEYS[0], *rest]) for name, *rest in (it.encode().split() for it in lines)]
+    assert found == [1, 0, 1] and not calls.work_bytes
 
 
 @pytest.mark.parametrize("arguments", [[], [KEYS[0]]])

@@ -64,7 +64,7 @@ def test_the_writes_of_compiled_handlers_count_too(
     for _ in range(4):
         calls([b"INCR", KEY])
     with pytest.raises(Aborted, match="too much"):
-        calls([b"SETRANGE", KEY, b"0", b"7"])
+        calls([b"COPY", KEY, b"{k}2", b"REPLACE"])
 
 
 def test_replicas_that_apply_a_script_in_one_turn_get_fewer_writes(
@@ -72,10 +72,10 @@ def test_replicas_that_apply_a_script_in_one_turn_get_fewer_writes(
 ) -> None:
     monkeypatch.setattr(limits, "ONE_TURN_COMMANDS", 1)
     for _ in range(2):
-        calls([b"SETRANGE", KEY, b"0", b"7"])
+        calls([b"COPY", KEY, b"{k}2", b"REPLACE"])
     calls.protocol = 2
     with pytest.raises(Aborted, match="too often"):
-        calls([b"SETRANGE", KEY, b"0", b"7"])
+        calls([b"COPY", KEY, b"{k}2", b"REPLACE"])
 
 
 JOB = """

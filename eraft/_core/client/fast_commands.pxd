@@ -67,7 +67,7 @@ cdef bint appends(const Call *call) noexcept
 cdef bint may_be_large(
     const Call *call, WriteBatch batch, int bucket, Measure measure, const unsigned char *data
 ) except -1
-cdef object inspect(inspector, list args, FastCommand *fast, Call *call)
+cdef object inspect(inspector, list args, FastCommand *fast, Call *call, bint in_script=*)
 cdef bint is_named(Measure measure, const unsigned char *data, bytes name) noexcept
 
 

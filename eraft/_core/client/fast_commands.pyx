@@ -191,10 +191,10 @@ cdef bint may_be_large(
     return False
 
 
-cdef object inspect(inspector, list args, FastCommand *fast, Call *call):
+cdef object inspect(inspector, list args, FastCommand *fast, Call *call, bint in_script=False):
     """Return the inspector's answer. Unless that is None, `fast` and `call` point into it."""
     cdef Py_ssize_t i
-    command = inspector(args)
+    command = inspector(args, True) if in_script else inspector(args)
     if command is None:
         return None
     _describe(command, fast)

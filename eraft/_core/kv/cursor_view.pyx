@@ -10,8 +10,9 @@ from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes
 from libc.stdint cimport int64_t, uint64_t
 
 from eraft._core.kv.handler_table cimport register_fallback
-from eraft._core.kv.key_cursor cimport STREAM, Key
-from eraft._core.kv.row_codec cimport Bulk, bulk_of
+from eraft._core.kv.key_cursor cimport FIELD_EXPIRY, HASH, PAGED_STRING, PIECES, STREAM, Key
+from eraft._core.kv.key_index cimport may_be_paged
+from eraft._core.kv.row_codec cimport Bulk, bulk_of, read_big_endian
 from eraft._core.kv.tree cimport Pages, Tree
 
 from eraft import limits
@@ -21,6 +22,9 @@ from eraft._core.wire.reply import ReplyError
 
 cdef enum:
     NAME_OFFSET = 11  # `eraft.storage.rows.NAME_OFFSET`
+    # Of a paged string's length, in its root.
+    LENGTH_AT = 5
+    LENGTH_BYTES = 4
     # A write ends before it could have met the least room of `Budget.room_pages`.
     PAGES_PER_ELEMENT = 4
     # With more, most commands would be too much work for the view.
@@ -28,7 +32,7 @@ cdef enum:
 
 cdef dict _commands = {}
 cdef tuple _failures = ()
-cdef object _type_of, _least_budget, _notify_changes
+cdef object _type_of, _least_budget, _notify_changes, _read_pieces
 cdef Py_ssize_t _large_row = limits.CACHED_ROW_BYTES
 cdef Py_ssize_t _element_bytes = limits.ELEMENT_WORK_BYTES
 
@@ -55,17 +59,14 @@ cdef class Root:
 
     cdef readonly bytes row_key
     cdef readonly object type, old_expiry_ms
-    cdef readonly Tree tree
+    cdef public Tree tree
+    cdef public uint64_t field_expiry_ms
+    cdef uint64_t _old_field_expiry_ms
     cdef int _kind
 
     @property
     def header(self):
         return self.old_expiry_ms is not None
-
-    @property
-    def field_expiry_ms(self):
-        """The cursor opens no row that has one."""
-        return 0
 
     @property
     def is_empty(self):
@@ -93,6 +94,10 @@ cdef class CursorView:
     @property
     def roots(self):
         return self
+
+    @property
+    def pages(self):
+        return self._key._pages
 
     @property
     def encoder(self):
@@ -163,15 +168,19 @@ cdef class CursorView:
     cdef bint _read(self, bytes row_key) except -1:
         """Read the row of a key; return whether that exists."""
         cdef Key key = self._key
+        cdef bint is_large
         if self._changed_key is not None:
             raise SlowPath
         if self._read_key is None or row_key != self._read_key:
             self._go_to(row_key)
             if not key.find():
                 return False
-            if 0 < key.expiry_ms <= key.now_ms or row_key in key._large:
+            is_large = row_key in key._large
+            if 0 < key.expiry_ms <= key.now_ms or (is_large and not may_be_paged(&key._pos)):
                 raise SlowPath
             key.read_row()
+            if is_large and not self._is_paged():
+                raise SlowPath
             self._read_key = row_key
         return True
 
@@ -185,6 +194,9 @@ cdef class CursorView:
         if not self._read(row_key):
             raise SlowPath
         return 0
+
+    cdef bint _is_paged(self) noexcept:
+        return PyBytes_AS_STRING(self._key._row)[0] == PAGED_STRING
 
     cdef int _check_string(self) except -1:
         if PyBytes_AS_STRING(self._key._row)[0] != 0:
@@ -204,11 +216,18 @@ cdef class CursorView:
         return self._found() if self._read(row_key) else None
 
     cpdef tuple head(self, bytes row_key):
-        return (self._key.expiry_ms, self._key.value.size) if self._look_up(row_key) else None
+        cdef Key key = self._key
+        if not self._look_up(row_key):
+            return None
+        if not self._is_paged():
+            return key.expiry_ms, key.value.size
+        if key.value.size < LENGTH_AT + LENGTH_BYTES:
+            raise SlowPath
+        return key.expiry_ms, read_big_endian(key.value.data + LENGTH_AT, LENGTH_BYTES)
 
     def string_head(self, bytes row_key not None):
         cdef tuple head = self.head(row_key)
-        if head is not None:
+        if head is not None and not self._is_paged():
             self._check_string()
         return head
 
@@ -220,8 +239,14 @@ cdef class CursorView:
         return _type_of(self._key._row[0])
 
     def part(self, bytes row_key not None, start, end):
+        cdef Tree pieces
         self._read_known(row_key)
-        return (<const char *>self._key.value.data)[:self._key.value.size][start:end]
+        if not self._is_paged():
+            return (<const char *>self._key.value.data)[:self._key.value.size][start:end]
+        pieces = self.open_root(row_key, _type_of(PIECES)).tree
+        if pieces.changed or end - start > _large_row:
+            raise SlowPath
+        return _read_pieces(pieces, start, end)
 
     cdef int _change(self, bytes row_key, uint64_t expiry_ms, uint64_t old_expiry_ms) except -1:
         if self._changed_key is not None or self._opened or self._reports or not self._writes:
@@ -245,7 +270,7 @@ cdef class CursorView:
     cdef int _patch(
         self, bytes row_key, bytes row, offset, patch, expiry_ms, old_expiry_ms
     ) except -1:
-        if offset + len(patch) > _large_row:
+        if offset + len(patch) > _large_row or self._is_paged():
             raise SlowPath
         self._change(row_key, expiry_ms, old_expiry_ms)
         self._row = patch_row(row, self._key._version, expiry_ms, offset, patch)
@@ -272,7 +297,7 @@ cdef class CursorView:
 
     # Collections
 
-    def open_root(self, bytes row_key not None, value_type):
+    cpdef Root open_root(self, bytes row_key, value_type):
         cdef Key key = self._key
         cdef Root root
         for root in self._opened:
@@ -286,7 +311,11 @@ cdef class CursorView:
         root = Root.__new__(Root)
         root.row_key, root.type, root._kind = row_key, value_type, value_type.number
         self._go_to(row_key)
-        root.tree = key.open(root._kind, not self._opened)
+        root.tree = key.open(root._kind, not self._opened, FIELD_EXPIRY * (root._kind == HASH))
+        root.field_expiry_ms = root._old_field_expiry_ms = key.field_expiry_ms
+        if root._kind == PIECES:  # the command has looked the string up
+            key.hits -= 1
+            self._read_key = row_key if key.value.size else None
         if key.value.size:
             root.old_expiry_ms = key.expiry_ms
         if not self._opened:
@@ -306,7 +335,10 @@ cdef class CursorView:
                 if root.row_key != key._row_key:
                     self._go_to(root.row_key)
                 key.find()
-                key.store(root.tree, root._kind, None)
+                key.store(root.tree, root._kind, None, root.field_expiry_ms)
+                key.reindex_fields(
+                    root._old_field_expiry_ms, 0 if root.is_empty else root.field_expiry_ms
+                )
         return 0
 
     cdef int _save(self) except -1:
@@ -371,11 +403,11 @@ cdef object _run_read(Key key, const Bulk *args, int count):
     return run_declared(key, args, count) if key.answers else None
 
 
-def declare(commands, tuple failures not None, type_of, least_budget, notify_changes):
-    global _failures, _type_of, _least_budget, _notify_changes
+def declare(commands, tuple failures not None, type_of, least_budget, notify_changes, read_pieces):
+    global _failures, _type_of, _least_budget, _notify_changes, _read_pieces
     cdef _Declared declared
     _failures, _type_of = failures, type_of
-    _least_budget, _notify_changes = least_budget, notify_changes
+    _least_budget, _notify_changes, _read_pieces = least_budget, notify_changes, read_pieces
     for spec, writes in commands:
         declared = _commands[spec.name] = _Declared()
         declared.spec, declared.read, declared.writes = spec, spec.syntax.read, writes

@@ -14,7 +14,10 @@ cdef enum:
     SET = 3
     SORTED_SET = 4
     STREAM = 5
+    PIECES = 6
     PAGED = 8
+    PAGED_STRING = PIECES | PAGED
+    FIELD_EXPIRY = 16
 
 
 @cython.final
@@ -51,6 +54,8 @@ cdef class Key:
     cdef uint64_t expiry_ms
     # After `read`.
     cdef Bulk value
+    # After `open`: the `FIELD_EXPIRY` of a hash, 0 for none.
+    cdef uint64_t field_expiry_ms
 
     cdef object _rows
     cdef Py_buffer _served
@@ -83,17 +88,18 @@ cdef class Key:
     cdef int prefetch_row(self) except -1
     cdef int probe(self) except -1
     cdef bint find(self) except -1
-    cdef int read_row(self) except -1
+    cdef int read_row(self, int fields=*) except -1
     cdef int read(self) except -1
     cdef object reply(self)
     cdef bytes returned(self, bytes value)
     cdef int set(self, const Bulk *value, uint64_t expiry_ms) except -1
     cdef int set_expiry(self, uint64_t expiry_ms) except -1
     cdef int delete(self) except -1
-    cdef Tree open(self, int kind, bint is_first=*)
-    cdef int store(self, Tree tree, int kind, bytes notification) except -1
+    cdef Tree open(self, int kind, bint is_first=*, int fields=*)
+    cdef int store(self, Tree tree, int kind, bytes notification, uint64_t fields_ms=*) except -1
     cdef int write_pages(self) except -1
     cdef int reindex_expiry(self, uint64_t old_ms, uint64_t new_ms) except -1
+    cdef int reindex_fields(self, uint64_t old_ms, uint64_t new_ms) except -1
     cdef int unindex_due(self, uint64_t due_ms) except -1
     cdef int notify(self, bytes name) except -1
     cdef int save(self) except -1
@@ -105,6 +111,6 @@ cdef class Key:
     cdef int _before_put(self) except -1
     cdef int _begin_pages(self) except -1
     cdef int _release_pages(self) except -1
-    cdef int _index_expiry(self, uint64_t stored_ms, bytes row) except -1
+    cdef int _index_expiry(self, uint64_t stored_ms, bytes row, unsigned char mark=*) except -1
     cdef bytes _expiry_key(self, uint64_t expiry_ms)
     cdef int _change(self, bytes row_key, bytes row) except -1

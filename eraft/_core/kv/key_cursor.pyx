@@ -12,7 +12,7 @@ from cpython.bytes cimport (
 )
 from cpython.dict cimport PyDict_GetItemWithError
 from cpython.ref cimport PyObject
-from libc.stdint cimport uint64_t
+from libc.stdint cimport INT64_MAX, uint64_t
 from libc.string cimport memcpy
 
 from eraft._core.wire.checksum_h cimport eraft_bucket, eraft_checksum_init
@@ -24,10 +24,10 @@ from eraft._core.kv.key_table_h cimport (
 )
 from eraft._core.kv.row_cache cimport RowCache, cached_row
 from eraft._core.kv.row_codec cimport (
-    bulk_of, check_row, digest_row, new_key, new_row, write_big_endian,
+    bulk_of, check_row, digest_row, new_key, new_row, read_big_endian, write_big_endian,
 )
 from eraft._core.kv.row_codec_h cimport (
-    ERAFT_ROW_HEADER_BYTES, eraft_row_value_at, eraft_update_row_header,
+    ERAFT_ROW_FIELD_BYTES, ERAFT_ROW_HEADER_BYTES, eraft_update_row_header,
 )
 
 from eraft import limits
@@ -36,6 +36,7 @@ from eraft.types import BUCKETS
 cdef enum:
     EXPIRY_BYTES = 8
     OWNED = 1
+    OF_FIELDS = 0x80  # `eraft.storage.rows.OF_FIELDS`
 
 eraft_checksum_init()
 
@@ -43,11 +44,16 @@ cdef int _buckets = BUCKETS
 cdef Py_ssize_t _counted = limits.COUNTED_ROW_BYTES
 cdef Py_ssize_t _large_row = limits.CACHED_ROW_BYTES
 cdef uint64_t _index_step_ms = limits.EXPIRY_INDEX_MS
+cdef uint64_t _fields_step_ms = limits.FIELD_EXPIRY_INDEX_MS
 
 
 cdef inline uint64_t _stored_ms(uint64_t expiry_ms) noexcept:
     """Return the time of the expiry index entry for an expiry time, 0 for none."""
     return (expiry_ms + _index_step_ms - 1) // _index_step_ms * _index_step_ms
+
+
+cdef inline uint64_t _of_fields_ms(uint64_t expiry_ms) noexcept:
+    return (expiry_ms + _fields_step_ms - 1) // _fields_step_ms * _fields_step_ms
 
 
 cdef inline unsigned char _flags(bytes row) noexcept:
@@ -139,8 +145,12 @@ cdef class Key:
             return False
         return True
 
-    cdef int read_row(self) except -1:
-        """Read the row of a key that exists, of any type; `value` is the rest behind its header."""
+    cdef int read_row(self, int fields=0) except -1:
+        """Read the row of a key that exists, of any type; `value` is the rest behind its header.
+
+        `fields` has the flags of the further fields that the caller knows.
+        """
+        cdef Py_ssize_t value_at
         cdef PyObject *found = PyDict_GetItemWithError(self._unwritten, self._row_key)
         cdef object row = (
             cached_row(self._cached, self._row_key, None) if found == NULL else <object>found
@@ -156,11 +166,11 @@ cdef class Key:
         self._row = row
         self.work_bytes += PyBytes_GET_SIZE(row)
         self.value.data = <const unsigned char *>PyBytes_AS_STRING(row)
-        check_row(self.value.data, PyBytes_GET_SIZE(row))
-        if eraft_row_value_at(self.value.data) != ERAFT_ROW_HEADER_BYTES:
+        value_at = check_row(self.value.data, PyBytes_GET_SIZE(row))
+        if _flags(row) & ~fields >= FIELD_EXPIRY:
             raise SlowPath
-        self.value.data += ERAFT_ROW_HEADER_BYTES
-        self.value.size = PyBytes_GET_SIZE(row) - ERAFT_ROW_HEADER_BYTES
+        self.value.data += value_at
+        self.value.size = PyBytes_GET_SIZE(row) - value_at
         return 0
 
     cdef int read(self) except -1:
@@ -260,11 +270,11 @@ cdef class Key:
 
     # Collections: see `eraft.shardkv.types.roots` and `pages` there
 
-    cdef Tree open(self, int kind, bint is_first=True):
+    cdef Tree open(self, int kind, bint is_first=True, int fields=0):
         """Return the tree of the key, which is empty if that does not exist.
 
         Nothing changes until `store`. The first tree of a command drops what an earlier command has
-        changed without storing it.
+        changed without storing it. `fields` is for `read_row`.
         """
         cdef Tree tree
         self.prefetch_row()
@@ -273,27 +283,37 @@ cdef class Key:
             if self.work_bytes > self.turn_bytes:  # within a transaction
                 raise SlowPath
             self._begin_pages()
+        self.field_expiry_ms = 0
         if self.find():
-            self.read_row()
-            if _flags(self._row) & ~PAGED != kind or 0 < self.expiry_ms <= self.now_ms:
+            self.read_row(fields)
+            if _flags(self._row) & ~(PAGED | fields) != kind or 0 < self.expiry_ms <= self.now_ms:
                 raise SlowPath
+            if _flags(self._row) & FIELD_EXPIRY:
+                self.field_expiry_ms = read_big_endian(
+                    self.value.data - ERAFT_ROW_FIELD_BYTES, ERAFT_ROW_FIELD_BYTES
+                )
+                if self.field_expiry_ms >= <uint64_t>INT64_MAX:  # a restore fills it
+                    raise SlowPath
             self.hits += 1
         elif may_be_paged(&self._pos):
             raise SlowPath
         else:
             self.value.size = 0
             self.misses += 1
-        tree.load(self._pages, &self.value, kind == HASH or kind == SET)
+        tree.load(
+            self._pages, &self.value, (kind == HASH and not self.field_expiry_ms) or kind == SET
+        )
         if tree.largest_bytes > _large_row:
             raise SlowPath
         return tree
 
-    cdef int store(self, Tree tree, int kind, bytes notification) except -1:
+    cdef int store(self, Tree tree, int kind, bytes notification, uint64_t fields_ms=0) except -1:
         """Write the changes of the key's tree, after `open` or `find`.
 
-        With None as `notification`, the caller reports them.
+        With None as `notification`, the caller reports them. `fields_ms` is the new `FIELD_EXPIRY`.
         """
         cdef bytes row
+        cdef unsigned char *header
         if self._pages.changed is not None and len(self._pages.changed) > limits.SMALL_CHANGE_PAGES:
             raise SlowPath  # they may count for the memory budget
         self.write_pages()
@@ -307,12 +327,17 @@ cdef class Key:
                 self.notify(b"del")
         if is_empty:
             return self._remove()
-        row = tree.encoded(ERAFT_ROW_HEADER_BYTES)
-        PyBytes_AS_STRING(row)[0] = <char>(kind | PAGED if tree.is_paged() else kind)
-        eraft_update_row_header(
-            <unsigned char *>PyBytes_AS_STRING(row), self._version, self.expiry_ms
+        row = tree.encoded(ERAFT_ROW_HEADER_BYTES + (ERAFT_ROW_FIELD_BYTES if fields_ms else 0))
+        header = <unsigned char *>PyBytes_AS_STRING(row)
+        header[0] = <unsigned char>(kind | PAGED if kind == PIECES or tree.is_paged() else kind)
+        if fields_ms:
+            header[0] |= FIELD_EXPIRY
+            write_big_endian(header + ERAFT_ROW_HEADER_BYTES, fields_ms, ERAFT_ROW_FIELD_BYTES)
+        eraft_update_row_header(header, self._version, self.expiry_ms)
+        self._put(
+            row, self.expiry_ms,
+            kind == PIECES or (tree.largest_bytes > _large_row and tree.is_paged()),
         )
-        self._put(row, self.expiry_ms, tree.largest_bytes > _large_row and tree.is_paged())
         if self._awaited and self._row_key in self._awaited:
             self._rows.signalled[self._row_key] = None
             self.signalled = True
@@ -386,6 +411,14 @@ cdef class Key:
                 self._index_expiry(stored_ms, b"")
         return 0
 
+    cdef int reindex_fields(self, uint64_t old_ms, uint64_t new_ms) except -1:
+        """Move the expiry index entry for the fields of a hash; 0 is no time."""
+        if old_ms:
+            self._index_expiry(_of_fields_ms(old_ms), None, OF_FIELDS)
+        if new_ms:
+            self._index_expiry(_of_fields_ms(new_ms), b"", OF_FIELDS)
+        return 0
+
     cdef int unindex_due(self, uint64_t due_ms) except -1:
         """Delete a due expiry index entry; a key that is alive gets a new one."""
         self._change(self._expiry_key(due_ms), None)
@@ -393,9 +426,11 @@ cdef class Key:
             self._index_expiry(_stored_ms(self.expiry_ms), b"")
         return 0
 
-    cdef int _index_expiry(self, uint64_t stored_ms, bytes row) except -1:
+    cdef int _index_expiry(self, uint64_t stored_ms, bytes row, unsigned char mark=0) except -1:
         """Put or delete an expiry index entry, which the digest does not cover."""
         cdef bytes expiry_key = self._expiry_key(stored_ms)
+        cdef Py_ssize_t bucket_at = PyBytes_GET_SIZE(self._expiry_prefix) + EXPIRY_BYTES
+        (<unsigned char *>PyBytes_AS_STRING(expiry_key))[bucket_at] |= mark
         self._unwritten[expiry_key] = row
         self._size_bytes += PyBytes_GET_SIZE(expiry_key)
         if row is not None and (self.earliest_ms == 0 or stored_ms < self.earliest_ms):

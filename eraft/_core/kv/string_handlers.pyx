@@ -8,6 +8,7 @@ from eraft._core.wire.resp_h cimport ERAFT_LINE_BYTES, eraft_write_number
 from eraft._core.kv.cursor_view cimport run_declared
 from eraft._core.kv.handler_table cimport MAX_ARGS, read_integer, read_positive, register
 from eraft._core.kv.key_cursor cimport Key
+from eraft._core.kv.key_index cimport may_be_paged
 from eraft._core.kv.row_codec cimport Bulk
 from eraft._core.kv.row_codec_h cimport ERAFT_KEY_HEADER_BYTES
 
@@ -216,6 +217,8 @@ register(b"GETEX", 2, 4, _getex)
 cdef object _append(Key key, const Bulk *args, int count):
     cdef bytes value
     cdef Bulk whole = args[2]
+    if may_be_paged(&key._pos):
+        return run_declared(key, args, count)
     if key.find():
         key.read()
         if key.value.size + args[2].size > <Py_ssize_t>limits.PLAIN_STRING_BYTES:

@@ -2,8 +2,8 @@
 
 from libc.stdint cimport uint64_t
 
-from eraft._core.client.fast_commands cimport Call, CommandTable
-from eraft._core.kv.key_index cimport Position
+from eraft._core.client.fast_commands cimport Call, CommandTable, FastCommand, inspect
+from eraft._core.kv.key_index cimport Position, may_be_paged
 from eraft._core.kv.key_table_h cimport (
     eraft_keytable_expiry, eraft_keytable_has, eraft_keytable_put, eraft_keytable_remove,
 )
@@ -50,10 +50,11 @@ cdef class FastCalls:
         cdef Key key = self._key
         cdef Bulk[FAST_ARGS] bulks
         cdef const Command *command
+        cdef FastCommand inspected
         cdef Call call
         cdef int count = 0, keys, at
         cdef bint is_write
-        cdef object name, reply
+        cdef object name, reply, syntax
         cdef list existing = None
         if self.left_bytes <= 0 or len(args) > FAST_ARGS:
             return _left
@@ -64,7 +65,12 @@ cdef class FastCalls:
             measure.error = None
             return _left
         if not table.find(measure, encoded.data(), &call):
-            return _left
+            name = args[0].upper()
+            if name not in table.inspectors:
+                return _left
+            syntax = inspect(table.inspectors[name], args, &inspected, &call, True)
+            if syntax is None or syntax.name != name or call.keys == 0:
+                return _left
         name, keys, is_write = <object>call.command.text, call.keys, not call.shape
         if call.key_at[keys - 1] != keys:  # values are between them
             return _left
@@ -116,9 +122,11 @@ cdef class FastCalls:
         cdef uint64_t expiry_ms
         if key._row_key in self._changed:
             return True
-        if key._row_key in self._large or not self._index.knows(key._row_key):
+        if not self._index.knows(key._row_key):
             return False
         self._index.pos(key._row_key, bucket, &pos)
+        if key._row_key in self._large and not may_be_paged(&pos):  # a root is small
+            return False
         expiry_ms = eraft_keytable_expiry(pos.table, pos.number)
         if not eraft_keytable_has(pos.table, pos.number):
             eraft_keytable_remove(key._pos.table, key._pos.number)

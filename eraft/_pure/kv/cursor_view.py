@@ -18,6 +18,7 @@ def declare(
     type_of: Callable[[int], Any],
     least_budget: Callable[[Any], Any],
     notify_changes: Callable[..., None],
+    read_pieces: Callable[..., bytes],
 ) -> None:
     """Give commands a handler, for all forms that no handler of their own takes.
 

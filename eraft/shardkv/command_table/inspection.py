@@ -62,17 +62,21 @@ def _may_pass(spec: CommandSpec) -> bool:
     )
 
 
-def _inspect_subcommand(specs: Mapping[bytes, CommandSpec], args: list[bytes]) -> FastSyntax | None:
+def _inspect_subcommand(
+    specs: Mapping[bytes, CommandSpec], args: list[bytes], in_script: bool = False
+) -> FastSyntax | None:
     spec = specs.get(args[1].upper()) if len(args) > 1 else None
-    return None if spec is None else _inspect(spec, args)
+    return None if spec is None else _inspect(spec, args, in_script)
 
 
-def _inspect_unless_blocking(spec: CommandSpec, args: list[bytes]) -> FastSyntax | None:
-    return None if b"BLOCK" in map(bytes.upper, args) else _inspect(spec, args)
+def _inspect_unless_blocking(
+    spec: CommandSpec, args: list[bytes], in_script: bool = False
+) -> FastSyntax | None:
+    return None if b"BLOCK" in map(bytes.upper, args) else _inspect(spec, args, in_script)
 
 
-def _inspect(spec: CommandSpec, args: list[bytes]) -> FastSyntax | None:
-    if not spec.accepts(len(args)):
+def _inspect(spec: CommandSpec, args: list[bytes], in_script: bool = False) -> FastSyntax | None:
+    if not spec.accepts(len(args)) or (in_script and "noscript" in spec.flags):
         return None
     try:
         if spec.check is not None:
@@ -81,7 +85,7 @@ def _inspect(spec: CommandSpec, args: list[bytes]) -> FastSyntax | None:
         keys = tags.key_indexes(spec, args)
         if spec.key_patterns is not None and spec.key_patterns(args):  # they need permissions
             return None
-        if spec.kind is _READ:
+        if spec.kind is _READ or in_script:
             return _syntax(spec, len(args), keys, False, 1)
         copies = spec.copies_value(args)
         count = 1 if spec.elements is None else spec.elements(args) * len(keys)

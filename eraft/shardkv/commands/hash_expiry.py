@@ -281,6 +281,9 @@ def hsetex(data: Data, key: bytes, args: list[bytes]) -> Reply:
         if options.expiry_ms:
             outcomes.append(_expire(found, name, options.expiry_ms))
     _report(found, outcomes)
+    if not found and not found.exists:  # Redis makes the key, and deletes it again
+        for event in (b"new", b"hset", b"hdel", b"del"):
+            data.notify(event, key)
     return 1
 
 

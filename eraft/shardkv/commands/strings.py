@@ -185,13 +185,20 @@ def _has_value(view: View, key: bytes, value: bytes) -> bool:
     return head is not None and head[1] == len(value) and view.part(key, 0, head[1]) == value
 
 
-def _set_expiring(data: Data, key: bytes, value: bytes, expiry_ms: int, old: Head) -> None:
+def _set_expiring(
+    data: Data,
+    key: bytes,
+    value: bytes,
+    expiry_ms: int,
+    old: Head,
+    events: tuple[bytes, bytes] = (b"set", b"expire"),
+) -> None:
     store(data, key, value, expiry_ms, old)
     is_due = expiry_ms <= data.clock_ms  # Redis stores the key, and then finds it expired
     if is_due and old is None:
         data.notify(b"new", key)
-    data.notify(b"set", key)
-    data.notify(b"expire", key)
+    for event in events:
+        data.notify(event, key)
     if is_due:
         data.notify(b"expired", key)
 
@@ -390,16 +397,26 @@ def _keys_of_pairs(args: list[bytes]) -> list[bytes]:
 def msetex(data: Data, _keys: list[bytes], args: list[bytes]) -> Reply:
     (pairs,), options = _MSETEX.read(args, data.prefix)
     nx, xx = options.pop("nx", False), options.pop("xx", False)
-    if "time" in options:
-        options["time"].expiry_ms(data.clock_ms)  # it may be invalid
+    expiry_ms = options["time"].expiry_ms(data.clock_ms) if "time" in options else None
     if (nx or xx) and any((data.head(key) is None) == xx for key, _ in to_read(data, pairs)):
         return 0
     for key, value in to_write(data, pairs):
-        _set_if(data, key, value, **options)
+        if expiry_ms is None:
+            _set_if(data, key, value, **options)
+        else:
+            _set_expiring(data, key, value, expiry_ms, data.head(key), (b"expire", b"set"))
     return 1
 
 
 _IN_PLACE = {"copies": True, "in_place": True}
+_TOO_LARGE_FOR_REDIS = resp.ReplyError(bytes(VALUE_TOO_LARGE))
+
+
+def _check_size(data: Data, size_bytes: int) -> None:
+    """Paged strings have the limit of Redis, so the rest of a script or transaction takes effect."""
+    if size_bytes > max_size_bytes(data):
+        has_pages = data.protocol >= features.PAGED_STRINGS
+        raise CommandError(_TOO_LARGE_FOR_REDIS if has_pages else VALUE_TOO_LARGE)
 
 
 @string.write(
@@ -417,8 +434,7 @@ def append(data: Data, key: bytes, value: bytes) -> Reply:
         data.notify(b"append", key)
         return len(value)
     size_bytes = head[1] + len(value)
-    if size_bytes > max_size_bytes(data):
-        return VALUE_TOO_LARGE
+    _check_size(data, size_bytes)
     overwrite(data, key, head, [(head[1], value)], b"append")
     return size_bytes
 
@@ -437,7 +453,6 @@ def setrange(data: Data, key: bytes, offset: int, value: bytes) -> Reply:
     if not value:
         return old_bytes
     end = offset + len(value)
-    if end > max_size_bytes(data):
-        return VALUE_TOO_LARGE
+    _check_size(data, end)
     overwrite(data, key, head, [(offset, value)], b"setrange")
     return max(old_bytes, end)

@@ -46,7 +46,7 @@ ENDS = {
     "local v = ('x'):rep(9e3) while true do redis.call('set', 'k', v) end": b"much (33619968",
     "for i = 1, 9 do redis.call('copy', '{k}large', '{k}' .. i) end": b"too much (33554432",
     "local v = ('x'):rep(1e6) for i = 1, 99 do redis.call('set', 'k', v) end": b"much (33619968",
-    "redis.call('append', '{k}paged', 'x')": b"string exceeds",
+    "redis.call('get', '{k}paged')": b"the reply exceeds",
     "redis.call('bitfield', 'k', 'set', 'u8', 2^32 - 1, 1)": b"bit offset",
     "redis.call('lcs', 'k', '{k}large')": b"LCS takes",
     "local k = '{k}large' redis.call('mget', k, k, k, k, k)": b"the reply exceeds",
@@ -119,13 +119,12 @@ def test_the_next_script_does_not_see_the_dropped_writes(
     "commands",
     [
         [script("while true do end")],
-        ["SETRANGE k 999999999 x"],
         ["BITFIELD k SET u8 4294967295 1"],
         ["LCS k {k}large"],
         ["BITOP OR k" + " {k}large" * 5],
         ["GET {k}large"] * 5,
         ["MGET k" + " {k}large" * 5],
-        ["ERAFT.ONCE k t", "SETRANGE k 999999999 x"],
+        ["ERAFT.ONCE k t", "BITFIELD k SET u8 4294967295 1"],
         ["ERAFT.ONCE k u", *["GET {k}large"] * 3],
     ],
     ids=lambda it: str(it[-1])[:24],
@@ -137,8 +136,18 @@ def test_a_transaction_at_a_limit_has_no_effect(client: Conversation, commands: 
     assert client.ask("GET {k}a") == UNCHANGED
 
 
-def test_an_append_beyond_the_limit_of_redis_fails_alone_as_there(client: Conversation) -> None:
-    reply = client.ask("MULTI", "SET {k}a new", "APPEND {k}paged x", "EXEC", "GET {k}a")
+@pytest.mark.parametrize(
+    "command",
+    [
+        "APPEND {k}paged x",
+        f"SETRANGE {{k}}b {limits.PAGED_STRING_BYTES} x",
+        "EVAL \"return redis.pcall('APPEND', KEYS[1], 'x')\" 1 {k}paged",
+    ],
+)
+def test_a_string_beyond_the_limit_of_redis_fails_alone_as_there(
+    client: Conversation, command: str
+) -> None:
+    reply = client.ask("MULTI", "SET {k}a new", command, "EXEC", "GET {k}a")
     refusal = b"-ERR string exceeds maximum allowed size (proto-max-bulk-len)\r\n"
     assert reply.endswith(b"*2\r\n+OK\r\n" + refusal + b"$3\r\nnew\r\n")
 
@@ -189,7 +198,7 @@ def test_a_limit_of_a_command_costs_no_new_runtime(world: World, client: Convers
     lua = world.nodes[1].service.context.scripts.lua
     client.ask(script("return 1"))
     runtime = lua._runtime
-    assert client.ask(script("redis.call('setrange', 'k', 1e9, 1)")).endswith(NOTHING)
+    assert client.ask(script("redis.call('lcs', 'k', '{k}large')")).endswith(NOTHING)
     assert lua._runtime is runtime
 
 

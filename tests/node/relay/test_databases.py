@@ -110,7 +110,7 @@ def test_a_leader_gets_the_script_that_it_lacks(world, ask):
 
 
 def test_an_aborted_script_leaves_nothing_for_the_commands_behind_it(ask):
-    script = "redis.call('INCR', 'n') redis.call('SETRANGE', 'k', 999999999, 'x')"
+    script = "redis.call('INCR', 'n') redis.call('BITFIELD', 'k', 'SET', 'u8', 2^32 - 1, 1)"
     first, error, last = ask("INCR n", f'EVAL "{script}" 0', "INCR n").splitlines()
     assert (first, last) == (b":1", b":2")
     assert error.endswith(b"nothing was executed")
