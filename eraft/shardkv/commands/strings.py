@@ -413,7 +413,7 @@ _TOO_LARGE_FOR_REDIS = resp.ReplyError(bytes(VALUE_TOO_LARGE))
 
 
 def _check_size(data: Data, size_bytes: int) -> None:
-    """Paged strings have the limit of Redis, so the rest of a script or transaction takes effect."""
+    """Paged strings have the limit of Redis: the rest of a script or transaction takes effect."""
     if size_bytes > max_size_bytes(data):
         has_pages = data.protocol >= features.PAGED_STRINGS
         raise CommandError(_TOO_LARGE_FOR_REDIS if has_pages else VALUE_TOO_LARGE)
