@@ -268,6 +268,7 @@ class SimulatedClient:
         conversation = self._conversation
         if conversation is None:
             return
+        self._since_us = max(self._since_us, self.world.resumed_us.get(self._node, 0))
         if conversation.closed:
             self.leave(conversation.closed)
         elif self.waiting and self._node in self.world.paused:

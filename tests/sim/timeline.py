@@ -26,6 +26,8 @@ class Timeline:
         """How many have run."""
         self.paused: set[int] = set()
         """The nodes that do nothing at the moment."""
+        self.resumed_us: dict[int, int] = {}
+        """By node: when its last pause ended."""
         self._queue: list[Event] = []
         self._count = 0
         self._incarnations: dict[int, int] = {}
@@ -91,6 +93,7 @@ class Timeline:
         """Let a node go on that no longer pauses. Return whether events have waited for that."""
         if not self._backlog[node_id] or node_id in self.paused:
             return False
+        self.resumed_us[node_id] = self.now_us
         self.later(0, 0, self._catch_up, node_id, self._incarnations[node_id])
         return True
 

@@ -246,6 +246,7 @@ cdef class CursorView:
         pieces = self.open_root(row_key, _type_of(PIECES)).tree
         if pieces.changed or end - start > _large_row:
             raise SlowPath
+        self.work(max(end - start, 0))
         return _read_pieces(pieces, start, end)
 
     cdef int _change(self, bytes row_key, uint64_t expiry_ms, uint64_t old_expiry_ms) except -1:

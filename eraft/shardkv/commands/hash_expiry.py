@@ -282,7 +282,9 @@ def hsetex(data: Data, key: bytes, args: list[bytes]) -> Reply:
             outcomes.append(_expire(found, name, options.expiry_ms))
     _report(found, outcomes)
     if not found and not found.exists:  # Redis makes the key, and deletes it again
-        for event in (b"new", b"hset", b"hdel", b"del"):
+        data.put(key, b"")
+        data.remove(key, 0)
+        for event in (b"hset", b"hdel", b"del"):
             data.notify(event, key)
     return 1
 

@@ -179,7 +179,7 @@ def test_a_queued_write_of_a_client_that_has_hung_up_takes_effect(world, ask):
 
 
 @pytest.mark.slow
-def test_no_client_waits_out_an_outage_behind_the_pipelines_of_others(world):
+def test_each_client_hears_of_an_outage_though_others_fill_the_batch(world):
     intercept(world, FRONT, frames.RELAY)
     clients = [world.connect(FRONT) for _ in range(6)]
     for client in clients:
