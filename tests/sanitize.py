@@ -32,6 +32,7 @@ TESTS: Final = (
     "tests/net/peers/test_peer_link.py",
     "tests/scripting/test_lua.py",
     "tests/scripting/test_safety.py",
+    "tests/shardkv/commands/test_hyperloglogs.py",
     "tests/shardkv/test_collection_handlers.py",
     "tests/shardkv/test_cursor_view.py",
     "tests/shardkv/test_fast_calls.py",

@@ -20,7 +20,8 @@ from eraft.databases import MODES, STANDALONE
 from tests.clients import redis_units
 from tests.cluster.nodes import running, standalone_follower
 
-SOURCE = os.environ.get("ERAFT_REDIS_SOURCE")
+NEWER_UNITS = ("type/hash-field-expire",)
+"""Those of Redis 7.4."""
 
 TAGS = {
     "needs:debug": "there is no DEBUG",
@@ -56,8 +57,6 @@ def mode(request: pytest.FixtureRequest) -> str:
 @pytest.fixture(scope="module")
 def address(mode: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     """The address of a node that serves all keys; in standalone mode, through the relay."""
-    if not SOURCE:
-        pytest.skip("ERAFT_REDIS_SOURCE does not name a directory with Redis's source")
     if not redis_units.TCL:
         pytest.skip("tclsh is not installed")
     path = tmp_path_factory.mktemp("redis") / "cluster"
@@ -70,13 +69,17 @@ def address(mode: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str
 
 
 @pytest.mark.parametrize("unit", LEFT_OUT[STANDALONE])
-def test_a_unit_of_redis_passes(mode: str, address: str, unit: str) -> None:
+def test_a_unit_of_redis_passes(request: pytest.FixtureRequest, mode: str, unit: str) -> None:
+    variable = "ERAFT_REDIS_7_4_SOURCE" if unit in NEWER_UNITS else "ERAFT_REDIS_SOURCE"
+    if not (source := os.environ.get(variable)):
+        pytest.skip(f"{variable} does not name a directory with Redis's source")
+    address = request.getfixturevalue("address")
     left_out = LEFT_OUT[mode][unit]
     options = [] if mode == STANDALONE else ["--cluster-mode"]
     options += [
         it for name in left_out if left_out[name].get("skip") for it in ("--skiptest", name)
     ]
-    tests = redis_units.failures(Path(SOURCE or ""), address, f"unit/{unit}", TAGS, *options)
+    tests = redis_units.failures(Path(source), address, f"unit/{unit}", TAGS, *options)
     assert tests
     failed = [f"{name}: {why}" for name, why in tests.items() if why and name not in left_out]
     assert not failed, "\n".join([f"{len(failed)} of {len(tests)} tests failed:", *failed])

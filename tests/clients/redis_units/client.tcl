@@ -26,9 +26,18 @@ proc assert_encoding {encoding key} {
     if {$encoding in {int embstr raw}} {redis_assert_encoding $encoding $key}
 }
 
-# Redis runs this unit only against its own servers, but only the test that makes a replica needs one.
+# A node cannot stop the removal of expired fields.
+rename r redis_r
+proc r {args} {
+    if {[lrange $args 0 1] ne {debug set-active-expire}} {redis_r {*}$args}
+}
+
+# Redis runs two units only against its own servers, but only tests that make a further one need that.
 rename tags_acceptable redis_tags_acceptable
 proc tags_acceptable {tags why} {
+    if {[lrange $tags 0 1] eq {external:skip needs:debug} && [string match *field-expire* $::curfile]} {
+        set tags [lrange $tags 2 end]
+    }
     if {"pubsubshard" in $tags} {set tags [lsearch -all -inline -not $tags external:skip]}
     uplevel 1 [list redis_tags_acceptable $tags $why]
 }
