@@ -3,7 +3,7 @@
 import pytest
 
 from eraft import limits
-from eraft._impl import hashing
+from eraft._impl import hashing, row_codec
 from eraft.metaserver.operations import Move, Weight
 from eraft.node.disk.flushing import Flushing
 from eraft.node.moves.move_frames import Chunk, Page, PageHead, Pull, Word
@@ -154,6 +154,22 @@ def test_flushall_waits_for_frozen_buckets(monkeypatch: pytest.MonkeyPatch) -> N
     flusher.send("FLUSHALL", f"GET {KEY}")
     world.until(lambda: flusher.received.count(b"\r\n") == 3)
     assert flusher.received == b"+OK\r\n+OK\r\n$-1\r\n"
+
+
+def test_keys_that_were_copied_before_a_flush_are_gone(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(limits, "MOVE_PAGE_ROWS", 1)
+    world, source = placed(1, 1)
+    client = world.connect(1)
+    client.ask(*(f"SET {{{KEY}}}{number} 1" for number in range(100)))
+    move(world, to=3 - source)
+    target = world.nodes[1].replicas[3 - source].rows
+    keys = [row_codec.data_key(target.data_prefix, b"{counter}%d" % it) for it in range(100)]
+    while not any(map(target.head, keys)):
+        world.run_for(200)
+    client.send("FLUSHALL")
+    world.until(lambda: owner(world) == 3 - source and client.client.idle)
+    assert client.received.count(b"+OK") == 101
+    assert not any(map(target.head, keys))
 
 
 def test_frozen_buckets_do_not_wait_for_the_rows_of_other_moves(
