@@ -125,7 +125,8 @@ def _mixed_versions(nodes: list[Status]) -> list[str]:
     for node in nodes:
         if "error" not in node:
             found.setdefault(node["version"], []).append(node["node_id"])
-    parts = [f"eraft {version} on {silent.named(found[version])}" for version in sorted(found)]
+    in_order = sorted(found, key=lambda it: [part.zfill(9) for part in it.split(".")])
+    parts = [f"eraft {version} on {silent.named(found[version])}" for version in in_order]
     return [f"the nodes run different versions: {'; '.join(parts)}"] if len(found) > 1 else []
 
 

@@ -99,6 +99,9 @@ def _on_command(connection: Connection, args: list[bytes], since_s: float = NEVE
         if session.barriers and not subscribe_commands.may_follow_barrier(session, spec):
             connection.hold_for_replies(None, args)
             return
+        if connection.output_full and not subscribe_commands.may_follow_barrier(session, spec):
+            connection.hold(None, args)
+            return
         # Until then the mode is unknown, and so is what a key is called. Replicas may serve before.
         is_early = not connection.service.router.table.opened and spec.kind in _ON_KEYS
         if is_early and connection.service.router.has_buckets and not connection.is_late(since_s):

@@ -16,7 +16,7 @@ cdef class Connection(connection_input.ConnectionInput):
     cdef public Turn turn
     cdef public tuple held
     cdef public frozenset allowed
-    cdef public bint watch_pending, provisional
+    cdef public bint watch_pending, provisional, has_subscribed
     cdef object _retry, _on_close
     cdef object __weakref__
 

@@ -123,6 +123,8 @@ class Connection(connection_input.ConnectionInput):
         """Whether the client has closed its side, though the shell may not have read so far."""
         self.watch_pending = False
         """Whether a WATCH may be among the unanswered reads."""
+        self.has_subscribed = False
+        """Whether it has ever done that: then `output_full` does not stop its parser."""
         self.allowed: frozenset[bytes] = frozenset()
         """The commands that the connection's user may call with any keys."""
         self.provisional = False
@@ -152,6 +154,15 @@ class Connection(connection_input.ConnectionInput):
     def idle(self) -> bool:
         """Whether the client waits for nothing."""
         return self.awaits is None and not self.output_full and not len(self.replies)
+
+    @property
+    def _awaits_reader(self) -> bool:
+        """Whether nothing is done until the client reads.
+
+        Messages can fill the output of a subscriber at any time. If its next SUBSCRIBE waited for
+        that reason, it would miss the result of a job that it sends on another connection.
+        """
+        return self.output_full and not self.has_subscribed
 
     @property
     def answered(self) -> bool:
@@ -305,7 +316,7 @@ class Connection(connection_input.ConnectionInput):
         """Parse and admit buffered input, until it ends or the connection has to wait."""
         parser, replies, budget = self.parser, self.replies, self.turn.answer_budget
         stop_bytes = max(budget.left_bytes - CLIENT_WORK_BYTES, 0)
-        while self.awaits is None and not self.closed and not self.output_full:
+        while self.awaits is None and not self.closed and not self._awaits_reader:
             large = replies.size_bytes > limits.REPLY_PIECE_BYTES
             if budget.left_bytes <= stop_bytes or (large and replies.output):
                 self.wait_for_turn()
@@ -322,7 +333,7 @@ class Connection(connection_input.ConnectionInput):
                 parser.reserved_bytes = max(parser.reserved_bytes, limits.RESERVED_REPLY_BYTES)
             # The parser says again why it stops: the write batch may have space by now.
             before_bytes = parser.buffered_bytes
-            items = parser.parse(self.reads > 0)
+            items = self._parse_slowly() if self.output_full else parser.parse(self.reads > 0)
             parsed_bytes = before_bytes - parser.buffered_bytes
             budget.left_bytes -= parsed_bytes * limits.REQUEST_WORK_PER_BYTE
             budget.left_bytes -= parser.inspections * limits.INSPECTION_WORK_BYTES
@@ -345,13 +356,17 @@ class Connection(connection_input.ConnectionInput):
     def _on_batch_full(self) -> None:
         """Wait for space. In an outage, let the slow path do that: its wait has a deadline."""
         if self.parser.tag and self.service.relays.is_stuck(self.session.database):
-            self.parser.fast = False
-            items = self.parser.parse(self.reads > 0)
-            self.sync_session()
-            self.admit(items)
+            self.admit(self._parse_slowly())
         else:
             self._pause()
             self.service.waiting.wait_for_batch(self, self.has_little_input)
+
+    def _parse_slowly(self) -> list[Any]:
+        """Parse the next command for the slow path."""
+        self.parser.fast = False
+        items = self.parser.parse(self.reads > 0)
+        self.sync_session()
+        return items
 
     def buffer_input(self, data: bytes) -> None:
         """Buffer the input of a client that is blocked or does not read, and input behind that."""
@@ -362,6 +377,8 @@ class Connection(connection_input.ConnectionInput):
         if self.backlog is None:
             self.backlog = QueryBuffer()
         self.backlog.add(data)
+        if self.has_subscribed and self.awaits is None:
+            self.resume_later()
 
     def _feed(self, backlog: QueryBuffer) -> None:
         """Give the parser the next piece of the backlog."""
@@ -399,7 +416,7 @@ class Connection(connection_input.ConnectionInput):
 
     def resume(self) -> None:
         """Continue where the connection stopped: the awaited event has happened."""
-        if self.output_full:
+        if self._awaits_reader:
             return
         if self.replies.writing >= _RELAYED:  # its commands may have waited for room
             self.service.relays.wake(self.session.database)

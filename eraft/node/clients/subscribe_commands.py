@@ -44,6 +44,7 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
     if _hold_for_earlier(connection, spec, args):
         return
     session, events = connection.session, connection.service.events
+    connection.has_subscribed = True
     scope, names = spec.function(args)
     if not names and session.subscriptions:
         names = list(islice(session.subscriptions[scope], limits.SUBSCRIBED_AT_ONCE + 1))

@@ -119,10 +119,10 @@ def test_the_report_as_text():
 
 
 def test_nodes_of_different_versions_are_named_without_an_alarm():
-    nodes = (node(1, group(0, "leader"), group(1, "leader")), node(2) | {"version": "0.1.0"})
+    nodes = (node(1, group(0, "leader"), group(1, "leader")), node(2) | {"version": "0.10.0"})
     assert status_command.describe(report(*nodes))[:2] == [
         "config table version 6, open",
-        "the nodes run different versions: eraft 0.1.0 on node 2; eraft 0.2.0 on node 1",
+        "the nodes run different versions: eraft 0.2.0 on node 1; eraft 0.10.0 on node 2",
     ]
 
 

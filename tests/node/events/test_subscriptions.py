@@ -255,3 +255,30 @@ def test_subscriptions_are_authorized_again_only_if_their_user_changes(world, mo
     )
     assert ask(world, "ACL SETUSER other on") == OK
     assert not checked
+
+
+@pytest.mark.parametrize("protocol", [2, 3])
+def test_a_subscriber_that_is_behind_still_subscribes(world: World, protocol: int) -> None:
+    """Celery subscribes to the result of each job that it sends, and reads only afterwards."""
+    client = world.connect(1)
+    client.send(f"HELLO {protocol}", "SUBSCRIBE a")
+    world.until(lambda: b"subscribe" in client.received)
+    client.client.output_full = True
+    for line in ("UNSUBSCRIBE a", "SUBSCRIBE result"):
+        client.send(line)
+        world.tick(2)
+    assert ask(world, "PUBLISH result done") == replies(1)
+    world.until(lambda: b"done" in client.received)
+
+
+def test_other_commands_of_a_subscriber_wait_until_it_reads(world: World) -> None:
+    client = world.connect(1)
+    answer(world, client, "HELLO 3", "SUBSCRIBE a")
+    client.client.output_full = True
+    client.ask("INCR n", "INCR n", "SUBSCRIBE b")
+    world.tick(2)
+    assert ask(world, "GET n", "PUBLISH b 1") == replies(None, 0)
+    client.client.output_full = False
+    with world.acting(1):
+        client.client.resume()
+    world.until(lambda: b":1\r\n:2\r\n>3\r\n$9\r\nsubscribe\r\n$1\r\nb" in client.received)
