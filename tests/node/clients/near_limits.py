@@ -55,14 +55,29 @@ def read_reply(stream):
     return {b"+": bytes, b"-": Error, b":": int}[mark](rest)
 
 
+TOO_LARGE = "the error of Redis"
+
+
+def as_in_model(reply):
+    """Return a reply with TOO_LARGE for each error that Redis would give too."""
+    if isinstance(reply, list):
+        return list(map(as_in_model, reply))
+    return TOO_LARGE if isinstance(reply, Error) and b"string exceeds" in reply else reply
+
+
 def words(command):
     return [b"x" * it if isinstance(it, int) else it.encode("latin-1") for it in command]
 
 
 def execute(values, command):
-    """Return the reply of a store without limits."""
+    """Return the reply of a store that has only the limit of Redis on strings."""
     if command[0] == "EVAL":
-        return [execute(values, inner) for inner in command[1]]
+        replies = []
+        for inner in command[1]:
+            replies.append(execute(values, inner))
+            if replies[-1] is TOO_LARGE:  # the script ends, and keeps its writes
+                return TOO_LARGE
+        return replies
     name, key, *args = words(command)
     old = values.get(key)
     if name == b"MGET":
@@ -72,6 +87,8 @@ def execute(values, command):
     elif name in (b"SET", b"GETSET"):
         values[key] = args[0]
     elif name == b"APPEND":
+        if len(old or b"") + len(args[0]) > limits.PAGED_STRING_BYTES:
+            return TOO_LARGE
         values[key] = (old or b"") + args[0]
         return len(values[key])
     return b"OK" if name == b"SET" and len(args) == 1 else old
@@ -156,6 +173,7 @@ class Client:
             *others, reply = [read_reply(stream) for _ in range(count)]
             failed = [it for it in (*others, reply) if isinstance(it, Error)]
             errors.update(re.sub(rb"\d+", b"N", it[:52]).decode() for it in failed)
+            reply = as_in_model(reply)
             only_reads = all(it[0] in ("GET", "MGET") for it in commands)
             if isinstance(reply, Error) or (is_transaction and (reply is None or only_reads)):
                 continue
