@@ -189,7 +189,7 @@ def test_writes_that_are_dropped_notify_nobody() -> None:
     world, client, subscriber = listening()
     answer(world, client, "WATCH w", "SET w 1", "MULTI", "SET a 1", "EXEC")
     answer(world, client, "MULTI", "SET a 1", "DISCARD")
-    script = "redis.call('set', 'a', 1) redis.call('setrange', 'a', 1000000000, 'x')"
+    script = "redis.call('set', 'a', 1) redis.call('bitfield', 'a', 'set', 'u8', 2^32 - 1, 1)"
     assert answer(world, client, f'EVAL "{script}" 0').startswith(b"-")
     assert answer(world, client, "EXISTS a") == replies(0)
     assert heard(world, subscriber) == ["set w"]
