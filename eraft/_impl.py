@@ -20,6 +20,7 @@ from eraft.errors import ConfigError
 if TYPE_CHECKING:
     from eraft._pure.client import connection_input as connection_input
     from eraft._pure.client import fast_reads as fast_reads
+    from eraft._pure.client import inline_commands as inline_commands
     from eraft._pure.client import pending_replies as pending_replies
     from eraft._pure.client import relayed as relayed
     from eraft._pure.client import resp as resp

@@ -30,4 +30,5 @@ CLAIMS: Final = 4  # nodes agree on Sentinel's master, and tell their ports for 
 REDIS_7_4: Final = 4  # its commands and replies, and some later ones: fields of hashes expire
 PAGED_STRINGS: Final = 4  # SETBIT and its kin make a large string a tree
 TRACKING: Final = 4  # leaders tell the keys that change, for the caches of clients
+REPLAY: Final = 4  # `_REPLAY` is logged, and keeps leaders from removing expired keys
 RELAYED_MONITORS: Final = 4  # leaders send the calls of scripts to fronts that have monitors

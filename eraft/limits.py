@@ -344,11 +344,12 @@ SLOW_COMMANDS_MAX = 10_000  # max of slowlog-max-len
 SLOW_ARGS = 32  # of a command in the SLOWLOG
 SLOW_ARG_BYTES = 128
 
-# Backups
+# Backups and imports
 COPY_CHUNK_BYTES = 256 * KIB  # of commands in an answer; a larger one comes alone
 RDB_WINDOW_BYTES = 1 * MIB  # of an RDB file in memory, or one larger string
 RDB_BLOCK_BYTES = 64 * MIB  # of a listpack in such a file: a larger one is not read
 ADMIN_REPLY_BYTES = 64 * MIB
+REPLAY_COMMANDS = 1024  # of one ERAFT.REPLAY: their checks take 20 ms
 
 # Users
 USERS = 1024

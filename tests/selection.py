@@ -20,7 +20,7 @@ SLOW_PATHS = (
     "**/test_differential_*.py",
     "chaos",
     "cli/backups/test_broken_connections.py",
-    "cli/backups/test_redis_import.py",
+    "cli/migration/test_redis_import.py",
     "cli/lifecycle/test_processes.py",
     "cli/local_cluster/test_cluster_command.py",
     "cli/machines/test_operations.py",

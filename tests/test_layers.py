@@ -61,6 +61,7 @@ LAYERS: tuple[tuple[str, ...], ...] = (
     ("_pure",),
     ("schema",),
     ("databases",),
+    ("quoting",),
     ("errors",),
     ("limits",),
     ("features",),

@@ -77,6 +77,8 @@ class Connection:
         login: Credentials = credentials.mine,
     ) -> None:
         self.where = where
+        self.kept_bytes = 0
+        """If set, a longer string in a reply is cut off behind so many bytes."""
         self._login = login
         host, port = address.parse(where, "address")
         try:
@@ -122,6 +124,11 @@ class Connection:
     def close(self) -> None:
         self._file.close()
         self._socket.close()
+
+    def detach(self) -> socket.socket:
+        """Return the socket, once all replies are read. The caller closes it."""
+        self._file.close()
+        return self._socket
 
     def call(self, *command: str | bytes | int) -> Reply:
         """Send one command and return its reply; Refused if the node answers with an error."""
@@ -211,6 +218,8 @@ class Connection:
             return number
         if number < 0:
             return None
+        if kind == b"$" and 0 < self.kept_bytes < number:
+            return self._cut_off(number)
         if number > limits.ADMIN_REPLY_BYTES:
             raise Unreachable(f"{self.where}: a reply of {number} bytes or items is too large")
         if kind == b"*":
@@ -219,6 +228,15 @@ class Connection:
         if len(body) != number + 2:
             raise Unreachable(f"{self.where}: {_CUT}")
         return body[:-2]
+
+    def _cut_off(self, size_bytes: int) -> bytes:
+        kept = self._file.read(self.kept_bytes)
+        left_bytes = size_bytes + 2 - len(kept)
+        while left_bytes:
+            if not (part := self._file.read(min(left_bytes, limits.MIB))):
+                raise Unreachable(f"{self.where}: {_CUT}")
+            left_bytes -= len(part)
+        return kept
 
 
 def encode(*command: str | bytes | int, more: int = 0) -> bytes:

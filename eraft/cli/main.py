@@ -22,6 +22,7 @@ TEXT = """
 A sharded key-value store with Redis's protocol and etcd's guarantees.
 
 In place of redis-server:    eraft dev
+Coming from Redis:           eraft check-redis, then eraft import
 On one machine, to try it:   eraft cluster start --dir DIR
                              redis-cli -c -p PORT
 On each server:              eraft up
@@ -46,8 +47,9 @@ MODULES: Final = {
     "meta": "table.meta_operations",
     "upgrade": "upgrade",
     "backup": "backups.backup_command",
-    "export": "backups.transfer",
-    "import": "backups.transfer",
+    "export": "backups.export_command",
+    "import": "migration.import_command",
+    "check-redis": "migration.check.check_command",
     "compact": "compact",
     "recover": "table.recover_groups",
     "log": "log_command",

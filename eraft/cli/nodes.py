@@ -28,7 +28,7 @@ class Nodes:
         """The address that is asked first, which is that of the last answer."""
         return next(iter(self.addresses.values()))
 
-    def ask(self, *words: str | int) -> Any:
+    def ask(self, *words: str | bytes | int) -> Any:
         """Send a command to the first node that answers; Refused if the answer is an error."""
         problems = []
         for _ in range(len(self.addresses)):

@@ -6,12 +6,23 @@ from collections import deque
 
 WINDOW_S = 60.0
 """The rate is measured over this window, as the sizes of work items vary."""
+_BAR_CHARS = 20
+_LEAST_SHARE = 0.01
 
 
 def show(line: str) -> None:
     width = shutil.get_terminal_size().columns - 1  # a longer line would leave its start behind
     sys.stderr.write(f"\r{line[:width]}\x1b[K")
     sys.stderr.flush()
+
+
+def bar(share: float, elapsed_s: float) -> str:
+    """Return a bar for the share of some work that is done, and the time that the rest takes."""
+    share = min(share, 1.0)
+    filled = "#" * int(share * _BAR_CHARS)
+    text = f"[{filled:.<{_BAR_CHARS}}] {int(100 * share)} %"
+    is_known = _LEAST_SHARE < share < 1
+    return f"{text}, about {_duration(elapsed_s / share - elapsed_s)} left" if is_known else text
 
 
 def clear() -> None:

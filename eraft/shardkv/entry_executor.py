@@ -64,7 +64,7 @@ class Entry:
         self.left_bytes = limits.ENTRY_REPLY_BYTES
         """Space left for values in replies. Admission keeps them far below it, by the sizes that
         the values have then. This protects the node's memory if they grow meanwhile."""
-        self.too_large = batches.REPLY_LOST
+        self.too_large: bytes = batches.REPLY_LOST
         """The reply in place of a value for which there is no space."""
         self.cached_bytes = limits.TOKEN_REPLIES_BYTES
         """Space left for values in replies that are kept with their tokens. Only entries of release

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from functools import partial
 from math import inf
 from typing import Any
@@ -15,13 +16,14 @@ from eraft.shardkv import (
     group_config,
     idempotency,
     ownership,
+    replay,
     transactions,
 )
 from eraft.shardkv.bucket_transfer import Import, Moves
 from eraft.shardkv.changed_keys import EVERYTHING, note_change
 from eraft.shardkv.commands import hash_expiry
 from eraft.shardkv.entry_executor import UNKNOWN, Entry, EntryExecutor, NotOwned, execute_in_turns
-from eraft.shardkv.errors import REPLY_TOO_LARGE, parse_int
+from eraft.shardkv.errors import REPLY_TOO_LARGE, CommandError, parse_int
 from eraft.shardkv.fiber import Steps, YieldTurn, in_slices
 from eraft.shardkv.ownership import Ownership, Run, State
 from eraft.shardkv.read_view import ReadView
@@ -85,6 +87,7 @@ class ShardStateMachine(EntryExecutor):
             records.COPY: self._copy_ticket,
             transactions.EXEC: self._exec,
             idempotency.ONCE: self._once,
+            replay.REPLAY: self._replay,
             idempotency.COPY: self._copy_token,
             idempotency.FORGET: self._forget,
             b"_EXPIRE": self._expire,
@@ -180,9 +183,10 @@ class ShardStateMachine(EntryExecutor):
     def due(self, now_ms: int, limit: int) -> list[list[bytes]]:
         """Return up to `limit` commands that expire due keys, for the leader to propose.
 
-        Keys of buckets that are not served stay as they are.
+        Keys of buckets that are not served stay as they are, and so do those of a replay.
         """
-        return self._data.expiries.due(now_ms, limit, self.ownership.served)
+        is_held = partial(replay.is_under_way, self.rows)
+        return self._data.expiries.due(now_ms, limit, self.ownership.served, is_held)
 
     def _measure(self, args: list[bytes]) -> Any:
         if len(args) != 2 or not self._entry.served[hashing.bucket_of(args[1])]:
@@ -227,6 +231,53 @@ class ShardStateMachine(EntryExecutor):
             kept = reply_codec.encode(reply)
         self.tokens.keep(name, digest, kept, clock_ms)
         return reply
+
+    def _replay(self, args: list[bytes]) -> Steps:
+        """`_REPLAY`: execute another server's writes if the checkpoint is the expected one."""
+        _, key, expected, checkpoint, commands = args
+        data, bucket = self._data, hashing.bucket_of(key)
+        if not self._entry.served[bucket]:
+            self.not_owned = NotOwned(bucket, args)
+            return self.not_owned
+        row_key = codec.data_key(data.prefix, key)
+        try:
+            found = data.find_short(row_key)
+        except CommandError as refusal:
+            return refusal.reply
+        present, error = found[2] if found else b"", None
+        if present == expected:
+            tag, errors = key.removesuffix(replay.CHECKPOINT), list[bytes]()
+            for clock_ms, run in replay.by_clock(commands):
+                replies = yield from self._execute_at(clock_ms, tag, run)
+                errors += (bytes(it) if type(it) is resp.ReplyError else b"" for it in replies)
+            error = next(filter(None, errors), None)
+            present = replay.FAILED + b"%d" % errors.index(error) if error else checkpoint
+            if present:
+                data.put(row_key, present)
+            elif data.head(row_key):
+                data.remove(row_key, 0)
+        index = self.rows.key_index
+        keys = index.sizes(bucket)[0] if index.cursor is None else replay.UNCOUNTED
+        return [present, keys, error]
+
+    def _execute_at(self, clock_ms: int, tag: bytes, commands: bytes) -> Steps:
+        """Return the replies to commands that see another clock, which nothing else does."""
+        data, own_ms, replies = self._data, self.clock_ms, list[Any]()
+        inner = Entry(self._entry.index, commands, self._entry.served, 0)
+        inner.left_bytes, inner.too_large = limits.RELAY_RESERVED_BYTES, resp.OK
+        with closing(self._execute_within(inner, replies)) as steps:
+            is_done = False
+            while not is_done:
+                self.clock_ms = data.clock_ms = data.now_ms = clock_ms
+                data.tag = tag
+                try:
+                    is_done = next(steps, steps) is steps
+                finally:
+                    self.clock_ms = data.clock_ms = data.now_ms = own_ms
+                    data.tag = b""
+                if not is_done:
+                    yield
+        return replies
 
     def _batch(self, args: list[bytes]) -> Steps:
         """`_BATCH`: execute relayed commands unless that was done before; return their replies."""

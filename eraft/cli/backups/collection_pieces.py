@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from eraft.cli.backups.command_reader import FUNCTION, SELECT, Command, Damaged, shown
+from eraft.cli.backups.command_reader import FUNCTION, SELECT, Command, Damaged
 from eraft.cli.backups.redis_commands import NAMES, Importer
 from eraft.errors import ProtocolError
+from eraft.quoting import shown
 from eraft.shardkv.types import pieces, row_commands
 from eraft.shardkv.types.pieces import Piece
 

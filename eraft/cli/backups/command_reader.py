@@ -30,7 +30,6 @@ _NEXT: Final = re.compile(rb"\r\n\$(\d{1,9})\r\n")
 _HEADER_BYTES: Final = 48
 """An upper bound on the length of `_HEAD` and `_NEXT` matches."""
 _SHOWN_BYTES: Final = 20
-_KEY_BYTES: Final = 60
 
 _BEGIN: Final = b"eraft export begins"
 _END: Final = b"eraft export ends"
@@ -42,10 +41,7 @@ _LINE_ENDS: Final = (
     "git or an editor has changed its line ends, and with them the values: take the original, and"
     " keep such files binary (*.resp -text in .gitattributes)"
 )
-LOAD_IT: Final = "let a redis-server load it, and copy from there: eraft import redis://HOST:PORT"
-APPEND_ONLY: Final = f"this is an append-only file of Redis, or a part of one: {LOAD_IT}"
 _FOREIGN: Final = (
-    (b"*2\r\n$6\r\nSELECT\r\n", APPEND_ONLY),
     (b"\x1f\x8b", "it is compressed: zcat FILE | eraft import -"),
     (b"\x28\xb5\x2f\xfd", "it is compressed: zstdcat FILE | eraft import -"),
     (b"\xfd7zXZ", "it is compressed: xzcat FILE | eraft import -"),
@@ -69,11 +65,6 @@ class Command(NamedTuple):
     begins_key: bool = True
     ends_key: bool = True
     """Neither is true of a piece in the middle of a collection."""
-
-
-def shown(key: bytes) -> str:
-    """Return a key as error messages have it."""
-    return f"{key[:_KEY_BYTES]!r}{'...' if len(key) > _KEY_BYTES else ''}"
 
 
 class Marks:

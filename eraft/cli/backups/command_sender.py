@@ -15,11 +15,12 @@ from eraft import limits
 from eraft._impl import hashing
 from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed
-from eraft.cli.backups.command_reader import Command, shown
+from eraft.cli.backups.command_reader import Command
 from eraft.cli.backups.redis_commands import library_command
 from eraft.cli.credentials import Credentials, mine
-from eraft.databases import CLUSTER, STANDALONE
+from eraft.databases import CLUSTER, STANDALONE, split_key
 from eraft.errors import EraftError
+from eraft.quoting import shown
 from eraft.shardkv.types import pieces, row_commands
 from eraft.types import BUCKETS
 
@@ -38,8 +39,8 @@ NO_COLLECTIONS: Final = "it has only strings until all nodes are upgraded: `eraf
 class _KeyRefused(CommandFailed):
     """A command that the cluster has not applied."""
 
-    def __init__(self, key: bytes, why: str) -> None:
-        super().__init__(_refusal(key, why))
+    def __init__(self, name: str, why: str) -> None:
+        super().__init__(_refusal(name, why))
         self.why = why
 
 
@@ -69,6 +70,9 @@ class CommandSender:
         """By bucket: what is added to absolute expiry times, as its group's clock is off."""
         self.incomplete: bytes | None = None
         """The key of which the cluster may have some pieces, and not the last one."""
+        self.timeout_s = _RETRY_TIMEOUT_S
+        """How long `request` retries."""
+        self.on_retry: Callable[[str], None] = lambda _why: None
         self._pool = ThreadPoolExecutor(_THREADS)
 
     def close(self) -> None:
@@ -87,6 +91,18 @@ class CommandSender:
             self._lose(where)
             raise
 
+    def name_of(self, key: bytes) -> str:
+        """Return a stored key as its user knows it."""
+        found = split_key(key) if self._mode == STANDALONE else None
+        return shown(key) if found is None else f"{shown(found[1])} in database {found[0]}"
+
+    def request(self, data: bytes, key: bytes = b"") -> Any:
+        """Return the reply to an idempotent command, from the leader of a key; may be Refused."""
+        try:
+            return self._execute([Command(key, data)], self.timeout_s)[0]
+        except _KeyRefused as error:
+            raise admin.Refused(error.why) from None
+
     def wants_login(self) -> bool:
         """Whether the cluster requires authentication that this client lacks."""
         try:
@@ -99,19 +115,15 @@ class CommandSender:
 
     def max_value_bytes(self) -> int:
         """Return the cluster's `value_size_bytes`, or the default if the user may not ask."""
-        ask = Command(b"", admin.encode("CONFIG", "GET", "proto-max-bulk-len"))
         try:
-            (reply,) = self._execute([ask], _RETRY_TIMEOUT_S)
-        except _KeyRefused:
+            reply = self.request(admin.encode("CONFIG", "GET", "proto-max-bulk-len"))
+        except admin.Refused:
             reply = []
         return int(reply[1]) if reply else limits.LARGEST_VALUE_BYTES
 
     def load_library(self, code: bytes) -> None:
         """Load or replace a library of functions; Refused if the cluster does not take it."""
-        try:
-            self._execute([Command(b"", library_command(code))], _RETRY_TIMEOUT_S)
-        except _KeyRefused as error:
-            raise admin.Refused(error.why) from None
+        self.request(library_command(code))
 
     def flush(self, where: str) -> None:
         """Delete all keys of the groups that a node leads."""
@@ -146,10 +158,15 @@ class CommandSender:
         return count
 
     def remove(self, key: bytes) -> None:
-        """Delete a key after a failure, which may have left commands under way."""
+        """Delete a key after a failure."""
+        self.begin_clean_up()
+        self._execute([Command(key, admin.encode(b"DEL", key))], self.timeout_s)
+
+    def begin_clean_up(self) -> None:
+        """Drop the connections, which may have commands under way, and retry only briefly."""
         self.close()
         self._connections, self._pool = {}, ThreadPoolExecutor(_THREADS)
-        self._execute([Command(key, admin.encode(b"DEL", key))], _REMOVAL_TIMEOUT_S)
+        self.timeout_s = _REMOVAL_TIMEOUT_S
 
     def _execute(self, left: Sequence[Command], timeout_s: float) -> list[Any]:
         """Execute commands in any order, and return the replies in that order."""
@@ -175,6 +192,7 @@ class CommandSender:
             if left:
                 if time.monotonic() > deadline_s:
                     raise CommandFailed(f"{len(left)} commands were not executed: {why}")
+                self.on_retry(why)
                 self._owners = []
                 time.sleep(0.2)
         return replies
@@ -237,16 +255,16 @@ class CommandSender:
                 if isinstance(reply, admin.Refused):
                     why = str(reply)
                     if not why.startswith(_RETRYABLE):
-                        raise _KeyRefused(command.key, why)
+                        raise _KeyRefused(self.name_of(command.key), why)
                     failed.append(command)
                 else:
                     on_reply(reply)
         return failed, why
 
 
-def _refusal(key: bytes, why: str) -> str:
+def _refusal(name: str, why: str) -> str:
     is_of_old_node = why.startswith(admin.UNREADABLE)  # newer ones name the setting
     hint = "; see `value_size_bytes`" if is_of_old_node else ""
     if why.startswith(f"unknown command '{pieces.FILL.decode()}'"):  # newer nodes say why
         why = NO_COLLECTIONS
-    return f"the cluster refuses the key {shown(key)}: {why}{hint}"
+    return f"the cluster refuses the key {name}: {why}{hint}"

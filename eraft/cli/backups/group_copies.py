@@ -41,7 +41,7 @@ class _Interrupted(CommandFailed):
     """A copy has broken off after it began, and a new one may succeed."""
 
 
-def ask_metaserver(nodes: Nodes, *words: str | int) -> Any:
+def ask_metaserver(nodes: Nodes, *words: str | bytes | int) -> Any:
     """Send an idempotent META command; wait for the metaserver's leader."""
     return through_elections(partial(nodes.ask, "META", *words), timeout_s=LEADER_S)
 

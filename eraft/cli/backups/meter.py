@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 import threading
 import time
+from collections.abc import Callable
 
 from eraft.cli import progress_line
 from eraft.cli.arguments import Cancelled
@@ -23,7 +24,10 @@ class Meter:
         self.stopped = False
         """Set by a thread that has failed, to end the work of the others."""
         self._name = name
-        self._total_bytes = total_bytes
+        self.share: Callable[[], float] | None = None
+        """Returns how much of the work is done."""
+        if total_bytes:
+            self.share = lambda: self.done_bytes / total_bytes
         self._bytes_per_s = bytes_per_s
         self._lock = threading.Lock()
         self._began_s = time.monotonic()
@@ -44,7 +48,7 @@ class Meter:
         self.check()
         with self._lock:
             self.done_bytes += size_bytes
-            self._show()
+            self.show(self._progress)
             ahead_s = (
                 self.done_bytes / self._bytes_per_s - self.elapsed_s if self._bytes_per_s else 0
             )
@@ -68,13 +72,18 @@ class Meter:
         speed = size(int(self.done_bytes / max(self.elapsed_s, 0.001)))
         return f"{size(self.done_bytes)}, {speed}/s"
 
-    def _show(self) -> None:
+    def show(self, text: Callable[[], str]) -> None:
+        """Show how far the work is, unless that was just done; without a terminal, as a line."""
         now_s, terminal = time.monotonic(), sys.stderr.isatty()
         if now_s - self._shown_s < (_SHOW_S if terminal else _LINE_S):
             return
         self._shown_s = now_s
-        share = f"{100 * self.done_bytes // self._total_bytes} %, " if self._total_bytes else ""
         if terminal:
-            progress_line.show(f"{self._name}: {share}{self.rate()}")
+            progress_line.show(f"{self._name}: {text()}")
         else:
-            print(f"{self._name}: {share}{self.rate()}", file=sys.stderr, flush=True)
+            self.say(text())
+
+    def _progress(self) -> str:
+        if self.share is None:
+            return self.rate()
+        return f"{progress_line.bar(self.share(), self.elapsed_s)}, {self.rate()}"

@@ -52,6 +52,15 @@ def library_command(code: bytes) -> bytes:
     return row_commands.encode([b"FUNCTION", b"LOAD", b"REPLACE", code])
 
 
+def untagged(args: Command) -> int:
+    """Take the tag off the key of a backup's command; return its database."""
+    found = split_key(args[1])
+    if found is None:
+        raise CommandFailed(f"the key {args[1]!r} is in no database: delete it after ERAFT.STORED")
+    database, args[1] = found
+    return database
+
+
 class Exporter:
     """Translates the commands of a backup, in their order, for any Redis; tags become SELECT."""
 
@@ -74,12 +83,7 @@ class Exporter:
 
     def _translate(self, args: Command) -> Iterator[Command]:
         if self._has_tags:
-            found = split_key(args[1])
-            if found is None:
-                raise CommandFailed(
-                    f"the key {args[1]!r} is in no database: delete it after ERAFT.STORED"
-                )
-            database, args[1] = found
+            database = untagged(args)
             if database != self._database:
                 self._database = database
                 yield [b"SELECT", b"%d" % database]

@@ -30,7 +30,12 @@ from eraft.node.clients import (
 from eraft.node.clients.authorization import authorize
 from eraft.node.clients.blocking import blocked_command
 from eraft.node.clients.client_states import DONE, METASERVER_ASKED
-from eraft.node.clients.cluster import key_commands, keyspace_scans, script_commands
+from eraft.node.clients.cluster import (
+    key_commands,
+    keyspace_scans,
+    replay_requests,
+    script_commands,
+)
 from eraft.node.clients.cluster.script_commands import Handler
 from eraft.node.clients.connection import Connection, Held
 from eraft.node.clients.service import Service
@@ -297,6 +302,7 @@ _HANDLERS: Final[dict[Kind, Handler]] = {
 }
 _HANDLERS_BY_NAME: Final[dict[bytes, Handler]] = {
     b"WATCH": transaction_commands.watch,
+    b"ERAFT.REPLAY": replay_requests.execute,
     **dict.fromkeys(PLAIN_POPS, blocked_command.execute_pop),
     **dict.fromkeys(BLOCKING_COMMANDS, blocked_command.execute),
 }

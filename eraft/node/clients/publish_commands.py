@@ -62,7 +62,7 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
         connection.hold_for_route(spec, args, since_s, router.HOLD)
     elif not session.standalone and spec.sharded:
         logged = pubsub.logged(spec, args, args[1], count)
-        key_commands.execute(connection, spec, args, since_s, message=logged)
+        key_commands.execute(connection, spec, args, since_s, logged=logged)
     elif not session.standalone and _has_unrelayed(connection):
         connection.hold_for_replies(spec, args)
     else:

@@ -195,7 +195,7 @@ def _keys(args: Args) -> list[tuple[bytes, KeyUse]] | resp.ReplyError:
         keys = list(keys_with_use(spec, args))
     except CommandError:
         return [] if "no_mandatory_keys" in spec.flags else _NO_KEYS_FOUND
-    if spec.kind is not Kind.ONCE or len(args) == _TOKEN_ARGS:
+    if spec.name != b"ERAFT.ONCE" or len(args) == _TOKEN_ARGS:
         return keys
     others = _keys(args[_TOKEN_ARGS:])  # the keys of the command that it executes
     return others if isinstance(others, resp.ReplyError) else keys + others

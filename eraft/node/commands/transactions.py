@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
+from eraft import features
 from eraft._impl import resp
 from eraft.node.commands.context import Args, ServerContext
 from eraft.node.session.session import Session
@@ -11,6 +12,7 @@ from eraft.node.session.transaction import Transaction
 from eraft.shardkv.command_table.specs import CommandGroup
 
 _transaction = CommandGroup("transactions", "transaction")
+_server = CommandGroup("server")
 _FLAGS = "noscript loading stale fast allow_busy"
 
 EXECUTED: Final = frozenset((b"DISCARD", b"EXEC", b"MULTI", b"QUIT", b"RESET", b"WATCH"))
@@ -48,6 +50,15 @@ def _exec(_context: ServerContext, _session: Session, _args: Args) -> Any:
     flags="noscript",
     use="RW access update",
     differs="is eraft's own: see [exactly once](protocol.md#exactly-once)",
+)
+@_server.once(
+    "ERAFT.REPLAY key expected next [arg ...]",
+    "7.0.0",
+    "Executes another server's writes once, while nothing expires",
+    flags="admin noscript",
+    use="RW access update",
+    protocol=features.REPLAY,
+    differs="is how `eraft import` [follows a Redis](architecture.md#following-a-redis)",
 )
 def _once(_context: ServerContext, _session: Session, _args: Args) -> Any:
     raise AssertionError("the connection executes it")

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from eraft import limits
 from eraft.node.shards.shard_replica import ShardReplica
-from eraft.shardkv import idempotency
+from eraft.shardkv import idempotency, replay
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, INTERNAL, spec_of
 from eraft.shardkv.cost import count_values
 from eraft.shardkv.transactions import EXEC, WITHOUT_ROWS, parts
@@ -62,6 +62,8 @@ def classify(shard: ShardReplica, args: list[bytes], is_small: bool = False) -> 
         return Estimate(_WRITE_SET)
     if is_small:
         return _SMALL_TRANSACTION
+    if name == replay.REPLAY:  # its reply is short, and an import sends one at a time
+        return _NO_COST
     is_compound = name in INTERNAL
     if name in WITHOUT_ROWS or not (is_compound or name in ALL_COMMANDS):
         return _NO_COST

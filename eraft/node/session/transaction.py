@@ -105,7 +105,8 @@ class Transaction:
             CommandError: it cannot be in a transaction, or that becomes too large.
         """
         scans = scan.is_in_bucket(spec, tag)
-        if spec.kind is Kind.SUBSCRIBE or (spec.kind is Kind.KEYSPACE and not scans):
+        is_other = spec.kind in (Kind.SUBSCRIBE, Kind.KEYSPACE) or spec.name == b"ERAFT.REPLAY"
+        if is_other and not scans:
             raise CommandError(not_allowed(spec))
         if spec.kind is Kind.ONCE and (self.batch.count or len(args) > _TOKEN_ARGS):
             raise CommandError(_NOT_FIRST)

@@ -11,10 +11,13 @@ MISSING: Final = (
         "databases can be in different Raft groups; use DUMP and RESTORE, or one database",
     ),
     ("MIGRATE RESTORE-ASKING", "use DUMP and RESTORE, or `eraft import` and `eraft export`"),
-    ("PSYNC SYNC REPLCONF", "no replica of Redis can follow; copy the data with `eraft export`"),
+    (
+        "PSYNC SYNC REPLCONF",
+        "no replica of Redis can follow; `eraft export --rdb FILE` writes a dump",
+    ),
     (
         "REPLICAOF SLAVEOF CLIENT|IMPORT-SOURCE",
-        "Raft chooses the leaders; to copy a Redis, use `eraft import`",
+        "Raft chooses the leaders; to follow a Redis, use `eraft import --follow`",
     ),
     (
         "FAILOVER CLUSTER|FAILOVER",
@@ -22,7 +25,8 @@ MISSING: Final = (
     ),
     (
         "SAVE BGSAVE LASTSAVE BGREWRITEAOF",
-        "each write is on disk before its reply; for a copy, use `eraft backup`",
+        "each write is on disk before its reply. For a backup, run `eraft backup create DIR`; for a"
+        " dump, `eraft export --rdb dump.rdb`",
     ),
     ("SHUTDOWN", "send SIGTERM to the node"),
     ("MODULE|LOAD MODULE|LOADEX MODULE|UNLOAD", "there are no modules; use Lua functions"),
@@ -32,10 +36,10 @@ MISSING: Final = (
     ),
     ("SCRIPT|SHOW", "keep the text in the application, or use FUNCTION LIST WITHCODE"),
     (
-        "MEMORY|DOCTOR MEMORY|MALLOC-STATS MEMORY|PURGE MEMORY|STATS",
-        "the data are on disk; see INFO memory and `eraft status`",
+        "MEMORY|MALLOC-STATS MEMORY|PURGE",
+        "the data are on disk; see MEMORY STATS and `eraft status`",
     ),
-    ("LATENCY|DOCTOR LATENCY|GRAPH COMMANDLOG", "see SLOWLOG and LATENCY HISTOGRAM"),
+    ("LATENCY|GRAPH COMMANDLOG", "see SLOWLOG and LATENCY HISTOGRAM"),
     ("CLIENT|CAPA", "in standalone mode every node takes all commands, so none redirects"),
     ("CLUSTERSCAN", "use SCAN at each master"),
     (

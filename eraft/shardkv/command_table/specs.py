@@ -50,7 +50,7 @@ class Kind(Enum):
     SCRIPT = "script"
     """The leader of the group that owns the bucket of its keys, as it makes the next entry."""
     ONCE = "once"
-    """As the command that it contains, if its token is new."""
+    """As the commands that it contains, unless they were executed before."""
     KEYSPACE = "keyspace"
     """All groups that this node leads; through their logs if it has the flag `write`."""
     PUBLISH = "publish"
@@ -278,10 +278,9 @@ class CommandGroup:
         )
 
     def once(self, line: str, since: str, summary: str, **facts: Any) -> Callable[[F], F]:
-        """Declare the command that gives another one a token."""
-        return self._declare(
-            Kind.ONCE, "", line, since, summary, protocol=features.TRANSACTIONS, **facts
-        )
+        """Declare a command that executes others at most once."""
+        facts = {"protocol": features.TRANSACTIONS, **facts}
+        return self._declare(Kind.ONCE, "", line, since, summary, **facts)
 
     def keyspace(self, line: str, since: str, summary: str, **facts: Any) -> Callable[[F], F]:
         """Declare a command on all keys of the node."""

@@ -34,7 +34,7 @@ _ONE_ELEMENT, _LISTPACK = 1, 2
 """The kinds of nodes in a quicklist of version 2."""
 _TIME_BYTES: Final = 8
 _EXPIRING_HASH: Final = 24
-_WRITTEN: Final = {LIST: 1, SET: 2, HASH: 4, SORTED_SET: 5, STREAM: 19}
+WRITTEN: Final = {LIST: 1, SET: 2, HASH: 4, SORTED_SET: 5, STREAM: 19}
 
 
 def _strings(width: int, reader: Reader) -> Iterator[Element]:
@@ -182,9 +182,9 @@ def dump(value_type: TreeType, elements: Iterable[Element], *, as_redis_7: bool 
     if value_type is STREAM:
         parts = dump_streams.write(elements, as_redis_7)
     else:
-        parts = list(map(_encode_scored if value_type is SORTED_SET else _encode_all, elements))
+        parts = list(map(encoder_of(value_type), elements))
         parts.insert(0, encode_length(len(parts)))
-    return sealed(b"".join((bytes((_WRITTEN[value_type],)), *parts)))
+    return sealed(b"".join((bytes((WRITTEN[value_type],)), *parts)))
 
 
 def dump_expiring(elements: Iterable[Element], earliest_ms: int) -> bytes:
@@ -195,6 +195,11 @@ def dump_expiring(elements: Iterable[Element], earliest_ms: int) -> bytes:
     ]
     head = b"%c%b" % (_EXPIRING_HASH, earliest_ms.to_bytes(_TIME_BYTES, "little"))
     return sealed(b"".join((head, encode_length(len(parts)), *parts)), VERSION_7_4)
+
+
+def encoder_of(value_type: TreeType) -> Callable[[Element], bytes]:
+    """Return the function that encodes an element of a type other than the stream."""
+    return _encode_scored if value_type is SORTED_SET else _encode_all
 
 
 def _encode_all(element: Element) -> bytes:

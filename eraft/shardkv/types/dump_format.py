@@ -18,6 +18,7 @@ from eraft import limits
 from eraft._impl import bulk_ops
 from eraft.errors import ProtocolError
 from eraft.shardkv.errors import VALUE_TOO_LARGE, CommandError, parse_int
+from eraft.shardkv.types.streams import check_field_count
 
 _VERSION: Final = 10
 VERSION_7_4: Final = 12
@@ -214,6 +215,10 @@ class Reader:
 
     def on_producer_id(self) -> None:
         """Called for each id of XADD IDMP, which eraft drops."""
+
+    def check_fields(self, count: int) -> None:
+        """Raise CommandError if no entry of a stream may have so many fields."""
+        check_field_count(count)
 
     def length(self) -> int:
         """Return a length, or another number."""

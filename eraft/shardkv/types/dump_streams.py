@@ -15,7 +15,7 @@ Version 4 appends the state of XADD IDMP to the stream, which eraft drops.
 Version 5 appends to each group the ids of the pending entries that XNACK took from their consumers.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from itertools import islice
 
@@ -35,7 +35,6 @@ from eraft.shardkv.types.elements import (
 from eraft.shardkv.types.stream_groups import UNKNOWN
 from eraft.shardkv.types.streams import (
     SEQUENCES,
-    check_field_count,
     decode_id,
     encode_id,
     id_text,
@@ -97,7 +96,7 @@ def _read_node(reader: Reader) -> Iterator[Element]:
     base_ms, base_sequence = divmod(decode_id(base), SEQUENCES)
     items = reader.block(read_listpack)
     length, deleted, found = _number(items), _number(items), 0
-    *fields, _ = _take(items, _count_fields(items) + 1)
+    *fields, _ = _take(items, _count_fields(items, reader) + 1)
     fields_bytes = sum(map(len, fields))
     for _ in range(length + deleted):
         flags, ms, sequence = _number(items), _number(items), _number(items)
@@ -106,7 +105,7 @@ def _read_node(reader: Reader) -> Iterator[Element]:
             pairs = zip(fields, _take(items, len(fields)), strict=True)
             words = [word for pair in pairs for word in pair]
         else:
-            words = _take(items, 2 * _count_fields(items))
+            words = _take(items, 2 * _count_fields(items, reader))
         _number(items)
         if not flags & _DELETED:
             found += 1
@@ -162,11 +161,11 @@ def _number(items: Iterator[bytes]) -> int:
     return number
 
 
-def _count_fields(items: Iterator[bytes]) -> int:
+def _count_fields(items: Iterator[bytes], reader: Reader) -> int:
     count = _number(items)
     if count < 0:
         raise ProtocolError("an entry has a negative number of fields")
-    check_field_count(count)
+    reader.check_fields(count)
     return count
 
 
@@ -183,7 +182,16 @@ def _read_time(reader: Reader) -> bytes:
 
 def write(elements: Iterable[Element], as_redis_7: bool) -> list[bytes]:
     """Return the parts of a stream, from elements in the order of a backup; see `listpack`."""
-    entries, ids = _Entries(as_redis_7), list[bytes]()
+    nodes: list[bytes] = []
+    rest = write_nodes(elements, as_redis_7, nodes.append)
+    return [*_counted(nodes), *rest]
+
+
+def write_nodes(
+    elements: Iterable[Element], as_redis_7: bool, on_node: Callable[[bytes], None]
+) -> list[bytes]:
+    """Pass each node on, and return the parts that follow the nodes."""
+    entries, ids = _Entries(as_redis_7, on_node), list[bytes]()
     groups: dict[bytes, _Group] = {}
     for kind, *words in elements:
         if kind == ENTRY:
@@ -199,7 +207,6 @@ def write(elements: Iterable[Element], as_redis_7: bool) -> list[bytes]:
     last_id, deleted_id, added = ids
     entries.end_node()
     return [
-        *_counted(entries.nodes),
         encode_length(entries.length),
         *map(_id_as_lengths, (read_id(last_id), entries.first_id, read_id(deleted_id))),
         _encode_number(added),
@@ -210,7 +217,7 @@ def write(elements: Iterable[Element], as_redis_7: bool) -> list[bytes]:
 @dataclass
 class _Entries:
     as_redis_7: bool
-    nodes: list[bytes] = field(default_factory=list)
+    on_node: Callable[[bytes], None]
     length: int = 0
     first_id: int = 0
     _waiting: list[tuple[int, list[bytes]]] = field(default_factory=list)
@@ -228,7 +235,7 @@ class _Entries:
 
     def end_node(self) -> None:
         if self._waiting:
-            self.nodes.append(_encode_node(self._waiting, self.as_redis_7))
+            self.on_node(_encode_node(self._waiting, self.as_redis_7))
             self._waiting, self._size_bytes = [], 0
 
 

@@ -7,6 +7,9 @@ nothing. One that finds its row alive makes way for an entry at the row's presen
 A hash whose fields expire has a further entry, by the same rules, for the earliest of their times.
 """
 
+from collections.abc import Callable
+from functools import cache
+
 from eraft import limits
 from eraft._impl import row_codec as codec
 from eraft.shardkv.types.value_types import NOT_YET_MS
@@ -24,12 +27,14 @@ _LAST_KEY = b"\xff" * _TIME_BYTES
 class ExpiryIndex:
     """Writes the entries of the index, and finds the due ones."""
 
-    __slots__ = ("_rows", "next_key")
+    __slots__ = ("_held", "_rows", "next_key")
 
     def __init__(self, rows: ReplicaRows) -> None:
         self._rows = rows
         self.next_key = b""
         """No entry before this row key, which has no prefix, is due."""
+        self._held: set[int] = set()
+        """The buckets whose due entries were passed over."""
 
     @property
     def next_ms(self) -> int:
@@ -88,15 +93,20 @@ class ExpiryIndex:
         """Record that the expiry index has a new entry at this time."""
         self.next_key = min(self.next_key, expiry_ms.to_bytes(_TIME_BYTES, "big"))
 
-    def due(self, now_ms: int, limit: int, served: bytearray) -> list[list[bytes]]:
-        """Return up to `limit` commands for due entries of the served buckets."""
+    def due(
+        self, now_ms: int, limit: int, served: bytearray, is_held: Callable[[int], bool]
+    ) -> list[list[bytes]]:
+        """Return up to `limit` commands for due entries of the served buckets that are not held."""
+        if self._held and not all(map(is_held, self._held)):
+            self._held.clear()
+            self.next_key = b""
         if now_ms < self.next_ms:
             return []
         rows = self._rows
         commands: list[list[bytes]] = []
         hashes: list[list[bytes]] = []
         start, end = layout.kind_range(rows.generation, layout.EXPIRY)
-        first, next_key = b"", _LAST_KEY
+        first, next_key, is_held = b"", _LAST_KEY, cache(is_held)
         scan = rows.sliced_scan(start + self.next_key, end)
         for looked, (key, row) in enumerate(scan):
             expiry_key = key[layout.PREFIX_BYTES :]
@@ -108,7 +118,9 @@ class ExpiryIndex:
             row_tail = expiry_key[_TIME_BYTES:]
             high = row_tail[0] & ~layout.OF_FIELDS
             bucket = high << 8 | row_tail[1]
-            if served[bucket]:
+            if is_held(bucket):
+                self._held.add(bucket)
+            elif served[bucket]:
                 first = first or expiry_key
                 if high == row_tail[0]:
                     commands.append([b"_EXPIRE", b"%d" % bucket, row_tail, b"%d" % expiry_ms])

@@ -94,6 +94,15 @@ def made_anew(args: Command) -> list[Command]:
     return commands + ([[b"PEXPIREAT", key, b"%d" % expiry_ms]] if expiry_ms else [])
 
 
+def string_of(args: Command) -> tuple[bytes, bytes, int]:
+    """Return key, value and expiry time in a command of `for_backup`; raises as `check_row`."""
+    if args[0] != RESTORE:
+        return args[1], args[2], int(args[4]) if args[3:] else 0
+    check_row(args)
+    _, expiry_ms, value = codec.decode_row(args[2])
+    return args[1], value, expiry_ms
+
+
 def check_restore(args: Command) -> None:
     """Raise ProtocolError if this program cannot read the row in a RESTORE; it names the key."""
     try:

@@ -22,8 +22,8 @@ from eraft.cli.backups import (
     stream,
 )
 from eraft.cli.backups.command_reader import Command, Damaged
-from eraft.cli.backups.destination import Destination
 from eraft.cli.backups.redis_commands import Exporter
+from eraft.cli.migration.destination import Destination
 from eraft.shardkv.types import dump_collections, row_commands
 from eraft.shardkv.types.value_types import STREAM
 from eraft.storage import rows as layout

@@ -8,7 +8,7 @@ import pytest
 import uvloop
 
 from eraft.cli import admin
-from eraft.cli.backups import backup_command, group_copies, restoring, transfer
+from eraft.cli.backups import backup_command, export_command, group_copies, restoring
 from eraft.cli.backups.meter import Meter
 from eraft.cli.nodes import Nodes
 from eraft.metaserver.users import Accounts
@@ -41,7 +41,7 @@ def test_a_silent_metaserver_spoils_no_copy(answering, monkeypatch, capsys, tmp_
         assert not nodes.ask("META", "QUERY").get("held_until_ms")
 
         refused[:] = [USERS]
-        assert transfer._libraries(nodes) == []
+        assert export_command._libraries(nodes) == []
 
         refused[:] = [USERS]
         restoring.restore(nodes, [], lambda: None)

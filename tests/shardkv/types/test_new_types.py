@@ -13,7 +13,7 @@ from eraft import limits
 from eraft._impl import apply, resp
 from eraft._impl import row_codec as codec
 from eraft.cli import admin
-from eraft.cli.backups import archive, command_reader, group_copies, transfer
+from eraft.cli.backups import archive, command_reader, export_command, group_copies
 from eraft.cli.backups.archive import Manifest
 from eraft.cli.backups.command_reader import Damaged
 from eraft.cli.backups.meter import Meter
@@ -220,7 +220,7 @@ def test_an_export_tells_them_to_any_redis(source: Group, monkeypatch: pytest.Mo
     monkeypatch.setattr(group_copies, "leaders", lambda nodes: [1])
     monkeypatch.setattr(group_copies, "copy_group", copy_group)
     file = BytesIO()
-    transfer._export(cast(Any, None), "cluster", [], file, Meter("export"))
+    export_command._export(cast(Any, None), "cluster", [], file, Meter("export"))
     assert set(split(file.getvalue())) == {
         command_reader.BEGIN_MARK,
         command_reader.END_MARK,

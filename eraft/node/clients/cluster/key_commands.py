@@ -21,12 +21,12 @@ def execute(
     args: list[bytes],
     since_s: float,
     is_small: bool = False,
-    message: list[bytes] | None = None,
+    logged: list[bytes] | None = None,
 ) -> None:
     """Admit a read or write of the keys of one bucket, or hold it.
 
     From `since_s` on, it is held for at most `Turn.hold_s` and answered within `Turn.answer_s`.
-    `is_small` is for `classify`, and `message` is the command that the log gets for SPUBLISH.
+    `is_small` is for `classify`, and `logged` is the command for the log if that is another one.
     """
     write = spec.kind is not Kind.READ
     if write and connection.reads:
@@ -34,12 +34,12 @@ def execute(
         return
     service = connection.service
     since_s = min(since_s, connection.turn.now_s)
-    bucket = hashing.bucket_of(message[1]) if message else validation.bucket_of_command(spec, args)
+    bucket = hashing.bucket_of(logged[1]) if logged else validation.bucket_of_command(spec, args)
     decision = connection.route(bucket, write)
     if isinstance(decision, router.Serve):
         shard = service.batches.shard(decision.gid)
         if write:
-            _write(connection, shard, spec, args, since_s, is_small, message or args)
+            _write(connection, shard, spec, args, since_s, is_small, logged or args)
         else:
             after_writes = connection.begin_read()
             connection.count_unanswered(sum(map(len, args)) + ARGUMENT_BYTES * len(args))

@@ -1,4 +1,4 @@
-"""The RDB files in `dumps/`: `python -m tests.cli.backups.make_dumps SERVER...` makes them anew.
+"""The RDB files in `dumps/`: `python -m tests.cli.migration.make_dumps SERVER...` makes them anew.
 
 Each SERVER is the path of a redis-server or valkey-server. It gets the commands that it knows.
 """

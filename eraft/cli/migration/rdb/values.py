@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Final, NamedTuple
 
 from eraft import limits
-from eraft.cli.backups.left_behind import of_type
-from eraft.cli.backups.rdb.file_reader import FileReader
+from eraft.cli.migration.left_behind import of_type
+from eraft.cli.migration.rdb.file_reader import FileReader
 from eraft.errors import ProtocolError
 from eraft.shardkv.types import dump_collections
 from eraft.shardkv.types.elements import Element

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import os
+import tempfile
 from collections import Counter
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TextIO
 
-from eraft.cli.backups.command_reader import shown
+from eraft.quoting import quoted, shown
 
 
 class Reason(NamedTuple):
@@ -40,10 +42,41 @@ class Unsupported(Exception):
         self.reason = reason
 
 
+class ReportFile:
+    """The list of all that stays behind: database, key and reason, separated by tabs.
+
+    Without a path it is a new temporary file, which is made for the first line.
+    """
+
+    def __init__(self, path: str = "") -> None:
+        self.path = path
+        self._file: TextIO | None = None
+        if path:  # a wrong path shows before any effect
+            self._open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600))
+
+    def _open(self, descriptor: int) -> TextIO:
+        self._file = open(descriptor, "w", encoding="utf-8")  # noqa: SIM115
+        return self._file
+
+    def add(self, *columns: object) -> None:
+        """Write a line."""
+        file = self._file
+        if file is None:
+            descriptor, self.path = tempfile.mkstemp(".tsv", "eraft-not-imported-")
+            file = self._open(descriptor)
+        print(*columns, sep="\t", file=file)
+
+    def close(self) -> None:
+        """Write what is buffered."""
+        if self._file is not None:
+            self._file.close()
+
+
 class LeftBehind:
     """The report at the end of an import."""
 
     def __init__(self) -> None:
+        self.file: ReportFile | None = None
         self.notes: set[str] = set()
         """Remarks about anything but whole keys."""
         self._counts: Counter[Reason] = Counter()
@@ -56,8 +89,19 @@ class LeftBehind:
 
     def add_key(self, reason: Reason, database: int, key: bytes) -> None:
         """Count a key; the first one of each reason is named."""
-        self.add(reason, 1)
+        self._counts[reason] += 1
+        if self.file is not None:
+            self.file.add(database, quoted(key), f"a key {reason.keys}")
         self._examples.setdefault(reason, f", such as {shown(key)} in database {database}")
+
+    def finish(self) -> None:
+        """Add to the file all but the single keys, which it has already."""
+        if self.file is not None:
+            for reason, count in self._counts.items():
+                if reason not in self._examples:
+                    self.file.add("-", "-", f"{count} keys {reason.keys}")
+            for note in sorted(self.notes):
+                self.file.add("-", "-", note)
 
     def lines(self) -> list[str]:
         """Return each kind in words, [] if the import is complete."""

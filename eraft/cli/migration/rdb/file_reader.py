@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from typing import BinaryIO, Final
 
 from eraft import limits
-from eraft.cli.backups.left_behind import PRODUCER_IDS, TOO_LARGE, Reason
+from eraft.cli.migration.left_behind import PRODUCER_IDS, TOO_LARGE, Reason
 from eraft.errors import ProtocolError
 from eraft.shardkv.types import dump_format
 
@@ -23,6 +23,8 @@ class FileReader(dump_format.Reader):
         """Why eraft cannot hold the present value. Only reading it to its end finds the next."""
         self.notes: set[str] = set()
         """Remarks about data that is not imported, other than whole keys."""
+        self.fields: dict[bytes, bytes] = {}
+        """The fields that describe the file, as far as it is read."""
         self.on_progress: Callable[[int], None] = lambda _size_bytes: None
         self._file = file
         self._start, self._end = span.start, span.stop
@@ -45,6 +47,9 @@ class FileReader(dump_format.Reader):
 
     def on_producer_id(self) -> None:
         self.notes.add(PRODUCER_IDS)
+
+    def check_fields(self, count: int) -> None:
+        """Read on: the destination knows the limits of streams."""
 
     def length(self) -> int:
         self._fill(_HEAD_BYTES)

@@ -8,16 +8,16 @@ from typing import Any
 import pytest
 
 from eraft import limits
-from eraft.cli.backups import redis_collections, redis_import
-from eraft.cli.backups.destination import Destination
-from eraft.cli.backups.rdb import loading
 from eraft.cli.backups.redis_commands import Exporter, library_command
+from eraft.cli.migration import redis_collections, redis_import
+from eraft.cli.migration.destination import Destination
+from eraft.cli.migration.rdb import loading
 from eraft.databases import STANDALONE
 from eraft.shardkv.types import row_commands
-from tests.cli.backups import make_dumps
-from tests.cli.backups.make_dumps import DUMPS, LIBRARY
 from tests.cli.backups.parts import copy_of
 from tests.cli.backups.target import VALUE_BYTES, Target
+from tests.cli.migration import make_dumps
+from tests.cli.migration.make_dumps import DUMPS, LIBRARY
 from tests.shardkv.commands.redis_server import SERVER, Connection, ErrorReply, redis_server
 from tests.shardkv.group import Group
 from tests.shardkv.types.samples import contents

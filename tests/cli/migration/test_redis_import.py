@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 
 from eraft.cli.arguments import CommandFailed
-from eraft.cli.backups import redis_import
-from eraft.cli.backups.destination import Destination
 from eraft.cli.credentials import Credentials
+from eraft.cli.migration import redis_import
+from eraft.cli.migration.destination import Destination
 from tests.cli.backups.target import Target
 from tests.shardkv.commands.redis_server import SERVER, Connection, redis_server
 

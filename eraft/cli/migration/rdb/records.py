@@ -18,11 +18,11 @@ from typing import BinaryIO, Final, NamedTuple
 
 from eraft import limits
 from eraft._impl import bulk_ops
-from eraft.cli.backups.command_reader import APPEND_ONLY, LOAD_IT, shown
-from eraft.cli.backups.left_behind import Unsupported
-from eraft.cli.backups.rdb import values
-from eraft.cli.backups.rdb.file_reader import FileReader
+from eraft.cli.migration.left_behind import Unsupported
+from eraft.cli.migration.rdb import values
+from eraft.cli.migration.rdb.file_reader import FileReader
 from eraft.errors import ProtocolError
+from eraft.quoting import shown
 from eraft.shardkv.errors import CommandError
 from eraft.shardkv.types.elements import Element
 from eraft.shardkv.types.value_types import TreeType
@@ -32,19 +32,22 @@ _HEADER_BYTES: Final = 9
 _OLDEST_VERSION: Final = 5
 """Earlier ones end without a checksum."""
 _CRC_BYTES: Final = 8
-_FIELDS_BYTES: Final = 256
+FIELDS_BYTES: Final = 256
 """The fields that describe a file end before this offset."""
-_OF_APPEND_ONLY: Final = re.compile(rb"\xfa(\x0caof-preamble|\x08aof-base)\xc0\x01")
+PREAMBLE: Final = b"\xfa\x0caof-preamble\xc0\x01"
+BASE: Final = b"\xfa\x08aof-base\xc0\x01"
+"""The fields that say that commands follow: in the same file, or from Redis 7 on in others."""
+LOAD_IT: Final = "let a redis-server load it, and copy from there: eraft import redis://HOST:PORT"
 _SYNC_MARK_BYTES: Final = 40
 _SYNC_MARK: Final = re.compile(rb"[0-9a-f]{%d}" % _SYNC_MARK_BYTES)
 """`redis-cli --rdb -` leaves the end mark of the replication protocol behind the file."""
 
-_LIBRARY, _MODULE_DATA, _EXPIRY_MS, _EXPIRY_S, _SELECT, _END = 245, 247, 252, 253, 254, 255
+_LIBRARY, _MODULE_DATA, _FIELD, _EXPIRY_MS, _EXPIRY_S = 245, 247, 250, 252, 253
+_SELECT, _END = 254, 255
 _SKIPPED: Final[dict[int, Callable[[FileReader], object]]] = {
     244: partial(values.skip_lengths, 3),  # the sizes of a hash slot
     248: FileReader.length,  # the idle time of the next key
     249: lambda reader: reader.take(1),  # its frequency of use
-    250: lambda reader: (reader.string(), reader.string()),  # a field that describes the file
     251: partial(values.skip_lengths, 2),  # the sizes of a database
 }
 
@@ -56,6 +59,11 @@ class Layout(NamedTuple):
     span: range
     """The offsets of the records and of the byte that ends them."""
     has_checksum: bool
+
+    @property
+    def end(self) -> int:
+        """The offset behind the checksum."""
+        return self.span.stop + _CRC_BYTES
 
 
 class Key(NamedTuple):
@@ -71,20 +79,45 @@ class Key(NamedTuple):
     """Valid until the next record. Raises Unsupported if eraft cannot hold the key."""
 
 
+def is_rdb(head: bytes) -> bool:
+    """Return whether the first bytes of a file, however few, are those of an RDB file."""
+    return bool(head) and any(it.startswith(head[: len(it)]) for it in MAGIC_WORDS)
+
+
 def verify(file: BinaryIO) -> Layout:
     """Check the header and the checksum of a file."""
     end = file.seek(0, os.SEEK_END)
     file.seek(max(end - _SYNC_MARK_BYTES, 0))
     end -= _CRC_BYTES + (_SYNC_MARK_BYTES if _SYNC_MARK.fullmatch(file.read()) else 0)
+    return _verify(file, _magic_of(file), end)
+
+
+def verify_preamble(file: BinaryIO, on_progress: Callable[[int], None]) -> Layout:
+    """Check the RDB part of an append-only file. Only its records tell where it ends."""
+    magic = _magic_of(file)
+    span = range(_HEADER_BYTES, file.seek(0, os.SEEK_END))
+    reader = FileReader(file, span, limits.LARGEST_VALUE_BYTES)
+    reader.on_progress = on_progress
+    try:
+        for _ in _read(reader, magic):
+            pass
+    except ProtocolError as error:
+        raise ProtocolError(f"byte {reader.offset}: {error}") from None
+    return _verify(file, magic, reader.offset)
+
+
+def _magic_of(file: BinaryIO) -> bytes:
     file.seek(0)
-    head = file.read(_FIELDS_BYTES)
+    head = file.read(FIELDS_BYTES)
     magic = head[:_HEADER_BYTES].rstrip(b"0123456789")
     if magic not in MAGIC_WORDS:
         raise ProtocolError(f"this is no RDB file: it begins with {head[:_HEADER_BYTES]!r}")
     if len(head) > _HEADER_BYTES and int(head[len(magic) : _HEADER_BYTES]) < _OLDEST_VERSION:
         raise ProtocolError(f"this file is of a Redis before 2.6: {LOAD_IT}")
-    if _OF_APPEND_ONLY.search(head):
-        raise ProtocolError(APPEND_ONLY)
+    return magic
+
+
+def _verify(file: BinaryIO, magic: bytes, end: int) -> Layout:
     file.seek(0)
     crc, chunk = 0, b""
     for start in range(0, end, limits.RDB_WINDOW_BYTES):
@@ -101,6 +134,12 @@ def verify(file: BinaryIO) -> Layout:
 
 def read(reader: FileReader, magic: bytes) -> Iterator[Key | bytes]:
     """Yield the keys, and the code of each library of functions."""
+    yield from _read(reader, magic)
+    if reader.left_bytes:
+        raise ProtocolError("something follows the last record")
+
+
+def _read(reader: FileReader, magic: bytes) -> Iterator[Key | bytes]:
     encodings, database, expiry_ms = values.ENCODINGS[magic], 0, 0
     while (kind := reader.take(1)[0]) != _END:
         if encoding := encodings.get(kind):
@@ -118,6 +157,9 @@ def read(reader: FileReader, magic: bytes) -> Iterator[Key | bytes]:
             database = reader.length()
         elif kind == _LIBRARY:
             yield reader.string(limits.RDB_BLOCK_BYTES)
+        elif kind == _FIELD:
+            field = reader.string()
+            reader.fields[field] = reader.string()
         elif kind == _MODULE_DATA:
             module = values.skip_module_data(reader)
             reader.notes.add(f"the state of the module {module}: eraft has no modules")
@@ -125,8 +167,6 @@ def read(reader: FileReader, magic: bytes) -> Iterator[Key | bytes]:
             _SKIPPED[kind](reader)
         else:
             raise ProtocolError(f"this program does not know records of type {kind}: {LOAD_IT}")
-    if reader.left_bytes:
-        raise ProtocolError("something follows the last record")
 
 
 def _elements(reader: FileReader, key: bytes, encoding: values.Encoding) -> Iterator[Element]:

@@ -9,14 +9,14 @@ import pytest
 
 from eraft import limits
 from eraft.cli import admin
-from eraft.cli.backups import file_import
 from eraft.cli.backups.command_reader import BEGIN_MARK, END_MARK, Damaged
-from eraft.cli.backups.destination import Destination
+from eraft.cli.migration import file_import
+from eraft.cli.migration.destination import Destination
 from eraft.databases import CLUSTER, STANDALONE
 from eraft.errors import ConfigError
 from eraft.shardkv.types.dump_format import encode, encode_length
-from tests.cli.backups.rdb_files import rdb, string
 from tests.cli.backups.target import VALUE_BYTES, Target
+from tests.cli.migration.rdb_files import rdb, string
 from tests.shardkv.types.payloads import packed
 
 SOUND = rdb(string(b"a"), b"\xfe\3", string(b"b"), b"\xfe\x14", string(b"c"))
@@ -44,7 +44,7 @@ class Importing:
 
 @pytest.fixture
 def importing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Importing:
-    monkeypatch.setattr("eraft.cli.backups.destination.IMPORT_BATCH_BYTES", 1)
+    monkeypatch.setattr("eraft.cli.migration.destination.IMPORT_BATCH_BYTES", 1)
     monkeypatch.setattr(limits, "COPY_CHUNK_BYTES", 1000)
     monkeypatch.setattr(limits, "RDB_WINDOW_BYTES", 1000)
     return Importing(tmp_path / "f")

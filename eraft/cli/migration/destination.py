@@ -2,22 +2,33 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
+from typing import Protocol
 
 from eraft import limits
 from eraft.cli import admin
 from eraft.cli.backups.collection_pieces import command_of
-from eraft.cli.backups.command_reader import Command, shown
-from eraft.cli.backups.command_sender import CommandSender
-from eraft.cli.backups.left_behind import FIELD_TTLS, TOO_LARGE, LeftBehind, Reason, Unsupported
+from eraft.cli.backups.command_reader import Command
+from eraft.cli.migration.left_behind import FIELD_TTLS, TOO_LARGE, LeftBehind, Reason, Unsupported
 from eraft.databases import DATABASES, STANDALONE, TAGS
 from eraft.errors import ConfigError
+from eraft.quoting import shown
 from eraft.shardkv.types import pieces, row_commands, string_pieces
-from eraft.shardkv.types.elements import Element
+from eraft.shardkv.types.elements import CONSUMER, ENTRY, GROUP, Element
 from eraft.shardkv.types.pieces import Cutter, Piece
-from eraft.shardkv.types.value_types import HASH, PAGED_STRING
+from eraft.shardkv.types.value_types import HASH, PAGED_STRING, STREAM, TreeType
 
 IMPORT_BATCH_BYTES = 1 * limits.MIB  # of whole keys that an import sends together
+
+
+class Sender(Protocol):
+    """The way of commands to the cluster: see `CommandSender`."""
+
+    def max_value_bytes(self) -> int: ...
+    def load_library(self, code: bytes) -> None: ...
+    def send(self, commands: Sequence[Command]) -> None: ...
+    def send_piece(self, piece: Command) -> int | None:
+        """Return how many elements the key has now, if that is known at once."""
 
 
 class Destination:
@@ -29,7 +40,7 @@ class Destination:
     """
 
     def __init__(
-        self, sender: CommandSender, mode: str, only: int | None = None, into: int | None = None
+        self, sender: Sender, mode: str, only: int | None = None, into: int | None = None
     ) -> None:
         self.only = only
         self.max_value_bytes = sender.max_value_bytes()
@@ -41,19 +52,22 @@ class Destination:
         self.on_send: Callable[[int], None] = lambda _size_bytes: None
         self._sender = sender
         self._mode = mode
-        self._tags = _tags(mode, only, into)
-        self._database = 0
+        self.tags = _tags(mode, only, into)
+        """The prefix of stored keys for each of the source's databases that is imported."""
+        self._skipped: bytes | None = None
+        """The key of a file whose further pieces are dropped."""
+        self.database = 0
         self._batch: list[Command] = []
         self._batch_bytes = 0
 
     def select(self, database: int) -> None:
         """Set the source's database of the keys that follow."""
-        self._database = database
+        self.database = database
 
     def admit(self, keys: int) -> bool:
         """Return whether the selected database is imported; if not, so many keys stay behind."""
-        number = self._database
-        if number in self._tags:
+        number = self.database
+        if number in self.tags:
             return True
         if self.only is None:
             advice = (
@@ -67,10 +81,31 @@ class Destination:
 
     def leave(self, key: bytes, reason: Reason) -> None:
         """Report a key of the selected database as not imported."""
-        self.left.add_key(reason, self._database, key)
+        self.left.add_key(reason, self.database, key)
 
     def add(self, command: Command) -> None:
-        """Take a command that makes a key, or a piece of one."""
+        """Take a command of an export that makes a key, or a piece of one."""
+        if command.key == self._skipped and not command.begins_key:
+            return
+        self._skipped = None
+        is_large = len(command.data) > self.max_value_bytes
+        args = next(row_commands.split(command.data)) if is_large else []
+        if max(map(len, args), default=0) <= self.max_value_bytes:
+            self._add(command)
+        elif args[0].upper() == b"SET" and len(args) == 3:
+            self.add_string(command.key, args[2])
+        elif args[0].upper() == b"SET" and len(args) == 5 and args[4].isdigit():
+            self.add_string(command.key, args[2], int(args[4]), args[3])
+        else:
+            self._skipped = command.key
+            self.leave(command.key, TOO_LARGE)
+            if not command.begins_key and self._fits(command.key):
+                self._remove_part(command.key)
+
+    def _remove_part(self, key: bytes) -> None:
+        self._send_piece(Command(key, row_commands.encode([b"DEL", key]), begins_key=False))
+
+    def _add(self, command: Command) -> None:
         if not self._fits(command.key):
             if command.ends_key:
                 self.leave(command.key, TOO_LARGE)
@@ -89,7 +124,7 @@ class Destination:
         """Take a string; its expiry time is as for `Cutter.finish`."""
         if len(value) <= self.max_value_bytes:
             expiry = (end, b"%d" % time_ms) if time_ms else ()
-            self.add(Command(key, row_commands.encode([b"SET", key, value, *expiry])))
+            self._add(Command(key, row_commands.encode([b"SET", key, value, *expiry])))
             return
         cutter = Cutter(key, PAGED_STRING)
         elements = ((b"%d" % at, it) for at, it in string_pieces.cut(value, 0, is_last=True))
@@ -108,19 +143,19 @@ class Destination:
                 raise Unsupported(TOO_LARGE)
             for element in elements:
                 is_empty = False
-                if max(map(len, element)) > self.max_value_bytes:
+                if not fits(cutter.type, element, self.max_value_bytes):
                     raise Unsupported(TOO_LARGE)
                 if cutter.type is HASH and len(element) > 2 and not self.is_upgraded:
                     raise Unsupported(FIELD_TTLS)
                 if piece := cutter.add(element):  # a scan may return an element twice
-                    cutter.offset = self._send_piece(command_of(piece))
+                    cutter.offset = self._send_piece(command_of(piece)) or cutter.offset
             if not is_empty and (piece := last()):
-                self.add(command_of(piece))
+                self._add(command_of(piece))
                 return
         except Unsupported as error:
             self.leave(cutter.key, error.reason)
-        if cutter.offset:  # a time long past deletes the part that was sent
-            self._send_piece(command_of(cutter.finish(1)))
+        if cutter.offset:
+            self._remove_part(cutter.key)
 
     def add_library(self, code: bytes) -> None:
         """Load a library of functions, in place of one of the same name."""
@@ -138,16 +173,16 @@ class Destination:
         self.keys += len(self._batch)
         self._batch, self._batch_bytes = [], 0
 
-    def _send_piece(self, piece: Command) -> int:
+    def _send_piece(self, piece: Command) -> int | None:
         self.flush()
         self.on_send(len(piece.data))
         return self._sender.send_piece(self._tagged(piece))
 
     def _fits(self, key: bytes) -> bool:
-        return len(self._tags[self._database]) + len(key) <= limits.KEY_SIZE_BYTES
+        return len(self.tags[self.database]) + len(key) <= limits.KEY_SIZE_BYTES
 
     def _tagged(self, command: Command) -> Command:
-        tag = self._tags[self._database]
+        tag = self.tags[self.database]
         if not tag:
             return command
         key = tag + command.key
@@ -155,8 +190,21 @@ class Destination:
         return Command(key, b"\r\n".join((*head, b"$%d" % len(key), tag + rest)), *command[2:])
 
 
+def fits(value_type: TreeType, element: Element, max_value_bytes: int) -> bool:
+    """Return whether a piece can have an element, and a collection too."""
+    if max(map(len, element)) > max_value_bytes:
+        return False
+    if value_type is not STREAM:
+        return sum(map(len, element)) < limits.COMMAND_SIZE_BYTES - 4 * limits.KEY_SIZE_BYTES
+    if element[0] in (GROUP, CONSUMER):
+        return len(element[1 if element[0] == GROUP else 2]) <= limits.CONSUMER_NAME_BYTES
+    return element[0] != ENTRY or (
+        int(element[2]) <= limits.STREAM_ENTRY_FIELDS
+        and len(row_commands.encode([*element[3:]])) <= limits.STREAM_ENTRY_BYTES
+    )
+
+
 def _tags(mode: str, only: int | None, into: int | None) -> dict[int, bytes]:
-    """Return the prefix of stored keys for each of the source's databases that is imported."""
     if mode != STANDALONE:
         if into:
             raise ConfigError("--into needs a cluster of --mode standalone: this has one database")

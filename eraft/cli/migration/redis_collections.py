@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterator
 from itertools import islice
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from eraft import limits
 from eraft.cli import admin
-from eraft.cli.backups.left_behind import TOO_LARGE, Unsupported
+from eraft.cli.migration.left_behind import TOO_LARGE, Unsupported
+from eraft.cli.migration.source import now_ms
 from eraft.shardkv.types import string_pieces
 from eraft.shardkv.types.elements import (
     CONSUMER,
@@ -59,13 +59,15 @@ def _scanned(command: str, elements: Callable[[list[bytes]], Iterator[Element]])
     return Source(lambda key: (command, key, 0, "COUNT", _COUNT), scan)
 
 
-def with_field_ttls(ask: Ask, key: bytes, pairs: Iterator[Element]) -> Iterator[Element]:
-    """Yield the elements of a hash with their times to live, but for those that have gone."""
+def with_field_ttls(
+    ask: Ask, key: bytes, pairs: Iterator[Element], shift_ms: int
+) -> Iterator[Element]:
+    """Yield the elements of a hash with their expiry times, but for those that have gone."""
     while page := list(islice(pairs, _COUNT)):
-        ttls_ms = ask("HPTTL", key, "FIELDS", len(page), *(it[0] for it in page))
-        for pair, ttl_ms in zip(page, ttls_ms, strict=False):
-            if ttl_ms >= _NO_EXPIRY:
-                yield pair if ttl_ms == _NO_EXPIRY else (*pair, b"+%d" % max(ttl_ms, 1))
+        times_ms = ask("HPEXPIRETIME", key, "FIELDS", len(page), *(it[0] for it in page))
+        for pair, time_ms in zip(page, times_ms, strict=False):
+            if time_ms >= _NO_EXPIRY:
+                yield pair if time_ms == _NO_EXPIRY else (*pair, b"%d" % max(time_ms + shift_ms, 1))
 
 
 def _string(ask: Ask, key: bytes, size_bytes: int) -> Iterator[Element]:
@@ -80,7 +82,7 @@ def _string(ask: Ask, key: bytes, size_bytes: int) -> Iterator[Element]:
 
 def has_producer_ids(ask: Ask, key: bytes) -> bool:
     """Return whether a stream remembers ids of XADD IDMP."""
-    return bool(_as_dict(ask("XINFO", "STREAM", key)).get(b"iids-tracked"))
+    return bool(as_dict(ask("XINFO", "STREAM", key)).get(b"iids-tracked"))
 
 
 def _list(ask: Ask, key: bytes, reply: Any) -> Iterator[Element]:
@@ -93,7 +95,7 @@ def _list(ask: Ask, key: bytes, reply: Any) -> Iterator[Element]:
 
 
 def _stream(ask: Ask, key: bytes, groups: Any) -> Iterator[Element]:
-    for group in map(_as_dict, groups):
+    for group in map(as_dict, groups):
         name, entries_read = group[b"name"], group.get(b"entries-read")
         entries_read = UNKNOWN if entries_read is None else entries_read
         yield GROUP, name, group[b"last-delivered-id"], b"%d" % entries_read
@@ -102,7 +104,7 @@ def _stream(ask: Ask, key: bytes, groups: Any) -> Iterator[Element]:
     for entry_id, words in _by_id(lambda start: ask("XRANGE", key, start, "+", "COUNT", _COUNT)):
         length += 1
         yield ENTRY, entry_id, b"%d" % (len(words) // 2), *words
-    info = _as_dict(ask("XINFO", "STREAM", key))  # last, as the stream may have grown
+    info = as_dict(ask("XINFO", "STREAM", key))  # last, as the stream may have grown
     deleted_id = info.get(b"max-deleted-entry-id", b"0-0")  # Redis 6 has neither of the two
     yield IDS, info[b"last-generated-id"], deleted_id, b"%d" % info.get(b"entries-added", length)
 
@@ -110,7 +112,7 @@ def _stream(ask: Ask, key: bytes, groups: Any) -> Iterator[Element]:
 def _consumers(ask: Ask, key: bytes, group: bytes) -> Iterator[Element]:
     """Yield the consumers and the pending entries of a group."""
     known = set()
-    for consumer in map(_as_dict, ask("XINFO", "CONSUMERS", key, group)):
+    for consumer in map(as_dict, ask("XINFO", "CONSUMERS", key, group)):
         known.add(consumer[b"name"])
         yield CONSUMER, group, consumer[b"name"], _before(consumer[b"idle"])
     pending = _by_id(lambda start: ask("XPENDING", key, group, start, "+", _COUNT))
@@ -135,10 +137,11 @@ def _by_id(page: Callable[[bytes], Any]) -> Iterator[Any]:
 def _before(idle_ms: int) -> bytes:
     if idle_ms < 0:  # XNACK has released the entry, so that anybody may claim it at once
         return b"0"
-    return b"%d" % max(time.time_ns() // 1_000_000 - idle_ms, 0)
+    return b"%d" % max(now_ms() - idle_ms, 0)
 
 
-def _as_dict(reply: list[admin.Reply]) -> dict[Any, Any]:
+def as_dict(reply: list[admin.Reply]) -> dict[Any, Any]:
+    """Return a map, which RESP2 has as an array."""
     return dict(zip(reply[::2], reply[1::2], strict=True))
 
 

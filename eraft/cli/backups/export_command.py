@@ -1,0 +1,138 @@
+"""`eraft export`: all keys as Redis's commands, or as an RDB file."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from collections.abc import Callable, Iterable
+from contextlib import closing
+from functools import partial
+from pathlib import Path
+from typing import BinaryIO
+
+from eraft.cli import output, progress_line
+from eraft.cli.arguments import CommandFailed, Commands, add_command, interruptible, positive
+from eraft.cli.backups import archive, command_reader, group_copies
+from eraft.cli.backups.meter import Meter
+from eraft.cli.backups.rdb_writer import DIALECTS, RdbWriter
+from eraft.cli.backups.redis_commands import Exporter, library_command
+from eraft.cli.files import text_files
+from eraft.cli.files.replacing import replaced
+from eraft.cli.nodes import Nodes, add_nodes, all_nodes
+from eraft.errors import ConfigError, ProtocolError
+from eraft.quoting import shown
+
+TEXT = """
+Writes all keys and functions as commands, for `eraft import FILE` into a cluster of either
+mode, or for any Redis from 6.2 on (7.0 for streams and functions, 7.4 for fields that
+expire): redis-cli --pipe < FILE. With --rdb it writes a dump.rdb instead, which Redis 7.0
+and later, and Valkey, load at their start.
+
+Each group's keys are as of one moment. With - the file goes to standard output. Until all
+keys are there, a file of that name stays as it was.
+"""
+EXAMPLES = """
+  eraft export --rdb dump.rdb --node 10.0.0.1:26379
+  eraft export keys.resp --node 10.0.0.1:26379
+  eraft export - --node 10.0.0.1:26379 | eraft import - --node 10.1.0.1:26379
+"""
+_OLDEST = "7.0"
+
+
+def add_parser(commands: Commands) -> None:
+    summary = "write all keys as commands, or as a dump.rdb"
+    parser = add_command(commands, "export", run, summary, TEXT, EXAMPLES)
+    parser.add_argument("file", type=text_files.local, metavar="FILE")
+    parser.add_argument("--rdb", action="store_true", help="write an RDB file")
+    parser.add_argument(
+        "--for",
+        dest="dialect",
+        choices=DIALECTS,
+        help=f"the server that loads the RDB file (default {_OLDEST}, in which no field expires)",
+    )
+    parser.add_argument(
+        "--bytes-per-s", type=positive, default=0, metavar="N", help="read no faster than this"
+    )
+    parser.add_argument("--without-functions", action="store_true", help="only the keys")
+    add_nodes(parser)
+
+
+def run(args: argparse.Namespace) -> int:
+    if args.dialect and not args.rdb:
+        raise ConfigError("--for goes with --rdb")
+    if args.file.endswith(".rdb") and not args.rdb:
+        print(f"eraft: {args.file} gets commands: an RDB file takes --rdb", file=sys.stderr)
+    nodes = all_nodes(args)
+    meter = Meter("export", bytes_per_s=args.bytes_per_s)
+    mode, libraries = archive.mode_of(nodes), [] if args.without_functions else _libraries(nodes)
+    export = partial(_export_rdb, args.dialect) if args.rdb else _export
+    to_stdout = output.is_stdout(args.file)
+    if to_stdout:
+        try:
+            # With PYTHONUNBUFFERED, sys.stdout.buffer would write only a part of large data.
+            with open(1, "wb", closefd=False) as file:
+                keys = export(nodes, mode, libraries, file, meter)
+        except OSError as error:
+            return output.lost(error) or 1
+    else:
+        try:
+            with interruptible(), replaced(Path(args.file), 0o600) as file:
+                keys = export(nodes, mode, libraries, file, meter)
+        except OSError as error:
+            raise ConfigError(f"{args.file}: {error.strerror}") from error
+    progress_line.clear()
+    print(f"{keys} keys, {meter.rate()}", file=sys.stderr if to_stdout else sys.stdout)
+    return 0
+
+
+def _libraries(nodes: Nodes) -> list[bytes]:
+    accounts = group_copies.copy_accounts(nodes)
+    return [library.code.encode("latin-1") for library in accounts.libraries]
+
+
+def _export(
+    nodes: Nodes, mode: str, libraries: Iterable[bytes], file: BinaryIO, meter: Meter
+) -> int:
+    """Write the commands of all groups; return the number of keys."""
+    exporter = Exporter(mode)
+    file.write(command_reader.BEGIN_MARK)
+    keys = _copy_groups(nodes, lambda data: file.write(exporter.translate(data)), meter)
+    file.writelines((exporter.finish(), *map(library_command, libraries), command_reader.END_MARK))
+    return keys
+
+
+def _export_rdb(
+    dialect: str | None,
+    nodes: Nodes,
+    mode: str,
+    libraries: Iterable[bytes],
+    file: BinaryIO,
+    meter: Meter,
+) -> int:
+    """Do the same as `_export`, as an RDB file."""
+    with closing(RdbWriter(file, mode, DIALECTS[dialect or _OLDEST])) as writer:
+        keys = _copy_groups(nodes, writer.add, meter)
+        if writer.ambiguous is not None and dialect is None:
+            raise CommandFailed(
+                f"the stream {shown(writer.ambiguous)} has a value whose size Redis 7 and later"
+                " servers encode differently: name the server with --for"
+            )
+        writer.finish(libraries)
+    return keys
+
+
+def _copy_groups(nodes: Nodes, write: Callable[[bytes], object], meter: Meter) -> int:
+    def write_known(data: bytes) -> None:
+        try:
+            write(data)
+        except ProtocolError as error:
+            raise CommandFailed(f"{error}: take the newer eraft that the cluster has") from error
+
+    with group_copies.moves_held(nodes):
+        gids = group_copies.leaders(nodes)
+        heads = [group_copies.copy_group(nodes, gid, write_known, meter) for gid in gids]
+    try:
+        archive.check_buckets({head["gid"]: head["buckets"] for head in heads})
+    except command_reader.Damaged as error:
+        raise CommandFailed(f"buckets have moved meanwhile, so try again: {error}") from error
+    return sum(head["keys"] for head in heads)

@@ -1,0 +1,4 @@
+"""`eraft check-redis`: whether an application will work on eraft.
+
+`survey.py` reads the facts from its Redis, and `findings.py` judges them.
+"""

@@ -1,0 +1,103 @@
+"""The decision that the cluster has all of a source to which nobody writes any longer."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator
+from typing import Any, Final
+
+from eraft.cli import admin
+from eraft.cli.arguments import CommandFailed
+from eraft.cli.migration import source
+from eraft.cli.migration.redis_collections import as_dict
+from eraft.cli.migration.replay.replayer import Key, Replayer
+from eraft.cli.migration.source import Info, Server
+from eraft.databases import TAGS
+from eraft.quoting import escaped, shown
+
+QUIET_S = 1.0  # without a client's write, after which the application counts as stopped
+_DIFFERENT_S: Final = 3.0
+"""For so long the counts may differ: a source removes a key with a past time a little later."""
+
+
+class CutOver:
+    """Watches the writes. `reach` replays up to an offset, and returns whether it has got there."""
+
+    def __init__(self, server: Server, replayer: Replayer, reach: Callable[[Info], bool]) -> None:
+        self.clients = 0
+        """How many others were connected to the source at the last attempt."""
+        self._server = server
+        self._replayer = replayer
+        self._reach = reach
+        self._writes, self._written_s = replayer.writes, time.monotonic()
+        self._different_s: float | None = None
+
+    def is_quiet(self) -> bool:
+        """Return whether no client's write has been replayed lately. Call this all the time."""
+        if self._replayer.writes != self._writes:
+            self._writes, self._written_s = self._replayer.writes, time.monotonic()
+            self._different_s = None
+        return time.monotonic() - self._written_s >= QUIET_S
+
+    def attempt(self) -> str:
+        """Return why the cut-over has to wait, "" if the cluster now has what the source has."""
+        if not self.is_quiet():
+            return self._still_written()
+        try:
+            with self._server.connect() as connection:
+                positions = dict(_positions(connection, self._replayer.claimed))
+                info = Info.read(connection.call("INFO"))  # the offset and the counts of one moment
+        except (admin.Unreachable, admin.Refused) as error:
+            return f"the source does not answer: {error}"
+        if not self._reach(info):
+            return "the last writes are on their way"
+        if not self.is_quiet():
+            return self._still_written()
+        for key in self._replayer.claimed & positions.keys():
+            for args in positions[key]:
+                self._replayer.correct(key[0], args)
+        self._replayer.checkpoints.flush()
+        self.clients = info.number("connected_clients") - 1
+        return self._compare(info.sizes)
+
+    def _still_written(self) -> str:
+        if not self._replayer.last_write:
+            return "it watches whether the source is still written to"
+        name, *rest = self._replayer.last_write
+        last = " ".join((escaped(name.upper()[:40]), *map(shown, rest[:1])))
+        return f"stop the application, whose last write was {last}"
+
+    def _compare(self, sizes: dict[int, int]) -> str:
+        replayer = self._replayer
+        for database, tag in replayer.tags.items():
+            here, there = replayer.checkpoints.count(TAGS.index(tag)), sizes.get(database, 0)
+            spoiled = sum(it[0] == database for it in replayer.spoiled)
+            if not there - spoiled <= here <= there:
+                why = f"database {database} has {there} keys in the source, but {here} here"
+                self._different_s = self._different_s or time.monotonic()
+                if time.monotonic() - self._different_s < _DIFFERENT_S:
+                    return why
+                raise CommandFailed(
+                    f"{why}, so there is no cut-over. Has a client written to the cluster? Stop it,"
+                    " empty the cluster (FLUSHALL), and follow anew"
+                )
+        return ""
+
+
+def _positions(
+    connection: admin.Connection, streams: set[Key]
+) -> Iterator[tuple[Key, list[list[bytes]]]]:
+    """Yield each stream with the commands that tell how much its groups have read."""
+    for database in {it[0] for it in streams}:
+        source.select(connection, database)
+        keys = [key for number, key in streams if number == database]
+        replies = source.ask_all(connection, [("XINFO", "GROUPS", it) for it in keys])
+        for key, groups in zip(keys, replies, strict=True):
+            if isinstance(groups, list):
+                yield (database, key), [_set_position(key, as_dict(it)) for it in groups]
+
+
+def _set_position(key: bytes, group: dict[bytes, Any]) -> list[bytes]:
+    count = b"-1" if group[b"entries-read"] is None else b"%d" % group[b"entries-read"]
+    name, last_id = group[b"name"], group[b"last-delivered-id"]
+    return [b"XGROUP", b"SETID", key, name, last_id, b"ENTRIESREAD", count]

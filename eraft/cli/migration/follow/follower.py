@@ -1,0 +1,295 @@
+"""A run of `eraft import --follow`, from its start or its last progress to the cut-over."""
+
+from __future__ import annotations
+
+import secrets
+import time
+from collections.abc import Callable
+from functools import partial
+from math import inf
+from typing import Final
+
+from eraft import limits
+from eraft.cli import admin
+from eraft.cli.arguments import CommandFailed
+from eraft.cli.backups.meter import Meter
+from eraft.cli.migration.follow.cut_over import CutOver
+from eraft.cli.migration.follow.replica_link import BacklogLost, ReplicaLink
+from eraft.cli.migration.follow.spool import Progress, Spool
+from eraft.cli.migration.left_behind import Reason
+from eraft.cli.migration.rdb import loading
+from eraft.cli.migration.replay.command_stream import CommandStream
+from eraft.cli.migration.replay.replayer import Key
+from eraft.cli.migration.source import Info, Server
+from eraft.cli.migration.target import Target
+from eraft.cli.status.status_report import size
+from eraft.errors import ConfigError, ProtocolError
+from eraft.quoting import shown
+
+_IDLE_S: Final = 0.02
+"""Between two looks at the spool. Meanwhile writes gather for one request."""
+_ROUND_S: Final = 0.5
+"""After so much replay, the status and the cut-over have their turn."""
+_ROUND_BYTES: Final = 512 * limits.KIB
+_SAVE_S: Final = 2.0
+_CAUGHT_UP_S: Final = 1.0
+_BACKLOG_BYTES: Final = 64 * limits.MIB
+_LARGER_BACKLOG: Final = "CONFIG SET repl-backlog-size 512mb"
+_PLAIN: Final = "stop the application, and copy with a plain `eraft import redis://...`"
+
+
+def check_source(server: Server, say: Callable[[str], None]) -> None:
+    """Raise CommandFailed for a server that cannot be followed, and warn of a small backlog."""
+    with server.connect() as connection:
+        try:
+            info = Info.read(connection.call("INFO"))
+        except admin.Refused as error:
+            hint = "name a user and a password in the URL that may call it"
+            raise CommandFailed(f"the source refuses INFO: {error}; {hint}") from None
+    if info.number("cluster_enabled"):
+        raise CommandFailed(f"the source is a Redis Cluster, which cannot be followed: {_PLAIN}")
+    if "eraft_version" in info:
+        raise CommandFailed(f"the source is an eraft, which cannot be followed: {_PLAIN}")
+    if info.is_before_7:
+        raise CommandFailed(
+            f"the source is {info.name}, whose replicas get relative expiry times: upgrade it to"
+            f" Redis 7, or {_PLAIN}"
+        )
+    if (backlog_bytes := info.number("repl_backlog_size")) < _BACKLOG_BYTES:
+        say(
+            f"the source keeps {size(backlog_bytes)} of writes for a replica that is away; after"
+            f" more, all is copied anew. To raise that: {_LARGER_BACKLOG}"
+        )
+
+
+class Follower:
+    """The process that holds the spool. `how_to_end` is the command that asks for the cut-over."""
+
+    def __init__(
+        self,
+        server: Server,
+        target: Target,
+        spool: Spool,
+        how_to_end: str,
+    ) -> None:
+        self._server = server
+        self._spool = spool
+        self._make_replayer = target.replayer
+        self.replayer = target.replayer()
+        self._how_to_end = how_to_end
+        self._meter = Meter("import")
+        self._status, self._status_s = "", 0.0
+        target.sender.timeout_s = inf  # the spool keeps the source's writes meanwhile
+        target.sender.on_retry = lambda why: self._show(
+            f"the cluster does not take the writes: {why}"
+        )
+        self._progress = Progress(secrets.token_hex(8), target.only)
+
+    def follow(self, *, may_begin: bool) -> None:
+        """Go on with the run of the spool, or begin one; return after the cut-over."""
+        is_resumed = self._resume()
+        if self._progress.is_cut_over:
+            self._finish()
+            return
+        if not is_resumed and not may_begin:
+            raise self._no_run()
+        if is_resumed and self._progress.offset >= 0:
+            self._meter.say(f"it goes on from offset {self._progress.offset}")
+        else:
+            check_source(self._server, self._meter.say)
+            self._begin(keeps_files=is_resumed)
+        while True:
+            try:
+                with ReplicaLink(self._server, self._spool) as link:
+                    self._load_snapshot(link)
+                    self._replay(link)
+                break
+            except BacklogLost:
+                self._meter.say(
+                    "the source no longer has the writes that were missed, so all is copied anew."
+                    f" To prevent that: {_LARGER_BACKLOG}"
+                )
+                self._begin(keeps_files=False)
+        self._finish()
+
+    def finish_without_source(self) -> None:
+        """Replay what the spool has, and cut over."""
+        if not (self._resume() and self._progress.offset >= 0):
+            raise self._no_run()
+        if not self._progress.is_cut_over:
+            self._apply(CommandStream(self._spool.read_at, self._progress.offset), self._spool.end)
+            self._meter.say("the source's last writes may be missing, and nothing is compared")
+        self._finish()
+
+    def _no_run(self) -> CommandFailed:
+        return CommandFailed(
+            f"{self._spool.path} has no complete copy for this cluster, so there is nothing to cut"
+            " over. Begin with --follow, and give both commands the same --spool and --database"
+        )
+
+    # Beginning and end
+
+    def _resume(self) -> bool:
+        """Take over the spool's run; return whether that can go on."""
+        progress, replayer = self._spool.load(), self.replayer
+        if progress is None:
+            return False
+        is_whole = replayer.checkpoints.resume(replayer.tags.values(), progress.run)
+        if progress.only != self._progress.only:
+            if replayer.checkpoints.offsets:
+                raise ConfigError(f"{self._spool.path} is of an import with another --database")
+            return False
+        if not progress.is_cut_over and not (
+            is_whole and progress.has_files and self._spool.history
+        ):
+            return False
+        self._progress = progress
+        replayer.select(progress.database)
+        replayer.left.notes.update(progress.notes)
+        replayer.claimed = {(number, key.encode("latin-1")) for number, key in progress.claimed}
+        replayer.spoiled = {
+            (number, key.encode("latin-1")): Reason(*why) for number, key, *why in progress.spoiled
+        }
+        return True
+
+    def _begin(self, *, keeps_files: bool) -> None:
+        """Empty what this run has filled, and begin another. A snapshot can be loaded again."""
+        if not keeps_files:
+            self._spool.clear()
+        self.replayer.checkpoints.discard()
+        self.replayer, self._progress = (
+            self._make_replayer(),
+            Progress(secrets.token_hex(8), self._progress.only),
+        )
+        self._spool.save(self._progress)
+        self.replayer.checkpoints.begin(self.replayer.tags.values(), self._progress.run)
+
+    def _save(self, offset: int) -> None:
+        progress, replayer = self._progress, self.replayer
+        progress.offset, progress.database = offset, replayer.database
+        progress.notes = sorted(replayer.left.notes)
+        progress.claimed = [(number, key.decode("latin-1")) for number, key in replayer.claimed]
+        progress.spoiled = [
+            (number, key.decode("latin-1"), *why) for (number, key), why in replayer.spoiled.items()
+        ]
+        self._spool.save(progress)
+
+    def _finish(self) -> None:
+        """Remove the checkpoints. If that is interrupted, the next process does the rest."""
+        self._progress.is_cut_over = True
+        self._save(self._progress.offset)
+        self.replayer.finish()
+        self._spool.clear()
+
+    # Following
+
+    def _load_snapshot(self, link: ReplicaLink) -> None:
+        if self._progress.offset >= 0:
+            return
+        while not self._spool.history:
+            link.check()
+            received = f"{size(link.snapshot_bytes)} of the snapshot are received"
+            self._show(f"it waits for the source: {link.trouble}" if link.trouble else received)
+            time.sleep(_IDLE_S)
+        offset = self._spool.snapshot_offset
+        name = str(self._spool.snapshot(offset))
+        self._spool.status = "the snapshot is being loaded"
+        with open(name, "rb") as file:
+            layout = loading.verify(file, name)
+            meter = Meter("import", len(layout.span))
+            self.replayer.on_send = lambda _: link.check()
+            fields = loading.load_records(file, name, layout, self.replayer, meter)
+        self.replayer.checkpoints.flush()
+        # A source that is a replica passes its master's stream on, without a SELECT of its own.
+        self.replayer.select(max(int(fields.get(b"repl-stream-db", 0)), 0))
+        self._save(offset)
+        meter.say(f"the snapshot is loaded: {self.replayer.keys} keys, {meter.rate()}")
+        if self.replayer.spoiled:
+            self._warn(*next(iter(self.replayer.spoiled.items())))
+
+    def _replay(self, link: ReplicaLink) -> None:
+        """Replay the writes until the cut-over."""
+        spool, replayer = self._spool, self.replayer
+        stream = CommandStream(spool.read_at, self._progress.offset)
+        cut_over = CutOver(self._server, replayer, partial(self._reach, link, stream))
+        reasons = set(replayer.spoiled.values())
+        replayer.on_spoiled = partial(self._warn_once, reasons)
+        saved_s, writes, per_s, is_told = time.monotonic(), replayer.writes, 0, False
+        round_bytes = _ROUND_BYTES
+        while True:
+            start, received = stream.offset, spool.end
+            end = min(received, start + round_bytes)
+            self._apply(stream, end)
+            # A transaction counts only as a whole, however large.
+            round_bytes = (
+                2 * round_bytes if stream.offset == start and end < received else _ROUND_BYTES
+            )
+            link.applied = stream.offset
+            if (passed_s := time.monotonic() - saved_s) >= _SAVE_S:
+                self._save(stream.offset)
+                per_s = round((replayer.writes - writes) / passed_s)
+                saved_s, writes = time.monotonic(), replayer.writes
+            cut_over.is_quiet()
+            status = self._describe(link, stream, per_s)
+            if end == received:
+                link.check()
+                if not is_told and not link.trouble and link.lag_s < _CAUGHT_UP_S:
+                    is_told = True
+                    self._meter.say(f"caught up. Stop the application, then: {self._how_to_end}")
+                if not link.trouble and spool.is_cut_over_wanted:
+                    if not (why := cut_over.attempt()):
+                        break
+                    status = f"the cut-over waits: {why}"
+                time.sleep(_IDLE_S)
+            self._show(status)
+        self._progress.offset = stream.offset
+        if cut_over.clients > 0:
+            self._meter.say(
+                f"{cut_over.clients} clients are still connected to the source: what they write"
+                " from now on is not copied"
+            )
+
+    def _apply(self, stream: CommandStream, end: int) -> None:
+        try:
+            for write in stream.read(end):
+                self.replayer.apply(write)
+        except ProtocolError as error:
+            raise CommandFailed(f"the source's writes in {self._spool.path}: {error}") from None
+        self.replayer.checkpoints.flush()
+
+    def _reach(self, link: ReplicaLink, stream: CommandStream, info: Info) -> bool:
+        offset, deadline_s = info.number("master_repl_offset"), time.monotonic() + _ROUND_S
+        if info.get("master_replid") != self._spool.history:
+            return False
+        while self._spool.end < offset and time.monotonic() < deadline_s:
+            time.sleep(_IDLE_S)
+        self._apply(stream, min(offset, self._spool.end))
+        link.applied = stream.offset
+        return stream.offset == offset
+
+    # What the user sees
+
+    def _describe(self, link: ReplicaLink, stream: CommandStream, per_s: int) -> str:
+        lag = f"lag {link.lag_s:.1f} s ({size(self._spool.end - stream.offset)})"
+        spoiled = len(self.replayer.spoiled)
+        text = f"{lag}, {per_s} writes/s{f', {spoiled} keys stay behind' if spoiled else ''}"
+        if not link.trouble:
+            return f"following: {text}"
+        return f"no link ({link.trouble}); after a failover, start again with the new master's URL"
+
+    def _show(self, status: str) -> None:
+        self._meter.show(lambda: status)
+        if status != self._status and time.monotonic() - self._status_s >= _ROUND_S:
+            self._status, self._status_s = status, time.monotonic()
+            self._spool.status = status
+
+    def _warn_once(self, reasons: set[Reason], key: Key, reason: Reason) -> None:
+        if reason not in reasons:
+            reasons.add(reason)
+            self._warn(key, reason)
+
+    def _warn(self, key: Key, reason: Reason) -> None:
+        self._meter.say(
+            f"keys {reason.keys} stay behind, such as {shown(key[1])} in database {key[0]}:"
+            f" {reason.advice}"
+        )

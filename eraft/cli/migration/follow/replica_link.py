@@ -1,0 +1,192 @@
+"""The connection to the source as its replica, in a thread that fills the spool.
+
+Offsets count the bytes of the stream so far. PSYNC takes the number of the next one.
+"""
+
+from __future__ import annotations
+
+import re
+import socket
+import threading
+import time
+from collections import deque
+from typing import BinaryIO, Final
+
+from eraft import limits
+from eraft.cli import admin
+from eraft.cli.arguments import CommandFailed
+from eraft.cli.migration import source
+from eraft.cli.migration.follow.spool import Spool
+from eraft.cli.migration.source import Server
+
+_ACK_S: Final = 1.0
+_POLL_S: Final = 0.1
+_AGAIN_S: Final = 0.2
+_LINE_BYTES: Final = 1 * limits.KIB
+_FULL: Final = re.compile(rb"\+FULLRESYNC (\w+) (\d+)")
+_PARTIAL: Final = re.compile(rb"\+CONTINUE ?(\w*)")
+_SIZE: Final = re.compile(rb"\$(?:(\d+)|EOF:(.{40}))")
+_PASSING: Final = ("LOADING", "NOMASTERLINK", "BUSY", "MASTERDOWN", "max number of clients")
+REFUSED: Final = (
+    "Its user needs +psync and +replconf, and hosted services often allow neither. Without them,"
+    " stop the application and copy with a plain `eraft import redis://...`"
+)
+
+
+class BacklogLost(Exception):
+    """The source has the same history, but no longer the writes that the spool lacks."""
+
+
+class _Broken(Exception):
+    """The connection has ended, and another one may work."""
+
+
+class ReplicaLink:
+    """Receives from the start of a `with` block to its end, and connects again by itself."""
+
+    def __init__(self, server: Server, spool: Spool) -> None:
+        self.trouble = "it has not answered yet"
+        """Why there is no connection, "" if there is one."""
+        self.applied = 0
+        """The offset that the source is told: its WAIT must not count what is only received."""
+        self.snapshot_bytes = 0
+        self._server = server
+        self._spool = spool
+        self._arrivals: deque[tuple[int, float]] = deque()
+        """Offsets of the stream, and when the bytes behind them came."""
+        self._error: Exception | None = None
+        self._stopped = threading.Event()
+        self._thread = threading.Thread(target=self._run, name="replica link", daemon=True)
+
+    def __enter__(self) -> ReplicaLink:
+        self._thread.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._stopped.set()
+        self._thread.join(admin.CONNECT_S + _ACK_S)  # it writes nothing more, even if it is late
+
+    def check(self) -> None:
+        """Raise what has ended the thread."""
+        if self._error is not None:
+            raise self._error
+
+    @property
+    def lag_s(self) -> float:
+        """For how long the oldest write that is received has waited to be applied."""
+        arrivals = self._arrivals
+        while len(arrivals) > 1 and arrivals[1][0] <= self.applied:
+            arrivals.popleft()
+        is_behind = arrivals and self.applied < self._spool.end
+        return time.monotonic() - arrivals[0][1] if is_behind else 0.0
+
+    def _run(self) -> None:
+        try:
+            while not self._stopped.is_set():
+                try:
+                    self._follow()
+                except (_Broken, admin.Unreachable) as error:
+                    self.trouble = str(error)
+                except admin.Refused as error:
+                    if not any(it in str(error) for it in _PASSING):
+                        raise CommandFailed(
+                            f"the source refuses a replica: {error}. {REFUSED}"
+                        ) from None
+                    self.trouble = str(error)
+                self._stopped.wait(_AGAIN_S)
+        except Exception as error:
+            self._error = error
+
+    def _follow(self) -> None:
+        spool = self._spool
+        with self._server.connect() as connection:
+            # With `eof` the source needs no room on its disk, and its dump.rdb stays as it is.
+            connection.call("REPLCONF", "capa", "eof", "capa", "psync2")
+            wire = _Wire(connection.detach(), self._stopped)
+            history = spool.history
+            wire.send("PSYNC", *((history, spool.end + 1) if history else ("?", -1)))
+            self.trouble = "it is making the snapshot" if not history else self.trouble
+            line = wire.line()
+            if (full := _FULL.fullmatch(line)) and not history:
+                with spool.receiving_snapshot(full[1].decode(), int(full[2])) as file:
+                    self._receive_snapshot(wire, file)
+            elif full:
+                raise BacklogLost if full[1].decode() == history else _other_history()
+            elif partial := _PARTIAL.fullmatch(line):
+                spool.history = partial[1].decode() or history  # another one after a failover
+            else:
+                raise admin.Refused(line.decode(errors="replace").removeprefix("-"))
+            self.trouble = ""
+            self._receive_writes(wire)
+
+    def _receive_snapshot(self, wire: _Wire, file: BinaryIO) -> None:
+        line = wire.line()
+        size = _SIZE.fullmatch(line)
+        if size is None:
+            raise _Broken(f"the source sends no snapshot, but {line[:80]!r}")
+        self.trouble, self.snapshot_bytes, tail = "", 0, b""
+        while not (tail == size[2] if size[2] else self.snapshot_bytes == int(size[1])):
+            left_bytes = limits.MIB if size[2] else int(size[1]) - self.snapshot_bytes
+            file.write(data := wire.receive(left_bytes))
+            self.snapshot_bytes += len(data)
+            tail = (tail + data[-40:])[-40:]
+
+    def _receive_writes(self, wire: _Wire) -> None:
+        acknowledged_s = 0.0
+        while True:
+            if time.monotonic() - acknowledged_s >= _ACK_S:
+                wire.send("REPLCONF", "ACK", self.applied)
+                acknowledged_s = time.monotonic()
+            if data := wire.receive(limits.MIB):
+                now_s = time.monotonic()
+                if not self._arrivals or now_s - self._arrivals[-1][1] >= _POLL_S:
+                    self._arrivals.append((self._spool.end, now_s))
+                self._spool.append(data)
+
+
+def _other_history() -> CommandFailed:
+    return CommandFailed(
+        "the source cannot go on from the last write that it has sent: it was restarted, or has"
+        " failed over to a replica that was behind. The cluster may have writes that the source has"
+        " lost. To keep these, finish with --cut-over --without-source. To copy the source anew,"
+        " empty the cluster (FLUSHALL), and give this command again"
+    )
+
+
+class _Wire:
+    """A socket whose reads return every moment, so that its thread can acknowledge and stop."""
+
+    def __init__(self, sock: socket.socket, stopped: threading.Event) -> None:
+        sock.settimeout(_POLL_S)
+        self._socket = sock
+        self._stopped = stopped
+        self._heard_s = time.monotonic()
+
+    def send(self, *command: str | int) -> None:
+        try:
+            self._socket.sendall(admin.encode(*command))
+        except OSError as error:
+            raise _Broken(error.strerror or str(error)) from None
+
+    def receive(self, max_bytes: int) -> bytes:
+        """Return what has come, b"" if nothing has for a moment."""
+        try:
+            data = self._socket.recv(min(max_bytes, limits.MIB))
+        except TimeoutError:
+            data = None
+        except OSError as error:
+            raise _Broken(error.strerror or str(error)) from None
+        if data == b"" or self._stopped.is_set():
+            raise _Broken("the source has closed the connection")
+        if data:
+            self._heard_s = time.monotonic()
+        elif time.monotonic() - self._heard_s > source.ANSWER_S:
+            raise _Broken(f"the source has been silent for {source.ANSWER_S:.0f} s")
+        return data or b""
+
+    def line(self) -> bytes:
+        """Return the next line. While it makes a snapshot, the source sends empty ones."""
+        line = b""
+        while not line.endswith(b"\r\n") and len(line) < _LINE_BYTES:
+            line = (line + self.receive(1)).lstrip(b"\n")
+        return line.removesuffix(b"\r\n")

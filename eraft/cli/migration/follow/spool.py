@@ -1,0 +1,212 @@
+"""The directory of a follower: what the source has sent, and how much of it is applied.
+
+    lock              held by the follower
+    cut-over          held by a command that asks for the cut-over
+    status            the follower's last line, for that command
+    progress.json     `Progress`
+    history           the replication id
+    OFFSET.rdb        the snapshot, until it is loaded
+    OFFSET.stream     a segment of the writes, from this offset on
+
+Nothing is synced. The files outlive the process, but after a crash of the machine they count for
+nothing, and the source is copied anew.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+from collections.abc import Iterator
+from contextlib import closing, contextmanager, suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import BinaryIO, Final
+
+import orjson
+
+from eraft import limits
+from eraft.cli.backups.archive import private
+from eraft.errors import ConfigError
+
+SEGMENT_BYTES = 16 * limits.MIB
+_BOOT_ID: Final = Path("/proc/sys/kernel/random/boot_id")
+_LOCK, _CUT_OVER, _STATUS, _PROGRESS = "lock", "cut-over", "status", "progress.json"
+_HISTORY, _PARTIAL, _SNAPSHOT, _STREAM = "history", "snapshot.part", ".rdb", ".stream"
+
+
+@dataclass(slots=True)
+class Progress:
+    """The state of a run at an offset that all databases have reached. Keys are in Latin-1."""
+
+    run: str
+    only: int | None
+    """The source's only database that is followed."""
+    boot: str = field(default_factory=_BOOT_ID.read_text)
+    offset: int = -1
+    """-1 until the snapshot is loaded."""
+    database: int = 0
+    spoiled: list[tuple[int, str, str, str]] = field(default_factory=list)
+    claimed: list[tuple[int, str]] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
+    is_cut_over: bool = False
+    """Whether only the checkpoints are left to be removed."""
+
+    @property
+    def has_files(self) -> bool:
+        """Whether the machine has run since the files were written."""
+        return self.boot == _BOOT_ID.read_text()
+
+
+class Spool:
+    """One thread receives, and another one reads."""
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+        self.end = 0
+        """The offset behind all that is received."""
+        self._starts: list[int] = []
+        """Of the segments, ascending."""
+        path.mkdir(0o700, parents=True, exist_ok=True)
+
+    # Who works here
+
+    @contextmanager
+    def _locked(self, name: str, flags: int) -> Iterator[bool]:
+        with closing((self.path / name).open("ab")) as file:
+            is_held = False
+            with suppress(BlockingIOError):
+                fcntl.flock(file, flags)
+                is_held = True
+            yield is_held
+
+    @contextmanager
+    def as_follower(self) -> Iterator[bool]:
+        """Be the follower within the block; yield False if another process is."""
+        with self._locked(_LOCK, fcntl.LOCK_EX | fcntl.LOCK_NB) as is_held:
+            if is_held:
+                self._starts = self._offsets(_STREAM)
+                last = self._starts[-1:]
+                self.end = sum(it + self._segment(it).stat().st_size for it in last)
+            yield is_held
+
+    @contextmanager
+    def asking_for_cut_over(self) -> Iterator[None]:
+        """Ask within the block. The request ends with its process, however that ends."""
+        with self._locked(_CUT_OVER, fcntl.LOCK_SH):
+            yield
+
+    @property
+    def is_cut_over_wanted(self) -> bool:
+        """Whether a command asks for it now."""
+        with self._locked(_CUT_OVER, fcntl.LOCK_EX | fcntl.LOCK_NB) as is_free:
+            return not is_free
+
+    # Small files
+
+    @property
+    def status(self) -> str:
+        """The follower's last line."""
+        return self._read(_STATUS).decode()
+
+    @status.setter
+    def status(self, line: str) -> None:
+        self._replace(_STATUS, line.encode())
+
+    @property
+    def history(self) -> str:
+        """The replication id of the writes, "" before the snapshot is complete."""
+        return self._read(_HISTORY).decode()
+
+    @history.setter
+    def history(self, replication_id: str) -> None:
+        self._replace(_HISTORY, replication_id.encode())
+
+    def load(self) -> Progress | None:
+        """Return the last progress, None if there is no run."""
+        try:
+            return Progress(**orjson.loads(self._read(_PROGRESS)))
+        except (orjson.JSONDecodeError, TypeError):  # also after a crash of the machine
+            return None
+
+    def save(self, progress: Progress) -> None:
+        """Note the progress, and delete what is needed no longer."""
+        self._replace(_PROGRESS, orjson.dumps(progress))
+        if progress.offset >= 0:
+            for offset in self._offsets(_SNAPSHOT):
+                self.snapshot(offset).unlink()
+            while self._starts[1:] and self._starts[1] <= progress.offset:
+                self._segment(self._starts.pop(0)).unlink()
+
+    def clear(self) -> None:
+        """Delete what the source has sent."""
+        self._starts, self.end = [], 0
+        names = [f"{it}{kind}" for kind in (_SNAPSHOT, _STREAM) for it in self._offsets(kind)]
+        for name in (_HISTORY, _PARTIAL, _STATUS, *names):
+            (self.path / name).unlink(missing_ok=True)
+
+    def forget(self) -> None:
+        """Delete the run."""
+        self.clear()
+        (self.path / _PROGRESS).unlink(missing_ok=True)
+
+    def _read(self, name: str) -> bytes:
+        with suppress(FileNotFoundError):
+            return (self.path / name).read_bytes()
+        return b""
+
+    def _replace(self, name: str, data: bytes) -> None:
+        new = self.path / f"{name}.new"
+        with open(new, "wb", opener=private) as file:
+            file.write(data)
+        new.replace(self.path / name)
+
+    def _offsets(self, suffix: str) -> list[int]:
+        return sorted(int(it.stem) for it in self.path.glob(f"*{suffix}") if it.stem.isdecimal())
+
+    # The source's data
+
+    @contextmanager
+    def receiving_snapshot(self, replication_id: str, offset: int) -> Iterator[BinaryIO]:
+        """Yield the file for the snapshot of an offset. It counts once the block has ended."""
+        with open(self.path / _PARTIAL, "wb", opener=private) as file:
+            yield file
+        (self.path / _PARTIAL).replace(self.snapshot(offset))
+        self.end = offset
+        self._add_segment()
+        self.history = replication_id
+
+    @property
+    def snapshot_offset(self) -> int:
+        """That of the snapshot, which is there until it is loaded."""
+        return self._starts[0]
+
+    def snapshot(self, offset: int) -> Path:
+        """Return the file of a snapshot."""
+        return self.path / f"{offset}{_SNAPSHOT}"
+
+    def append(self, data: bytes) -> None:
+        """Add a part of the stream."""
+        if self.end - self._starts[-1] >= SEGMENT_BYTES:
+            self._add_segment()
+        with self._segment(self._starts[-1]).open("ab") as file:
+            file.write(data)
+        self.end += len(data)
+
+    def read_at(self, offset: int, size_bytes: int) -> bytes:
+        """Return a part of the stream, as far as it is received."""
+        parts, starts, end = [], self._starts.copy(), min(offset + size_bytes, self.end)
+        for start, stop in zip(starts, [*starts[1:], end], strict=True):
+            if start <= offset < min(stop, end):
+                with self._segment(start).open("rb") as file:
+                    parts.append(os.pread(file.fileno(), min(stop, end) - offset, offset - start))
+                offset += len(parts[-1])
+        if offset < end:
+            raise ConfigError(f"{self.path} lacks the writes at offset {offset}: delete it")
+        return b"".join(parts)
+
+    def _add_segment(self) -> None:
+        os.close(private(str(self._segment(self.end)), os.O_WRONLY | os.O_CREAT))
+        self._starts.append(self.end)
+
+    def _segment(self, start: int) -> Path:
+        return self.path / f"{start}{_STREAM}"

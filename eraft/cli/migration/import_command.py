@@ -1,0 +1,244 @@
+"""`eraft import`: keys from a file or from a running Redis."""
+
+from __future__ import annotations
+
+import argparse
+import hashlib
+import os
+import shlex
+import time
+from contextlib import ExitStack, closing, suppress
+from pathlib import Path
+from typing import Final
+from urllib.parse import urlsplit
+
+from eraft.cli import admin, progress_line
+from eraft.cli.arguments import (
+    CommandFailed,
+    Commands,
+    add_command,
+    if_interrupted,
+    interruptible,
+    whole,
+)
+from eraft.cli.backups import restoring
+from eraft.cli.backups.meter import Meter
+from eraft.cli.files import text_files
+from eraft.cli.migration import file_import, redis_import, source, target, users
+from eraft.cli.migration.destination import Destination
+from eraft.cli.migration.follow.follower import Follower
+from eraft.cli.migration.follow.spool import Spool
+from eraft.cli.migration.left_behind import ReportFile
+from eraft.cli.migration.source import Server
+from eraft.cli.migration.target import Target
+from eraft.cli.nodes import Nodes, add_nodes, all_nodes
+from eraft.errors import ConfigError, EraftError
+
+TEXT = """
+Brings keys, times to live and functions from one of these sources:
+
+  a running Redis, Valkey or Redis Cluster: redis://[user:password@]host:port[/database], or
+    rediss:// for TLS. Without --follow, stop its writers first
+  a dump.rdb of Redis 6 to 8 or Valkey, which is checked before any key is loaded
+  an append-only file: its directory, its manifest, or the single file before Redis 7
+  a file that `eraft export` has written; - reads a single file from standard input
+
+With --follow the application goes on working. The command copies a Redis 7 or later, and
+then replays its writes as a replica does. Stop the application, give the command with
+--cut-over in a second terminal, and start the application on eraft. If the command ends
+before that, give it again: it goes on where it was.
+
+A cluster in standalone mode takes the databases 0 to 15, one in cluster mode database 0.
+--follow and append-only files need standalone mode and empty databases. Otherwise keys of
+the same name are replaced and others stay, so the command can be repeated. What stays
+behind is listed in a file, with exit status 1: other databases, types of modules, and
+values beyond eraft's limits. `eraft check-redis` tells that in advance.
+"""
+EXAMPLES = """
+  eraft import redis://10.0.9.9:6379 --follow --node 10.0.0.1:26379
+  eraft import redis://10.0.9.9:6379 --cut-over --users --node 10.0.0.1:26379
+  eraft import /var/lib/redis/appendonlydir --node 127.0.0.1:26379      into `eraft dev`
+  eraft import dump.rdb --database 20 --into 1 --node 10.0.0.1:26379
+  zcat keys.resp.gz | eraft import - --node 10.0.0.1:26379
+"""
+_POLL_S: Final = 0.05
+_OF_SERVERS: Final = ("follow", "cut_over", "users")
+
+
+def add_parser(commands: Commands) -> None:
+    summary = "copy or follow a running Redis, or load its files"
+    parser = add_command(commands, "import", run, summary, TEXT, EXAMPLES)
+    parser.usage = (
+        "eraft import [-h] (FILE | - | redis://HOST:PORT) (--node HOST:ADMINPORT | --dir DIR)"
+        "\n                    [--follow] [--cut-over] [--users] [--database N [--into N]]"
+    )
+    add = parser.add_argument
+    add("source", metavar="redis://HOST:PORT", help="or FILE, or -")
+    add("--database", type=_database, metavar="N", help="only this database of the source")
+    add("--into", type=_database, metavar="N", help="the database that gets it (default: the same)")
+    add("--follow", action="store_true", help="copy, then replay the writes until the cut-over")
+    add("--cut-over", action="store_true", help="end --follow once the source gets no more writes")
+    add("--without-source", action="store_true", help="cut over although the source is lost")
+    add("--users", action="store_true", help="at the end, bring the users and passwords too")
+    add(
+        "--spool",
+        type=text_files.local,
+        metavar="DIR",
+        help="where --follow keeps the snapshot and the writes (default: in ~/.local/state/eraft)",
+    )
+    add(
+        "--report",
+        type=text_files.local,
+        default="",
+        metavar="FILE",
+        help="the list of what stays behind (default: a temporary file, if anything does)",
+    )
+    add_nodes(parser)
+
+
+def _database(text: str) -> int:
+    return whole(text, "the number of a database")
+
+
+def run(args: argparse.Namespace) -> int:
+    server = source.parse(args.source) if urlsplit(args.source).scheme in source.SCHEMES else None
+    only = server.database if server and server.database is not None else args.database
+    _check_flags(args, server, only)
+    nodes = all_nodes(args)
+    addresses = restoring.client_addresses(nodes)
+    if server and server.is_among({*addresses, *addresses.values()}):
+        # A large collection would be replaced by its first piece before the rest is read.
+        raise ConfigError(f"{server.where} is this cluster itself: give the address of the source")
+    accounts = _users_of(server) if server and args.users else {}
+    with interruptible(), closing(_report_file(args.report)) as report:
+        with target.opened(nodes, only, args.into, report) as cluster:
+            destination, outcome = _bring(args, server, cluster)
+        progress_line.clear()
+        print(f"{destination.keys} keys are {outcome}", flush=True)
+        if destination.libraries:
+            print(f"{destination.libraries} libraries of functions are loaded", flush=True)
+        if args.users:
+            print(f"{users.bring(accounts, nodes, destination.left.notes)} users are brought")
+        elif server and not args.without_source:
+            _offer_users(server)
+        check_complete(destination)
+    return 0
+
+
+def _check_flags(args: argparse.Namespace, server: Server | None, only: int | None) -> None:
+    if args.database not in (None, only):
+        raise ConfigError(f"the URL names database {only}, and --database another one")
+    for name in _OF_SERVERS if server is None else ():
+        if getattr(args, name):
+            raise ConfigError(
+                f"--{name.replace('_', '-')} needs a running Redis: redis://HOST:PORT"
+            )
+    if args.without_source and (args.follow or args.users or not args.cut_over):
+        raise ConfigError("--without-source goes with --cut-over, and not with --follow or --users")
+    if args.spool is not None and not (args.spool and (args.follow or args.cut_over)):
+        raise ConfigError("--spool names a directory for --follow and --cut-over")
+    with suppress(OSError):
+        if args.report and os.path.samefile(args.report, text_files.path(args.source)):
+            raise ConfigError("--report would overwrite the source")
+
+
+def _report_file(path: str) -> ReportFile:
+    try:
+        return ReportFile(path)
+    except OSError as error:
+        raise ConfigError(f"--report {path}: {error.strerror}") from None
+
+
+def _users_of(server: Server) -> dict[bytes, list[bytes]]:
+    try:
+        return users.read(server)
+    except admin.Refused as error:
+        raise CommandFailed(f"--users: the source refuses ACL LIST: {error}") from None
+
+
+def _offer_users(server: Server) -> None:
+    with suppress(EraftError):
+        if count := len(users.read(server)):
+            print(f"the source has {count} users with rules of their own: --users brings them")
+
+
+def check_complete(destination: Destination) -> None:
+    """Raise CommandFailed if anything stays behind."""
+    left = destination.left
+    if lines := left.lines():
+        left.finish()
+        listed = [f"the whole list: {left.file.path}"] if left.file else []
+        raise CommandFailed("\n  ".join(("not imported:", *lines, *listed)))
+
+
+def _bring(
+    args: argparse.Namespace, server: Server | None, cluster: Target
+) -> tuple[Destination, str]:
+    """Do the import; return its destination, and what has become of the keys."""
+    if server is None:
+        destination, meter = file_import.load(text_files.path(args.source), cluster)
+        return destination, f"loaded, {meter.rate()}"
+    if args.follow or args.cut_over:
+        return _follow(args, server, cluster), "cut over: start the application on eraft"
+    destination = cluster.destination()
+    ahead_ms = source.clock_ahead_ms(lambda: cluster.sender.request(admin.encode("TIME")))
+    meter = redis_import.copy(server, destination, ahead_ms)
+    return destination, f"copied, {meter.rate()}; what was written meanwhile may be missing"
+
+
+def _follow(args: argparse.Namespace, server: Server, cluster: Target) -> Destination:
+    """Follow, or wait for the process that does; return after the cut-over."""
+    path = Path(args.spool) if args.spool else _default_spool(cluster.nodes, cluster.only)
+    hint = "the import is not complete: give the same command to go on"
+    with ExitStack() as stack, if_interrupted(hint):
+        try:
+            spool = Spool(path.absolute())
+            if args.cut_over:
+                stack.enter_context(spool.asking_for_cut_over())
+            _wait_for_spool(spool, stack, may_wait=args.cut_over and not args.without_source)
+            follower = Follower(server, cluster, spool, _cut_over_command(args))
+            if args.without_source:
+                follower.finish_without_source()
+            else:
+                follower.follow(may_begin=args.follow)
+            if args.cut_over or not spool.is_cut_over_wanted:  # or that command reports too
+                spool.forget()
+        except OSError as error:
+            raise CommandFailed(f"{path}: {error.strerror}; --spool names another place") from error
+    return follower.replayer
+
+
+def _default_spool(nodes: Nodes, only: int | None) -> Path:
+    """Return a directory that is the same for all commands about this cluster and database."""
+    table = nodes.ask("STATUS", "TABLE")
+    cluster_id = nodes.ask("STATUS")["cluster_id"]
+    # Every `eraft dev` has the same cluster id.
+    stores = [it["store_id"] for it in table["nodes"].values()] if len(table["nodes"]) == 1 else []
+    name = hashlib.sha256(repr((cluster_id, stores, only)).encode()).hexdigest()[:12]
+    home = os.environ.get("XDG_STATE_HOME") or text_files.path("~/.local/state")
+    return Path(home, "eraft", f"follow-{name}")
+
+
+def _wait_for_spool(spool: Spool, stack: ExitStack, *, may_wait: bool) -> None:
+    """Become the follower, after the one that runs. Meanwhile show what that one does."""
+    meter = Meter("import")
+    while True:
+        with ExitStack() as attempt:
+            if attempt.enter_context(spool.as_follower()):
+                stack.push(attempt.pop_all())
+                return
+        if not may_wait:
+            raise CommandFailed(
+                f"another `eraft import --follow` works in {spool.path}: end it first"
+            )
+        meter.show(lambda: spool.status)
+        time.sleep(_POLL_S)
+
+
+def _cut_over_command(args: argparse.Namespace) -> str:
+    """Return the command line that ends this one, without the source's password."""
+    words = ["eraft", "import", source.without_password(args.source), "--cut-over"]
+    words += ("--dir", args.dir) if args.dir else ("--node", args.node[0]) if args.node else ()
+    for name in ("database", "into", "spool"):
+        words += () if getattr(args, name) is None else (f"--{name}", str(getattr(args, name)))
+    return shlex.join(words)

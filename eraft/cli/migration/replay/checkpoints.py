@@ -1,0 +1,194 @@
+"""The sender of ERAFT.REPLAY, which keeps a checkpoint in each database.
+
+    run offset nonce
+
+`run` names the import, and `offset` is the end of the last write of its stream that the database
+has, -1 within the snapshot. With the nonce, no value comes twice.
+"""
+
+from __future__ import annotations
+
+import re
+import secrets
+import time
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
+from typing import Final
+
+from eraft import limits
+from eraft.cli import admin
+from eraft.cli.arguments import CommandFailed
+from eraft.cli.backups.command_reader import Command
+from eraft.cli.backups.command_sender import CommandSender
+from eraft.databases import TAGS, split_key
+from eraft.shardkv import replay
+from eraft.shardkv.types import row_commands
+
+_BATCH_BYTES: Final = 256 * limits.KIB
+_BATCH_COMMANDS: Final = limits.REPLAY_COMMANDS // 2
+_VALUE: Final = re.compile(rb"(\w+) (-?\d+) \w+")
+_IN_SNAPSHOT: Final = -1
+_COUNT_AGAIN_S: Final = 0.2
+_NEVER: Final = b"-"
+"""No checkpoint has this value, so a request that expects it only reads."""
+
+
+@dataclass(slots=True)
+class _Batch:
+    """The commands of the next request to a database."""
+
+    commands: list[bytes] = field(default_factory=list)
+    size_bytes: int = 0
+    offset: int = _IN_SNAPSHOT
+
+
+class Checkpoints:
+    """The `Sender` of an import to databases in which nothing expires until it is finished."""
+
+    def __init__(self, sender: CommandSender) -> None:
+        self.run = ""
+        self.offsets: dict[int, int] = {}
+        """By database: how far it had come when this process took the run over."""
+        self.request = sender.request
+        self.max_value_bytes, self.load_library = sender.max_value_bytes, sender.load_library
+        self._name_of = sender.name_of
+        self._values: dict[int, bytes] = {}
+        self._batches: dict[int, _Batch] = {}
+
+    def begin(self, tags: Iterable[bytes], run: str) -> None:
+        """Begin a run in the databases with these tags; CommandFailed unless they are empty."""
+        databases = [TAGS.index(it) for it in tags]
+        for database in databases:
+            self._refuse_keys(database)
+        self.run, self.offsets = run, dict.fromkeys(databases, _IN_SNAPSHOT)
+        self._values = dict.fromkeys(databases, b"")
+        for database in databases:
+            self._execute(database, _Batch())
+
+    def _refuse_keys(self, database: int) -> None:
+        if self._read(database)[0]:
+            raise CommandFailed(
+                f"database {database} of the cluster has a part of another import, which runs or"
+                " was given up. To begin anew, end that and empty the cluster: FLUSHALL"
+            )
+        if keys := self.count(database):
+            raise CommandFailed(
+                f"database {database} of the cluster has {keys} keys, but the source's writes need"
+                " empty databases. Empty it (FLUSHDB), or choose one with --database N --into M"
+            )
+
+    def resume(self, tags: Iterable[bytes], run: str) -> bool:
+        """Take a run over, so that no request of an earlier process has an effect any longer.
+
+        Return False unless all of these databases belong to it.
+        """
+        self.run, databases = run, [TAGS.index(it) for it in tags]
+        for database in databases:
+            while self._values.get(database) != (value := self._read(database)[0]):
+                found = _VALUE.fullmatch(value)
+                if found is None or found[1] != run.encode():
+                    break
+                self.offsets[database] = int(found[2])
+                self._values[database] = self._value(self.offsets[database])
+                self._request(database, value, self._values[database], [])
+        return len(self._values) == len(databases)
+
+    def finish(self) -> None:
+        """Remove the checkpoints: keys expire from now on."""
+        self.flush()
+        for database in list(self._values):
+            self._execute(database, _Batch(), is_last=True)
+            del self._values[database]
+
+    def discard(self) -> None:
+        """Empty the databases of this run, as far as it has come."""
+        self._batches.clear()
+        for database in list(self._values):
+            while (value := self._read(database)[0]).startswith((self.run.encode(), replay.FAILED)):
+                self._request(database, value, b"", [admin.encode("FLUSHDB")])
+            del self._values[database]
+
+    def count(self, database: int) -> int:
+        """Return how many keys a database has, with the expired ones and without its checkpoint."""
+        while (found := self._read(database))[1] == replay.UNCOUNTED:
+            time.sleep(_COUNT_AGAIN_S)
+        return found[1] - bool(found[0])
+
+    # Commands
+
+    def send(self, commands: Sequence[Command]) -> None:
+        """Add commands of the snapshot."""
+        for command in commands:
+            self.send_piece(command)
+
+    def send_piece(self, piece: Command) -> None:
+        """Add one of them."""
+        found = split_key(piece.key)
+        assert found is not None, "the destination has added the tag"
+        self.add(found[0], [piece.data], _IN_SNAPSHOT)
+
+    def add(self, database: int, commands: list[bytes], offset: int) -> None:
+        """Add the encoded commands that stand for the write before an offset."""
+        batch, size_bytes = self._batches.get(database), sum(map(len, commands))
+        if batch is None or (
+            batch.size_bytes + size_bytes > _BATCH_BYTES
+            or len(batch.commands) + len(commands) > _BATCH_COMMANDS
+        ):
+            self._flush(database)
+            batch = self._batches[database] = _Batch()
+        batch.commands += commands
+        batch.size_bytes += size_bytes
+        batch.offset = offset
+
+    def flush(self) -> None:
+        """Return once all commands have taken effect."""
+        for database in list(self._batches):
+            self._flush(database)
+
+    def _flush(self, database: int) -> None:
+        if batch := self._batches.pop(database, None):
+            self._execute(database, batch)
+
+    def _value(self, offset: int) -> bytes:
+        return f"{self.run} {offset} {secrets.token_hex(8)}".encode()
+
+    def _execute(self, database: int, batch: _Batch, *, is_last: bool = False) -> None:
+        wanted = b"" if is_last else self._value(batch.offset)
+        value, _, error = self._request(database, self._values[database], wanted, batch.commands)
+        if value.startswith(replay.FAILED) and batch.commands:
+            raise CommandFailed(self._failure(batch, int(value.split()[1]), error))
+        if value != wanted:
+            raise CommandFailed(
+                f"database {database} of the cluster was emptied, or another import has taken it"
+            )
+        self._values[database] = wanted
+
+    def _failure(self, batch: _Batch, index: int, error: bytes | None) -> str:
+        commands = row_commands.split(b"".join(batch.commands))
+        args = [it for it in commands if it[0] != replay.CLOCK][index]
+        key = next((it for it in args if split_key(it)), b"")
+        why = (error or b"its error is lost").decode(errors="replace")
+        return (
+            f"{args[0].decode()} has failed on the key {self._name_of(key)}: {why}. If a client has"
+            " written to the cluster meanwhile, stop it. Otherwise eraft cannot do what the source"
+            " did: stop the application, and copy with a plain `eraft import redis://...`"
+        )
+
+    def _read(self, database: int) -> tuple[bytes, int]:
+        value, keys, _ = self._request(database, _NEVER, b"", [])
+        return value, keys
+
+    def _request(
+        self, database: int, expected: bytes, wanted: bytes, commands: list[bytes]
+    ) -> tuple[bytes, int, bytes | None]:
+        key, parts, count = replay.CHECKPOINTS[database], list[bytes](), 0
+        for command in commands:
+            words, _, rest = command[1:].partition(b"\r\n")
+            parts += (admin.bulk(words), rest)
+            count += 1 + int(words)
+        head = admin.encode("ERAFT.REPLAY", key, expected, wanted, more=count)
+        try:
+            value, keys, error = self.request(b"".join((head, *parts)), key)
+        except admin.Refused as refusal:
+            raise CommandFailed(f"the cluster refuses ERAFT.REPLAY: {refusal}") from None
+        return value, keys, error

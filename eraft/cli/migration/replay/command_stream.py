@@ -1,0 +1,106 @@
+"""The commands in an append-only file or a stream of replication, which may end anywhere."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator
+from typing import Final, NamedTuple
+
+from eraft import limits
+from eraft._impl import apply
+from eraft.errors import InvariantViolation, ProtocolError
+
+_WINDOW_BYTES: Final = 1 * limits.MIB
+_LINE_BYTES: Final = 1 * limits.KIB
+"""Of a header, or of an annotation such as `#TS:1700000000`."""
+_NUMBER: Final = re.compile(rb"(0|[1-9][0-9]{0,18})\r\n")
+_BEGUN_NUMBER: Final = re.compile(rb"(0|[1-9][0-9]{0,18})?\r?")
+_KEPT_BYTES: Final = limits.LARGEST_VALUE_BYTES + 1
+"""Of an argument: enough to show that it is too large."""
+
+ReadAt = Callable[[int, int], bytes]
+"""Returns so many bytes from an offset on, or all that there are."""
+
+
+class Write(NamedTuple):
+    """A command of the stream."""
+
+    args: list[bytes]
+    end: int
+    """The offset behind it."""
+
+
+class _Incomplete(Exception):
+    """The stream ends within a command."""
+
+
+class CommandStream:
+    """Reads up to the last whole command or transaction, and later on from there."""
+
+    def __init__(self, read_at: ReadAt, offset: int) -> None:
+        self.offset = offset
+        """The end of what was yielded. No transaction is open there."""
+        self._read_at = read_at
+
+    def read(self, end: int) -> Iterator[Write]:
+        """Yield the commands before an offset; ProtocolError at a byte that is wrong."""
+        transaction: list[Write] = []
+        for write in self._commands(self.offset, end):
+            name = write.args[0].upper() if write.args else b""
+            if name == b"EXEC":
+                yield from transaction
+                transaction, self.offset = [], write.end
+            elif transaction or name == b"MULTI":
+                transaction += [write] if name else []
+            else:
+                if name:
+                    yield write
+                self.offset = write.end
+
+    def _commands(self, start: int, end: int) -> Iterator[Write]:
+        """Yield all commands. An annotation is one without arguments."""
+        while start < end:
+            window, at = self._read_at(start, min(_WINDOW_BYTES, end - start)), 0
+            while at < len(window):
+                try:
+                    args, at = apply.read_command(window, at)
+                except InvariantViolation:
+                    if window[at] != ord("#") or not (line_end := window.find(b"\n", at) + 1):
+                        break
+                    args, at = [], line_end
+                yield Write(args, start + at)
+            start += at
+            if not at:
+                try:
+                    write = self._read_large(start, end)
+                except _Incomplete:
+                    return
+                yield write
+                start = write.end
+
+    def _read_large(self, at: int, end: int) -> Write:
+        """Read a command that no window has whole, or find out what is wrong with it."""
+        if self._read_at(at, 1) == b"#" and end - at < _LINE_BYTES:
+            raise _Incomplete
+        count, first = self._number(b"*", at, end)
+        if not count:
+            raise ProtocolError(f"byte {at}: a command has no name")
+        args, at = [], first
+        for _ in range(count):
+            size_bytes, start = self._number(b"$", at, end)
+            at = start + size_bytes + 2
+            if at > end:
+                raise _Incomplete
+            if self._read_at(at - 2, 2) != b"\r\n":
+                raise ProtocolError(f"byte {at - 2}: an argument does not end where it should")
+            args.append(self._read_at(start, min(size_bytes, _KEPT_BYTES)))
+        return Write(args, at)
+
+    def _number(self, kind: bytes, at: int, end: int) -> tuple[int, int]:
+        """Return the number in a header, and where that ends."""
+        line = self._read_at(at, min(_LINE_BYTES, end - at))
+        if line[:1] == kind and (found := _NUMBER.match(line, 1)):
+            return int(found[1]), at + found.end()
+        if line[:1] in (b"", kind) and _BEGUN_NUMBER.fullmatch(line[1:]):
+            raise _Incomplete
+        raise ProtocolError(f"byte {at}: this is no part of a command: {line[:20]!r}")

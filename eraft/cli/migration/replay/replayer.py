@@ -1,0 +1,284 @@
+"""The meaning for eraft of each write that a Redis sends its replicas, or logs."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from typing import Final
+
+from eraft import limits
+from eraft.cli import admin
+from eraft.cli.arguments import CommandFailed
+from eraft.cli.migration.destination import Destination
+from eraft.cli.migration.left_behind import TOO_LARGE, Reason
+from eraft.cli.migration.replay.checkpoints import Checkpoints
+from eraft.cli.migration.replay.command_stream import Write
+from eraft.databases import STANDALONE, TAGS
+from eraft.quoting import escaped, shown
+from eraft.shardkv import replay
+from eraft.shardkv.command_table import tags, validation
+from eraft.shardkv.command_table.specs import COMMANDS, CommandSpec, Kind
+from eraft.shardkv.errors import CommandError, parse_int
+from eraft.shardkv.types.row_commands import encode
+
+SPOILED_KEYS = 100_000  # that a replay keeps in memory, as later writes concern them
+Key = tuple[int, bytes]
+"""A database of the source, and a name."""
+
+_WITHOUT_EFFECT: Final = frozenset(
+    (b"MULTI", b"PING", b"REPLCONF", b"PUBLISH", b"SPUBLISH", b"SCRIPT", b"PFCOUNT", b"PFDEBUG")
+)
+_DELETIONS: Final = (b"DEL", b"UNLINK")
+_BY_EXPIRY: Final = (*_DELETIONS, b"HDEL")
+"""A Redis sends these for what has expired, also when no client writes."""
+_RELATIVE: Final = frozenset((b"EXPIRE", b"PEXPIRE", b"SETEX", b"PSETEX"))
+_LARGE_BYTES: Final = limits.COMMAND_SIZE_BYTES - limits.MIB
+_OTHER_DATABASE: Final = Reason(
+    "that came from another database", "eraft lacks MOVE and COPY DB: use DUMP and RESTORE"
+)
+_BY_SNAPSHOT: Final = "begin anew from a later snapshot; for a file, BGREWRITEAOF makes one"
+
+
+class Replayer(Destination):
+    """A destination that also takes the writes behind its snapshot.
+
+    A key that eraft cannot hold is *spoiled*: it is deleted here, and so is any key that a write
+    makes from it. It counts as left behind unless the source deletes it too.
+    """
+
+    def __init__(self, checkpoints: Checkpoints, only: int | None, into: int | None) -> None:
+        super().__init__(checkpoints, STANDALONE, only, into)
+        self.checkpoints = checkpoints
+        self.spoiled: dict[Key, Reason] = {}
+        self.on_spoiled: Callable[[Key, Reason], None] = lambda _key, _reason: None
+        self.claimed: set[Key] = set()
+        """Streams with XCLAIM, after which Redis 7.0 does not tell how much a group has read."""
+        self.writes = 0
+        """How many have come that only a client can have caused."""
+        self.last_write: list[bytes] = []
+        self._end = 0
+        self._others: dict[bytes, Callable[[list[bytes]], None]] = {
+            b"SELECT": self._select,
+            b"FUNCTION": self._function,
+            b"FLUSHALL": lambda _: self._empty(self.tags),
+            b"FLUSHDB": lambda _: self._empty([self.database]),
+            b"SWAPDB": self._swap,
+            b"MOVE": self._move,
+            b"COPY": self._copy,
+        }
+
+    def leave(self, key: bytes, reason: Reason) -> None:
+        self._note((self.database, key), reason)
+
+    def _note(self, key: Key, reason: Reason) -> None:
+        if key not in self.spoiled:
+            if len(self.spoiled) >= SPOILED_KEYS:
+                raise CommandFailed(
+                    f"more than {SPOILED_KEYS} keys would stay behind, such as {shown(key[1])}"
+                    f" {reason.keys}. A plain import, of the server or its dump.rdb, lists them all"
+                )
+            self.spoiled[key] = reason
+            self.on_spoiled(key, reason)
+
+    def finish(self) -> None:
+        """End the replay, count the keys, and report the spoiled ones."""
+        self.checkpoints.flush()
+        self.keys = sum(self.checkpoints.count(TAGS.index(it)) for it in self.tags.values())
+        self.checkpoints.finish()
+        for (database, key), reason in self.spoiled.items():
+            self.left.add_key(reason, database, key)
+
+    def apply(self, write: Write) -> None:
+        """Take the next write. One that its database has already only changes what is known."""
+        args, self._end = write
+        name = args[0].upper()
+        if name not in _WITHOUT_EFFECT:
+            self._others.get(name, self._write)(args)
+
+    def correct(self, database: int, args: list[bytes]) -> None:
+        """Send an idempotent write that the stream lacks."""
+        tag = self.tags[database]
+        target, stored = TAGS.index(tag), tags.add(validation.lookup(args), args, tag)
+        offset = max(self._end, self.checkpoints.offsets[target])
+        self.checkpoints.add(target, [encode(stored)], offset)
+
+    def _select(self, args: list[bytes]) -> None:
+        self.select(_number(args, 1))
+
+    def _function(self, args: list[bytes]) -> None:
+        """Change the libraries in a way that can be repeated."""
+        self._count(args)
+        action = args[1].upper() if args[1:] else b""
+        if action == b"LOAD":
+            self.add_library(args[-1])
+            return
+        if action == b"RESTORE" and [it.upper() for it in args[3:]] != [b"FLUSH"]:
+            args = [*args[:3], b"REPLACE"]
+        try:
+            self.checkpoints.request(encode(args))
+        except admin.Refused as error:
+            if action != b"DELETE" or str(error).startswith("NOPERM"):
+                self.left.notes.add(f"FUNCTION {escaped(action)}, which answers: {error}")
+
+    def _empty(self, databases: Iterable[int]) -> None:
+        for database in self.tags.keys() & databases:
+            self._count([b"FLUSHDB"])
+            self._send(database, [b"FLUSHDB"])
+            self.spoiled = {it: why for it, why in self.spoiled.items() if it[0] != database}
+            self.claimed = {it for it in self.claimed if it[0] != database}
+
+    def _swap(self, args: list[bytes]) -> None:
+        if self.tags.keys() & {_number(args, 1), _number(args, 2)}:
+            raise CommandFailed(f"the source has run SWAPDB, which eraft lacks: {_BY_SNAPSHOT}")
+
+    def _move(self, args: list[bytes]) -> None:
+        self._spoil(_number(args, 2), args[1:2], _OTHER_DATABASE)
+        self._write([b"DEL", args[1]])
+
+    def _copy(self, args: list[bytes]) -> None:
+        at = _find(args, b"DB", 3)
+        if at and (database := _number(args, at + 1)) != self.database:
+            self._spoil(database, args[2:3], _OTHER_DATABASE)
+        else:
+            self._write(args[:at] + args[at + 2 :] if at else args)
+
+    def _write(self, args: list[bytes]) -> None:
+        """Take a write to keys of the selected database."""
+        database = self.database
+        tag = self.tags.get(database)
+        if tag is None:
+            if self.only is None:
+                self.left.notes.add(f"the writes to database {database}: eraft has 16 databases")
+            return
+        try:
+            spec = validation.lookup(args)
+            if spec.kind is not Kind.WRITE:
+                raise CommandFailed(f"the source has sent {spec.name.decode()}: {_BY_SNAPSHOT}")
+            args = _without_limit(args) if spec.name in (b"XADD", b"XTRIM") else args
+            self._count(args, spec)
+            if not self._is_small(args, tag, spec):
+                self._spoil(database, _written_keys(args), TOO_LARGE)
+                return
+            validation.admit(spec, args, tag)
+        except CommandError as error:
+            self._count(args)
+            self._spoil(database, _written_keys(args), _refused(args, error))
+            return
+        if (self.spoiled or self.claimed) and self._meets_spoiled(spec, args):
+            return
+        if spec.name == b"XCLAIM":
+            self.claimed.add((database, args[1]))
+        self._send(database, *_at_its_time(spec, tags.add(spec, args, tag)))
+
+    def _is_small(self, args: list[bytes], tag: bytes, spec: CommandSpec) -> bool:
+        size_bytes = sum(map(len, args)) + 32 * len(args)  # with the headers and the tags
+        if size_bytes <= min(self.max_value_bytes, limits.KEY_SIZE_BYTES):
+            return True
+        keys = validation.keys_of(spec, args)
+        return (
+            size_bytes <= _LARGE_BYTES
+            and len(args) <= 2 * limits.COMMAND_KEYS + limits.KIB
+            and max(map(len, args)) <= self.max_value_bytes
+            and len(tag) + max(map(len, keys), default=0) <= limits.KEY_SIZE_BYTES
+        )
+
+    def _meets_spoiled(self, spec: CommandSpec, args: list[bytes]) -> bool:
+        """Update the keys that are remembered; return whether the write has to be left out."""
+        keys = [(self.database, it) for it in validation.keys_of(spec, args)]
+        if spec.name in (*_DELETIONS, b"RENAME", b"RENAMENX", b"RESTORE", b"XGROUP|SETID"):
+            self.claimed.difference_update(keys)
+        if spec.name in _DELETIONS:
+            for key in keys:
+                self.spoiled.pop(key, None)
+        reason = next((self.spoiled[it] for it in keys if it in self.spoiled), None)
+        if reason is not None:
+            self._spoil(self.database, _written_keys(args), reason)
+        return reason is not None
+
+    def _spoil(self, database: int, keys: list[bytes], reason: Reason) -> None:
+        tag = self.tags.get(database)
+        new = [it for it in keys if (database, it) not in self.spoiled]
+        if tag is None or not new:
+            return
+        for key in new:
+            self._note((database, key), reason)
+            self.claimed.discard((database, key))
+        if stored := [tag + it for it in new if len(tag + it) <= limits.KEY_SIZE_BYTES]:
+            self._send(database, [b"DEL", *stored])
+
+    def _count(self, args: list[bytes], spec: CommandSpec | None = None) -> None:
+        if spec is None or spec.name not in _BY_EXPIRY:
+            self.writes += 1
+            self.last_write = args
+
+    def _send(self, database: int, *commands: list[bytes]) -> None:
+        target = TAGS.index(self.tags[database])
+        if self._end > self.checkpoints.offsets[target]:
+            self.checkpoints.add(target, [*map(encode, commands)], self._end)
+
+
+def _number(args: list[bytes], index: int) -> int:
+    number = parse_int(args[index]) if index < len(args) else None
+    if number is None:
+        raise CommandFailed(f"the source has a {escaped(args[0])} without a number")
+    return number
+
+
+def _find(args: list[bytes], word: bytes, start: int) -> int:
+    """Return the index of an option, 0 if it is missing."""
+    return next((at for at in range(start, len(args)) if args[at].upper() == word), 0)
+
+
+def _without_limit(args: list[bytes]) -> list[bytes]:
+    """Redis makes an approximate trim exact for its replicas, and these ignore its LIMIT."""
+    at = 2
+    while at < len(args):
+        word = args[at].upper()
+        if word == b"LIMIT":
+            return args[:at] + args[at + 2 :]
+        if word in (b"MAXLEN", b"MINID"):
+            at += 3 if args[at + 1 : at + 2] in ([b"="], [b"~"]) else 2
+        elif word.isalpha():
+            at += 1
+        else:  # the id
+            break
+    return args
+
+
+def _at_its_time(spec: CommandSpec, args: list[bytes]) -> list[list[bytes]]:
+    """Return a write, between two changes of the clock if its effect depends on that."""
+    if spec.name == b"XCLAIM" and (at := _find(args, b"TIME", 6)):
+        clock_ms = max(_number(args, at + 1), replay.EARLIEST_MS)
+    elif _is_relative(spec.name, args):  # it counts from now, as when Redis loads such a file
+        clock_ms = time.time_ns() // 1_000_000
+    else:
+        return [args]
+    return [[replay.CLOCK, b"%d" % clock_ms], args, [replay.CLOCK, b"%d" % replay.EARLIEST_MS]]
+
+
+def _is_relative(name: bytes, args: list[bytes]) -> bool:
+    if name == b"SET":
+        return any(it.upper() in (b"EX", b"PX") for it in args[3:])
+    if name == b"RESTORE":
+        return args[2] != b"0" and not _find(args, b"ABSTTL", 4)
+    return name in _RELATIVE
+
+
+def _written_keys(args: list[bytes]) -> list[bytes]:
+    """Return the keys that a write changes; of a command that eraft lacks, its first argument."""
+    with suppress(CommandError):
+        spec = validation.lookup(args)
+        return [key for key, use in validation.keys_with_use(spec, args) if "RO" not in use]
+    known = COMMANDS.get(args[0].upper())
+    return args[2:3] if known is not None and known.contains else args[1:2]
+
+
+def _refused(args: list[bytes], error: CommandError) -> Reason:
+    name = escaped(args[0].upper()[:40])
+    if args[0].upper() not in COMMANDS:
+        if not args[1:]:
+            raise CommandFailed(f"the source has run {name}, which eraft lacks: {_BY_SNAPSHOT}")
+        return Reason(f"that {name} has written", "eraft lacks that command")
+    why = escaped(error.reply.removeprefix(b"ERR "))
+    return Reason(f"that {name} has written", f"eraft refuses that form of it ({why})")

@@ -1,0 +1,69 @@
+"""The handler of ERAFT.REPLAY, with which `eraft import` applies the writes of a Redis."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from eraft import databases, limits
+from eraft._impl import resp
+from eraft.node.clients.authorization import authorize
+from eraft.node.clients.cluster import key_commands
+from eraft.node.clients.connection import Connection
+from eraft.shardkv import replay
+from eraft.shardkv.command_table import validation
+from eraft.shardkv.command_table.specs import CommandSpec, Kind
+from eraft.shardkv.errors import SYNTAX_ERROR, CommandError, error, to_int
+
+_COMMANDS_AT: Final = 4
+_NO_CHECKPOINT: Final = error(
+    b"ERAFT.REPLAY follows ERAFT.STORED, and takes the key %b of a database" % replay.CHECKPOINT
+)
+_NO_WRITE: Final = error(b"ERAFT.REPLAY takes only writes to the database of its key")
+_TOO_MANY: Final = error(b"ERAFT.REPLAY takes at most %d commands" % limits.REPLAY_COMMANDS)
+_TOO_LARGE: Final = error(b"ERAFT.REPLAY takes at most %d bytes" % limits.TRANSACTION_BYTES)
+
+
+def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
+    """Admit the commands of a request, and log them as one."""
+    if not connection.session.stored or args[1] not in replay.CHECKPOINTS:
+        raise CommandError(_NO_CHECKPOINT)
+    tag = databases.TAGS[replay.CHECKPOINTS.index(args[1])]
+    commands = [_admit(connection, it, tag) for it in _split(args)]
+    connection.turn.answer_budget.left_bytes -= len(commands) * limits.PART_WORK_BYTES
+    logged = [replay.REPLAY, *args[1:_COMMANDS_AT], resp.encode(commands, 0, len(commands), 2)]
+    if sum(map(len, logged)) > limits.TRANSACTION_BYTES:
+        raise CommandError(_TOO_LARGE)
+    key_commands.execute(connection, spec, args, since_s, logged=logged)
+
+
+def _split(args: list[bytes]) -> Iterator[list[bytes]]:
+    """Yield the commands, each of which follows the number of its words."""
+    start = _COMMANDS_AT
+    for _ in range(limits.REPLAY_COMMANDS + 1):
+        if start == len(args):
+            return
+        end = start + 1 + to_int(args[start])
+        if not start + 1 < end <= len(args):
+            raise CommandError(SYNTAX_ERROR)
+        yield args[start + 1 : end]
+        start = end
+    raise CommandError(_TOO_MANY)
+
+
+def _admit(connection: Connection, args: list[bytes], tag: bytes) -> list[bytes]:
+    if args[0] == replay.CLOCK:
+        if len(args) != 2 or to_int(args[1]) < replay.EARLIEST_MS:
+            raise CommandError(SYNTAX_ERROR)
+        return args
+    spec = validation.lookup(args, connection.service.router.protocol)
+    if spec.name not in connection.allowed:
+        authorize(connection, spec, args)
+    if spec.name == b"FLUSHDB":
+        return [spec.name]
+    if spec.kind is not Kind.WRITE:
+        raise CommandError(_NO_WRITE)
+    keys = validation.keys_of(spec, args)
+    if not all(key.startswith(tag) for key in keys):
+        raise CommandError(_NO_WRITE)
+    return validation.admit(spec, args)

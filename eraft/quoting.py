@@ -1,0 +1,26 @@
+"""Names of users, such as keys, as text that can do nothing to a terminal or a page."""
+
+from typing import Final
+
+_SHOWN_BYTES: Final = 60
+
+
+def escaped(name: bytes) -> str:
+    """Return a name with the escapes that redis-cli reads between double quotes."""
+    return "".join(map(_escaped, name.decode(errors="surrogateescape")))
+
+
+def quoted(name: bytes) -> str:
+    """Return a whole name as one would type it into redis-cli."""
+    return f'"{escaped(name)}"'
+
+
+def shown(name: bytes) -> str:
+    """Return the beginning of a name, for a message."""
+    return quoted(name[:_SHOWN_BYTES]) + "..." * (len(name) > _SHOWN_BYTES)
+
+
+def _escaped(char: str) -> str:
+    if char.isprintable():
+        return f"\\{char}" if char in '"\\' else char
+    return "".join(f"\\x{byte:02x}" for byte in char.encode(errors="surrogateescape"))

@@ -1,0 +1,71 @@
+"""The replay of another server's writes, as a replica of Redis executes them.
+
+    _REPLAY key expected next commands
+
+A replica lags behind its master. By its own clock a key could expire although a command that
+prolongs it is on the way. So the commands run with a clock at which nothing has expired, and the
+leader removes no expired key from their database. The master's own DELs do that.
+
+`key` is the *checkpoint* of the database. The commands are executed only if it has the value
+`expected`, and then it gets the value `next`, so a repeat has no effect. The empty value stands for
+no key, and ends the replay. If a command fails, the checkpoint becomes `failed` and the index of
+that command, which no later request expects.
+
+Among the commands, `CLOCK ms` sets the clock for those behind it, as some store the present time.
+The reply has the checkpoint, the number of the database's keys with the expired ones, and the error
+if there is one.
+"""
+
+from collections.abc import Iterator
+from typing import Final
+
+from eraft import databases
+from eraft._impl import apply
+from eraft._impl import row_codec as codec
+from eraft.shardkv import transactions
+from eraft.shardkv.command_table.grammar import Syntax
+from eraft.shardkv.command_table.specs import INTERNAL, CommandSpec, Kind
+from eraft.storage.replica_rows import ReplicaRows
+
+REPLAY: Final = b"_REPLAY"
+CLOCK: Final = b"CLOCK"
+EARLIEST_MS: Final = 1
+"""The clock at the start of the commands."""
+FAILED: Final = b"failed "
+UNCOUNTED: Final = -1
+"""The number of keys while a leader that has just started is still reading them."""
+CHECKPOINT: Final = b"__eraft_replay__"
+CHECKPOINTS: Final = tuple(tag + CHECKPOINT for tag in databases.TAGS)
+"""The stored keys, by database."""
+
+_CLOCK_HEAD: Final = b"*2\r\n$%d\r\n%b\r\n" % (len(CLOCK), CLOCK)
+
+INTERNAL[REPLAY] = CommandSpec(
+    Syntax("_REPLAY key expected next commands", {}),
+    Kind.WRITE,
+    transactions.parts,
+    "transactions",
+    "",
+    "",
+)
+
+
+def is_under_way(rows: ReplicaRows, bucket: int) -> bool:
+    """Return whether a bucket is that of a database with a checkpoint."""
+    database = databases.BY_BUCKET.get(bucket)
+    if database is None:
+        return False
+    return rows.head(codec.data_key(rows.data_prefix, CHECKPOINTS[database])) is not None
+
+
+def by_clock(commands: bytes) -> Iterator[tuple[int, bytes]]:
+    """Yield each clock with the commands up to the next CLOCK."""
+    clock_ms, start = EARLIEST_MS, 0
+    offset = 0 if _CLOCK_HEAD in commands else len(commands)
+    while offset < len(commands):
+        args, end = apply.read_command(commands, offset)
+        if args[0] == CLOCK:
+            yield clock_ms, commands[start:offset]
+            clock_ms, start = int(args[1]), end
+        offset = end
+    yield clock_ms, commands[start:]
