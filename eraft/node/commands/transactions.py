@@ -52,7 +52,7 @@ def _exec(_context: ServerContext, _session: Session, _args: Args) -> Any:
     differs="is eraft's own: see [exactly once](protocol.md#exactly-once)",
 )
 @_server.once(
-    "ERAFT.REPLAY key expected next [arg ...]",
+    "ERAFT.REPLAY key expected next [count [arg ...]]",
     "7.0.0",
     "Executes another server's writes once, while nothing expires",
     flags="admin noscript",
