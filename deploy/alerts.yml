@@ -1,9 +1,14 @@
-# Prometheus alerting rules for eraft. In prometheus.yml:
+# Prometheus alerting rules for eraft. For machines that run `eraft up`, in prometheus.yml:
 #
 #   rule_files: [alerts.yml]
 #   scrape_configs:
 #     - job_name: eraft
-#       static_configs: [{targets: ["10.0.0.1:36379", "10.0.0.2:36379", "10.0.0.3:36379"]}]
+#       scheme: https
+#       tls_config: {ca_file: ca.crt}
+#       basic_auth: {username: prometheus, password_file: password.txt}
+#       static_configs: [{targets: ["10.0.0.1:8379", "10.0.0.2:8379", "10.0.0.3:8379"]}]
+#
+# docs/metrics.md says how to make that user.
 #
 # Several clusters can be watched, in one job or in several with any names: eraft_build_info tells to
 # which cluster a node belongs. If the targets have a label `cluster` already, Prometheus calls that
@@ -64,6 +69,41 @@ groups:
           summary: "commands on {{ $labels.instance }} have met a bug of eraft"
           description: The log of the node has the traceback, under `internal error`. See docs/stuck-group.md.
 
+      - alert: EraftQueueStuck
+        # Only a leader tells of a queue, so the alert is about the cluster: it outlasts an election.
+        expr: |
+          max by (cluster, exported_cluster, db, queue) (
+            max_over_time(eraft_queue_stuck_seconds[1m])
+            * on (job, instance) group_left (cluster, exported_cluster)
+              max by (job, instance, cluster, exported_cluster) (max_over_time(eraft_build_info[1m]))
+          ) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: 'queue "{{ $labels.queue }}" in db{{ $labels.db }} of cluster {{ $labels.cluster }} has grown while nothing was taken'
+          description: Start its workers, or see why they take nothing. See Queues in docs/operations.md.
+
+      - alert: EraftUnnamedQueueStuck
+        # The user of Prometheus may not read the key, or more queues are stuck than have metrics.
+        expr: |
+          sum by (cluster, exported_cluster, db) (
+            (eraft_queues_stuck > on (job, instance, db) (
+              count by (job, instance, db) (eraft_queue_stuck_seconds > 0) or on (job, instance, db) 0 * eraft_queues_stuck
+            )) * on (job, instance) group_left (cluster, exported_cluster) eraft_build_info
+          )
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "queues in db{{ $labels.db }} of cluster {{ $labels.cluster }} have grown while nothing was taken"
+          description: "`eraft status` names them. Start their workers, or see why they take nothing."
+
+      - alert: EraftJobsReturned
+        expr: increase(eraft_returned_elements_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "jobs on {{ $labels.instance }} went back to their queues"
+          description: They were popped for workers whose connection or node ended, and are not lost. A worker may get one of them twice. Look for workers or nodes that crash.
+
       - alert: EraftDiskShort
         expr: eraft_disk_refused_rank > 0
         for: 1m
@@ -73,12 +113,13 @@ groups:
           description: Pops and deletions go on. Add workers or room. See A full disk in docs/operations.md.
 
       - alert: EraftDiskFillsUp
-        expr: predict_linear(eraft_disk_free_bytes[1h], 4 * 3600) < 0
+        # A node that has just started, or is of an earlier release, has no estimate of its own.
+        expr: 0 < eraft_disk_full_seconds < 4 * 3600 or predict_linear(eraft_disk_free_bytes[1h], 4 * 3600) < 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "the disk of {{ $labels.instance }} is full in less than 4 hours"
-          description: Before that, the groups of this node refuse writes. Add room, or move buckets to other nodes.
+          description: Its groups then refuse new jobs. Add workers or room, or move data to other nodes.
 
       - alert: EraftDiskSlow
         expr: histogram_quantile(0.99, rate(eraft_log_sync_seconds_bucket[5m])) > 0.1

@@ -22,6 +22,10 @@ tests:
       - {series: 'eraft_events_total{job="eraft", event="connections_refused", instance="a"}', values: 0x80}
       - {series: 'eraft_internal_errors_total{job="eraft", instance="a"}', values: 3x80}
       - {series: 'eraft_disk_refused_rank{job="eraft", instance="a"}', values: 0x80}
+      - {series: 'eraft_disk_full_seconds{job="eraft", instance="a"}', values: 90000x80}
+      - {series: 'eraft_queues_stuck{job="eraft", instance="a", db="0"}', values: 0x40 1x8 0x32}
+      - {series: 'eraft_queue_stuck_seconds{job="eraft", instance="a", db="0", queue="q"}', values: 0x40 30+15x8 0x32}
+      - {series: 'eraft_returned_elements_total{job="eraft", instance="a"}', values: 2x80}
       - {series: 'eraft_peers{job="eraft", instance="a"}', values: 2x80}
       - {series: 'eraft_certificate_expires_seconds{job="eraft", instance="a"}', values: 2000000x80}
       - {series: 'eraft_certificate_expires_seconds{job="eraft", instance="b"}', values: 0x80}
@@ -52,6 +56,8 @@ tests:
       - {series: 'eraft_events_total{job="eraft", event="connections_refused", instance="a"}', values: 0+1x80}
       - {series: 'eraft_internal_errors_total{job="eraft", instance="a"}', values: 0x40 1x40}
       - {series: 'eraft_disk_refused_rank{job="eraft", instance="a"}', values: 2x80}
+      - {series: 'eraft_queues_stuck{job="eraft", instance="a", db="0"}', values: 1x80}
+      - {series: 'eraft_returned_elements_total{job="eraft", instance="a"}', values: 0x40 1x40}
       - {series: 'eraft_peers{job="eraft", instance="a"}', values: 2x80}
       - {series: 'eraft_certificate_expires_seconds{job="eraft", instance="a"}', values: 1000000x80}
       - {series: 'eraft_authority_expires_seconds{job="eraft", instance="a"}', values: 7000000x80}
@@ -64,6 +70,8 @@ tests:
           - {labels: '{alertname="EraftGroupWithoutLeader"}', value: 1}
           - {labels: '{alertname="EraftNodeAiling"}', value: 1}
           - {labels: '{alertname="EraftInternalErrors"}', value: 1}
+          - {labels: '{alertname="EraftUnnamedQueueStuck"}', value: 1}
+          - {labels: '{alertname="EraftJobsReturned"}', value: 1}
           - {labels: '{alertname="EraftDiskShort"}', value: 1}
           - {labels: '{alertname="EraftDiskFillsUp"}', value: 1}
           - {labels: '{alertname="EraftDiskSlow"}', value: 1}
@@ -73,6 +81,23 @@ tests:
           - {labels: '{alertname="EraftCertificateExpires"}', value: 1}
           - {labels: '{alertname="EraftAuthorityExpires"}', value: 1}
           - {labels: '{alertname="EraftClientsRefused"}', value: 1}
+
+  - name: a stuck queue whose leader changes, and a disk that fills by its own estimate
+    interval: 15s
+    input_series:
+      - {series: 'eraft_build_info{job="eraft", instance="a", cluster="shop:1"}', values: 1x72 stale}
+      - {series: 'eraft_build_info{job="eraft", instance="b", cluster="shop:1"}', values: 1x80}
+      - {series: 'eraft_queues_stuck{job="eraft", instance="a", db="2"}', values: 1x72 stale}
+      - {series: 'eraft_queues_stuck{job="eraft", instance="b", db="2"}', values: _x74 1x6}
+      - {series: 'eraft_queue_stuck_seconds{job="eraft", instance="a", db="2", queue="mail"}', values: 30+15x72 stale}
+      - {series: 'eraft_queue_stuck_seconds{job="eraft", instance="b", db="2", queue="mail"}', values: _x74 1140+15x6}
+      - {series: 'eraft_disk_full_seconds{job="eraft", instance="b"}', values: 7200-15x80}
+    promql_expr_test:
+      - expr: 'count by (alertname, queue) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="EraftQueueStuck", queue="mail"}', value: 1}
+          - {labels: '{alertname="EraftDiskFillsUp"}', value: 1}
 
   # One cluster is healthy, the other is not. Neither job nor instance names the cluster.
   - name: two clusters in one job

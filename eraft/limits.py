@@ -333,6 +333,16 @@ HISTORY_POINTS = 360
 # The console
 CONSOLE_VERSIONS = 20  # of the config table
 CONSOLE_EVENTS = 50  # problems that have ended
+QUEUES_WATCHED = 64  # the longest of each database and type
+QUEUES_SHOWN = 5  # of those, by each node
+QUEUES_STUCK_SHOWN = 20  # in addition, by each node
+QUEUES_READ = 32  # that have changed, in each sample
+QUEUE_GROUPS = 8  # consumer groups of a stream that are watched
+QUEUE_NAME_BYTES = 256  # that are shown
+QUEUE_TITLE_CHARS = 60  # of those, in the text of a problem
+QUEUE_STUCK_S = 30.0  # without anything taken, until a growing queue is stuck
+USAGE_SAMPLE_S = 2.0  # between two samples of queues, databases and the disk
+DISK_FILLS_S = 4 * 3600  # a disk that will be full sooner needs an operator
 REPORT_TEXTS = 64  # problems in the report of a node
 REPORT_TEXT_CHARS = 300  # of each
 MOVE_HANGS_S = 60.0  # without any progress, until somebody should look at a move

@@ -70,7 +70,9 @@ class NodePorts:
 
         self._acceptors = {
             "peer": acceptor("peer", self.receivers.accept, peer_tls, _refuse_peer),
-            "admin": acceptor("admin", lambda: AdminConnection(shell, traffic), operator_tls),
+            "admin": acceptor(
+                "admin", lambda: AdminConnection(shell, traffic, watch), operator_tls
+            ),
         }
         self.web: Web | None = None
         if node.address.http:

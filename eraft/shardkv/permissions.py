@@ -86,7 +86,7 @@ class Permissions:
         keys = user.merged_keys
         self._keys = [_key_rule(rule) for rule in keys]
         self.every_key = "~*" in keys
-        self._reads_every_key = "%R~*" in keys
+        self.reads_every_key = "%R~*" in keys
         self._every_channel = "&*" in user.channels
         texts = (rule[1:].encode("latin-1") for rule in user.channels)
         self._channels = {text: Pattern(text) for text in texts}
@@ -130,7 +130,7 @@ class Permissions:
         if self.every_key:
             return None
         patterns = spec.key_patterns(args) if spec.key_patterns else []
-        if patterns and not self._reads_every_key:
+        if patterns and not self.reads_every_key:
             return Denied(b"key", patterns[0])
         allowing = {use: self._rules_for(use) for use in spec.uses_of_keys(args)}
         left_bytes = limits.ACL_KEYS_BYTES
@@ -149,7 +149,7 @@ class Permissions:
 
     def readable(self, keys: list[bytes]) -> list[bytes]:
         """Return those of the keys that the user may read."""
-        if self.every_key or self._reads_every_key:
+        if self.every_key or self.reads_every_key:
             return keys
         rules = self._rules_for(("access",))
         return [key for key in keys if any(rule.pattern.matches(key) for rule in rules)]

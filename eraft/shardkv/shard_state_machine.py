@@ -33,8 +33,10 @@ from eraft.shardkv.sweeping import Sweeper
 from eraft.shardkv.tickets import messages, records
 from eraft.shardkv.types import expiry_index, measuring, pages
 from eraft.shardkv.types.keyspace import ClockBehind, Data, EntryUnfinished, Reply, TurnOver
+from eraft.shardkv.types.value_types import QUEUE_TYPES
 from eraft.shardkv.watching import Watched, changed
 from eraft.storage import rows as layout
+from eraft.storage.longest_trees import LongestTrees
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.types import BUCKETS
 
@@ -62,6 +64,7 @@ class ShardStateMachine(EntryExecutor):
     def __init__(self, rows: ReplicaRows) -> None:
         rows.load_keys(limits.KEYS_LOADED)  # of an empty or a small group these are all
         group_config.load(rows)
+        rows.longest = LongestTrees(rows.data_prefix, QUEUE_TYPES)
         self.ownership = Ownership(rows)
         """The buckets that are served."""
         super().__init__(rows, self.ownership)

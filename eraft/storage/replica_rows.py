@@ -14,6 +14,7 @@ from eraft.storage import rows as layout
 from eraft.storage import staging
 from eraft.storage.items import decode_conf, encode_conf
 from eraft.storage.key_ranges import Range, add_range, covers
+from eraft.storage.longest_trees import LongestTrees
 from eraft.storage.memory_store import MemoryScan, MemoryStore
 from eraft.storage.overlay import Overlay
 from eraft.storage.rocks import RocksScan, RocksStore
@@ -118,6 +119,8 @@ class ReplicaRows(Overlay):
         `eraft.shardkv.idempotency` keeps this and the filters up to date."""
         self.token_filters = [bytearray(PERHAPS) for _ in layout.TOKENS]
         """The filter for each kind of tokens: see `TokenFilters`."""
+        self.longest: LongestTrees | None = None
+        """None unless the DATA rows are keys of clients."""
         self._too_many_large = False
         self._meta_prefix = layout.prefix(generation, layout.META)
 
@@ -181,6 +184,8 @@ class ReplicaRows(Overlay):
             del self.rows[key]
         self.key_index.drop(start, end)
         self.key_index.absent.update(still_absent)
+        if self.longest:
+            self.longest.drop(start, end)
         self.large -= {key for key in self.large if start <= key < end}
         if start <= self.data_prefix and end >= layout.prefix_end(self.data_prefix):
             self._too_many_large = False
@@ -285,6 +290,8 @@ class ReplicaRows(Overlay):
             merged = dict(_merge(zip(keys, rows, strict=True), *overlay))
             keys, rows = [*merged], [*merged.values()]
         flags, expiries_ms = row_slices.headers(rows)
+        if self.longest and any(flags):
+            self.longest.note(dict(zip(keys, rows, strict=True)))
         has_paged = any(each & layout.PAGED for each in set(flags))
         if has_paged or max(map(len, rows), default=0) > limits.CACHED_ROW_BYTES:
             for key, row, expiry_ms in zip(keys, rows, expiries_ms, strict=True):
@@ -341,7 +348,7 @@ class ReplicaRows(Overlay):
         """
         steps = self.staging or staging.begin(self.generation, self._slices(), self._ranges.copy())
         rows, ranges = steps.batch
-        self.store.write(rows, ranges)
+        self._store(rows, ranges)
         if ranges:
             self._ranges.clear()
         for key in self.rows.keys() & rows.keys():
@@ -376,10 +383,15 @@ class ReplicaRows(Overlay):
         if not self.rows and not self._ranges:
             return
         rows = self.rows | self._marks(self.rows) if self.marked else self.rows
-        self.store.write(rows, self._ranges)
+        self._store(rows, self._ranges)
         self.rows.clear()
         self._ranges.clear()
         self._on_written()
+
+    def _store(self, rows: dict[bytes, bytes | None], ranges: Sequence[Range]) -> None:
+        self.store.write(rows, ranges)
+        if self.longest:
+            self.longest.note(rows)
 
     def _on_written(self) -> None:
         self.size_hint = self.replaced = 0

@@ -79,6 +79,20 @@ def check_databases_are_shown(browser: Browser) -> None:
     assert all(it in text for it in ("standalone mode", "Databases", "0, 4, 13"))
 
 
+def check_queues_are_shown(cluster: Cluster, browser: Browser) -> None:
+    name = "<img src=x>" + "x" * 200
+    with cluster.client() as client:
+        client.rpush(name, *range(1234))
+        client.xadd("events", {"a": "b"})
+        client.xgroup_create("events", "readers", 0)
+    shows(browser, name, "1,234", "group readers", "1 lag", "Full in")
+    assert fits(browser)
+    assert "stuck for 1 min 5 s" in with_change(browser, "it.queues[0].stuck_s = 65")
+    assert "may not read" in with_change(browser, "it.queues[0].name = null")
+    with cluster.client() as client:
+        client.delete(name)
+
+
 def check_an_axis_has_one_unit(browser: Browser) -> None:
     assert browser.ask("labels(axis([9000]))") == ["0", "2.5k", "5k", "7.5k", "10k"]
     assert browser.ask("labels(axis([2e4, 1e6], true), true)") == ["10 ms", "100 ms", "1,000 ms"]
@@ -105,6 +119,7 @@ def test_an_operator_sees_what_is_served_and_what_to_do(cluster: Cluster, browse
     check_names_are_text(browser)
     check_counts_agree(browser)
     check_databases_are_shown(browser)
+    check_queues_are_shown(cluster, browser)
     check_an_axis_has_one_unit(browser)
     check_upgrades_are_told(browser)
     check_links_use_tls_where_needed(browser)

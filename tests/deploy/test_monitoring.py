@@ -1,4 +1,4 @@
-"""The Prometheus files in `deploy/`, checked with promtool and against a real cluster."""
+"""The Prometheus files in `deploy/`, checked with promtool and against `eraft up`."""
 
 from __future__ import annotations
 
@@ -9,18 +9,22 @@ import subprocess
 import urllib.parse
 import urllib.request
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
 import pytest
+from redis import Redis, RedisError, ResponseError
 
-from eraft.cli import admin
 from eraft.cli.local_cluster.free_ports import choose_base_port
-from tests.cli.local import WAIT_S, Local, wait_until
+from tests.cli.local import ERAFT, WAIT_S, eraft, wait_until
 
 DEPLOY = Path(__file__).parents[2] / "deploy"
 BOARD = json.loads((DEPLOY / "grafana.json").read_text())
+HTTP_PORT = 8379
+USER = re.findall(
+    "`(ACL SETUSER prometheus .*?)`", (DEPLOY.parent / "docs/metrics.md").read_text()
+)[0]
 PANELS = {
     f"{panel['title']}: {target['legendFormat']}": target["expr"]
     for panel in BOARD["panels"]
@@ -47,14 +51,15 @@ def test_every_alert_fires_when_it_should_and_only_then() -> None:
 class Prometheus:
     """A server that scrapes a cluster."""
 
-    def __init__(self, directory: Path, targets: list[str]) -> None:
+    def __init__(self, directory: Path, http_port: int) -> None:
+        """Its settings are those in the comment of alerts.yml, but for the addresses."""
         self.address = f"127.0.0.1:{choose_base_port(1)}"
-        config = {
-            "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
-            "rule_files": [str(DEPLOY / "alerts.yml")],
-            "scrape_configs": [{"job_name": "eraft", "static_configs": [{"targets": targets}]}],
-        }
-        (directory / "prometheus.yml").write_text(json.dumps(config))  # JSON is YAML
+        lines = (DEPLOY / "alerts.yml").read_text().splitlines()
+        config = "\n".join(it.removeprefix("#   ") for it in lines if it.startswith("#   "))
+        config = config.replace("10.0.0.", "127.0.0.").replace(f":{HTTP_PORT}", f":{http_port}")
+        config += "\nglobal: {scrape_interval: 1s, evaluation_interval: 1s}\n"
+        (directory / "prometheus.yml").write_text(config)
+        shutil.copy(DEPLOY / "alerts.yml", directory)
         self._process = subprocess.Popen(
             [
                 "prometheus",
@@ -80,42 +85,66 @@ class Prometheus:
         self._process.wait(WAIT_S)
 
 
-def use(nodes: list[dict[str, Any]]) -> None:
-    """Send commands that are executed, and others that are redirected."""
-    for node in nodes:
-        with admin.Connection(node["client"]) as client:
-            for key in range(20):
-                for words in (("SET", key, "x"), ("GET", key)):
-                    with suppress(admin.Refused):
-                        client.call(*words)
+@contextmanager
+def machines(directory: Path, port: int) -> Iterator[Redis]:
+    """Run three machines with TLS and a password; yield a client."""
+    hosts = {f"m{n}": f"127.0.0.{n}" for n in (1, 2, 3)}
+    made = eraft("certs", "--cluster-id", "shop", "--dir", directory, *map("=".join, hosts.items()))
+    assert made.returncode == 0, made.stderr
+    (directory / "password.txt").write_text("secret\n")
+    flags = (
+        f"--machines {','.join(f'{name}={host}:{port}' for name, host in hosts.items())}"
+        f" --cluster-id shop --certs {directory} --password-file {directory}/password.txt"
+        " --nodes 1 --mode standalone --no-loopback"
+    )
+    with ExitStack() as stack:
+        for name in hosts:
+            words = [
+                *ERAFT,
+                "up",
+                *flags.split(),
+                "--machine",
+                name,
+                "--data-dir",
+                directory / name,
+            ]
+            log = stack.enter_context((directory / f"{name}.log").open("wb"))
+            process = stack.enter_context(subprocess.Popen(words, stdout=log, stderr=log))
+            stack.callback(process.terminate)
+        url = f"rediss://:secret@127.0.0.1:{port + 1000}?ssl_ca_certs={directory}/ca.crt"
+        client = stack.enter_context(Redis.from_url(url))
+
+        def is_served() -> bool:
+            with suppress(RedisError):
+                return bool(client.set("greeting", "hello"))
+            return False
+
+        wait_until(is_served, "the cluster serves")
+        yield client
 
 
 @pytest.fixture(scope="module")
 def prometheus(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Prometheus]:
-    """Scrapes a cluster that has been in use for a few seconds."""
-    directory = tmp_path_factory.mktemp("monitoring")
-    cluster = Local(directory / "c")
-    started: list[Prometheus] = []
-    try:
-        result = cluster.start("--groups", 2)
-        assert result.returncode == 0, result.stderr
-        nodes = cluster.file()["nodes"]
-        started.append(Prometheus(directory, [node["http"] for node in nodes]))
+    """Scrapes a cluster in which a queue has grown for a while."""
+    directory, port = tmp_path_factory.mktemp("monitoring"), choose_base_port(1)
+    with machines(directory, port) as client:
+        client.execute_command(*USER.replace("PASSWORD", "secret").split())
+        client.xgroup_create("events", "readers", mkstream=True)
+        server = Prometheus(directory, port + HTTP_PORT - 6379)
 
-        def has_seen_commands() -> bool:
-            use(nodes)
+        def has_seen_it() -> bool:
+            client.lpush("mail", client.get("greeting"))
+            with suppress(ResponseError):
+                client.get("mail")
             with suppress(OSError):  # it does not listen yet
-                return bool(
-                    started[0].value_of("sum(increase(eraft_command_seconds_count[10s])) > 0")
-                )
+                return bool(server.value_of('ALERTS{alertname="EraftQueueStuck"}'))
             return False
 
-        wait_until(has_seen_commands, "Prometheus has seen commands")
-        yield started[0]
-    finally:
-        for server in started:
+        try:
+            wait_until(has_seen_it, "Prometheus has seen the stuck queue")
+            yield server
+        finally:
             server.end()
-        cluster.end()
 
 
 def test_prometheus_scrapes_every_node(prometheus: Prometheus) -> None:
@@ -136,7 +165,9 @@ def test_the_board_shows_one_cluster_of_several() -> None:
     } == {}
 
 
-def test_a_new_cluster_raises_no_alert(prometheus: Prometheus) -> None:
+def test_only_the_stuck_queue_raises_an_alert(prometheus: Prometheus) -> None:
     rules = prometheus.ask("rules")["groups"][0]["rules"]
     assert {rule["name"]: rule["health"] for rule in rules if rule["health"] == "err"} == {}
     assert [it["name"] for it in rules if it["state"] == "firing"] == []
+    (alert,) = prometheus.value_of('ALERTS{alertname=~".*Stuck"}')
+    assert (alert["metric"]["queue"], alert["metric"]["db"]) == ("mail", "0")

@@ -1,8 +1,21 @@
 """Compiled twin of `eraft._pure.kv.row_slices`, which has the documentation."""
 
-from eraft._core.kv.row_codec_h cimport ERAFT_ROW_HEADER_BYTES, eraft_row_expiry
+from libc.string cimport memcmp
 
+from eraft._core.kv.row_codec_h cimport (
+    ERAFT_ROW_HEADER_BYTES,
+    eraft_row_expiry,
+    eraft_row_value_at,
+    eraft_row_version,
+)
+
+from eraft._core.kv.tree import count_elements
 from eraft.errors import InvariantViolation
+
+cdef enum:
+    ROOT_HEAD = 5  # its last byte is the size of the state
+    PAGE_HEAD = 3
+    TYPES = 8
 
 
 def take(scan, Py_ssize_t max_rows, Py_ssize_t max_bytes):
@@ -33,6 +46,42 @@ def headers(list rows not None):
         flags.append(header[0])
         expiries_ms.append(eraft_row_expiry(header))
     return flags, expiries_ms
+
+
+def note_lengths(
+    dict rows not None, bytes prefix not None, dict floors not None, dict known not None
+):
+    cdef bytes key, row
+    cdef const unsigned char *name
+    cdef Py_ssize_t at = len(prefix), items, floor
+    cdef list others = floors.get(-1)
+    cdef bint has_floor[TYPES]
+    cdef int number
+    for number in range(TYPES):
+        has_floor[number] = others[number] != 0
+    for key, row in rows.items():
+        name = key
+        if len(key) < at + 2 or memcmp(name, <const char *>prefix, at):
+            continue
+        number = row[0] % TYPES if row else 0
+        if not (row and has_floor[number]):
+            if known:
+                known.pop(key, None)
+            continue
+        floor = (<list?>floors.get(name[at] << 8 | name[at + 1], others))[number]
+        items = _count_items(row)
+        if items >= floor or key in known:
+            known[key] = items, number, eraft_row_version(row)
+
+
+cdef Py_ssize_t _count_items(bytes row) except -1:
+    cdef const unsigned char *pos = row
+    cdef Py_ssize_t page = eraft_row_value_at(pos) + ROOT_HEAD
+    if page <= len(row):
+        page += pos[page - 1]
+    if page + PAGE_HEAD > len(row):
+        raise InvariantViolation(f"a root of {len(row)} bytes is cut off")
+    return count_elements(row[page:]) if pos[page] else pos[page + 1] << 8 | pos[page + 2]
 
 
 def tails(list keys not None, Py_ssize_t offset):

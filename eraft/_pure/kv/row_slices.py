@@ -3,9 +3,12 @@
 from collections.abc import Iterable
 from itertools import islice
 
-from eraft._pure.kv.row_codec import decode_header
+from eraft._pure.kv.row_codec import decode_header, decode_row
+from eraft._pure.kv.tree import count_elements, decode_root
 
-__all__ = ["headers", "tails", "take", "with_prefix"]
+__all__ = ["headers", "note_lengths", "tails", "take", "with_prefix"]
+
+_TYPES = 8
 
 
 def take(
@@ -35,6 +38,33 @@ def headers(rows: list[bytes]) -> tuple[list[int], list[int]]:
     """Return the flags and the expiry times of DATA rows, as `decode_header` does for one."""
     decoded = [*map(decode_header, rows)]
     return [header[0] for header in decoded], [header[2] for header in decoded]
+
+
+def note_lengths(
+    rows: dict[bytes, bytes | None],
+    prefix: bytes,
+    floors: dict[int, list[int]],
+    known: dict[bytes, tuple[int, int, int]],
+) -> None:
+    """Bring `known` up to date with the DATA rows among these, whose keys have the prefix.
+
+    `known` has items, type and version of some trees, by key. A tree is added once it has as many
+    items as its floor, and removed when its key has no tree of a type with a floor any longer.
+    `floors` has for a bucket, or else for -1, the floor of each of the 8 types. It is 0,
+    for all buckets alike, if the type is of no interest.
+    """
+    for key, row in rows.items():
+        if not key.startswith(prefix):
+            continue
+        bucket = int.from_bytes(key[len(prefix) : len(prefix) + 2], "big")
+        floor = row and floors.get(bucket, floors[-1])[row[0] % _TYPES]
+        if not (row and floor):
+            known.pop(key, None)
+            continue
+        version, _, root = decode_row(row)
+        items = count_elements(decode_root(root)[2])
+        if items >= floor or key in known:
+            known[key] = items, row[0] % _TYPES, version
 
 
 def tails(keys: list[bytes], offset: int) -> list[bytes]:

@@ -209,7 +209,8 @@ class Info(dict[str, str]):
     @property
     def sizes(self) -> dict[int, int]:
         """The number of keys by database."""
-        return {int(number): int(it["keys"]) for number, it in self.records("db").items()}
+        found = self.records("db")  # Redis 8 also has such fields as db0_distrib_strings_sizes
+        return {int(number): int(it["keys"]) for number, it in found.items() if number.isdecimal()}
 
     @property
     def name(self) -> str:

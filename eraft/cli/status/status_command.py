@@ -3,18 +3,19 @@
 from __future__ import annotations
 
 import argparse
+from collections.abc import Iterable
+from itertools import compress
 
 import orjson
 
 from eraft.cli.arguments import Commands, add_command, add_json
 from eraft.cli.nodes import add_nodes, runnable
-from eraft.cli.status import database_status, move_status, redundancy, silent
+from eraft.cli.status import database_status, move_status, redundancy, silent, usage_status
 from eraft.cli.status.status_report import (
     Status,
     buckets_owned,
     changes_of,
     columns,
-    duration,
     find,
     is_cut_off,
     leader_of,
@@ -22,10 +23,12 @@ from eraft.cli.status.status_report import (
     size,
     trouble,
 )
+from eraft.databases import STANDALONE, parts_of
 from eraft.node.faults import Code
 from eraft.node.monitoring.advice import (
     NEXT_STEPS,
     NodeState,
+    duration,
     has_three,
     listed,
     name_of,
@@ -38,14 +41,16 @@ TEXT = """
 Asks one node for its config table, and then all nodes in the table for their
 state. Shows for each group its leader, term, commit and applied index, size of
 the log, buckets and keys; for each node its role, addresses, uptime and
-implementation. Problems come first: nodes that do not answer, quarantined nodes
-(the log is damaged) and quarantined replicas (the state differs from the group's).
+implementation; then databases, the longest queues, and disks. Problems come first:
+nodes that do not answer, quarantined nodes (the log is damaged) and replicas (the
+state differs from the group's), and queues that grow while nothing is taken.
 
 Exit status 0 if everything is served: every bucket has an owner, and every group
 with buckets has a leader that takes reads and writes. One dead node does not
-change that. A node that runs but takes no part does, for example because its peers
-refuse it. So does one that is behind or cannot connect to another one for 3 s: no
-other node may be stopped then. Otherwise the exit status is 1, also if no node answers.
+change that, nor does a stuck queue. A node that runs but takes no part does, for
+example because its peers refuse it. So does one that is behind or cannot connect to
+another one for 3 s: no other node may be stopped then. Otherwise the exit status is
+1, also if no node answers.
 
 For a health check name several nodes, and use --no-keys: a node that has just
 started reads all its keys to count them, a million in about a second.
@@ -77,6 +82,7 @@ def add_output(parser: argparse.ArgumentParser) -> None:
 
 def run(args: argparse.Namespace) -> int:
     report = redundancy.settled(lambda: find(args, count_keys=args.count_keys))
+    report |= usage_status.ask(report)
     print(
         orjson.dumps(report).decode() if args.json else runnable("\n".join(describe(report)), args)
     )
@@ -85,7 +91,8 @@ def run(args: argparse.Namespace) -> int:
 
 def describe(report: Status) -> list[str]:
     """Return the report as lines of text."""
-    lines = alarms(report)
+    lines = alarms(report) + usage_status.alarms(report)
+    standalone = report["mode"] == STANDALONE
     opened = "open" if report["opened"] else "not open yet"
     lines.append(f"config table version {report['table_version']}, {opened}")
     lines += _mixed_versions(report["nodes"])
@@ -93,30 +100,40 @@ def describe(report: Status) -> list[str]:
         f"machine {name} has no replicas; to give it its share: eraft machine balance"
         for name in report.get("unused_machines", ())
     ]
-    lines += ["", *columns(NODE_TITLES, [node_cells(node) for node in report["nodes"]])]
-    lines += ["", *columns(GROUP_TITLES, [group_cells(group) for group in report["groups"]])]
+    for titles, rows, of_cluster_mode in (
+        (NODE_TITLES, map(node_cells, report["nodes"]), "role"),
+        (GROUP_TITLES, map(group_cells, report["groups"]), "buckets"),
+    ):
+        lines += ["", *_table(titles, rows, without=of_cluster_mode if standalone else "")]
     owned = buckets_owned(report["groups"])
     changes = [line for group in report["groups"] for line in changes_of(group, report["mode"])]
     lines += ["", *changes] if changes else []
     with_buckets = any(group["buckets"] is not None for group in report["groups"])
     if with_buckets:
-        lines += ["", f"{owned} of {BUCKETS} buckets owned"]
+        lines += [""] if standalone else ["", f"{owned} of {BUCKETS} buckets owned"]
     databases = {group["gid"]: group["databases"] for group in report["groups"]}
     lines += database_status.describe(report["mode"], databases)
     if report["buckets_to_move"]:
-        lines.append(f"{report['buckets_to_move']} buckets are to move to other groups")
+        what = "databases" if standalone else f"{report['buckets_to_move']} buckets"
+        lines.append(f"{what} are to move to other groups")
     lines += move_status.settings(report)
     if report["moves"]:
         moves = [move_status.cells(move) for move in report["moves"]]
         lines += ["", *columns(move_status.TITLES, moves)]
     if freezes := move_status.freezes(report["moved"]):
         lines.append(freezes)
+    lines += usage_status.describe(report)
     if not report["opened"]:
         if all(group["gid"] == METASERVER_GID for group in report["groups"]):
             lines += ["", "next: eraft meta join ... for each group, then eraft meta open"]
         elif with_buckets:
             lines += ["", "next: eraft meta open, once all groups have joined"]
     return lines
+
+
+def _table(titles: tuple[str, ...], rows: Iterable[tuple[str, ...]], without: str) -> list[str]:
+    kept = [title != without for title in titles]
+    return columns(tuple(compress(titles, kept)), [tuple(compress(row, kept)) for row in rows])
 
 
 def _mixed_versions(nodes: list[Status]) -> list[str]:
@@ -212,7 +229,8 @@ def _alarms_of_group(group: Status, report: Status) -> list[str]:
         if group["leader"] is not None:
             lines.append(f"{name} {why}")
     elif group["awaits_buckets"] and leader_of(group) is None:
-        lines.append(f"{name} HAS NO LEADER: the buckets that are to move to it wait")
+        parts = parts_of(report["mode"])
+        lines.append(f"{name} HAS NO LEADER: the {parts} that are to move to it wait")
     if group["alone"]:
         lines.append(f"{name} has a single replica: its data is lost with that node")
         lines.append(f"   to give it more: {more_replicas(group['gid'], report)}")
@@ -226,7 +244,7 @@ def _without_leader(report: Status, nodes: dict[int, NodeState]) -> list[str]:
     """Return the groups that have no leader, and once for all alike what to do."""
     lines: dict[tuple[str, ...], list[str]] = {}
     for group in report["groups"]:
-        if group["leader"] is None and (why := trouble(group)):
+        if group["leader"] is None and (why := trouble(group, report["mode"])):
             remedy = tuple(f"   {line}" for line in silent.remedy(group, nodes))
             lines.setdefault(remedy, []).append(f"!! {name_of(group['gid'])} {why}")
     return [line for remedy, groups in lines.items() for line in (*groups, *remedy)]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
@@ -13,7 +13,7 @@ from eraft.cli.arguments import CommandFailed
 from eraft.cli.lifecycle import config_table
 from eraft.cli.nodes import named_nodes
 from eraft.cli.status import first_release, inactive, move_status, silent
-from eraft.databases import CLUSTER
+from eraft.databases import CLUSTER, parts_of
 from eraft.errors import EraftError
 from eraft.node.faults import read_codes
 from eraft.node.monitoring.advice import NodeState, buckets_to_move, shared_machines, vital
@@ -146,13 +146,14 @@ def leader_of(group: Status) -> int | None:
     return found
 
 
-def trouble(group: Status) -> str:
+def trouble(group: Status, mode: str = CLUSTER) -> str:
     """Return why a group does not take reads or writes, "" if it takes both."""
     if group["empty"] or group["hidden_leader"]:
         return ""
     if group["leader"] is None:
-        return "HAS NO LEADER: " + (
-            "its buckets are not served" if group["gid"] else "the config table cannot be changed"
+        unserved = f"its {parts_of(mode)} are not served"
+        return (
+            f"HAS NO LEADER: {unserved if group['gid'] else 'the config table cannot be changed'}"
         )
     if not group["serving"]:
         return "IS NOT SERVED YET: its leader has just been elected"
@@ -306,7 +307,7 @@ def changes_of(group: Status, mode: str = CLUSTER) -> list[str]:
     elif group["empty"] and not group["awaits_buckets"]:
         how = "rebalance" if mode == CLUSTER else f"move {gid} dbN"
         lines.append(
-            f"group {gid} has no buckets; to give it some: eraft meta {how};"
+            f"group {gid} has no {parts_of(mode)}; to give it some: eraft meta {how};"
             f" to remove it: eraft meta leave {gid}"
         )
     if group["outgoing"]:
@@ -326,21 +327,12 @@ def changes_of(group: Status, mode: str = CLUSTER) -> list[str]:
     return lines
 
 
-def columns(titles: tuple[str, ...], rows: list[tuple[str, ...]]) -> list[str]:
+def columns(titles: tuple[str, ...], rows: Sequence[tuple[str, ...]]) -> list[str]:
     widths = [max(len(row[n]) for row in [titles, *rows]) for n in range(len(titles))]
     return [
         "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip()
         for row in [titles, *rows]
     ]
-
-
-def duration(seconds: float) -> str:
-    whole = int(seconds)
-    if whole < 60:
-        return f"{whole}s"
-    if whole < 3600:
-        return f"{whole // 60}m{whole % 60:02}s"
-    return f"{whole // 3600}h{whole % 3600 // 60:02}m"
 
 
 def size(size_bytes: int) -> str:

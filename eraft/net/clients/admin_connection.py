@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
-from eraft.net.clients.connections import RespConnection
+from eraft.net.clients.connections import RespConnection, Traffic
+from eraft.net.shell import Shell
 from eraft.net.tls.remote_certificate import is_member
 from eraft.node.admin.admin_client import AdminClient
+from eraft.node.monitoring.cluster_watch import Watch
 
 
 class AdminConnection(RespConnection):
     """The connection of an operator."""
 
     conversation: AdminClient
+
+    def __init__(self, shell: Shell, traffic: Traffic, watch: Watch) -> None:
+        super().__init__(shell, traffic)
+        self._watch = watch
 
     @property
     def busy(self) -> bool:
@@ -26,7 +32,13 @@ class AdminConnection(RespConnection):
         node = self.shell.node
         certified = is_member(self.transport, node.identity.cluster_id)
         operator = AdminClient(
-            node, self.on_output, self.on_close, addr, laddr, certified=certified
+            node,
+            self.on_output,
+            self.on_close,
+            addr,
+            laddr,
+            certified=certified,
+            usages=self._watch.usages,
         )
         self.traffic.operators.add(self)
         return operator

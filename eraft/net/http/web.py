@@ -6,6 +6,7 @@ import asyncio
 import base64
 import re
 from collections.abc import Callable, Sequence
+from functools import partial
 from http import HTTPStatus
 from pathlib import Path
 from typing import cast
@@ -28,6 +29,7 @@ from eraft.node.monitoring.metrics import Exposition
 from eraft.node.monitoring.overview import Overview
 from eraft.node.node import Node
 from eraft.node.options import REGISTERED_PORTS
+from eraft.shardkv.permissions import Permissions
 from eraft.types import is_name, split_address
 
 _TEXT = "text/plain; charset=utf-8"
@@ -81,7 +83,7 @@ def _logged_in(authenticator: Authenticator, request: h11.Request, ends: Ends) -
 
 def _page() -> bytes:
     folder = Path(__file__).with_name("console")
-    parts = (folder / name for name in ("style.css", "charts.js", "page.js"))
+    parts = (folder / name for name in ("style.css", "charts.js", "usage.js", "page.js"))
     return document.assemble(folder / "page.html", document.ELEMENTS, *parts)
 
 
@@ -119,11 +121,13 @@ class WebConnection(NodeConnection, asyncio.Protocol):
         self._leaving = False
         """Whether an answer is in the write buffer, which a TLS handshake uses too."""
         self._request: h11.Request | None = None
+        self._reader: Permissions | None = None
+        """The permissions of the request's user, None for a member of the cluster."""
         self._deadline: asyncio.TimerHandle | None = None
         """Ends a request that does not become complete, None if none is expected."""
         self._pages: dict[bytes, Callable[[], None]] = {
             b"/": lambda: self._send(200, self._web.page, _HTML),
-            b"/cluster.json": lambda: self._send(200, self._web.overview.body(), _JSON),
+            b"/cluster.json": lambda: self._send(200, web.overview.body(self._reader), _JSON),
             b"/metrics": self._send_metrics,
             b"/health": lambda: self._send_findings(health.faults(self.shell.node)),
             b"/ready": lambda: self._send_findings(self._web.watch.unready_reasons()),
@@ -227,17 +231,18 @@ class WebConnection(NodeConnection, asyncio.Protocol):
             self._send(405, b"only GET and HEAD\n")
         elif page is None:
             self._send(404, b"no such page; there are:\n" + _INDEX)
-        elif path not in _FOR_ALL and (refusal := self._refusal(request)):
+        elif path not in _FOR_ALL and (refusal := self._log_in(request)):
             self._send(*refusal)
         else:
             self.shell.set_time()
             page()
             self.shell.schedule_if_needed()
 
-    def _refusal(self, request: h11.Request) -> tuple[int, bytes] | None:
-        """Return the answer to a request that may not see what the command INFO tells."""
+    def _log_in(self, request: h11.Request) -> tuple[int, bytes] | None:
+        """Find the user of a request; return the refusal if it may not see what INFO tells."""
         node, transport = self.shell.node, self._transport
         if is_member(transport, node.identity.cluster_id):
+            self._reader = None
             return None
         ends = (
             shown_address(transport.get_extra_info("peername")),
@@ -247,6 +252,7 @@ class WebConnection(NodeConnection, asyncio.Protocol):
         account = named or node.authenticator.enter(*ends)
         if account is None or b"INFO" not in account.permissions.commands:
             return 401, _LOG_IN
+        self._reader = account.permissions
         is_trusted = named or transport.get_extra_info("ssl_object") or _is_own_host(request, node)
         return None if is_trusted else (403, _OTHER_HOST)
 
@@ -260,7 +266,8 @@ class WebConnection(NodeConnection, asyncio.Protocol):
     # Answers
 
     def _send_metrics(self) -> None:
-        self._web.exposition.get(lambda text: self._send(200, text, CONTENT_TYPE_LATEST))
+        send = partial(self._send, 200, content_type=CONTENT_TYPE_LATEST)
+        self._web.exposition.get(send, self._reader)
 
     def _send_findings(self, found: Sequence[str]) -> None:
         lines = found or ["ok", *health.warnings(self.shell.node)]

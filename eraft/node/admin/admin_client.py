@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any
 
 import orjson
@@ -14,9 +14,11 @@ from eraft.metaserver import operations
 from eraft.metaserver.operations import SetUser
 from eraft.node.admin.copy_command import Copying
 from eraft.node.admin.recover_command import recover
-from eraft.node.auth.authenticator import BEHIND, NOT_READY
+from eraft.node.auth.authenticator import BEHIND, NOT_READY, Account
 from eraft.node.commands.acl import WRONG_PASSWORD
 from eraft.node.monitoring import bucket_statistics, last_backup, node_status
+from eraft.node.monitoring.usage import view
+from eraft.node.monitoring.usage.records import Usage
 from eraft.node.node import Node
 from eraft.node.replica.proposals import NEVER
 from eraft.node.session.reply_queue import PendingReply, ReplyQueue, do_nothing
@@ -53,9 +55,11 @@ class AdminClient:
         laddr: str = "",
         *,
         certified: bool = False,
+        usages: Callable[[], Mapping[int, Usage]] = dict,
     ) -> None:
         """`addr` and `laddr` are the two ends. A certificate of the cluster is enough."""
         self._certified = certified
+        self._usages = usages
         self._ends = addr, laddr
         self._user = b""
         self._node = node
@@ -159,6 +163,9 @@ class AdminClient:
             node_status.with_keys(node, succeed, self._gone)
         elif part in _MEASURES:
             bucket_statistics.measure(node, _MEASURES[part], succeed, self._gone)
+        elif part == b"USAGE":
+            account = self._account()
+            succeed(view.of_cluster(self._usages(), account.permissions if account else None))
         elif part == b"TABLE":
             succeed(node.table.to_dict())
         elif name == b"COPY" and len(args) == 2 and _is_gid(args[1]):
@@ -207,15 +214,19 @@ class AdminClient:
         """Return why the connection may not do what operators do, None if it may."""
         if self._certified:
             return None
-        authenticator = self._node.authenticator
-        account = (
-            authenticator.accounts.get(self._user)
-            if self._user
-            else authenticator.enter(*self._ends)
-        )
+        account = self._account()
         if account is None:
-            return authenticator.refusal()
+            return self._node.authenticator.refusal()
         return None if account.permissions.operates else _NO_OPERATOR
+
+    def _account(self) -> Account | None:
+        """Return the connection's user, None without one or with a certificate of the cluster."""
+        authenticator = self._node.authenticator
+        if self._certified:
+            return None
+        if self._user:
+            return authenticator.accounts.get(self._user)
+        return authenticator.enter(*self._ends)
 
     def _gone(self) -> bool:
         return self.replies.closed

@@ -34,6 +34,16 @@ def next_step(fault: str) -> str:
     return NEXT_STEPS[code_of(fault)]
 
 
+def duration(seconds: float) -> str:
+    """Return a time span in its two largest units."""
+    whole = int(seconds)
+    if whole < 60:
+        return f"{whole}s"
+    if whole < 3600:
+        return f"{whole // 60}m{whole % 60:02}s"
+    return f"{whole // 3600}h{whole % 3600 // 60:02}m"
+
+
 class NodeState(NamedTuple):
     """The state of a node, from its reply to STATUS or from its reports to the console."""
 

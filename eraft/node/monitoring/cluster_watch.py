@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import logging
 from collections import deque
+from contextlib import suppress
 from math import inf
 from typing import Any, NamedTuple
 
 from eraft import limits
+from eraft.errors import ProtocolError
 from eraft.metaserver.table import ConfigTable
 from eraft.node.faults import Code, Fault
 from eraft.node.monitoring import advice, health, node_reports, problems
@@ -23,6 +25,8 @@ from eraft.node.monitoring.problems import (
     State,
 )
 from eraft.node.monitoring.readiness import Readiness
+from eraft.node.monitoring.usage.meter import UsageMeter
+from eraft.node.monitoring.usage.records import USAGE, Usage
 from eraft.node.node import Node
 from eraft.node.peers.node_load import UNKNOWN, LoadStats
 
@@ -78,6 +82,9 @@ class Watch:
         """Number of buckets that were to move when the moves under way began."""
         self.moving_s = 0.0
         """Begin of the moves under way."""
+        self.meter = UsageMeter(node)
+        self._usages: dict[int, object] = {}
+        """The JSON of each node's last sample. It is only read when somebody asks."""
         self._counted_version = node.table.version
         """The last version of the config table whose moves were counted."""
         self._since_s: dict[tuple[Key, int], float] = {}
@@ -106,8 +113,18 @@ class Watch:
         report = node_reports.decode(form, f"report of node {node_id}")
         self._arrived.setdefault(node_id, []).append(report)
         self.reports[node_id] = report
+        self._usages[node_id] = form.get("usage")
         self._readiness.on_report(report)
         self._node.peers[node_id].address = report.peer
+
+    def usages(self) -> dict[int, Usage]:
+        """Return the last sample of each node that is up and takes samples."""
+        found = {self._node.node_id: self.meter.usage}
+        for node_id, form in self._usages.items():
+            if form is not None and node_id in self.reports:
+                with suppress(ProtocolError):  # a later release may tell more
+                    found[node_id] = USAGE.read_array(form, f"usage of node {node_id}")
+        return found
 
     def unready_reasons(self) -> list[str]:
         """Return why `/ready` fails: clients or the other nodes cannot rely on this one yet."""
@@ -129,7 +146,7 @@ class Watch:
         usage = node.service.context.usage
         cpu_percent = self._cpu.percent(node.turn.now_s, usage.cpu_user_s + usage.cpu_system_s)
         own = node_reports.of_node(node, cpu_percent, filter(self.is_up, node.table.nodes))
-        frame = node_reports.encode(own)
+        frame = node_reports.encode(own, self.meter.usage)
         for node_id, peer in node.peers.items():
             if peer.connected:
                 node.outbox.send_frame(node_id, frame)
@@ -143,6 +160,7 @@ class Watch:
         if clock_warning and not self._clock_warning:
             logger.warning("%s", clock_warning)
         self._clock_warning = clock_warning
+        self.meter.tick()
 
     def is_up(self, node_id: int) -> bool:
         """Whether a node has answered lately."""
@@ -193,7 +211,8 @@ class Watch:
         if left and not self.to_move:
             self.moving_s = now_s
         elif self.to_move and not left:
-            moved = Problem(Level.NOTE, f"{self.to_move} buckets were on the move")
+            what = "Databases" if self._node.router.standalone else f"{self.to_move} buckets"
+            moved = Problem(Level.NOTE, f"{what} were on the move")
             self.events.appendleft(Event(moved, self.moving_s, now_s))
         # Moves may have ended in the versions between two seconds.
         versions = range(self._counted_version + 1, table.version)
@@ -264,7 +283,14 @@ class Watch:
             restoring=bool(node.authenticator.only),
             hanging=tuple(self._hanging(table)),
             paused=bool(table.wanted) and table.paused,
+            standalone=node.router.standalone,
+            used=self._used_databases(),
         )
+
+    def _used_databases(self) -> frozenset[int]:
+        """Return the databases that had keys when their leaders told it last."""
+        sizes = self._node.service.context.sizes.of_all()
+        return frozenset(it.database for it in sizes if it.keys)
 
     def _groups(self, table: ConfigTable) -> dict[int, GroupState]:
         """Return each group as in the config table: with a leader, and taking writes."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterator, Mapping
 from itertools import accumulate
+from math import inf
 from typing import Any
 
 from prometheus_client.exposition import generate_latest
@@ -12,12 +13,15 @@ from prometheus_client.metrics_core import Metric
 from eraft import IMPL, __version__, limits
 from eraft.node.monitoring import health, last_backup
 from eraft.node.monitoring.cluster_watch import Watch
+from eraft.node.monitoring.usage import view
+from eraft.node.monitoring.usage.records import Usage
 from eraft.node.node import Node
 from eraft.node.replica.replica import Replica
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.node.timings import BOUNDS_S, Histogram
 from eraft.node.turn import Job
 from eraft.shardkv import internal_errors
+from eraft.shardkv.permissions import Permissions
 
 _Value = float | Histogram
 
@@ -56,13 +60,17 @@ class Exposition:
         self._made_s = -limits.METRICS_S
         self._waiting: list[Callable[[bytes], None]] = []
 
-    def get(self, on_done: Callable[[bytes], None]) -> None:
-        """Call `on_done` with the text, now or in one of the next turns."""
+    def get(self, on_done: Callable[[bytes], None], reader: Permissions | None = None) -> None:
+        """Call `on_done` with the text for a user or a member, now or in one of the next turns."""
+
+        def complete(shared: bytes) -> None:
+            on_done(shared + b"".join(map(generate_latest, _queues(self._watch, reader))))
+
         turn = self._node.turn
         if turn.now_s - self._made_s < limits.METRICS_S:
-            on_done(self._text)
+            complete(self._text)
             return
-        self._waiting.append(on_done)
+        self._waiting.append(complete)
         if len(self._waiting) == 1:
             turn.start(Job(_render(self._node, self._watch), self._made))
 
@@ -76,6 +84,8 @@ class Exposition:
 class _Family(Metric):
     """A metric with its present value, or with a value for each value of `label`.
 
+    Several labels are separated by commas, and their values are tuples.
+
     It is a counter if its name ends with `_total`. The names `process_...` are those that all
     programs use; the others get the prefix `eraft_`.
     """
@@ -86,7 +96,8 @@ class _Family(Metric):
         super().__init__(name.removesuffix("_total"), text, kind)
         self.label = label
         for key, it in sorted(value.items()) if isinstance(value, Mapping) else [("", value)]:
-            labels = {label: str(key)} if label else {}
+            keys = key if isinstance(key, tuple) else (key,)
+            labels = dict(zip(label.split(", "), map(str, keys), strict=True)) if label else {}
             if isinstance(it, Histogram):
                 self._add_histogram(labels, it)
             else:
@@ -107,7 +118,7 @@ class _Family(Metric):
 def _render(node: Node, watch: Watch) -> Generator[None, None, bytes]:
     """Return all families as text, one family in each slice."""
     parts = []
-    for family in families(node, watch):
+    for family in _shared(node, watch):
         parts.append(generate_latest(family))
         yield
     return b"".join(parts)
@@ -115,9 +126,16 @@ def _render(node: Node, watch: Watch) -> Generator[None, None, bytes]:
 
 def families(node: Node, watch: Watch) -> Iterator[_Family]:
     """Yield all metrics of a node."""
+    yield from _shared(node, watch)
+    yield from _queues(watch, None)
+
+
+def _shared(node: Node, watch: Watch) -> Iterator[_Family]:
+    """Yield the metrics that are the same for all users."""
     yield from _process(node)
     yield from _clients(node)
     yield from _disk(node)
+    yield from _usage(watch.meter.usage)
     yield from _cluster(node, watch)
     if len(node.replicas) <= limits.METRICS_GROUPS:
         yield from list(_groups(node))  # read in one slice, so that they agree
@@ -201,6 +219,52 @@ def _disk(node: Node) -> Iterator[_Family]:
     stats = node.store.stats()
     for name, text in _STORE.items():
         yield _Family(f"store_{name}", text, stats.get(name.removesuffix("_total"), 0))
+
+
+def _usage(usage: Usage) -> Iterator[_Family]:
+    def each(name: str, text: str, field: str) -> _Family:
+        values = {it.database: getattr(it, field) for it in usage.databases}
+        return _Family(name, text, {k: it for k, it in values.items() if it is not None}, "db")
+
+    yield each("database_keys", "Keys, of the databases led here.", "keys")
+    yield each("database_bytes", "Estimated size of their keys and values.", "size_bytes")
+    yield each("database_clients", "Clients here that have selected it.", "clients")
+    stuck = {0: 0} | {it.database: it.stuck for it in usage.databases}
+    yield _Family("queues_stuck", "Stuck queues, in the groups led here.", stuck, "db")
+    yield _Family("disk_data_bytes", "Size of the data on disk.", usage.disk.data_bytes)
+    full_in_s = usage.disk.full_in_s
+    yield _Family(
+        "disk_full_seconds",
+        "Time until pushes are refused, by the last hour. Infinite unless the disk fills.",
+        inf if full_in_s is None else full_in_s,
+    )
+
+
+def _queues(watch: Watch, reader: Permissions | None) -> Iterator[_Family]:
+    """Yield the metrics of the stuck and the longest queues led here that a user may read."""
+    queues = {
+        (it.database, name, it.type): it
+        for it in watch.meter.usage.queues
+        if (name := view.name_for(it, reader)) is not None
+    }
+    groups = {
+        (database, name, view.text_of(group.name)): group
+        for (database, name, _), it in queues.items()
+        for group in it.groups
+    }
+    for name, text, field in (
+        ("length", "Elements of a list, sorted set or stream.", "length"),
+        ("workers", "Clients that wait for its elements.", "workers"),
+        ("stuck_seconds", "How long nothing was taken from it, 0 unless it is stuck.", "stuck_s"),
+    ):
+        values = {key: getattr(it, field) or 0 for key, it in queues.items()}
+        yield _Family(f"queue_{name}", text, values, "db, queue, type")
+    for name, text in (
+        ("lag", "Entries that a consumer group has yet to read."),
+        ("pending", "Entries that it has read, and not acknowledged."),
+    ):
+        values = {key: getattr(it, name) for key, it in groups.items()}
+        yield _Family(f"queue_group_{name}", text, values, "db, queue, consumer_group")
 
 
 def _cluster(node: Node, watch: Watch) -> Iterator[_Family]:

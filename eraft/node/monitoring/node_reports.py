@@ -12,6 +12,7 @@ from eraft import __version__, limits, schema
 from eraft.errors import ProtocolError
 from eraft.node.faults import Fault, read_codes, write_codes
 from eraft.node.monitoring import health
+from eraft.node.monitoring.usage.records import Usage
 from eraft.node.node import Node
 from eraft.node.peers.node_load import LATENCIES, Latencies
 from eraft.node.table.meta_client import REPORT_ID, encode_answer
@@ -139,14 +140,14 @@ def of_node(node: Node, cpu_percent: int | None, up: Iterable[int] = ()) -> Repo
     )
 
 
-def encode(report: Report) -> bytes:
+def encode(report: Report, usage: Usage | None = None) -> bytes:
     """Return the frame that carries a report to another node.
 
     It has the form of an answer of the metaserver, without a request. Nodes of commit 040397c drop
     such answers, but would end the connection after a frame of a kind that they do not know.
     """
     codes = write_codes([*report.ailments, *(why for _, why in report.quarantined)])
-    return encode_answer(REPORT_ID, {**report._asdict(), "codes": codes})
+    return encode_answer(REPORT_ID, {**report._asdict(), "codes": codes, "usage": usage})
 
 
 def decode(form: dict[str, Any], where: str) -> Report:

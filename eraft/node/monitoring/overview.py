@@ -10,16 +10,19 @@ from typing import Any
 import orjson
 
 from eraft import limits
-from eraft.databases import BUCKET_OF
+from eraft.databases import BUCKET_OF, databases_in
 from eraft.errors import ProtocolError
 from eraft.metaserver.change_texts import changes
 from eraft.metaserver.parts import Group
 from eraft.metaserver.table import ConfigTable
 from eraft.node.monitoring.advice import buckets_to_move
 from eraft.node.monitoring.cluster_watch import Event, Watch
-from eraft.node.monitoring.problems import Problem, Shown
+from eraft.node.monitoring.problems import ALL_SERVED, Level, Problem, Shown
+from eraft.node.monitoring.usage import view
+from eraft.node.monitoring.usage.records import Usage
 from eraft.node.node import Node
 from eraft.node.peers.node_load import percentile_us
+from eraft.shardkv.permissions import Permissions
 
 logger = logging.getLogger("eraft.node")
 
@@ -34,7 +37,9 @@ class Overview:
         self._node = node
         self._watch = watch
         self._made_s = -limits.METRICS_S
-        self._body = b""
+        self._made: dict[str, Any] = {}
+        """The part of the document that is the same for all users."""
+        self._usages: dict[int, Usage] = {}
         self._last: ConfigTable | None = None
         """The last version whose changes are in the history."""
         self._history: deque[dict[str, Any]] = deque(maxlen=limits.CONSOLE_VERSIONS)
@@ -46,12 +51,25 @@ class Overview:
         except ProtocolError as error:  # of those that came from elsewhere only the newest is sure
             logger.warning("the history of the config table begins anew: %s", error)
 
-    def body(self) -> bytes:
-        """Return the JSON document, which is cached for limits.METRICS_S."""
+    def body(self, reader: Permissions | None = None) -> bytes:
+        """Return the JSON document for a user or a member, at most limits.METRICS_S old."""
         now_s = self._node.turn.now_s
         if now_s - self._made_s >= limits.METRICS_S:
-            self._made_s, self._body = now_s, orjson.dumps(self._make())
-        return self._body
+            self._made_s, self._made, self._usages = now_s, self._make(), self._watch.usages()
+        made, standalone = self._made, self._node.router.standalone
+        usage = view.of_cluster(self._usages, reader)
+        added = [self._problem(it, now_s - age_s) for it, age_s in view.problems(usage, standalone)]
+        problems = sorted([*added, *made["problems"]], key=lambda it: [*Level].index(it["level"]))
+        stuck = made["headline"] == ALL_SERVED and view.headline(usage, standalone)
+        return orjson.dumps(
+            made
+            | usage
+            | {
+                "headline": stuck or made["headline"],
+                "problems": problems,
+                "alarms": [it["what"] for it in problems],
+            }
+        )
 
     def _make(self) -> dict[str, Any]:
         node, watch = self._node, self._watch
@@ -78,7 +96,6 @@ class Overview:
             "events": [
                 self._event(it) for it in watch.events if Shown.AFTERWARDS in it.problem.shown
             ],
-            "alarms": [problem.what for problem in problems],
             "nodes": self._nodes(leaders),
             "groups": [
                 {
@@ -123,6 +140,7 @@ class Overview:
             "todo": problem.todo,
             "command": command and f"{command} --node {self._node.address.admin}",
             "buckets": [list(it) for it in problem.ranges[:_MAX_RANGES]],
+            "databases": databases_in(problem.ranges),
             "since_ms": self._wall_ms(since_s),
             "since_start": since_s <= watch.first_s,
             "nodes": list(problem.node_ids),
@@ -202,6 +220,7 @@ class Overview:
             "moves": [
                 {
                     "buckets": [move.start, move.end],
+                    "databases": databases_in([(move.start, move.end)]),
                     "from": move.src,
                     "to": move.dst,
                     **(told[move.epoch]._asdict() if move.epoch in told else {}),

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from enum import Flag, StrEnum, auto
 from typing import NamedTuple
 
+from eraft.databases import CLUSTER, DATABASES, STANDALONE, databases_in, parts_of
 from eraft.metaserver.bucket_ranges import coalesced
 from eraft.node.faults import Code, code_of
 from eraft.node.monitoring import advice
@@ -17,6 +18,10 @@ UNREACHABLE = "unreachable"
 """The first part of the keys of problems about nodes that do not answer."""
 CUT_OFF = ("cut off",)
 """The key of the problem that the console's node reaches no other one."""
+
+ALL_SERVED = "Everything is served"
+
+_ONLY_READ = "can only be read"
 
 ELECTION_S = 5.0
 """Within this time a group with a majority has elected a leader."""
@@ -95,6 +100,9 @@ class State:
     hanging: Sequence[HangingMove] = ()
     paused: bool = False
     """Whether buckets wait to move because an operator has paused that."""
+    standalone: bool = False
+    used: frozenset[int] = frozenset()
+    """In standalone mode: the databases that are known to have keys."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -156,9 +164,25 @@ def headline(state: State, problems: Sequence[Problem]) -> str:
             if state.hosted:
                 return those[0].what.removesuffix(".")
             said = every if buckets >= BUCKETS else some.format(_share(buckets))
+            if state.standalone:
+                said = _of_databases(state, those, level) or every
             alone = any(problem.key == CUT_OFF for problem in problems)
             return f"{said}, as far as node {state.node_id} sees" if alone else said
-    return "Everything is served"
+    return ALL_SERVED
+
+
+def _of_databases(state: State, problems: Sequence[Problem], level: Level) -> str:
+    """Say which databases have problems, "" if all do that have keys."""
+    affected = databases_in(it for problem in problems for it in problem.ranges)
+    named = [it for it in affected if it in state.used] or affected
+    if len(affected) == DATABASES or (state.used and state.used <= {*affected}):
+        return ""
+    verb = f"{_verb(named, 'is', 'are')} not served" if level is Level.UNSERVED else _ONLY_READ
+    return f"{_named_databases(named)} {verb}"
+
+
+def _named_databases(databases: Sequence[int]) -> str:
+    return ", ".join(f"db{it}" for it in databases)
 
 
 def _share(buckets: int) -> str:
@@ -232,7 +256,7 @@ def _unserved(state: State, causes: Mapping[Cause, _Leaderless]) -> Iterator[Pro
         yield Problem(
             Level.UNSERVED,
             f"{listed('Group', data)} {_verb(data, 'has', 'have')} no leader:"
-            f" {_verb(data, 'its', 'their')} buckets are not served.",
+            f" {_verb(data, 'its', 'their')} {_parts(state)} are not served.",
             *cause,
             past=f"{listed('Group', data)} {_verb(data, 'was', 'were')} not served",
             ranges=_ranges_of(state, data),
@@ -358,7 +382,8 @@ def _moves(state: State) -> Iterator[Problem]:
     for move in state.hanging:
         by_cause.setdefault((move.source, move.target, move.why), []).append(move.buckets)
     for (source, target, why), ranges in by_cause.items():
-        named = _named_ranges(coalesced(ranges))
+        databases = _named_databases(databases_in(ranges)) if state.standalone else ""
+        named = databases or _named_ranges(coalesced(ranges))
         name = f"The move of {named} from group {source} to group {target}"
         yield Problem(
             Level.RISK,
@@ -372,10 +397,10 @@ def _moves(state: State) -> Iterator[Problem]:
     if state.paused:
         yield Problem(
             Level.NOTE,
-            "Buckets are to move, but moves are paused.",
+            f"{_capital(_parts(state))} are to move, but moves are paused.",
             todo="Let them go on",
             command="eraft meta resume",
-            past="Buckets were to move, but moves were paused",
+            past=f"{_capital(_parts(state))} were to move, but moves were paused",
             key=("paused",),
         )
 
@@ -423,6 +448,10 @@ def _badly_placed(state: State) -> Iterator[Problem]:
             past=f"{name} had a single replica",
             key=("alone",),
         )
+
+
+def _parts(state: State) -> str:
+    return parts_of(STANDALONE if state.standalone else CLUSTER)
 
 
 def _machines(state: State) -> dict[int, str]:

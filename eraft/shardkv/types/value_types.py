@@ -135,6 +135,8 @@ TYPES: Final[dict[int, ValueType]] = {
     it.number: it for it in (STRING, HASH, LIST, SET, SORTED_SET, STREAM, PAGED_STRING)
 }
 """By number."""
+QUEUE_TYPES: Final = {it.number: it for it in (LIST, SORTED_SET, STREAM)}
+"""The types in which clients keep jobs, by number."""
 FIELDS: Final[dict[int, Field]] = {FIELD_EXPIRY.flag: FIELD_EXPIRY}
 """By flag."""
 

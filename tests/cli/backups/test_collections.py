@@ -23,6 +23,7 @@ from eraft.cli.backups import (
 )
 from eraft.cli.backups.command_reader import Command, Damaged
 from eraft.cli.backups.redis_commands import Exporter
+from eraft.cli.migration import source as redis_source
 from eraft.cli.migration.destination import Destination
 from eraft.shardkv.types import dump_collections, row_commands
 from eraft.shardkv.types.value_types import STREAM
@@ -259,7 +260,7 @@ def test_an_export_keeps_a_deleted_id_that_is_above_the_last_id(redis: Connectio
 
 def import_from(redis: Connection, target: Any) -> int:
     destination = Destination(target, "cluster")
-    redis_import.copy(redis_import.parse(f"redis://127.0.0.1:{redis.port}"), destination)
+    redis_import.copy(redis_source.parse(f"redis://127.0.0.1:{redis.port}"), destination)
     return destination.keys
 
 

@@ -3,6 +3,7 @@
 import gzip
 import tracemalloc
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -34,8 +35,10 @@ class Importing:
     def load(self, data: bytes, mode: str = CLUSTER, *databases: int) -> str:
         """Import a file; return what stays behind."""
         self.path.write_bytes(data)
-        destination = Destination(self.target, mode, *databases)
-        file_import.load(str(self.path), destination)
+        cluster: Any = SimpleNamespace(
+            destination=lambda: Destination(self.target, mode, *databases)
+        )
+        destination, _ = file_import.load(str(self.path), cluster)
         return "\n".join(destination.left.lines())
 
     def keys(self) -> str:
@@ -69,11 +72,10 @@ def test_a_dump_that_is_cut_or_changed_anywhere_has_no_effect(importing: Importi
         (gzip.compress(SOUND, mtime=0), "zcat FILE"),
         (rdb(string(b"a"), b"\x63"), "byte 15: .* records of type 99: let a redis-server load"),
         (rdb(string(b"a"), b"\x18", header=b"VALKEY080"), "records of type 24"),
-        (rdb(string(b"a"), b"\x10\1h\3bad"), "the key b'h' cannot be read"),
+        (rdb(string(b"a"), b"\x10\1h\3bad"), 'the key "h" cannot be read'),
         (rdb(string(b"a"), b"\0\1b" + encode_length(2**60)), "a string is cut off"),
         (rdb(string(b"a"), b"\xff"), "something follows"),
-        (rdb(b"\xfa\x08aof-base\xc0\1", string(b"a")), "append-only file"),
-        (rdb(b"\xfa\x0caof-preamble\xc0\1") + admin.encode("SELECT", 0), "append-only file"),
+        (rdb(b"\xfa\x08aof-base\xc0\1", string(b"a")), "only a part of an append-only file"),
         (export("SELECT x", "SET a b"), "writes no such SELECT"),
         (export("FUNCTION FLUSH"), "writes no such FUNCTION"),
     ],
@@ -105,6 +107,14 @@ def test_keys_beyond_the_limits_leave_no_part(importing: Importing) -> None:
     assert importing.load(data, STANDALONE).startswith("4 keys with a name, value or element")
     assert sorted(importing.keys().split()) == ["{db0}fits", "{db0}s"]
     assert importing.target.execute("GET", "{db0}s") == large, "it came in pieces"
+
+
+def test_an_export_goes_on_behind_a_value_beyond_the_limits(importing: Importing) -> None:
+    large, many = "x" * (VALUE_BYTES + 1), "RPUSH l" + " element" * 200
+    commands = ["DEL l", many, many, f"RPUSH l {large}", many, f"SET s {large}", "SET t v"]
+    assert 'such as "l" in database 0' in importing.load(export(*commands))
+    assert importing.keys() == "s t"
+    assert importing.target.execute("STRLEN", "s") == len(large)
 
 
 def test_the_state_of_a_module_is_named(importing: Importing) -> None:

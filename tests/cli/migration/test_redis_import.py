@@ -8,6 +8,7 @@ import pytest
 from eraft.cli.arguments import CommandFailed
 from eraft.cli.credentials import Credentials
 from eraft.cli.migration import redis_import
+from eraft.cli.migration import source as sources
 from eraft.cli.migration.destination import Destination
 from tests.cli.backups.target import Target
 from tests.shardkv.commands.redis_server import SERVER, Connection, redis_server
@@ -28,7 +29,7 @@ def source(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Connection]:
 def copied(source: Connection) -> list[bytes]:
     kept: Any = Target()
     redis_import.copy(
-        redis_import.parse(f"redis://127.0.0.1:{source.port}"), Destination(kept, "cluster")
+        sources.parse(f"redis://127.0.0.1:{source.port}"), Destination(kept, "cluster")
     )
     keys: list[bytes] = list(kept.execute("KEYS", "*"))
     return keys
@@ -47,9 +48,9 @@ def test_a_node_that_hides_its_address_is_reached_where_it_was_asked(source, kin
 
 
 def test_no_other_node_is_taken_for_the_one_that_is_meant(source):
-    master = redis_import._Master("a" * 40, (f"127.0.0.1:{source.port}",))
+    master = sources.Master("a" * 40, (f"127.0.0.1:{source.port}",))
     with pytest.raises(CommandFailed, match="another node answers"):
-        redis_import._connect(master, Credentials())
+        sources.connect(master, Credentials())
 
 
 def test_a_node_that_cannot_be_reached_is_named(source):

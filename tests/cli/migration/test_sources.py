@@ -2,6 +2,7 @@
 
 import os
 from collections.abc import Iterator
+from contextlib import closing
 from functools import cache
 from typing import Any
 
@@ -9,8 +10,9 @@ import pytest
 
 from eraft import limits
 from eraft.cli.backups.redis_commands import Exporter, library_command
-from eraft.cli.migration import redis_collections, redis_import
+from eraft.cli.migration import redis_collections, redis_import, source
 from eraft.cli.migration.destination import Destination
+from eraft.cli.migration.left_behind import ReportFile
 from eraft.cli.migration.rdb import loading
 from eraft.databases import STANDALONE
 from eraft.shardkv.types import row_commands
@@ -31,7 +33,7 @@ LEFT = {
     "redis-7.2": [],
     "redis-7.4": [],
     "redis-8.6": [VECTORS, PRODUCERS],
-    "redis-8.8": [VECTORS, PRODUCERS, "1 keys of type array, such as b'array'"],
+    "redis-8.8": [VECTORS, PRODUCERS, '1 keys of type array, such as "array"'],
     "valkey-9.1": [],
 }
 """The beginnings of the lines about database 5."""
@@ -129,7 +131,7 @@ def test_a_running_server_is_imported_and_the_rest_is_named(server: Connection) 
     make_dumps.fill(server)
     target: Any = OnTime()
     destination = Destination(target, STANDALONE)
-    redis_import.copy(redis_import.parse(f"redis://127.0.0.1:{server.port}"), destination)
+    redis_import.copy(source.parse(f"redis://127.0.0.1:{server.port}"), destination)
     check(make_dumps.name_of(server), target, destination)
 
 
@@ -138,10 +140,41 @@ def test_large_values_of_a_server_do_not_end_the_import(server: Connection) -> N
     server.execute(b"RPUSH", b"list", b"a", bytes(VALUE_BYTES + 1))
     target: Any = Target()
     destination = Destination(target, STANDALONE)
-    redis_import.copy(redis_import.parse(f"redis://127.0.0.1:{server.port}"), destination)
+    redis_import.copy(source.parse(f"redis://127.0.0.1:{server.port}"), destination)
     assert sorted(target.execute("KEYS", "*")) == [b"{db0}fits", b"{db0}large"]
     assert target.execute("GET", "{db0}large") == bytes(VALUE_BYTES + 1)
     assert destination.left.lines()[0].startswith("1 keys with a name, value or element beyond")
+
+
+def test_a_server_s_expiry_times_stay_as_they_are(server: Connection) -> None:
+    if make_dumps.name_of(server) == "redis-6.2":
+        pytest.skip("it has no PEXPIRETIME")
+    times_ms = {b"near": source.now_ms() + 1_000_123, b"never": 2**63 - 1}
+    for name, time_ms in times_ms.items():
+        server.execute(b"SET", name, b"v", b"PXAT", b"%d" % time_ms)
+        server.pipeline(
+            [(b"RPUSH", name + b"s", b"v"), (b"PEXPIREAT", name + b"s", b"%d" % time_ms)]
+        )
+    for ahead_ms in (0, 3_600_000):
+        target: Any = Target()
+        url = source.parse(f"redis://127.0.0.1:{server.port}")
+        redis_import.copy(url, Destination(target, "cluster"), ahead_ms)
+        for name, time_ms in times_ms.items():
+            wanted = pytest.approx(min(time_ms + ahead_ms, 2**63 - 1), abs=ahead_ms and 500)
+            assert [target.execute("PEXPIRETIME", it) for it in (name, name + b"s")] == [wanted] * 2
+
+
+def test_the_report_lists_each_key_that_stays_behind(server: Connection, tmp_path) -> None:
+    server.execute(b"RPUSH", b"huge\n\xff", b"a", bytes(limits.ADMIN_REPLY_BYTES + 1))
+    server.execute(b"XGROUP", b"CREATE", "größe".encode(), b"g" * 241, b"$", b"MKSTREAM")
+    server.execute(b"SET", b"fits", b"v")
+    target: Any = Target()
+    destination = Destination(target, STANDALONE)
+    with closing(ReportFile(str(tmp_path / "left"))) as destination.left.file:
+        redis_import.copy(source.parse(f"redis://127.0.0.1:{server.port}"), destination)
+    assert list(target.execute("KEYS", "*")) == [b"{db0}fits"]
+    rows = sorted(it.split("\t")[:2] for it in (tmp_path / "left").read_text().splitlines())
+    assert rows == [["0", '"größe"'], ["0", '"huge\\x0a\\xff"']]
 
 
 def test_a_string_that_ends_with_a_whole_part_keeps_its_zeros(server: Connection) -> None:
@@ -149,7 +182,7 @@ def test_a_string_that_ends_with_a_whole_part_keeps_its_zeros(server: Connection
     server.execute(b"SET", b"bitmap", value)
     target: Any = Target()
     destination = Destination(target, STANDALONE)
-    redis_import.copy(redis_import.parse(f"redis://127.0.0.1:{server.port}"), destination)
+    redis_import.copy(source.parse(f"redis://127.0.0.1:{server.port}"), destination)
     assert target.execute("STRLEN", "{db0}bitmap") == len(value)
 
 

@@ -8,7 +8,7 @@ from eraft.cli.arguments import CommandFailed
 from eraft.cli.machines.machine_command import machine_rows
 from eraft.cli.status import move_status, redundancy, silent, status_command, status_report
 from eraft.cli.table import recover_groups
-from eraft.node.monitoring.advice import buckets_to_move
+from eraft.node.monitoring.advice import buckets_to_move, duration
 
 
 def group(gid, role, term=3, commit=10, applied=9, **more):
@@ -383,7 +383,7 @@ def test_another_kind_of_server_is_named(cli, answering):
     ("seconds", "shown"), [(0.9, "0s"), (61, "1m01s"), (3600, "1h00m"), (90000, "25h00m")]
 )
 def test_durations(seconds, shown):
-    assert status_report.duration(seconds) == shown
+    assert duration(seconds) == shown
 
 
 @pytest.mark.parametrize(

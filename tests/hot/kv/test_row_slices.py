@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+from eraft._pure.kv.tree import CHILD, Item, encode_page, encode_root
 from eraft.errors import InvariantViolation
 
 
@@ -30,3 +31,31 @@ def test_keys_may_be_shorter_than_an_offset_or_a_prefix(twin: Any) -> None:
     assert twin.row_slices.tails(keys, 2) == [b"", b"", b"", b"\0b", b"c"]
     assert twin.row_slices.with_prefix(keys, b"a\0") == [b"a\0", b"a\0\0b"]
     assert twin.row_slices.with_prefix(keys, b"") == keys
+
+
+def test_trees_are_noted_from_their_floor_on(twin: Any) -> None:
+    def root(flags: int, page: bytes, state: bytes = b"") -> bytes:
+        return struct.pack(">BQQ", flags, 7, 0) + encode_root(0, state, page)
+
+    leaf = encode_page(0, [Item(b"", b"job")] * 3)
+    inner = encode_page(1, [Item(b"", CHILD.pack(1, 400)), Item(b"", CHILD.pack(2, 30))])
+    floors = {-1: [0, 0, 3, 0, 0, 1, 0, 0], 258: [0, 0, 4, 0, 0, 1, 0, 0]}
+    known = dict.fromkeys((b"p\1\2shrunk", b"p\0\0gone", b"p\0\0text", b"p\0\0same"), (9, 2, 1))
+    rows = {
+        b"p\0\0list": root(2, leaf),
+        b"p\1\2short": root(2, leaf),
+        b"p\1\2shrunk": root(2, leaf),
+        b"p\1\2stream": root(5 | 8, inner, bytes(40)),
+        b"p\0\0hash": root(1, leaf),
+        b"p\0\0gone": None,
+        b"p\0\0text": bytes(17),
+        b"q\0\0page": b"\2",
+        b"": b"",
+    }
+    twin.row_slices.note_lengths(rows, b"p", floors, known)
+    assert known == {
+        b"p\0\0list": (3, 2, 7),
+        b"p\1\2shrunk": (3, 2, 7),
+        b"p\1\2stream": (430, 5, 7),
+        b"p\0\0same": (9, 2, 1),
+    }

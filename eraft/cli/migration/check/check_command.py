@@ -14,7 +14,8 @@ from eraft.cli.backups.meter import Meter
 from eraft.cli.migration import source
 from eraft.cli.migration.check import findings, survey
 from eraft.cli.migration.check.findings import Level
-from eraft.cli.status.status_report import duration, size
+from eraft.cli.status.status_report import size
+from eraft.node.monitoring.advice import duration
 from eraft.quoting import escaped
 
 TEXT = """

@@ -74,6 +74,7 @@ class Follower:
     ) -> None:
         self._server = server
         self._spool = spool
+        self._sender = target.sender
         self._make_replayer = target.replayer
         self.replayer = target.replayer()
         self._how_to_end = how_to_end
@@ -110,6 +111,11 @@ class Follower:
                     f" To prevent that: {_LARGER_BACKLOG}"
                 )
                 self._begin(keeps_files=False)
+            except (CommandFailed, KeyboardInterrupt):
+                if not self._spool.history:  # nothing is copied, so the checkpoints need not stay
+                    self._sender.begin_clean_up()
+                    self.replayer.checkpoints.discard()
+                raise
         self._finish()
 
     def finish_without_source(self) -> None:

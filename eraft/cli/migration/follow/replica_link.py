@@ -10,6 +10,7 @@ import socket
 import threading
 import time
 from collections import deque
+from contextlib import suppress
 from typing import BinaryIO, Final
 
 from eraft import limits
@@ -22,6 +23,9 @@ from eraft.cli.migration.source import Server
 _ACK_S: Final = 1.0
 _POLL_S: Final = 0.1
 _AGAIN_S: Final = 0.2
+_SNAPSHOTS: Final = 3
+_VALKEY_VERSION: Final = "9.0.0"
+"""Valkey writes a snapshot for its replica's version, and fails at field TTLs for an older one."""
 _LINE_BYTES: Final = 1 * limits.KIB
 _FULL: Final = re.compile(rb"\+FULLRESYNC (\w+) (\d+)")
 _PARTIAL: Final = re.compile(rb"\+CONTINUE ?(\w*)")
@@ -54,6 +58,7 @@ class ReplicaLink:
         self._spool = spool
         self._arrivals: deque[tuple[int, float]] = deque()
         """Offsets of the stream, and when the bytes behind them came."""
+        self._snapshots = 0
         self._error: Exception | None = None
         self._stopped = threading.Event()
         self._thread = threading.Thread(target=self._run, name="replica link", daemon=True)
@@ -102,12 +107,15 @@ class ReplicaLink:
         with self._server.connect() as connection:
             # With `eof` the source needs no room on its disk, and its dump.rdb stays as it is.
             connection.call("REPLCONF", "capa", "eof", "capa", "psync2")
+            with suppress(admin.Refused):  # only Valkey knows it
+                connection.call("REPLCONF", "version", _VALKEY_VERSION)
             wire = _Wire(connection.detach(), self._stopped)
             history = spool.history
             wire.send("PSYNC", *((history, spool.end + 1) if history else ("?", -1)))
             self.trouble = "it is making the snapshot" if not history else self.trouble
             line = wire.line()
             if (full := _FULL.fullmatch(line)) and not history:
+                self._count_snapshot()
                 with spool.receiving_snapshot(full[1].decode(), int(full[2])) as file:
                     self._receive_snapshot(wire, file)
             elif full:
@@ -118,6 +126,15 @@ class ReplicaLink:
                 raise admin.Refused(line.decode(errors="replace").removeprefix("-"))
             self.trouble = ""
             self._receive_writes(wire)
+
+    def _count_snapshot(self) -> None:
+        """Give up after some failures: for each snapshot the source forks, and reads all keys."""
+        self._snapshots += 1
+        if self._snapshots > _SNAPSHOTS:
+            raise CommandFailed(
+                f"the source has broken off {_SNAPSHOTS} snapshots. Its log says why; if it names"
+                ' the output buffer: CONFIG SET client-output-buffer-limit "replica 0 0 0"'
+            )
 
     def _receive_snapshot(self, wire: _Wire, file: BinaryIO) -> None:
         line = wire.line()

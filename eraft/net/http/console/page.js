@@ -19,6 +19,9 @@ const isData = (group) => group.gid !== METASERVER;
 const isStandalone = (found) => found.mode === "standalone";
 const ownNode = (found) => found.nodes.find((it) => it.id === found.node);
 const commas = (items) => items.flatMap((it, n) => (n ? [", ", it] : [it]));
+// What a problem or a move is about, in the words of the cluster's mode.
+const parts = (it, runs, found) => (isStandalone(found) && it.databases.length
+  ? `database${it.databases.length > 1 ? "s" : ""} ${it.databases.join(", ")}` : buckets(runs));
 const nodeNames = (items) => [items.length > 1 ? "nodes " : "node ", make("span.ids", commas(items))];
 
 // Links
@@ -48,7 +51,7 @@ function nextStep(it, found) {
 
 function problem(it, found) {
   const now = found.time_ms;
-  const about = it.buckets.length ? `B${buckets(it.buckets).slice(1)}. ` : "";
+  const about = it.buckets.length ? `${parts(it, it.buckets, found).replace(/^./, (first) => first.toUpperCase())}. ` : "";
   const since = [it.since_start ? "since before " : "since ", time(it.since_ms, now)];
   return make("article", { class: it.level },
     make("h3", prose(it.what), " ", make("span.soft", since, `, ${duration(now - it.since_ms)}`)),
@@ -76,9 +79,9 @@ function status(found) {
 
 // Moves
 
-function move(it) {
+function move(it, found) {
   const how = [it.phase, it.rows && `${count(it.rows)} keys`, it.bytes >= 2 ** 20 && size(it.bytes), it.waits];
-  return make("li", `${buckets([it.buckets])}: group ${it.from} → ${it.to} `,
+  return make("li", `${parts(it, [it.buckets], found)}: group ${it.from} → ${it.to} `,
     make("span.soft", how.filter(Boolean).join(", ")));
 }
 
@@ -87,11 +90,12 @@ function moving(found) {
   if (!left) return [];
   const done = total - left, passed = found.time_ms - since;
   const rest = done > total / 50 ? `, about ${duration((passed / done) * left)} to go` : "";
+  const what = isStandalone(found) ? "databases" : "buckets";
   return [
-    make("h2", "Moving buckets"),
-    make("progress", { max: total, value: done, "aria-label": "buckets that have moved" }),
+    make("h2", `Moving ${what}`),
+    make("progress", { max: total, value: done, "aria-label": `${what} that have moved` }),
     make("p", `${count(done)} of ${count(total)} have moved in ${duration(passed)}${rest}`),
-    make("ul", moves.slice(0, MANY_MOVES).map(move),
+    make("ul", moves.slice(0, MANY_MOVES).map((it) => move(it, found)),
       moves.length > MANY_MOVES && make("li.soft", `and ${moves.length - MANY_MOVES} more at the same time`)),
   ];
 }
@@ -305,9 +309,12 @@ function show(found) {
   fill($("seen"), [`as ${where(ownNode(found) ?? { id: found.node })} sees it, `, time(found.time_ms, found.time_ms)]);
   status(found);
   section("moving", moving(found));
+  section("queues", queues(found));
+  section("databases", databases(found));
   load(found);
   section("nodes", nodes(found));
   section("groups", groups(found));
+  section("disks", disks(found));
   section("events", events(found));
 }
 

@@ -1,0 +1,76 @@
+"""An estimate of the size of a database, from a few rows at evenly spread places.
+
+RocksDB's own estimate for a range of keys is not offered by rocksdict, and a count that every write
+keeps up to date would have to read the old row.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Generator
+from contextlib import closing
+from itertools import pairwise
+from typing import Final
+
+from eraft import limits
+from eraft._impl import row_slices
+from eraft.storage import rows as layout
+from eraft.storage.replica_rows import ReplicaRows
+
+_PROBES: Final = 16
+_PROBE_ROWS: Final = 128
+_PROBE_BYTES: Final = 128 * limits.KIB
+_CHECKSUM_BYTES, _NUMBER_BYTES = 4, 8
+
+
+def estimate(rows: ReplicaRows, bucket: int) -> Generator[None, None, int]:
+    """Return the size of a bucket's stored rows, a probe in each step. A small one is exact."""
+    keys, pages = (
+        layout.bucket_range(rows.generation, kind, bucket, bucket)[0]
+        for kind in (layout.DATA, layout.PAGE)
+    )
+    counter = rows.get(pages + bytes(_NUMBER_BYTES)) or b""
+    size_bytes = yield from _Axis(rows, keys, _CHECKSUM_BYTES).measure(0, 1 << 32)
+    numbers = int.from_bytes(counter, "big")
+    return size_bytes + (yield from _Axis(rows, pages, _NUMBER_BYTES).measure(1, numbers))
+
+
+class _Axis:
+    """The rows whose keys have a prefix and then a number: a checksum, or that of a page."""
+
+    def __init__(self, rows: ReplicaRows, prefix: bytes, width: int) -> None:
+        self._store = rows.store
+        self._prefix = prefix
+        self._width = width
+
+    def measure(self, start: int, end: int) -> Generator[None, None, int]:
+        """Return the estimated size of the rows with start <= number < end."""
+        if start >= end:
+            return 0
+        size_bytes, first, reached = self._probe(start, end)
+        yield
+        if reached >= end:
+            return size_bytes
+        # The pages of a queue that was worked off lie far behind the start.
+        start, size_bytes = first, 0
+        bounds = sorted({start + (end - start) * it // _PROBES for it in range(_PROBES + 1)})
+        for low, high in pairwise(bounds):
+            found_bytes, first, reached = self._probe(low, high)
+            size_bytes += found_bytes * (high - first) // max(reached - first, 1)
+            yield
+        return size_bytes
+
+    def _probe(self, start: int, end: int) -> tuple[int, int, int]:
+        """Return the size of some rows from `start` on, and the range of numbers that they fill."""
+        with closing(self._store.sliced_scan(self._key(start), self._key(end), verify=False)) as it:
+            keys, _, size_bytes, pause = row_slices.take(it, _PROBE_ROWS, _PROBE_BYTES)
+        is_cut = len(keys) >= _PROBE_ROWS or size_bytes >= _PROBE_BYTES
+        reached = self._number(pause) if pause else self._number(keys[-1]) + 1 if is_cut else end
+        return size_bytes, self._number(keys[0]) if keys else min(reached, end - 1), reached
+
+    def _key(self, number: int) -> bytes:
+        if number >> 8 * self._width:
+            return layout.prefix_end(self._prefix)
+        return self._prefix + number.to_bytes(self._width, "big")
+
+    def _number(self, key: bytes) -> int:
+        return int.from_bytes(key[len(self._prefix) :][: self._width].ljust(self._width, b"\0"))

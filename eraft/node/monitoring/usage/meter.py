@@ -1,0 +1,125 @@
+"""The samples of a node's usage. The work for each is bounded, whatever the node stores."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator
+from heapq import nlargest, nsmallest
+from itertools import islice
+from operator import attrgetter, itemgetter
+from typing import Final
+
+from eraft import limits
+from eraft.databases import BUCKET_OF
+from eraft.node.monitoring.usage import database_bytes
+from eraft.node.monitoring.usage.disk_trend import DiskTrend
+from eraft.node.monitoring.usage.group_queues import GroupQueues
+from eraft.node.monitoring.usage.records import Database, Disk, Queue, Usage
+from eraft.node.node import Node
+from eraft.node.shards.shard_replica import ShardReplica
+from eraft.shardkv.shard_state_machine import ShardStateMachine
+from eraft.shardkv.write_ranks import Rank
+
+_PROBES: Final = 6
+"""Of the sizes of databases, in each sample."""
+_database_of: Final = attrgetter("session.database")
+
+
+class UsageMeter:
+    """Samples the queues, databases and disk of a node."""
+
+    def __init__(self, node: Node) -> None:
+        self.usage = Usage((), False, (), Disk(0, 0, None))
+        """The last sample."""
+        self._node = node
+        self._sampled_s = -limits.USAGE_SAMPLE_S
+        self._groups: dict[int, GroupQueues] = {}
+        self._sizes_bytes: dict[int, int] = {}
+        self._probes: Iterator[None] = iter(())
+        self._disk = DiskTrend()
+
+    def tick(self) -> None:
+        """Take a sample if one is due."""
+        node, now_s = self._node, self._node.turn.now_s
+        if now_s - self._sampled_s < limits.USAGE_SAMPLE_S - limits.LEADS_INTERVAL_S / 2:
+            return
+        self._sampled_s = now_s
+        self._read_queues()
+        led = [it for gid, it in self._groups.items() if node.replicas[gid].serving]
+        queues, stuck, more = self._select(led)
+        self.usage = Usage(queues, more, self._databases(stuck), self._measure_disk())
+
+    def _read_queues(self) -> None:
+        """Read the changed queues that have waited longest for that."""
+        now_s, before, self._groups = self._node.turn.now_s, self._groups, {}
+        changed = []
+        for gid, replica in self._node.replicas.items():
+            if isinstance(replica, ShardReplica):
+                group = before.get(gid)
+                if group is None or group.shard is not replica.state_machine:
+                    group = GroupQueues(replica.state_machine)
+                self._groups[gid] = group
+                row_keys = [] if replica.rows.partial else group.find_changed(now_s)
+                changed += [(group.watched[it].read_s, group, it) for it in row_keys]
+        for _, group, row_key in nsmallest(limits.QUEUES_READ, changed, key=itemgetter(0)):
+            group.read(row_key, now_s)
+
+    def _select(self, led: list[GroupQueues]) -> tuple[tuple[Queue, ...], Counter[int], bool]:
+        """Return the queues to show, the stuck ones by database, and whether there are more."""
+        standalone, now_s = self._node.router.standalone, self._node.turn.now_s
+        stuck, others, counts = [], defaultdict(list), Counter[int]()
+        for group in led:
+            for database, row_key, length, is_stuck in group.lengths(standalone, now_s):
+                if is_stuck:
+                    stuck.append((length, group, row_key))
+                    counts[database] += 1
+                else:
+                    others[database, group.watched[row_key].type.number].append(
+                        (length, group, row_key)
+                    )
+        shown = nlargest(limits.QUEUES_STUCK_SHOWN, stuck, key=itemgetter(0))
+        for those in others.values():
+            shown += nlargest(limits.QUEUES_SHOWN, those, key=itemgetter(0))
+        more = len(shown) < len(stuck) + sum(map(len, others.values()))
+        queues = tuple(group.describe(row_key, standalone, now_s) for _, group, row_key in shown)
+        return queues, counts, more or any(it.has_more for it in led)
+
+    def _databases(self, stuck: Counter[int]) -> tuple[Database, ...]:
+        node = self._node
+        clients = Counter(map(_database_of, node.service.clients.values()))
+        led = self._led_databases()
+        keys = {it: shard.rows.key_index.sizes(BUCKET_OF[it])[0] for it, shard in led.items()}
+        keys = {it: count for it, count in keys.items() if count}
+        self._sizes_bytes = {it: size for it, size in self._sizes_bytes.items() if it in keys}
+        if len([*islice(self._probes, _PROBES)]) < _PROBES:
+            self._probes = self._estimate([*keys])
+        return tuple(
+            Database(it, clients[it], stuck[it], keys.get(it), self._sizes_bytes.get(it))
+            for it in sorted({*clients, *stuck, *keys})
+        )
+
+    def _led_databases(self) -> dict[int, ShardStateMachine]:
+        """Return the databases that are led here; there are none in cluster mode."""
+        node = self._node
+        return {
+            database: group.shard
+            for gid, group in (self._groups.items() if node.router.standalone else ())
+            for database, bucket in enumerate(BUCKET_OF)
+            if node.replicas[gid].serving and group.shard.ownership.served[bucket]
+        }
+
+    def _estimate(self, databases: list[int]) -> Iterator[None]:
+        for database in databases:
+            if shard := self._led_databases().get(database):
+                size_bytes = yield from database_bytes.estimate(shard.rows, BUCKET_OF[database])
+                self._sizes_bytes[database] = size_bytes
+
+    def _measure_disk(self) -> Disk:
+        node, space = self._node, self._node.disk_space
+        log_bytes = 0 if node.quarantined else node.log.size_bytes
+        stats = node.store.stats()
+        data_bytes = sum(stats.get(it, 0) for it in ("files_bytes", "blob_files_bytes"))
+        if space.room_bytes:  # the log gives way to data, so its room counts as free
+            room_bytes = space.room_bytes + log_bytes - space.budget.mark_bytes(Rank.PUSH)
+            self._disk.note(node.turn.now_s, room_bytes)
+        return Disk(log_bytes, data_bytes, self._disk.full_in_s)

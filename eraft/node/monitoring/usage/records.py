@@ -1,0 +1,104 @@
+"""The usage that a node measures. It tells the others in its report, as JSON arrays."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final, NamedTuple
+
+from eraft import limits, schema
+from eraft.databases import DATABASES
+from eraft.errors import ProtocolError
+from eraft.schema import U63, array, optional, whole
+from eraft.shardkv.types.value_types import QUEUE_TYPES
+
+_TYPES: Final = tuple(it.name.decode() for it in QUEUE_TYPES.values())
+_QUEUES: Final = DATABASES * len(_TYPES) * limits.QUEUES_SHOWN + limits.QUEUES_STUCK_SHOWN
+
+
+def _read_name(value: object, where: str) -> str:
+    is_short = isinstance(value, str) and len(value) <= limits.QUEUE_NAME_BYTES + 1
+    if not (is_short and isinstance(value, str) and max(value, default="") <= "\xff"):
+        raise ProtocolError(f"{where}: must be a name in Latin-1, not {schema.short(value)}")
+    return value
+
+
+def _read_type(value: object, where: str) -> str:
+    if not isinstance(value, str) or value not in _TYPES:
+        raise ProtocolError(f"{where}: must be one of {_TYPES}, not {schema.short(value)}")
+    return value
+
+
+def encode_name(name: bytes) -> str:
+    """Return a name for JSON, a character for each byte. One byte beyond the limit marks a cut."""
+    return name[: limits.QUEUE_NAME_BYTES + 1].decode("latin-1")
+
+
+_Name = Annotated[str, _read_name]
+_Database = Annotated[int, whole(0, DATABASES - 1)]
+_Number = Annotated[int | None, optional(whole(0, U63))]
+
+
+class Group(NamedTuple):
+    """A consumer group of a stream."""
+
+    name: _Name
+    lag: int
+    """The number of entries that it has yet to read."""
+    pending: int
+    """The number of entries that it has read, and not acknowledged."""
+    workers: int
+    stuck_s: _Number
+
+
+class Queue(NamedTuple):
+    """A list, a sorted set or a stream."""
+
+    database: _Database
+    """0 in cluster mode."""
+    name: _Name
+    type: Annotated[str, _read_type]
+    length: int
+    per_minute: Annotated[int, whole(-U63, U63)]
+    """The change of its length lately."""
+    workers: int
+    """The number of clients that wait for its elements in a blocking command."""
+    stuck_s: _Number
+    """For how long nothing was taken, None unless it is stuck."""
+    groups: Annotated[
+        tuple[Group, ...], array(schema.Codec(Group).read_array, limits.QUEUE_GROUPS)
+    ] = ()
+
+
+class Database(NamedTuple):
+    """A node's part in a database."""
+
+    database: _Database
+    clients: int
+    """The number of connections to this node that have selected it."""
+    stuck: int
+    """The number of stuck queues, shown or not, in the groups that are led here."""
+    keys: _Number
+    """None unless it is led here, in standalone mode."""
+    size_bytes: _Number
+    """An estimate for keys and values; None as for `keys`, and until there is one."""
+
+
+class Disk(NamedTuple):
+    """The disk of a node."""
+
+    log_bytes: int
+    data_bytes: int
+    full_in_s: _Number
+    """The time until it has no room for pushes, None unless it is known to fill."""
+
+
+class Usage(NamedTuple):
+    """One sample of a node."""
+
+    queues: Annotated[tuple[Queue, ...], array(schema.Codec(Queue).read_array, _QUEUES)]
+    """The stuck and the longest ones, in the groups that are led here."""
+    more_queues: bool
+    databases: Annotated[tuple[Database, ...], array(schema.Codec(Database).read_array, DATABASES)]
+    disk: Annotated[Disk, schema.Codec(Disk).read_array]
+
+
+USAGE: Final = schema.Codec(Usage)

@@ -1,0 +1,51 @@
+"""`eraft check-redis` against a real Redis."""
+
+import json
+
+import pytest
+
+from tests.cluster.migration import SERVERS, call, source
+from tests.shardkv.commands.redis_server import redis_server
+
+pytestmark = [pytest.mark.slow, pytest.mark.skipif("7.0" not in SERVERS, reason="needs Redis")]
+
+
+def test_an_ordinary_application_gets_one_screen_and_nothing_changes(cli, tmp_path) -> None:
+    with source(tmp_path) as redis:
+        call(redis, "RPUSH", "jobs\x1b[2J", *range(1000))
+        call(redis, "CONFIG", "SET", "requirepass", "secret")
+        before = call(f":secret@{redis}", "INFO", "persistence")
+        result = cli("check-redis", f"redis://:secret@{redis}")
+        assert call(f":secret@{redis}", "INFO", "persistence") == before
+        assert "wants a password" in cli("check-redis", f"redis://{redis}").err
+    assert (result.status, result.out.count("\n") < 24) == (0, True), result
+    assert "--mode standalone" in result.out and "--follow" in result.out
+    assert "jobs\\x1b[2J" in result.out and "secret" not in result.out
+
+
+def test_all_that_will_not_work_is_named(cli, tmp_path) -> None:
+    with source(tmp_path, "--databases", "32") as redis:
+        for line in ("SET a 1", "MOVE a 20", "SAVE", "ACL SETUSER default -psync"):
+            call(redis, *line.split())
+        call(redis, "ACL", "SETUSER", "picky", "(+get ~a)")
+        call(redis, "RPUSH", "large", bytes(17 * 2**20))
+        result = cli("check-redis", f"redis://{redis}", "--json")
+    report = json.loads(result.out)
+    found = [(it["level"], it["what"].split(":")[0]) for it in report["findings"]]
+    assert found == [
+        ("fails", "MOVE (1 calls)"),
+        ("fails", "names or elements beyond eraft's limits"),
+        ("fails", "keys in database 20"),
+        ("fails", 'the user "picky"'),
+        ("differs", "SAVE (1 calls)"),
+    ]
+    assert (result.status, report["largest"][0]["key"]) == (1, "large")
+    assert "+psync" in report["cannot_follow"] and report["disk_bytes"] > 3 * 17 * 2**20
+
+
+def test_a_redis_cluster_needs_cluster_mode_and_what_is_refused_is_unknown(cli, tmp_path) -> None:
+    with redis_server(tmp_path) as redis:
+        redis.execute(b"ACL", b"SETUSER", b"default", b"-config")
+        result = cli("check-redis", f"redis://127.0.0.1:{redis.port}")
+    assert "--mode cluster" in result.out and "--follow" not in result.out
+    assert "not read: CONFIG GET" in result.out

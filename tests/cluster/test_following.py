@@ -1,0 +1,343 @@
+"""`eraft import --follow` and append-only files, from real servers into a real cluster."""
+
+import random
+import signal
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from eraft.cli import admin
+from eraft.cli.main import main
+from tests.cli.local import WAIT_S, wait_until
+from tests.cli.migration.make_dumps import LIBRARY
+from tests.cli.migration.rdb_files import rdb, string
+from tests.cluster import migration
+from tests.cluster.migration import SERVERS, Following, application, assert_equal, call, source
+from tests.cluster.nodes import Cluster
+
+pytestmark = pytest.mark.skipif("7.0" not in SERVERS, reason="redis-server is not installed")
+
+
+class Moving:
+    """The commands of one move into an empty cluster."""
+
+    def __init__(self, cluster: Cluster, directory: Path, capsys) -> None:
+        self.cluster, self.directory, self._capsys = cluster, directory, capsys
+        self.front = cluster.node("n1")["client"]
+        self._flags = ("--dir", cluster.directory, "--report", directory / "left")
+
+    def follow(self, where: str, *flags: object) -> Following:
+        spool = ("--spool", self.directory / "spool")
+        return Following(self.directory, where, *self._flags, *spool, *flags)
+
+    def run(self, what: object, *flags: object) -> tuple[int, str]:
+        status = main(["import", *map(str, (what, *self._flags, *flags))])
+        return status, "".join(self._capsys.readouterr())
+
+    def cut_over(self, where: str, *flags: object) -> tuple[int, str]:
+        return self.run(
+            f"redis://{where}", "--cut-over", "--spool", self.directory / "spool", *flags
+        )
+
+    def wait_for_writes(self, where: str) -> None:
+        mark = b"%d" % random.getrandbits(60)
+        call(where, "SET", "mark", mark)
+        wait_until(lambda: call(self.front, "GET", "mark") == mark, "the writes have arrived")
+
+
+@pytest.fixture
+def moving(standalone: Cluster, tmp_path: Path, capsys) -> Iterator[Moving]:
+    made = Moving(standalone, tmp_path, capsys)
+    call(made.front, "FLUSHALL")
+    yield made
+    standalone.repair()
+    call(made.front, "FLUSHALL")
+    call(made.front, "FUNCTION", "FLUSH")
+
+
+@pytest.fixture
+def redis(tmp_path: Path) -> Iterator[str]:
+    with source(tmp_path / "redis") as where:
+        call(where, "MSET", "a", "1", "b", "2")
+        yield where
+
+
+@pytest.mark.parametrize("version", SERVERS)
+def test_each_write_arrives_once_while_a_leader_and_the_importer_die(moving, version) -> None:
+    cluster = moving.cluster
+    with source(moving.directory / "redis", version=version) as redis:
+        with application(redis, fields_expire=version != "7.0"):
+            with moving.follow(redis) as first:
+                first.wait_for("caught up")
+                call(redis, "FUNCTION", "LOAD", LIBRARY)
+                cluster.do("kill", cluster.leader(cluster.group_of(0)))
+                cluster.repair()
+                moving.wait_for_writes(redis)
+            second = moving.follow(redis)
+            second.wait_for("goes on from offset")
+            moving.wait_for_writes(redis)
+        with second:
+            status, said = moving.cut_over(redis)
+            assert (status, second.process.wait(WAIT_S)) == (0, 0), said + second.log.read_text()
+        assert b"sync_full:1\r" in call(redis, "INFO", "stats")
+        assert_equal(moving.front, redis)
+    assert call(moving.front, "FCALL", "seven", 0) == 7
+    assert not [it for it in (moving.directory / "spool").iterdir() if it.stat().st_size]
+
+
+def test_the_cut_over_waits_for_the_last_writer(moving, redis) -> None:
+    with application(redis):
+        following = moving.follow(redis, "--cut-over")
+        status = moving.directory / "spool" / "status"
+        wait_until(
+            lambda: status.exists() and "stop the application" in status.read_text(), "waits"
+        )
+    with following:
+        assert following.process.wait(WAIT_S) == 0
+    assert_equal(moving.front, redis)
+
+
+def test_a_source_that_has_lost_the_missed_writes_is_copied_anew(moving, redis) -> None:
+    with moving.follow(redis) as following:
+        following.wait_for("caught up")
+    call(redis, "CONFIG", "SET", "repl-backlog-size", 1, "repl-diskless-sync", "no")
+    call(redis, "DEL", "a")
+    for _ in range(100):
+        call(redis, "SET", "b", "x" * 10_000)
+    status, said = moving.cut_over(redis)
+    assert (status, "copied anew" in said, call(moving.front, "KEYS", "*")) == (0, True, [b"b"])
+
+
+def test_the_follower_goes_on_at_the_new_master_after_a_failover(moving, redis) -> None:
+    with source(moving.directory / "replica", "--replicaof", *redis.split(":")) as replica:
+        wait_until(lambda: call(replica, "DBSIZE"), "the replica has the keys")
+        with moving.follow(redis) as following:
+            following.wait_for("caught up")
+            moving.wait_for_writes(redis)
+        wait_until(lambda: call(replica, "EXISTS", "mark"), "the replica has all")
+        call(replica, "REPLICAOF", "NO", "ONE")
+        call(replica, "INCR", "a")
+        assert moving.cut_over(replica)[0] == 0
+        assert b"sync_full:0\r" in call(replica, "INFO", "stats")
+    assert call(moving.front, "GET", "a") == b"2"
+
+
+def test_a_source_that_comes_back_empty_does_not_empty_the_copy(moving, redis) -> None:
+    with moving.follow(redis) as following:
+        following.wait_for("caught up")
+    with source(moving.directory / "empty") as empty:
+        status, said = moving.cut_over(empty)
+    assert (status, "--without-source" in said) == (1, True)
+    assert moving.cut_over(empty, "--without-source")[0] == 0
+    assert sorted(call(moving.front, "KEYS", "*")) == [b"a", b"b"]
+
+
+def test_keys_that_eraft_cannot_follow_are_named_and_leave_no_part(moving, redis) -> None:
+    with moving.follow(redis) as following:
+        following.wait_for("caught up")
+        for name in ("large", "gone"):
+            call(redis, "RPUSH", name, "first")
+            call(redis, "RPUSH", name, bytes(17 * 2**20))
+            call(redis, "RPUSH", name, "last")
+        call(redis, "MOVE", "a", 3)
+        following.wait_for("from another database")
+    call(redis, "LMOVE", "large", "made", "LEFT", "LEFT")
+    call(redis, "DEL", "gone")
+    call(redis, "RPUSH", "gone", "anew")
+    assert moving.cut_over(redis)[0] == 1
+    left = sorted(it.split("\t")[:2] for it in (moving.directory / "left").read_text().splitlines())
+    assert left == [["0", '"large"'], ["0", '"made"'], ["3", '"a"']]
+    assert sorted(call(moving.front, "KEYS", "*")) == [b"b", b"gone"]
+
+
+@pytest.mark.parametrize(
+    ("at_source", "command", "complaint"),
+    [
+        (True, "SWAPDB 0 1", "SWAPDB, which eraft lacks"),
+        (False, "SET a text", 'INCR has failed on the key "a" in database 0'),
+        (False, "SET stray v", "has 2 keys in the source, but 3 here"),
+        (False, "FLUSHALL", "was emptied"),
+    ],
+)
+def test_a_copy_that_differs_is_not_cut_over(moving, redis, at_source, command, complaint) -> None:
+    with moving.follow(redis) as following:
+        following.wait_for("caught up")
+        call(redis if at_source else moving.front, *command.split())
+        call(redis, "INCR", "a")
+        assert moving.cut_over(redis)[0] == 1
+        assert following.process.wait(WAIT_S) == 1
+        assert complaint in following.log.read_text()
+
+
+def test_a_follower_that_is_refused_leaves_the_cluster_as_it_was(moving, redis) -> None:
+    follow = (f"redis://{redis}", "--follow", "--spool", moving.directory / "spool")
+    call(moving.front, "SET", "mine", "v", database=5)
+    assert "database 5 of the cluster has 1 keys" in moving.run(*follow)[1]
+    call(redis, "ACL", "SETUSER", "default", "-psync")
+    status, said = moving.run(*follow, "--database", 0, "--into", 2)
+    assert (status, "needs +psync" in said) == (1, True)
+    assert [call(moving.front, "DBSIZE", database=it) for it in (0, 2, 5)] == [0, 0, 1]
+    assert "nothing to cut over" in moving.cut_over(redis)[1]
+
+
+def test_a_source_is_not_asked_for_snapshots_without_end(moving, redis) -> None:
+    call(redis, "CONFIG", "SET", "rdb-key-save-delay", 10**6)
+    with moving.follow(redis) as following:
+
+        def has_given_up() -> bool:
+            call(redis, "CLIENT", "KILL", "TYPE", "replica")
+            return following.process.poll() is not None
+
+        wait_until(has_given_up, "it has given up")
+        assert "has broken off 3 snapshots" in following.log.read_text()
+    assert call(moving.front, "DBSIZE") == 0
+
+
+def test_ctrl_c_says_how_to_go_on(moving, redis) -> None:
+    with moving.follow(redis) as following:
+        following.wait_for("caught up")
+        assert (
+            "another `eraft import"
+            in moving.run(f"redis://{redis}", "--follow", "--spool", moving.directory / "spool")[1]
+        )
+        following.process.send_signal(signal.SIGINT)
+        following.wait_for("give the same command to go on")
+
+
+def test_users_are_offered_and_brought(moving, redis) -> None:
+    call(redis, "ACL", "SETUSER", "worker", "on", ">secret", "~jobs:*", "+@all")
+    call(redis, "ACL", "SETUSER", "picky", "on", "(+get ~a)")
+    assert "--users brings them" in moving.run(f"redis://{redis}")[1]
+    status, said = moving.run(f"redis://{redis}", "--users")
+    try:
+        assert (status, "1 users are brought" in said, 'the user "picky"' in said) == (
+            1,
+            True,
+            True,
+        )
+        wait_until(lambda: b"worker" in call(moving.front, "ACL", "USERS"), "the node knows it")
+        assert call(f"worker:secret@{moving.front}", "EXISTS", "jobs:1") == 0
+    finally:
+        call(moving.front, "ACL", "DELUSER", "worker")
+
+
+# Append-only files
+
+
+def fill(redis: str, seed: int) -> None:
+    for database in migration.DATABASES:
+        with migration.client_of(redis, database) as client:
+            for n in range(30):
+                migration.work(client, random.Random(seed + n))
+
+
+def without_read_counts(where: str) -> list[dict[bytes, object]]:
+    """Redis 7.0 does not log how much a group has read."""
+    found = [migration.contents(where, it) for it in migration.DATABASES]
+    for keys in found:
+        entries, groups, pending = keys[b"stream"][1]
+        keys[b"stream"] = entries, [it[:-2] for it in groups], pending
+    return found
+
+
+@pytest.mark.parametrize("base", ["yes", "no"], ids=["rdb", "commands"])
+@pytest.mark.parametrize("version", SERVERS)
+def test_an_append_only_file_gives_what_its_server_had(moving, version, base) -> None:
+    flags = (
+        "--appendonly",
+        "yes",
+        "--aof-use-rdb-preamble",
+        base,
+        "--aof-timestamp-enabled",
+        "yes",
+    )
+    home = moving.directory / "redis"
+    with source(home, *flags, version=version) as redis:
+        fill(redis, 0)
+        call(redis, "BGREWRITEAOF")
+        wait_until(lambda: not list(home.glob("*/*.1.*")), "the file is rewritten")
+        fill(redis, 100)
+        wait_until(lambda: not call(redis, "KEYS", "brief*", database=3), "they have expired")
+        wanted = without_read_counts(redis)
+    parts = sorted((home / "appendonlydir").glob("*.2.*"))
+    single = moving.directory / "old.aof"
+    marked = b"\xfa\x08aof-base" in parts[0].read_bytes()
+    single.write_bytes(b"".join(it.read_bytes() for it in parts))
+    for name in (
+        home,
+        home / "appendonlydir/appendonly.aof.manifest",
+        *([] if marked else [single]),
+    ):
+        call(moving.front, "FLUSHALL")
+        status, said = moving.run(name)
+        assert status == 0, said
+        assert without_read_counts(moving.front) == wanted
+    assert "only a part" in moving.run(parts[1])[1]
+
+
+def test_the_single_file_of_redis_6_has_a_snapshot_and_commands(moving) -> None:
+    writes = ("SELECT 0", "APPEND k 2", "SETEX t 1000 v", "VADD vectors x", "SELECT 20", "SET x y")
+    snapshot = rdb(b"\xfa\x0caof-preamble\xc0\1", string(b"k", b"1"), header=b"REDIS0009")
+    file = moving.directory / "appendonly.aof"
+    file.write_bytes(snapshot + b"".join(admin.encode(*it.split()) for it in writes))
+    status, said = moving.run(file)
+    assert (status, "that VADD has written" in said, "database 20" in said) == (1, True, True)
+    assert call(moving.front, "GET", "k") == b"12"
+    assert 900 < call(moving.front, "TTL", "t") <= 1001
+
+
+@pytest.mark.parametrize(
+    ("end", "complaint"),
+    [
+        (admin.encode("SET", "c", "3")[:-3], "truncate -s 50"),
+        (admin.encode("MULTI") + admin.encode("DEL", "a"), "truncate -s 50"),
+        (bytes(10), "is damaged: byte 50"),
+        (admin.encode("LPOP", "a"), 'LPOP has failed on the key "a"'),
+        (admin.encode("EVAL", "return 1", 0), "the source has sent EVAL"),
+    ],
+    ids=lambda it: it if isinstance(it, str) else "",
+)
+def test_an_append_only_file_is_loaded_whole_or_not_at_all(moving, end, complaint) -> None:
+    file = moving.directory / "appendonly.aof"
+    file.write_bytes(admin.encode("SELECT", 0) + admin.encode("SET", "a", "1") + end)
+    status, said = moving.run(moving.directory)
+    assert status and complaint in said and "0 keys are loaded" in said, said
+    assert call(moving.front, "DBSIZE") == 0
+
+
+# The way out
+
+
+@pytest.mark.parametrize("version", SERVERS)
+def test_each_server_loads_an_exported_rdb_file(moving, version, capsys) -> None:
+    fill(moving.front, 0)
+    for command in (
+        ("RPUSH", "long", *range(50_000)),
+        ("SETBIT", "bitmap", 8 * 3 * 2**20, 1),
+        ("SETBIT", "bitmap", 9, 1),
+        ("PEXPIREAT", "long", 2**62),
+        ("FUNCTION", "LOAD", LIBRARY),
+        *(("XADD", "events", "*", "f", "v" * 9000) for _ in range(40)),
+    ):
+        call(moving.front, *command)
+    home = moving.directory / "redis"
+    home.mkdir()
+    export = ["export", "--rdb", str(home / "dump.rdb"), "--dir", str(moving.cluster.directory)]
+    assert main(export) == 0
+    with source(home, "--sanitize-dump-payload", "yes", version=version) as redis:
+        assert_equal(redis, moving.front)
+        assert call(redis, "FCALL", "seven", 0) == 7
+    for size_bytes in (2**14 - 6, 1):
+        call(moving.front, "XADD", "events", "*", "f", "v" * size_bytes)
+    assert main(export) == 1
+    assert "name the server with --for" in capsys.readouterr().err
+    if version != "7.0":
+        call(moving.front, "HSET", "expiring", "a", 1, "b", 2)
+        call(moving.front, "HPEXPIREAT", "expiring", 2**45, "FIELDS", 1, "b")
+        assert main([*export, "--for", "7.0"]) == 1
+    assert main([*export, "--for", {"8.8": "8", "valkey": "valkey-9"}.get(version, version)]) == 0
+    with source(home, "--sanitize-dump-payload", "yes", version=version) as redis:
+        assert_equal(redis, moving.front)
+        if version != "7.0":
+            assert call(redis, "HPEXPIRETIME", "expiring", "FIELDS", 2, "a", "b") == [-1, 2**45]
