@@ -4,6 +4,7 @@ pytest loads this plugin in every project that has eraft installed, so it import
 """
 
 import json
+import os
 import select
 import subprocess
 import sys
@@ -20,9 +21,10 @@ _WAIT_S: Final = 60.0
 def eraft_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     """The URL of an eraft node that all tests share, such as redis://127.0.0.1:40000."""
     log = tmp_path_factory.mktemp("eraft") / "log"
+    command = [*_COMMAND, "--parent", str(os.getpid())]  # a pytest that is killed stops nothing
     with (
         log.open("wb") as errors,
-        subprocess.Popen(_COMMAND, stdout=subprocess.PIPE, stderr=errors) as process,
+        subprocess.Popen(command, stdout=subprocess.PIPE, stderr=errors) as process,
     ):
         try:
             assert process.stdout is not None

@@ -5,7 +5,7 @@ import sys
 import warnings
 from collections.abc import Sequence
 from importlib import import_module
-from typing import Final
+from typing import Any, Final
 
 import eraft
 from eraft.cli import arguments, output
@@ -21,7 +21,7 @@ to raise on all replicas or on none."""
 TEXT = """
 A sharded key-value store with Redis's protocol and etcd's guarantees.
 
-In place of redis-server:    eraft dev
+In place of redis-server:    eraft dev, or eraft redis-server
 Coming from Redis:           eraft check-redis, then eraft import
 On one machine, to try it:   eraft cluster start --dir DIR
                              redis-cli -c -p PORT
@@ -36,6 +36,8 @@ How Raft works:              eraft learn
 
 MODULES: Final = {
     "dev": "dev.dev_command",
+    "redis-server": "dev.dev_command",
+    "valkey-server": "dev.dev_command",
     "up": "machines.up_command",
     "ready": "machines.ready_command",
     "machine": "machines.machine_command",
@@ -60,6 +62,19 @@ MODULES: Final = {
 """By command, the module of this package that has its `add_parser`."""
 
 
+class _CommandParser(arguments.Parser):
+    """The parser of a command, which may take another program's flags too.
+
+    Such a command has the default `split_words`, which returns its own words and `foreign`.
+    """
+
+    def parse_known_args(self, args: Any = None, namespace: Any = None) -> tuple[Any, list[str]]:
+        if split_words := self.get_default("split_words"):
+            args, foreign = split_words(args)
+            self.set_defaults(foreign=foreign)
+        return super().parse_known_args(args, namespace)
+
+
 def build_parser(first_word: str = "") -> argparse.ArgumentParser:
     """Return the parser of the command with this name, or else that of all commands.
 
@@ -76,7 +91,9 @@ def build_parser(first_word: str = "") -> argparse.ArgumentParser:
         "--version", action="version", version=f"eraft {eraft.__version__} ({eraft.IMPL})"
     )
     credentials.add_flags(parser)
-    commands = parser.add_subparsers(title="commands", metavar="COMMAND", required=True)
+    commands = parser.add_subparsers(
+        title="commands", metavar="COMMAND", required=True, parser_class=_CommandParser
+    )
     modules = [MODULES[first_word]] if first_word in MODULES else dict.fromkeys(MODULES.values())
     for module in modules:
         import_module(f"eraft.cli.{module}").add_parser(commands)
@@ -105,6 +122,10 @@ def _run_command(argv: Sequence[str]) -> int:
     try:
         from eraft.cli import credentials
 
+        if argv and argv[0] not in MODULES:
+            from eraft.cli.dev import image
+
+            argv = image.with_command(argv)
         args = build_parser(*argv[:1]).parse_args(argv)
         credentials.take(args)
         run: arguments.Run = args.run

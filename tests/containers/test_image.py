@@ -3,6 +3,7 @@
 import os
 from pathlib import Path
 
+import pytest
 import redis
 
 import eraft
@@ -32,4 +33,25 @@ def test_one_container_serves_and_is_healthy(runtime: Runtime, tmp_path: Path) -
         with redis.RedisCluster(container.address, 6379) as client:
             assert client.incr("starts") == expected
         assert "m1" in container.do("eraft", "status")
+        assert container.stop() == 0
+
+
+@pytest.mark.parametrize("program", [["redis-server"], []])
+def test_it_takes_the_command_of_a_redis(
+    runtime: Runtime, tmp_path: Path, program: list[str]
+) -> None:
+    volume = tmp_path / "volume"
+    volume.mkdir()
+    os.chown(volume, 999, 999)  # as Redis's image leaves it
+    arguments = [*program, "--appendonly", "yes"]
+    spec = Spec("redis", runtime.new_host(), arguments=arguments, mounts=[Mount(volume, "/data")])
+    refused = runtime.start(spec)
+    assert (refused.wait(), 'user: "999:999"' in refused.output()) == (2, True)
+    _, *check = runtime.image.config["Healthcheck"]["Test"]
+    spec.user = "999:999"
+    for expected in (1, 2):
+        container = runtime.start(spec)
+        wait_until(lambda it=container: it.run(*check).returncode == 0, "it is healthy")
+        with redis.Redis(container.address) as client:
+            assert client.incr("starts") == expected
         assert container.stop() == 0

@@ -1,33 +1,28 @@
-"""The flags of `eraft dev`, and the node settings that follow from them."""
+"""The flags of `eraft dev`, and of its aliases `eraft redis-server` and `eraft valkey-server`."""
 
 from __future__ import annotations
 
 import argparse
-import logging
-from contextlib import nullcontext
-from dataclasses import replace
-from tempfile import TemporaryDirectory
+from functools import partial
 from typing import Final
 
-import orjson
-
-from eraft import limits
-from eraft.cli.arguments import Commands, add_command, add_json, interruptible, whole
+from eraft.cli import node_settings
+from eraft.cli.arguments import Commands, add_command, add_json, interruptible, positive, whole
+from eraft.cli.dev import command_line, plan, process_setup
 from eraft.cli.files import text_files
-from eraft.cli.local_cluster.cluster_file import HOST
-from eraft.cli.local_cluster.free_ports import PORTS_BELOW, is_free
-from eraft.cli.machines import capacity
-from eraft.cli.machines.up_settings import OFFSETS, PORT
-from eraft.cli.serve import start_logging
+from eraft.cli.machines.up_settings import PORT
 from eraft.errors import ConfigError
-from eraft.node.options import NodeOptions
-from eraft.types import NodeAddress
+from eraft.node.options import SETTINGS
 
-DEV_SEGMENT_BYTES = 16 * limits.MIB  # of `eraft dev`, whose start waits for the first segment
 TEXT = """
 Runs one node in the foreground, in standalone mode: any Redis client on this machine
 can use it as a single Redis. The port opens when the node serves. Ctrl-C or SIGTERM
-stops the node, and removes its data unless --dir is given.
+stops the node, and removes its data unless --dir, --appendonly yes or --save is given.
+
+It takes a redis.conf and the flags of redis-server, such as --requirepass, --bind,
+--unixsocket and --loglevel. Each is honoured, or accepted with a line that says why it
+needs nothing here, or refused with the way out. A dump.rdb or an append-only file in
+--dir is loaded once, and stays as it is. docs/development.md has the details.
 
 The command prints the admin address, which `eraft status` and `eraft import` take as
 --node. Its port is 20000 above that for clients, if that is free and below 32768.
@@ -36,24 +31,51 @@ EXAMPLES = """
   eraft dev                            redis://127.0.0.1:6379
   eraft dev --dir ./data --port 6380   the keys stay for the next start
   eraft dev --port 0 --json            for a program: a free port, named in the first line
+  eraft dev redis.conf --requirepass secret --http 127.0.0.1:8379
+"""
+ALIAS_TEXT = """
+`eraft dev` with the defaults of Redis: it listens at all addresses, in protected mode,
+and the data stays in ./eraft-data unless --save "" is given without --appendonly yes.
+"""
+ALIAS_EXAMPLES = """
+  eraft {name} --appendonly yes --requirepass secret
+  eraft {name} /etc/redis/redis.conf --daemonize no
 """
 
 _MAX_PORT: Final = 65535
+_NODE_FLAGS: Final = [
+    node_settings.flag(f"no_{name}" if it.default is True else name).removeprefix("--")
+    for name, it in SETTINGS.items()
+    if name not in plan.WITHOUT
+]
+_OWN_FLAGS: Final = ("help", "port", "dir", "json", "parent", "config", *_NODE_FLAGS)
 
 
 def add_parser(commands: Commands) -> None:
     parser = add_command(commands, "dev", run, "one node for development", TEXT, EXAMPLES)
-    parser.add_argument(
+    _add_flags(parser, "0 for a free one, or with --unixsocket for none", as_redis=False)
+    for name in ("redis-server", "valkey-server"):
+        summary, examples = "`eraft dev` with Redis's defaults", ALIAS_EXAMPLES.format(name=name)
+        parser = add_command(commands, name, run, summary, ALIAS_TEXT, examples)
+        _add_flags(parser, "0 for none", as_redis=True)
+
+
+def _add_flags(parser: argparse.ArgumentParser, port_zero: str, *, as_redis: bool) -> None:
+    parser.usage = "%(prog)s [redis.conf | -] [--DIRECTIVE VALUE ...] [options]"
+    parser.set_defaults(as_redis=as_redis, split_words=partial(command_line.split, own=_OWN_FLAGS))
+    add = parser.add_argument
+    add("file", nargs="?", type=text_files.path, metavar="redis.conf", help="- for standard input")
+    add(
         "--port",
         type=lambda text: whole(text, f"a port from 0 to {_MAX_PORT}", maximum=_MAX_PORT),
-        default=PORT,
         metavar="P",
-        help="the port for clients, 0 for a free one (default %(default)s)",
+        help=f"the port for clients, {port_zero} (default {PORT})",
     )
-    parser.add_argument(
-        "--dir", type=text_files.path, metavar="DIR", help="keep the data in this directory"
-    )
+    add("--dir", type=text_files.path, metavar="DIR", help="keep the data in this directory")
     add_json(parser)
+    add("--parent", type=positive, metavar="PID", help="stop once this is no longer the parent")
+    add("--config", type=text_files.path, metavar="FILE.toml", help="eraft's own settings")
+    node_settings.add_flags(parser, without=tuple(plan.WITHOUT))
 
 
 def run(args: argparse.Namespace) -> int:
@@ -61,44 +83,14 @@ def run(args: argparse.Namespace) -> int:
 
     if args.dir == "":
         raise ConfigError("--dir is empty: name a directory, or leave the flag out")
-    if not is_free(args.port):
-        raise ConfigError(
-            f"port {args.port} is not available: does a Redis or another `eraft dev` run? Stop it,"
-            " or give another --port"
-        )
+    planned = plan.make(args)
     dependencies.check()
-    start_logging("text", logging.WARNING)
-    from eraft.cli.dev import dev_node
+    for line in planned.remarks:
+        process_setup.say(line)
+    daemon = process_setup.Daemon() if planned.is_daemon else None
+    if daemon and daemon.child:
+        with interruptible():
+            return daemon.wait()
+    from eraft.cli.dev.serving import Start
 
-    with (
-        interruptible(),
-        nullcontext(args.dir) if args.dir else TemporaryDirectory(prefix="eraft-dev-") as path,
-    ):
-        return dev_node.run(_options(path, args.port), lambda it: _announce(args, path, it))
-
-
-def _options(path: str, port: int) -> NodeOptions:
-    admin = port + OFFSETS["admin"]
-    is_usual = port and admin < PORTS_BELOW and is_free(admin)
-    options = NodeOptions(
-        path,
-        client=f"{HOST}:{port}",
-        peer=f"{HOST}:0",
-        admin=f"{HOST}:{admin if is_usual else 0}",
-        # A single voter has no leader to wait for.
-        election_ticks=2,
-        heartbeat_ticks=1,
-        segment_size_bytes=DEV_SEGMENT_BYTES,
-    )
-    # The caches stay small: the machine is its user's.
-    return replace(capacity.with_shares(options), cache_bytes=0)
-
-
-def _announce(args: argparse.Namespace, path: str, address: NodeAddress) -> None:
-    url = f"redis://{address.client}"
-    if args.json:
-        text = orjson.dumps({"url": url, "admin": address.admin, "dir": path}).decode()
-    else:
-        data = f"the data stays in {path}" if args.dir else "the data is temporary (see --dir)"
-        text = f"eraft serves {url}, admin {address.admin}\nCtrl-C stops it; {data}"
-    print(text, flush=True)
+    return Start(planned, args.json, args.as_redis, args.parent, daemon).run()

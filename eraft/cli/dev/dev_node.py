@@ -4,25 +4,29 @@ from __future__ import annotations
 
 import asyncio
 import signal
-from collections.abc import Callable
-from pathlib import Path
-from typing import Final
+from collections.abc import Callable, Coroutine
+from contextlib import suppress
+from typing import Any, Final
 
 import uvloop
 
 from eraft.cli.arguments import CommandFailed
+from eraft.cli.dev.configured_users import Users
+from eraft.cli.dev.data_directory import is_formatted
 from eraft.databases import STANDALONE
 from eraft.errors import ConfigError
-from eraft.metaserver.operation_kinds import Change
-from eraft.metaserver.operations import Join, Mode, Open
+from eraft.metaserver import operations
+from eraft.metaserver.operation_kinds import Operation
+from eraft.metaserver.operations import DeleteUsers, Join, Mode, Open, ReadUsers, SetUser
+from eraft.metaserver.users import Redeliver, User
 from eraft.net.process.heap import reuse_blocks, trim_when_idle
 from eraft.net.server import Server
+from eraft.node.commands.settings import LEASE_READS, NOTIFICATIONS, REDELIVER
 from eraft.node.node import Node
 from eraft.node.options import NodeOptions
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.node.table.meta_client import Answer
 from eraft.storage.directory import format_directory, open_directory
-from eraft.types import NodeAddress
 
 CLUSTER_ID: Final = "eraft-dev"
 _NODE: Final = 1
@@ -30,14 +34,21 @@ _GID: Final = 1
 _METASERVER: Final = {_NODE: "127.0.0.1:16379"}
 """Nobody dials this address, and the node registers its real one at each start."""
 _POLL_S: Final = 0.005
+_STORED: Final[dict[bytes, Callable[[str], Operation]]] = {
+    NOTIFICATIONS: operations.SetNotifications,
+    REDELIVER: lambda value: operations.SetRedeliver(Redeliver(value)),
+    LEASE_READS: lambda value: operations.SetLeaseReads(value == "yes"),
+}
+"""The settings that the metaserver keeps."""
 
-OnServing = Callable[[NodeAddress], None]
+Work = Callable[[Server], Coroutine[Any, Any, None]]
+"""Opens the ports of a node that serves. The node stops when this returns."""
 
 
-def run(options: NodeOptions, on_serving: OnServing) -> int:
+def run(options: NodeOptions, work: Work) -> int:
     """Serve a directory, which is formatted if it is new; return the exit status."""
     path, size_bytes = options.data_dir, options.segment_size_bytes
-    if not Path(path, "identity.json").exists():
+    if not is_formatted(path):
         format_directory(path, CLUSTER_ID, _NODE, _METASERVER, segment_size_bytes=size_bytes)
     reuse_blocks()
     with open_directory(path) as directory:
@@ -46,27 +57,57 @@ def run(options: NodeOptions, on_serving: OnServing) -> int:
                 f"{path} is of a node of cluster {directory.identity.cluster_id!r}:"
                 " run it with `eraft serve`, or give another --dir"
             )
-        return uvloop.run(_serve(Server(options, directory), on_serving))
+        return uvloop.run(_serve(Server(options, directory), work))
 
 
-async def _serve(server: Server, on_serving: OnServing) -> int:
+async def _serve(server: Server, work: Work) -> int:
     await server.start(admits_clients=False)
+    # Nothing is accepted before the users are in force. The peer port knows no password, so it
+    # never opens.
+    for name in ("peer", "admin", "http"):
+        server.listeners.pause(name)
     if signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:  # the terminal may be closed
         asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, server.stop, "SIGHUP")
     trim_when_idle()
-    running, opening = asyncio.create_task(server.run()), asyncio.create_task(_open(server))
-    await asyncio.wait((server.shell.ended, opening), return_when=asyncio.FIRST_COMPLETED)
-    try:
-        if not server.shell.ended.done():
-            await opening
-            server.admit_clients()
-            on_serving(server.node.address)
-    except Exception:
-        server.stop("the start has failed")
-        await running
-        raise
-    opening.cancel()
-    return await running
+    running, working = asyncio.create_task(server.run()), asyncio.create_task(_work(server, work))
+    await asyncio.wait((server.shell.ended, working), return_when=asyncio.FIRST_COMPLETED)
+    if not server.shell.ended.done():
+        server.stop("its work has ended")
+    working.cancel()
+    status = await running
+    with suppress(asyncio.CancelledError):
+        await working
+    return status
+
+
+async def _work(server: Server, work: Work) -> None:
+    await _open(server)
+    await work(server)
+
+
+async def set_users(server: Server, users: Users) -> None:
+    """Make these the only users."""
+    stored = server.node.authenticator.copy.users
+    if others := tuple(name for name in stored if name not in users):
+        await _request(server, DeleteUsers(others))
+    for name, rules in users.items():
+        if stored.get(name) != User().changed(rules):
+            await _request(server, SetUser(name, ("reset", *rules)))
+    await _read_users(server)
+
+
+async def change_settings(server: Server, changed: dict[bytes, bytes]) -> None:
+    """Change checked settings, as CONFIG SET does."""
+    own = {name: value for name, value in changed.items() if name not in _STORED}
+    server.node.service.context.settings.change(own)
+    for name in changed.keys() - own.keys():
+        await _request(server, _STORED[name](changed[name].decode()))
+        await _read_users(server)
+
+
+async def _read_users(server: Server) -> None:
+    """Bring the node's copy of the users up to date: after a kill it may lack the last change."""
+    server.node.authenticator.on_copy(await _request(server, ReadUsers()))
 
 
 async def _open(server: Server) -> None:
@@ -79,6 +120,7 @@ async def _open(server: Server) -> None:
         await _request(server, Mode(STANDALONE))
         await _request(server, Open())
     await _until(lambda: _serves(node))
+    await _read_users(server)
 
 
 def _serves(node: Node) -> bool:
@@ -88,13 +130,15 @@ def _serves(node: Node) -> bool:
     return replica.serving and all(replica.state_machine.ownership.served)
 
 
-async def _request(server: Server, change: Change) -> None:
+async def _request(server: Server, operation: Operation) -> Answer:
     answers: asyncio.Queue[Answer] = asyncio.Queue()
     server.shell.set_time()
-    server.node.meta.request(change, answers.put_nowait)
+    server.node.meta.request(operation, answers.put_nowait)
     server.shell.schedule()
-    if error := (await answers.get()).get("error"):
+    answer = await answers.get()
+    if error := answer.get("error"):
         raise CommandFailed(error)
+    return answer
 
 
 async def _until(condition: Callable[[], bool]) -> None:

@@ -8,6 +8,7 @@ from http.client import HTTPConnection, HTTPException, HTTPSConnection
 
 from eraft import limits
 from eraft.cli.arguments import Commands, add_command
+from eraft.cli.dev import image
 from eraft.cli.machines import record, up_command
 from eraft.cli.machines.up_settings import Settings
 from eraft.net.ports.advertised import reason
@@ -16,7 +17,8 @@ from eraft.types import is_unspecified, split_address
 TEXT = """
 Asks /ready of each node that `eraft up` runs on this machine, and prints why one is not
 ready. It finds them by the same file and environment variables as `eraft up`, and
-does not see that command's flags.
+does not see that command's flags. In a container of the image without such settings,
+it asks `eraft redis-server`.
 
 Exit status 0 if all are ready: then the next machine may be restarted. Otherwise 1, or 2 if
 the settings are wrong.
@@ -33,7 +35,11 @@ def add_parser(commands: Commands) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    settings = up_command.settings_of(up_command.read(args))
+    values = up_command.read(args)
+    if image.is_inside() and not values.get("machines") and image.has_ready_node():
+        print("ready")
+        return 0
+    settings = up_command.settings_of(values)
     known = record.read(settings.data_dir)
     node_ids = known.plan.node_ids[known.name] if known and known.formatted else ()
     names = [f"node {it}" for it in node_ids] or [settings.machine]

@@ -83,8 +83,10 @@ class PlainTransport(sockets.Socket):
     # As of asyncio.Transport
 
     def get_extra_info(self, name: str) -> object:
-        """Return the address of either end."""
+        """Return the address of either end. As in Redis, both ends of a Unix socket are path:0."""
         try:
+            if self._sock.family == socket.AF_UNIX:
+                return self._sock.getsockname(), 0
             return self._sock.getpeername() if name == "peername" else self._sock.getsockname()
         except OSError:
             return None  # it is gone already

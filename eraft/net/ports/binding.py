@@ -38,6 +38,11 @@ def bind(
     return _bind_all(targets, port)
 
 
+def bind_exactly(host: str, port: int) -> list[socket.socket]:
+    """Return sockets that are bound at the addresses of a host; `::` does not include IPv4."""
+    return _bind_all(_resolve(host, socket.SOCK_STREAM), port, is_exact=True)
+
+
 def bind_everywhere(port: int) -> list[socket.socket]:
     """Return sockets that are bound at all addresses of this machine, present and future."""
     return _bind_all(_EVERYWHERE, port)
@@ -51,13 +56,13 @@ def bind_loopback(host: str, port: int, bound: list[socket.socket]) -> list[sock
     return bind(_LOOPBACK, port)
 
 
-def _bind_all(targets: list[Target], port: int) -> list[socket.socket]:
+def _bind_all(targets: list[Target], port: int, *, is_exact: bool = False) -> list[socket.socket]:
     found: list[socket.socket] = []
     problem: OSError | None = None
     for family, target in targets:
         address = (target[0], port or (found[0].getsockname()[1] if found else 0), *target[2:])
         try:
-            found.append(_claim(family, address, alone=len(targets) == 1))
+            found.append(_claim(family, address, alone=len(targets) == 1 and not is_exact))
         except OSError as error:
             if error.errno not in _NOT_HERE:  # the name may be that of other machines, too
                 close(found)

@@ -102,11 +102,7 @@ class Listeners:
             except OSError as error:
                 logger.warning("%s address %s: not at 127.0.0.1: %s", name, address, error.strerror)
         for sock in sockets:
-            # Accepted connections inherit these: one whose other end has vanished ends.
-            sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, limits.KEEPALIVE_S)
-            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, limits.KEEPALIVE_S // 3)
-            sock.setblocking(False)
+            _prepare(sock)
         return sockets
 
     def _address(self, name: str, address: str, sockets: list[socket.socket]) -> str:
@@ -144,17 +140,34 @@ class Listeners:
         """Listen at the ports of clients, or at the others; ConfigError if one is taken by now."""
         if of_clients:
             self._accepts = accepts
+        for name in self._bound:
+            if (name in CLIENT_PORTS) == of_clients:
+                self.resume(name, accepts[name])
+
+    def replace(self, name: str, sockets: list[socket.socket]) -> None:
+        """Take sockets that the caller has bound as those of a port that does not listen yet."""
+        binding.close(self._bound.get(name, ()))
+        self._bound[name] = sockets
+        for sock in sockets:
+            _prepare(sock)
+
+    def resume(self, name: str, accept: Accept) -> None:
+        """Listen at one port, if the node has it; ConfigError if it is taken by now."""
+        of_clients = name in CLIENT_PORTS
         max_count = limits.CLIENTS_ACCEPTED_AT_ONCE if of_clients else limits.ACCEPTED_AT_ONCE
-        for name, sockets in self._bound.items():
-            if (name in CLIENT_PORTS) != of_clients:
-                continue
-            for listener in sockets:
-                try:
-                    binding.listen(listener, _BACKLOG)
-                except OSError as error:
-                    why = f"{name} address {self.advertised[name]}: {error.strerror}"
-                    raise ConfigError(why) from error
-                self._watch(listener, accepts[name], max_count)
+        for listener in self._bound.get(name, ()):
+            try:
+                binding.listen(listener, _BACKLOG)
+            except OSError as error:
+                why = f"{name} address {self.advertised.get(name, '')}: {error.strerror}"
+                raise ConfigError(why) from error
+            self._watch(listener, accept, max_count)
+
+    def pause(self, name: str) -> None:
+        """Refuse connections at a TCP port that listens, until `resume`."""
+        for listener in self._bound.get(name, ()):
+            asyncio.get_running_loop().remove_reader(listener.fileno())
+            binding.stop_listening(listener)
 
     def refuse_clients(self, refuse: bool) -> None:
         """Close the ports for clients, or open them again, once they have been started.
@@ -168,9 +181,7 @@ class Listeners:
             self.start(self._accepts, of_clients=True)
             return
         for name in CLIENT_PORTS:
-            for listener in self._bound.get(name, ()):
-                asyncio.get_running_loop().remove_reader(listener.fileno())
-                binding.stop_listening(listener)
+            self.pause(name)
 
     def _watch(self, listener: socket.socket, accept: Accept, max_count: int) -> None:
         if listener.fileno() >= 0 and listener.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN):
@@ -205,8 +216,18 @@ def accept_some(
         except (BlockingIOError, InterruptedError, ConnectionAbortedError):
             return
         sock.setblocking(False)
-        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if sock.family != socket.AF_UNIX:
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         accept(sock)
+
+
+def _prepare(listener: socket.socket) -> None:
+    listener.setblocking(False)
+    if listener.family != socket.AF_UNIX:
+        # Accepted connections inherit these: one whose other end has vanished ends.
+        listener.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, limits.KEEPALIVE_S)
+        listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, limits.KEEPALIVE_S // 3)
 
 
 def _parse(name: str, address: str) -> tuple[str, int]:

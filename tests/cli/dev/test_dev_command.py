@@ -3,12 +3,9 @@
 import json
 import os
 import signal
-import socket
 import subprocess
 import sys
 import tomllib
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -16,7 +13,8 @@ from redis import Redis
 
 from eraft.cli import admin
 from eraft.cli.local_cluster.free_ports import choose_base_port
-from tests.cli.local import ERAFT, WAIT_S, eraft, wait_until
+from tests.cli.dev.running import dev, is_open
+from tests.cli.local import WAIT_S, eraft, wait_until
 from tests.cluster.nodes import Node
 
 pytestmark = pytest.mark.slow
@@ -29,26 +27,13 @@ def test_counting(eraft_url, again):
     assert redis.from_url(eraft_url + "/5").incr("n") == 1
     assert {it for it in sys.modules if it.startswith("eraft.")} == {"eraft.pytest_plugin"}
 """
+KILLED_TEST = """
+import os, pathlib
 
-
-@contextmanager
-def dev(*flags: object, **environment: str) -> Iterator[subprocess.Popen[str]]:
-    with subprocess.Popen(
-        [*ERAFT, "dev", *map(str, flags)],
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-        env=os.environ | environment,
-    ) as process:
-        try:
-            yield process
-        finally:
-            process.kill()
-
-
-def is_open(port: int) -> bool:
-    with socket.socket() as probe:
-        return probe.connect_ex(("127.0.0.1", port)) == 0
+def test_killed(eraft_url):
+    pathlib.Path("url").write_text(eraft_url)
+    os.kill(os.getpid(), 9)
+"""
 
 
 def test_it_serves_once_its_port_is_open_and_leaves_nothing_behind(tmp_path: Path) -> None:
@@ -78,12 +63,25 @@ def test_a_directory_keeps_its_keys_through_a_kill(tmp_path: Path) -> None:
             assert process.wait(WAIT_S) == status
 
 
-def test_other_directories_are_left_alone(tmp_path: Path) -> None:
+def test_the_directory_of_another_node_is_left_alone(tmp_path: Path) -> None:
     node = Node(tmp_path / "n1").format()
-    for path, why in ((node.path, "run it with `eraft serve`"), (tmp_path, "is not empty")):
-        result = eraft("dev", "--port", 0, "--dir", path)
-        assert (result.returncode, why in result.stderr) == (2, True), result.stderr
-    assert [*tmp_path.iterdir()] == [node.path]
+    result = eraft("dev", "--port", 0, "--dir", node.path)
+    assert (result.returncode, "run it with `eraft serve`" in result.stderr) == (2, True)
+
+
+def test_the_server_ends_with_a_pytest_that_is_killed(tmp_path: Path) -> None:
+    (tmp_path / "test_user.py").write_text(KILLED_TEST)
+    result = subprocess.run(
+        [sys.executable, "-m", "pytest", "-p", "eraft.pytest_plugin"],
+        cwd=tmp_path,
+        env=os.environ | {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "TMPDIR": str(tmp_path)},
+        capture_output=True,
+        timeout=WAIT_S,
+        check=False,
+    )
+    assert result.returncode == -signal.SIGKILL
+    wait_until(lambda: not any(tmp_path.glob("eraft-dev-*")), "the data is removed")
+    assert not is_open(int((tmp_path / "url").read_text().rpartition(":")[2]))
 
 
 def test_each_test_of_a_user_gets_empty_databases(

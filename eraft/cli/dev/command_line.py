@@ -1,0 +1,54 @@
+"""Separation of Redis's flags from those that argparse knows."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Collection, Sequence
+from typing import Final
+
+from eraft._impl import inline_commands
+from eraft.cli.dev.directives import COMMAND_LINE, Directive, directive_of
+
+_ABBREVIATED: Final = ("port", "dir", "json", "help")
+"""The flags of earlier releases, in which each of their prefixes was unambiguous."""
+
+
+def split(words: Sequence[str], own: Collection[str]) -> tuple[list[str], list[Directive]]:
+    """Return the words for argparse, and the directives. `own` has the names of its flags."""
+    kept: list[str] = []
+    groups: list[list[str]] = []
+    current = kept
+    for word in words:
+        if current is not kept and _is_value(word, current):
+            current.append(word)
+        elif not word.startswith("--") or word == "--":
+            kept.append(word)
+            current = kept
+        else:
+            name, *values = _words_of(word)
+            name = next((it for it in _ABBREVIATED if name and it.startswith(name)), name)
+            if name in own:
+                kept += [f"--{name}={values[0]}", *values[1:]] if values else [f"--{name}"]
+                current = kept
+            else:
+                current = [name, *values]
+                groups.append(current)
+    return kept, [directive_of([*map(os.fsencode, it)], COMMAND_LINE) for it in groups]
+
+
+def _is_value(word: str, group: list[str]) -> bool:
+    """Return whether a word belongs to a directive. Its first value may look like a flag."""
+    if len(group) == 1 and group[0] != "save":  # Redis takes `--save --port 1` for `--save ""`
+        return True
+    return not word.startswith("--") and word not in ("-", "-h")
+
+
+def _words_of(flag: str) -> list[str]:
+    """Return name and values of `--name`, of `--name=value`, or of `--name value` in one word."""
+    name, equals, value = flag[2:].partition("=")
+    if " " not in name:
+        return [name.lower(), value] if equals else [name.lower()]
+    name, _, value = flag[2:].partition(" ")
+    values = inline_commands.split(os.fsencode(value))
+    # With an unbalanced quote there is no value, for which the directive is refused.
+    return [name.lower(), *map(os.fsdecode, values or ())]

@@ -1,0 +1,135 @@
+"""The fate of each directive of Redis and Valkey: honoured, needless here, or refused."""
+
+from __future__ import annotations
+
+import difflib
+from fnmatch import fnmatchcase
+from typing import Final, NamedTuple
+
+LIVE: Final = (
+    *("timeout", "slowlog-log-slower-than", "slowlog-max-len", "tracking-table-max-keys"),
+    *("notify-keyspace-events", "redeliver", "lease-reads"),
+)
+"""The directives that take effect as by CONFIG SET."""
+HONOURED: Final = (
+    *LIVE,
+    *("port", "bind", "protected-mode", "unixsocket", "unixsocketperm", "unixsocketgroup"),
+    *("requirepass", "user", "aclfile", "acl-pubsub-default"),
+    *("loglevel", "logfile", "pidfile", "daemonize", "supervised", "include"),
+    *("dir", "dbfilename", "appenddirname", "appendfilename"),
+    *("maxclients", "proto-max-bulk-len", "client-output-buffer-limit"),
+)
+
+_NEEDLESS: Final = {
+    "no dumps and no append-only file are written: each write is in eraft's log before its reply": (
+        "save appendonly appendfsync no-appendfsync-on-rewrite auto-aof-rewrite-* aof-* rdb-*"
+        " rdbchecksum rdbcompression stop-writes-on-bgsave-error shutdown-on-sigint"
+        " shutdown-on-sigterm shutdown-timeout"
+    ),
+    "keys are on disk and are never evicted, so there is no memory to manage": (
+        "maxmemory maxmemory-policy maxmemory-samples maxmemory-eviction-tenacity lfu-decay-time"
+        " lfu-log-factor lazyfree-lazy-* activedefrag active-defrag-* activerehashing"
+        " active-expire-effort jemalloc-bg-thread disable-thp oom-score-adj oom-score-adj-values"
+        " key-memory-histograms import-mode"
+    ),
+    "eraft has encodings of its own": (
+        "*-max-listpack-* *-max-ziplist-* set-max-intset-entries list-compress-depth hash-seed"
+        " hll-sparse-max-bytes stream-node-max-* array-slice-size array-sparse-*"
+        " sanitize-dump-payload"
+    ),
+    "this node has no replicas and is in no Redis Cluster": (
+        "replicaof slaveof repl-* replica-* slave-* min-replicas-* min-slaves-* masterauth"
+        " masteruser primaryauth primaryuser dual-channel-replication-enabled availability-zone"
+        " propagation-error-behavior lua-replicate-commands bind-source-addr cluster-*"
+        " slot-migration-*"
+    ),
+    "eraft tunes its threads, timers and sockets itself": (
+        "hz dynamic-hz io-threads io-threads-do-reads *[-_]cpulist tcp-backlog tcp-keepalive"
+        " max-new-connections-per-cycle max-new-tls-connections-per-cycle mptcp socket-mark-id"
+        " lookahead prefetch-batch-max-size rdma-* vset-force-single-threaded-execution"
+    ),
+    "eraft's own limits count: see --client-memory-bytes and --script-time-s": (
+        "client-query-buffer-limit maxmemory-clients busy-reply-threshold lua-time-limit"
+    ),
+    "eraft has its own log, on standard error or in logfile, and its own diagnostics": (
+        "syslog-enabled syslog-facility syslog-ident log-format log-timestamp-format"
+        " hide-user-data-from-log crash-log-enabled crash-memcheck-enabled always-show-logo"
+        " set-proc-title proc-title-template ignore-warnings acllog-max-len commandlog-*"
+        " slowlog-entry-max-* latency-monitor-threshold latency-tracking"
+        " latency-tracking-info-percentiles watchdog-period"
+    ),
+    "eraft has no DEBUG, no MODULE, and no CONFIG SET of paths": (
+        "enable-debug-command enable-module-command enable-protected-configs"
+    ),
+    "eraft's own behaviour counts: see docs/commands.md": (
+        "locale-collate extended-redis-compatibility stream-idmp-*"
+    ),
+    "there are always 16 databases": "databases",
+    "Redis's TLS port is off; eraft's is --client-tls": "tls-*",
+}
+"""By reason, the names and patterns of directives that are accepted without an effect."""
+
+
+class Refusal(NamedTuple):
+    """The way out for a directive, and the values with which it asks for nothing."""
+
+    way_out: str
+    harmless: tuple[bytes, ...] = ()
+
+
+_REPLICA: Final = Refusal(
+    "this node cannot be a replica of a Redis: remove it, and copy that Redis with"
+    " `eraft import redis://HOST:PORT --follow`",
+    (b"", b"no one"),
+)
+_QUORUM: Final = Refusal(
+    "one node has no replicas to wait for: remove it, or run a cluster with `eraft up`", (b"0",)
+)
+REFUSED: Final = {
+    "replicaof": _REPLICA,
+    "slaveof": _REPLICA,
+    "min-replicas-to-write": _QUORUM,
+    "min-slaves-to-write": _QUORUM,
+    "cluster-enabled": Refusal(
+        "this node is standalone: remove it, or run a cluster with `eraft cluster start`", (b"no",)
+    ),
+    "loadmodule": Refusal(
+        "eraft loads no modules: remove it; `eraft check-redis` tells whether your data needs one"
+    ),
+    "rename-command": Refusal(
+        "commands keep their names: forbid one by an ACL rule instead, as in"
+        " `user default on >PASSWORD ~* &* +@all -flushall`"
+    ),
+    "tls-port": Refusal(
+        "TLS has eraft's own settings: remove it, and give --client-tls HOST:PORT, --tls-cert,"
+        " --tls-key and --tls-ca, with the files that `eraft certs` makes",
+        (b"0",),
+    ),
+    "rdma-port": Refusal("eraft has no RDMA: remove it, and use TCP", (b"0",)),
+    "sentinel": Refusal("this is a sentinel's file: run eraft without it, as it needs no sentinel"),
+}
+
+_REASONS: Final = {name: why for why, names in _NEEDLESS.items() for name in names.split()}
+
+
+def why_needless(name: str) -> str:
+    """Return why a directive needs nothing here, "" if it is not among those."""
+    return next((why for pattern, why in _REASONS.items() if fnmatchcase(name, pattern)), "")
+
+
+def is_known(name: str) -> bool:
+    """Return whether the table has a directive."""
+    return name in HONOURED or name in REFUSED or bool(why_needless(name))
+
+
+def misspelt(name: str) -> str:
+    """Return the directive that a name resembles, "" if there is none.
+
+    A pattern would hide a misspelt `cluster-enabled` or `tls-port`, so those count too.
+    """
+    if name in HONOURED or name in REFUSED or name in _REASONS:
+        return ""
+    if why_needless(name):
+        return "".join(difflib.get_close_matches(name, REFUSED, 1, 0.9))
+    names = [*HONOURED, *REFUSED, *(it for it in _REASONS if "*" not in it)]
+    return "".join(difflib.get_close_matches(name, names, 1, 0.8))
