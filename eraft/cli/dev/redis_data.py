@@ -17,6 +17,7 @@ from threading import Event
 from typing import Any
 
 from eraft import limits
+from eraft.cli import environment, node_settings
 from eraft.cli.arguments import CommandFailed
 from eraft.cli.dev import configured_users, data_directory, dev_node
 from eraft.cli.dev.plan import ANY_PORT
@@ -84,7 +85,7 @@ def _locked(directory: Path) -> Iterator[None]:
 
 def _staging_options(options: NodeOptions, path: Path) -> NodeOptions:
     """Return the settings of a node with the same limits, at free ports of the loopback."""
-    without = (*PORTS, *(f"advertise_{it}" for it in PORTS), "tls_cert", "tls_key", "tls_ca")
+    without = (*PORTS, *(f"advertise_{it}" for it in PORTS), *node_settings.TLS_FILES)
     values: dict[str, Any] = dict.fromkeys(without, "")
     values |= dict.fromkeys(("client", "peer", "admin"), ANY_PORT)
     values |= {"connections": limits.CLIENT_CONNECTIONS, "tls_only": False}
@@ -103,9 +104,8 @@ async def _fill(source: Path, work: Path, filled: Event, server: Server) -> None
         server.listeners.pause(name)
     if status:
         raise CommandFailed(
-            f"{source} cannot be loaded in full, so nothing is kept and nothing is started:\n"
-            f"{output}\nMove it away to start without its keys. `eraft import` then loads the part"
-            " that eraft can take"
+            f"{source} cannot be loaded in full, so nothing is kept and nothing is started. Move it"
+            " away to start without its keys: `eraft import` then loads what eraft can take"
         )
     await dev_node.set_users(server, configured_users.only_default(b""))
     say(output)
@@ -113,15 +113,14 @@ async def _fill(source: Path, work: Path, filled: Event, server: Server) -> None
 
 
 async def _import(source: Path, admin: str, password_file: Path) -> tuple[int, str]:
-    """Return the exit status and the output of `eraft import`."""
-    credentials = ("ERAFT_USER", "ERAFT_TLS_")
+    """Return the exit status and the output of `eraft import`, which shows its own errors."""
+    credentials = {*map(environment.variable, ("user", *node_settings.TLS_FILES))}
     process = await asyncio.create_subprocess_exec(
         *(sys.executable, "-P", "-m", "eraft", "import", str(source.absolute())),
         *("--node", admin, f"--password-file={password_file}"),
         stdin=asyncio.subprocess.DEVNULL,
         stdout=asyncio.subprocess.PIPE,
-        stderr=asyncio.subprocess.STDOUT,
-        env={name: it for name, it in os.environ.items() if not name.startswith(credentials)},
+        env={name: it for name, it in os.environ.items() if name not in credentials},
     )
     try:
         output, _ = await process.communicate()
