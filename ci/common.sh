@@ -69,6 +69,7 @@ mkfs.btrfs btrfs-progs
 spin spin
 prometheus prometheus
 promtool prometheus
+prometheus-redis-exporter prometheus-redis-exporter
 chromium chromium
 buildah buildah
 debootstrap debootstrap

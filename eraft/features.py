@@ -32,3 +32,5 @@ PAGED_STRINGS: Final = 4  # SETBIT and its kin make a large string a tree
 TRACKING: Final = 4  # leaders tell the keys that change, for the caches of clients
 REPLAY: Final = 4  # `_REPLAY` is logged, and keeps leaders from removing expired keys
 RELAYED_MONITORS: Final = 4  # leaders send the calls of scripts to fronts that have monitors
+SHARED_COUNTS: Final = 4  # nodes announce their hits, misses and expired keys
+CLIENT_BROADCAST: Final = 4  # CLIENT LIST, KILL and UNBLOCK reach all nodes

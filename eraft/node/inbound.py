@@ -10,6 +10,7 @@ from eraft._impl import entry_log, frames
 from eraft.errors import LogCorrupt, ProtocolError
 from eraft.metaserver import operations
 from eraft.metaserver.operations import ReadUsers, Register
+from eraft.node.commands.other_clients import execute_for_peer
 from eraft.node.node import Node
 from eraft.node.replica.divergence import DigestReport
 from eraft.node.replica.fast_path import FastPath
@@ -38,6 +39,7 @@ class Inbound:
     def __init__(self, node: Node) -> None:
         self._node = node
         self._fast_paths: dict[int, FastPath] = {}
+        context = node.service.context
         self._handlers: dict[int, Callable[[int, bytes], None]] = {
             frames.RAFT: self._messages,
             frames.LEADS: self._announcement,
@@ -45,7 +47,10 @@ class Inbound:
             frames.TABLE: node.catalog.on_update,
             frames.META_REQUEST: self._meta_request,
             frames.META_REPLY: node.meta.on_reply,
-            frames.SCRIPTS: node.service.context.script_broadcast.on_frame,
+            frames.SCRIPTS: context.script_broadcast.on_frame,
+            frames.CLIENTS: partial(
+                context.client_broadcast.on_frame, partial(execute_for_peer, context)
+            ),
             frames.DIGEST: self._digest_report,
             frames.SNAPSHOT_REQUEST: partial(self._snapshot_frame, frames.SNAPSHOT_REQUEST),
             frames.SNAPSHOT_CHUNK: partial(self._snapshot_frame, frames.SNAPSHOT_CHUNK),
@@ -123,6 +128,8 @@ class Inbound:
         node.authenticator.on_revision(node_id, told.users)
         node.on_leads(node_id, told.leads)
         node.service.context.sizes.note(told.sizes)
+        if told.counts is not None:
+            node.service.statistics.keyspace.note(node_id, told.counts)
         for clock in told.clocks:
             replica = node.replicas.get(clock.gid)
             if replica is not None and node_id in replica.members.nodes.values():

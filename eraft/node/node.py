@@ -566,6 +566,7 @@ class Node:
         if slow_us := int(self.disk_speed.own_s * 1e6):
             figures = figures._replace(sync_us=slow_us)
         tells_ranks = self.table.protocol >= features.WRITE_RANKS
+        tells_counts = self.router.standalone and self.table.protocol >= features.SHARED_COUNTS
         self.gossip.announce(
             Announcement(
                 leads=tuple(leads),
@@ -580,6 +581,7 @@ class Node:
                 refused_rank=self.disk_space.refused_rank if tells_ranks else -1,
                 reach=self.availability.reach,
                 standing=self.master_choice.announced,
+                counts=self.service.statistics.keyspace.since_start if tells_counts else None,
             )
         )
         self.on_leads(self.node_id, leads)

@@ -6,12 +6,15 @@ from collections import deque
 from collections.abc import Sequence
 from itertools import islice
 from typing import Final, NamedTuple
+from weakref import WeakSet
 
 from eraft import limits
 from eraft._impl import histogram
 
 BOUNDS_S: Final = histogram.BOUNDS_S
 Histogram = histogram.Histogram
+READ: Final = b"read"
+WRITE: Final = b"write"
 
 
 class SlowCommand(NamedTuple):
@@ -27,12 +30,19 @@ class SlowCommand(NamedTuple):
 
 
 class SlowLog:
-    """The last slow commands; of those that shared an entry or a read index, the first one."""
+    """The last slow commands of this node's clients."""
 
     def __init__(self) -> None:
         self.found: deque[SlowCommand] = deque(maxlen=limits.SLOW_COMMANDS)
         """The last one first."""
+        self.flushes: WeakSet[object] = WeakSet()
+        """The waiters of FLUSHALL that are noted already: each waits for several groups."""
         self._count = 0
+
+    @property
+    def room(self) -> int:
+        """How many commands it keeps."""
+        return self.found.maxlen or 0
 
     def keep(self, count: int) -> None:
         """Keep the last `count` slow commands from now on."""
@@ -61,6 +71,10 @@ class Timings:
         """From the proposal of their entry until they are answered."""
         self.reads = Histogram()
         """From their arrival until they are answered."""
+        self.front_writes = Histogram()
+        """Those of this node's clients, from the start of their relayed batch to its answer."""
+        self.front_reads = Histogram()
+        """The same for reads, with the direct ones."""
         self.commits = Histogram()
         """From the proposal of an entry until the leader applies it."""
         self.applies = Histogram()
@@ -68,3 +82,12 @@ class Timings:
         self.log_syncs = Histogram()
         """From the submission of a record to the log writer until the node knows it is durable."""
         self.slow = SlowLog()
+
+    def of_clients(self, standalone: bool) -> dict[bytes, Histogram]:
+        """Return the histograms of this node's own clients, by the kind of commands.
+
+        In standalone mode `reads` and `writes` are not these: they count the batches of all fronts.
+        """
+        if standalone:
+            return {READ: self.front_reads, WRITE: self.front_writes}
+        return {READ: self.reads, WRITE: self.writes}

@@ -86,6 +86,8 @@ CHANGES: Final = 26
 """The next frame of the leader's answer: see `change_frames`."""
 MONITOR: Final = 27
 """A front has monitors, or gets the calls of a script: `eraft.node.events.monitors`."""
+CLIENTS: Final = 28
+"""A command about a node's clients, or its reply: `eraft.node.commands.client_broadcast`."""
 
 FRAME_HEADER_BYTES: Final = 8
 """Length and checksum; the kind is the first byte after this header."""

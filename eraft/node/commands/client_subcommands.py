@@ -1,9 +1,8 @@
-"""The subcommands of CLIENT, by which clients see, stop and close each other's connections."""
+"""The subcommands of CLIENT, but for those that select other connections: `other_clients.py`."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from eraft import limits
 from eraft._impl import resp
@@ -12,18 +11,15 @@ from eraft.node.commands.error_texts import NO_REPLY, error, misused, read_timeo
 from eraft.node.commands.statistics import NO_COMMAND
 from eraft.node.session.session import ReplyMode, Session
 from eraft.shardkv.command_table.specs import CommandGroup
-from eraft.shardkv.errors import NOT_AN_INTEGER, SYNTAX_ERROR, parse_int
+from eraft.shardkv.errors import SYNTAX_ERROR
 
 _client = CommandGroup("connection", "connection", flags="noscript loading stale")
 _client.container("CLIENT", "2.4.0", "connections")
-
-_TYPES: Final = frozenset((b"normal", b"slave", b"replica", b"pubsub", b"master"))
 
 _BAD_MODE: Final = resp.ReplyError(b"ERR CLIENT PAUSE mode must be WRITE or ALL")
 _TOO_LONG: Final = resp.ReplyError(
     b"ERR clients can be paused for at most %d ms" % (limits.PAUSE_S * 1000)
 )
-_UNBLOCKED: Final = resp.ReplyError(b"UNBLOCKED client unblocked via CLIENT UNBLOCK")
 _ON_OFF: Final = (b"ON", b"OFF")
 _ALLOWED_CHARS: Final = bytes(range(ord("!"), ord("~") + 1))
 
@@ -100,39 +96,6 @@ def _info(context: ServerContext, session: Session, _args: Args) -> Any:
     return resp.Verbatim(describe(context, session))
 
 
-@_client.local(
-    "CLIENT LIST [TYPE <NORMAL|MASTER|REPLICA|PUBSUB>|ID client-id:int [client-id ...]]",
-    "2.4.0",
-    "Describes all connections",
-    flags="admin",
-    tips="nondeterministic_output",
-    differs="`qbuf`, `oll`, `omem` and `tot-mem` leave out replies that are already on their way to"
-    " the socket",
-)
-def _list(context: ServerContext, _session: Session, args: Args) -> Any:
-    listed: Iterable[Session] = context.sessions
-    if len(args) == 4 and args[2].upper() == b"TYPE":
-        if args[3].lower() not in _TYPES:
-            return error(b"Unknown client type '%b'", args[3])
-        listed = [it for it in listed if _type_of(it) == args[3].lower()]
-    elif len(args) > 3 and args[2].upper() == b"ID":
-        chosen = []
-        for arg in args[3:]:
-            number = parse_int(arg)
-            if number is None:
-                return resp.ReplyError(b"ERR Invalid client ID")
-            if number in context.clients:
-                chosen.append(context.clients[number].session)
-        listed = chosen
-    elif len(args) > 2:
-        return SYNTAX_ERROR
-    return resp.Verbatim(b"".join(describe(context, session) for session in listed))
-
-
-def _type_of(session: Session) -> bytes:
-    return b"pubsub" if session.subscriptions else b"normal"
-
-
 def describe(context: ServerContext, session: Session) -> bytes:
     """Return the line of CLIENT LIST about a session, which may have no connection here."""
     now_s, command = context.turn.now_s, session.last_command
@@ -181,7 +144,7 @@ def describe(context: ServerContext, session: Session) -> bytes:
     return b" ".join(b"%b=%b" % field for field in fields) + b"\n"
 
 
-# CLIENT PAUSE and CLIENT UNBLOCK
+# CLIENT PAUSE
 
 
 @_client.local(
@@ -215,28 +178,6 @@ def _unpause(context: ServerContext, _session: Session, _args: Args) -> Any:
     return resp.OK
 
 
-@_client.local(
-    "CLIENT UNBLOCK client-id:int [TIMEOUT|ERROR]",
-    "5.0.0",
-    "Ends the wait of a blocked connection",
-    flags="admin",
-    differs="after 1 a BLMOVE or XREADGROUP that was just served still gets its reply",
-)
-def _unblock(context: ServerContext, _session: Session, args: Args) -> Any:
-    if len(args) > 4:
-        return misused(args)
-    reason = args[3].upper() if len(args) == 4 else b"TIMEOUT"
-    if reason not in (b"TIMEOUT", b"ERROR"):
-        return resp.ReplyError(b"ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")
-    number = parse_int(args[2])
-    if number is None:
-        return NOT_AN_INTEGER
-    blocked = context.clients[number].session.blocked if number in context.clients else None
-    if blocked is None:
-        return 0
-    return int(blocked.unblock(resp.NO_ARRAY if reason == b"TIMEOUT" else _UNBLOCKED))
-
-
 # Features of Redis that have no effect in eraft
 
 
@@ -263,78 +204,3 @@ def _no_evict(context: ServerContext, session: Session, args: Args) -> Any:
 )
 def _no_touch(_context: ServerContext, _session: Session, args: Args) -> Any:
     return resp.OK if args[2].upper() in _ON_OFF else SYNTAX_ERROR
-
-
-# CLIENT KILL
-
-
-_Test: TypeAlias = Callable[[Session], bool]
-
-
-@_client.local(
-    "CLIENT KILL <address|ID client-id|TYPE type|USER username|ADDR address|LADDR address"
-    "|MAXAGE seconds|SKIPME yes/no> ...",
-    "2.4.0",
-    "Closes connections",
-    flags="admin",
-)
-def _kill(context: ServerContext, session: Session, args: Args) -> Any:
-    if len(args) == 3:
-        killed = _kill_all(context, session, [lambda other: other.addr.encode() == args[2]])
-        return resp.OK if killed else resp.ReplyError(b"ERR No such client")
-    tests: list[_Test] = []
-    skip_me = True
-    for position in range(2, len(args), 2):
-        if position + 1 == len(args):
-            return SYNTAX_ERROR
-        option, value = args[position].upper(), args[position + 1]
-        if option == b"SKIPME" and value.lower() in (b"yes", b"no"):
-            skip_me = value.lower() == b"yes"
-            continue
-        test = _kill_test(context, option, value)
-        if isinstance(test, resp.ReplyError):
-            return test
-        tests.append(test)
-    if skip_me:
-        tests.append(lambda other: other is not session)
-    return _kill_all(context, session, tests)
-
-
-def _kill_test(context: ServerContext, option: bytes, value: bytes) -> _Test | resp.ReplyError:
-    """Return the test by which an option of CLIENT KILL selects connections."""
-    if option == b"ID":
-        number = parse_int(value)
-        if number is None or number < 1:
-            return resp.ReplyError(b"ERR client-id should be greater than 0")
-        return lambda other: other.id == number
-    if option == b"TYPE":
-        if value.lower() not in _TYPES:
-            return error(b"Unknown client type '%b'", value)
-        return lambda other: value.lower() == _type_of(other)
-    if option == b"USER":
-        if value not in context.authenticator.accounts:
-            return error(b"No such user '%b'", value)
-        return lambda other: other.user == value
-    if option == b"MAXAGE":
-        age_s = parse_int(value)
-        if age_s is None:
-            return resp.ReplyError(b"ERR maxage is not an integer or out of range")
-        if age_s <= 0:
-            return resp.ReplyError(b"ERR maxage should be greater than 0")
-        return lambda other: context.turn.now_s - other.created_s >= age_s
-    if option == b"ADDR":
-        return lambda other: other.addr.encode() == value
-    if option == b"LADDR":
-        return lambda other: other.laddr.encode() == value
-    return SYNTAX_ERROR
-
-
-def _kill_all(context: ServerContext, session: Session, tests: list[_Test]) -> int:
-    """Close the connections that pass all tests, `session` after its reply; return how many."""
-    chosen = [other for other in context.sessions if all(test(other) for test in tests)]
-    for other in chosen:
-        if other is session:
-            session.closing = True
-        else:
-            context.clients[other.id].close("CLIENT KILL", at_once=True)
-    return len(chosen)

@@ -156,6 +156,7 @@ def _store(
 @_config.local("CONFIG RESETSTAT", "2.0.0", "Sets the counters of INFO to zero")
 def _config_resetstat(context: ServerContext, _session: Session, _args: Args) -> Any:
     context.statistics.reset()
+    context.command_times.reset()
     context.answers.clear()
     return resp.OK
 

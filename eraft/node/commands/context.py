@@ -10,6 +10,8 @@ from typing import Any, NamedTuple, TypeAlias
 from eraft import features
 from eraft.metaserver.users import Redeliver
 from eraft.node.auth.authenticator import Authenticator
+from eraft.node.commands.client_broadcast import ClientBroadcast
+from eraft.node.commands.command_times import CommandTimes
 from eraft.node.commands.pause import Pause
 from eraft.node.commands.script_broadcast import ScriptBroadcast
 from eraft.node.commands.script_cache import Scripts
@@ -17,6 +19,7 @@ from eraft.node.commands.settings import Settings
 from eraft.node.commands.statistics import Statistics
 from eraft.node.events.subscriber_counts import SubscriberCounts
 from eraft.node.options import NodeOptions
+from eraft.node.peers.channel import Channel
 from eraft.node.peers.outbox import Outbox
 from eraft.node.routing.availability import Availability
 from eraft.node.routing.database_sizes import DatabaseSizes
@@ -122,13 +125,17 @@ class ServerContext:
         self.pause = Pause(self.turn)
         self.subscriber_counts = SubscriberCounts(self.router.node_id, self.turn.answer_budget)
         self.script_broadcast = ScriptBroadcast(self.turn, outbox, self.scripts)
+        self.client_broadcast = ClientBroadcast(self.turn, Channel(self.router.node_id, outbox))
+        self.command_times = CommandTimes(self.turn.timings, self.statistics, self.router)
         self.sizes = DatabaseSizes(self.router)
         self.master = SentinelMaster(self.router, self.master_choice)
 
     def tick(self) -> None:
         """Let one tick pass."""
         self.pause.tick()
-        self.script_broadcast.tick()
+        self.script_broadcast.requests.tick()
+        self.client_broadcast.requests.tick()
+        self.command_times.tick(self.turn.now_s)
         self.master.tick()
 
     @property
@@ -136,6 +143,12 @@ class ServerContext:
         """Which popped elements return to their keys if their replies may not have been sent."""
         has_tickets = self.router.protocol >= features.TICKETS
         return self.authenticator.copy.redeliver if has_tickets else Redeliver.NEVER
+
+    @property
+    def other_nodes(self) -> set[int]:
+        """The other nodes that are up."""
+        others = self.router.table.nodes.keys() - {self.router.node_id}
+        return set(filter(self.availability.is_up, others))
 
     @property
     def sessions(self) -> list[Session]:

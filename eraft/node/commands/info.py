@@ -8,6 +8,7 @@ from typing import Final, TypeAlias
 from eraft import IMPL, __version__, features
 from eraft.node.commands import replication, sentinel
 from eraft.node.commands.context import ServerContext
+from eraft.node.peers.gossip import DatabaseSize
 from eraft.node.routing.cluster_view import info_lines
 from eraft.node.session.session import Port, Session
 from eraft.types import split_address
@@ -120,13 +121,18 @@ def _memory(context: ServerContext, _session: Session) -> Fields:
 
 
 def _size(name: str, size_bytes: int) -> Fields:
-    """Return a size in two fields: in bytes, and rounded as Redis does it."""
+    """Return a size in two fields: in bytes, and rounded."""
+    return {name: size_bytes, f"{name}_human": rounded_size(size_bytes)}
+
+
+def rounded_size(size_bytes: int) -> str:
+    """Return a size with its unit, as Redis rounds it."""
     shown, unit = float(size_bytes), ""
     for larger in "KMGT":
         if shown < 1024:
             break
         shown, unit = shown / 1024, larger
-    return {name: size_bytes, f"{name}_human": f"{shown:.2f}{unit}" if unit else f"{size_bytes}B"}
+    return f"{shown:.2f}{unit}" if unit else f"{size_bytes}B"
 
 
 def _persistence(context: ServerContext, _session: Session) -> Fields:
@@ -151,9 +157,10 @@ def _persistence(context: ServerContext, _session: Session) -> Fields:
     }
 
 
-def _stats(context: ServerContext, _session: Session) -> Fields:
+def _stats(context: ServerContext, session: Session) -> Fields:
     counts, statistics = context.turn.counts, context.statistics
     rates, counters = statistics.rates, statistics.counters
+    keyspace = statistics.keyspace.of_cluster if session.standalone else statistics.keyspace.own
     return {
         "total_commands_processed": sum(statistics.command_calls.values())
         - sum(statistics.rejected_calls.values()),
@@ -163,9 +170,9 @@ def _stats(context: ServerContext, _session: Session) -> Fields:
         "instantaneous_input_kbps": f"{rates.input_bytes / 1024:.2f}",
         "instantaneous_output_kbps": f"{rates.output_bytes / 1024:.2f}",
         "rejected_connections": counters.get("connections_refused", 0),
-        "expired_keys": counts.expired,
-        "keyspace_hits": counts.hits,
-        "keyspace_misses": counts.misses,
+        "expired_keys": keyspace.expired,
+        "keyspace_hits": keyspace.hits,
+        "keyspace_misses": keyspace.misses,
         **dict(zip(_SUBSCRIBED, map(len, context.subscriber_counts.own.tables), strict=True)),
         "tracking_total_keys": len(context.tracking.table.keys),
         "tracking_total_items": context.tracking.table.readers,
@@ -229,13 +236,13 @@ def _cpu(context: ServerContext, _session: Session) -> Fields:
 
 
 def _commandstats(context: ServerContext, _session: Session) -> Fields:
-    """Times are not measured; the fields are there, as programs find others by position."""
     found, statistics = {}, context.statistics
-    rejected_calls = statistics.rejected_calls
+    rejected_calls, times_s = statistics.rejected_calls, context.command_times.measure()
     for name, calls in sorted(statistics.command_calls.items()):
         rejected, failed = rejected_calls[name], statistics.failed_calls[name]
+        executed, time_us = calls - rejected, round(times_s.get(name, 0.0) * 1e6)
         found[f"cmdstat_{name.decode().lower()}"] = (
-            f"calls={calls - rejected},usec=0,usec_per_call=0.00,"
+            f"calls={executed},usec={time_us},usec_per_call={time_us / max(executed, 1):.2f},"
             f"rejected_calls={rejected},failed_calls={failed}"
         )
     return found
@@ -253,12 +260,19 @@ def _cluster(_context: ServerContext, session: Session) -> Fields:
 
 
 def _keyspace(context: ServerContext, session: Session) -> Fields:
-    sizes = context.sizes.of_all() if session.standalone else [(0, *context.count_keys())]
     return {
         f"db{database}": f"keys={keys},expires={expires},avg_ttl=0"
-        for database, keys, expires in sizes
-        if keys
+        for database, keys, expires in database_sizes(context, session)
     }
+
+
+def database_sizes(context: ServerContext, session: Session) -> list[DatabaseSize]:
+    """Return the sizes of the databases that have keys, as a client sees them."""
+    if session.standalone:
+        sizes = context.sizes.of_all()
+    else:
+        sizes = [DatabaseSize(0, *context.count_keys())]
+    return [size for size in sizes if size.keys]
 
 
 def _eraft(context: ServerContext, _session: Session) -> Fields:

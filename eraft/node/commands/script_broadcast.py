@@ -15,13 +15,13 @@ from __future__ import annotations
 import struct
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
 from typing import Final
 
 from eraft import limits
 from eraft._impl import frames
 from eraft.errors import ProtocolError
 from eraft.node.commands.script_cache import Scripts
+from eraft.node.peers.broadcasts import Broadcasts
 from eraft.node.peers.outbox import Outbox
 from eraft.node.turn import Turn
 from eraft.shardkv.errors import CommandError
@@ -30,23 +30,13 @@ LOAD, CACHE, FLUSH, DONE, UNCACHE, KILL, KILLED = range(7)
 _HEADER: Final = struct.Struct(">BQ")
 
 
-@dataclass(slots=True)
-class _Request:
-    awaited: set[int]
-    deadline_s: float
-    on_done: Callable[[bool], None]
-    has_killed: bool = False
-
-
 class ScriptBroadcast:
     """Changes of the script cache on their way to other nodes, and from them."""
 
     def __init__(self, turn: Turn, outbox: Outbox, scripts: Scripts) -> None:
-        self._turn = turn
         self._outbox = outbox
         self._scripts = scripts
-        self._last_id = 0
-        self._requests: dict[int, _Request] = {}
+        self.requests = Broadcasts[bool](turn)
 
     def send(
         self, node_ids: set[int], action: int, source: bytes, on_done: Callable[[bool], None]
@@ -55,13 +45,10 @@ class ScriptBroadcast:
 
         Its argument is whether one of them has stopped a script.
         """
-        if not node_ids:
-            on_done(False)
-            return
-        self._last_id += 1
-        deadline_s = self._turn.now_s + limits.SCRIPT_BROADCAST_S
-        self._requests[self._last_id] = _Request(node_ids, deadline_s, on_done)
-        frame = _encode(action, self._last_id, source)
+        request_id = self.requests.begin(
+            node_ids, limits.SCRIPT_BROADCAST_S, lambda killed: on_done(any(killed.values()))
+        )
+        frame = _encode(action, request_id, source)
         for node_id in sorted(node_ids):
             self._outbox.send_bulk(node_id, frame)  # small ones too, to keep their order
 
@@ -71,7 +58,7 @@ class ScriptBroadcast:
             raise ProtocolError("a frame about scripts is malformed")
         action, request_id = _HEADER.unpack_from(body)
         if action in (DONE, KILLED):
-            self._on_done(node_id, request_id, action == KILLED)
+            self.requests.on_answer(node_id, request_id, action == KILLED)
             return
         answer = DONE
         with suppress(CommandError):  # a slower machine may run out of time to compile a script
@@ -86,20 +73,6 @@ class ScriptBroadcast:
             elif self._scripts.kill():
                 answer = KILLED
         self._outbox.send_frame(node_id, _encode(answer, request_id))
-
-    def _on_done(self, node_id: int, request_id: int, has_killed: bool) -> None:
-        request = self._requests.get(request_id)
-        if request is not None:
-            request.awaited.discard(node_id)
-            request.has_killed |= has_killed
-            if not request.awaited:
-                self._requests.pop(request_id).on_done(request.has_killed)
-
-    def tick(self) -> None:
-        """Stop waiting for nodes that do not answer."""
-        for request_id, request in list(self._requests.items()):
-            if request.deadline_s <= self._turn.now_s:
-                self._requests.pop(request_id).on_done(request.has_killed)
 
 
 def _encode(action: int, request_id: int, source: bytes = b"") -> bytes:

@@ -76,14 +76,9 @@ def _broadcast(context: ServerContext, action: int, source: bytes, reply: Any) -
         return reply
 
     def begin(answer: Callable[[Any], None]) -> None:
-        context.script_broadcast.send(_others(context), action, source, lambda _: answer(reply))
+        context.script_broadcast.send(context.other_nodes, action, source, lambda _: answer(reply))
 
     return Later(begin)
-
-
-def _others(context: ServerContext) -> set[int]:
-    others = context.router.table.nodes.keys() - {context.router.node_id}
-    return set(filter(context.availability.is_up, others))
 
 
 @_scripting.local(
@@ -129,6 +124,6 @@ def kill(context: ServerContext, session: Session, _args: Args) -> Any:
             answer(resp.OK if here or elsewhere else _NOT_BUSY)
 
         here = context.scripts.kill()
-        context.script_broadcast.send(_others(context), KILL, b"", on_done)
+        context.script_broadcast.send(context.other_nodes, KILL, b"", on_done)
 
     return Later(begin)

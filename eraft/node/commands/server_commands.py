@@ -9,8 +9,9 @@ from eraft._impl import resp
 from eraft.node.commands import info
 from eraft.node.commands.context import Args, ServerContext
 from eraft.node.commands.error_texts import NO_REPLY, misused
+from eraft.node.peers.node_load import percentile_us
 from eraft.node.session.session import Session
-from eraft.node.timings import BOUNDS_S
+from eraft.node.timings import BOUNDS_S, Histogram
 from eraft.shardkv.command_table.specs import CommandGroup
 from eraft.shardkv.errors import parse_int
 
@@ -72,19 +73,47 @@ def _info(context: ServerContext, session: Session, args: Args) -> Any:
     tips=_ANY,
     differs="has two kinds, [`read` and `write`](metrics.md)",
 )
-def _latency_histogram(context: ServerContext, _session: Session, args: Args) -> Any:
+def _latency_histogram(context: ServerContext, session: Session, args: Args) -> Any:
     """Return cumulative counts by upper bound, as Redis does for each command."""
     wanted = {arg.lower() for arg in args[2:]}
     ends_us = [int(bound_s * 1e6) for bound_s in BOUNDS_S]
     found = {}
-    timings = context.turn.timings
-    for kind, histogram in ((b"read", timings.reads), (b"write", timings.writes)):
+    for kind, histogram in context.turn.timings.of_clients(session.standalone).items():
         counts = list(accumulate(histogram.counts))
         if counts[-1] and (not wanted or kind in wanted):
             changes = zip(ends_us, [0, *counts], counts[:-1], strict=False)
             buckets = {end_us: count for end_us, before, count in changes if count > before}
             found[kind] = {b"calls": counts[-1], b"histogram_usec": buckets}
     return found
+
+
+@_latency.local(
+    "LATENCY DOCTOR",
+    "2.8.13",
+    "Reports in words how long commands take",
+    tips=_ANY,
+    differs="sums up LATENCY HISTOGRAM, the syncs of the log and SLOWLOG",
+)
+def _latency_doctor(context: ServerContext, session: Session, _args: Args) -> Any:
+    timings = context.turn.timings
+    histograms = {**timings.of_clients(session.standalone), b"log sync": timings.log_syncs}
+    lines = ["Latencies at this node since its start:"]
+    lines += (f"- {kind.decode()}s: {_summary(it)}" for kind, it in histograms.items())
+    if slow := timings.slow.found:
+        longest_ms = max(it.duration_us for it in slow) / 1000
+        lines.append(f"Commands in SLOWLOG: {len(slow)}. The slowest took {longest_ms:.2f} ms.")
+    else:
+        lines.append("SLOWLOG is empty.")
+    lines.append("A write waits for the log syncs of a majority. `eraft status` names slow disks.")
+    return resp.Verbatim("".join(f"{line}\n" for line in lines).encode())
+
+
+def _summary(histogram: Histogram) -> str:
+    count = sum(histogram.counts)
+    if not count:
+        return "none"
+    mean_ms, p99_ms = histogram.sum_s / count * 1000, percentile_us(histogram.counts, 0.99) / 1000
+    return f"{count}, with a mean of {mean_ms:.2f} ms and a 99th percentile near {p99_ms:.2f} ms"
 
 
 @_latency.local(

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from eraft._impl import pending_replies
+from eraft.node.commands.keyspace_statistics import KeyspaceStatistics
 from eraft.node.commands.wrong_mode import Advice
 
 _REJECTIONS = (
@@ -41,6 +42,7 @@ class Statistics:
 
     def __init__(self, counts: pending_replies.Counts, counters: Counter[str]) -> None:
         self.counts = counts
+        self.keyspace = KeyspaceStatistics(counts)
         self.fast_path_calls: dict[bytes, pending_replies.Calls] = {}
         """Calls of fast-path commands by name: the parsers of all connections count them."""
         self.plain_redirects = 0
@@ -134,9 +136,8 @@ class Statistics:
     def reset(self) -> None:
         """Set all counters to zero."""
         self.plain_redirects = self.connections_received = 0
-        counts = self.counts
-        counts.hits = counts.misses = counts.expired = 0
-        counts.input_bytes = counts.output_bytes = 0
+        self.keyspace.reset()
+        self.counts.input_bytes = self.counts.output_bytes = 0
         self.fast_path_calls.clear()
         for by_name in (self._calls, self._rejected, self.failed_calls, self._errors):
             by_name.clear()

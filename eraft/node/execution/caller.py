@@ -33,7 +33,7 @@ class Caller:
         """Return the reply to a script's server command, which cannot change the session."""
         if self.session.standalone and args[0].upper() in NOT_STANDALONE:
             return NOT_STANDALONE[args[0].upper()]
-        reply = dispatch.execute(self.context, replace(self.session), args)
+        reply = dispatch.call(self.context, replace(self.session), args)
         return _TAKES_TURNS if isinstance(reply, Later) else reply
 
     def authorize(

@@ -1,7 +1,6 @@
 cimport cython
 
 from eraft.node.shards.script_calls cimport ScriptCalls
-from eraft.node.turn cimport Turn
 
 
 cdef Py_ssize_t _KEYS_AT
@@ -15,7 +14,7 @@ cdef class Invocation:
 
     cpdef run(self, ScriptCalls calls)
 
-    @cython.locals(keys=list, rest=list, turn=Turn, used_s=double)
+    @cython.locals(keys=list, rest=list)
     cdef _run(self, ScriptCalls calls)
 
 

@@ -70,18 +70,13 @@ class Invocation:
         except Stopped as stop:
             raise Aborted(stop.text) from None
         finally:
-            used_s = runner.last_s
-            calls.left_s -= used_s
+            calls.left_s -= runner.last_s
         if recorded is not None:
             monitors.on_script(recorded, caller.front)
         if calls.refusals:
             calls.check_reply(reply)
         if calls.protocol < features.COLLECTIONS:  # it may be cached with a token
             reply = without_sets(reply)
-        turn = caller.context.turn
-        if used_s >= turn.slow_s:  # other clients have waited for it
-            session = caller.session
-            turn.timings.slow.add(turn.wall_ms, used_s, self._args, session.addr, session.name)
         return reply
 
 

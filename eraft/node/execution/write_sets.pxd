@@ -3,6 +3,7 @@ cimport cython
 from eraft.node.execution.invocation cimport Invocation
 from eraft.node.shards.script_calls cimport ScriptCalls
 from eraft.node.shards.script_queue cimport Script
+from eraft.node.turn cimport Turn
 
 
 @cython.final
@@ -10,7 +11,15 @@ cdef class WriteSetRequest:
     cdef public object caller, once, cost_bytes
     cdef public list args
     cdef public Invocation invocation
+    cdef Turn _turn
+    cdef double _began_s, _scripts_s
 
+    @cython.locals(duration_s=double)
+    cpdef note_if_slow(self)
+
+    @cython.locals(left_s=double)
     cpdef run(self, ScriptCalls calls)
+
+    cdef _run(self, ScriptCalls calls)
     cpdef tuple execute(self, shard, Script script, ScriptCalls calls, data)
     cdef list _command(self, bytes writes, key, reply)

@@ -9,6 +9,7 @@ from eraft._impl import reply_codec
 from eraft.node.execution.caller import Caller
 from eraft.node.execution.invocation import Invocation
 from eraft.node.execution.transaction_calls import TOO_MUCH_WORK, AdmittedCalls, run_transaction
+from eraft.node.session.slow_commands import note_slow
 from eraft.node.shards.script_calls import ScriptCalls, TooLong
 from eraft.node.shards.script_queue import Later, Outcome, Script
 from eraft.node.shards.shard_replica import ShardReplica
@@ -35,9 +36,27 @@ class WriteSetRequest:
         """The script, if the transport has looked it up already."""
         self.cost_bytes = 0
         """The estimate for a transaction, if there is one."""
+        self._turn = caller.context.turn
+        self._began_s = self._turn.now_s
+        self._scripts_s = 0.0
+        """The CPU time of its scripts in the last run: the turn's clock stands still meanwhile."""
+
+    def note_if_slow(self) -> None:
+        """Add the request to the SLOWLOG if it has taken long; it is not going to run again."""
+        duration_s = max(self._turn.now_s - self._began_s, self._scripts_s)
+        if duration_s >= self._turn.slow_s:
+            note_slow(self._turn, duration_s, self.args, self.caller.session)
 
     def run(self, calls: ScriptCalls) -> Any:
         """Return the reply; Aborted at a limit, or another CommandError without such a script."""
+        left_s = calls.left_s
+        reply = self._run(calls)
+        self._scripts_s = left_s - calls.left_s
+        if calls.bucket < 0 and not calls.writes.count:  # a dry run that needs no group
+            self.note_if_slow()
+        return reply
+
+    def _run(self, calls: ScriptCalls) -> Any:
         caller, args, context = self.caller, self.args, self.caller.context
         calls.protocol, calls.count_receivers = (
             context.router.protocol,
@@ -67,6 +86,8 @@ class WriteSetRequest:
             Aborted: it has met a limit, but `script` may run it again with more room.
         """
         once = self.once
+        if not self.caller.front:  # a front times the commands of its clients by itself
+            script.timed = self
         if once is not None:
             if once.name in data.tokens:
                 raise Later

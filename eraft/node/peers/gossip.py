@@ -44,6 +44,15 @@ class DatabaseSize(NamedTuple):
     expiring: int
 
 
+class KeyspaceCounts(NamedTuple):
+    """The hits, misses and expired keys that a node has counted."""
+
+    hits: Annotated[int, whole(0, U63)]
+    misses: Annotated[int, whole(0, U63)]
+    expired: Annotated[int, whole(0, U63)]
+
+
+_COUNTS = schema.Codec(KeyspaceCounts)
 _SIZE = schema.Codec(DatabaseSize)
 _LEAD = schema.Codec(Lead)
 _GROUP_TIME = schema.Codec(GroupTime)
@@ -83,6 +92,10 @@ class Announcement:
     standing: Annotated[Standing | None, optional(_STANDING.read_array), Since(features.CLAIMS)] = (
         None
     )
+    counts: Annotated[
+        KeyspaceCounts | None, optional(_COUNTS.read_array), Since(features.SHARED_COUNTS)
+    ] = None
+    """Since the sender's start; only in standalone mode."""
 
 
 _ANNOUNCEMENT = schema.Codec(Announcement)

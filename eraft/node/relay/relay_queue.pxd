@@ -43,7 +43,11 @@ cdef class RelayQueue:
 
     cdef tuple _take_batch(self)
     cdef tuple _attempt(self, _Flight flight)
-    cdef _note_slow(self, _Flight flight)
+    cdef _note_slow(self, _Flight flight, Py_ssize_t count)
+
+    @cython.locals(reads=Py_ssize_t)
+    cdef _time(self, _Flight flight, Py_ssize_t count, Py_ssize_t ridden)
+
     cdef _ask_for_piece(self, _Flight flight)
     cdef _on_long(self, _Flight flight)
     cdef _on_piece(self, _Flight flight, bytes data)

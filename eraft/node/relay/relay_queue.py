@@ -55,7 +55,9 @@ class Front(Protocol):
     def start_of(self, kind: int) -> int: ...
     def gets_pieces(self) -> bool: ...
     def for_long_reads(self, database: int) -> RelayQueue: ...
-    def on_slow(self, waiter: Sender, commands: bytes, duration_s: float) -> None: ...
+    def on_slow(
+        self, waiters: list[Sender], commands: bytes, count: int, duration_s: float
+    ) -> None: ...
 
 
 class PendingScripts(PendingReply):
@@ -379,17 +381,27 @@ class RelayQueue:
             self._turn.touch(self)
             self._on_long(flight)
             return
-        self._note_slow(flight)
+        self._note_slow(flight, 1)
+        self._time(flight, 1, 0)
         flight.runs = flight.runs or list(backlog.runs_of(flight.waiters, flight.commands))
         pending, flight.pieces = backlog.take_first(flight.runs), None
         self._finish(flight, [])
         self._served = replies
         pieces.send(self._turn, partial(replies.send_before, pending), pending.fill)
 
-    def _note_slow(self, flight: _Flight) -> None:
+    def _note_slow(self, flight: _Flight, count: int) -> None:
         duration_s = self._turn.now_s - flight.began_s
         if duration_s >= self._turn.slow_s:
-            self._front.on_slow(flight.waiters[0], flight.commands, duration_s)
+            self._front.on_slow(flight.waiters, flight.commands, count, duration_s)
+
+    def _time(self, flight: _Flight, count: int, ridden: int) -> None:
+        """Count the answered commands of a batch in the histograms; `ridden` of them are reads."""
+        duration_s, timings = self._turn.now_s - flight.began_s, self._turn.timings
+        reads = ridden if self._kind == WRITES else count
+        if reads:
+            timings.front_reads.add(duration_s, reads)
+        if count > reads:
+            timings.front_writes.add(duration_s, count - reads)
 
     def _note_delay(self, delay_s: float) -> None:
         longest_s = limits.HOLD_LONGEST_S - limits.RELAY_SILENT_S
@@ -404,7 +416,9 @@ class RelayQueue:
         if flight.attempts > 1:
             self._note_delay(self._turn.now_s - flight.alive_s)
         if replies:
-            self._note_slow(flight)
+            self._note_slow(flight, len(replies))
+        counts = self._turn.counts
+        ridden = counts.ridden
         if len(replies) == flight.count:
             pending_replies.resolve_all(flight.waiters, replies)
         else:
@@ -413,6 +427,7 @@ class RelayQueue:
                 runs = list(backlog.runs_of(flight.waiters, flight.commands))
             self._backlog[:0] = list(backlog.resolve_first(runs, replies))
             self._served = flight.waiters[0].queue if replies else None
+        self._time(flight, len(replies), counts.ridden - ridden)
         self.wake()
 
     def _pass_on(self, replies: Any) -> None:

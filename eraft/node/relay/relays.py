@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import cached_property
+from itertools import islice
 from math import inf
 from random import Random
 from typing import Any
 
 from eraft import databases, features
-from eraft._impl import apply, frames
+from eraft._impl import frames
 from eraft.node.auth.authenticator import Authenticator
 from eraft.node.peers.channel import Channel
 from eraft.node.relay import relay_frames
@@ -19,9 +20,9 @@ from eraft.node.relay.relay_frames import KINDS, LONG_READS, WRITES, Answer, Att
 from eraft.node.relay.relay_queue import RelayQueue
 from eraft.node.relay.starts import Start
 from eraft.node.routing.router import Router
-from eraft.node.session.reply_queue import session_of
-from eraft.node.session.slow_commands import note_slow
+from eraft.node.session import slow_commands
 from eraft.node.turn import Turn
+from eraft.shardkv import transactions
 
 
 class Relays:
@@ -109,14 +110,17 @@ class Relays:
         for queue in self.queues.values():
             queue.route_again(reconnected)
 
-    def on_slow(self, waiter: Sender, commands: bytes, duration_s: float) -> None:
-        """Add the first command of a slow batch to the SLOWLOG."""
-        session, args = session_of(waiter), apply.read_command(commands, 0)[0]
-        if session is None:
-            return
-        if args[0] == relay_frames.AS:
-            args = relay_frames.decode_command(args[-1])
-        note_slow(self.turn, duration_s, args, session)
+    def on_slow(
+        self, waiters: list[Sender], commands: bytes, count: int, duration_s: float
+    ) -> None:
+        """Add the first `count` commands of a slow batch to the SLOWLOG."""
+        answered = islice(transactions.split(commands), count)
+        unwrapped = (
+            (waiter, relay_frames.decode_command(args[-1]) if args[0] == relay_frames.AS else args)
+            for waiter, args in slow_commands.by_waiter(waiters, answered)
+            if args[0] != relay_frames.PROBE
+        )
+        slow_commands.note_all(self.turn, duration_s, unwrapped)
 
     # A front that leads makes no frames for itself.
 

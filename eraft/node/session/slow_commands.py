@@ -1,12 +1,40 @@
-"""The entry of SLOWLOG for an admitted command, in the form that its client knows."""
+"""The entries of SLOWLOG for admitted commands, in the form that their clients know."""
+
+from collections import deque
+from collections.abc import Iterable, Iterator
 
 from eraft import databases
+from eraft._impl import pending_replies
+from eraft.node.session.reply_queue import PendingReply, session_of
 from eraft.node.session.session import Session
 from eraft.node.turn import Turn
 from eraft.shardkv import pubsub, transactions
 from eraft.shardkv.command_table import tags
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, INTERNAL
 from eraft.shardkv.idempotency import ONCE
+
+_FLUSHES = (b"FLUSHALL", b"FLUSHDB")
+
+
+def by_waiter(
+    waiters: Iterable[pending_replies.Waiter], commands: Iterable[list[bytes]]
+) -> Iterator[tuple[object, list[bytes]]]:
+    """Yield the first commands of an entry or a batch, each behind its waiter."""
+    return zip((it for it in waiters for _ in range(it.count)), commands, strict=False)
+
+
+def note_all(turn: Turn, duration_s: float, commands: Iterable[tuple[object, list[bytes]]]) -> None:
+    """Add commands that were slow together, if their waiters are clients."""
+    slow = turn.timings.slow
+    of_clients = (
+        (session, waiter, args) for waiter, args in commands if (session := session_of(waiter))
+    )
+    for session, waiter, args in deque(of_clients, maxlen=slow.room):
+        if args[0] not in _FLUSHES or isinstance(waiter, PendingReply):
+            note_slow(turn, duration_s, args, session)
+        elif waiter not in slow.flushes:
+            slow.flushes.add(waiter)
+            note_slow(turn, duration_s, [b"FLUSHALL"], session)
 
 
 def note_slow(turn: Turn, duration_s: float, args: list[bytes], session: Session) -> None:
@@ -23,7 +51,7 @@ def _as_sent(args: list[bytes], tag: bytes) -> list[bytes]:
         return first if args[0] == ONCE or not first else [b"EXEC", *first]
     if args[0] in pubsub.LOGGED:
         return [args[0][1:], *args[2:4]]
-    if args[0] not in ALL_COMMANDS:
+    spec = ALL_COMMANDS.get(args[0].upper())
+    if spec is None:
         return []
-    name, *rest = tags.remove(ALL_COMMANDS[args[0]], args, tag)
-    return [name.partition(b"|")[0], *rest]
+    return [spec.name.partition(b"|")[0], *tags.remove(spec, args, tag)[1:]]

@@ -11,7 +11,7 @@ from eraft.node.shards.script_calls cimport ScriptCalls
 cdef class Script:
     cdef readonly object client, bucket
     cdef readonly double deadline_s
-    cdef public object slack_bytes, used_bytes
+    cdef public object slack_bytes, used_bytes, timed
     cdef public bint is_long
     cdef bint dry_run_done
 
@@ -27,10 +27,12 @@ cdef class ScriptQueue:
     cdef object _expensive
     cdef readonly object waiting
     cdef dict _parked
+    cdef readonly dict timed
     cdef public bint running
     cdef public Script long
 
     cpdef add(self, Script script)
+    cpdef on_answered(self)
 
     @cython.locals(
         shard=Replica, turn=Turn, budget=Budget, script=Script, usable=bint, has_room=bint,

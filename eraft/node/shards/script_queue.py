@@ -48,6 +48,13 @@ class ScriptOrigin(Protocol):
         """End it because of an error in its script."""
 
 
+class Timed(Protocol):
+    """The request of a client of this node."""
+
+    def note_if_slow(self) -> None:
+        """Add it to the SLOWLOG if it has taken long."""
+
+
 class Script:
     """Requests of one origin that wait for the write set of an entry."""
 
@@ -64,6 +71,8 @@ class Script:
         """Whether it has run once only to show how large it makes values."""
         self.slack_bytes = limits.CHEAP_WRITE_BYTES
         """By how much it may enlarge a value that admitted commands return."""
+        self.timed: Timed | None = None
+        """Its request once that has run, unless a front has relayed it."""
 
     def execute(self, calls: ScriptCalls, data: WriteSet) -> Outcome:
         """Run it; TooLong if it has to run again as a long one."""
@@ -99,6 +108,8 @@ class ScriptQueue:
         """Whether scripts run for the next entry: their clients' next commands come behind it."""
         self.long: Script | None = None
         """The long script that has the next entry for itself."""
+        self.timed: dict[Waiter, Timed] = {}
+        """By their waiters: the requests whose writes are in the next entry to be applied."""
 
     def add(self, script: Script) -> None:
         """Queue a script; its connection resumes once it has run, or is routed again."""
@@ -211,8 +222,13 @@ class ScriptQueue:
                 self._expensive.expect(row_key, data.size_of(row_key), index)
         if command is not None:
             batch.add(command)
-            batch.enqueue(script.logged(reply))
+            waiter = script.logged(reply)
+            batch.enqueue(waiter)
+            if script.timed is not None:
+                self.timed[waiter] = script.timed
         else:
+            if script.timed is not None:
+                script.timed.note_if_slow()
             if data.expired_ms > shard.clock_ms and not batch.count:
                 batch.add(TICK)  # so that the key is expired on all replicas, and for later leaders
                 batch.enqueue(NoReply(1, shard.turn.now_s))
@@ -237,9 +253,16 @@ class ScriptQueue:
                 script.dry_run_done = True
         return script.dry_run_done
 
+    def on_answered(self) -> None:
+        """Called when the entry with the writes of the `timed` requests is applied."""
+        for request in self.timed.values():
+            request.note_if_slow()
+        self.timed.clear()
+
     def route_again(self) -> None:
         """Have all scripts routed again, as this node does not lead the group any longer."""
         self.end_prefetches()
+        self.timed.clear()
         waiting, self.waiting = self.waiting, deque()
         for script in waiting:
             script.client.route_held()

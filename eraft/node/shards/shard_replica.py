@@ -2,31 +2,26 @@
 
 from __future__ import annotations
 
-from typing import Any, Protocol, runtime_checkable
+from typing import Any
 
-from eraft import features, limits
+from eraft import databases, features, limits
 from eraft._impl import apply, connection_input, entry_log
 from eraft.node.peers.clocks import UNKNOWN
 from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, NOT_APPLIED, Proposal
 from eraft.node.replica.read_request import Read
+from eraft.node.session import slow_commands
 from eraft.node.session.reply_queue import session_of
-from eraft.node.session.session import Session
-from eraft.node.session.slow_commands import note_slow
 from eraft.node.shards.bucket_loads import Loads
 from eraft.node.shards.proposing import Proposing
 from eraft.node.shards.shard_base import ShardBase, ShardHost
+from eraft.node.shards.slow_reads import SlowReads
 from eraft.raft.kinds import READ_INDEX
 from eraft.raft.quorum import VoteResult, vote_result
+from eraft.shardkv import transactions
 from eraft.shardkv.changed_keys import EVERYTHING
 from eraft.shardkv.shard_state_machine import NotOwned
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.types import GroupState, HardState, Message
-
-
-@runtime_checkable
-class _ClientRead(Protocol):
-    def for_slowlog(self) -> tuple[list[bytes], Session]:
-        """Return the read's first command, and its client."""
 
 
 class ShardReplica(ShardBase):
@@ -53,8 +48,10 @@ class ShardReplica(ShardBase):
         self.wake_at = NEVER
         """The applied index at which a move can resume."""
         self.loads = Loads(self.turn.now_s)
+        self._slow_reads = SlowReads(self.turn)
 
     def tick(self) -> None:
+        self._slow_reads.tick()
         self.state_machine.sweeper.advance()
         self.batch.large_rows = self.rows.large_rows
         self.rows.late_expiries = self.host.table.protocol >= features.LATE_EXPIRY_INDEX
@@ -105,8 +102,9 @@ class ShardReplica(ShardBase):
     def serve_reads(self, reads: list[Read]) -> None:
         """Serve reads as every replica does, but those that are little work in one call."""
         waited_s = self.turn.now_s + self.turn.answer_s - reads[0].deadline_s if reads else 0
-        if waited_s >= self.turn.slow_s and reads and isinstance(reads[0], _ClientRead):
-            note_slow(self.turn, waited_s, *reads[0].for_slowlog())
+        if waited_s >= self.turn.slow_s:
+            self._slow_reads.note(reads)
+        count = len(reads)
         self.loads.on_reads(reads, self.turn.now_s)
         if self.serving:
             state_machine = self.state_machine
@@ -119,6 +117,10 @@ class ShardReplica(ShardBase):
                 self._clock.read(self.turn.now_s),
                 self.turn.read_budget,
             )
+        if self.host.table.mode == databases.STANDALONE:
+            for read in reads:
+                count -= not isinstance(read, connection_input.PendingRead)
+            self.turn.timings.front_reads.add(waited_s, count)  # the direct reads
         if reads:
             super().serve_reads(reads)
 
@@ -189,7 +191,9 @@ class ShardReplica(ShardBase):
         self.confirmed_s = proposal.proposed_s
         commit_s = self.proposing.commit_s = self.turn.now_s - proposal.proposed_s
         if commit_s >= self.turn.slow_s:
-            self._note_slow_write(proposal, commit_s)
+            self._note_slow_writes(proposal, commit_s)
+        if self.scripts.timed:
+            self.scripts.on_answered()
         if self.rows.changed:
             self.on_keys_changed()
         if self.state_machine.not_owned is None:
@@ -205,10 +209,11 @@ class ShardReplica(ShardBase):
                 waiter.resolve(replies, start)
             start = end
 
-    def _note_slow_write(self, proposal: Proposal, duration_s: float) -> None:
-        index, entries = proposal.index, self.entries
-        session = session_of(proposal.waiters[0])
-        if session is None or index < entries.first_index:
+    def _note_slow_writes(self, proposal: Proposal, duration_s: float) -> None:
+        index, entries, waiters = proposal.index, self.entries, proposal.waiters
+        if index < entries.first_index or not any(map(session_of, waiters)):
             return  # it may be a change of members: no client waits for that
-        args = apply.read_command(entries.payload(index), apply.COMMANDS_OFFSET)[0]
-        note_slow(self.turn, duration_s, args, session)
+        commands = transactions.split(entries.payload(index)[apply.COMMANDS_OFFSET :])
+        scripts = self.scripts.timed  # the entry has their writes, not their texts
+        writes = (it for it in slow_commands.by_waiter(waiters, commands) if it[0] not in scripts)
+        slow_commands.note_all(self.turn, duration_s, writes)

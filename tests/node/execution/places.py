@@ -12,10 +12,9 @@ front that leads, and at a front without a replica. Clients see the same, except
   front. The leader estimates a relayed APPEND, and reads its row for that without a prefetch.
 - **Long reads.** A front sends those of a database one at a time. It needs a further frame to end
   the read of a client that has gone.
-- **SLOWLOG.** The client's node records the first command of a slow entry or batch. A script that
-  runs for long is also recorded at the leader. An entry has the writes of a script, not its text.
+- **SLOWLOG.** In cluster mode the time of a script without writes ends before its read index.
 - **ACL LOG.** The client's node records the denied commands, but the leader those of scripts.
-- **Names.** A batch does not name its clients, so in both logs the leader calls them `relay:0`.
+- **Names.** A batch does not name its clients, so in ACL LOG the leader calls them `relay:0`.
 """
 
 from typing import Any, Final

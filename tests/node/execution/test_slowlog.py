@@ -5,12 +5,12 @@ import pytest
 from eraft import limits
 from tests.node.execution.places import ADDRESS, CLUSTER, Place
 from tests.node.relay.fronts import answer
-from tests.sim.conversation import Conversation
+from tests.sim.conversation import Conversation, encoded
 from tests.sim.world import World
 
 SCRIPT = "EVAL return(redis.call([[INCR]],KEYS[1])) 1 k"
-IN_CLUSTER_MODE = {SCRIPT: ["INCR k"], "EVAL_RO return(1) 1 k": [], "FLUSHDB": ["FLUSHALL"]}
-"""There the slow entry has the effect of these commands, not their text."""
+IN_CLUSTER_MODE = {"EVAL_RO return(1) 1 k": [], "FLUSHDB": ["FLUSHALL"]}
+"""There a script without writes is timed until it has run, and an entry has no FLUSHDB."""
 
 
 @pytest.fixture
@@ -49,7 +49,7 @@ def test_only_slow_commands_are_counted_until_a_reset(place: Place, client: Conv
     "command",
     [
         *("SET k 1 EX 100", "GET k", "MSET k 1 {k}2 2", "OBJECT ENCODING k", "SCAN 0"),
-        *("PUBLISH news 1", *IN_CLUSTER_MODE),
+        *("PUBLISH news 1", "FLUSHALL", SCRIPT, *IN_CLUSTER_MODE),
     ],
 )
 def test_a_command_is_noted_as_it_was_sent_at_the_node_of_its_client(
@@ -74,11 +74,59 @@ def test_a_transaction_is_noted_with_its_first_command(
     assert noted(place, place.node_id) == [("EXEC INCR k", ADDRESS, b"app")]
 
 
-def test_the_leader_notes_a_slow_script(place: Place, client: Conversation) -> None:
-    place.query(place.leader, "CONFIG SET slowlog-log-slower-than 0")
-    client.ask(SCRIPT)
-    callers = [it[1:] for it in noted(place, place.leader) if it[0] == SCRIPT]
-    assert callers[-1] == ((ADDRESS, b"app") if place.name == CLUSTER else (b"relay:0", b""))
+def test_all_commands_of_a_slow_batch_are_noted_with_their_clients(
+    place: Place, client: Conversation
+) -> None:
+    other = place.connect()
+    other.ask("CLIENT SETNAME other", f"SELECT {client.client.session.database}")
+    with place.world.acting(place.node_id):  # in one turn
+        other.client.receive(encoded(b"SET", b"c", b"3"))
+        client.client.receive(encoded(b"SET", b"a", b"1") + encoded(b"SET", b"b", b"2"))
+        for node_id in {1, 2, 3} - {place.leader}:
+            place.world.cut_link(place.leader, node_id)
+    delay(place, client)
+    assert noted(place, place.node_id) == [
+        ("SET b 2", ADDRESS, b"app"),
+        ("SET a 1", ADDRESS, b"app"),
+        ("SET c 3", ADDRESS, b"other"),
+    ]
+
+
+@pytest.mark.parametrize("name", ["GET", "INCR"])
+def test_of_a_large_batch_the_last_commands_are_kept(
+    place: Place, client: Conversation, name: str
+) -> None:
+    client.ask("CONFIG SET slowlog-max-len 2")
+    delay(place, client, b"".join(encoded(name.encode(), b"{k}%d" % it) for it in range(9)))
+    assert [it[0] for it in noted(place, place.node_id)] == [f"{name} {{k}}8", f"{name} {{k}}7"]
+
+
+EACH_KIND = (
+    *("SET k 1", "GET k", "HGET h f", "MGET k {k}2", "OBJECT ENCODING k", "SCAN 0", "DBSIZE"),
+    *(SCRIPT, "EVAL_RO return(1) 1 k", "EVAL return(1) 0", "EVAL redis.call([[INFO]]) 1 k"),
+    *("EVAL redis.call([[INCR]],[[k]]) 0", "RPUSH l a", "PUBLISH news 1"),
+    *("XREAD STREAMS s 0", "WATCH k", "UNWATCH", "FLUSHALL"),
+    *("CLIENT LIST", "SCRIPT LOAD return"),
+)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("at_once", [False, True])
+def test_with_a_threshold_of_0_each_command_is_noted_once(
+    place: Place, client: Conversation, at_once: bool
+) -> None:
+    for node in place.world.nodes.values():
+        node.turn.slow_s = 0.0
+    for commands in [EACH_KIND] if at_once else zip(EACH_KIND):
+        answer(place.world, client, *commands)
+    found = {
+        node_id: [b" ".join(it.args).decode() for it in node.turn.timings.slow.found]
+        for node_id, node in place.world.nodes.items()
+    }
+    assert sorted(it for it in found.pop(place.node_id) if it != "ECHO end") == sorted(EACH_KIND)
+    assert not any(found.values())
+    slow = place.world.nodes[place.node_id].turn.timings.slow
+    assert {(it.addr, it.name) for it in slow.found} == {(ADDRESS, b"app")}
 
 
 def test_a_slow_change_of_members_is_no_command(

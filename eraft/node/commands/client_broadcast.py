@@ -1,0 +1,70 @@
+"""CLIENT LIST, KILL and UNBLOCK on all nodes, as in standalone mode each poses as the whole Redis.
+
+    CLIENTS   u8 0 for a request or 1 for its answer, u64 request id, a value in `reply_codec`
+
+The value of a request is the command's arguments. That of an answer is the lines about the node's
+own clients, or how many of them the command has hit.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Callable, Generator
+from typing import Any, Final, TypeAlias
+
+from eraft._impl import frames, reply_codec
+from eraft.errors import ProtocolError
+from eraft.node.peers.broadcasts import Broadcasts
+from eraft.node.peers.channel import Channel
+from eraft.node.turn import Job, Turn
+
+CLIENT_BROADCAST_S = 1.0  # for which a command waits for the other nodes
+_REQUEST, _ANSWER = range(2)
+_HEADER: Final = struct.Struct(">BQ")
+
+Part: TypeAlias = bytes | int
+"""One node's share of a reply."""
+Slices: TypeAlias = Generator[None, None, Part]
+
+
+class ClientBroadcast:
+    """Commands about clients on their way to other nodes, and from them."""
+
+    def __init__(self, turn: Turn, channel: Channel) -> None:
+        self._turn = turn
+        self._channel = channel
+        self.requests = Broadcasts[Part](turn)
+
+    def send(
+        self, node_ids: set[int], args: list[bytes], on_done: Callable[[dict[int, Part]], None]
+    ) -> None:
+        """Have these nodes execute a command; `on_done` gets the parts of those that answer."""
+        request_id = self.requests.begin(node_ids, CLIENT_BROADCAST_S, on_done)
+        for node_id in sorted(node_ids):
+            self._send(node_id, _REQUEST, request_id, args)
+
+    def on_frame(self, execute: Callable[[list[bytes]], Slices], node_id: int, body: bytes) -> None:
+        """Called with the body of a CLIENTS frame; ProtocolError if it is malformed."""
+        if len(body) < _HEADER.size:
+            raise ProtocolError("a frame about clients has no header")
+        action, request_id = _HEADER.unpack_from(body)
+        value: Any = reply_codec.decode(body[_HEADER.size :])
+        if action == _ANSWER and isinstance(value, (bytes, int)):
+            self.requests.on_answer(node_id, request_id, value)
+        elif action == _REQUEST and type(value) is list and all(type(it) is bytes for it in value):
+            self._answer(node_id, request_id, execute(value))
+        else:
+            raise ProtocolError("a frame about clients is malformed")
+
+    def _answer(self, node_id: int, request_id: int, slices: Slices) -> None:
+        """Work on a request for as long as its sender waits, so that requests cannot pile up."""
+        turn, deadline_s = self._turn, self._turn.now_s + CLIENT_BROADCAST_S
+
+        def send(part: Part) -> None:
+            self._send(node_id, _ANSWER, request_id, part)
+
+        turn.start(Job(slices, send, lambda: turn.now_s >= deadline_s))
+
+    def _send(self, node_id: int, action: int, request_id: int, value: Any) -> None:
+        body = _HEADER.pack(action, request_id) + reply_codec.encode(value)
+        self._channel.send(node_id, frames.CLIENTS, body)
