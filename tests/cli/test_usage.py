@@ -116,7 +116,7 @@ def test_help_lists_the_commands(cli):
     assert result.status == 0
     for command in {words[0] for words in COMMANDS}:
         assert f"\n    {command} " in result.out
-    assert re.findall(r"^    (\w+) ", result.out, re.MULTILINE) == list(MODULES)
+    assert re.findall(r"^    ([\w-]+)\s", result.out, re.MULTILINE) == list(MODULES)
     for command in MODULES:
         assert f"usage: eraft {command} " in cli(command, "--help").out
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import re
 import shutil
 import subprocess
@@ -21,7 +22,6 @@ from tests.cli.local import ERAFT, WAIT_S, eraft, wait_until
 
 DEPLOY = Path(__file__).parents[2] / "deploy"
 BOARD = json.loads((DEPLOY / "grafana.json").read_text())
-HTTP_PORT = 8379
 USER = re.findall(
     "`(ACL SETUSER prometheus .*?)`", (DEPLOY.parent / "docs/metrics.md").read_text()
 )[0]
@@ -51,12 +51,12 @@ def test_every_alert_fires_when_it_should_and_only_then() -> None:
 class Prometheus:
     """A server that scrapes a cluster."""
 
-    def __init__(self, directory: Path, http_port: int) -> None:
+    def __init__(self, directory: Path, network: str) -> None:
         """Its settings are those in the comment of alerts.yml, but for the addresses."""
         self.address = f"127.0.0.1:{choose_base_port(1)}"
         lines = (DEPLOY / "alerts.yml").read_text().splitlines()
         config = "\n".join(it.removeprefix("#   ") for it in lines if it.startswith("#   "))
-        config = config.replace("10.0.0.", "127.0.0.").replace(f":{HTTP_PORT}", f":{http_port}")
+        config = config.replace("10.0.0.", network)
         config += "\nglobal: {scrape_interval: 1s, evaluation_interval: 1s}\n"
         (directory / "prometheus.yml").write_text(config)
         shutil.copy(DEPLOY / "alerts.yml", directory)
@@ -86,14 +86,14 @@ class Prometheus:
 
 
 @contextmanager
-def machines(directory: Path, port: int) -> Iterator[Redis]:
+def machines(directory: Path, network: str) -> Iterator[Redis]:
     """Run three machines with TLS and a password; yield a client."""
-    hosts = {f"m{n}": f"127.0.0.{n}" for n in (1, 2, 3)}
+    hosts = {f"m{n}": f"{network}{n}" for n in (1, 2, 3)}
     made = eraft("certs", "--cluster-id", "shop", "--dir", directory, *map("=".join, hosts.items()))
     assert made.returncode == 0, made.stderr
     (directory / "password.txt").write_text("secret\n")
     flags = (
-        f"--machines {','.join(f'{name}={host}:{port}' for name, host in hosts.items())}"
+        f"--machines {','.join(map('='.join, hosts.items()))}"
         f" --cluster-id shop --certs {directory} --password-file {directory}/password.txt"
         " --nodes 1 --mode standalone --no-loopback"
     )
@@ -111,7 +111,7 @@ def machines(directory: Path, port: int) -> Iterator[Redis]:
             log = stack.enter_context((directory / f"{name}.log").open("wb"))
             process = stack.enter_context(subprocess.Popen(words, stdout=log, stderr=log))
             stack.callback(process.terminate)
-        url = f"rediss://:secret@127.0.0.1:{port + 1000}?ssl_ca_certs={directory}/ca.crt"
+        url = f"rediss://:secret@{network}1:7379?ssl_ca_certs={directory}/ca.crt"
         client = stack.enter_context(Redis.from_url(url))
 
         def is_served() -> bool:
@@ -126,11 +126,14 @@ def machines(directory: Path, port: int) -> Iterator[Redis]:
 @pytest.fixture(scope="module")
 def prometheus(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Prometheus]:
     """Scrapes a cluster in which a queue has grown for a while."""
-    directory, port = tmp_path_factory.mktemp("monitoring"), choose_base_port(1)
-    with machines(directory, port) as client:
+    directory = tmp_path_factory.mktemp("monitoring")
+    network = (
+        f"127.{1 + os.getpid() % 250}.{os.getpid() // 250 % 250}."  # so the ports are the usual
+    )
+    with machines(directory, network) as client:
         client.execute_command(*USER.replace("PASSWORD", "secret").split())
         client.xgroup_create("events", "readers", mkstream=True)
-        server = Prometheus(directory, port + HTTP_PORT - 6379)
+        server = Prometheus(directory, network)
 
         def has_seen_it() -> bool:
             client.lpush("mail", client.get("greeting"))

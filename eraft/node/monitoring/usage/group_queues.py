@@ -42,8 +42,11 @@ class GroupQueues:
         """Whether there may be queues that are not watched."""
         return self._longest.crowded or self._rows.key_index.cursor is not None
 
-    def find_changed(self, now_s: float) -> list[bytes]:
-        """Bring the set of queues up to date; return those that have to be read."""
+    def find_changed(self, now_s: float, *, is_current: bool) -> list[bytes]:
+        """Bring the set of queues up to date; return those that have to be read.
+
+        A replica that is not current is about to apply old entries, which are no growth.
+        """
         self._longest.prune()
         known, before = self._longest.known, self.watched
         types = self._awaited() | {key: QUEUE_TYPES[it[1]] for key, it in known.items()}
@@ -57,7 +60,7 @@ class GroupQueues:
                 queue.on_empty(now_s)
             elif queue.version != known[row_key][2]:
                 changed.append(row_key)
-        self._knew_all = not self.has_more
+        self._knew_all = is_current and not self.has_more
         return changed
 
     def _awaited(self) -> dict[bytes, TreeType]:

@@ -59,7 +59,11 @@ class UsageMeter:
                 if group is None or group.shard is not replica.state_machine:
                     group = GroupQueues(replica.state_machine)
                 self._groups[gid] = group
-                row_keys = [] if replica.rows.partial else group.find_changed(now_s)
+                if replica.rows.partial:
+                    continue
+                row_keys = group.find_changed(
+                    now_s, is_current=replica.serving or replica.following
+                )
                 changed += [(group.watched[it].read_s, group, it) for it in row_keys]
         for _, group, row_key in nsmallest(limits.QUEUES_READ, changed, key=itemgetter(0)):
             group.read(row_key, now_s)
