@@ -128,6 +128,14 @@ class Application(ExitStack):
             raise JobsFailed(f"the jobs from {self.done} on returned {line!r}\n{log}")
         self.done += len(numbers)
 
+    def leave_jobs(self, jobs: int) -> range:
+        """End the worker, and begin to enqueue jobs. Return their numbers."""
+        end_group(self._worker)
+        numbers = range(self.done, self.done + jobs)
+        self._producer.stdin.write(f"{list(numbers)}\n".encode())
+        self.done += jobs
+        return numbers
+
     def runs(self) -> list[int]:
         """Return the number of a job for each time that it ran, sorted."""
         return sorted(map(int, self._journal.read_text().split()))

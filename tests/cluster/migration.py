@@ -88,11 +88,11 @@ def application(where: str, *, fields_expire: bool = False) -> Iterator[None]:
         thread.join()
 
 
-def contents(where: str, database: int) -> dict[bytes, Any]:
+def contents(where: str, database: int, pattern: str = "*") -> dict[bytes, Any]:
     """Return each key with its expiry time and its value."""
     with client_of(where, database) as client:
         ask = client.execute_command
-        return {key: (ask("PEXPIRETIME", key), _value(ask, key)) for key in ask("KEYS", "*")}
+        return {key: (ask("PEXPIRETIME", key), _value(ask, key)) for key in ask("KEYS", pattern)}
 
 
 def _value(ask: Any, key: bytes) -> Any:

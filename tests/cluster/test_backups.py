@@ -193,7 +193,7 @@ def test_an_exported_file_can_be_loaded_again_and_again(cluster: Cluster, export
     exported.write_bytes(admin.encode("SET", "huge", bytes(17_000_000)))
     result = eraft("import", exported, "--node", node)
     assert result.returncode == 1
-    assert "the cluster refuses the key b'huge': an argument exceeds 16777216" in result.stderr
+    assert 'the cluster refuses the key "huge": an argument exceeds 16777216' in result.stderr
 
 
 def test_an_export_that_fails_leaves_the_old_file(cluster: Cluster, exported: Path) -> None:

@@ -212,7 +212,7 @@ def test_a_cut_export_leaves_no_part_of_a_collection(
     empty: Cluster, cut: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert main(["import", cut, "--node", empty.node("n1")["admin"]]) == 2
-    assert "the key b'q' was incomplete, and is removed" in capsys.readouterr().err
+    assert 'the key "q" was incomplete, and is removed' in capsys.readouterr().err
     assert not keys_of(empty)
 
 
@@ -229,7 +229,7 @@ def test_a_part_that_cannot_be_removed_is_named(
     monkeypatch.setattr(admin.Connection, "pipeline", break_at_del)
     monkeypatch.setattr(command_sender, "_REMOVAL_TIMEOUT_S", 0.0)
     assert main(["import", cut, "--node", empty.node("n1")["admin"]]) == 2
-    assert "the key b'q' may be left incomplete" in capsys.readouterr().err
+    assert 'the key "q" may be left incomplete' in capsys.readouterr().err
 
 
 def test_a_key_whose_first_piece_is_refused_keeps_its_value(empty: Cluster, tmp_path: Path) -> None:

@@ -17,12 +17,11 @@ from eraft.cli.backups import (
     backup_command,
     collection_pieces,
     command_reader,
-    redis_collections,
-    redis_import,
     stream,
 )
 from eraft.cli.backups.command_reader import Command, Damaged
 from eraft.cli.backups.redis_commands import Exporter
+from eraft.cli.migration import redis_collections, redis_import
 from eraft.cli.migration import source as redis_source
 from eraft.cli.migration.destination import Destination
 from eraft.shardkv.types import dump_collections, row_commands

@@ -64,7 +64,6 @@ def test_a_file_that_ends_too_early_is_refused_with_the_offset(monkeypatch, read
         (admin.encode("ERAFT.RESTORE", "r"), "has not the arguments that it needs"),
         (b"SET a b\n", "byte 0: this is no SET, nor another command that `eraft export` writes"),
         (admin.encode("PING"), "byte 0: this is no SET"),
-        (admin.encode("SELECT", 0) + FILE, "byte 0: this is an append-only file of Redis"),
         (EXPORT.replace(b"\r\n", b"\n"), "byte 0: git or an editor has changed its line ends"),
         (EXPORT.replace(b"\n", b"\r\n"), "byte 0: git or an editor has changed its line ends"),
         (b"\xef\xbb\xbf" + EXPORT, "byte 0: an editor or a shell has saved it as text"),

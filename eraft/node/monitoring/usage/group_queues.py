@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import suppress
 from itertools import islice
+from math import inf
 from typing import Final
 
 from eraft import databases, limits
@@ -34,8 +35,8 @@ class GroupQueues:
         self._longest = shard.rows.longest
         self._served: dict[bytes, None] = {}
         """The row keys that have had workers, the most recent last."""
-        self._knew_all = False
-        """Whether a key that the last sample did not have was empty then."""
+        self._complete_since = inf
+        """The applied index since which all queues are watched: any other one was empty then."""
 
     @property
     def has_more(self) -> bool:
@@ -54,13 +55,15 @@ class GroupQueues:
         for row_key, queue_type in types.items():
             queue = before.get(row_key)
             if queue is None or queue.type is not queue_type:
-                queue = WatchedQueue(queue_type, now_s, is_new=self._knew_all)
+                is_new = row_key in known and known[row_key][2] > self._complete_since
+                queue = WatchedQueue(queue_type, now_s, is_new=is_new)
             self.watched[row_key] = queue
             if row_key not in known:
                 queue.on_empty(now_s)
             elif queue.version != known[row_key][2]:
                 changed.append(row_key)
-        self._knew_all = is_current and not self.has_more
+        since = min(self._complete_since, self._rows.applied()[0])
+        self._complete_since = since if is_current and not self.has_more else inf
         return changed
 
     def _awaited(self) -> dict[bytes, TreeType]:
