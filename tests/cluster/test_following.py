@@ -9,12 +9,12 @@ import pytest
 
 from eraft.cli import admin
 from eraft.cli.main import main
-from tests.cli.local import WAIT_S, wait_until
+from tests.cli.local import WAIT_S, eraft, wait_until
 from tests.cli.migration.make_dumps import LIBRARY
 from tests.cli.migration.rdb_files import rdb, string
 from tests.cluster import migration
 from tests.cluster.migration import SERVERS, Following, application, assert_equal, call, source
-from tests.cluster.nodes import Cluster
+from tests.cluster.nodes import Cluster, running
 
 pytestmark = pytest.mark.skipif("7.0" not in SERVERS, reason="redis-server is not installed")
 
@@ -83,7 +83,8 @@ def test_each_write_arrives_once_while_a_leader_and_the_importer_die(moving, ver
         assert b"sync_full:1\r" in call(redis, "INFO", "stats")
         assert_equal(moving.front, redis)
     assert call(moving.front, "FCALL", "seven", 0) == 7
-    assert not [it for it in (moving.directory / "spool").iterdir() if it.stat().st_size]
+    kept = [it.name for it in (moving.directory / "spool").iterdir() if it.stat().st_size]
+    assert kept == ["progress.json"]
 
 
 def test_the_cut_over_waits_for_the_last_writer(moving, redis) -> None:
@@ -179,6 +180,65 @@ def test_a_follower_that_is_refused_leaves_the_cluster_as_it_was(moving, redis) 
     assert (status, "needs +psync" in said) == (1, True)
     assert [call(moving.front, "DBSIZE", database=it) for it in (0, 2, 5)] == [0, 0, 1]
     assert "nothing to cut over" in moving.cut_over(redis)[1]
+
+
+def test_an_earlier_cut_over_vouches_for_nothing(moving, redis) -> None:
+    assert moving.cut_over(redis, "--follow")[0] == 0
+    call(redis, "SET", "later", "v")
+    for flags in ((), ("--follow",), ("--without-source",)):
+        status, said = moving.cut_over(redis, *flags)
+        assert (status, "has cut over already" in said) == (1, True)
+    call(moving.front, "FLUSHALL")
+    assert moving.cut_over(redis, "--follow")[0] == 0
+    assert call(moving.front, "DBSIZE") == 3
+
+
+def test_the_cut_over_waits_for_a_replica_that_has_lost_its_master(moving, redis) -> None:
+    with source(moving.directory / "replica", "--replicaof", *redis.split(":")) as replica:
+        wait_until(lambda: call(replica, "DBSIZE"), "the replica has the keys")
+        with moving.follow(replica) as first:
+            first.wait_for("caught up")
+            call(redis, "ACL", "SETUSER", "default", "-psync", "-sync")
+            call(redis, "CLIENT", "KILL", "TYPE", "replica")
+            call(redis, "INCR", "a")
+            with moving.follow(replica, "--cut-over") as second:
+                status = moving.directory / "spool" / "status"
+                wait_until(lambda: "without a link" in status.read_text(), "it waits")
+                call(redis, "ACL", "SETUSER", "default", "+@all")
+                assert second.process.wait(WAIT_S) == 0
+    assert call(moving.front, "GET", "a") == b"2"
+
+
+def test_writes_that_are_replayed_in_another_form(moving, redis) -> None:
+    many = [f"k{n}" for n in range(140_000)]
+    with moving.follow(redis) as following:
+        following.wait_for("caught up")
+        call(redis, "MSET", many[0], 1, many[5000], 1, many[-1], 1)
+        call(redis, "DEL", *many)
+        for line in (
+            "RPUSH l 1 2 3 4 5 6 7 8 | LPOP l 2 | RPOP l 3 | RPUSH few 1 2 | RPOP few 5",
+            "ZADD z 1 a 2 b 3 c 4 d 5 e 6 f | ZPOPMIN z 2 | ZPOPMAX z 3 | SORT l DESC STORE sorted",
+            "XADD s 1 a b | XADD s 2 a b | XADD s 3 a b",
+            "XGROUP CREATE s g 0 | XGROUP CREATE s h 0",
+            "XREADGROUP GROUP g c COUNT 2 STREAMS s > | XREADGROUP GROUP h c NOACK STREAMS s >",
+            "RENAME s renamed | SORT l BY w_* ALPHA STORE ties",
+        ):
+            for command in line.split(" | "):
+                call(redis, *command.split())
+        status, said = moving.cut_over(redis)
+    assert (status, '"ties"' in said) == (1, True), said
+    call(redis, "DEL", "ties")
+    assert migration.contents(moving.front, 0) == migration.contents(redis, 0)
+
+
+def test_a_follower_that_brings_a_password_does_not_lock_the_cut_over_out(tmp_path, redis) -> None:
+    call(redis, "CONFIG", "SET", "requirepass", "secret")
+    with running(tmp_path / "c", "--mode", "standalone", "--nodes", 1, "--replicas", 1) as cluster:
+        flags = ("--dir", cluster.directory, "--spool", tmp_path / "spool")
+        with Following(tmp_path, f":secret@{redis}", "--users", *flags) as following:
+            following.wait_for("caught up")
+            done = eraft("import", f"redis://:secret@{redis}", "--cut-over", *flags)
+    assert done.stdout.splitlines()[1:] == ["1 users are brought"], done.stderr
 
 
 def test_a_source_is_not_asked_for_snapshots_without_end(moving, redis) -> None:

@@ -6,6 +6,7 @@ import argparse
 from functools import partial
 from typing import Final
 
+from eraft import IMPL, __version__
 from eraft.cli import node_settings
 from eraft.cli.arguments import Commands, add_command, add_json, interruptible, positive, whole
 from eraft.cli.dev import command_line, plan, process_setup
@@ -48,7 +49,7 @@ _NODE_FLAGS: Final = [
     for name, it in SETTINGS.items()
     if name not in plan.WITHOUT
 ]
-_OWN_FLAGS: Final = ("help", "port", "dir", "json", "parent", "config", *_NODE_FLAGS)
+_OWN_FLAGS: Final = ("help", "version", "port", "dir", "json", "parent", "config", *_NODE_FLAGS)
 
 
 def add_parser(commands: Commands) -> None:
@@ -73,6 +74,7 @@ def _add_flags(parser: argparse.ArgumentParser, port_zero: str, *, as_redis: boo
     )
     add("--dir", type=text_files.path, metavar="DIR", help="keep the data in this directory")
     add_json(parser)
+    add("-v", "--version", action="version", version=f"eraft {__version__} ({IMPL})")
     add("--parent", type=positive, metavar="PID", help="stop once this is no longer the parent")
     add("--config", type=text_files.path, metavar="FILE.toml", help="eraft's own settings")
     node_settings.add_flags(parser, without=tuple(plan.WITHOUT))

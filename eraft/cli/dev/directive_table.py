@@ -21,6 +21,9 @@ HONOURED: Final = (
 )
 
 _NEEDLESS: Final = {
+    "a cut append-only file is never loaded in part; `redis-check-aof --fix` repairs it": (
+        "aof-load-truncated"
+    ),
     "no dumps and no append-only file are written: each write is in eraft's log before its reply": (
         "save appendonly appendfsync no-appendfsync-on-rewrite auto-aof-rewrite-* aof-* rdb-*"
         " rdbchecksum rdbcompression stop-writes-on-bgsave-error shutdown-on-sigint"

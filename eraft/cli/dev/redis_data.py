@@ -14,7 +14,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from threading import Event
-from typing import Any
+from typing import Any, Final
 
 from eraft import limits
 from eraft.cli import environment, node_settings
@@ -23,22 +23,58 @@ from eraft.cli.dev import configured_users, data_directory, dev_node
 from eraft.cli.dev.plan import ANY_PORT
 from eraft.cli.dev.process_setup import say
 from eraft.cli.dev.redis_settings import RedisSettings
+from eraft.errors import ConfigError
 from eraft.net.server import Server
 from eraft.node.options import PORTS, NodeOptions
 from eraft.storage.log_files import sync_directory
 
+_ANEW: Final = f"a start without {data_directory.SUBDIRECTORY}, which has the keys so far"
+
 
 def find(directory: str, settings: RedisSettings) -> Path | None:
-    """Return the file or directory from which Redis would load its keys."""
+    """Return the file or directory from which Redis would load its keys.
+
+    ConfigError if that would leave a newer append-only file aside: no later start loads one.
+    """
+    log, dump = _files(directory, settings)
+    if log and settings.get("appendonly") == "yes":
+        return log
+    if log and _changed_s(log) > _changed_s(dump):
+        raise ConfigError(
+            f"{log} has the newest keys, and only the first start loads any: give --appendonly yes"
+            " to load it, or move it away"
+        )
+    if log:
+        say(f"WARNING: {log} is not loaded, as in Redis: that takes --appendonly yes, and {_ANEW}")
+    return dump
+
+
+def warn_of_newer(directory: str, settings: RedisSettings, data_dir: str) -> None:
+    """Name the files of Redis that were written after the first start."""
+    first_start_s = os.stat(os.path.join(data_dir, "identity.json")).st_mtime
+    for path in _files(directory, settings):
+        if _changed_s(path) > first_start_s:
+            say(f"WARNING: {path} is new, but is not loaded: that takes {_ANEW}")
+
+
+def _files(directory: str, settings: RedisSettings) -> tuple[Path | None, Path | None]:
+    """Return the append-only file and the dump, as far as they are there."""
     name = settings.get("appendfilename", "appendonly.aof")
     parts = Path(directory, settings.get("appenddirname", "appendonlydir"))
-    logs = [*filter(_has_data, (parts / f"{name}.manifest", Path(directory, name), parts))]
-    if logs and settings.get("appendonly") == "yes":
-        return logs[0]
-    if logs:
-        say(f"WARNING: {logs[0]} is not loaded, as in Redis: that takes --appendonly yes")
+    logs = filter(_has_data, (parts / f"{name}.manifest", Path(directory, name), parts))
     dump = Path(directory, settings.get("dbfilename", "dump.rdb"))
-    return dump if os.path.lexists(dump) else None
+    return next(logs, None), dump if os.path.lexists(dump) else None
+
+
+def _changed_s(path: Path | None) -> float:
+    """Return when a file, or a part of an append-only file, was written last; 0 if unknown."""
+    if path is None:
+        return 0
+    with suppress(OSError):
+        folder = path.parent if path.suffix == ".manifest" else path
+        parts = folder.iterdir() if folder.is_dir() else [path]
+        return max((it.stat().st_mtime for it in parts), default=0)
+    return 0
 
 
 def _has_data(path: Path) -> bool:
@@ -104,8 +140,8 @@ async def _fill(source: Path, work: Path, filled: Event, server: Server) -> None
         server.listeners.pause(name)
     if status:
         raise CommandFailed(
-            f"{source} cannot be loaded in full, so nothing is kept and nothing is started. Move it"
-            " away to start without its keys: `eraft import` then loads what eraft can take"
+            f"{source} cannot be loaded in full, so nothing is kept and nothing is started. Do what"
+            " the error above says, or move the file away to start without its keys"
         )
     await dev_node.set_users(server, configured_users.only_default(b""))
     say(output)

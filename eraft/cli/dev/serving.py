@@ -61,8 +61,11 @@ class Start:
 
     def _load_redis_data(self, options: NodeOptions) -> None:
         directory = self.plan.redis_directory
-        is_new = directory != options.data_dir and not data_directory.is_formatted(options.data_dir)
-        if directory and is_new and (source := redis_data.find(directory, self.plan.settings)):
+        if not directory or directory == options.data_dir:
+            return
+        if data_directory.is_formatted(options.data_dir):
+            redis_data.warn_of_newer(directory, self.plan.settings, options.data_dir)
+        elif source := redis_data.find(directory, self.plan.settings):
             redis_data.load(source, options)
 
     def _options(self, sockets: Sockets, stack: ExitStack) -> NodeOptions:

@@ -150,7 +150,7 @@ def _replay(parts: Sequence[Part], target: Target) -> tuple[Destination, Meter]:
         raise (Damaged if isinstance(error, Damaged) else CommandFailed)(
             f"{error}; {note}"
         ) from error
-    replayer.finish()
+    replayer.report(replayer.end())
     return replayer, meter
 
 

@@ -9,7 +9,7 @@ import shlex
 import time
 from contextlib import ExitStack, closing, suppress
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
 from eraft.cli import admin, progress_line
@@ -61,6 +61,7 @@ EXAMPLES = """
   eraft import dump.rdb --database 20 --into 1 --node 10.0.0.1:26379
   zcat keys.resp.gz | eraft import - --node 10.0.0.1:26379
 """
+Accounts = dict[bytes, list[bytes]]
 _POLL_S: Final = 0.05
 _OF_SERVERS: Final = ("follow", "cut_over", "users")
 
@@ -109,17 +110,17 @@ def run(args: argparse.Namespace) -> int:
     if server and server.is_among({*addresses, *addresses.values()}):
         # A large collection would be replaced by its first piece before the rest is read.
         raise ConfigError(f"{server.where} is this cluster itself: give the address of the source")
-    accounts = _users_of(server) if server and args.users else {}
+    accounts = _users_of(server) if server and args.users else None
     with interruptible(), closing(_report_file(args.report)) as report:
         with target.opened(nodes, only, args.into, report) as cluster:
-            destination, outcome = _bring(args, server, cluster)
+            destination, outcome, brought = _bring(args, server, cluster, accounts)
         progress_line.clear()
         print(f"{destination.keys} keys are {outcome}", flush=True)
         if destination.libraries:
             print(f"{destination.libraries} libraries of functions are loaded", flush=True)
-        if args.users:
-            print(f"{users.bring(accounts, nodes, destination.left.notes)} users are brought")
-        elif server and not args.without_source:
+        if brought is not None:
+            print(f"{brought} users are brought")
+        elif server and not args.without_source and (args.cut_over or not args.follow):
             _offer_users(server)
         check_complete(destination)
     return 0
@@ -149,7 +150,7 @@ def _report_file(path: str) -> ReportFile:
         raise ConfigError(f"--report {path}: {error.strerror}") from None
 
 
-def _users_of(server: Server) -> dict[bytes, list[bytes]]:
+def _users_of(server: Server) -> Accounts:
     try:
         return users.read(server)
     except admin.Refused as error:
@@ -171,41 +172,58 @@ def check_complete(destination: Destination) -> None:
         raise CommandFailed("\n  ".join(("not imported:", *lines, *listed)))
 
 
+class _Result(NamedTuple):
+    destination: Destination
+    outcome: str
+    """What has become of the keys."""
+    users: int | None = None
+    """How many were brought."""
+
+
 def _bring(
-    args: argparse.Namespace, server: Server | None, cluster: Target
-) -> tuple[Destination, str]:
-    """Do the import; return its destination, and what has become of the keys."""
+    args: argparse.Namespace, server: Server | None, cluster: Target, accounts: Accounts | None
+) -> _Result:
+    """Do the import. `accounts` are the users to bring."""
     if server is None:
         destination, meter = file_import.load(text_files.path(args.source), cluster)
-        return destination, f"loaded, {meter.rate()}"
+        return _Result(destination, f"loaded, {meter.rate()}")
     if args.follow or args.cut_over:
-        return _follow(args, server, cluster), "cut over: start the application on eraft"
+        return _follow(args, server, cluster, accounts)
     destination = cluster.destination()
     ahead_ms = source.clock_ahead_ms(lambda: cluster.sender.request(admin.encode("TIME")))
     meter = redis_import.copy(server, destination, ahead_ms)
-    return destination, f"copied, {meter.rate()}; what was written meanwhile may be missing"
+    outcome = f"copied, {meter.rate()}; what was written meanwhile may be missing"
+    if accounts is None:
+        return _Result(destination, outcome)
+    return _Result(
+        destination, outcome, users.bring(accounts, cluster.nodes, destination.left.notes)
+    )
 
 
-def _follow(args: argparse.Namespace, server: Server, cluster: Target) -> Destination:
+def _follow(
+    args: argparse.Namespace, server: Server, cluster: Target, accounts: Accounts | None
+) -> _Result:
     """Follow, or wait for the process that does; return after the cut-over."""
     path = Path(args.spool) if args.spool else _default_spool(cluster.nodes, cluster.only)
     hint = "the import is not complete: give the same command to go on"
     with ExitStack() as stack, if_interrupted(hint):
         try:
             spool = Spool(path.absolute())
+            earlier = spool.load()
             if args.cut_over:
                 stack.enter_context(spool.asking_for_cut_over())
             _wait_for_spool(spool, stack, may_wait=args.cut_over and not args.without_source)
-            follower = Follower(server, cluster, spool, _cut_over_command(args))
+            follower = Follower(server, cluster, spool, _cut_over_command(args), earlier)
             if args.without_source:
                 follower.finish_without_source()
             else:
                 follower.follow(may_begin=args.follow)
-            if args.cut_over or not spool.is_cut_over_wanted:  # or that command reports too
-                spool.forget()
+            if accounts is not None and follower.users is None:
+                notes = follower.replayer.left.notes
+                follower.note_users(users.bring(accounts, cluster.nodes, notes))
         except OSError as error:
             raise CommandFailed(f"{path}: {error.strerror}; --spool names another place") from error
-    return follower.replayer
+    return _Result(follower.replayer, "cut over: start the application on eraft", follower.users)
 
 
 def _default_spool(nodes: Nodes, only: int | None) -> Path:

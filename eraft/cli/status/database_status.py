@@ -9,7 +9,7 @@ def describe(mode: str, databases: Mapping[int, Sequence[int]]) -> list[str]:
     """Return the mode and the databases of each group; nothing in cluster mode."""
     if mode != STANDALONE:
         return []
-    return ["standalone mode: every node serves every database"] + [
+    return ["standalone mode: clients may use any node for any database"] + [
         f"group {gid} has {' '.join(f'db{it}' for it in own)}"
         for gid, own in sorted(databases.items())
         if own

@@ -113,6 +113,16 @@ def test_the_data_of_a_redis_is_loaded_once(tmp_path: Path, appendonly: str) -> 
 
 
 @needs_redis
+def test_an_append_only_file_is_not_left_aside_for_good(tmp_path: Path) -> None:
+    with redis_server(tmp_path, cluster=False, flags=["--appendonly", "yes"]) as redis:
+        redis.execute(b"SET", b"n", b"1")
+    words = [*ERAFT, "dev", "--port", "0", "--dir", str(tmp_path)]
+    result = subprocess.run(words, capture_output=True, text=True, timeout=WAIT_S, check=False)
+    assert (result.returncode, "give --appendonly yes" in result.stderr) == (2, True)
+    assert not any(tmp_path.glob("eraft-data*"))
+
+
+@needs_redis
 def test_data_that_cannot_be_loaded_in_full_prevents_the_start(tmp_path: Path) -> None:
     with redis_server(tmp_path, cluster=False, flags=["--databases", "32"]) as redis:
         redis.pipeline([(b"SET", b"a", b"1"), (b"SELECT", b"20"), (b"SET", b"b", b"1"), (b"SAVE",)])

@@ -29,6 +29,7 @@ def test_all_that_will_not_work_is_named(cli, tmp_path) -> None:
             call(redis, *line.split())
         call(redis, "ACL", "SETUSER", "picky", "(+get ~a)")
         call(redis, "RPUSH", "large", bytes(17 * 2**20))
+        call(redis, "SET", "the larger database is read last", 1)
         result = cli("check-redis", f"redis://{redis}", "--json")
     report = json.loads(result.out)
     found = [(it["level"], it["what"].split(":")[0]) for it in report["findings"]]

@@ -1,5 +1,7 @@
 """Streams of commands that end anywhere, or are damaged."""
 
+import tracemalloc
+
 import pytest
 
 from eraft.cli.admin import encode
@@ -39,6 +41,17 @@ def test_a_stream_is_read_up_to_its_last_whole_unit_and_then_on(monkeypatch, win
 def test_damage_is_no_mere_end(wrong: bytes) -> None:
     with pytest.raises(ProtocolError, match="byte "):
         list(stream_of(DATA + wrong).read(len(DATA + wrong)))
+
+
+def test_a_large_transaction_is_not_kept_in_memory(monkeypatch) -> None:
+    monkeypatch.setattr(command_stream, "_WINDOW_BYTES", 1000)
+    data = encode("MULTI") + encode("SET", "a", "v" * 500) * 2000 + encode("EXEC")
+    tracemalloc.start()
+    try:
+        assert sum(1 for _ in stream_of(data).read(len(data))) == 2001
+        assert tracemalloc.get_traced_memory()[1] < len(data) / 4
+    finally:
+        tracemalloc.stop()
 
 
 def test_an_argument_beyond_all_limits_is_not_read_whole(monkeypatch) -> None:

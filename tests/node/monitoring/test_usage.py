@@ -170,7 +170,7 @@ def test_a_queue_that_is_gone_is_not_shown(site: Site, end: str) -> None:
 def test_among_many_queues_the_longest_and_the_stuck_one_are_found(site: Site) -> None:
     site.do(*(f"RPUSH q{n} {jobs(1 + n % 3, 'j')}" for n in range(2000)))
     site.do(f"RPUSH long {jobs(500, 'j')}", "ZADD z 1 a")
-    site.run("RPUSH stuck a b")
+    site.run(f"RPUSH stuck {jobs(150)}", "RPUSH history a b c")
     queues = site.queues()
     assert (site.stuck(), len(queues)) == ({"stuck"}, 2 + limits.QUEUES_SHOWN)
     assert (queues["long"]["length"], "z" in queues, site.page()["more_queues"]) == (
@@ -199,7 +199,8 @@ def test_names_are_text_and_only_for_those_who_may_read_them(site: Site) -> None
         assert not any(it in str(shown) for it in ("secret", "hidden", "private", "web:"))
     assert site.metrics(b"writer")["eraft_queues_stuck"][0].value == 4
     assert site.page(b"all")["queues"] == site.page()["queues"]
-    assert "web:" + "x" * 252 + "..." in site.queues()
+    site.do(encode("RPUSH", names[2] + b"2", "j"))
+    assert sum(it.startswith("web:" + "x" * 252 + "...") for it in site.queues()) == 2
 
 
 def test_databases_have_keys_bytes_and_the_clients_of_all_nodes(site: Site) -> None:
@@ -207,7 +208,7 @@ def test_databases_have_keys_bytes_and_the_clients_of_all_nodes(site: Site) -> N
         answer(site.world, site.world.connect(node_id), "SELECT 5")
     site.do("SELECT 2", *(f"SET key{n} {JOB}" for n in range(6000)))
     site.do(*[f"RPUSH q {jobs(1000)}"] * 9, "LTRIM q 6000 -1", "SELECT 4", "SET a b")
-    site.tick(14 * SAMPLE)
+    site.tick(45 * SAMPLE)
     large, small, empty = site.page()["databases"]
     assert (large["database"], large["keys"], large["clients"]) == (2, 6001, 0)
     assert large["size_bytes"] == pytest.approx(6000 * 135 + 3000 * 105, rel=0.15)

@@ -76,8 +76,8 @@ def why_not_followed(survey: Survey) -> str:
 
 
 def is_known(command: str) -> bool:
-    """Return whether eraft has a command."""
-    return command.encode() in ALL_COMMANDS
+    """Return whether eraft has a command, or needs none such."""
+    return command.encode() in ALL_COMMANDS or command in _OF_REPLICATION
 
 
 def find(survey: Survey) -> list[Finding]:

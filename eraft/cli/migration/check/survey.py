@@ -121,7 +121,7 @@ class _Reader:
         done = 0
         try:
             for database in sorted(sizes, key=sizes.__getitem__):
-                if database:
+                if any(sizes):  # a Redis Cluster, or a proxy, has only database 0 and no SELECT
                     self._connection.call("SELECT", database)
                 for names in source.scan(self._connection):
                     self._look_at(database, names)

@@ -49,6 +49,8 @@ class CutOver:
                 info = Info.read(connection.call("INFO"))  # the offset and the counts of one moment
         except (admin.Unreachable, admin.Refused) as error:
             return f"the source does not answer: {error}"
+        if info.get("master_link_status", "up") != "up":
+            return "the source is a replica without a link to its master, so it may lack writes"
         if not self._reach(info):
             return "the last writes are on their way"
         if not self.is_quiet():

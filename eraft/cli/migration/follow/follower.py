@@ -63,7 +63,10 @@ def check_source(server: Server, say: Callable[[str], None]) -> None:
 
 
 class Follower:
-    """The process that holds the spool. `how_to_end` is the command that asks for the cut-over."""
+    """The process that holds the spool. `how_to_end` is the command that asks for the cut-over.
+
+    `earlier` is the spool's progress from before this process waited for the spool.
+    """
 
     def __init__(
         self,
@@ -71,6 +74,7 @@ class Follower:
         target: Target,
         spool: Spool,
         how_to_end: str,
+        earlier: Progress | None,
     ) -> None:
         self._server = server
         self._spool = spool
@@ -78,6 +82,7 @@ class Follower:
         self._make_replayer = target.replayer
         self.replayer = target.replayer()
         self._how_to_end = how_to_end
+        self._earlier_run = earlier.run if earlier and earlier.is_cut_over else None
         self._meter = Meter("import")
         self._status, self._status_s = "", 0.0
         target.sender.timeout_s = inf  # the spool keeps the source's writes meanwhile
@@ -90,8 +95,9 @@ class Follower:
         """Go on with the run of the spool, or begin one; return after the cut-over."""
         is_resumed = self._resume()
         if self._progress.is_cut_over:
-            self._finish()
-            return
+            if not self._finish_earlier(may_begin=may_begin):
+                return
+            is_resumed = False
         if not is_resumed and not may_begin:
             raise self._no_run()
         if is_resumed and self._progress.offset >= 0:
@@ -122,10 +128,22 @@ class Follower:
         """Replay what the spool has, and cut over."""
         if not (self._resume() and self._progress.offset >= 0):
             raise self._no_run()
-        if not self._progress.is_cut_over:
-            self._apply(CommandStream(self._spool.read_at, self._progress.offset), self._spool.end)
-            self._meter.say("the source's last writes may be missing, and nothing is compared")
+        if self._progress.is_cut_over:
+            self._finish_earlier(may_begin=False)
+            return
+        self._apply(CommandStream(self._spool.read_at, self._progress.offset), self._spool.end)
+        self._meter.say("the source's last writes may be missing, and nothing is compared")
         self._finish()
+
+    @property
+    def users(self) -> int | None:
+        """How many users a command of this run has brought, None if none has."""
+        return self._progress.users
+
+    def note_users(self, count: int) -> None:
+        """Tell that to the command which waits for the cut-over."""
+        self._progress.users = count
+        self._save(self._progress.offset)
 
     def _no_run(self) -> CommandFailed:
         return CommandFailed(
@@ -140,7 +158,10 @@ class Follower:
         progress, replayer = self._spool.load(), self.replayer
         if progress is None:
             return False
-        is_whole = replayer.checkpoints.resume(replayer.tags.values(), progress.run)
+        # After the cut-over the cluster may want a password that this command does not have.
+        is_whole = progress.keys is None and replayer.checkpoints.resume(
+            replayer.tags.values(), progress.run
+        )
         if progress.only != self._progress.only:
             if replayer.checkpoints.offsets:
                 raise ConfigError(f"{self._spool.path} is of an import with another --database")
@@ -182,10 +203,32 @@ class Follower:
 
     def _finish(self) -> None:
         """Remove the checkpoints. If that is interrupted, the next process does the rest."""
-        self._progress.is_cut_over = True
-        self._save(self._progress.offset)
-        self.replayer.finish()
+        progress = self._progress
+        if progress.keys is None:
+            progress.is_cut_over = True
+            self._save(progress.offset)
+            progress.keys = self.replayer.end()
+            self._save(progress.offset)
+        self.replayer.report(progress.keys)
         self._spool.clear()
+
+    def _finish_earlier(self, *, may_begin: bool) -> bool:
+        """Finish the cut-over of another process; return whether a new run may begin instead.
+
+        Only a command that has waited for it can vouch that the source got no writes since.
+        """
+        if self._progress.run != self._earlier_run:
+            self._finish()
+            return False
+        if self._progress.keys is None:
+            self._finish()
+        if may_begin and not self.replayer.count_keys():
+            return True
+        raise CommandFailed(
+            "an earlier command has cut over already. If the application has not written to the"
+            " source since, run it on eraft. If it has, empty the cluster (FLUSHALL), and follow"
+            " anew"
+        )
 
     # Following
 

@@ -50,6 +50,10 @@ class Progress:
     notes: list[str] = field(default_factory=list)
     is_cut_over: bool = False
     """Whether only the checkpoints are left to be removed."""
+    keys: int | None = None
+    """How many were cut over, None until the checkpoints are removed."""
+    users: int | None = None
+    """How many were brought, None unless that was done."""
 
     @property
     def has_files(self) -> bool:
@@ -143,11 +147,6 @@ class Spool:
         names = [f"{it}{kind}" for kind in (_SNAPSHOT, _STREAM) for it in self._offsets(kind)]
         for name in (_HISTORY, _PARTIAL, _STATUS, *names):
             (self.path / name).unlink(missing_ok=True)
-
-    def forget(self) -> None:
-        """Delete the run."""
-        self.clear()
-        (self.path / _PROGRESS).unlink(missing_ok=True)
 
     def _read(self, name: str) -> bytes:
         with suppress(FileNotFoundError):

@@ -41,21 +41,28 @@ class CommandStream:
         self.offset = offset
         """The end of what was yielded. No transaction is open there."""
         self._read_at = read_at
+        self._buffer, self._buffered_at = b"", 0
 
     def read(self, end: int) -> Iterator[Write]:
         """Yield the commands before an offset; ProtocolError at a byte that is wrong."""
-        transaction: list[Write] = []
+        kept: list[Write] | None = None  # of an open transaction
+        before = self.offset
         for write in self._commands(self.offset, end):
             name = write.args[0].upper() if write.args else b""
             if name == b"EXEC":
-                yield from transaction
-                transaction, self.offset = [], write.end
-            elif transaction or name == b"MULTI":
-                transaction += [write] if name else []
+                is_kept = before - self.offset <= _WINDOW_BYTES
+                transaction = kept or [] if is_kept else self._commands(self.offset, before)
+                yield from (it for it in transaction if it.args)
+                kept, self.offset = None, write.end
+            elif kept is not None or name == b"MULTI":
+                kept = kept or []
+                if write.end - self.offset <= _WINDOW_BYTES:  # a larger one is read twice
+                    kept.append(write)
             else:
                 if name:
                     yield write
                 self.offset = write.end
+            before = write.end
 
     def _commands(self, start: int, end: int) -> Iterator[Write]:
         """Yield all commands. An annotation is one without arguments."""
@@ -91,14 +98,22 @@ class CommandStream:
             at = start + size_bytes + 2
             if at > end:
                 raise _Incomplete
-            if self._read_at(at - 2, 2) != b"\r\n":
+            if self._read_small(at - 2, 2, end) != b"\r\n":
                 raise ProtocolError(f"byte {at - 2}: an argument does not end where it should")
-            args.append(self._read_at(start, min(size_bytes, _KEPT_BYTES)))
+            args.append(self._read_small(start, min(size_bytes, _KEPT_BYTES), end))
         return Write(args, at)
+
+    def _read_small(self, at: int, size_bytes: int, end: int) -> bytes:
+        """Read through a buffer, as a command may have many thousand arguments."""
+        if size_bytes > _WINDOW_BYTES:
+            return self._read_at(at, size_bytes)
+        if not self._buffered_at <= at <= self._buffered_at + len(self._buffer) - size_bytes:
+            self._buffer, self._buffered_at = self._read_at(at, min(_WINDOW_BYTES, end - at)), at
+        return self._buffer[at - self._buffered_at : at - self._buffered_at + size_bytes]
 
     def _number(self, kind: bytes, at: int, end: int) -> tuple[int, int]:
         """Return the number in a header, and where that ends."""
-        line = self._read_at(at, min(_LINE_BYTES, end - at))
+        line = self._read_small(at, min(_LINE_BYTES, end - at), end)
         if line[:1] == kind and (found := _NUMBER.match(line, 1)):
             return int(found[1]), at + found.end()
         if line[:1] in (b"", kind) and _BEGUN_NUMBER.fullmatch(line[1:]):

@@ -37,6 +37,16 @@ _LARGE_BYTES: Final = limits.COMMAND_SIZE_BYTES - limits.MIB
 _OTHER_DATABASE: Final = Reason(
     "that came from another database", "eraft lacks MOVE and COPY DB: use DUMP and RESTORE"
 )
+_SORTED: Final = Reason(
+    "that SORT ... BY ... ALPHA has written", "eraft may order them differently: copy them anew"
+)
+_DELETED_KEYS: Final = 4096
+_POPS: Final[dict[bytes, tuple[bytes, Callable[[int], tuple[int, int]]]]] = {
+    b"LPOP": (b"LTRIM", lambda count: (count, -1)),
+    b"RPOP": (b"LTRIM", lambda count: (0, -count - 1)),
+    b"ZPOPMIN": (b"ZREMRANGEBYRANK", lambda count: (0, count - 1)),
+    b"ZPOPMAX": (b"ZREMRANGEBYRANK", lambda count: (-count, -1)),
+}
 _BY_SNAPSHOT: Final = "begin anew from a later snapshot; for a file, BGREWRITEAOF makes one"
 
 
@@ -66,6 +76,9 @@ class Replayer(Destination):
             b"SWAPDB": self._swap,
             b"MOVE": self._move,
             b"COPY": self._copy,
+            b"SORT": self._sort,
+            **dict.fromkeys(_DELETIONS, self._delete),
+            **dict.fromkeys(_POPS, self._pop),
         }
 
     def leave(self, key: bytes, reason: Reason) -> None:
@@ -81,11 +94,20 @@ class Replayer(Destination):
             self.spoiled[key] = reason
             self.on_spoiled(key, reason)
 
-    def finish(self) -> None:
-        """End the replay, count the keys, and report the spoiled ones."""
+    def count_keys(self) -> int:
+        """Return the number of keys that the databases have."""
         self.checkpoints.flush()
-        self.keys = sum(self.checkpoints.count(TAGS.index(it)) for it in self.tags.values())
+        return sum(self.checkpoints.count(TAGS.index(it)) for it in self.tags.values())
+
+    def end(self) -> int:
+        """End the replay, and return the number of keys."""
+        keys = self.count_keys()
         self.checkpoints.finish()
+        return keys
+
+    def report(self, keys: int) -> None:
+        """Note the result of a replay that has ended: its keys, and the spoiled ones."""
+        self.keys = keys
         for (database, key), reason in self.spoiled.items():
             self.left.add_key(reason, database, key)
 
@@ -143,6 +165,33 @@ class Replayer(Destination):
         else:
             self._write(args[:at] + args[at + 2 :] if at else args)
 
+    def _sort(self, args: list[bytes]) -> None:
+        """The keys that a pattern reads are not known, nor is Redis's order of equal weights."""
+        by, get = (_find(args, it, 2) for it in (b"BY", b"GET"))
+        reason = next((why for it, why in self.spoiled.items() if it[0] == self.database), None)
+        if by and b"*" in b"".join(args[by + 1 : by + 2]) and _find(args, b"ALPHA", 2):
+            reason = _SORTED
+        if reason and (by or get):
+            self._count(args)
+            self._spoil(self.database, _written_keys(args), reason)
+        else:
+            self._write(args)
+
+    def _delete(self, args: list[bytes]) -> None:
+        """Delete in parts. Only the last one has the write's offset, so a crash repeats all."""
+        end = self._end
+        for at in range(1, len(args), _DELETED_KEYS):
+            self._end = end - (at + _DELETED_KEYS < len(args))
+            self._write([args[0], *args[at : at + _DELETED_KEYS]])
+
+    def _pop(self, args: list[bytes]) -> None:
+        """Remove the elements without a reply, which could be too large."""
+        count = parse_int(args[2]) if len(args) == 3 else None
+        if count is not None and count > 0:
+            name, ranks = _POPS[args[0].upper()]
+            args = [name, args[1], *(b"%d" % it for it in ranks(count))]
+        self._write(args)
+
     def _write(self, args: list[bytes]) -> None:
         """Take a write to keys of the selected database."""
         database = self.database
@@ -186,9 +235,10 @@ class Replayer(Destination):
     def _meets_spoiled(self, spec: CommandSpec, args: list[bytes]) -> bool:
         """Update the keys that are remembered; return whether the write has to be left out."""
         keys = [(self.database, it) for it in validation.keys_of(spec, args)]
-        if spec.name in (*_DELETIONS, b"RENAME", b"RENAMENX", b"RESTORE", b"XGROUP|SETID"):
-            self.claimed.difference_update(keys)
+        if spec.name in (b"RENAME", b"RENAMENX", b"COPY") and keys[0] in self.claimed:
+            self.claimed.add(keys[1])
         if spec.name in _DELETIONS:
+            self.claimed.difference_update(keys)
             for key in keys:
                 self.spoiled.pop(key, None)
         reason = next((self.spoiled[it] for it in keys if it in self.spoiled), None)

@@ -4,7 +4,7 @@ const MANY_QUEUES = 8, FILLS_S = 4 * 3600;
 const TYPES = { list: "list", zset: "sorted set", stream: "stream" };
 
 const isStuck = (it) => it.stuck_s !== null;
-const keyName = (it) => (it.name === null ? make("span.soft", "a key that you may not read") : make("span.key", it.name));
+const keyName = (it) => (it.name === null ? make("span.soft", "a key that you may not read") : make("span.key", it.name || '""'));
 const stuckFor = (it) => isStuck(it) && [" ", make("b.stuck", `stuck for ${duration(it.stuck_s * 1000)}`)];
 const bytes = (value) => (value < 2 ** 20 ? `${Math.ceil(value / 1024)} KiB` : size(value));
 

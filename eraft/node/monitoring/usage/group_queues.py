@@ -19,6 +19,7 @@ from eraft.shardkv.types.value_types import LIST, QUEUE_TYPES, SORTED_SET, STREA
 from eraft.shardkv.waits import Elements, Entries
 from eraft.storage import rows as layout
 
+_LONG: Final = 1000
 _REMEMBERED: Final = 1024
 """So many keys are known to have had workers."""
 
@@ -147,11 +148,14 @@ class GroupQueues:
         """Return for how long a queue is stuck, None if it is not.
 
         Streams without groups are logs, and most sorted sets are indexes: these are meant to grow.
+        So are short lists among many others, such as one for each user.
         """
         queue, had_workers = self.watched[row_key], row_key in self._served
         if queue.type is STREAM:
             times_s = (it.lag.stuck_s(now_s, had_workers=True) for it in queue.groups.values())
             return max(filter(None, times_s), default=None)
-        if queue.type is SORTED_SET and not (had_workers or conventions.is_polled_queue(row_key)):
-            return None
+        if not had_workers:
+            is_index = queue.type is SORTED_SET and not conventions.is_polled_queue(row_key)
+            if is_index or (self._longest.crowded and queue.backlog.length < _LONG):
+                return None
         return queue.backlog.stuck_s(now_s, had_workers=had_workers)

@@ -20,8 +20,9 @@ from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv.shard_state_machine import ShardStateMachine
 from eraft.shardkv.write_ranks import Rank
 
-_PROBES: Final = 6
-"""Of the sizes of databases, in each sample."""
+_FIRST_PROBES: Final = 4
+"""In each sample while a database has no estimate, and one from then on: among many deleted rows,
+a probe takes milliseconds."""
 _database_of: Final = attrgetter("session.database")
 
 
@@ -35,6 +36,8 @@ class UsageMeter:
         self._sampled_s = -limits.USAGE_SAMPLE_S
         self._groups: dict[int, GroupQueues] = {}
         self._sizes_bytes: dict[int, int] = {}
+        self._estimated_at: dict[int, int] = {}
+        """By database: the index of its group's stored rows at the last estimate."""
         self._probes: Iterator[None] = iter(())
         self._disk = DiskTrend()
 
@@ -95,7 +98,8 @@ class UsageMeter:
         keys = {it: shard.rows.key_index.sizes(BUCKET_OF[it])[0] for it, shard in led.items()}
         keys = {it: count for it, count in keys.items() if count}
         self._sizes_bytes = {it: size for it, size in self._sizes_bytes.items() if it in keys}
-        if len([*islice(self._probes, _PROBES)]) < _PROBES:
+        probes = _FIRST_PROBES if len(self._sizes_bytes) < len(keys) else 1
+        if len([*islice(self._probes, probes)]) < probes:
             self._probes = self._estimate([*keys])
         return tuple(
             Database(it, clients[it], stuck[it], keys.get(it), self._sizes_bytes.get(it))
@@ -114,8 +118,12 @@ class UsageMeter:
 
     def _estimate(self, databases: list[int]) -> Iterator[None]:
         for database in databases:
-            if shard := self._led_databases().get(database):
-                size_bytes = yield from database_bytes.estimate(shard.rows, BUCKET_OF[database])
+            if (shard := self._led_databases().get(database)) is None:
+                continue
+            rows, index = shard.rows, shard.rows.stored_index()
+            if database not in self._sizes_bytes or self._estimated_at[database] != index:
+                self._estimated_at[database] = index
+                size_bytes = yield from database_bytes.estimate(rows, BUCKET_OF[database])
                 self._sizes_bytes[database] = size_bytes
 
     def _measure_disk(self) -> Disk:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from typing import Annotated, Final, NamedTuple
+from zlib import crc32
 
 from eraft import limits, schema
 from eraft.databases import DATABASES
@@ -11,11 +12,12 @@ from eraft.schema import U63, array, optional, whole
 from eraft.shardkv.types.value_types import QUEUE_TYPES
 
 _TYPES: Final = tuple(it.name.decode() for it in QUEUE_TYPES.values())
+_NAME_CHARS: Final = limits.QUEUE_NAME_BYTES + len("...12345678")
 _QUEUES: Final = DATABASES * len(_TYPES) * limits.QUEUES_SHOWN + limits.QUEUES_STUCK_SHOWN
 
 
 def _read_name(value: object, where: str) -> str:
-    is_short = isinstance(value, str) and len(value) <= limits.QUEUE_NAME_BYTES + 1
+    is_short = isinstance(value, str) and len(value) <= _NAME_CHARS
     if not (is_short and isinstance(value, str) and max(value, default="") <= "\xff"):
         raise ProtocolError(f"{where}: must be a name in Latin-1, not {schema.short(value)}")
     return value
@@ -28,8 +30,9 @@ def _read_type(value: object, where: str) -> str:
 
 
 def encode_name(name: bytes) -> str:
-    """Return a name for JSON, a character for each byte. One byte beyond the limit marks a cut."""
-    return name[: limits.QUEUE_NAME_BYTES + 1].decode("latin-1")
+    """Return a name for JSON, a character for each byte. A cut one ends with its checksum."""
+    cut = b"...%08x" % crc32(name) if len(name) > limits.QUEUE_NAME_BYTES else b""
+    return (name[: limits.QUEUE_NAME_BYTES] + cut).decode("latin-1")
 
 
 _Name = Annotated[str, _read_name]

@@ -30,16 +30,15 @@ def name_for(queue: Queue, reader: Permissions | None) -> str | None:
 
 def text_of(name: str) -> str:
     """Return a name of a record as text, with the escapes that redis-cli reads."""
-    shown = quoting.escaped(name[: limits.QUEUE_NAME_BYTES].encode("latin-1"))
     # Backticks mark commands in the texts of problems.
-    return shown.replace("`", "\\x60") + "..." * (len(name) > limits.QUEUE_NAME_BYTES)
+    return quoting.escaped(name.encode("latin-1")).replace("`", "\\x60")
 
 
 def of_cluster(usages: Mapping[int, Usage], reader: Permissions | None) -> dict[str, Any]:
     """Return the JSON of the samples of all nodes, which are by node id."""
     # After an election two nodes may tell of the same queue for a moment.
     queues = {(it.database, it.name): it for usage in usages.values() for it in usage.queues}
-    ordered = sorted(queues.values(), key=lambda it: (it.stuck_s is None, it.database, -it.length))
+    ordered = sorted(queues.values(), key=lambda it: (it.stuck_s is None, -it.length))
     return {
         "queues": [_queue(it, reader) for it in ordered],
         "more_queues": any(it.more_queues for it in usages.values()),
