@@ -287,6 +287,15 @@ def test_the_single_file_of_redis_6_has_a_snapshot_and_commands(moving) -> None:
     assert 900 < call(moving.front, "TTL", "t") <= 1001
 
 
+def test_a_flush_forgets_the_keys_that_stay_behind_only_in_its_database(moving) -> None:
+    writes = ("SELECT 0", "VADD k x", "SELECT 1", "VADD k x", "FLUSHDB", "SET k new")
+    writes += ("SELECT 0", "APPEND k part")
+    file = moving.directory / "appendonly.aof"
+    file.write_bytes(b"".join(admin.encode(*it.split()) for it in writes))
+    assert moving.run(file)[0] == 1
+    assert [call(moving.front, "GET", "k", database=it) for it in (0, 1)] == [None, b"new"]
+
+
 @pytest.mark.parametrize(
     ("end", "complaint"),
     [

@@ -111,6 +111,12 @@ def test_nothing_that_protects_access_is_dropped(flags: str, why: str) -> None:
     assert why in refusal(f"dev {flags}")
 
 
+@pytest.mark.parametrize("flags", ["--user default off", "--aclfile users.acl"])
+def test_the_rules_of_the_default_user_replace_its_defaults(flags: str) -> None:
+    Path("users.acl").write_text("user default off\n")
+    assert planned(f"dev {flags}").users == {"default": ("off",)}
+
+
 @pytest.mark.parametrize(
     ("line", "data_dir"),
     [

@@ -41,6 +41,17 @@ def test_a_password_guards_every_port_and_stays_with_the_data(tmp_path: Path) ->
         assert Redis.from_url(node.url, password="new").acl_users() == ["default"]
 
 
+def test_the_status_has_the_queues_but_no_name_that_its_user_may_not_read(tmp_path: Path) -> None:
+    rules = ("--user", "default", "on", "nopass", "%W~*", "~web:*", "+@all")
+    with serving(tmp_path, "dev", "--port", 0, *rules) as node, Redis.from_url(node.url) as client:
+        client.xgroup_create("secret", "private", mkstream=True)
+        client.rpush("web:jobs", "job")
+        wait_until(lambda: len(admin.ask(node.admin, "STATUS", "USAGE")["queues"]) == 2, "sampled")
+        text = eraft("status", "--node", node.admin).stdout
+    assert ('"web:jobs"' in text, text.count("(you may not read it)")) == (True, 2)
+    assert "secret" not in text and "private" not in text
+
+
 def test_a_unix_socket_alone_opens_no_tcp_port(tmp_path: Path) -> None:
     with socket.socket(socket.AF_UNIX) as stale:
         stale.bind(str(tmp_path / "s"))

@@ -2,6 +2,7 @@
 
 import gzip
 import tracemalloc
+from contextlib import ExitStack
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -11,7 +12,7 @@ import pytest
 from eraft import limits
 from eraft.cli import admin
 from eraft.cli.backups.command_reader import BEGIN_MARK, END_MARK, Damaged
-from eraft.cli.migration import file_import
+from eraft.cli.migration import append_only, file_import
 from eraft.cli.migration.destination import Destination
 from eraft.databases import CLUSTER, STANDALONE
 from eraft.errors import ConfigError
@@ -85,6 +86,18 @@ def test_a_file_that_cannot_be_read_has_no_effect(importing, data, complaint) ->
     with pytest.raises(Damaged, match=complaint):
         importing.load(data)
     assert not importing.keys()
+
+
+def test_the_parts_of_an_append_only_file_are_in_the_order_of_their_numbers(tmp_path) -> None:
+    parts = {"base": "seq 11 type b", "ninth": "seq 9 type i", "tenth": "seq 10 type i"}
+    for name in parts:
+        (tmp_path / name).write_text(name)
+    manifest = tmp_path / "appendonly.aof.manifest"
+    manifest.write_text("".join(f"file {name} {it}\n" for name, it in parts.items()))
+    with ExitStack() as stack:
+        assert [it.file.read().decode() for it in append_only.open_parts(manifest, stack)] == [
+            *parts
+        ]
 
 
 def test_a_dump_without_a_checksum_is_loaded_with_a_warning(importing, capsys) -> None:

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from eraft import limits
+from eraft.cli.backups.rdb_writer import DIALECTS, RdbWriter
 from eraft.cli.backups.redis_commands import Exporter, library_command
 from eraft.cli.migration import redis_collections, redis_import, source
 from eraft.cli.migration.destination import Destination
@@ -209,3 +210,14 @@ def test_a_server_loads_the_export_of_several_databases(server: Connection) -> N
     for number in (b"3", b"5"):
         server.execute(b"SELECT", number)
         assert database(server) == database(target, b"{db%b}" % number)
+
+
+def test_an_exported_hash_keeps_a_time_that_only_an_early_piece_has(tmp_path) -> None:
+    exported, imported, path = Target(), Target(), tmp_path / "dump.rdb"
+    exported.execute("HSET", "{db0}h", *range(1000))
+    exported.execute("HPEXPIREAT", "{db0}h", 2**45, "FIELDS", 1, 0)
+    with path.open("wb") as file, closing(RdbWriter(file, STANDALONE, DIALECTS["8"])) as writer:
+        writer.add(copy_of(exported))
+        writer.finish(())
+    load(path, imported)
+    assert list(imported.execute("HPEXPIRETIME", "{db0}h", "FIELDS", 2, 0, 998)) == [2**45, -1]

@@ -1,6 +1,7 @@
 """The report of `eraft status`."""
 
 import json
+import re
 
 import pytest
 
@@ -9,6 +10,8 @@ from eraft.cli.machines.machine_command import machine_rows
 from eraft.cli.status import move_status, redundancy, silent, status_command, status_report
 from eraft.cli.table import recover_groups
 from eraft.node.monitoring.advice import buckets_to_move, duration
+from eraft.node.monitoring.usage import view
+from eraft.node.monitoring.usage.records import Database, Disk, Group, Queue, Usage
 
 
 def group(gid, role, term=3, commit=10, applied=9, **more):
@@ -461,3 +464,52 @@ def test_a_learner_that_is_behind_does_not_fail_the_status():
     found = replicated(400, 40)
     found["groups"][0]["voters"] = [1, 3]
     assert redundancy.mark(found, found)
+
+
+def described(mode, *queues, full_in_s=None):
+    """Return the lines about a node with these queues, and with single blanks between cells."""
+    databases = (Database(0, 1, 0, None, None), Database(3, 2, 0, 1234, 2048))
+    usage = Usage(queues, True, databases, Disk(1024, 3 * 2**20, full_in_s))
+    found = report(node(1, group(0, "leader"), group(1, "leader"))) | {"mode": mode}
+    lines = status_command.describe(found | view.of_cluster({1: usage}, None))
+    return [re.sub(r"(?<=\S)  +", " ", it) for it in lines]
+
+
+def test_standalone_mode_has_databases_in_place_of_buckets_and_roles():
+    lines = described("standalone", Queue(3, "mail", "list", 1500, 60, 0, 90), full_in_s=3600)
+    assert lines[:4] == [
+        '!! Queue "mail" in db3 has grown while nothing was taken, for 1m30s',
+        "   It has 1,500 jobs, 60 more a minute, and no worker waits for them."
+        " Start its workers, or see why they take nothing.",
+        "!! The disk of node 1 is full in about 1h00m",
+        "   It then refuses new jobs, while workers go on."
+        " Add workers or disk space, or delete keys.",
+    ]
+    assert lines[-10:] == [
+        "database keys size clients",
+        "db0 0 - 1",
+        "db3 1,234 ~2 KiB 2",
+        "",
+        "database queue type length per minute waiting",
+        'db3 "mail" list 1,500 +60 0 STUCK for 1m30s',
+        "only the stuck and the longest queues are shown",
+        "",
+        "disk of log data full in",
+        "node 1 1 KiB 3.0 MiB 1h00m",
+    ]
+    assert not re.search("bucket|role|master", "\n".join(lines))
+
+
+def test_cluster_mode_has_queues_with_their_groups_and_no_databases():
+    stream = Queue(0, "events", "stream", 9, 0, 1, 40, (Group("g", 7, 2, 1, 40),))
+    lines = described("cluster", Queue(0, "x" * 61, "zset", 20, -5, 3, None), stream)
+    assert lines[0] == '!! Queue "events" has grown while nothing was taken, for 40s'
+    assert lines[-10:-4] == [
+        "16384 of 16384 buckets owned",
+        "",
+        "queue type length per minute waiting",
+        '"events" stream 9 0 1 STUCK for 40s',
+        '  "g" group lag 7 1 2 pending STUCK for 40s',
+        f'"{"x" * 60}"... zset 20 -5 3',
+    ]
+    assert lines[-1] == "node 1 1 KiB 3.0 MiB -"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import re
 from collections.abc import AsyncIterator
@@ -14,6 +15,7 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from eraft import limits
+from eraft.cli import admin
 from eraft.net.server import Server
 from eraft.node.monitoring import health
 from eraft.node.monitoring.cluster_watch import Watch
@@ -125,6 +127,36 @@ async def test_users_who_may_not_call_info_see_only_health(node: Node) -> None:
                 stream.writer.write(b"GET %b HTTP/1.1\r\nHost: x\r\n%b\r\n\r\n" % (path, head))
                 assert (await answer(stream))[0] == status
         assert await browser.get(b"/health") == (200, b"ok\n")
+
+
+@pytest.mark.parametrize("user", ["default", "web"])
+async def test_no_port_names_a_queue_that_its_user_may_not_read(
+    node: Node, monkeypatch: pytest.MonkeyPatch, user: str
+) -> None:
+    monkeypatch.setattr(limits, "USAGE_SAMPLE_S", limits.LEADS_INTERVAL_S)
+    async with browsing(node) as browser:
+        client, stream = await browser.client(), await browser.connect()
+        for name in ("web:jobs", "secret"):
+            assert await client.ask("RPUSH", name, "job") == b":1\r\n"
+        for words in (("all", "~*"), (user, "resetkeys", "~web:*")):
+            assert await client.ask("ACL", "SETUSER", *words, "on", "nopass", "+@all") == b"+OK\r\n"
+        await until(lambda: len(browser.server.ports.web.watch.meter.usage.queues) == 2)
+
+        def usage_for(name: str) -> bytes:
+            with admin.Connection(browser.server.options.admin) as connection:
+                if name != "default":
+                    connection.call("AUTH", name, "any")
+                return orjson.dumps(connection.json("STATUS", "USAGE"))
+
+        for name in ("all", user):
+            login = b"Authorization: Basic %b\r\n" % base64.b64encode(f"{name}:any".encode())
+            head = b"" if name == "default" else login
+            texts = [await asyncio.to_thread(usage_for, name)]
+            for path in (b"/metrics", b"/cluster.json"):
+                stream.writer.write(b"GET %b HTTP/1.1\r\nHost: x\r\n%b\r\n" % (path, head))
+                texts.append((await answer(stream))[1])
+            shown = [(b"web:jobs" in it, b"secret" in it) for it in texts]
+            assert shown == [(True, name == "all")] * 3
 
 
 async def test_metrics_tell_what_clients_did(node: Node) -> None:

@@ -120,6 +120,13 @@ def test_only_queues_that_grow_while_nothing_is_taken_are_stuck(site: Site) -> N
     assert (site.stuck(), site.page()["headline"]) == (set(), problems.ALL_SERVED)
 
 
+def test_a_stream_is_stuck_if_any_of_its_groups_is(site: Site) -> None:
+    site.do(*(f"XGROUP CREATE events {it} 0 MKSTREAM" for it in "abc"))
+    site.run("XADD events * f v", *(f"XREADGROUP GROUP {it} w STREAMS events >" for it in "ac"))
+    assert site.stuck() == {"events"}
+    assert site.page()["problems"][0]["why"].startswith('Consumer group "b" has 8 entries to read')
+
+
 def test_a_burst_is_stuck_and_stays_so_under_another_leader(site: Site) -> None:
     site.do("SELECT 3", f"RPUSH mail {jobs(1000, 'j')}", f"RPUSH few {jobs(999, 'j')}")
     assert site.stuck() == set()
