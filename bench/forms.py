@@ -183,9 +183,9 @@ class Form(NamedTuple):
 
 
 def declared() -> list[CommandSpec]:
-    """Return all commands on keys."""
+    """Return all commands on keys, but ERAFT.REPLAY, which no ordinary connection may call."""
     import_module("eraft.node.commands.dispatch")  # declares them
-    return [spec for spec in in_order() if spec.kind in ON_KEYS]
+    return [spec for spec in in_order() if spec.kind in ON_KEYS and spec.name != b"ERAFT.REPLAY"]
 
 
 def named(text: str) -> list[CommandSpec]:

@@ -20,11 +20,14 @@ import select
 import signal
 import subprocess
 import sys
+import threading
 from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Any, NamedTuple, Self
 
+from tests.cli.local import wait_until
 from tests.clients.library import ANSWER_S, HERE, build_node, install_packages, require
 
 SOURCES = HERE / "applications"
@@ -143,6 +146,30 @@ class Application(ExitStack):
     def complaints(self) -> list[str]:
         """Return the errors and warnings that the processes have printed."""
         return list(filter(COMPLAINT.search, self._log.read_text().splitlines()))
+
+
+@contextmanager
+def busy(app: Application, batch: int = 10) -> Iterator[Callable[[int], None]]:
+    """Run jobs all the time. Yield a function that waits for more jobs, and at least so many."""
+    stopping = threading.Event()
+
+    def produce() -> None:
+        while not stopping.is_set():
+            app.run(batch)
+
+    def wait_for(jobs: int) -> None:
+        enough = max(jobs, app.done + 1)
+        while (done := app.done) < enough:
+            wait_until(lambda: app.done > done or producer.done(), "more jobs are done")
+            assert not producer.done()
+
+    with ThreadPoolExecutor(1) as pool:
+        producer = pool.submit(produce)
+        try:
+            yield wait_for
+        finally:
+            stopping.set()
+            producer.result()
 
 
 class Backlog(Application):

@@ -6,10 +6,7 @@ import os
 import signal
 import subprocess
 import sys
-import threading
-from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -17,7 +14,7 @@ import pytest
 
 from eraft.cli import admin
 from tests.cli.local import WAIT_S, wait_until
-from tests.clients.application import APPLICATIONS, LARGE_RESULTS, Application
+from tests.clients.application import APPLICATIONS, LARGE_RESULTS, Application, busy
 from tests.clients.library import Missing, install_packages
 from tests.cluster.nodes import Cluster, running
 from tests.compat.entries import RELEASES
@@ -85,30 +82,6 @@ def application(
         pytest.skip(str(why))
 
 
-@contextmanager
-def busy(app: Application) -> Iterator[Callable[[int], None]]:
-    """Run jobs all the time. Yield a function that waits for more jobs, and at least so many."""
-    stopping = threading.Event()
-
-    def produce() -> None:
-        while not stopping.is_set():
-            app.run(BATCH)
-
-    def wait_for(jobs: int) -> None:
-        enough = max(jobs, app.done + 1)
-        while (done := app.done) < enough:
-            wait_until(lambda: app.done > done or producer.done(), "more jobs are done")
-            assert not producer.done()
-
-    with ThreadPoolExecutor(1) as pool:
-        producer = pool.submit(produce)
-        try:
-            yield wait_for
-        finally:
-            stopping.set()
-            producer.result()
-
-
 def depose(cluster: Cluster, name: str) -> None:
     """Pause the leader until another node leads. Its clients keep their connections."""
     pid = cluster.node(name)["pid"]
@@ -135,7 +108,7 @@ def test_each_job_runs_once_without_an_error_while_leaders_die(
     cluster: Cluster, tmp_path: Path, name: str
 ) -> None:
     own = min({*cluster.names()} - {leader(cluster)})
-    with application(name, tmp_path, cluster, [own]) as app, busy(app) as wait_for:
+    with application(name, tmp_path, cluster, [own]) as app, busy(app, BATCH) as wait_for:
         for stage in STAGES:
             cluster.repair()
             wait_for(stage)
@@ -158,7 +131,10 @@ def test_celery_has_large_results_and_chords(cluster: Cluster, tmp_path: Path) -
 def test_socket_io_on_three_nodes_gets_each_broadcast_once_while_leaders_change(
     cluster: Cluster, tmp_path: Path
 ) -> None:
-    with application("socket.io", tmp_path, cluster, cluster.names()) as app, busy(app) as wait_for:
+    with (
+        application("socket.io", tmp_path, cluster, cluster.names()) as app,
+        busy(app, BATCH) as wait_for,
+    ):
         for stage in STAGES:
             wait_for(stage)
             depose(cluster, leader(cluster))

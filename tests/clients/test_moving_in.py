@@ -11,9 +11,8 @@ from pathlib import Path
 import pytest
 
 from tests.cli.local import WAIT_S, eraft, wait_until
-from tests.clients.application import Application
+from tests.clients.application import Application, busy
 from tests.clients.library import Missing
-from tests.clients.test_applications import busy, leader
 from tests.cluster.migration import SERVERS, Following, call, contents, source
 from tests.cluster.nodes import running
 
@@ -56,7 +55,7 @@ def test_no_job_is_lost_while_a_leader_and_the_importer_die(tmp_path: Path, vers
                 with Following(tmp_path, redis, *flags) as first:
                     first.wait_for("caught up")
                     print(f"caught up after {time.monotonic() - began_s:.0f} s")
-                    cluster.do("kill", leader(cluster))
+                    cluster.do("kill", cluster.leader(cluster.group_of(0)))
                     more_tasks(0)
                     cluster.repair()
                 second = followers.enter_context(Following(tmp_path, redis, *flags))

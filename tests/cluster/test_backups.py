@@ -191,9 +191,9 @@ def test_an_exported_file_can_be_loaded_again_and_again(cluster: Cluster, export
     assert result.returncode == 2
     assert "this command is not complete: the end is missing; 299 keys are loaded" in result.stderr
     exported.write_bytes(admin.encode("SET", "huge", bytes(17_000_000)))
-    result = eraft("import", exported, "--node", node)
-    assert result.returncode == 1
-    assert 'the cluster refuses the key "huge": an argument exceeds 16777216' in result.stderr
+    ok("import", exported, "--node", node)
+    with cluster.client() as client:
+        assert client.strlen("huge") == 17_000_000
 
 
 def test_an_export_that_fails_leaves_the_old_file(cluster: Cluster, exported: Path) -> None:

@@ -117,7 +117,7 @@ def test_a_cluster_is_not_imported_into_itself(standalone, front, capsys) -> Non
 def test_a_library_that_is_refused_is_named(standalone, tmp_path, capsys) -> None:
     (tmp_path / "f").write_bytes(BEGIN_MARK + library_command(b"#!js name=x\n1") + END_MARK)
     assert run(standalone, "import", tmp_path / "f") == 1
-    assert "b'#!js name=x', as FUNCTION LOAD answers: Engine" in capsys.readouterr().err
+    assert '"#!js name=x", as FUNCTION LOAD answers: Engine' in capsys.readouterr().err
 
 
 @pytest.mark.skipif(SERVER is None, reason="redis-server is not installed")

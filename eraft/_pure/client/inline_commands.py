@@ -3,7 +3,7 @@
 import re
 from typing import Final
 
-__all__ = ["HTTP_REFUSAL", "is_http", "split"]
+__all__ = ["split"]
 
 
 HTTP_REFUSAL: Final = (

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
+import eraft.node.node  # noqa: F401  declares all commands
 from eraft.cli import admin
 from eraft.cli.backups import group_copies
 from eraft.cli.migration.source import Server

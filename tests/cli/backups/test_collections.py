@@ -235,7 +235,7 @@ def test_an_export_can_be_imported_again_and_again(source: Group) -> None:
     ],
 )
 def test_commands_that_no_export_has_are_refused(lines: list[str], complaint: str) -> None:
-    with pytest.raises(Damaged, match=f"^f: at the key b'k': .*{complaint}"):
+    with pytest.raises(Damaged, match=f'^f: at the key "k": .*{complaint}'):
         read(b"".join(admin.encode(*line.split()) for line in lines))
 
 

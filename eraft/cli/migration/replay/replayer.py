@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Final
 
+import eraft.node.node  # noqa: F401  declares all commands
 from eraft import limits
 from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed

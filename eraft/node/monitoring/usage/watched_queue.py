@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from itertools import islice
 from typing import Final, NamedTuple
+from zlib import crc32
 
 from eraft import limits
 from eraft._impl import tree
@@ -91,7 +92,7 @@ class WatchedQueue:
         for rank, backwards in ((0, False), (length - 1, True)) if length else ():
             element = items.items(rank, 1, backwards, reads_values)[0][1]
             in_page = len(items.items(rank, length, backwards, False))
-            self._ends.append(_End(hash(element), in_page % length))
+            self._ends.append(_End(crc32(element), in_page % length))
         return bool(before) and all(map(_End.has_moved, self._ends, before))
 
     def _read_groups(self, stream: Stream, now_s: float) -> None:
