@@ -198,13 +198,13 @@ def test_the_cut_over_waits_for_a_replica_that_has_lost_its_master(moving, redis
         wait_until(lambda: call(replica, "DBSIZE"), "the replica has the keys")
         with moving.follow(replica) as first:
             first.wait_for("caught up")
-            call(redis, "ACL", "SETUSER", "default", "-psync", "-sync")
+            call(replica, "CONFIG", "SET", "masterauth", "wrong")
             call(redis, "CLIENT", "KILL", "TYPE", "replica")
             call(redis, "INCR", "a")
             with moving.follow(replica, "--cut-over") as second:
                 status = moving.directory / "spool" / "status"
                 wait_until(lambda: "without a link" in status.read_text(), "it waits")
-                call(redis, "ACL", "SETUSER", "default", "+@all")
+                call(replica, "CONFIG", "SET", "masterauth", "")
                 assert second.process.wait(WAIT_S) == 0
     assert call(moving.front, "GET", "a") == b"2"
 

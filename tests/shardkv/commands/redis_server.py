@@ -4,6 +4,7 @@ import os
 import shutil
 import socket
 import subprocess
+import threading
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
@@ -105,12 +106,15 @@ def redis_server(
         command += [f"--{name}", value]
     process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
     assert process.stdout is not None
+    # A server whose log is not read stops answering.
+    log_reader = threading.Thread(target=process.stdout.read, daemon=True)
     try:
         for line in process.stdout:
             if b"Ready to accept connections" in line:
                 break
         else:
             raise RuntimeError(f"redis-server did not start: exit status {process.wait()}")
+        log_reader.start()
         connection = Connection(port)
         try:
             if cluster:
@@ -123,6 +127,8 @@ def redis_server(
     finally:
         process.terminate()
         process.wait()
+        if log_reader.is_alive():
+            log_reader.join()
         process.stdout.close()
 
 
