@@ -64,6 +64,7 @@ def test_no_job_is_lost_while_a_leader_and_the_importer_die(tmp_path: Path, vers
             left = celery.leave_jobs(50)
             wait_until(lambda: call(redis, "LLEN", "celery") == len(left), "jobs wait")
             stopped_s = time.monotonic()
+        call(redis, "DEL", "bull:jobs:stalled-check")  # it would expire while keys are compared
         done = eraft("import", f"redis://{redis}", "--cut-over", *flags)
         print(f"cut over {time.monotonic() - stopped_s:.1f} s after the application's stop")
         assert (done.returncode, second.process.wait(WAIT_S)) == (0, 0), done.stderr
