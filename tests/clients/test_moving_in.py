@@ -31,6 +31,12 @@ def applications(stack: ExitStack, directory: Path, where: str) -> list[Applicat
         pytest.skip(str(why))
 
 
+def wait_for_snapshot(following: Following) -> None:
+    """Wait for as long as it tells of progress."""
+    while "snapshot is loaded" not in (said := following.log.read_text()):
+        wait_until(lambda: following.log.read_text() != said, "the snapshot goes on")
+
+
 def assert_same_keys(one: str, other: str) -> None:
     assert call(one, "DBSIZE") == call(other, "DBSIZE") > KEYS
     assert contents(one, 0, "[^~]*") == contents(other, 0, "[^~]*")
@@ -53,6 +59,7 @@ def test_no_job_is_lost_while_a_leader_and_the_importer_die(tmp_path: Path, vers
             with busy(celery) as more_tasks, busy(bullmq) as more_jobs:
                 began_s = time.monotonic()
                 with Following(tmp_path, redis, *flags) as first:
+                    wait_for_snapshot(first)
                     first.wait_for("caught up")
                     print(f"caught up after {time.monotonic() - began_s:.0f} s")
                     cluster.do("kill", cluster.leader(cluster.group_of(0)))
