@@ -91,7 +91,7 @@ class Container:
         self._as_user += ["--no-new-privs", "--bounding-set=-all", "--inh-caps=-all"]
         words = [*runtime.network.prefix(spec.host), "bwrap", "--bind", str(image.root), "/"]
         words += ["--unshare-pid", "--as-pid-1", "--unshare-uts", "--hostname", spec.name]
-        words += ["--proc", "/proc", "--dev", "/dev", "--chdir", image.config["WorkingDir"] or "/"]
+        words += ["--proc", "/proc", "--dev", "/dev", "--chdir", "/"]
         for source, target, read_only in (Mount(runtime.hosts, "/etc/hosts", True), *spec.mounts):
             (image.root / target[1:]).parent.mkdir(parents=True, exist_ok=True)  # bwrap's has 0700
             words += ["--ro-bind" if read_only else "--bind", str(source), target]

@@ -9,7 +9,7 @@ from typing import Final
 from eraft import IMPL, __version__
 from eraft.cli import node_settings
 from eraft.cli.arguments import Commands, add_command, add_json, interruptible, positive, whole
-from eraft.cli.dev import command_line, plan, process_setup
+from eraft.cli.dev import command_line, image, plan, process_setup
 from eraft.cli.files import text_files
 from eraft.cli.machines.up_settings import PORT
 from eraft.errors import ConfigError
@@ -85,6 +85,8 @@ def run(args: argparse.Namespace) -> int:
 
     if args.dir == "":
         raise ConfigError("--dir is empty: name a directory, or leave the flag out")
+    if args.as_redis:
+        image.enter_redis_directory()
     planned = plan.make(args)
     dependencies.check()
     for line in planned.remarks:

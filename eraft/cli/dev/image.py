@@ -18,6 +18,15 @@ def is_inside() -> bool:
     return bool(os.environ.get("ERAFT_IMAGE"))
 
 
+def enter_redis_directory() -> None:
+    """Work where Redis's image does, unless the container has a working directory of its own.
+
+    The image's own is the root, from which the relative paths of other commands count.
+    """
+    if is_inside() and os.getcwd() == "/":
+        os.chdir("/data")
+
+
 def with_command(words: Sequence[str]) -> Sequence[str]:
     """Return a container's command, in which Redis's image lets one leave out `redis-server`."""
     if not (words and is_inside()):
