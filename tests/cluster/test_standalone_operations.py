@@ -21,7 +21,7 @@ def test_a_database_moves_by_its_name(standalone: Cluster) -> None:
         assert result.returncode == 0, result.stderr
         assert client.getdel("moved") == b"whole"
     shown = standalone.cluster("status").stdout.splitlines()
-    assert [line.split()[1] for line in shown if "db13" in line] == [str(target)]
+    assert [line.split()[1] for line in shown if " db13" in line] == [str(target)]
     assert any(line.startswith("standalone mode") for line in shown)
 
 

@@ -57,7 +57,7 @@ REFUSALS = {
     "redis.call('del', 'k', 'other')": b"non local key",
     "redis.call('flushall')": b"not allowed from script: 'flushall'",
     "redis.call('MOVE', 'k', '1')": b"from script: 'move', which eraft does not have",
-    "redis.call('memory', 'doctor')": b"'memory|doctor'",
+    "redis.call('memory', 'purge')": b"'memory|purge'",
     "return redis.pcall('swapdb', 0, 1)": b"'swapdb'",
     "error('oh: ' .. redis.pcall('flushdb').err)": b"'flushdb'",
 }
