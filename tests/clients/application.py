@@ -149,12 +149,12 @@ class Application(ExitStack):
 
 
 @contextmanager
-def busy(app: Application, batch: int = 10) -> Iterator[Callable[[int], None]]:
+def busy(app: Application, batch: int = 10, pause_s: float = 0) -> Iterator[Callable[[int], None]]:
     """Run jobs all the time. Yield a function that waits for more jobs, and at least so many."""
     stopping = threading.Event()
 
     def produce() -> None:
-        while not stopping.is_set():
+        while not stopping.wait(pause_s):
             app.run(batch)
 
     def wait_for(jobs: int) -> None:

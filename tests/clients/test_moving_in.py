@@ -17,6 +17,8 @@ from tests.cluster.migration import SERVERS, Following, call, contents, source
 from tests.cluster.nodes import running
 
 KEYS = int(os.environ.get("ERAFT_MOVED_KEYS", "10000"))
+PACE = (10, 0.5)
+"""Jobs, and the pause after them: at full speed the applications leave the importer no CPU."""
 NAMES = ("celery", "bullmq")
 
 pytestmark = pytest.mark.downloads
@@ -56,7 +58,7 @@ def test_no_job_is_lost_while_a_leader_and_the_importer_die(tmp_path: Path, vers
         flags = ("--dir", cluster.directory, "--spool", tmp_path / "spool")
         with ExitStack() as old:
             celery, bullmq = applications(old, tmp_path, redis)
-            with busy(celery) as more_tasks, busy(bullmq) as more_jobs:
+            with busy(celery, *PACE) as more_tasks, busy(bullmq, *PACE) as more_jobs:
                 began_s = time.monotonic()
                 with Following(tmp_path, redis, *flags) as first:
                     wait_for_snapshot(first)
