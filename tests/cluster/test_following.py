@@ -8,7 +8,12 @@ from pathlib import Path
 import pytest
 
 from eraft.cli import admin
-from eraft.cli.main import main
+from eraft.cli.main import build_parser, main
+from eraft.cli.migration import target
+from eraft.cli.migration.left_behind import ReportFile
+from eraft.cli.migration.replay import replayer
+from eraft.cli.migration.replay.command_stream import Write
+from eraft.cli.nodes import all_nodes
 from tests.cli.local import WAIT_S, eraft, wait_until
 from tests.cli.migration.make_dumps import LIBRARY
 from tests.cli.migration.rdb_files import rdb, string
@@ -229,6 +234,22 @@ def test_writes_that_are_replayed_in_another_form(moving, redis) -> None:
     assert (status, '"ties"' in said) == (1, True), said
     call(redis, "DEL", "ties")
     assert migration.contents(moving.front, 0) == migration.contents(redis, 0)
+
+
+def test_a_large_deletion_that_a_crash_has_interrupted_is_repeated_whole(moving) -> None:
+    keys = [b"k%d" % n for n in range(3 * replayer._DELETED_KEYS)]
+    nodes = all_nodes(
+        build_parser().parse_args(["import", "-", "--dir", str(moving.cluster.directory)])
+    )
+    with target.opened(nodes, None, None, ReportFile()) as cluster:
+        first, second = cluster.replayer(), cluster.replayer()
+        first.checkpoints.begin(first.tags.values(), "run")
+        first.apply(Write([b"MSET", *(word for it in keys for word in (it, b"v"))], 100))
+        first.apply(Write([b"DEL", *keys[: replayer._DELETED_KEYS]], 199))  # its first part
+        first.checkpoints.flush()
+        assert second.checkpoints.resume(second.tags.values(), "run")
+        second.apply(Write([b"DEL", *keys], 200))
+        assert second.end() == 0
 
 
 def test_a_follower_that_brings_a_password_does_not_lock_the_cut_over_out(tmp_path, redis) -> None:

@@ -69,6 +69,8 @@ class Replayer(Destination):
         """How many have come that only a client can have caused."""
         self.last_write: list[bytes] = []
         self._end = 0
+        self._is_partial = False
+        """Whether more of the write follows, so that its checkpoint has to stay before its end."""
         self._others: dict[bytes, Callable[[list[bytes]], None]] = {
             b"SELECT": self._select,
             b"FUNCTION": self._function,
@@ -180,9 +182,8 @@ class Replayer(Destination):
 
     def _delete(self, args: list[bytes]) -> None:
         """Delete in parts. Only the last one has the write's offset, so a crash repeats all."""
-        end = self._end
         for at in range(1, len(args), _DELETED_KEYS):
-            self._end = end - (at + _DELETED_KEYS < len(args))
+            self._is_partial = at + _DELETED_KEYS < len(args)
             self._write([args[0], *args[at : at + _DELETED_KEYS]])
 
     def _pop(self, args: list[bytes]) -> None:
@@ -266,7 +267,7 @@ class Replayer(Destination):
     def _send(self, database: int, *commands: list[bytes]) -> None:
         target = TAGS.index(self.tags[database])
         if self._end > self.checkpoints.offsets[target]:
-            self.checkpoints.add(target, [*map(encode, commands)], self._end)
+            self.checkpoints.add(target, [*map(encode, commands)], self._end - self._is_partial)
 
 
 def _number(args: list[bytes], index: int) -> int:
