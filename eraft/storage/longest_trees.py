@@ -53,7 +53,7 @@ class LongestTrees:
             return
         classes = defaultdict(list)
         for key, (_, number, _) in self.known.items():
-            bucket = key[layout.PREFIX_BYTES] << 8 | key[layout.PREFIX_BYTES + 1]
+            bucket = layout.bucket_in(key)
             classes[bucket if bucket in BY_BUCKET else _OTHER_BUCKETS, number].append(key)
         self._floors, self.crowded = self._no_floors(), False
         known = self.known

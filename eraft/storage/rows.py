@@ -94,6 +94,11 @@ def prefix(generation: int, kind: int) -> bytes:
     return _PREFIX.pack(generation, kind)
 
 
+def bucket_in(key: bytes) -> int:
+    """Return the bucket of a DATA key."""
+    return key[PREFIX_BYTES] << 8 | key[PREFIX_BYTES + 1]
+
+
 def prefix_end(start: bytes) -> bytes:
     """Return the smallest key above every key that begins with `start`."""
     stripped = start.rstrip(b"\xff")

@@ -33,7 +33,7 @@ class CutOver:
         self._different_s: float | None = None
 
     def is_quiet(self) -> bool:
-        """Return whether no client's write has been replayed lately. Call this all the time."""
+        """Return whether no client's write has been replayed for QUIET_S. Poll it."""
         if self._replayer.writes != self._writes:
             self._writes, self._written_s = self._replayer.writes, time.monotonic()
             self._different_s = None

@@ -20,6 +20,7 @@ from eraft.shardkv.waits import Elements, Entries
 from eraft.storage import rows as layout
 
 _LONG: Final = 1000
+"""Among many lists, one without a worker can be stuck from this length on."""
 _REMEMBERED: Final = 1024
 """So many keys are known to have had workers."""
 
@@ -99,7 +100,7 @@ class GroupQueues:
         """Yield database, row key and length of the served queues, and whether they are stuck."""
         served = self.shard.ownership.served
         for row_key, queue in self.watched.items():
-            bucket = row_key[layout.PREFIX_BYTES] << 8 | row_key[layout.PREFIX_BYTES + 1]
+            bucket = layout.bucket_in(row_key)
             is_known = queue.version or row_key not in self._longest.known
             if served[bucket] and is_known and not conventions.is_signal(row_key):
                 database = databases.BY_BUCKET.get(bucket, 0) if standalone else 0

@@ -17,7 +17,6 @@ from eraft.node.monitoring.usage.group_queues import GroupQueues
 from eraft.node.monitoring.usage.records import Database, Disk, Queue, Usage
 from eraft.node.node import Node
 from eraft.node.shards.shard_replica import ShardReplica
-from eraft.shardkv.shard_state_machine import ShardStateMachine
 from eraft.shardkv.write_ranks import Rank
 
 _FIRST_PROBES: Final = 4
@@ -94,9 +93,7 @@ class UsageMeter:
     def _databases(self, stuck: Counter[int]) -> tuple[Database, ...]:
         node = self._node
         clients = Counter(map(_database_of, node.service.clients.values()))
-        led = self._led_databases()
-        keys = {it: shard.rows.key_index.sizes(BUCKET_OF[it])[0] for it, shard in led.items()}
-        keys = {it: count for it, count in keys.items() if count}
+        keys = {it.database: it.keys for it in node.service.context.sizes.count() if it.keys}
         self._sizes_bytes = {it: size for it, size in self._sizes_bytes.items() if it in keys}
         probes = _FIRST_PROBES if len(self._sizes_bytes) < len(keys) else 1
         if len([*islice(self._probes, probes)]) < probes:
@@ -106,24 +103,16 @@ class UsageMeter:
             for it in sorted({*clients, *stuck, *keys})
         )
 
-    def _led_databases(self) -> dict[int, ShardStateMachine]:
-        """Return the databases that are led here; there are none in cluster mode."""
-        node = self._node
-        return {
-            database: group.shard
-            for gid, group in (self._groups.items() if node.router.standalone else ())
-            for database, bucket in enumerate(BUCKET_OF)
-            if node.replicas[gid].serving and group.shard.ownership.served[bucket]
-        }
-
     def _estimate(self, databases: list[int]) -> Iterator[None]:
         for database in databases:
-            if (shard := self._led_databases().get(database)) is None:
+            bucket = BUCKET_OF[database]
+            shards = (it.shard for it in self._groups.values())
+            if (shard := next((it for it in shards if it.ownership.served[bucket]), None)) is None:
                 continue
             rows, index = shard.rows, shard.rows.stored_index()
             if database not in self._sizes_bytes or self._estimated_at[database] != index:
                 self._estimated_at[database] = index
-                size_bytes = yield from database_bytes.estimate(rows, BUCKET_OF[database])
+                size_bytes = yield from database_bytes.estimate(rows, bucket)
                 self._sizes_bytes[database] = size_bytes
 
     def _measure_disk(self) -> Disk:

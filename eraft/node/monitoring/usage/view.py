@@ -94,8 +94,8 @@ def problems(view: Mapping[str, Any], standalone: bool) -> Iterator[tuple[Proble
 
 
 def _stuck(view: Mapping[str, Any]) -> list[Mapping[str, Any]]:
-    stuck = (it for it in view["queues"] if it["stuck_s"] is not None)
-    return sorted(stuck, key=lambda it: -it["length"])
+    """Return the stuck queues, which `of_cluster` has in the order of their lengths."""
+    return [it for it in view["queues"] if it["stuck_s"] is not None]
 
 
 def _count_stuck(view: Mapping[str, Any]) -> int:
