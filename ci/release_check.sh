@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # The checks of a release that take too long for every change; ci/run.sh has the others.
-# Usage: ci/release_check.sh [STEP...], all steps by default. docs/testing.md describes them.
+# Usage: ci/release_check.sh [STEP...], all steps by default. docs/internals/testing.md describes them.
 source "$(dirname "$0")/common.sh"
 
 steps=(clients servers lowest newest containers moves drain spec mutations sanitize fuzz)

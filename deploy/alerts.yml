@@ -67,7 +67,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "commands on {{ $labels.instance }} have met a bug of eraft"
-          description: The log of the node has the traceback, under `internal error`. See docs/stuck-group.md.
+          description: The log of the node has the traceback, under `internal error`. See docs/runbooks/stuck-group.md.
 
       - alert: EraftQueueStuck
         # Only a leader tells of a queue, so the alert is about the cluster: it outlasts an election.

@@ -3,7 +3,7 @@
 The node is the one that `eraft serve` runs: peer and admin port, log,
 metaserver, config table, snapshots, comparison of the replicas, membership.
 Two things differ: its data groups run your state machine in place of shardkv,
-and your program serves the clients. `docs/library.md` has complete programs.
+and your program serves the clients. `docs/library/host.md` has complete programs.
 """
 
 from __future__ import annotations

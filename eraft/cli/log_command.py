@@ -29,7 +29,7 @@ TEXT = """
 Lists the entries that a stopped node applies when it starts again. Each command has
 its position, GROUP:INDEX:NUMBER, which the setting skip_commands takes. A position, or
 its beginning, selects what is shown. A single command is shown in full, with what
-skipping it would mean. docs/stuck-group.md says when to do that.
+skipping it would mean. docs/runbooks/stuck-group.md says when to do that.
 """
 EXAMPLES = """
   eraft log show --data-dir ./n1

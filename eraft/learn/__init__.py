@@ -1,7 +1,7 @@
 """Scenes that teach Raft with the real core, for `eraft learn`.
 
 A lesson is a question, a few sentences and a scene: a function that lets nodes live through
-something. `docs/learn.md` shows how to write one. Where to read on:
+something. `docs/library/lessons.md` shows how to write one. Where to read on:
 
 * `world`: what a scene can do. `scene_clock` and `network`: simulated time, and messages on their
   way.

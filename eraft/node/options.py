@@ -1,6 +1,6 @@
 """The settings of one node.
 
-Flags, keys of the file, variables, CONFIG GET and docs/reference.md follow from these declarations.
+Flags, keys of the file, variables, CONFIG GET and docs/reference/settings.md follow from these declarations.
 """
 
 from dataclasses import KW_ONLY, dataclass, field, fields

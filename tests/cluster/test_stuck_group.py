@@ -1,4 +1,4 @@
-"""The steps of docs/stuck-group.md, on three real nodes with a bug."""
+"""The steps of docs/runbooks/stuck-group.md, on three real nodes with a bug."""
 
 import json
 import re

@@ -8,4 +8,4 @@ import pytest
 def need(*programs: str) -> None:
     """Skip the test unless all of these are on the PATH."""
     if missing := [it for it in programs if not shutil.which(it)]:
-        pytest.skip(f"{', '.join(missing)}: not installed, see docs/testing.md")
+        pytest.skip(f"{', '.join(missing)}: not installed, see docs/internals/testing.md")

@@ -1,4 +1,4 @@
-"""Writes the tables of docs/commands.md from the declarations of the commands.
+"""Writes the tables of docs/reference/commands.md from the declarations of the commands.
 
 Usage: python -m tests.docs.commands_page
 """
@@ -12,7 +12,7 @@ import eraft.node.node  # noqa: F401  declares all commands
 from eraft.shardkv.command_table.missing_commands import MISSING
 from eraft.shardkv.command_table.specs import CommandSpec, Kind, in_order
 
-PAGE = Path(__file__).parents[2] / "docs" / "commands.md"
+PAGE = Path(__file__).parents[2] / "docs/reference/commands.md"
 MARK = "<!-- The rest is made by `python -m tests.docs.commands_page` from the declarations. -->\n"
 EXECUTED = {
     Kind.READ: "the leader of the bucket's group, or a follower after READONLY",

@@ -1,4 +1,4 @@
-"""Writes docs/reference.md from the declarations of the settings and the metrics.
+"""Writes docs/reference/settings.md from the declarations of the settings and the metrics.
 
 Usage: python -m tests.docs.reference_page
 """
@@ -11,7 +11,7 @@ from eraft.node.monitoring.cluster_watch import Watch
 from eraft.node.options import SETTINGS, Setting
 from tests.sim.opening import opened
 
-PAGE = Path(__file__).parents[2] / "docs" / "reference.md"
+PAGE = Path(__file__).parents[2] / "docs/reference/settings.md"
 TEMPLATE = """# Settings and metrics
 
 <!-- This page is made by `python -m tests.docs.reference_page` from the declarations. -->

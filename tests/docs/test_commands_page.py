@@ -1,4 +1,4 @@
-"""docs/commands.md has what is declared of the commands."""
+"""docs/reference/commands.md has what is declared of the commands."""
 
 import pytest
 

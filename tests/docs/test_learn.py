@@ -1,4 +1,4 @@
-"""The scene and the session in docs/learn.md do what the page says."""
+"""The scene and the session in docs/library/lessons.md do what the page says."""
 
 import doctest
 import re
@@ -6,7 +6,7 @@ from pathlib import Path
 
 from tests.cli.local import eraft
 
-PAGE = (Path(__file__).resolve().parents[2] / "docs" / "learn.md").read_text()
+PAGE = (Path(__file__).resolve().parents[2] / "docs/library/lessons.md").read_text()
 SCENE, SESSION = re.findall(r"^```python\n(.*?)^```$", PAGE, re.MULTILINE | re.DOTALL)
 
 

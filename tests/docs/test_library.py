@@ -1,4 +1,4 @@
-"""docs/library.md shows what the examples are, and its snippets do what they say."""
+"""docs/library/host.md shows what the examples are, and its snippets do what they say."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from eraft._pure.log import entry_log
 from eraft.raft import confchange, quorum
 
 ROOT = Path(__file__).resolve().parents[2]
-PAGE = (ROOT / "docs" / "library.md").read_text()
+PAGE = (ROOT / "docs/library/host.md").read_text()
 BLOCKS = re.findall(r"^```python\n(.*?)^```$", PAGE, re.MULTILINE | re.DOTALL)
 SESSIONS = [block for block in BLOCKS if block.startswith(">>>")]
 SHOWN = [block for block in BLOCKS if not block.startswith(">>>")]

@@ -1,4 +1,4 @@
-"""docs/reference.md has what is declared of the settings and the metrics."""
+"""docs/reference/settings.md has what is declared of the settings and the metrics."""
 
 from tests.docs import reference_page
 

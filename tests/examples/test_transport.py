@@ -1,4 +1,4 @@
-"""The Raft core with the program's own transport, as in docs/library.md."""
+"""The Raft core with the program's own transport, as in docs/library/host.md."""
 
 from __future__ import annotations
 

@@ -18,7 +18,7 @@ def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[[str]
     @cache
     def start(version: str) -> Connection:
         if (program := program_of(version)) is None:
-            why = "" if version == "7.0" else ": ERAFT_NEWER_SERVERS, see docs/testing.md"
+            why = "" if version == "7.0" else ": ERAFT_NEWER_SERVERS, see docs/internals/testing.md"
             pytest.skip(f"redis-server {version} is not installed{why}")
         return stack.enter_context(redis_server(tmp_path_factory.mktemp("redis"), program=program))
 

@@ -23,7 +23,7 @@ stops the node, and removes its data unless --dir, --appendonly yes or --save is
 It takes a redis.conf and the flags of redis-server, such as --requirepass, --bind,
 --unixsocket and --loglevel. Each is honoured, or accepted with a line that says why it
 needs nothing here, or refused with the way out. A dump.rdb or an append-only file in
---dir is loaded once, and stays as it is. docs/development.md has the details.
+--dir is loaded once, and stays as it is. docs/start/development.md has the details.
 
 The command prints the admin address, which `eraft status` and `eraft import` take as
 --node. Its port is 20000 above that for clients, if that is free and below 32768.

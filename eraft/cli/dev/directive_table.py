@@ -64,7 +64,7 @@ _NEEDLESS: Final = {
     "eraft has no DEBUG, no MODULE, and no CONFIG SET of paths": (
         "enable-debug-command enable-module-command enable-protected-configs"
     ),
-    "eraft's own behaviour counts: see docs/commands.md": (
+    "eraft's own behaviour counts: see docs/reference/commands.md": (
         "locale-collate extended-redis-compatibility stream-idmp-*"
     ),
     "there are always 16 databases": "databases",

@@ -20,7 +20,7 @@ Opens a page on which nodes with the real Raft core elect leaders, copy logs, cr
 and come back, and say why. Go through the lessons, or stop nodes and cut links
 yourself. Nothing of a cluster is needed or touched.
 
-A lesson can also be a Python file with scenes of your own: see docs/learn.md.
+A lesson can also be a Python file with scenes of your own: see docs/library/lessons.md.
 """
 EXAMPLES = """
   eraft learn

@@ -1,4 +1,4 @@
-"""The Prometheus metrics of a node. The table in docs/reference.md is made from them."""
+"""The Prometheus metrics of a node. The table in docs/reference/settings.md is made from them."""
 
 from __future__ import annotations
 

@@ -36,7 +36,7 @@ class Skipping:
             if position.entry_index > entries.last_index:
                 self.ahead = (
                     f"skip_commands has {position}, but its log ended at {entries.last_index} when"
-                    " it started: correct the setting, see docs/stuck-group.md"
+                    " it started: correct the setting, see docs/runbooks/stuck-group.md"
                 )
             elif why := _obstacle(position, entries, applied):
                 logger.warning("group %d: skip_commands: %s is ignored: %s", gid, position, why)
@@ -65,7 +65,7 @@ class Skipping:
                 number = logged_commands.number_at(logged, skipped, failed_at)
         logger.critical(
             "group %d is stuck at entry %d%s. Unless a replica has got past it, stop the nodes and"
-            " set skip_commands: see `eraft log show --data-dir DIR %s` and docs/stuck-group.md",
+            " set skip_commands: see `eraft log show --data-dir DIR %s` and docs/runbooks/stuck-group.md",
             self._gid,
             index,
             f", command {number}" if number else "",

@@ -3,7 +3,7 @@
 A `CommandGroup` has the commands of one file. Each of them is declared directly above the function
 that executes it, by one line of syntax as in `grammar.py` and a few facts. COMMAND, the permissions
 of users, the checks before a command is logged, the parser's table of fast-path commands, the cost
-of writes and `docs/commands.md` follow from that.
+of writes and `docs/reference/commands.md` follow from that.
 """
 
 from collections.abc import Callable, Mapping
