@@ -10,7 +10,7 @@ SANITIZED := build/sanitized
 SOURCES := $(shell find eraft -name '*.pyx' -o -name '*.pxd' -o -name '*.h')
 SOURCES += $(wildcard $(SOURCES:.pxd=.py)) setup.py
 
-.PHONY: help build demo check test test-clients test-containers release-check sim soak mutations spec chaos sanitized sanitize fuzz coverage profile bench bench-redis bench-peers bench-memory bench-move bench-scale lint format dist clean
+.PHONY: help build demo check test test-clients test-containers release-check sim soak mutations spec chaos sanitized sanitize fuzz coverage profile bench bench-redis bench-peers bench-memory bench-move bench-scale lint format docs dist clean
 
 help:
 	@echo "make build        make .venv with eraft, its compiled modules and the development tools"
@@ -37,6 +37,7 @@ help:
 	@echo "make bench-scale  measure what operations cost at one and at ten times the size (ARGS=--quick for less)"
 	@echo "make lint         run ruff, mypy and cython-lint"
 	@echo "make format       fix and format the code with ruff"
+	@echo "make docs         build the manual as a site in build/site/html, and check its links"
 	@echo "make dist         make an sdist, and from that a manylinux wheel, in dist/"
 	@echo "make clean        remove everything that was built, .venv too"
 
@@ -111,7 +112,7 @@ spec:
 	$(PYTHON) -m tests.spec $(ARGS)
 
 # Sanitizers and line tracing are built into copies of the tree, never into the normal build.
-COPIED := docs eraft examples tests bench setup.py pyproject.toml README.md LICENSE
+COPIED := docs deploy eraft examples tests bench setup.py pyproject.toml $(wildcard *.md) LICENSE
 
 # The copy keeps its build/ and the times of the files, so only what has changed is compiled again.
 sanitized: build
@@ -172,6 +173,15 @@ lint: build
 format: build
 	$(PY) -m ruff check --fix .
 	$(PY) -m ruff format .
+
+# The generator has an environment of its own, so that its dependencies cannot clash with eraft's.
+$(STAMPS)/site: $(STAMPS)/tools ci/site/requirements.txt
+	$(PY) -m venv $(VENV)/site
+	$(VENV)/site/bin/pip install --quiet --disable-pip-version-check -r ci/site/requirements.txt
+	touch $@
+
+docs: build $(STAMPS)/site
+	$(PY) ci/site/build.py $(VENV)/site/bin/zensical build/site
 
 dist: build
 	rm -rf dist

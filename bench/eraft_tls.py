@@ -1,4 +1,4 @@
-"""eraft with TLS on every port, run by `eraft up` as docs/deploy.md says."""
+"""eraft with TLS on every port, run by `eraft up` as docs/deploy/systemd.md says."""
 
 from __future__ import annotations
 

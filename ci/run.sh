@@ -6,6 +6,7 @@ source "$(dirname "$0")/common.sh"
 step "tools from Debian" install_tools
 make clean # a fresh clone has nothing of an earlier build
 step build make build
+step manual make docs
 begin lint make lint
 begin simulation make sim SEEDS=90
 step tests make test

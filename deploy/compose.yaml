@@ -1,4 +1,4 @@
-# Three machines of eraft on one host, for clients on that host: see docs/deploy.md.
+# Three machines of eraft on one host, for clients on that host: see docs/deploy/compose.md.
 #
 #   docker compose -f deploy/compose.yaml up --wait
 #   ERAFT_MODE=standalone docker compose -f deploy/compose.yaml up --wait

@@ -1,4 +1,4 @@
-# The settings of the chart: see docs/deploy.md. Each pod is a machine of eraft.
+# The settings of the chart: see docs/deploy/kubernetes.md. Each pod is a machine of eraft.
 
 image:
   # Your registry's copy of what deploy/Containerfile builds.

@@ -1,10 +1,8 @@
-"""The deployment on three machines in docs/operations.md, with exactly its commands."""
+"""The deployment on three machines in docs/reference/nodes.md, with exactly its commands."""
 
 from __future__ import annotations
 
 import json
-import re
-import textwrap
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -14,11 +12,9 @@ from redis.cluster import RedisCluster
 from tests.chaos.machines import Machines, connected
 from tests.chaos.privileges import real
 from tests.cli.local import WAIT_S, wait_until
+from tests.docs.pages import blocks
 
-PAGE = (Path(__file__).resolve().parents[2] / "docs" / "operations.md").read_text()
-SECTION = PAGE.partition("## Node by node")[2].partition("\n## ")[0]
-BLOCKS = re.findall(r"^ *```sh\n(.*?)^ *```$", SECTION, re.MULTILINE | re.DOTALL)
-PREPARE, SERVE, OPEN, STATUS = map(textwrap.dedent, BLOCKS)
+PREPARE, SERVE, OPEN, STATUS, _ = blocks("reference/nodes.md")
 MACHINES = ("1", "2", "3")
 
 

@@ -1,4 +1,4 @@
-"""Celery and BullMQ move from a Redis to three nodes while they work, as docs/from-redis.md says.
+"""Celery and BullMQ move from a Redis to three nodes while they work, as docs/move/data.md says.
 
 ERAFT_MOVED_KEYS=1000000 pytest -s tests/clients/test_moving_in.py   also prints the times
 """

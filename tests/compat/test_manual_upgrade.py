@@ -1,4 +1,4 @@
-"""The commands of docs/operations.md upgrade a running cluster of the previous release."""
+"""The commands of docs/operate/upgrades.md upgrade a running cluster of the previous release."""
 
 import gc
 import os
@@ -20,6 +20,7 @@ from eraft import databases
 from eraft.cli import admin
 from eraft.types import PROTOCOL
 from tests.cli.local import SEGMENT_SIZE_BYTES, WAIT_S, Local, await_no_alarms, wait_until
+from tests.docs.pages import blocks, script
 
 from .workers import BACKLOG, BlockedWorkers, Workers
 
@@ -85,8 +86,7 @@ def present_wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 def install_command(prefix: Path, wheel: Path) -> list[str]:
     """Return the manual's command that installs a new version."""
-    section = (ROOT / "docs" / "operations.md").read_text().partition("\n## Upgrading\n")[2]
-    command = re.search(r"\$ (\S*pip install .*)", section)[1]
+    command = script(blocks("operate/upgrades.md", "console")[0]).splitlines()[0]
     return re.sub(r"\S+\.whl", str(wheel), command.replace(PREFIX, str(prefix))).split()
 
 

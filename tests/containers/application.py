@@ -1,6 +1,6 @@
 """An application with the stock client: it writes until SIGTERM, and then reads all of it back.
 
-Usage: application.py URL [COUNT]. With COUNT it only reads so many keys. Each acknowledged write
+Usage: application.py MODE URL [COUNT]. With COUNT it only reads so many keys. Each acknowledged write
 prints a dot, and the last line is the number of keys, all of which are there.
 """
 
@@ -10,7 +10,7 @@ import threading
 import time
 from collections.abc import Callable
 
-from redis.cluster import RedisCluster
+from redis import Redis, RedisCluster
 from redis.exceptions import RedisClusterException, RedisError
 
 PAUSE_S = 0.02
@@ -25,16 +25,17 @@ def retried(command: Callable[..., object], *arguments: object) -> object:
             time.sleep(10 * PAUSE_S)
 
 
-def main(url: str, given: str = "") -> None:
+def main(mode: str, url: str, given: str = "") -> None:
     stopping = threading.Event()
     signal.signal(signal.SIGTERM, lambda *_: stopping.set())
-    cluster = RedisCluster.from_url(url, socket_timeout=5, socket_connect_timeout=1)
+    kind = {"standalone": Redis, "cluster": RedisCluster}[mode]
+    client = kind.from_url(url, socket_timeout=5, socket_connect_timeout=1)
     count = int(given or 0)
     while not given and not stopping.wait(PAUSE_S):
-        retried(cluster.set, f"key{count}", count)
+        retried(client.set, f"key{count}", count)
         count += 1
         print(".", end="", flush=True)
-    values = retried(cluster.mget_nonatomic, [f"key{it}" for it in range(count)])
+    values = [retried(client.get, f"key{it}") for it in range(count)]
     assert values == [b"%d" % it for it in range(count)], values
     print(f"\n{count}")
 

@@ -1,4 +1,4 @@
-"""The Helm chart with a real control plane, by the commands of docs/deploy.md."""
+"""The Helm chart with a real control plane, by the commands of docs/deploy/kubernetes.md."""
 
 import json
 import re
@@ -88,7 +88,7 @@ def kubelet(runtime: Runtime, tmp_path: Path) -> Iterator[Kubelet]:
         yield kubelet
 
 
-def application(kubelet: Kubelet, *count: str) -> Container:
+def application(kubelet: Kubelet, mode: str, *count: str) -> Container:
     """Start a client that knows only the name of the service."""
     runtime, name = kubelet.runtime, f"eraft.{DOMAIN}"
     (port,) = kubelet.plane.ask("GET", f"{API}/services/eraft")["spec"]["ports"]
@@ -98,7 +98,7 @@ def application(kubelet: Kubelet, *count: str) -> Container:
         Mount(Path(__file__).with_name("application.py"), "/run/application.py", True),
         Mount(kubelet.plane.shell / "certs/ca.crt", "/run/ca.crt", True),
     ]
-    command = ["python3", "/run/application.py", url, *count]
+    command = ["python3", "/run/application.py", mode, url, *count]
     return runtime.start(Spec("application", runtime.new_host(), command, mounts=mounts))
 
 
@@ -115,16 +115,20 @@ def wait_until_sound(kubelet: Kubelet) -> None:
     wait_until(is_sound, "the cluster has no problem")
 
 
-def test_no_write_is_lost_in_the_life_of_a_release(kubelet: Kubelet) -> None:
+@pytest.mark.parametrize("mode", ["standalone", "cluster"])
+def test_no_write_is_lost_in_the_life_of_a_release(kubelet: Kubelet, mode: str) -> None:
+    install = HELM_INSTALL.replace("mode=standalone", f"mode={mode}").rstrip()
     plane, pods = kubelet.plane, kubelet.pods
-    plane.do(SECRETS + HELM_INSTALL)
+    plane.do(SECRETS + install)
     assert [it["zone"] for it in machines(kubelet).values()] == ["a", "b", "c"]
     wait_until_sound(kubelet)
     plain = ["redis-cli", "-p", "7379", "--tls", "--cacert", "/etc/eraft/tls/ca.crt", "PING"]
     assert "NOAUTH" in pods["eraft-1"].do(*plain)  # at loopback, as for `kubectl port-forward`
-    writer = application(kubelet)
+    writer = application(kubelet, mode)
 
     def writes_go_on() -> None:
+        # No kube-proxy runs here that would lead the service's name to the pods' new addresses.
+        kubelet.runtime.resolve(f"eraft.{DOMAIN}", pods["eraft-0"].address)
         before = writer.output().count(".")
         wait_until(lambda: writer.output().count(".") > before + 50, "the application writes")
 
@@ -174,9 +178,7 @@ def test_no_write_is_lost_in_the_life_of_a_release(kubelet: Kubelet) -> None:
     (job,) = (it for name, it in pods.items() if name.startswith("now-"))
     name = job.output().partition(":")[0].removeprefix("/backups/")
     plane.do("helm uninstall eraft --wait; kubectl delete pvc -l app.kubernetes.io/instance=eraft")
-    plane.do(
-        f"{HELM_INSTALL.rstrip()} --set nodes=2,backup.claimName=backups,backup.restore={name}"
-    )
+    plane.do(f"{install} --set nodes=2,backup.claimName=backups,backup.restore={name}")
     assert [len(it["nodes"]) for it in machines(kubelet).values()] == [2, 2, 2]
-    reader = application(kubelet, count)
+    reader = application(kubelet, mode, count)
     assert reader.wait() == 0, reader.output()

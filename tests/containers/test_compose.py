@@ -94,14 +94,19 @@ class Project:
             shutil.rmtree(self._runtime.path / name)
 
 
-@pytest.fixture
-def project(runtime: Runtime) -> Iterator[Project]:
+@pytest.fixture(params=["standalone", ""], ids=["standalone", "default"])
+def project(runtime: Runtime, request, monkeypatch) -> Iterator[Project]:
+    monkeypatch.setenv("ERAFT_MODE", request.param)
     with ExitStack() as stack:
         yield Project(runtime, stack)
 
 
+def connect(port: int) -> redis.Redis | redis.RedisCluster:
+    return (redis.Redis if os.environ["ERAFT_MODE"] else redis.RedisCluster)("127.0.0.1", port)
+
+
 def stored(port: int) -> dict[str, bytes]:
-    with redis.RedisCluster("127.0.0.1", port) as client:
+    with connect(port) as client:
         return {key: client.get(key) for key in KEYS}
 
 
@@ -109,8 +114,9 @@ def test_a_client_on_the_host_uses_it_through_a_crash_and_a_restore(project: Pro
     first = project.start("m1")
     wait_until(lambda: b"m2 does not answer" in first.run("eraft", "ready").stdout, "m1 says why")
     project.up()
-    with redis.RedisCluster("127.0.0.1", 6379) as client:
-        assert {node.port for node in client.get_nodes()} == {6379, 6380, 6381}
+    with connect(6379) as client:
+        if isinstance(client, redis.RedisCluster):
+            assert {node.port for node in client.get_nodes()} == {6379, 6380, 6381}
         assert all(client.set(key, value) for key, value in KEYS.items())
     with urllib.request.urlopen("http://127.0.0.1:8380/cluster.json") as page:
         assert b"127.0.0.1:8381" in page.read()

@@ -1,11 +1,11 @@
-"""The shell blocks of docs/deploy.md."""
+"""The shell blocks of the pages on deploying and operating eraft."""
 
-from __future__ import annotations
+from tests.docs.pages import blocks
 
-import re
-from pathlib import Path
-
-PAGE = (Path(__file__).resolve().parents[2] / "docs/deploy.md").read_text()
-BLOCKS = re.findall(r"^```sh\n(.*?)^```$", PAGE, re.MULTILINE | re.DOTALL)
-_, SECRETS, HELM_INSTALL, *SYSTEMD = BLOCKS
-CERTS, SETTINGS, SERVICE, UP, STATUS, CLIENTS, USER, METRICS, BACKUP, TRIAL, RESTORE = SYSTEMD
+CERTS, SETTINGS, SERVICE, UP, STATUS, CLIENTS, USER = blocks("deploy/systemd.md")
+(URL,) = blocks("deploy/systemd.md", "text")
+_, SECRETS, HELM_INSTALL, _ = blocks("deploy/kubernetes.md")
+_, METRICS = blocks("operate/monitoring.md")
+BACKUP, _, _, TRIAL, RESTORE = blocks("operate/backups.md")
+LOGIN = STATUS.removesuffix("eraft status\n")
+"""The variables that the pages on operating eraft assume."""

@@ -19,12 +19,11 @@ from redis import Redis, RedisError, ResponseError
 
 from eraft.cli.local_cluster.free_ports import choose_base_port
 from tests.cli.local import ERAFT, WAIT_S, eraft, wait_until
+from tests.docs.pages import blocks
 
 DEPLOY = Path(__file__).parents[2] / "deploy"
 BOARD = json.loads((DEPLOY / "grafana.json").read_text())
-USER = re.findall(
-    "`(ACL SETUSER prometheus .*?)`", (DEPLOY.parent / "docs/metrics.md").read_text()
-)[0]
+(USER,) = map(str.strip, blocks("operate/monitoring.md", "text"))
 PANELS = {
     f"{panel['title']}: {target['legendFormat']}": target["expr"]
     for panel in BOARD["panels"]
@@ -52,10 +51,9 @@ class Prometheus:
     """A server that scrapes a cluster."""
 
     def __init__(self, directory: Path, network: str) -> None:
-        """Its settings are those in the comment of alerts.yml, but for the addresses."""
+        """Its settings are those of the manual, but for the addresses."""
         self.address = f"127.0.0.1:{choose_base_port(1)}"
-        lines = (DEPLOY / "alerts.yml").read_text().splitlines()
-        config = "\n".join(it.removeprefix("#   ") for it in lines if it.startswith("#   "))
+        (config,) = blocks("operate/monitoring.md", "yaml")
         config = config.replace("10.0.0.", network)
         config += "\nglobal: {scrape_interval: 1s, evaluation_interval: 1s}\n"
         (directory / "prometheus.yml").write_text(config)

@@ -1,4 +1,4 @@
-"""The unit for systemd, with the files that docs/deploy.md makes."""
+"""The unit for systemd, with the files that docs/deploy/systemd.md makes."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 {{- $name := include "eraft.name" . }}
 {{- if not (or .Values.insecure (and .Values.tls.secretName .Values.password.secretName)) }}
-{{- fail "set tls.secretName and password.secretName (see docs/deploy.md), or insecure=true in a network that you trust" }}
+{{- fail "set tls.secretName and password.secretName (see docs/deploy/kubernetes.md), or insecure=true in a network that you trust" }}
 {{- end }}
 apiVersion: apps/v1
 kind: StatefulSet

@@ -23,6 +23,6 @@ def table(where: str, answer_s: float) -> Status:
     except EraftError as error:
         raise CommandFailed(
             f"{where}: this node still runs the eraft that was here before, and reaches no leader"
-            " of the metaserver. Start all nodes with the same eraft: docs/operations.md, Upgrading"
+            " of the metaserver. Start all nodes with the same eraft: docs/operate/upgrades.md"
         ) from error
     return ConfigTable.from_dict(found).to_dict()

@@ -23,8 +23,8 @@ def with_directory(options: NodeOptions, identity: Identity) -> NodeOptions:
     if not options.tls_cert and any(map(is_exposed, (getattr(options, it) for it in PORTS))):
         logger.warning(
             "INSECURE: this directory is from an eraft without passwords and TLS, so other machines"
-            " are let in without TLS, and without a password as long as there is none: see Users"
-            " and TLS in docs/operations.md"
+            " are let in without TLS, and without a password as long as there is none: see"
+            " docs/operate/security.md"
         )
     return replace(options, insecure=True)
 
