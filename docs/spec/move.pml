@@ -1,6 +1,7 @@
 /* How a bucket moves from one group (S, the source) to another (T, the target) while clients write to it:
    a model for SPIN. It says what each command needs when it is applied. `make spec` checks that this is
-   enough. ../architecture.md describes how leaders carry out a move, ../testing.md how to run the checks.
+   enough. ../internals/moves.md describes how leaders carry out a move, ../internals/testing.md how to run the
+   checks.
 
    What happens in the model
    - One bucket with a few keys moves between two groups, there and back. It stands for a run of buckets: a

@@ -1,6 +1,6 @@
 /* How the writes of a front take effect exactly once in standalone mode: a model for SPIN. It has the rules of
-   the front, of the leader and of _BATCH. `make spec` checks that they are enough. ../architecture.md describes
-   the relay, ../testing.md how to run the checks.
+   the front, of the leader and of _BATCH. `make spec` checks that they are enough. ../internals/relay.md describes
+   the relay, ../internals/testing.md how to run the checks.
 
    What happens in the model
    - One front sends a few commands for one database, in numbered batches. It may repeat a batch at any time, to

@@ -1,6 +1,6 @@
 /* How a popped element survives the death of any node: a model for SPIN. It has the rules of the front, of
-   _TICKETS and _EVICT, and of serving. `make spec` checks that they are enough. ../testing.md says how to run
-   the checks.
+   _TICKETS and _EVICT, and of serving. `make spec` checks that they are enough. ../internals/tickets.md describes
+   tickets, ../internals/testing.md how to run the checks.
 
    What happens in the model
    - The clients of one front send one kind of blocking command for one key. They time out and hang up, and the

@@ -24,7 +24,7 @@ GROUPS = {
 WHAT_TO_DO = """\
 Replicas of that release would be quarantined in one cluster with these, and so would replicas of
 these that apply the rest of an old log. The old entry has to keep its effect, and the new effect
-needs a new command and version: docs/internals/architecture.md, "Changing formats and protocols"."""
+needs a new command and version: docs/internals/changing.md, "Changing formats and protocols"."""
 
 
 def changed(name: str, number: int, entry: Entry) -> str:

@@ -1,7 +1,7 @@
 """Changes of masters, and the connections whose clients may not know of them.
 
 A client sends FLUSHALL or SCAN to each node that it takes for a master. These commands name no
-bucket, so no MOVED corrects its list. docs/internals/architecture.md says why an error has to do that.
+bucket, so no MOVED corrects its list. An error has to do that: see docs/internals/execution.md.
 """
 
 from __future__ import annotations
