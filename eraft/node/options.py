@@ -1,6 +1,7 @@
 """The settings of one node.
 
-Flags, keys of the file, variables, CONFIG GET and docs/reference/settings.md follow from these declarations.
+Flags, keys of the file, variables, CONFIG GET and docs/reference/settings.md follow from these
+declarations.
 """
 
 from dataclasses import KW_ONLY, dataclass, field, fields
@@ -60,70 +61,84 @@ class NodeOptions:
     client: str = _setting("127.0.0.1:6379", "address for clients without TLS; '' for none", "H:P")
     peer: str = _setting("127.0.0.1:16379", "address for the other nodes", "H:P")
     admin: str = _setting("127.0.0.1:26379", "address for `eraft status` and `eraft meta`", "H:P")
-    advertise_client: str = _setting("", "address that clients are told, if it differs", "H:P")
-    advertise_peer: str = _setting("", "address that other nodes are told, if it differs", "H:P")
-    advertise_admin: str = _setting("", "address that `eraft status` is told, if it differs", "H:P")
+    advertise_client: str = _setting("", "client address to announce, if it differs", "H:P")
+    advertise_peer: str = _setting("", "peer address to announce, if it differs", "H:P")
+    advertise_admin: str = _setting("", "admin address to announce, if it differs", "H:P")
     tick_s: float = _setting(limits.TICK_S, "length of a Raft tick in seconds", (0.001, 10))
     election_ticks: int = _setting(
-        limits.ELECTION_TICKS, "ticks without a leader until an election; from n to 2n", (2, 1000)
+        limits.ELECTION_TICKS,
+        "election timeout in ticks; a replica waits 1 to 2 times as long",
+        (2, 1000),
     )
     heartbeat_ticks: int = _setting(limits.HEARTBEAT_TICKS, "ticks between heartbeats", (1, 999))
     check_ticks: int = _setting(
         limits.CHECK_TICKS, "ticks between comparisons of the replicas of a group", (1, 10_000_000)
     )
     balance_interval_s: float = _setting(
-        limits.BALANCE_INTERVAL_S, "seconds between checks of the spread of leaders", (0.1, 86400)
+        limits.BALANCE_INTERVAL_S, "seconds between attempts to balance leaders", (0.1, 86400)
     )
     segment_size_bytes: int = _setting(
         limits.SEGMENT_SIZE_BYTES, "size of a log segment; less on a small disk", (64 * KIB, _GIB)
     )
     log_tail_bytes: int = _setting(
-        limits.LOG_TAIL_BYTES, "log in memory for slow followers, of all groups", (64 * KIB, _GIB)
+        limits.LOG_TAIL_BYTES,
+        "memory for the recent log of all groups, for slow followers",
+        (64 * KIB, _GIB),
     )
     log_retention_bytes: int = _setting(
         limits.LOG_RETENTION_BYTES,
-        "log kept on disk for followers that were away; less on a small disk",
+        "disk space for old log, so that followers can catch up; less on a small disk",
         (MIB, _TIB),
     )
     free_disk_bytes: int = _setting(
-        limits.FREE_DISK_BYTES, "free space that any write needs; less on a small disk", (MIB, _TIB)
+        limits.FREE_DISK_BYTES,
+        "free disk space below which all writes are refused; less on a small disk",
+        (MIB, _TIB),
     )
     connections: int = _setting(
         limits.CLIENT_CONNECTIONS, "max client connections", (1, 1_000_000), redis=b"maxclients"
     )
     value_size_bytes: int = _setting(
         limits.LARGEST_VALUE_BYTES,
-        "size of the largest value",
+        "max size of a value",
         (KIB, limits.LARGEST_VALUE_BYTES),
         redis=b"proto-max-bulk-len",
     )
     _: KW_ONLY
     client_tls: str = _setting("", "address for clients with TLS; none without it", "H:P")
     http: str = _setting("", "address for /metrics, /health and /ready; none without it", "H:P")
-    advertise_client_tls: str = _setting("", "address told to TLS clients, if it differs", "H:P")
-    advertise_http: str = _setting("", "HTTP address that others are told, if it differs", "H:P")
-    machine: str = _setting("", "name of the machine; replicas of a group belong on different ones")
-    zone: str = _setting("", "room, building or region; replicas belong in different ones")
+    advertise_client_tls: str = _setting("", "TLS address to announce, if it differs", "H:P")
+    advertise_http: str = _setting("", "HTTP address to announce, if it differs", "H:P")
+    machine: str = _setting("", "name of the machine; used to keep the replicas of a group apart")
+    zone: str = _setting("", "room, building or region; used to keep replicas apart")
     tls_cert: str = _setting("", "this node's certificate, made by `eraft certs`", "FILE")
-    tls_key: str = _setting("", "the key of tls_cert", "FILE")
+    tls_key: str = _setting("", "the private key of tls_cert", "FILE")
     tls_ca: str = _setting("", "the certificate of the cluster's CA", "FILE")
-    tls_only: bool = _setting(False, "refuse peers, operators and visitors that speak no TLS")
-    tls_client_certs: bool = _setting(False, "TLS clients need a certificate of the cluster")
+    tls_only: bool = _setting(False, "require TLS on the peer, admin and HTTP ports")
+    tls_client_certs: bool = _setting(
+        False, "require a certificate of the cluster from TLS clients"
+    )
     client_memory_bytes: int = _setting(
         limits.CLIENT_MEMORY_BYTES,
         "max memory for unfinished commands and unread replies",
         (limits.COMMAND_SIZE_BYTES, _TIB),
         redis=b"maxmemory-clients",
     )
-    log_format: str = _setting("text", "text, or json with one object a line", "text|json")
-    insecure: bool = _setting(False, "let other machines in without a password while there is none")
+    log_format: str = _setting(
+        "text", "format of log messages; json has one object per line", "text|json"
+    )
+    insecure: bool = _setting(
+        False, "accept other machines without TLS, or before a password is set"
+    )
     cache_bytes: int = _setting(
         0,
         "max memory for cached rows and blocks",
         (limits.MIN_CACHE_BYTES, limits.MAX_CACHE_BYTES),
         zero="a share of the machine's memory",
     )
-    peers_at: str = _setting("", "where nodes or machines are now, if all have moved", "ID=H:P,...")
+    peers_at: str = _setting(
+        "", "new addresses of nodes or machines, if all have moved", "ID=H:P,..."
+    )
     loopback: bool = _setting(False, "serve clients, operators and HTTP at 127.0.0.1 too")
     script_time_s: float = _setting(
         limits.LONG_SCRIPT_S, "CPU seconds after which a script ends without any effect", (0.1, 600)
@@ -132,12 +147,14 @@ class NodeOptions:
         0, "max memory that one command may take", (MIB, _TIB), zero="a third of the node's memory"
     )
     skip_commands: str = _setting(
-        "", "logged commands that stop their group and are to be skipped", "GROUP:INDEX:NUMBER,..."
+        "", "logged commands to skip, because they stop their group", "GROUP:INDEX:NUMBER,..."
     )
-    sentinel: str = _setting("", "address at which the node is only a Redis Sentinel", "H:P")
+    sentinel: str = _setting("", "address at which the node acts only as a Redis Sentinel", "H:P")
     sentinel_replica: str = _setting("", "address that sentinels list as a replica", "H:P")
-    advertise_sentinel: str = _setting("", "sentinel address that clients are told", "H:P")
-    advertise_sentinel_replica: str = _setting("", "replica address that clients are told", "H:P")
+    advertise_sentinel: str = _setting("", "sentinel address to announce, if it differs", "H:P")
+    advertise_sentinel_replica: str = _setting(
+        "", "replica address to announce, if it differs", "H:P"
+    )
 
     @property
     def election_s(self) -> float:

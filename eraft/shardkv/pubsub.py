@@ -44,15 +44,15 @@ CountReceivers: TypeAlias = Callable[[Scope, bytes], int]
 """Returns how many subscriptions match a channel."""
 
 _pubsub = CommandGroup("pubsub")
-_NO_TRANSACTION = "not allowed in transactions"
+_NO_TRANSACTION = "A transaction cannot contain it."
 
 
 @_pubsub.publish(
     "PUBLISH channel message",
     "2.0.0",
     "Sends a message to the subscribers of a channel",
-    differs="it is [committed first](events.md), so it takes as long as a write."
-    " [Sentinel's channels](protocol.md#sentinel) are refused",
+    differs="eraft [commits the message](pubsub.md) first, so PUBLISH takes as long as a write."
+    " It refuses [Sentinel's channels](protocol.md#sentinel).",
 )
 def _channel(args: list[bytes]) -> Names:
     return Scope.CHANNEL, args[1:2]
@@ -95,7 +95,7 @@ def _patterns(args: list[bytes]) -> Names:
     "7.0.0",
     "Listens to shard channels",
     sharded=True,
-    differs="in cluster mode, a follower takes it only after READONLY",
+    differs="In cluster mode, a follower accepts it only after READONLY.",
 )
 def _shard_channels(args: list[bytes]) -> Names:
     return Scope.SHARD, args[1:]

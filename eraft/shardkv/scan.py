@@ -323,8 +323,8 @@ class _Bucket(Space):
     flags="readonly fast",
     categories="keyspace",
     tips=f"{_ALL_SHARDS} response_policy:agg_sum",
-    differs="is exact and costs next to nothing. After a start it waits until the node has read its"
-    " keys, which takes about two seconds for a million",
+    differs="The count is exact and cheap. After a start, the command waits until the node has"
+    " read its keys.",
 )
 def dbsize(space: Space) -> Slices:
     return (yield from space.count())
@@ -335,7 +335,7 @@ def dbsize(space: Space) -> Slices:
     "3.0.0",
     "Counts the keys of a slot",
     flags="stale",
-    differs="as DBSIZE",
+    differs="It behaves like DBSIZE.",
 )
 def count_keys_in_slot(space: Space, slot: int) -> Slices:
     if not 0 <= slot < BUCKETS:
@@ -365,9 +365,8 @@ def get_keys_in_slot(space: Space, slot: int, count: int) -> Slices:
     flags="readonly",
     categories="dangerous",
     tips=f"{_ALL_SHARDS} nondeterministic_output_order",
-    differs="runs in slices, so that other clients are served. A long run does not show the state"
-    " at a single moment. A million keys take two to three seconds. Several million may exceed a"
-    " client's timeout: use SCAN",
+    differs="The node serves other clients meanwhile, so the reply is not a snapshot of one"
+    " moment. With millions of keys it may exceed a client's timeout, so use SCAN.",
 )
 def keys(space: Space, pattern: bytes) -> Slices:
     return (yield from _collect(space, space.keys(), Pattern(pattern), None))
@@ -401,8 +400,7 @@ def _collect(space: Space, keys: Iterator[Slice], pattern: Pattern, limit: int |
     "Walks over the keys, a few at each call",
     flags="readonly",
     tips="nondeterministic_output request_policy:special",
-    differs=f"COUNT is at most {limits.SCAN_COUNT}. A cursor stays valid when another node becomes"
-    " the leader",
+    differs=f"COUNT is at most {limits.SCAN_COUNT}. A cursor stays valid when the leader changes.",
 )
 def scan(
     space: Space,
@@ -475,15 +473,19 @@ _FLUSH: dict[str, Any] = {
 
 
 @server.keyspace(
-    "FLUSHDB [ASYNC|SYNC]", "1.0.0", "Deletes all keys", **_FLUSH, differs="as FLUSHALL"
+    "FLUSHDB [ASYNC|SYNC]",
+    "1.0.0",
+    "Deletes all keys",
+    **_FLUSH,
+    differs="It behaves like FLUSHALL.",
 )
 @server.keyspace(
     "FLUSHALL [ASYNC|SYNC]",
     "1.0.0",
     "Deletes all keys",
     **_FLUSH,
-    differs="ASYNC and SYNC change nothing. It is atomic only within each group: if one of several"
-    " refuses, the reply is `TIMEOUT outcome unknown`",
+    differs="eraft ignores ASYNC and SYNC. The command is atomic only within each group. If one"
+    " of several groups refuses it, the reply is `TIMEOUT outcome unknown`.",
 )
 def flushall() -> list[bytes]:
     """Return what each group logs."""

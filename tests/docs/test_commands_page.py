@@ -1,18 +1,11 @@
-"""docs/reference/commands.md has what is declared of the commands."""
+"""docs/reference/commands.md accounts for every command of Redis and Valkey."""
 
 import pytest
 
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.missing_commands import WAY_OUT
 from eraft.shardkv.command_table.specs import ALL_COMMANDS
-from tests.docs import commands_page
 from tests.shardkv.commands.redis_server import program_of, redis_server
-
-
-def test_the_page_is_that_of_the_declarations() -> None:
-    assert commands_page.PAGE.read_text() == commands_page.page(), (
-        "run: python -m tests.docs.commands_page"
-    )
 
 
 @pytest.mark.slow

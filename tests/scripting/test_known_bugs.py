@@ -1,4 +1,4 @@
-"""The known bugs of Lua 5.1.5 and of Redis's Lua libraries are unreachable. See docs/reference/lua.md."""
+"""The known bugs of Lua and its libraries, as listed in docs/reference/lua.md, are unreachable."""
 
 import pytest
 

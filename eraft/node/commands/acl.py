@@ -89,7 +89,8 @@ def _whoami(_context: ServerContext, session: Session, _args: Args) -> Any:
     "6.0.0",
     "Makes or changes a user",
     flags="admin",
-    differs="there are no selectors; also takes rules about commands that only Redis or Valkey has",
+    differs="eraft has no selectors. It accepts rules about commands that only Redis or Valkey"
+    " has.",
 )
 def _setuser(context: ServerContext, _session: Session, args: Args) -> Any:
     name = args[2]
@@ -218,7 +219,7 @@ def _genpass(context: ServerContext, _session: Session, args: Args) -> Any:
     "6.0.0",
     "Returns what was refused lately",
     flags="admin",
-    differs="is that of the node, as is SLOWLOG",
+    differs="Each node has a log of its own.",
 )
 def _log(context: ServerContext, _session: Session, args: Args) -> Any:
     denials = context.authenticator.denials
@@ -249,14 +250,14 @@ def _log(context: ServerContext, _session: Session, args: Args) -> Any:
     "6.0.0",
     "Refused: there is no file with users",
     flags="admin",
-    differs="the metaserver keeps the users",
+    differs="The cluster stores the users itself.",
 )
 @_acl.local(
     "ACL LOAD",
     "6.0.0",
     "Refused: there is no file with users",
     flags="admin",
-    differs="the metaserver keeps the users",
+    differs="The cluster stores the users itself.",
 )
 def _no_file(_context: ServerContext, _session: Session, _args: Args) -> Any:
     return resp.ReplyError(b"ERR there is no ACL file: the metaserver keeps the users, durably")

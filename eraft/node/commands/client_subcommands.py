@@ -152,10 +152,9 @@ def describe(context: ServerContext, session: Session) -> bytes:
     "2.9.50",
     "Lets the commands of all clients of a node wait",
     flags="admin",
-    differs="ALL means commands on keys: the node goes on to answer the others itself, so that"
-    " CLIENT UNPAUSE reaches it. Scripts on keys wait as writes do, except with `_RO` outside"
-    " MULTI. Commands that are under way go on. The time has a limit of two hours. Expired keys are"
-    " removed meanwhile, and other nodes notice nothing",
+    differs="The pause affects only this node, and lasts at most two hours. ALL pauses only"
+    " commands on keys, so CLIENT UNPAUSE still works. Scripts on keys wait like writes, except"
+    " for the `_RO` variants outside MULTI. Running commands finish, and keys still expire.",
 )
 def _pause(context: ServerContext, _session: Session, args: Args) -> Any:
     if len(args) > 4:
@@ -186,7 +185,7 @@ def _unpause(context: ServerContext, _session: Session, _args: Args) -> Any:
     "7.0.0",
     "Spares the connection when memory is scarce",
     flags="admin",
-    differs="a connection that alone holds too much ends all the same",
+    differs="The node still closes a connection that holds too much memory by itself.",
 )
 def _no_evict(context: ServerContext, session: Session, args: Args) -> Any:
     mode = args[2].upper()
@@ -200,7 +199,7 @@ def _no_evict(context: ServerContext, session: Session, args: Args) -> Any:
     "CLIENT NO-TOUCH <ON|OFF>",
     "7.2.0",
     "Accepted; changes nothing",
-    differs="there is no eviction for which reads would count",
+    differs="eraft evicts no keys, so it does not track reads.",
 )
 def _no_touch(_context: ServerContext, _session: Session, args: Args) -> Any:
     return resp.OK if args[2].upper() in _ON_OFF else SYNTAX_ERROR

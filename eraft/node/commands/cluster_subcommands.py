@@ -68,7 +68,8 @@ def _info(context: ServerContext, session: Session, _args: Args) -> Any:
     "7.0.0",
     "Describes the connections to other nodes",
     tips="nondeterministic_output",
-    differs="has one link to and one from each node, each for two connections",
+    differs="The reply has one link to and one link from each node. Each link stands for two"
+    " connections.",
 )
 def _links(context: ServerContext, session: Session, _args: Args) -> Any:
     """Describe the connections with other nodes; their buffers are as large as their contents.
@@ -100,7 +101,7 @@ def _myid(context: ServerContext, session: Session, _args: Args) -> Any:
     "7.2.0",
     "Returns the id of the node's shard",
     tips="nondeterministic_output",
-    differs="a node can be in several groups: this is the id of its first one",
+    differs="A node can be in several groups. The reply is the id of its first group.",
 )
 def _myshardid(context: ServerContext, _session: Session, _args: Args) -> Any:
     name = f"{context.cluster_id} group {min(context.router.groups, default=0)}"

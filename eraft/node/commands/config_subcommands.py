@@ -62,7 +62,7 @@ _SHARED: Final = {
     "CONFIG GET parameter [parameter ...]",
     "2.0.0",
     "Returns settings",
-    differs="`GET *` shows all that it knows",
+    differs="`CONFIG GET *` shows all the settings that eraft knows.",
 )
 def _config_get(context: ServerContext, session: Session, args: Args) -> Any:
     patterns = [arg.lower() for arg in args[2:]]
@@ -89,12 +89,12 @@ def _config_get(context: ServerContext, session: Session, args: Args) -> Any:
     "2.0.0",
     "Changes settings of a node until it restarts",
     tips="request_policy:all_nodes response_policy:all_succeeded",
-    differs="changes `timeout`, `maxclients`, `loglevel`, `slowlog-log-slower-than`,"
-    " `slowlog-max-len` and `tracking-table-max-keys`."
-    " [`notify-keyspace-events`](notifications.md), [`redeliver`](jobs.md) and"
-    " [`lease-reads`](operations.md#lease-reads) count for all nodes, and last."
-    " Other settings that tools set are taken without effect. A value that would promise what eraft"
-    " does not do is refused with the reason",
+    differs="`timeout`, `maxclients`, `loglevel`, `slowlog-log-slower-than`, `slowlog-max-len`"
+    " and `tracking-table-max-keys` change on this node until it restarts."
+    " [`notify-keyspace-events`](notifications.md), [`redeliver`](../guarantees/jobs.md) and"
+    " [`lease-reads`](protocol.md#lease-reads) change for the whole cluster, and survive"
+    " restarts. eraft accepts and ignores other settings that tools commonly set. It refuses a"
+    " value that would promise something it does not do, and says why.",
 )
 def _config_set(context: ServerContext, _session: Session, args: Args) -> Any:
     if len(args) % 2:
@@ -165,7 +165,7 @@ def _config_resetstat(context: ServerContext, _session: Session, _args: Args) ->
     "CONFIG REWRITE",
     "2.8.0",
     "Refused: a node does not write its settings",
-    differs="what is to last has to be in the node's own file or flags",
+    differs="Put lasting settings into the node's file or flags.",
 )
 def _config_rewrite(_context: ServerContext, _session: Session, _args: Args) -> Any:
     return resp.ReplyError(b"ERR The server is running without a config file")

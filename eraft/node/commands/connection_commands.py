@@ -53,7 +53,7 @@ def _echo(_context: ServerContext, _session: Session, args: Args) -> Any:
     "3.0.0",
     "Accepted for clients that follow ASK; changes nothing",
     flags="fast",
-    differs="ASK is never sent",
+    differs="eraft never sends ASK.",
 )
 def _ok(_context: ServerContext, _session: Session, _args: Args) -> Any:
     return resp.OK
@@ -98,8 +98,8 @@ def _select(context: ServerContext, session: Session, args: Args) -> Any:
     "7.0.0",
     "Shows this connection a standalone cluster as it is stored",
     flags="admin noscript loading stale",
-    differs="is for eraft's tools: the connection is one of cluster mode, and the key `k` of"
-    " database 3 is `{db3}k`",
+    differs="Only eraft's tools need this command. It switches the connection to cluster mode,"
+    " where the key `k` of database 3 is `{db3}k`.",
 )
 def _stored(_context: ServerContext, session: Session, _args: Args) -> Any:
     if session.tracker:
@@ -164,7 +164,7 @@ def _hello_options(context: ServerContext, session: Session, args: Args) -> resp
     "3.0.0",
     "Lets replicas serve the reads of this connection",
     **_SIMPLE,
-    differs="these reads are [linearizable](protocol.md#the-cluster-as-clients-see-it), too",
+    differs="[Reads from followers](protocol.md#reads-from-followers) are linearizable too.",
 )
 def _readonly(_context: ServerContext, session: Session, _args: Args) -> Any:
     session.readonly = True

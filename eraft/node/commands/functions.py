@@ -68,7 +68,7 @@ def _fcall(scripts: Scripts, args: Args) -> CachedFunction:
     flags="write denyoom noscript",
     tips=_ALL_SHARDS,
     protocol=features.FUNCTIONS,
-    differs="also takes a library that is there already, if it is the same",
+    differs="Loading the same library again succeeds.",
 )
 def _load(context: ServerContext, _session: Session, args: Args) -> Any:
     *options, source = args[2:]
@@ -87,7 +87,7 @@ def _load(context: ServerContext, _session: Session, args: Args) -> Any:
     flags="write noscript",
     tips=_ALL_SHARDS,
     protocol=features.FUNCTIONS,
-    differs="may delete the same library twice",
+    differs="Deleting the same library twice may succeed.",
 )
 def _delete(context: ServerContext, _session: Session, args: Args) -> Any:
     return change(context, DeleteLibrary(args[2].decode("latin-1")), lambda _: resp.OK)
@@ -116,7 +116,7 @@ def _flush(context: ServerContext, _session: Session, args: Args) -> Any:
     flags="write denyoom noscript",
     tips=_ALL_SHARDS,
     protocol=features.FUNCTIONS,
-    differs="also takes libraries that are there already, if they are the same",
+    differs="Restoring the same libraries again succeeds.",
 )
 def _restore(context: ServerContext, _session: Session, args: Args) -> Any:
     if len(args) > 4:
@@ -229,7 +229,7 @@ def _description(library: LibraryRecord, with_code: bool) -> dict[bytes, Any]:
     flags="noscript allow_busy",
     tips="nondeterministic_output request_policy:all_shards response_policy:special",
     protocol=features.FUNCTIONS,
-    differs="shows only a function that runs on this node; never answers `BUSY`",
+    differs="The reply shows only a function that runs on this node. It is never `BUSY`.",
 )
 def _stats(context: ServerContext, _session: Session, _args: Args) -> Any:
     libraries = context.authenticator.copy.libraries

@@ -21,8 +21,9 @@ _NO_HASH_TABLES: Final = {b"overhead.hashtable.main": 0, b"overhead.hashtable.ex
     "4.0.0",
     "Returns the node's use of memory",
     tips=_TIPS,
-    differs="`total.allocated` is the resident memory. All but the buffers of clients and links"
-    " counts as `dataset.bytes`, although the keys are on disk. There are no `allocator` fields",
+    differs="`total.allocated` is the resident memory. Everything except the buffers of clients"
+    " and links counts as `dataset.bytes`, although the keys are on disk. There are no"
+    " `allocator` fields.",
 )
 def _stats(context: ServerContext, session: Session, _args: Args) -> Any:
     total_bytes, peak_bytes = context.usage.memory_bytes, context.usage.peak_memory_bytes
@@ -59,7 +60,7 @@ def _stats(context: ServerContext, session: Session, _args: Args) -> Any:
     "4.0.0",
     "Reports the node's use of memory in words",
     tips=_TIPS,
-    differs="sums up INFO memory",
+    differs="The report summarizes `INFO memory`.",
 )
 def _doctor(context: ServerContext, _session: Session, _args: Args) -> Any:
     usage = context.usage

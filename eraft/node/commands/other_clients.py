@@ -65,9 +65,9 @@ def execute_for_peer(context: ServerContext, args: Args) -> Slices:
     "Describes all connections",
     flags="admin",
     tips="nondeterministic_output",
-    differs="`qbuf`, `oll`, `omem` and `tot-mem` leave out replies that are already on their way to"
-    " the socket. LOCAL is eraft's own: it leaves out the other nodes, which"
-    " [standalone mode](#standalone-mode) asks too",
+    differs="`qbuf`, `oll`, `omem` and `tot-mem` leave out replies that are already on their way"
+    " to the socket. In [standalone mode](#standalone-mode), the list covers all nodes unless you"
+    " add LOCAL.",
 )
 def _list(context: ServerContext, session: Session, args: Args) -> Any:
     is_local = args[-1].upper() == b"LOCAL" and len(args) != 4
@@ -135,7 +135,8 @@ def _list_for_peer(context: ServerContext, args: Args) -> Slices:
     "5.0.0",
     "Ends the wait of a blocked connection",
     flags="admin",
-    differs="after 1 a BLMOVE or XREADGROUP that was just served still gets its reply",
+    differs="A BLMOVE or XREADGROUP that was just served still gets its reply, even if CLIENT"
+    " UNBLOCK returns 1.",
 )
 def _unblock(context: ServerContext, session: Session, args: Args) -> Any:
     reply = _unblock_here(context, args)

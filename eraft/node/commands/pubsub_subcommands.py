@@ -44,7 +44,7 @@ def _shard_channels(context: ServerContext, _session: Session, args: Args) -> An
     "2.8.0",
     "Counts the subscribers of channels",
     protocol=features.EVENTS,
-    differs="in standalone mode it [counts those of all nodes](events.md#counts)",
+    differs="In standalone mode, the [counts](pubsub.md#subscriber-counts) cover all nodes.",
 )
 def _numsub(context: ServerContext, _session: Session, args: Args) -> Any:
     return _count(context, Scope.CHANNEL, args)

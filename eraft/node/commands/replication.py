@@ -96,7 +96,7 @@ def replicas(context: ServerContext, session: Session) -> list[tuple[str, int]]:
     "Tells whether the node is a master, and of whom",
     flags="noscript loading stale fast",
     categories="admin dangerous",
-    differs="a node that leads any group is a master. Offsets are 0",
+    differs="A node that leads any group is a master. Offsets are 0.",
 )
 def _role(context: ServerContext, session: Session, _args: Args) -> Any:
     if session.port is Port.SENTINEL:
@@ -117,8 +117,8 @@ def _role(context: ServerContext, session: Session, _args: Args) -> Any:
     "Counts the replicas that have the connection's writes",
     flags="noscript",
     tips="request_policy:all_shards response_policy:agg_min",
-    differs="answers at once, with the replicas besides the leader that are certain to have synced"
-    " every write that was answered: 1 of 3 nodes, 2 of 5. No timeout makes it more",
+    differs="The reply comes at once, whatever the timeout. It counts the followers that are"
+    " certain to have synced every acknowledged write: 1 with 3 replicas, and 2 with 5.",
 )
 def _wait(context: ServerContext, session: Session, args: Args) -> Any:
     """Return the number of followers in the smallest quorum."""
@@ -139,7 +139,8 @@ def _wait(context: ServerContext, session: Session, args: Args) -> Any:
     "Counts the nodes that have the connection's writes on disk",
     flags="noscript",
     tips="request_policy:all_shards response_policy:agg_min",
-    differs="answers at once. The first number is 1, for the leader; the second is that of WAIT",
+    differs="The reply comes at once. The first number is 1, for the leader. The second is the"
+    " reply of WAIT.",
 )
 def _wait_aof(context: ServerContext, session: Session, args: Args) -> Any:
     if to_int(args[1]) not in (0, 1):

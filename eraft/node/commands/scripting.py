@@ -27,7 +27,9 @@ _scripting = CommandGroup("scripting", "scripting")
 _scripting.container("SCRIPT", "2.6.0", "scripts")
 
 _ALL_NODES: Final = "request_policy:all_nodes response_policy:all_succeeded"
-KILLS: Final = "stops scripts and functions, also after they have written: they have no effect"
+KILLS: Final = (
+    "It stops both scripts and functions, even after they have written. They then have no effect."
+)
 _NOT_BUSY: Final = resp.ReplyError(b"NOTBUSY No scripts in execution right now.")
 
 

@@ -36,7 +36,7 @@ _CLUSTER_MODE: Final = error(
     "SENTINEL GET-MASTER-ADDR-BY-NAME master-name",
     "2.8.4",
     "Returns the address of a living node",
-    differs="takes any name: see [Sentinel](protocol.md#sentinel)",
+    differs="A node accepts any master name. See [Sentinel](protocol.md#sentinel).",
 )
 def _get_master_addr(context: ServerContext, session: Session, args: Args) -> Any:
     master = _find(context, session, args[2])
@@ -47,7 +47,7 @@ def _get_master_addr(context: ServerContext, session: Session, args: Args) -> An
     "SENTINEL MASTER master-name",
     "2.8.4",
     "Describes that node",
-    differs="has only the fields for discovery",
+    differs="The reply has only the fields that discovery needs.",
 )
 def _master(context: ServerContext, session: Session, args: Args) -> Any:
     return _describe_master(context, session, args[2]) or _NO_MASTER
@@ -57,7 +57,7 @@ def _master(context: ServerContext, session: Session, args: Args) -> Any:
     "SENTINEL MASTERS",
     "2.8.4",
     "Describes that node under each of its names",
-    differs="these are `mymaster` and the name of the cluster",
+    differs="The names are `mymaster` and the name of the cluster.",
 )
 def _masters(context: ServerContext, session: Session, _args: Args) -> Any:
     return [

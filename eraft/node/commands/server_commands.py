@@ -45,7 +45,7 @@ def _time(context: ServerContext, _session: Session, _args: Args) -> Any:
     "1.0.0",
     "Shows each command of this node's clients from now on",
     flags="admin noscript loading stale",
-    differs="shows commands [as this node admits them](notifications.md#monitor)",
+    differs="Commands appear [when this node admits them](notifications.md#monitor).",
 )
 def _monitor(_context: ServerContext, session: Session, _args: Args) -> Any:
     was_monitor, session.monitor = session.monitor, True
@@ -59,7 +59,7 @@ def _monitor(_context: ServerContext, session: Session, _args: Args) -> Any:
     flags="loading stale",
     categories="dangerous",
     tips="nondeterministic_output request_policy:all_shards response_policy:special",
-    differs="see [INFO](#info)",
+    differs="See [INFO](#info).",
 )
 def _info(context: ServerContext, session: Session, args: Args) -> Any:
     wanted = [arg.lower().decode("latin-1") for arg in args[1:]]
@@ -71,7 +71,7 @@ def _info(context: ServerContext, session: Session, args: Args) -> Any:
     "7.0.0",
     "Tells how long reads and writes take",
     tips=_ANY,
-    differs="has two kinds, [`read` and `write`](metrics.md)",
+    differs="There are only two histograms, [`read` and `write`](metrics.md).",
 )
 def _latency_histogram(context: ServerContext, session: Session, args: Args) -> Any:
     """Return cumulative counts by upper bound, as Redis does for each command."""
@@ -92,7 +92,7 @@ def _latency_histogram(context: ServerContext, session: Session, args: Args) -> 
     "2.8.13",
     "Reports in words how long commands take",
     tips=_ANY,
-    differs="sums up LATENCY HISTOGRAM, the syncs of the log and SLOWLOG",
+    differs="The report summarizes LATENCY HISTOGRAM, the syncs of the log, and SLOWLOG.",
 )
 def _latency_doctor(context: ServerContext, session: Session, _args: Args) -> Any:
     timings = context.turn.timings

@@ -34,7 +34,7 @@ _TOO_MANY: Final = error(
     "6.0.0",
     "Tells the client when keys that it caches change",
     protocol=features.TRACKING,
-    differs="see [client-side caching](caching.md)",
+    differs="See [client-side caching](caching.md).",
 )
 def _tracking(context: ServerContext, session: Session, args: Args) -> Any:
     redirect, prefixes, flags = _read_options(context, args[3:])

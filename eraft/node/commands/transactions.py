@@ -49,7 +49,8 @@ def _exec(_context: ServerContext, _session: Session, _args: Args) -> Any:
     "Executes a command only if its token is new",
     flags="noscript",
     use="RW access update",
-    differs="is eraft's own: see [exactly once](protocol.md#exactly-once)",
+    differs="Only eraft has this command. See [idempotent"
+    " requests](protocol.md#idempotent-requests).",
 )
 @_server.once(
     "ERAFT.REPLAY key expected next [count [arg ...]]",
@@ -58,7 +59,7 @@ def _exec(_context: ServerContext, _session: Session, _args: Args) -> Any:
     flags="admin noscript",
     use="RW access update",
     protocol=features.REPLAY,
-    differs="is how `eraft import` [follows a Redis](architecture.md#following-a-redis)",
+    differs="Only `eraft import` needs this command, to [follow a Redis](import-export.md).",
 )
 def _once(_context: ServerContext, _session: Session, _args: Args) -> Any:
     raise AssertionError("the connection executes it")

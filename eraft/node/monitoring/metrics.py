@@ -1,4 +1,4 @@
-"""The Prometheus metrics of a node. The table in docs/reference/settings.md is made from them."""
+"""The Prometheus metrics of a node. docs/reference/metrics.md is generated from them."""
 
 from __future__ import annotations
 
@@ -29,16 +29,16 @@ _EVENTS = ("connections_refused", "elections_won", "messages_refused", "writes_r
 """Events with a counter from the start: otherwise Prometheus would miss the first one."""
 
 _STORE = {
-    "rows": "RocksDB: rows.",
-    "memory_tables_bytes": "RocksDB: its write buffers.",
-    "table_readers_bytes": "RocksDB: filters and indexes in memory.",
-    "block_cache_bytes": "RocksDB: cached blocks.",
-    "files_bytes": "RocksDB: its files.",
-    "blob_files_bytes": "RocksDB: its files of large values.",
-    "files_level0": "RocksDB: files that are not merged yet.",
-    "flushes_pending": "RocksDB: write buffers that are full and not flushed yet.",
-    "compaction_pending_bytes": "RocksDB: what compactions still have to rewrite.",
-    "write_stopped": "RocksDB: whether it takes no writes.",
+    "rows": "Rows in RocksDB.",
+    "memory_tables_bytes": "Size of RocksDB's write buffers.",
+    "table_readers_bytes": "Memory of RocksDB's filters and indexes.",
+    "block_cache_bytes": "Memory of RocksDB's block cache.",
+    "files_bytes": "Size of RocksDB's files.",
+    "blob_files_bytes": "Size of RocksDB's files for large values.",
+    "files_level0": "RocksDB files that are not compacted yet.",
+    "flushes_pending": "Full write buffers that RocksDB has not flushed yet.",
+    "compaction_pending_bytes": "Data that RocksDB's compactions still have to rewrite.",
+    "write_stopped": "Whether RocksDB has stopped taking writes.",
     "stalls_total": "Batches that RocksDB has refused.",
     "tombstones": "Rows deleted since the last compaction of all rows.",
     "compaction_steps_left": "Steps left of a compaction of all rows, 0 if none is under way.",
@@ -149,7 +149,9 @@ def _process(node: Node) -> Iterator[_Family]:
         version=__version__, impl=IMPL, cluster=node.identity.cluster_id, node=str(node.node_id)
     )
     yield build
-    yield _Family("uptime_seconds", "Since the start.", node.turn.now_s - context.started_s)
+    yield _Family(
+        "uptime_seconds", "Time since the node started.", node.turn.now_s - context.started_s
+    )
     yield _Family(
         "certificate_expires_seconds",
         "When the certificate, or one in its chain, expires, in Unix time. 0 without one.",
@@ -170,8 +172,10 @@ def _clients(node: Node) -> Iterator[_Family]:
     yield _Family("clients_held", "Clients that wait for a leader.", service.waiting.held)
     yield _Family("clients_blocked", "Clients in a blocking command.", service.count_waits())
     waiting, undelivered, returned = service.context.count_tickets()
-    yield _Family("tickets_waiting", "Blocked commands in the groups led here.", waiting)
-    yield _Family("tickets_undelivered", "Replies that are not known to be sent.", undelivered)
+    yield _Family(
+        "tickets_waiting", "Blocked commands in the groups that this node leads.", waiting
+    )
+    yield _Family("tickets_undelivered", "Pops whose delivery is not confirmed yet.", undelivered)
     yield _Family("returned_elements_total", "Popped elements that went back to a key.", returned)
     yield _Family(
         "client_memory_bytes",
@@ -180,20 +184,20 @@ def _clients(node: Node) -> Iterator[_Family]:
     )
     calls = {**statistics.other_calls, b"plain_write": statistics.counters["plain_writes"]}
     for name, text, counts in (
-        ("commands", "Commands. SET and a few more are one.", calls),
+        ("commands", "Commands. Simple writes count as `plain_write`.", calls),
         ("commands_rejected", "Commands that were not executed.", statistics.rejected_calls),
-        ("commands_failed", "Commands that were executed, with an error.", statistics.failed_calls),
+        ("commands_failed", "Commands that were executed and failed.", statistics.failed_calls),
     ):
         by_name = {command.decode().lower(): count for command, count in counts.items()}
         yield _Family(f"{name}_total", text, by_name, "command")
     errors = internal_errors.counts.total()
-    yield _Family("internal_errors_total", "Exceptions in commands: bugs of eraft.", errors)
+    yield _Family("internal_errors_total", "Commands that met a bug in eraft.", errors)
     events = {**dict.fromkeys(_EVENTS, 0), **statistics.counters}
     del events["plain_writes"], events["plain_redirects"]
     yield _Family("events_total", "Other events, as in the Stats section of INFO.", events, "event")
     yield _Family(
         "command_seconds",
-        "Commands on keys, `read` or `write`, until the leader answers them.",
+        "Latency of commands on keys at the leader. The kind is `read` or `write`.",
         {"read": timings.reads, "write": timings.writes},
         "kind",
     )
@@ -201,17 +205,19 @@ def _clients(node: Node) -> Iterator[_Family]:
 
 def _disk(node: Node) -> Iterator[_Family]:
     timings, journal, space = node.turn.timings, node.journal, node.disk_space
-    yield _Family("log_sync_seconds", "Log records, until they are durable.", timings.log_syncs)
-    yield _Family("commit_seconds", "Entries, from proposal to commit.", timings.commits)
-    yield _Family("apply_seconds", "What a turn applies and answers.", timings.applies)
+    yield _Family("log_sync_seconds", "Time to make a log record durable.", timings.log_syncs)
+    yield _Family("commit_seconds", "Time from an entry's proposal to its commit.", timings.commits)
+    yield _Family("apply_seconds", "Time to apply and answer a batch of entries.", timings.applies)
     yield _Family("disk_free_bytes", "Free space for the data directory.", space.free_bytes)
     yield _Family(
         "disk_refused_rank",
-        "The highest rank of writes for which the disk has no room: 0 for none, 5 for all.",
+        "Writes that the disk has no room for: 0 for none, 1 for pushes, up to 5 for all.",
         space.refused_rank,
     )
-    yield _Family("log_written_bytes_total", "Written to the log.", journal.logged_bytes)
-    yield _Family("log_waiting_seconds", "How long the disk has not answered.", journal.busy_s)
+    yield _Family("log_written_bytes_total", "Bytes written to the log.", journal.logged_bytes)
+    yield _Family(
+        "log_waiting_seconds", "Duration of the current write to the log.", journal.busy_s
+    )
     if not node.quarantined:
         yield _Family("log_size_bytes", "Size of the log on disk.", node.log.size_bytes)
     rows = sum(replica.rows.pending for replica in node.replicas.values())
@@ -226,16 +232,16 @@ def _usage(usage: Usage) -> Iterator[_Family]:
         values = {it.database: getattr(it, field) for it in usage.databases}
         return _Family(name, text, {k: it for k, it in values.items() if it is not None}, "db")
 
-    yield each("database_keys", "Keys, of the databases led here.", "keys")
-    yield each("database_bytes", "Estimated size of their keys and values.", "size_bytes")
-    yield each("database_clients", "Clients here that have selected it.", "clients")
+    yield each("database_keys", "Keys in a database that this node leads.", "keys")
+    yield each("database_bytes", "Estimated size of a database's keys and values.", "size_bytes")
+    yield each("database_clients", "Clients of this node that use a database.", "clients")
     stuck = {0: 0} | {it.database: it.stuck for it in usage.databases}
-    yield _Family("queues_stuck", "Stuck queues, in the groups led here.", stuck, "db")
+    yield _Family("queues_stuck", "Stuck queues in the groups that this node leads.", stuck, "db")
     yield _Family("disk_data_bytes", "Size of the data on disk.", usage.disk.data_bytes)
     full_in_s = usage.disk.full_in_s
     yield _Family(
         "disk_full_seconds",
-        "Time until pushes are refused, by the last hour. Infinite unless the disk fills.",
+        "Time until pushes are refused, at the last hour's growth. Infinite without growth.",
         inf if full_in_s is None else full_in_s,
     )
 
@@ -254,14 +260,14 @@ def _queues(watch: Watch, reader: Permissions | None) -> Iterator[_Family]:
     }
     for name, text, field in (
         ("length", "Elements of a list, sorted set or stream.", "length"),
-        ("workers", "Clients that wait for its elements.", "workers"),
-        ("stuck_seconds", "How long nothing was taken from it, 0 unless it is stuck.", "stuck_s"),
+        ("workers", "Clients that are blocked on the queue.", "workers"),
+        ("stuck_seconds", "Time since a stuck queue was last consumed; 0 if not stuck.", "stuck_s"),
     ):
         values = {key: getattr(it, field) or 0 for key, it in queues.items()}
         yield _Family(f"queue_{name}", text, values, "db, queue, type")
     for name, text in (
         ("lag", "Entries that a consumer group has yet to read."),
-        ("pending", "Entries that it has read, and not acknowledged."),
+        ("pending", "Entries that a consumer group has read but not acknowledged."),
     ):
         values = {key: getattr(it, name) for key, it in groups.items()}
         yield _Family(f"queue_group_{name}", text, values, "db, queue, consumer_group")
@@ -272,7 +278,7 @@ def _cluster(node: Node, watch: Watch) -> Iterator[_Family]:
     yield _Family("obstacles", "Reasons for which /ready fails.", len(watch.unready_reasons()))
     yield _Family(
         "clock_offset_seconds",
-        "How far the clock of a group led here is ahead of the wall clocks, at worst.",
+        "Largest offset from the wall clocks among the groups that this node leads.",
         health.worst_clock(node)[0] / 1000,
     )
     yield _Family(
@@ -285,13 +291,15 @@ def _cluster(node: Node, watch: Watch) -> Iterator[_Family]:
     yield _Family("table_version", "Version of the config table.", node.table.version)
     yield _Family("moves", "Open moves of buckets in the whole cluster.", len(node.table.moves))
     yield _Family("peers", "Other nodes in the config table.", len(others))
-    yield _Family("peers_connected", "Other nodes to which there is a connection.", connected)
-    yield _Family("replicas", "Replicas on this node that take part.", len(node.replicas))
-    yield _Family("replicas_quarantined", "Replicas that do not take part.", len(node.quarantines))
+    yield _Family("peers_connected", "Other nodes that this node is connected to.", connected)
+    yield _Family("replicas", "Active replicas on this node.", len(node.replicas))
+    yield _Family(
+        "replicas_quarantined", "Quarantined replicas on this node.", len(node.quarantines)
+    )
     led = sum(replica.leading for replica in node.replicas.values())
     yield _Family("groups_led", "Groups that this node leads.", led)
     pending = sum(len(replica.proposals.pending) for replica in node.replicas.values())
-    yield _Family("proposals", "Entries that are not applied yet, of all groups led here.", pending)
+    yield _Family("proposals", "Entries that this node has proposed but not applied yet.", pending)
 
 
 def _groups(node: Node) -> Iterator[_Family]:
@@ -301,7 +309,7 @@ def _groups(node: Node) -> Iterator[_Family]:
 
     yield each("leads", "Whether this node leads the group.", lambda it: it.leading)
     yield each("has_leader", "Whether this node knows the leader.", lambda it: bool(it.leader_node))
-    yield each("has_lease", "Whether this node leads it by a lease.", lambda it: it.raft.has_lease)
+    yield each("has_lease", "Whether this node holds the read lease.", lambda it: it.raft.has_lease)
     yield each("commit_index", "Last committed entry.", lambda it: it.raft.commit)
     yield each("applied_index", "Last applied entry.", lambda it: it.applied)
     yield each(
@@ -311,6 +319,6 @@ def _groups(node: Node) -> Iterator[_Family]:
     )
     yield each(
         "sweeping",
-        "Whether this node leads the group, and has pages of deleted elements to delete.",
+        "Whether this node leads the group and is still freeing the space of deleted elements.",
         lambda it: it.leading and isinstance(it, ShardReplica) and it.state_machine.garbage.pending,
     )

@@ -111,7 +111,7 @@ class CommandSpec:
     protocol: int = 1
     """The version that a cluster has to use before this command may be in its log."""
     differs: str = ""
-    """The differences from Redis, and their reasons."""
+    """The differences from Redis, as whole sentences. Links are relative to docs/reference/."""
     name: bytes = field(init=False)
     """In upper case; a subcommand's is `CONTAINER|SUBCOMMAND`."""
     arity: int = field(init=False)

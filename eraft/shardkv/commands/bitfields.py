@@ -171,7 +171,7 @@ def _run(
     flags="fast",
     in_place=True,
     check=_check,
-    differs=f"takes at most {limits.BITFIELD_OPERATIONS} operations",
+    differs=f"A call may have at most {limits.BITFIELD_OPERATIONS} operations.",
 )
 def bitfield_ro(view: View, key: bytes, args: list[bytes]) -> Reply:
     operations = _operations(args)
@@ -193,8 +193,8 @@ def bitfield_ro(view: View, key: bytes, args: list[bytes]) -> Reply:
     reaches=lambda key, args: _reach(_operations(args)),
     check=_check,
     protocol=features.COPYING_WRITES,
-    differs=f"takes at most {limits.BITFIELD_OPERATIONS} operations, and goes through the log, also"
-    " with nothing but GET",
+    differs=f"A call may have at most {limits.BITFIELD_OPERATIONS} operations. It costs as much as"
+    " a write, even if it has only GET.",
 )
 def bitfield_and_change(data: Data, key: bytes, args: list[bytes]) -> Reply:
     operations = _operations(args)

@@ -37,7 +37,7 @@ list_ = CollectionCommands("list", "list", {"number": to_timeout_ms}, flags="blo
 sorted_set = CollectionCommands(
     "sorted-set", "sortedset", {"number": to_timeout_ms}, flags="blocking"
 )
-_IN_SCRIPTS: Final = "scripts may call it, as from Redis 7.2 on; there it does not block"
+_IN_SCRIPTS: Final = "Scripts may call it, as in Redis 7.2 and later. It does not block there."
 _POP = {"use": "RW access delete", "elements": one_element, "differs": _IN_SCRIPTS}
 _MOVE = {**_POP, "flags": "denyoom", "use": "RW access delete, RW insert"}
 _POP_MANY = {

@@ -33,7 +33,7 @@ def _check_row(args: list[bytes]) -> None:
     use="OW update",
     check=_check_row,
     protocol=features.COPYING_WRITES,
-    differs="is how `eraft backup restore` and moves of buckets bring keys that SET cannot make",
+    differs="Only eraft's restores and moves need this command, for keys that SET cannot create.",
 )
 def restore(data: Data, key: bytes, row: bytes) -> Reply:
     data.restore(key, row)
@@ -50,7 +50,7 @@ def restore(data: Data, key: bytes, row: bytes) -> Reply:
     categories="dangerous",
     raw=True,
     protocol=features.COLLECTIONS,
-    differs="is how `eraft backup restore` and `eraft import` bring collections of any size",
+    differs="Only eraft's restores and imports need this command, to load collections of any size.",
 )
 def fill(data: Data, key: bytes, args: list[bytes]) -> Reply:
     """Return the number of elements, which is the offset of the next piece."""

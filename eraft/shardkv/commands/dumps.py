@@ -88,9 +88,9 @@ def _admit_payload(args: list[bytes]) -> None:
     "Returns a value in the form that RESTORE takes",
     tips="nondeterministic_output",
     elements=all_elements,
-    differs="does not compress, and writes the oldest encodings of collections. Valkey does not"
-    " take a hash whose fields expire, nor Redis 7 a stream with a value of exactly 16,378 or"
-    " 2,097,146 bytes",
+    differs="eraft does not compress, and uses the oldest encodings of collections. Valkey cannot"
+    " restore a hash whose fields expire. Redis 7 cannot restore a stream that has a value of"
+    " exactly 16,378 or 2,097,146 bytes.",
 )
 def dump(view: View, key: bytes) -> Reply:
     head = view.head(key)
@@ -131,8 +131,8 @@ def dump(view: View, key: bytes) -> Reply:
     check=_admit_payload,
     check_protocol=_check_protocol,
     protocol=features.COPYING_WRITES,
-    differs="takes any version, but no arrays or types of modules, and drops the ids of XADD IDMP;"
-    " IDLETIME and FREQ change nothing",
+    differs="eraft accepts dumps of any version, but no arrays or module types. It drops the ids"
+    " of XADD IDMP, and ignores IDLETIME and FREQ.",
 )
 def restore(
     data: Data,

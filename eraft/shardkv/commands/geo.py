@@ -24,7 +24,7 @@ _STORES: Final = (b"STORE", b"STOREDIST")
 _DISTANCE_WORK_BYTES: Final = 8 * limits.ELEMENT_WORK_BYTES
 _NOWHERE: Final = Area(Point(0, 0), 0, 0, is_box=False)
 _UNIT: Final = "<M|KM|FT|MI>"
-_COORDINATES: Final = "coordinates have 17 significant digits, not 17 decimals"
+_COORDINATES: Final = "Coordinates have 17 significant digits, not 17 decimals."
 
 geo = CollectionCommands("geo", "geo")
 _FACTS: Final = {"protocol": features.REDIS_7_4}
@@ -340,7 +340,7 @@ def geosearch(view: View, key: bytes, args: list[bytes]) -> Reply:
     use="OW update, RO access",
     keys=lambda args: args[1:3],
     arity=-8,
-    differs="the last digits of a stored distance can differ",
+    differs="The last digits of a stored distance can differ.",
     **_FACTS,
 )
 def geosearchstore(data: Data, keys: list[bytes], args: list[bytes]) -> Reply:

@@ -30,7 +30,8 @@ _NO_FLOAT: Final = error(b"hash value is not a float")
 _INFINITE: Final = error(b"value is NaN or Infinity")
 _ANY_ORDER: Final = "nondeterministic_output_order"
 _ORDER: Final = (
-    f"keeps the order of insertion up to {limits.PAGE_BYTES // limits.KIB} KiB, not 512 fields"
+    f"Fields keep their insertion order up to {limits.PAGE_BYTES // limits.KIB} KiB,"
+    " not up to 512 fields."
 )
 
 hash_ = CollectionCommands("hash", "hash", {"number": text_of_number})

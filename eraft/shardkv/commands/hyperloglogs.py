@@ -111,7 +111,7 @@ def pfmerge(data: Data, keys: list[bytes], _args: list[bytes]) -> Reply:
     "Estimates the number of different elements in HyperLogLogs",
     shape=ReplyShape.CALL,
     protocol=features.REDIS_7_4,
-    differs="only reads: it does not cache the count in the value",
+    differs="The command only reads. It does not cache the count in the value.",
 )
 def pfcount(view: View, keys: list[bytes]) -> Reply:
     if len(keys) == 1:

@@ -28,7 +28,7 @@ generic = CommandGroup("generic", "keyspace")
     use="RO",
     tips=_SUM,
     shape=ReplyShape.EXISTS,
-    differs="does the same as EXISTS",
+    differs="It does the same as EXISTS.",
 )
 @generic.read(
     "EXISTS key [key ...]",
@@ -72,7 +72,8 @@ _server.container("MEMORY", "4.0.0", "memory", help_since="4.0.0")
     "4.0.0",
     "Returns how many bytes a key takes",
     use="RO",
-    differs="is the size of the key's rows, in memory and on disk; estimated if they are many",
+    differs="The reply is the stored size of the key, in memory and on disk. For a large key it"
+    " is an estimate.",
 )
 def memory_usage(view: View, key: bytes, *, count: int = 0) -> Reply:
     return None if view.head(key) is None else view.memory_bytes(key)
@@ -142,7 +143,7 @@ def _remaining(view: View, key: bytes, since_ms: int, scale: int) -> Reply:
     flags="fast",
     use="RM delete",
     tips=_SUM,
-    differs="does the same as DEL",
+    differs="It does the same as DEL.",
 )
 @generic.write("DEL key [key ...]", "1.0.0", "Deletes keys", use="RM delete", tips=_SUM)
 def delete(data: Data, keys: list[bytes]) -> Reply:

@@ -22,8 +22,7 @@ _comparison = CommandGroup("string", "string")
     "LCS key1 key2 [LEN] [IDX] [MINMATCHLEN least:int] [WITHMATCHLEN]",
     "7.0.0",
     "Returns the longest sequence of bytes that is in both values, perhaps with gaps",
-    differs=f"the two values may have {limits.LCS_BYTES} bytes together, because other clients wait"
-    " meanwhile",
+    differs=f"The two values may have {limits.LCS_BYTES // limits.KIB} KiB in total.",
     # As if both were equally long.
     work=lambda size_bytes, *_: min(size_bytes, limits.LCS_BYTES) ** 2 // 4 * PAIR_WORK_BYTES,
 )

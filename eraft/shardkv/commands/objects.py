@@ -20,7 +20,8 @@ _FACTS = {"use": "RO", "tips": "nondeterministic_output"}
     "OBJECT ENCODING key",
     "2.2.3",
     "Returns how Redis encodes a value",
-    differs="is the encoding after SET: APPEND and the like make it `raw` in Redis",
+    differs="A string has the encoding that it would have after SET. Redis reports `raw` after"
+    " APPEND and similar commands.",
     **_FACTS,
 )
 def encoding(view: View, key: bytes) -> Reply:
@@ -31,7 +32,7 @@ def encoding(view: View, key: bytes) -> Reply:
     "OBJECT REFCOUNT key",
     "2.2.3",
     "Returns how many references Redis has to a value",
-    differs="as OBJECT ENCODING",
+    differs="The reply is the count that Redis would report after SET.",
     **_FACTS,
 )
 def refcount(view: View, key: bytes) -> Reply:
@@ -47,7 +48,7 @@ def refcount(view: View, key: bytes) -> Reply:
     "OBJECT IDLETIME key",
     "2.2.3",
     "Returns 0 for a key that exists",
-    differs="eraft does not note when a key is used",
+    differs="eraft does not track when a key is used.",
     **_FACTS,
 )
 def idletime(view: View, key: bytes) -> Reply:

@@ -30,8 +30,8 @@ _LIMIT_BY_RANK: Final = error(
 )
 _SCORES_BY_BYTES: Final = error(b"syntax error, WITHSCORES not supported in combination with BYLEX")
 _LONG_MEMBERS: Final = (
-    f"members with the same score and the same first {ORDERED_BYTES} bytes are in the order of"
-    " a hash"
+    f"Members with the same score and the same first {ORDERED_BYTES} bytes are not in lexical"
+    " order."
 )
 
 

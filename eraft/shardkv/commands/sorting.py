@@ -202,9 +202,8 @@ _OPTIONS = (
     " [ASC|DESC] [ALPHA]"
 )
 _DIFFERS = (
-    "GET, and `*` in BY, need standalone mode; a `*` gets NOPERM unless the user may read all keys;"
-    " ALPHA compares bytes, whatever the locale;"
-    " `BY nosort` sorts a set as ALPHA does"
+    "GET, and `*` in BY, need standalone mode. A `*` causes NOPERM unless the user may read all"
+    " keys. ALPHA compares bytes, whatever the locale. `BY nosort` sorts a set as ALPHA does."
 )
 
 

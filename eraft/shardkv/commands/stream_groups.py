@@ -79,7 +79,8 @@ def _read_options(args: list[bytes], *, may_create: bool) -> tuple[bool, int]:
     flags="denyoom",
     use="RW insert",
     raw=True,
-    differs=f"names of groups and consumers have at most {limits.CONSUMER_NAME_BYTES} bytes",
+    differs=f"The name of a group or a consumer may have at most {limits.CONSUMER_NAME_BYTES}"
+    " bytes.",
 )
 def create(data: Data, key: bytes, args: list[bytes]) -> Reply:
     creates, entries_read = _read_options(args, may_create=True)

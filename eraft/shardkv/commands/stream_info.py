@@ -72,7 +72,7 @@ def groups(view: View, key: bytes) -> Reply:
     "Describes the consumers of a group",
     tips="nondeterministic_output",
     elements=all_elements,
-    differs="`idle` is the same as `inactive`: a read without entries writes nothing",
+    differs="`idle` equals `inactive`, because a read that finds no entries writes nothing.",
 )
 def consumers(view: View, key: bytes, name: bytes) -> Reply:
     group = group_of(_existing(view, key), key, name)
@@ -94,7 +94,7 @@ def consumers(view: View, key: bytes, name: bytes) -> Reply:
     "Describes a stream",
     raw=True,
     elements=lambda args: all_elements(args) if len(args) > 3 else 2,
-    differs="the figures of the radix tree are estimates, as there is none",
+    differs="The numbers for the radix tree are estimates, because eraft has no such tree.",
 )
 def stream_(view: View, key: bytes, args: list[bytes]) -> Reply:
     found = _existing(view, key)

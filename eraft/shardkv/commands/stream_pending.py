@@ -200,7 +200,7 @@ def _autoclaimed(args: list[bytes]) -> int:
     tips="nondeterministic_output",
     raw=True,
     elements=_autoclaimed,
-    differs="claims fewer entries if more would exceed the limit of a reply",
+    differs="The command claims fewer entries if more would exceed the limit on a reply.",
 )
 def xautoclaim(data: Data, key: bytes, args: list[bytes]) -> resp.Reply:
     claim, first_id, count, index = _Claim.read(data, args), to_start(args[5]), _AUTOCLAIMED, 6

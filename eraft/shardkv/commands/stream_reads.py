@@ -45,7 +45,7 @@ _GROUP_OPTIONS: Final = {b"NOACK": 1, b"CLAIM": 2, b"GROUP": 3}
 """With the numbers of their arguments."""
 _OPTIONS: Final = "[COUNT count:int] [BLOCK milliseconds:int]"
 _STREAMS: Final = "STREAMS key [key ...] id [id ...]"
-_FITTING: Final = "returns fewer entries if more would exceed the limit of a reply"
+_FITTING: Final = "The reply has fewer entries if more would exceed its size limit."
 _PAGES_PER_DELIVERY: Final = 3
 """More than an entry changes on average when it becomes pending. Logs depend on it."""
 
@@ -219,8 +219,9 @@ def xread(view: View, keys: list[bytes], args: list[bytes]) -> resp.Reply:
     "5.0.0",
     "Delivers new entries to a consumer, or those again that are pending with it",
     check_protocol=new_form(_claims),
-    differs=f"{_FITTING}. Only a delivery creates a consumer. CLAIM reads all pending entries of"
-    " the group, and with BLOCK again after half of `min-idle-time`, but every 0.1 to 1 s",
+    differs=f"{_FITTING} Only a delivery creates a consumer. CLAIM reads all pending entries of"
+    " the group. With BLOCK, it does so again after half of `min-idle-time`, bounded to between"
+    " 0.1 and 1 s.",
     **_FACTS,
 )
 def xreadgroup(data: Data, keys: list[bytes], args: list[bytes]) -> resp.Reply:

@@ -19,8 +19,8 @@ _STRATEGIES: Final = (b"MAXLEN", b"MINID")
 POLICY: Final = "[KEEPREF|DELREF|ACKED]"
 _TRIM: Final = "<MAXLEN|MINID> [=|~] threshold [LIMIT count:int]"
 _APPROXIMATE: Final = (
-    f"`~` trims once {limits.TRIM_SLACK} entries or {limits.TRIM_SLACK_BYTES // limits.KIB} KiB are"
-    " too many, and has no default LIMIT"
+    f"`~` trims once the excess reaches {limits.TRIM_SLACK} entries or"
+    f" {limits.TRIM_SLACK_BYTES // limits.KIB} KiB, and has no default LIMIT."
 )
 
 stream = CollectionCommands("stream", "stream")

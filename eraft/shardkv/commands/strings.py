@@ -136,8 +136,8 @@ _EXPIRY = "[EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-mil
     use="RW access update",
     lesser_use="OW update",
     copies="GET",
-    differs="`IFEQ value` and `IFNE value` write only if the current value equals, or does not"
-    " equal, this one. For a missing key IFEQ fails and IFNE succeeds",
+    differs="`IFEQ value` writes only if the current value is equal, and `IFNE value` only if it"
+    " is not. For a missing key, IFEQ fails and IFNE succeeds.",
 )
 def set_(data: Data, key: bytes, value: bytes, **options: Any) -> Reply:
     if options:
@@ -300,7 +300,7 @@ def delifeq(data: Data, key: bytes, value: bytes) -> Reply:
     "Deletes a key, perhaps only if it has a value, or not",
     use="RW delete",
     raw=True,
-    differs="has no IFDEQ and IFDNE",
+    differs="eraft lacks the options IFDEQ and IFDNE.",
     **_COMPARES,
 )
 def delex(data: Data, key: bytes, args: list[bytes]) -> Reply:
@@ -323,7 +323,7 @@ def delex(data: Data, key: bytes, args: list[bytes]) -> Reply:
     flags="fast",
     use="RW access update",
     copies=True,
-    differs="goes through the log, also without options",
+    differs="It costs as much as a write, even without options.",
 )
 def getex(data: Data, key: bytes, *, time: LateTime | None = None, persist: bool = False) -> Reply:
     found = data.find(key)

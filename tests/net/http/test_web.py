@@ -23,7 +23,7 @@ from tests.cli.local import WAIT_S
 from tests.cluster.nodes import Node
 from tests.net.serving import Stream, open_cluster, serving, until
 
-METRICS = Path(__file__).parents[3] / "docs/reference/settings.md"
+METRICS = Path(__file__).parents[3] / "docs/reference/metrics.md"
 GET = b"GET %b HTTP/1.1\r\nHost: x\r\n\r\n"
 
 
@@ -201,7 +201,7 @@ async def test_metrics_tell_what_clients_did(node: Node) -> None:
         served = {line.split()[2] for line in text.decode().splitlines() if line[:7] == "# TYPE "}
         stats = {f"eraft_store_{name}" for name in browser.server.node.store.stats()}
         assert {name for name in families if name.startswith("eraft_store_")} == stats
-        table = METRICS.read_text().partition("## Metrics")[2]
+        table = METRICS.read_text()
         assert {*re.findall(r"^\| `(\w+)`", table, re.MULTILINE)} == served
 
 

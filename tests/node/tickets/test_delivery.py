@@ -1,4 +1,4 @@
-"""When a job is lost, or comes twice: the cells of the table in docs/guarantees/jobs.md, and their reasons."""
+"""When a job is lost or comes twice: the cells of the table in docs/guarantees/jobs.md."""
 
 import pytest
 
