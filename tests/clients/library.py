@@ -62,14 +62,18 @@ def build_go(name: str) -> list[str]:
 
 
 def build_java(name: str) -> list[str]:
+    return ["java", "-cp", f"{install_jars(name)}/*", str(HERE / name / "Main.java")]
+
+
+def install_jars(name: str) -> Path:
+    """Return a directory with the dependencies of the Maven project in the folder `name`."""
+
     def install(source: Path, place: Path) -> None:
         copy = ("dependency:copy-dependencies", f"-DoutputDirectory={place}")
         download(["mvn", "--quiet", "--batch-mode", *copy], source)
-        run(["javac", "-cp", f"{place}/*", "-d", str(place), "Main.java"], source)
 
-    require("javac")
-    place = cached(name, install)
-    return ["java", "-cp", f"{place}{os.pathsep}{place}/*", "Main"]
+    require("javac")  # `java` runs a source file only if it is part of a JDK
+    return cached(name, install)
 
 
 def build_node(name: str) -> list[str]:

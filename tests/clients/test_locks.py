@@ -24,7 +24,7 @@ ROUNDS = 25
 LONG_S = 60.0
 SHORT_S = 0.1
 
-PAGE = Path(__file__).parents[2] / "docs/reference/protocol.md"
+PAGE = Path(__file__).parents[2] / "docs/guides/locks.md"
 ACQUIRE, WRITE = re.findall(r"```lua\n(.*?)```", PAGE.read_text(), re.DOTALL)
 
 
