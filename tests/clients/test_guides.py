@@ -1,4 +1,4 @@
-"""The examples of docs/guides, taken from the pages. NuGet has the only build of .NET's client."""
+"""The examples of docs/guides, taken from the pages; not of .NET, which would need NuGet."""
 
 from __future__ import annotations
 
@@ -23,8 +23,6 @@ DOWNLOADING = [
     pytest.param(name, marks=pytest.mark.downloads)
     for name in ("celery", "rq", "sidekiq", "bullmq", "django", "java")
 ]
-
-pytestmark = pytest.mark.slow
 
 
 def install(name: str, directory: Path) -> dict[str, str]:
