@@ -45,8 +45,7 @@ def gather(addresses: dict[int, str], cluster_id: str = "", *, count_keys: bool 
     answers = ask_all(addresses, cluster_id, count_keys=count_keys)
     clusters = {node["cluster_id"] for node in answers.values() if "error" not in node}
     if not clusters:
-        errors = "; ".join(str(node["error"]) for node in answers.values())
-        raise CommandFailed(f"no node answers: {errors}")
+        raise CommandFailed(_why_no_status(answers.values()))
     if len(clusters) > 1:
         raise CommandFailed(f"these are nodes of several clusters: {', '.join(sorted(clusters))}")
     (cluster_id,) = clusters
@@ -90,6 +89,19 @@ def gather(addresses: dict[int, str], cluster_id: str = "", *, count_keys: bool 
         "nodes": rows,
         "groups": groups,
     }
+
+
+def _why_no_status(failures: Iterable[Status]) -> str:
+    """Return why no node has told its status. A node that refuses runs, so refusals come first."""
+    refusing: dict[str, list[str]] = {}
+    errors = []
+    for node in failures:
+        if node.get("refuses"):
+            refusing.setdefault(node["error"], []).append(node["admin"])
+        else:
+            errors.append(node["error"])
+    refusals = [f"refused by {', '.join(where)}: {why}" for why, where in refusing.items()]
+    return "\n".join([*refusals, *errors]) if refusals else f"no node answers: {'; '.join(errors)}"
 
 
 def known_table(node: Status) -> Status:
@@ -171,7 +183,8 @@ def ask_all(
     """Return the STATUS of every node by its id; ids of 0 and below stand for unknown ids.
 
     `asked` is the address at which the node answered. If the node does not answer,
-    or another node does, the value is {"admin", "error"}.
+    or another node does, the value is {"admin", "error"}. It also has "refuses" if the node
+    answers with an error, as to a wrong password.
     """
 
     def ask(node_id: int, where: str) -> Status:
@@ -184,6 +197,8 @@ def ask_all(
                     answer = admin.ask(where, "STATUS", "KEYS", answer_s=COUNT_S)
             if isinstance(answer, dict):
                 _attach_codes(answer, where)
+        except admin.Refused as error:
+            return {"admin": where, "error": str(error), "refuses": True}
         except EraftError as error:
             return {"admin": where, "error": str(error)}
         if not isinstance(answer, dict) or "node_id" not in answer:

@@ -366,6 +366,16 @@ def test_without_any_answer_it_fails(cli, tmp_path):
     assert "no node answers: 127.0.0.1:1: Connection refused" in result.err
 
 
+def test_nodes_that_refuse_the_login_are_not_called_silent(cli, answering):
+    first, second = (answering(b"-NOAUTH Authentication required.\r\n") for _ in range(2))
+    result = cli("status", "--node", first, "--node", second, "--node", "127.0.0.1:1")
+    assert result.status == 1
+    assert f"refused by {first}, {second}: NOAUTH" in result.err
+    assert result.err.count("Give --user") == 1
+    assert "127.0.0.1:1: Connection refused" in result.err
+    assert "no node answers" not in result.err
+
+
 def test_another_node_at_the_address_is_an_error(answering):
     body = json.dumps(node(1, group(1, "leader"))).encode()
     where = answering(b"$%d\r\n%b\r\n" % (len(body), body))
