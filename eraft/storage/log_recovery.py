@@ -140,7 +140,7 @@ class _Reader:
                     self._add(record, record.items)
             elif not self._gap:
                 self._gap = (
-                    f"found record {record.position} at offset {record.offset} "
+                    f", but found record {record.position} at offset {record.offset} "
                     f"of segment {segment.file.name}"
                 )
             while self._unproven and self._unproven[0].position <= self._proven:
@@ -151,7 +151,7 @@ class _Reader:
         if self._proven >= self.expected:
             raise LogCorrupt(
                 f"log segment {self.last.file.name}: no record {self.expected} at offset "
-                f"{self.last.end}, but {self._gap or 'a later record'} says that records "
+                f"{self.last.end}{self._gap}; a later record says that records "
                 f"up to {self._proven} had been durable"
             )
 

@@ -64,7 +64,8 @@ def test_the_header_of_a_torn_record_proves_the_one_before_it(new_log: NewLog) -
     data = bytearray(image[final.file.name])
     data[final.offset + codec.RECORD_HEADER_BYTES + 20] ^= 1
     data[before.offset + codec.RECORD_HEADER_BYTES + 20] ^= 1
-    with pytest.raises(LogCorrupt, match=r"no record 12 .* found record 13 .* up to 12 had been"):
+    text = r"no record 12 .* but found record 13 .*; a later record says that records up to 12 had"
+    with pytest.raises(LogCorrupt, match=text):
         opened(changed(image, final.file.name, bytes(data)))
 
 
