@@ -8,7 +8,8 @@
 #       basic_auth: {username: prometheus, password_file: password.txt}
 #       static_configs: [{targets: ["10.0.0.1:8379", "10.0.0.2:8379", "10.0.0.3:8379"]}]
 #
-# docs/metrics.md says how to make that user.
+# docs/operate/monitoring.md says how to make that user. The annotation `runbook` of each alert is the
+# path of the page that says what to do.
 #
 # Several clusters can be watched, in one job or in several with any names: eraft_build_info tells to
 # which cluster a node belongs. If the targets have a label `cluster` already, Prometheus calls that
@@ -24,6 +25,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           description: The other nodes serve as long as they have a majority of each group. Start the node again, or replace it.
+          runbook: docs/runbooks/node-down.md
 
       - alert: EraftClusterDown
         # With all nodes down, no node reports that groups have no leader.
@@ -37,6 +39,7 @@ groups:
         annotations:
           summary: "no node of cluster {{ $labels.cluster }} answers"
           description: Either nothing is served, or Prometheus does not reach the nodes. Start them again, and look at the network.
+          runbook: docs/runbooks/no-leader.md
 
       - alert: EraftGroupWithoutLeader
         expr: |
@@ -53,6 +56,7 @@ groups:
             group {{ $labels.group }} of cluster {{ $labels.cluster }} has no leader and serves nothing
             {{- end }}
           description: A majority of its replicas has to run and to reach each other. See `eraft status`.
+          runbook: docs/runbooks/no-leader.md
 
       - alert: EraftNodeAiling
         expr: eraft_ailments > 0
@@ -61,13 +65,15 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot do all of its work"
           description: "`curl http://{{ $labels.instance }}/health` says what is wrong: a quarantined replica, a stalled store, a full disk, or one that does not answer."
+          runbook: docs/runbooks/node-ailing.md
 
       - alert: EraftInternalErrors
         expr: increase(eraft_internal_errors_total[15m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "commands on {{ $labels.instance }} have met a bug of eraft"
-          description: The log of the node has the traceback, under `internal error`. See docs/runbooks/stuck-group.md.
+          description: The log of the node has the traceback, under `internal error`.
+          runbook: docs/runbooks/internal-errors.md
 
       - alert: EraftQueueStuck
         # Only a leader tells of a queue, so the alert is about the cluster: it outlasts an election.
@@ -81,7 +87,8 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: 'queue "{{ $labels.queue }}" in db{{ $labels.db }} of cluster {{ $labels.cluster }} has grown while nothing was taken'
-          description: Start its workers, or see why they take nothing. See Queues in docs/operations.md.
+          description: Start its workers, or see why they take nothing.
+          runbook: docs/runbooks/queue-stuck.md
 
       - alert: EraftUnnamedQueueStuck
         # The user of Prometheus may not read the key, or more queues are stuck than have metrics.
@@ -96,6 +103,7 @@ groups:
         annotations:
           summary: "queues in db{{ $labels.db }} of cluster {{ $labels.cluster }} have grown while nothing was taken"
           description: "`eraft status` names them. Start their workers, or see why they take nothing."
+          runbook: docs/runbooks/queue-stuck.md
 
       - alert: EraftJobsReturned
         expr: increase(eraft_returned_elements_total[15m]) > 0
@@ -103,6 +111,7 @@ groups:
         annotations:
           summary: "jobs on {{ $labels.instance }} went back to their queues"
           description: They were popped for workers whose connection or node ended, and are not lost. A worker may get one of them twice. Look for workers or nodes that crash.
+          runbook: docs/runbooks/jobs-returned.md
 
       - alert: EraftDiskShort
         expr: eraft_disk_refused_rank > 0
@@ -110,7 +119,8 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "the disk of {{ $labels.instance }} has no room for new jobs"
-          description: Pops and deletions go on. Add workers or room. See A full disk in docs/operations.md.
+          description: Pops and deletions go on. Add workers or room.
+          runbook: docs/runbooks/disk-short.md
 
       - alert: EraftDiskFillsUp
         # A node that has just started, or is of an earlier release, has no estimate of its own.
@@ -120,6 +130,7 @@ groups:
         annotations:
           summary: "the disk of {{ $labels.instance }} is full in less than 4 hours"
           description: Its groups then refuse new jobs. Add workers or room, or move data to other nodes.
+          runbook: docs/runbooks/disk-short.md
 
       - alert: EraftDiskSlow
         expr: histogram_quantile(0.99, rate(eraft_log_sync_seconds_bucket[5m])) > 0.1
@@ -128,6 +139,7 @@ groups:
         annotations:
           summary: "one of 100 writes to the log of {{ $labels.instance }} takes longer than 0.1 s"
           description: Every write of clients waits for the disks of a majority. A node transfers its leaderships if the disks of the others are much faster.
+          runbook: docs/runbooks/disk-slow.md
 
       - alert: EraftClockOff
         expr: abs(eraft_clock_offset_seconds) > 5
@@ -135,7 +147,8 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "the clock of a group on {{ $labels.instance }} is off by {{ $value | humanizeDuration }}"
-          description: Keys with an absolute expiry time expire too early or too late. See A wrong clock in docs/operations.md.
+          description: Keys with an absolute expiry time expire too early or too late.
+          runbook: docs/runbooks/clock-off.md
 
       - alert: EraftBackupOld
         # For daily backups. A cluster that has never had one is left alone.
@@ -147,6 +160,7 @@ groups:
         annotations:
           summary: "the last backup of cluster {{ $labels.cluster }} is of {{ $value | humanizeTimestamp }}"
           description: "`journalctl -u eraft-backup` says why, on the machine that makes them."
+          runbook: docs/runbooks/backup-old.md
 
       - alert: EraftLeadersChange
         # More than two for each replica. An upgrade, which restarts all nodes, has about one. Nodes that
@@ -162,6 +176,7 @@ groups:
         annotations:
           summary: "leaders of cluster {{ $labels.cluster }} change again and again"
           description: Writes fail or wait during an election. Look for slow disks, a slow network, and nodes without processor time.
+          runbook: docs/runbooks/leaders-change.md
 
       - alert: EraftReplicaBehind
         expr: |
@@ -175,6 +190,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is far behind in group {{ $labels.group }}"
           description: While it is, the group has one replica less to rely on.
+          runbook: docs/runbooks/replica-behind.md
 
       - alert: EraftNodesDisconnected
         expr: eraft_peers_connected < eraft_peers
@@ -183,6 +199,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has no connection to some of the other nodes"
           description: They are down, or the network between the peer ports is.
+          runbook: docs/runbooks/broken-link.md
 
       - alert: EraftCertificateExpires
         expr: 0 < eraft_certificate_expires_seconds < time() + 14 * 86400
@@ -190,6 +207,7 @@ groups:
         annotations:
           summary: "the certificate of {{ $labels.instance }} expires in less than 14 days"
           description: After that, other nodes and clients refuse it. `eraft certs` makes new ones, which running nodes take over. If that has been done, the log of the node says what is wrong with them.
+          runbook: docs/runbooks/certificates.md
 
       - alert: EraftAuthorityExpires
         expr: |
@@ -199,7 +217,8 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "the authority of cluster {{ $labels.cluster }} expires on {{ $value | humanizeTimestamp }}"
-          description: After that, nobody can connect with TLS any longer. `eraft certs --renew-authority` makes a new one while the cluster serves; see TLS in docs/operations.md.
+          description: After that, nobody can connect with TLS any longer. `eraft certs --renew-authority` makes a new one while the cluster serves.
+          runbook: docs/runbooks/certificates.md
 
       - alert: EraftClientsRefused
         expr: increase(eraft_events_total{event="connections_refused"}[5m]) > 0
@@ -207,3 +226,4 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has refused connections of clients"
           description: They are more than the setting `connections` allows, or than the process may have open files.
+          runbook: docs/runbooks/clients-refused.md

@@ -152,6 +152,7 @@ tests:
             exp_annotations:
               summary: "the metaserver of cluster shop:1 has no leader: groups, nodes and users cannot be changed"
               description: A majority of its replicas has to run and to reach each other. See `eraft status`.
+              runbook: docs/runbooks/no-leader.md
 
   - name: of two clusters, all nodes of one are down
     interval: 15s

@@ -68,7 +68,7 @@ def _fit_budget(directory: DataDirectory, options: NodeOptions) -> DiskBudget:
     if size_bytes < budget.needed_bytes:
         logger.warning(
             "the disk of %s is too small: it has %d MiB, and a node with these settings needs %d: "
-            "see docs/operations.md, Disk use",
+            "see docs/reference/data-directory.md",
             directory.path,
             size_bytes >> 20,
             budget.needed_bytes >> 20,

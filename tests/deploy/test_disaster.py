@@ -1,8 +1,7 @@
-"""Two of three machines are lost for good: the way back in docs/operations.md, to the letter."""
+"""Two of three machines are lost for good: docs/runbooks/lost-majority.md, to the letter."""
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -12,10 +11,12 @@ from redis.cluster import RedisCluster
 from tests.chaos.machines import Machines, connected
 from tests.chaos.privileges import real
 from tests.cli.local import WAIT_S, await_no_alarms, wait_until
+from tests.docs.runbooks import blocks, examples
 
-PAGE = (Path(__file__).resolve().parents[2] / "docs/operations.md").read_text()
-SECTION = PAGE.partition("### Most replicas of a group are lost for good")[2].partition("\n### ")[0]
-RECOVER, REPLACE = re.findall(r"^```sh\n(.*?)^```$", SECTION, re.MULTILINE | re.DOTALL)
+PAGE = "lost-majority.md"
+(LOOK,) = examples(PAGE)
+RECOVER, REPLACE, *_ = blocks(PAGE, "sh")
+NODE = "export ERAFT_NODE=10.0.0.1:26379,10.0.0.2:26379,10.0.0.3:26379\n"
 UP = (
     "eraft up --machine m{0} --machines m1=10.0.0.1,m2=10.0.0.2,m3=10.0.0.3"
     " --data-dir /var/lib/eraft --nodes 1 --insecure"
@@ -40,9 +41,10 @@ def test_a_cluster_comes_back_from_one_machine(machines: Machines) -> None:
             assert client.set(f"key{number}", number)
     for host in "23":
         machines.lose(host)
-    hint = "docs/operations.md, Most replicas of a group are lost for good"
+    hint = f"docs/runbooks/{PAGE}"
     wait_until(lambda: hint in machines.run("1", STATUS)[1], "the last node knows no leader")
-    assert "the metaserver goes on, on node 1 alone" in machines.do("1", RECOVER)
+    assert LOOK.lines[-1] in machines.do("1", NODE + LOOK.command)
+    assert "the metaserver goes on, on node 1 alone" in machines.do("1", NODE + RECOVER)
     assert "has a single replica: its data is lost with that node" in machines.do("1", STATUS)
     for host in "23":
         machines.serve(host, UP.format(host))
@@ -50,7 +52,7 @@ def test_a_cluster_comes_back_from_one_machine(machines: Machines) -> None:
         lambda: all(f"eraft machine replace m{host}" in machines.logs() for host in "23"),
         "the empty machines wait",
     )
-    assert "each machine has its share" in machines.do("1", REPLACE)
+    assert "each machine has its share" in machines.do("1", NODE + REPLACE)
     await_no_alarms(lambda: machines.do("1", STATUS))
     with RedisCluster(host="10.0.0.2", port=6379, socket_timeout=WAIT_S) as client:
         assert all(client.get(f"key{number}") == b"%d" % number for number in range(KEYS))

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from eraft.node.faults import Code, code_of
 from eraft.types import METASERVER_GID
 
-_QUARANTINE = "docs/operations.md says why, and how to get a new one: Quarantined nodes"
+_QUARANTINE = "docs/runbooks/quarantine.md says why, and how to get a new replica"
 NEXT_STEPS = {
     Code.SUSPENDED: _QUARANTINE,
     Code.FORMATTED_AGAIN: "replace it: it has lost its votes and its log, and the others refuse it",
@@ -18,7 +18,7 @@ NEXT_STEPS = {
     Code.TLS: "give all nodes certificates of one authority: tls_cert, tls_key and tls_ca",
     Code.CERTIFICATE: "give it a certificate of this cluster: eraft certs",
     Code.VERSION: "start it with a newer eraft",
-    Code.HANDSHAKE: "start all nodes with the same eraft: docs/operations.md, Upgrading",
+    Code.HANDSHAKE: "start all nodes with the same eraft: see docs/operate/upgrades.md",
     Code.NO_CONNECTION: "look at the network between the peer ports",
     Code.LOG_DAMAGED: "replace the node, and keep its directory until the cause is known",
     Code.QUARANTINED: _QUARANTINE,
@@ -122,7 +122,7 @@ def without_leader(why: Cause, node_ids: Collection[int], machines: Mapping[int,
         return Advice(
             f"More than half of the replicas have to take part, and those on {where} do not.",
             f"Start {where} again. If {run}, look at the network. If the disks are lost:"
-            " docs/operations.md, Most replicas of a group are lost for good",
+            " see docs/runbooks/lost-majority.md",
         )
     if why is Cause.ELECTION:
         return Advice("An election is under way, which takes about a second.", "")

@@ -46,7 +46,7 @@ def clock_warning(node: Node) -> str:
     how, when = ("ahead of", "early") if offset_ms > 0 else ("behind", "late")
     return (
         f"the clock of group {gid} is {abs(offset_ms) // 1000} s {how} the wall clocks, so absolute"
-        f" expiry times come so much too {when}: see docs/operations.md, A wrong clock"
+        f" expiry times come so much too {when}: see docs/runbooks/clock-off.md"
     )
 
 

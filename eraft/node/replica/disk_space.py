@@ -107,7 +107,7 @@ class DiskSpace:
             return ""
         return (
             f"{self.shortage.why}: it has no room for {_REFUSED[self.shortage.rank]}, while pops "
-            "and deletions go on: see docs/operations.md, A full disk"
+            "and deletions go on: see docs/runbooks/disk-short.md"
         )
 
     def spare_bytes(self, free_bytes: int) -> int:

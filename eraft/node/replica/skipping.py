@@ -65,7 +65,8 @@ class Skipping:
                 number = logged_commands.number_at(logged, skipped, failed_at)
         logger.critical(
             "group %d is stuck at entry %d%s. Unless a replica has got past it, stop the nodes and"
-            " set skip_commands: see `eraft log show --data-dir DIR %s` and docs/runbooks/stuck-group.md",
+            " set skip_commands: see `eraft log show --data-dir DIR %s` and"
+            " docs/runbooks/stuck-group.md",
             self._gid,
             index,
             f", command {number}" if number else "",

@@ -30,7 +30,7 @@ _OF_REPLICATION: Final = frozenset(
 _KEY_BYTES: Final = 40
 _DISK_FACTOR: Final = 3
 _DISK_BASE_BYTES: Final = 2048 * limits.MIB
-"""With the two above: see Disk use in docs/operations.md."""
+"""With the two above: see docs/reference/data-directory.md."""
 _NAMES: Final = 6
 
 

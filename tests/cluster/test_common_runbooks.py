@@ -1,0 +1,95 @@
+"""The commands of the commonest runbooks print what their pages show."""
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.cli.local import WAIT_S, wait_until
+from tests.cluster.nodes import FLAGS, Cluster
+from tests.docs.runbooks import Example, blocks, examples
+
+IMPATIENT = [str(Path(__file__).parent / "impatient"), *filter(None, [os.getenv("PYTHONPATH")])]
+VARYING = re.compile(r".*\d.*|-|[cp]ython|([KM]i)?B(/s)?,?")
+"""The words that differ from run to run: numbers, addresses, absent values and units."""
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    cluster = Cluster(tmp_path_factory.mktemp("runbooks") / "c")
+    try:
+        flags = (*FLAGS, "--groups", 1, "--mode", "standalone")
+        cluster.do("start", *flags, PYTHONPATH=os.pathsep.join(IMPATIENT))
+        yield cluster
+    finally:
+        cluster.end()
+
+
+def run(cluster: Cluster, script: str) -> str:
+    """Run commands in a shell that is set up as the index of the runbooks says."""
+    port = cluster.node("n1")["client"].rpartition(":")[2]
+    script = script.replace("redis-cli", f"redis-cli -e -p {port}")
+    done = subprocess.run(
+        ["bash", "-ec", script.replace("/var/lib/", f"{cluster.directory.parent}/")],
+        env={
+            **os.environ,
+            "ERAFT_NODE": ",".join(it["admin"] for it in cluster.file()["nodes"]),
+            "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
+        },
+        capture_output=True,
+        text=True,
+        timeout=WAIT_S,
+        check=False,
+    )
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+def lacking(cluster: Cluster, example: Example) -> list[str]:
+    """Run an example. Return the lines of the page that the command has not printed."""
+
+    def fixed_words(line: str) -> list[str]:
+        return [word for word in line.split() if not VARYING.fullmatch(word)]
+
+    printed = [fixed_words(line) for line in ("", *run(cluster, example.command).splitlines())]
+    return [line for line in example.lines if fixed_words(line) not in printed]
+
+
+def test_a_node_is_down_and_comes_back(cluster: Cluster) -> None:
+    down, over = examples("node-down.md")
+    cluster.do("kill", "n2")
+    cluster.wait_for_leader(1)
+    wait_until(lambda: cluster.status()["served"], "the others serve")
+    assert not lacking(cluster, down)
+    cluster.repair()
+    cluster.wait_equal()
+    assert not lacking(cluster, over)
+
+
+@pytest.mark.skipif(shutil.which("redis-cli") is None, reason="redis-cli is not installed")
+def test_a_stuck_queue_is_named_until_a_job_is_taken(cluster: Cluster) -> None:
+    stuck, *looks, over = examples("queue-stuck.md")
+    (hold,) = blocks("queue-stuck.md", "sh")
+    with cluster.wire() as wire:
+        assert wire.ask("BLPOP", "mail", "2.5") == b"*-1\r\n"  # a worker, for one sample
+
+        def is_stuck() -> bool:
+            wire.ask("RPUSH", "mail", *range(1000))
+            return not lacking(cluster, stuck)
+
+        wait_until(is_stuck, "the queue is stuck")
+    for look in looks:
+        run(cluster, look.command)
+    assert run(cluster, hold) == "999\n"
+    wait_until(lambda: not lacking(cluster, over), "the queue is not stuck")
+
+
+def test_a_backup_is_made_and_verified(cluster: Cluster) -> None:
+    create, verify = examples("backup-old.md")
+    assert not lacking(cluster, create)
+    assert not lacking(cluster, verify)
