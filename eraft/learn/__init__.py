@@ -7,7 +7,8 @@ something. `docs/library/lessons.md` shows how to write one. Where to read on:
   way.
 * `scene_node`: a host of the real core. It tells what the core tells it, in the words of
   `sentences` and `member_sentences`. `clients`: its requests. `snapshot`: its compacted entries.
-* `without_joint`: a world with one rule of Raft switched off.
+* `without_joint` and `without_pre_vote`: the core with one of its rules switched off.
+* `recording`: the data of a run for the page. `message_fields`: messages in the paper's words.
 * `shard_world`: the same with two groups, between which a bucket moves. `shard_node` sends clients
   to it, `shard` lends a node to the real mover, and `metaserver` keeps the config table.
 * `playback`: runs a scene up to a moment, with what a person has clicked. The same link gives the

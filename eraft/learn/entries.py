@@ -10,6 +10,8 @@ from eraft.types import ConfState, EntryKind
 
 LEAVE = "leave"
 """The name of the entry that ends a joint configuration."""
+NO_OP = "no-op"
+"""The paper's name for the empty entry with which each leader begins."""
 
 
 def entry_of(*commands: Sequence[bytes]) -> bytes:
@@ -40,7 +42,8 @@ def name_of(payload: bytes) -> str:
     while offset < len(payload):
         (name, *args), offset = apply.read_command(payload, offset)
         names.append(b"=".join(args) if name == b"SET" else name.removeprefix(b"_").lower())
-    return b" ".join(names).decode()
+    # A chunk only wraps the rows that follow it.
+    return b" ".join([it for it in names if it != b"chunk"] or names).decode()
 
 
 def text_of(log: EntryLog, index: int) -> str:

@@ -72,7 +72,7 @@ def half_agrees(raft: RaftReplica) -> str:
 def disagree(index: int, *replicas: RaftReplica) -> str:
     """Return what two replicas have committed at the same index."""
     entries = [
-        f"{label_of(it.log, index) or 'the empty entry'} of term {it.log.term(index)} on node"
+        f"{label_of(it.log, index) or 'the no-op entry'} of term {it.log.term(index)} on node"
         f" {it.replica_id}"
         for it in replicas
     ]

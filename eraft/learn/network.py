@@ -1,6 +1,6 @@
 """Messages on their way: each takes its time, and can get lost or be held back."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 from random import Random
 
@@ -100,6 +100,12 @@ class Network:
         letter.state = "travels"
         letter.way += [(now_ms, gone), (now_ms + rest_ms, letter.takes_ms)]
         self.clock.after(rest_ms, lambda: self._arrive(letter))
+
+    def lose(self, sender: int, receivers: Collection[int]) -> None:
+        """Lose the messages that are on their way from one node to these."""
+        for letter in self.on_their_way():
+            if letter.message.sender == sender and letter.message.to in receivers:
+                letter.halt(self.clock.now_ms, "lost")
 
     def cut(self, link: frozenset[int]) -> None:
         """Cut a link. What is on its way there gets lost."""

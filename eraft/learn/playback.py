@@ -8,13 +8,21 @@ from typing import NamedTuple
 from eraft import limits
 from eraft.errors import ConfigError
 from eraft.learn.registry import Lesson
+from eraft.learn.scene_node import ELECTION_TICKS
 from eraft.learn.shard_world import ShardWorld
 from eraft.learn.without_joint import WorldWithoutJoint
 from eraft.learn.world import SceneOver, World
 
 AFTER_SCENE_MS = 100
-AFTER_CLICK_MS = 1000
-"""Enough to elect another leader."""
+AFTER_CLICK_TIMEOUTS = 8
+"""The election timeouts that pass after a click: enough for a new leader, even at the third try."""
+TIMES_MS = {"delay": range(10, 1001), "timeout": range(100, 2001, ELECTION_TICKS)}
+"""The times that a link can set."""
+
+
+def _delay(world: World, ms: int) -> None:
+    world.slow(ms - ms // 10, ms + ms // 10)
+
 
 VERBS: dict[str, tuple[int, Callable[..., None]]] = {
     "write": (1, World.write),
@@ -28,9 +36,11 @@ VERBS: dict[str, tuple[int, Callable[..., None]]] = {
     "compact": (1, World.compact),
     "hold": (1, World.hold),
     "move": (1, ShardWorld.move),
+    "delay": (1, _delay),
+    "timeout": (1, World.set_timeout),
 }
-"""The user's actions with their number of nodes: `hold` takes a message instead, and `move` a
-group."""
+"""The user's actions with their number of nodes: `hold` takes a message instead, `move` a
+group, and `delay` and `timeout` a time."""
 
 
 class Click(NamedTuple):
@@ -62,7 +72,7 @@ def _click(part: str, size: int, groups: int) -> Click:
         numbers = tuple(map(int, found[3][1:].split("-")))
         highest = {"move": 0} if groups == 1 else {"move": groups, "compact": 0}
         most = {"hold": 999_999, **highest}.get(found[2], size * groups)
-        known = all(1 <= number <= most for number in numbers)
+        known = all(number in TIMES_MS.get(found[2], range(1, most + 1)) for number in numbers)
         if known and len({*numbers}) == len(numbers) == VERBS[found[2]][0]:
             return Click(int(found[1]), found[2], numbers)
     raise ConfigError(f"nobody can do {part!r} in this lesson; is the link complete?")
@@ -81,17 +91,20 @@ def play(lesson: Lesson, seed: int = 1, clicks: Sequence[Click] = (), until_ms: 
         lesson.leader,
         single_entries=lesson.single_entries,
         learners=lesson.learners,
+        pre_vote=lesson.pre_vote,
+        term=lesson.term,
     )
     longest_ms = world.limit_ms
     world.limit_ms = min([until_ms or longest_ms, longest_ms, *(click.at_ms for click in clicks)])
     with contextlib.suppress(SceneOver):
         lesson.scene(world)
     world.limit_ms = longest_ms
-    last_ms = max([world.now_ms + AFTER_SCENE_MS, *(it.at_ms + AFTER_CLICK_MS for it in clicks)])
-    end_ms = min(until_ms or last_ms, longest_ms)
+    last_ms = world.now_ms + AFTER_SCENE_MS
+    limit_ms = min(until_ms or longest_ms, longest_ms)
     for click in clicks:
-        if click.at_ms <= end_ms:
+        if click.at_ms <= limit_ms:
             world.wait(click.at_ms - world.now_ms)
             click.act(world)
-    world.wait(end_ms - world.now_ms)
+        last_ms = click.at_ms + AFTER_CLICK_TIMEOUTS * world.timeout_ms
+    world.wait(min(until_ms or last_ms, limit_ms) - world.now_ms)
     return world

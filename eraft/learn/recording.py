@@ -3,48 +3,20 @@
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from eraft.learn import shard_sentences
+from eraft.learn import message_fields
 from eraft.learn.clients import Request
 from eraft.learn.entries import label_of
 from eraft.learn.network import Frame, Letter, Network
 from eraft.learn.scene_clock import Clock
-from eraft.learn.scene_node import TICK_MS, Node
+from eraft.learn.scene_node import ELECTION_TICKS, Node
 from eraft.learn.story import Story
 from eraft.raft import EntryLog, Role
-from eraft.types import HardState, Message, MessageKind
+from eraft.types import HardState
 
 Facts = dict[str, Any]
 
 REQUESTS = 20
 """A frame has the newest requests only, so that its size has a limit."""
-
-WORDS = {
-    MessageKind.PRE_VOTE: ("pre-vote?", ""),
-    MessageKind.PRE_VOTE_REPLY: ("I would", "no"),
-    MessageKind.VOTE: ("vote?", ""),
-    MessageKind.VOTE_REPLY: ("yes", "no"),
-    MessageKind.APPEND_REPLY: ("ok", "no"),
-    MessageKind.HEARTBEAT: ("", ""),
-    MessageKind.HEARTBEAT_REPLY: ("", ""),
-    MessageKind.SNAPSHOT: ("snapshot", ""),
-    MessageKind.READ_INDEX: ("read?", ""),
-    MessageKind.READ_INDEX_REPLY: ("read", "no"),
-}
-"""The label of each kind of message, and of its refusal. A heartbeat has none."""
-
-
-def word_of(message: Message | Frame) -> str:
-    """Return what a message says, in a word or two."""
-    if isinstance(message, Frame):
-        return shard_sentences.word_of(message)
-    if message.kind != MessageKind.APPEND:
-        return WORDS[MessageKind(message.kind)][message.reject]
-    log = EntryLog(message.index, message.log_term)
-    if not message.entries:
-        return "same log?"
-    last = log.extend(message.index + 1, message.entries)
-    texts = [it for index in range(message.index + 1, last + 1) if (it := label_of(log, index))]
-    return (texts[0] + (" …" if len(texts) > 1 else "")) if texts else "I lead"
 
 
 class Recording:
@@ -81,6 +53,8 @@ class Recording:
         now["cuts"] = sorted(sorted(link) for link in self._network.cuts)
         newest = range(len(self._requests))[-REQUESTS:]
         now["requests"] = [{"id": n + 1, **vars(self._requests[n])} for n in newest]
+        now["delay"] = sum(self._network.delay_ms) // 2
+        now["timeout"] = self._clock.tick_ms * ELECTION_TICKS
         now |= self._facts_of_world()
         if changed := {name: facts for name, facts in now.items() if self._last.get(name) != facts}:
             self._frames.append({"t": self._clock.now_ms, **changed})
@@ -96,9 +70,9 @@ class Recording:
         facts["voters"] = [half for half in (raft.conf.outgoing, raft.conf.voters) if half]
         if raft.role is not Role.LEADER and raft.conf.votes(node.id):
             status = raft.status()
-            now_ms = self._clock.now_ms
-            facts["since"] = now_ms - now_ms % TICK_MS - status.waited_ticks * TICK_MS
-            facts["timeout"] = status.timeout_ticks * TICK_MS
+            tick_ms = self._clock.tick_ms
+            facts["since"] = self._clock.ticked_ms - status.waited_ticks * tick_ms
+            facts["timeout"] = status.timeout_ticks * tick_ms
             facts["votes"] = status.votes
         return facts
 
@@ -136,7 +110,7 @@ def _letter(letter: Letter) -> Facts:
         "id": letter.number,
         "from": message.sender,
         "to": message.to,
-        "word": word_of(message),
+        **message_fields.describe(message),
         "term": 0 if isinstance(message, Frame) else message.term,
         "takes": letter.takes_ms,
         "way": letter.way,

@@ -40,6 +40,16 @@ class Lesson:
     """How many of the nodes, the last ones, do not vote at the beginning."""
     joint_consensus: bool = True
     """False switches that rule off, to show what it prevents."""
+    pre_vote: bool = True
+    """False gives the elections of the Raft paper, which have no pre-vote."""
+    term: int = 1
+    """The term of the first election."""
+    answer: str = ""
+    """The answer to `try_this`, which the page shows on request."""
+    rule: str = ""
+    """The rule that `code` implements, in a sentence or two."""
+    timing: bool = False
+    """Whether the page has controls for the message delay and the election timeout."""
 
 
 LESSONS: dict[str, Lesson] = {}
@@ -59,6 +69,11 @@ def lesson(
     line: str = "",
     learners: int = 0,
     joint_consensus: bool = True,
+    pre_vote: bool = True,
+    term: int = 1,
+    answer: str = "",
+    rule: str = "",
+    timing: bool = False,
 ) -> Callable[[Scene], Scene]:
     """Add a lesson with this scene. `Lesson` says what each argument means."""
 
@@ -80,6 +95,11 @@ def lesson(
             line=line,
             learners=learners,
             joint_consensus=joint_consensus,
+            pre_vote=pre_vote,
+            term=term,
+            answer=answer,
+            rule=rule,
+            timing=timing,
         )
         return scene
 

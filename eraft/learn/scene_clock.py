@@ -5,12 +5,18 @@ from collections.abc import Callable
 
 Act = Callable[[], None]
 
+TICK_MS = 10
+
 
 class Clock:
     """Time in whole milliseconds, which passes only when somebody lets it."""
 
     def __init__(self, now_ms: int) -> None:
         self.now_ms = now_ms
+        self.tick_ms = TICK_MS
+        """The time between two ticks, in which the core counts its timeouts."""
+        self.ticked_ms = now_ms
+        """The time of the last tick."""
         self._began_ms = now_ms
         self._planned: list[tuple[int, int, Act]] = []
         self._count = 0

@@ -13,7 +13,6 @@ from eraft.learn.snapshot import Snapshot
 from eraft.raft import Config, EntryLog, RaftReplica, Ready, Role
 from eraft.types import ConfState, EntryKind, HardState, Message
 
-TICK_MS = 10
 ELECTION_TICKS = 20
 HEARTBEAT_TICKS = 8
 

@@ -13,15 +13,18 @@ from eraft.types import ConfState, Message, MessageKind
 
 NODES = "[Node|Nodes] {} "
 
-CRASHES = NODES + "[crashes|crash]. What is on disk stays: the term, the vote and the log."
+CRASHES = NODES + "[crashes|crash]. The disk keeps currentTerm, votedFor and the log."
 STARTS = NODES + "[starts again from its disk, as a follower|start again from their disks]."
 NOBODY = "Node {} is stopped, so nobody answers the client."
-WRITES = "A client asks node {{}} to write {}. It adds this to its log and sends it to the others."
+WRITES = (
+    "A client asks node {{}} to write {}. The leader appends the entry to its log, and replicates"
+    " it with AppendEntries."
+)
 ASKS_LEADER = (
     "A client reads x from node {}. Before it answers, it asks the leader what is committed."
 )
 ASKS_MAJORITY = (
-    "A client reads x from node {}. Before it answers, it asks a majority whether it still leads."
+    "A client reads x from node {}. Before it answers, it asks a quorum whether it still leads."
 )
 NO_READ = "Node {} knows no leader, so it does not answer the client: its x may be old."
 LOST_READ = "Node {} gets no answer in time. It refuses the read, because its x may be old."
@@ -49,7 +52,7 @@ def redirected(text: str, leader_id: int) -> str:
     wish = f"A client asks node {{}} to write {text}, but node {{}} does not lead."
     if leader_id:
         return f"{wish} It sends the client to node {leader_id}."
-    return f"{wish} It knows no leader to whom it could send the client."
+    return f"{wish} It knows no leader either, so it refuses the write."
 
 
 def value(x: str) -> str:
@@ -87,31 +90,33 @@ def role_changed(change: RoleChange, conf: ConfState) -> str:
     term, leader_id = change.term, change.leader_id
     if change.role is Role.PRE_CANDIDATE:
         return NODES + (
-            "[has|have] waited long enough without a leader and [asks|ask] for a pre-vote: would"
-            " you vote for me?"
+            "[reaches its|reach their] election timeout and [sends|send] PreVote: would you vote"
+            " for me? The term does not change."
         )
     if change.role is Role.CANDIDATE:
-        return (
-            f"A majority grants the pre-vote, so [node|nodes] {{}} [starts|start] term {term}."
-            " [It|Each] votes for itself and asks for the real votes."
+        why = "[reaches its|reach their] election timeout"
+        if change.was is Role.PRE_CANDIDATE:
+            why = "[wins|win] the pre-vote"
+        return NODES + (
+            f"{why} and [becomes a candidate|become candidates] in term {term}. [It|Each] votes for"
+            " itself and sends RequestVote."
         )
     if change.role is Role.LEADER:
-        return f"Node {{}} has the votes of a majority: it leads term {term}."
+        return f"Node {{}} has the votes of a majority and becomes the leader of term {term}."
     if change.was is Role.LEADER and change.why == Cause.NO_QUORUM:
-        heard = "not heard from both majorities" if conf.outgoing else "heard from no majority"
+        heard = "not heard from both majorities" if conf.outgoing else "heard from no quorum"
         return (
-            f"Node {{}} has {heard} for a while. It stops leading, because it could not commit"
-            " anything."
+            f"Node {{}} has {heard} for a while. It steps down, because it cannot commit anything."
         )
     if change.was is Role.LEADER and change.why == Cause.NO_VOTER:
         return "Node {} is no voter any more, so it stops leading."
     if change.was is Role.LEADER:
-        return f"Node {{}} learns that term {term} has begun, so it no longer leads."
+        return f"Node {{}} sees the higher term {term}, so it steps down and becomes a follower."
     if leader_id:
         return NODES + f"[follows|follow] node {leader_id}, the leader of term {term}."
     if change.why == Cause.LOST:
         return NODES + (
-            "cannot get a majority any more. [It waits|Each waits] for a new random time."
+            "cannot get a majority any more. [It|Each] waits for a new election timeout."
         )
     return ""
 
@@ -135,10 +140,10 @@ def refused(raft: RaftReplica, refusal: Refusal) -> str:
             f" {raft.leader_id}, the leader."
         )
     if why is Reason.LOG_BEHIND:
-        end = f"ends with entry {index} of term {term}" if index else "is empty"
+        end = f"ends at index {index} in term {term}" if index else "is empty"
         return NODES + (
-            f"[refuses|refuse] node {peer}, whose log lacks something: it {end}, while"
-            f" [its own|theirs] ends with entry {log.last_index} of term {log.last_term}."
+            f"[refuses|refuse] to vote for node {peer}, whose log is less up-to-date. That log"
+            f" {end}, and [its own|theirs] ends at index {log.last_index} in term {log.last_term}."
         )
     if why is Reason.OLD_TERM and term == raft.term:
         return NODES + (
@@ -148,18 +153,18 @@ def refused(raft: RaftReplica, refusal: Refusal) -> str:
         return NODES + f"[tells|tell] node {peer} that term {raft.term} has already begun."
     if why is Reason.ENTRY_MISSING:
         return NODES + (
-            f"cannot add the new entries of node {peer} yet: [it lacks|they lack] entry {index},"
-            " which comes before them."
+            f"[rejects|reject] the AppendEntries of node {peer}: [it has|they have] no entry at"
+            f" prevLogIndex {index}. The leader will try an earlier index."
         )
     if why is Reason.ENTRY_DIFFERS:
         return NODES + (
-            f"cannot add the new entries of node {peer} yet: [its|their] entry {index}, which comes"
-            f" before them, is of term {log.term(index)}, not {term}."
+            f"[rejects|reject] the AppendEntries of node {peer}: [its|their] entry at prevLogIndex"
+            f" {index} has term {log.term(index)}, but prevLogTerm is {term}."
         )
     text = text_of(log, index)
     return text and (
-        f"A majority has {text}. Node {{}} does not commit it yet, because it is of term {term} and"
-        f" not of this term, {raft.term}."
+        f"A majority has {text}. Node {{}} does not commit it yet, because the entry is from term"
+        f" {term} and the current term is {raft.term}."
     )
 
 
@@ -189,17 +194,24 @@ def committed(raft: RaftReplica, indexes: Sequence[int]) -> list[str]:
     log = raft.log
     if raft.role is not Role.LEADER:
         done = writes(log, indexes)
-        return [NODES + f"[learns|learn] that {names(done)} {_is(done)} committed."] if done else []
+        if not done:
+            return []
+        pattern = NODES + (
+            f"[learns|learn] that {names(done)} {_is(done)} committed. [It applies|They apply]"
+            f" {_it(done)} to [its state machine|their state machines]."
+        )
+        return [pattern]
     found = []
     if earlier := writes(log, [index for index in indexes if log.term(index) != raft.term]):
         found.append(
-            f"A majority has the empty first entry of term {raft.term}. So node {{}} knows that"
-            f" {names(earlier)} {_is(earlier)} committed too."
+            f"A majority has the no-op entry of the current term, {raft.term}. Node {{}} commits it,"
+            f" and that commits {names(earlier)} too."
         )
     if done := writes(log, [index for index in indexes if log.term(index) == raft.term]):
         found.append(
             f"{names(done)} {_is(done)} on {quorum(raft, indexes[-1])}. Node {{}}"
-            f" commits and answers the client{'s' if len(done) > 1 else ''}."
+            f" commits {_it(done)}, applies {_it(done)} to its state machine and answers the"
+            f" client{'s' if len(done) > 1 else ''}."
         )
     return found
 
@@ -232,17 +244,21 @@ def sends_snapshot(fetch: Fetch) -> str:
     """Return why a leader sends no entries to a peer."""
     return (
         f"Node {fetch.replica_id} needs entry {fetch.first_index}, which node {{}} no longer has."
-        " So it gets the snapshot instead."
+        " So it gets the snapshot instead, in InstallSnapshot."
     )
 
 
 def installed(snapshot: Snapshot) -> str:
     """Return what a node does with the snapshot of its leader."""
     return NODES + (
-        f"[replaces its|replace their] state and log with the snapshot: {value(snapshot.x)}. The"
-        f" log goes on after entry {snapshot.index}."
+        f"[replaces its|replace their] state machine and log with the snapshot:"
+        f" {value(snapshot.x)}. The log goes on after entry {snapshot.index}."
     )
 
 
 def _is(words: Sequence[str]) -> str:
     return "is" if len(words) == 1 else "are"
+
+
+def _it(words: Sequence[str]) -> str:
+    return "it" if len(words) == 1 else "them"

@@ -51,6 +51,8 @@ class ShardWorld(World):
     def _make_nodes(self, size: int, learners: int, random: Random) -> Mapping[int, Node]:
         if learners:
             raise ConfigError("only a lesson with one group can have learners")
+        if not self._pre_vote:
+            raise ConfigError("only a lesson with one group can do without the pre-vote")
         self.groups = {1: tuple(range(1, size + 1)), 2: tuple(range(size + 1, 2 * size + 1))}
         """The nodes of each group."""
         self._progress = dict.fromkeys(self.groups, Progress())

@@ -5,7 +5,7 @@ from dataclasses import astuple, dataclass
 from typing import Self
 
 from eraft.raft import SnapshotOffer
-from eraft.types import ConfState
+from eraft.types import ConfState, Message
 
 
 @dataclass(frozen=True)
@@ -21,6 +21,11 @@ class Snapshot:
     def metadata(self) -> bytes:
         """The state is so small that it travels in the offer. A cluster streams its own."""
         return json.dumps([self.x, *astuple(self.conf)]).encode()
+
+    @staticmethod
+    def x_in(message: Message) -> str:
+        """Return the value of x in an InstallSnapshot."""
+        return str(json.loads(message.entries)[0])
 
     @classmethod
     def offered(cls, offer: SnapshotOffer) -> Self:

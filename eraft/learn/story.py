@@ -21,7 +21,8 @@ class Event:
 
     at_ms: int
     pattern: str
-    """`{}` stands for the nodes, and `[is|are]` for a word that depends on their number."""
+    """`{}` stands for the nodes, and `[is|are]` for a word that depends on their number.
+    Without nodes, the pattern is plain text."""
     nodes: list[int]
     first_ms: int = field(init=False)
 
@@ -30,8 +31,10 @@ class Event:
 
     @property
     def text(self) -> str:
+        if not self.nodes:
+            return self.pattern
         words = re.sub(r"\[(.*?)\|(.*?)\]", r"\2" if len(self.nodes) > 1 else r"\1", self.pattern)
-        return words.replace("{}", names(self.nodes)) if self.nodes else words
+        return words.replace("{}", names(self.nodes))
 
 
 class Story:

@@ -5,6 +5,7 @@ from functools import cached_property
 from eraft.errors import LogCorrupt, ProtocolError
 from eraft.learn import member_sentences
 from eraft.learn.network import Frame
+from eraft.learn.without_pre_vote import ReplicaWithoutPreVote
 from eraft.learn.world import World
 from eraft.raft import RaftReplica, confchange
 from eraft.types import ConfState, Message
@@ -17,10 +18,15 @@ class _Replica(RaftReplica):
         super()._reconfigure(confchange.leave_joint(conf) if conf.outgoing else conf)
 
 
+class _ReplicaWithoutPreVote(_Replica, ReplicaWithoutPreVote):
+    """The same, with the elections of the paper."""
+
+
 class WorldWithoutJoint(World):
     """Tells when nodes commit different entries, and when the core notices that."""
 
     core = _Replica
+    core_without_pre_vote = _ReplicaWithoutPreVote
     _has_disagreed = False
 
     @cached_property

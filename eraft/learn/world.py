@@ -11,10 +11,11 @@ from eraft.learn.network import MESSAGE_MS, Frame, Letter, Network
 from eraft.learn.portable_random import PortableRandom
 from eraft.learn.recording import Facts, Recording
 from eraft.learn.scene_clock import Clock
-from eraft.learn.scene_node import TICK_MS, Node
+from eraft.learn.scene_node import ELECTION_TICKS, Node
 from eraft.learn.story import Story, names
+from eraft.learn.without_pre_vote import ReplicaWithoutPreVote
 from eraft.raft import RaftReplica, Role
-from eraft.types import ConfState, Message
+from eraft.types import ConfState, HardState, Message
 
 
 class SceneOver(Exception):
@@ -33,6 +34,7 @@ class World:
     """
 
     core = RaftReplica
+    core_without_pre_vote: type[RaftReplica] = ReplicaWithoutPreVote
     group_count = 1
     beginning_ms = -300
     """If a scene begins with a leader, its election and the first heartbeats happen before time 0.
@@ -46,6 +48,8 @@ class World:
         *,
         single_entries: bool = False,
         learners: int = 0,
+        pre_vote: bool = True,
+        term: int = 1,
     ) -> None:
         if not (0 <= leader <= size and 1 <= size <= limits.LEARN_NODES // self.group_count):
             raise ConfigError(f"no lesson can have {size} nodes and leader {leader}")
@@ -53,6 +57,8 @@ class World:
             raise ConfigError(
                 f"the last {learners} of {size} nodes cannot be learners: a leader votes"
             )
+        if term < 1:
+            raise ConfigError(f"there is no term {term}: the first one is 1")
         random = PortableRandom(seed)
         self.limit_ms = limits.LEARN_MS
         """Time does not pass beyond this moment."""
@@ -61,12 +67,16 @@ class World:
         self._story = Story()
         self.requests: list[Request] = []
         """All requests of clients with their answers, oldest first."""
+        self.exercise_ms = 0
+        """The moment at which the exercise of the lesson begins."""
         self._writes = 0
+        self._pre_vote = pre_vote
         self._single_entries = single_entries
         self.nodes: Mapping[int, Node] = _Nodes(self._make_nodes(size, learners, random))
         for node in self.nodes.values():
+            node.hard_state = HardState(term - 1)
             node.start()
-        self._clock.after(TICK_MS, self._tick)
+        self._clock.after(self._clock.tick_ms, self._tick)
         self.recording = Recording(
             self._clock, self._network, self._story, self.nodes, self.requests, self._facts
         )
@@ -87,7 +97,7 @@ class World:
                 tell=self._tell,
                 send=self._network.send,
                 requests=self.requests,
-                core=self.core,
+                core=self.core if self._pre_vote else self.core_without_pre_vote,
             )
             for node_id in members
         }
@@ -100,7 +110,8 @@ class World:
         return {}
 
     def _tick(self) -> None:
-        self._clock.after(TICK_MS, self._tick)
+        self._clock.ticked_ms = self.now_ms
+        self._clock.after(self._clock.tick_ms, self._tick)
         for node in self.nodes.values():
             node.tick()
 
@@ -111,12 +122,35 @@ class World:
     def _tell(self, pattern: str, *nodes: int) -> None:
         self._story.tell(self._clock.now_ms, pattern, *nodes)
 
+    # The reader
+
+    def say(self, text: str) -> None:
+        """Add a sentence of the scene's own to the events."""
+        self._tell(text)
+
+    def begin_exercise(self) -> None:
+        """Note that the exercise begins at this moment, and not at time 0."""
+        self.exercise_ms = self.now_ms
+
     # Time
 
     @property
     def now_ms(self) -> int:
         """The time since the beginning of the scene."""
         return self._clock.now_ms
+
+    @property
+    def timeout_ms(self) -> int:
+        """The shortest election timeout. Each node draws its own, below twice this one."""
+        return self._clock.tick_ms * ELECTION_TICKS
+
+    def set_timeout(self, ms: int) -> None:
+        """Change the election timeout of all nodes. The heartbeat interval changes in step."""
+        if ms <= 0 or ms % ELECTION_TICKS:
+            raise ConfigError(f"an election timeout is a multiple of {ELECTION_TICKS} ms, not {ms}")
+        self._clock.tick_ms = ms // ELECTION_TICKS
+        self._tell(f"Election timeouts are now between {ms} and {2 * ms} ms.")
+        self.recording.look()
 
     def wait(self, ms: int) -> None:
         """Let time pass."""
@@ -181,7 +215,7 @@ class World:
     def time_out(self, *node_ids: int) -> None:
         """Let the election timeout of these nodes end now.
 
-        Those that still hear a leader do not answer them.
+        With the pre-vote, nodes that still hear a leader do not answer them.
         """
         for node_id in node_ids:
             self.nodes[node_id].campaign()
@@ -250,6 +284,14 @@ class World:
         """Let each message take so long from now on; without arguments, as long as usual."""
         self._network.delay_ms = (least_ms, most_ms)
         self._tell(f"Messages now take {least_ms} to {most_ms} ms.")
+        self.recording.look()
+
+    def lose(self, sender: int, *receivers: int) -> None:
+        """Lose the messages on their way from a node to these nodes, or to all others."""
+        named = [self.nodes[it].id for it in receivers]
+        self._network.lose(self.nodes[sender].id, named or self.nodes)
+        to = f" to {_nodes(named)}" if named else ""
+        self._tell(f"The network loses the messages that node {sender} has just sent{to}.")
 
     def on_their_way(self) -> list[Letter]:
         """Return the messages on their way, oldest first."""

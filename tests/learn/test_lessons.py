@@ -1,5 +1,6 @@
 """What each lesson is about really happens in its scene."""
 
+import json
 from collections import Counter
 
 import pytest
@@ -78,7 +79,7 @@ def test_one_leader_two_stand_and_one_wins():
     run = moments("one-leader")
     assert any([node["term"] for node in in_role(nodes, "candidate")] == [1, 1] for nodes in run)
     assert len(in_role(run[-1], "leader")) == 1
-    refusal = "Nodes 4 and 5 refuse node 1 their vote: in term 1 they have voted for node 2."
+    refusal = "Nodes 3 and 5 refuse node 2 their vote: in term 1 they have voted for node 1."
     assert refusal in text_of("one-leader")
 
 
@@ -140,15 +141,86 @@ def test_crash_of_all_loses_nothing_and_a_write_without_an_answer_may_survive():
     assert answers("crash")[1] == ("x=2", "unknown", "")
 
 
+def messages(name):
+    return play(LESSONS[name]).recording.trace()["messages"]
+
+
+def test_log_matching_the_leader_goes_back_to_an_entry_that_the_follower_has():
+    sent = [
+        it for it in messages("log-matching") if it["term"] == 2 and 3 in (it["from"], it["to"])
+    ]
+    appends = [it["fields"] for it in sent if it["name"] == "AppendEntries"]
+    replies = [it["fields"] for it in sent if it["name"] == "AppendEntries reply"]
+    assert [it["prevLogIndex"] for it in appends] == [3, 1]
+    assert appends[1]["entries"] == "2: x=1 (term 1)\n3: x=2 (term 1)\n4: no-op (term 2)"
+    assert [(it["success"], it["matchIndex"]) for it in replies] == [
+        ("false", "unknown"),
+        ("true", 4),
+    ]
+
+
+def test_voting_restriction_the_first_candidate_lacks_a_committed_entry_and_loses():
+    ask, _, reply, *_ = (it["fields"] for it in messages("voting-restriction") if it["term"] == 2)
+    assert ask == {"term": 2, "candidateId": 3, "lastLogIndex": 1, "lastLogTerm": 1}
+    assert reply == {"term": 2, "voteGranted": "false"}
+    run = moments("voting-restriction")
+    assert all(nodes["3"]["role"] != "leader" for nodes in run)
+    assert committed(run[-1]["3"]) == ["x=1"]
+
+
+def steps_of_figure_8(name):
+    """Return the terms of each node's entries from index 2 on, by the step that the scene names."""
+    found = {}
+    for event in play(LESSONS[name]).recording.trace()["events"]:
+        if event["text"].startswith("Step ("):
+            logs = [node.disk for node in play(LESSONS[name], until_ms=event["t"]).nodes.values()]
+            found[event["text"][6]] = [
+                [log.term(index) for index in range(2, log.last_index + 1)] for log in logs
+            ]
+    return found
+
+
+@pytest.mark.slow
 def test_majority_not_committed_an_entry_on_a_majority_is_replaced():
+    assert steps_of_figure_8("majority-not-committed") == {
+        "a": [[2], [2], [], [], []],
+        "b": [[2], [2], [], [], [3]],
+        "c": [[2, 4], [2], [2], [2], [3]],
+        "d": [[2, 4], [3], [3], [3], [3, 5]],
+    }
     run = moments("majority-not-committed")
-    assert any(sum("x=1" in writes(node) for node in nodes.values()) == 4 for nodes in run)
     assert not any("x=1" in committed(node) for nodes in run for node in nodes.values())
-    assert [committed(node) for node in run[-1].values()] == [["x=2"]] * 5
     told = text_of("majority-not-committed")
-    assert "A majority has x=1. Node 2 does not commit it yet" in told
-    assert "it ends with entry 2 of term 1, while its own ends with entry 3 of term 2" in told
-    assert "while its own ends with entry 3 of term 3" not in told
+    assert "A majority has x=1. Node 1 does not commit it yet" in told
+    assert "That log ends at index 1 in term 2, and its own ends at index 2 in term 2." in told
+
+
+@pytest.mark.slow
+def test_current_term_an_entry_of_the_leader_s_term_protects_the_one_before():
+    assert steps_of_figure_8("current-term")["e"] == [[2, 4], [2], [2, 4], [2, 4], [3]]
+    assert "Node 1 commits it, and that commits x=1 too." in text_of("current-term")
+    assert "Nodes 3 and 4 refuse to vote for node 5" in text_of("current-term")
+
+
+def test_pre_vote_a_node_that_is_cut_off_keeps_its_term():
+    run = moments("pre-vote")
+    assert any(in_role(nodes, "pre_candidate") for nodes in run)
+    assert {node["term"] for nodes in run for node in nodes.values()} == {1}
+
+
+@pytest.mark.slow
+def test_no_scene_shows_a_pre_vote_before_its_lesson():
+    for name in [*LESSONS][: [*LESSONS].index("pre-vote")]:
+        shown = json.dumps([play(LESSONS[name]).recording.trace(), LESSONS[name].text]).lower()
+        assert not any(word in shown for word in ("prevote", "pre-vote", "pre_candidate")), name
+
+
+@pytest.mark.parametrize(
+    "word", ["AppendEntries", "RequestVote", "candidate", "heartbeat", "quorum", "state machine"]
+)
+def test_the_words_of_the_paper_come_before_figure_8(word):
+    before = [*LESSONS][: [*LESSONS].index("majority-not-committed")]
+    assert any(word in paragraph for name in before for paragraph in LESSONS[name].text)
 
 
 def test_snapshots_a_node_gets_the_result_of_entries_that_it_never_has():
@@ -176,7 +248,7 @@ def test_two_majorities_commit_different_entries_without_joint_consensus():
     assert answers("two-majorities") == [("x=1", "done", "OK")]
     assert "x=1" not in writes(in_role(moments("two-majorities")[-1], "leader")[0])
     told = text_of("two-majorities")
-    assert "Entry 3 is committed twice: as x=1 of term 1 on node 1 and the empty entry" in told
+    assert "Entry 3 is committed twice: as x=1 of term 1 on node 1 and the no-op entry" in told
     assert "cannot take the log of node 2" in told
 
 
@@ -196,7 +268,7 @@ def test_members_the_second_step_is_told():
 
 def test_members_a_leader_that_hears_only_one_majority_stops_leading():
     assert "Node 1 has not heard from both majorities for a while." in text_of("members")
-    assert "Node 1 has heard from no majority for a while." in text_of("split-brain")
+    assert "Node 1 has heard from no quorum for a while." in text_of("split-brain")
 
 
 def test_members_the_same_split_does_no_harm_with_joint_consensus():

@@ -61,7 +61,7 @@ def test_each_message_of_an_election_has_its_word():
     world.time_out(1)
     world.wait(130)
     words = [message["word"] for message in world.recording.trace()["messages"]]
-    assert words == ["pre-vote?", "I would", "vote?", "yes", "I lead"]
+    assert words == ["pre-vote?", "I would", "vote?", "yes", "no-op"]
 
 
 def test_a_node_that_asks_for_an_election_too_late_is_told_so():
@@ -113,6 +113,33 @@ def test_a_cut_link_loses_what_is_on_its_way():
     world.join(1, 2)
     world.wait(300)
     assert world.nodes[2].raft.last_index == 2
+
+
+def test_a_longer_election_timeout_delays_the_election():
+    world = World(3, leader=1)
+    world.set_timeout(800)
+    world.wait(400)
+    world.stop(1)
+    world.until_leader()
+    assert world.now_ms > 800
+    with pytest.raises(ConfigError, match="multiple of 20 ms, not 0"):
+        world.set_timeout(0)
+
+
+def test_without_the_pre_vote_a_node_that_was_cut_off_deposes_the_leader():
+    world = World(3, leader=1, pre_vote=False)
+    world.cut_off(3)
+    world.wait(600)
+    world.heal()
+    world.wait(160)
+    assert any(text.startswith("Node 1 sees the higher term") for text in texts(world))
+
+
+def test_the_fields_of_a_snapshot_have_the_names_of_the_paper():
+    messages = play(LESSONS["snapshots"]).recording.trace()["messages"]
+    assert [it["fields"] for it in messages if it["name"] == "InstallSnapshot"] == [
+        {"term": 1, "leaderId": 1, "lastIncludedIndex": 3, "lastIncludedTerm": 1, "data": "x is 2"}
+    ]
 
 
 def test_a_read_has_the_last_write():
@@ -246,6 +273,9 @@ def test_two_groups_keep_their_logs_and_voters():
         "5-cut-1",
         "5-heal-1",
         "5-move-1",
+        "5-delay-0",
+        "5-timeout-20",
+        "5-timeout-210",
         "-5-stop-1",
         "٣-stop-1",
     ],

@@ -1,25 +1,60 @@
-"""How a group lasts: its log is compacted, and its members change."""
+"""How a group lasts: it avoids needless elections, compacts its log, and changes its members."""
 
 from eraft.learn.registry import lesson
 from eraft.learn.world import World
 
 
 @lesson(
+    "What is a pre-vote, and why does eraft use it?",
+    """
+    The earlier lessons elect leaders as Figure 2 of the paper does. That has a weakness. A node
+    that is cut off raises its term with each election timeout. When it comes back, its high term
+    forces a healthy leader to step down.
+
+    So eraft, like etcd, holds a trial before each election. The node becomes a pre-candidate and
+    sends PreVote, which changes no term and no vote. It becomes a candidate only if a majority
+    would vote for it. A node that still hears from a leader ignores the question.
+
+    A real eraft cluster always uses the pre-vote, and so do the lessons from here on.
+    """,
+    "Stop node 1. Does the pre-vote keep the others from electing a new leader?",
+    answer="No. The heartbeats have stopped, so a majority grants the pre-vote. The election takes"
+    " one more round trip.",
+    leader=1,
+    code="eraft.raft.rules:ReplicaRules.campaign",
+    line="self._request_votes(PRE_VOTE",
+    rule="A node asks about the next term without starting it. Its currentTerm stays the same.",
+    paper="6, and section 9.6 of Ongaro's dissertation",
+)
+def pre_vote(world: World) -> None:
+    world.wait(20)
+    world.cut_off(3)
+    world.wait(600)
+    world.reconnect(3)
+    world.wait(160)
+    world.say("Node 1 still leads term 1. The return of node 3 has caused no election.")
+
+
+@lesson(
     "What if the leader no longer has the entries that a node needs?",
     """
-    A log cannot grow for ever. So each node compacts its own from time to time: it keeps the result
-    of the committed entries, a snapshot, and drops the entries.
+    A log cannot grow for ever, so each node compacts its log from time to time. It saves its state
+    machine as a snapshot, and discards the entries that it has applied.
 
-    A node that was away for long may need entries that are gone. The leader sends it the snapshot
-    instead. The node replaces its own state and log with it.
+    A follower that was away for long may need entries that the leader has discarded. The leader
+    then sends InstallSnapshot. The follower replaces its state machine and its log with the
+    snapshot.
 
-    A snapshot has the number and the term of its last entry. So the log goes on right after it, by
-    the usual rules.
+    A snapshot records the index and the term of its last entry, as lastIncludedIndex and
+    lastIncludedTerm. The consistency check of the next AppendEntries uses these two.
     """,
-    "Go back to before node 1 compacts its log, and start node 3. What does it get now?",
+    "Node 1 has not compacted its log yet. Start node 3. Does it get a snapshot?",
+    answer="No. The leader still has all entries, so it sends them with AppendEntries.",
     leader=1,
-    code="eraft.raft.leader:Leadership.on_fetch_failed",
-    line="self._need_snapshot(peer)",
+    code="eraft.raft.rules:ReplicaRules._on_snapshot",
+    line="if self._covers_snapshot(",
+    rule="A follower installs the leader's snapshot, unless it already has the last entry that"
+    " the snapshot replaces.",
     paper="7",
 )
 def snapshots(world: World) -> None:
@@ -29,7 +64,9 @@ def snapshots(world: World) -> None:
         world.wait(20)
         world.write(1)
         world.wait(70)
-    world.wait(90)
+    world.wait(70)
+    world.begin_exercise()
+    world.wait(20)
     world.compact(1)
     world.wait(20)
     world.write(1)
@@ -38,8 +75,8 @@ def snapshots(world: World) -> None:
     world.wait(300)
 
 
-def _split_while_growing(world: World) -> int:
-    """Split the network when only the leader counts the new voters. Return the next leader."""
+def _split_while_growing(world: World) -> None:
+    """Split the network when only the leader counts the new voters, and write to the leader."""
     world.wait(20)
     world.change_voters(1, 2, 3, 4, 5)
     while 4 not in world.voters(1):
@@ -47,6 +84,11 @@ def _split_while_growing(world: World) -> int:
     world.partition(2, 3)
     world.wait(50)
     world.write(1)
+    world.begin_exercise()
+
+
+def _elect_and_heal(world: World) -> int:
+    """Let nodes 2 and 3 elect a leader before the network works again. Return that leader."""
     world.wait(100)
     world.time_out(2)
     new = world.until_leader(other_than=1)
@@ -58,56 +100,65 @@ def _split_while_growing(world: World) -> int:
 @lesson(
     "Why must two majorities never exist?",
     """
-    Nodes 1, 2 and 3 vote. Nodes 4 and 5 are learners: they get the log, but do not count yet. Now
-    all five are to vote. That change, “+4 +5”, is an entry in the log. For this scene one rule of
-    Raft is switched off: each node goes straight from the old voters to the new ones.
+    Nodes 1, 2 and 3 are the voters. Nodes 4 and 5 are learners: they receive the log, but do not
+    count towards a quorum. The log entry “+4 +5” makes all five nodes voters.
 
-    In eraft, as in etcd, a node takes that step when it applies the entry, once it knows that it is
-    committed. In the Raft paper it does so when the entry reaches its log.
+    This scene switches off one rule of Raft: each node goes straight from the old configuration to
+    the new one. In eraft, as in etcd, a node switches when it applies the entry. In the paper, it
+    switches when it appends the entry.
 
-    When the network splits, nodes 2 and 3 have the entry, but do not know that it is committed. So
-    they still count three voters, and are a majority of these. Nodes 1, 4 and 5 are a majority of
-    the new five. The two have no node in common, so each decides without knowing of the other. This
-    is like figure 10 of the paper.
+    The network splits before nodes 2 and 3 have switched. They are a majority of the old three.
+    Nodes 1, 4 and 5 are a majority of the new five. The two quorums share no node, so they commit
+    different entries at the same index. Figure 10 of the paper shows the same danger.
     """,
-    "Go back to before the network splits, and write to node 1. Does anything go wrong without a"
-    " failure?",
+    "The network has just split. Mend the link between nodes 1 and 2. Do two majorities still"
+    " form?",
+    answer="No. Node 2 hears from the leader and switches to the five voters. Node 3 alone is no"
+    " majority of the old three. The fault needs bad timing, so it is easy to miss.",
     size=5,
     learners=2,
     leader=1,
     joint_consensus=False,
     code="eraft.raft.confchange:simple",
     line="if len(touched) > 1:",
+    rule="The real core refuses to change more than one voter in a single step.",
     paper="6",
 )
 def two_majorities(world: World) -> None:
     _split_while_growing(world)
+    _elect_and_heal(world)
     world.wait(200)
 
 
 @lesson(
     "How do the members of a group change safely?",
     """
-    In two steps, which is called joint consensus. The first entry, “+4 +5”, leads to a joint
-    configuration, in which each decision needs a majority of the old voters and one of the new.
-    Once that is committed, a second entry, “leave”, ends it: only the new voters count.
+    They change in two steps, by joint consensus. The first entry, “+4 +5”, starts a joint
+    configuration, which the paper calls C-old,new. Each decision then needs a majority of the old
+    voters and also a majority of the new voters. A second entry, “leave”, ends the joint
+    configuration, and only the new voters count.
 
-    So if two nodes are one step apart, their majorities always have a node in common. Here the
-    network splits as in the lesson before, but nodes 1, 4 and 5 cannot decide alone.
+    The network splits as in the previous lesson. This time nodes 1, 4 and 5 cannot commit, because
+    they include only one of the old three.
 
-    Nodes 2 and 3 still count the old three, so node 2 wins and commits with only two of five nodes.
-    That is safe: the other side needs a majority of the old three too, and so one of these two.
+    Nodes 2 and 3 still use the old configuration, so they can elect a leader and commit. That is
+    safe, because the other side cannot decide anything without one of them.
     """,
-    "While x=1 waits, mend the link between nodes 1 and 2. Is that enough for both majorities?",
+    "x=1 is waiting. Mend the link between nodes 1 and 2. Is that enough for both majorities?",
+    answer="Yes, x=1 is committed. Nodes 1 and 2 are a majority of the old three. With nodes 4 and"
+    " 5, they are also a majority of the new five.",
     size=5,
     learners=2,
     leader=1,
     code="eraft.raft.quorum:commit_index",
     line="for half in (voters, outgoing)",
+    rule="In a joint configuration, an entry needs a majority of the new voters and a majority of"
+    " the old (outgoing) voters.",
     paper="6",
 )
 def members(world: World) -> None:
-    new = _split_while_growing(world)
+    _split_while_growing(world)
+    new = _elect_and_heal(world)
     world.wait(240)
     world.write(new)
     world.wait(20)

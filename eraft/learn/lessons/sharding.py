@@ -7,20 +7,26 @@ from eraft.learn.shard_world import ShardWorld
 @lesson(
     "Why shard, and how does a bucket move?",
     """
-    One leader can only do so much, and every node of a group keeps all of the group's data. So the
-    keys are divided into buckets, and each group has some of them, with a leader and a log of its
-    own. The config table says which group should have which.
+    One leader can handle only so many writes, and each node of a group stores all of the group's
+    data. So eraft divides the keys into buckets, and spreads the buckets over several Raft groups.
+    Each group has its own leader and its own log. The config table assigns each bucket to a group.
 
-    To move a bucket, the new group first copies it while the old one still serves it. Then the old
-    one stops for a moment, the last changes follow, and the new one takes over. The two never serve
-    it at the same time, so no write is lost. Each step is an entry in a log, so a crash in the
-    middle does no harm.
+    To move a bucket, the new group copies it while the old group still serves it. Then the old
+    group freezes the bucket and sends the last changes. Only then does the new group serve it.
+
+    The two groups never serve the bucket at the same time, so no write is lost. Each step is a log
+    entry, so a new leader can continue the move after a crash.
     """,
-    "Stop a leader while the bucket is frozen. Who has it in the end?",
+    "The bucket is frozen. Stop node 1, the leader of the old group. Which group has the bucket in"
+    " the end?",
+    answer="Group 2 has it. The freeze is in the log of group 1, so the next leader of that group"
+    " finishes the move.",
     groups=2,
     leader=1,
-    code="eraft.node.moves.move_target:next_step",
-    line="Step.COPY",
+    code="eraft.shardkv.bucket_transfer:Moves._freeze",
+    line="state=State.FROZEN",
+    rule="The old group stops serving the bucket by applying a log entry. The new group takes over"
+    " only after that.",
 )
 def buckets(world: ShardWorld) -> None:
     world.wait(20)
@@ -32,5 +38,6 @@ def buckets(world: ShardWorld) -> None:
     world.write(1)
     world.until(1, "frozen")
     world.write(1)  # has to wait
+    world.begin_exercise()
     world.until(1, "gone")
     world.wait(120)
