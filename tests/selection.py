@@ -42,6 +42,8 @@ SLOW_PATHS = (
     "host",
     "hot/client/test_resp_redis.py",
     "hot/test_collected_buffers.py",
+    "learn/test_exercises.py",
+    "learn/test_export.py",
     "learn/test_learn_command.py",
     "learn/test_page.py",
     "learn/test_shard_world.py",

@@ -204,8 +204,8 @@ def committed(raft: RaftReplica, indexes: Sequence[int]) -> list[str]:
     found = []
     if earlier := writes(log, [index for index in indexes if log.term(index) != raft.term]):
         found.append(
-            f"A majority has the no-op entry of the current term, {raft.term}. Node {{}} commits it,"
-            f" and that commits {names(earlier)} too."
+            f"A majority has the no-op entry of the current term, {raft.term}. Node {{}} commits"
+            f" it, and that commits {names(earlier)} too."
         )
     if done := writes(log, [index for index in indexes if log.term(index) == raft.term]):
         found.append(

@@ -33,12 +33,6 @@ def get(address, host=None):
         return error.code, error.read().decode()
 
 
-@pytest.fixture(scope="module")
-def address():
-    with served() as address:
-        yield address
-
-
 def test_the_list_has_all_lessons():
     result = eraft("learn", "--list")
     assert [line.split()[0] for line in result.stdout.splitlines()] == list(LESSONS)
@@ -171,6 +165,7 @@ def test_a_run_has_its_lesson_and_the_code_that_decides_it(address):
         assert (status, found["lesson"], found["note"]) == (200, name, "")
         assert found["code"]["source"].startswith(("def ", "class "))
         assert found["code"]["source"].count(found["code"]["line"]) == 1, name
+        assert found["rule"], name
         assert found["paper"] or name == "buckets"  # the Raft paper has only one group
 
 

@@ -1,16 +1,21 @@
 """The page, in a real browser, as people use it."""
 
-import json
-
 import pytest
 
 from eraft import limits
 from eraft.learn import LESSONS
 from tests.cli.local import wait_until
-from tests.deploy.browser import CHROMIUM, Browser
-from tests.learn.pages import served
-
-pytestmark = pytest.mark.skipif(CHROMIUM is None, reason="needs chromium")
+from tests.learn.reader import (
+    OWN_FRAMES,
+    click,
+    fields,
+    mouse_at,
+    now,
+    press,
+    press_key,
+    shows,
+    visit,
+)
 
 CODE_IS_WHOLE = """((pre) =>
   pre.scrollWidth <= pre.clientWidth && pre.scrollHeight <= pre.clientHeight
@@ -26,6 +31,14 @@ COVERED = """run.events.map((it) => it.t + 3).filter((time) => {
   return letters.length !== bubbles.length
     || bubbles.some((a) => all.some((b) => a !== b && overlap(a, b)));
 })"""
+# The moments at which a part of the logs is outside the window, or has to be scrolled into view.
+CUT_OFF = """[0, ...run.events.map((it) => it.t), run.until].filter((time) => {
+  now = time;
+  told = eventAt(time);
+  draw();
+  const logs = $("logs");
+  return logs.scrollWidth > logs.clientWidth || logs.getBoundingClientRect().bottom > innerHeight;
+})"""
 LEAST_CONTRAST = """Math.min(...numbersTo(TERM_COLOURS).flatMap((term) => {
   const probe = document.body.appendChild(make(`i.${termLook(term)}`));
   const light = (name) => {
@@ -37,47 +50,6 @@ LEAST_CONTRAST = """Math.min(...numbersTo(TERM_COLOURS).flatMap((term) => {
   return [["ink", "fill"], ["edge", "paper"], ["edge", "on"]]
     .map((pair) => pair.map(light)).map(([a, b]) => Math.max(a / b, b / a));
 }))"""
-
-
-@pytest.fixture(scope="module")
-def address():
-    with served() as address:
-        yield address
-
-
-@pytest.fixture(scope="module")
-def browser(tmp_path_factory):
-    with Browser(tmp_path_factory.mktemp("browser")) as browser:
-        yield browser
-
-
-def visit(browser, address, link, width=1400):
-    browser.open(f"{address}?{link}", width)
-    # Next and Play jump from sentence to sentence, so that nobody has to wait.
-    feature = {"name": "prefers-reduced-motion", "value": "reduce"}
-    browser.call("Emulation.setEmulatedMedia", features=[feature])
-    ready = f"location.search === '?{link}' && typeof run === 'object' && told >= -1"
-    wait_until(lambda: browser.ask(f"{ready} && $('now').textContent !== ''"), link)
-
-
-def press(browser, label):
-    """Press the button that a screen reader calls so, with the keyboard."""
-    name = json.dumps(label)
-    browser.ask(
-        "[...document.querySelectorAll('button')].find((it) =>"
-        f" (it.ariaLabel || it.textContent) === {name}).focus()"
-    )
-    key = {"key": "Enter", "code": "Enter", "windowsVirtualKeyCode": 13, "text": "\r"}
-    browser.call("Input.dispatchKeyEvent", type="keyDown", **key)
-    browser.call("Input.dispatchKeyEvent", type="keyUp", **key)
-
-
-def now(browser):
-    return browser.ask("$('now').textContent")
-
-
-def shows(browser, text):
-    wait_until(lambda: text in now(browser), f"the page says {text}: {now(browser)}")
 
 
 def test_next_goes_through_all_lessons(browser, address):
@@ -102,6 +74,19 @@ def test_no_lesson_is_wider_than_the_window(browser, address, width):
         assert browser.ask(CODE_IS_WHOLE), name
         if width == 390:
             assert browser.ask(COVERED) == [], name
+
+
+def test_a_laptop_shows_all_logs_whole(browser, address):
+    for name in LESSONS:
+        visit(browser, address, f"lesson={name}", 1366, 768)
+        assert browser.ask(CUT_OFF) == [], name
+        assert browser.ask(COVERED) == [], name
+
+
+@pytest.mark.parametrize("name", ["majority-not-committed", "members", "buckets"])
+def test_the_logs_also_fit_below_the_toolbars_of_a_laptop_s_browser(browser, address, name):
+    visit(browser, address, f"lesson={name}", 1366, 650)
+    assert browser.ask(CUT_OFF) == []
 
 
 @pytest.mark.parametrize("name", ["members", "buckets"])
@@ -151,6 +136,7 @@ def test_the_picture_has_the_client_and_its_answers(browser, address):
 
 def test_a_log_is_compacted_without_a_mouse(browser, address):
     visit(browser, address, "lesson=first-write&t=100")
+    browser.ask(OWN_FRAMES)
     browser.ask("$('network').open = true")
     press(browser, "Compact log 1")
     shows(browser, "Node 1 compacts its log up to entry 2.")
@@ -179,7 +165,8 @@ def test_in_a_narrow_window_nothing_lies_over_what_people_use(browser, address):
 
 
 def test_the_browser_s_back_undoes_a_click(browser, address):
-    visit(browser, address, "lesson=log&t=200")
+    visit(browser, address, "lesson=log&t=100")
+    browser.ask(OWN_FRAMES)
     press(browser, "Stop: node 2")
     shows(browser, "Node 2 crashes.")
     assert browser.ask("document.activeElement.ariaLabel") == "Start: node 2"
@@ -189,7 +176,7 @@ def test_the_browser_s_back_undoes_a_click(browser, address):
     shows(browser, "Node 2 crashes.")
     browser.ask("history.back()")
     wait_until(lambda: "do=" not in browser.ask("location.search"), "no click is left")
-    shows(browser, "Node 2 learns that x=1 is committed.")
+    shows(browser, "Nodes 2 and 3 learn that x=1 is committed.")
 
 
 def test_the_focus_stays_on_the_page_after_starting_over(browser, address):
@@ -200,29 +187,46 @@ def test_the_focus_stays_on_the_page_after_starting_over(browser, address):
 
 def test_a_link_is_cut_and_a_message_held_back_without_a_mouse(browser, address):
     visit(browser, address, "lesson=log&t=20")
-    browser.ask("$('network').open = true")
-    press(browser, "Hold back “x=1” from node 1 to node 2")
-    wait_until(lambda: "Let go “x=1”" in browser.text, "the message is held")
+    browser.ask("$('network').open = true; draw()")
+    browser.ask(OWN_FRAMES)
+    press(browser, "Inspect AppendEntries “x=1” from node 1 to node 2")
+    press(browser, "Hold it back")
+    wait_until(lambda: browser.ask("document.querySelector('.letter.held') !== null"), "it is held")
     press(browser, "Cut the link between nodes 1 and 3")
     shows(browser, "The link between nodes 1 and 3 fails.")
 
 
-def test_a_message_is_held_back_by_a_click_while_it_moves(browser, address):
+def test_a_click_on_a_message_that_moves_pauses_and_shows_its_fields(browser, address):
     visit(browser, address, "lesson=log&t=31")
     browser.call("Emulation.setEmulatedMedia", features=[])
-    place = "(({ x, y, width, height }) => [x + width / 2, y + height / 2])"
-    x, y = browser.ask(f"{place}(document.querySelector('.letter').getBoundingClientRect())")
-    button = {"x": x, "y": y, "button": "left", "clickCount": 1}
-    browser.call("Input.dispatchMouseEvent", type="mousePressed", **button)
-    pressed = browser.ask("now")
+    mouse = mouse_at(browser, "document.querySelector('.letter')")
+    browser.call("Input.dispatchMouseEvent", type="mousePressed", **mouse)
     press(browser, "Play")  # only now: on a busy machine the message would be gone before the press
-    wait_until(lambda: browser.ask("now") > pressed + 10, "it moves on")
-    browser.call("Input.dispatchMouseEvent", type="mouseReleased", **button)
-    wait_until(lambda: "Let go “x=1”" in browser.ask("$('letters').textContent"), "it is held")
+    wait_until(lambda: browser.ask("now") > 41, "it moves on")
+    browser.call("Input.dispatchMouseEvent", type="mouseReleased", **mouse)
+    assert browser.ask("[now, going]") == [31, ""]
+    assert fields(browser) == {
+        "term": "1",
+        "leaderId": "1",
+        "prevLogIndex": "1",
+        "prevLogTerm": "1",
+        "entries": "2: x=1 (term 1)",
+        "leaderCommit": "1",
+    }
+    press_key(browser, "Escape", 27)
+    assert fields(browser) == {}
+
+
+def test_a_heartbeat_has_fields_too(browser, address):
+    visit(browser, address, "lesson=log&t=85")
+    click(browser, "document.querySelector('.beat')")
+    assert fields(browser) == {"term": "1", "leaderId": "1", "leaderCommit": "2"}
+    assert "an AppendEntries without entries" in browser.text
 
 
 def test_a_bucket_moves_back_to_where_it_was(browser, address):
     visit(browser, address, "lesson=buckets&t=800")
+    browser.ask(OWN_FRAMES)
     assert "Move bucket 16287 to group 2" not in browser.ask("$('buckets').innerHTML")
     press(browser, "Move bucket 16287 to group 1")
     shows(browser, "An operator wants bucket 16287")

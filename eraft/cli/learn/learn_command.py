@@ -7,10 +7,12 @@ import contextlib
 import functools
 import textwrap
 import webbrowser
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from eraft import limits
 from eraft.cli.arguments import CommandFailed, Commands, add_command, interruptible
+from eraft.errors import ConfigError
 
 if TYPE_CHECKING:
     from eraft.learn import Lesson
@@ -26,6 +28,7 @@ EXAMPLES = """
   eraft learn
   eraft learn split-brain
   eraft learn --text logs-disagree
+  eraft learn --export site/lessons
 """
 
 
@@ -37,6 +40,9 @@ def add_parser(commands: Commands) -> None:
     parser.add_argument("--list", action="store_true", help="print the names of all lessons")
     parser.add_argument("--text", action="store_true", help="tell the scene in the terminal")
     parser.add_argument(
+        "--export", metavar="DIR", help="write all lessons as static pages, with DIR/index.html"
+    )
+    parser.add_argument(
         "--no-browser", action="store_true", help="print the address of the page, and open nothing"
     )
     parser.add_argument(
@@ -47,13 +53,20 @@ def add_parser(commands: Commands) -> None:
 def run(args: argparse.Namespace) -> int:
     from eraft.learn import LESSONS, find
 
-    if (args.lesson or "").endswith(".py"):
+    is_file = (args.lesson or "").endswith(".py")
+    if args.export is not None:
+        _check_export(args, is_file=is_file)
+    if is_file:
         from eraft.cli.learn.own_file import first_lesson
 
         lesson = first_lesson(args.lesson)
     else:
         lesson = find(args.lesson or next(iter(LESSONS)))
-    if args.list:
+    if args.export:
+        from eraft.cli.learn.static_pages import export
+
+        print(f"wrote {len(LESSONS)} lessons: open {export(Path(args.export))}")
+    elif args.list:
         width = max(map(len, LESSONS))
         for item in LESSONS.values():
             print(f"{item.name:{width}}  {item.question}")
@@ -62,6 +75,16 @@ def run(args: argparse.Namespace) -> int:
     else:
         _serve(lesson, args.port, not args.no_browser)
     return 0
+
+
+def _check_export(args: argparse.Namespace, *, is_file: bool) -> None:
+    if not args.export:
+        raise ConfigError("--export needs the name of a directory")
+    if args.lesson and not is_file:
+        raise ConfigError(f"--export writes all lessons: leave out {args.lesson!r}")
+    for flag, given in (("--list", args.list), ("--text", args.text), ("--port", args.port)):
+        if given:
+            raise ConfigError(f"--export cannot be combined with {flag}")
 
 
 def _tell(lesson: Lesson) -> None:

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import inspect
 import json
 import sys
 from http.server import BaseHTTPRequestHandler
-from pathlib import Path
 from socketserver import ForkingTCPServer
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
@@ -14,14 +12,11 @@ from urllib.parse import parse_qsl, urlsplit
 import eraft
 from eraft import limits
 from eraft.cli.arguments import CommandFailed
-from eraft.cli.learn.deciding_code import code_of
-from eraft.cli.learn.own_file import mistakes_in
+from eraft.cli.learn.page_content import page_of, run_of
 from eraft.errors import ConfigError
-from eraft.learn import LESSONS, clicks_of, find, play
+from eraft.learn import LESSONS, clicks_of, find
 from eraft.net.http import document
 
-FOLDER = Path(__file__).with_name("page")
-PARTS = ("style.css", "ring.js", "letters.js", "client.js", "logs.js", "panel.js", "page.js")
 OWN_HOSTS = ("127.0.0.1", "localhost")
 """The accepted Host headers. Others are refused, against DNS rebinding."""
 
@@ -50,25 +45,13 @@ def answer(query: dict[str, str]) -> dict[str, Any]:
     clicks = clicks_of(query.get("do", ""), lesson.size, lesson.groups)
     seed = _number(query, "seed", 1, 999_999)
     until_ms = _number(query, "until", 0, 999_999)
-    with mistakes_in(inspect.getfile(lesson.scene)):
-        world, code = play(lesson, seed, clicks, until_ms), code_of(lesson)
-    version = query.get("version") or eraft.__version__
-    return {
-        **world.recording.trace(),
-        "version": eraft.__version__,
-        "note": ""
-        if version == eraft.__version__
-        else f"This link is of eraft {version}. This is {eraft.__version__}, so something else may"
-        " happen here.",
-        "most_clicks": limits.LEARN_CLICKS,
-        "lesson": lesson.name,
-        "question": lesson.question,
-        "text": lesson.text,
-        "try": lesson.try_this,
-        "code": code,
-        "paper": lesson.paper,
-        "lessons": [[item.name, item.question] for item in LESSONS.values()],
-    }
+    version, note = query.get("version") or eraft.__version__, ""
+    if version != eraft.__version__:
+        note = (
+            f"This link is of eraft {version}. This is {eraft.__version__}, so something else may"
+            " happen here."
+        )
+    return {**run_of(lesson, seed, clicks, until_ms), "note": note}
 
 
 class _Request(BaseHTTPRequestHandler):
@@ -123,8 +106,7 @@ class PageServer(ForkingTCPServer):
     def __init__(self, port: int) -> None:
         super().__init__(("127.0.0.1", port), _Request)
         self.address = f"http://127.0.0.1:{self.server_address[1]}/"
-        parts = (FOLDER / name for name in PARTS)
-        self.page = document.assemble(FOLDER / "page.html", document.ELEMENTS, *parts).decode()
+        self.page = page_of()
 
     def finish_request(self, request: Any, client_address: Any) -> None:
         """Answer, in the process of this request: only the first process keeps the port."""

@@ -111,8 +111,8 @@ def _elect_and_heal(world: World) -> int:
     Nodes 1, 4 and 5 are a majority of the new five. The two quorums share no node, so they commit
     different entries at the same index. Figure 10 of the paper shows the same danger.
     """,
-    "The network has just split. Mend the link between nodes 1 and 2. Do two majorities still"
-    " form?",
+    "The network has just split. Click the link between nodes 1 and 2 to mend it. Do two"
+    " majorities still form?",
     answer="No. Node 2 hears from the leader and switches to the five voters. Node 3 alone is no"
     " majority of the old three. The fault needs bad timing, so it is easy to miss.",
     size=5,
@@ -144,7 +144,8 @@ def two_majorities(world: World) -> None:
     Nodes 2 and 3 still use the old configuration, so they can elect a leader and commit. That is
     safe, because the other side cannot decide anything without one of them.
     """,
-    "x=1 is waiting. Mend the link between nodes 1 and 2. Is that enough for both majorities?",
+    "x=1 is waiting. Click the link between nodes 1 and 2 to mend it. Is that enough for both"
+    " majorities?",
     answer="Yes, x=1 is committed. Nodes 1 and 2 are a majority of the old three. With nodes 4 and"
     " 5, they are also a majority of the new five.",
     size=5,

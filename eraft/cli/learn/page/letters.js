@@ -39,11 +39,17 @@ function freePlace(wanted, taken, area) {
 
 const arrowhead = ([x, y], [dx, dy]) => make("path.head", { d: "M5 0 -5 4.5 -5 -4.5Z", transform: `matrix(${dx} ${dy} ${-dy} ${dx} ${x} ${y})` });
 
+// Where there is room, a request has its name from the paper. Replies and narrow pictures have a word.
+function labelOfLetter({ name, word }, hasRoom) {
+  if (!hasRoom || !word || name.endsWith("reply")) return word;
+  return name === "AppendEntries" ? `${name} ${word}` : name;
+}
+
 // Older messages choose first, so that a new one pushes none aside.
-function drawLetters(run, now, places, fixed, area, { radius, letter: perLetter, line }) {
+function drawLetters(run, now, places, fixed, area, { radius, letter: perLetter, line }, hasRoom, chosen) {
   const taken = [...fixed], marks = [], bubbles = [];
   for (const letter of run.messages) {
-    const gone = progress(letter, now, run.until), { word } = letter;
+    const gone = progress(letter, now, run.until), word = labelOfLetter(letter, hasRoom);
     if (gone === null) continue;
     const start = places[letter.from - 1], end = places[letter.to - 1], long = Math.hypot(end[0] - start[0], end[1] - start[1]);
     const dx = (end[0] - start[0]) / long, dy = (end[1] - start[1]) / long;
@@ -51,9 +57,11 @@ function drawLetters(run, now, places, fixed, area, { radius, letter: perLetter,
     // Each direction keeps to its own side of the link.
     const beside = (far) => [start[0] + dx * at - dy * far, start[1] + dy * at + dx * far];
     const opacity = letter.state === "lost" ? Math.min(1, (letter.way.at(-1)[0] - now) / 6) : null;
-    const look = termLook(letter.term), [x1, y1] = beside(4);
+    const look = `${termLook(letter.term)}${isHeld(letter, now) ? " held" : ""}${letter.id === chosen ? " chosen" : ""}`;
+    const [x1, y1] = beside(4);
     if (!word) {
-      marks.push(make("circle", { class: `beat ${look}`, cx: x1, cy: y1, r: 3, opacity }));
+      marks.push(make("g", { class: `pulse ${look}`, opacity, "data-look": letter.id },
+        make("circle.reach", { cx: x1, cy: y1, r: 11 }), make("circle.beat", { cx: x1, cy: y1, r: 3.5 })));
       continue;
     }
     const width = word.length * perLetter + 14, height = line + 5;
@@ -62,7 +70,7 @@ function drawLetters(run, now, places, fixed, area, { radius, letter: perLetter,
     marks.push(make("g", { class: look, opacity }, make("line.tether", { x1, y1, x2: x, y2: y }), arrowhead([x1, y1], [dx, dy])));
     if (!box) continue;
     taken.push(box);
-    bubbles.push(make("g", { class: `letter ${look}${isHeld(letter, now) ? " held" : ""}`, opacity, "data-do": `hold-${letter.id}` },
+    bubbles.push(make("g", { class: `letter ${look}`, opacity, "data-look": letter.id },
       make("rect.reach", around([x, y], width + 10, height + 16)), make("rect.bubble", { ...box, rx: height / 2 }), make("text", { x, y }, word)));
   }
   return make("g", make("g", marks), make("g", bubbles));

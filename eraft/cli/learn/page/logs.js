@@ -2,7 +2,7 @@
 
 function entryOf([term, text], isCommitted) {
   return make("td", make("div", { class: `entry ${termLook(term)}${isCommitted ? " kept" : ""}` },
-    make("small", `term ${term}`), text || [make("span", { "aria-hidden": true }, "–"), make("span.unseen", "empty entry")],
+    make("small", `term ${term}`), text || "no-op",
     make("span.unseen", isCommitted ? ", committed" : ", not committed")));
 }
 
@@ -32,7 +32,7 @@ function logsOf(frame, size, showsVoters) {
   };
   return [
     make("thead", make("tr", make("th", { scope: "col" }, "Log", make("span.wide", " index")), showsVoters && make("th", { scope: "col" }, "Voters"),
-      numbersTo(last).map((index) => make("th.index", { scope: "col" }, index)), make("td.rest"), make("th.x", { scope: "col" }, "Value"))),
+      numbersTo(last).map((index) => make("th.index", { scope: "col" }, index)), make("td.rest"), make("th.x", { scope: "col" }, "State machine"))),
     make("tbody", numbersTo(size).map(row)),
   ];
 }

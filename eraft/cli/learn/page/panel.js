@@ -22,10 +22,22 @@ function networkOf(run, frame, now) {
     const cut = isCut(frame, a, b);
     return doing(`${cut ? "join" : "cut"}-${a}-${b}`, `${cut ? "Mend" : "Cut"} ${a}–${b}`, `${cut ? "Mend" : "Cut"} the link between nodes ${a} and ${b}`);
   });
-  const letters = run.messages.filter((it) => it.word && progress(it, now, run.until) !== null && it.state !== "lost")
-    .map((it) => doing(`hold-${it.id}`, `${isHeld(it, now) ? "Let go" : "Hold"} “${it.word}” ${it.from} → ${it.to}`,
-      `${isHeld(it, now) ? "Let go" : "Hold back"} “${it.word}” from node ${it.from} to node ${it.to}`));
+  const letters = run.messages.filter((it) => progress(it, now, run.until) !== null).map((it) => {
+    const name = it.word ? `${it.name} “${it.word}”` : it.name;
+    return make("button", { "data-look": it.id, "aria-label": `Inspect ${name} from node ${it.from} to node ${it.to}` },
+      `${name} ${it.from} → ${it.to}${isHeld(it, now) ? ", held" : ""}`);
+  });
   return [links, letters.length ? letters : [make("span.soft", "No message is on its way.")]];
+}
+
+const TIMES_MS = { delay: [10, 30, 100, 200, 400], timeout: [100, 200, 400, 800, 1600] };
+
+function showTiming(frame) {
+  for (const [name, times] of Object.entries(TIMES_MS)) {
+    const all = [...new Set([...times, frame[name]])].sort((a, b) => a - b);
+    fill($(name), all.map((ms) => make("option", { value: ms }, `${ms} ms`)));
+    $(name).value = frame[name];
+  }
 }
 
 // Which group has which buckets: only the one that can move has words, and a button.
@@ -33,7 +45,7 @@ function bucketsOf({ buckets, home, groups }) {
   const moves = buckets.indexOf(home), rests = groups.some((it) => it.states[moves] === "owned");
   const cell = (gid, state, n) => {
     if (n !== moves) return make("td", { class: state }, make("span.unseen", state === "none" ? "no" : state));
-    const free = rests && (state === "none" || state === "gone");
+    const free = !RECORDED && rests && (state === "none" || state === "gone");
     return make("td", { class: state }, free ? doing(`move-${gid + 1}`, "Move here", `Move bucket ${home} to group ${gid + 1}`) : state);
   };
   return [
@@ -48,6 +60,8 @@ function codeOf({ where, source, line }) {
   return lines.map((it, n) => make(n === deciding ? "mark" : "span", { style: `--indent: ${it.length - it.trimStart().length}` }, `${it.trimStart()}\n`));
 }
 
+const linkTo = (name) => (RECORDED ? `${encodeURIComponent(name)}.html` : `?lesson=${encodeURIComponent(name)}`);
+
 // What belongs to the lesson, and not to a moment.
 function showLesson(run, isOwn) {
   const number = run.lessons.findIndex(([name]) => name === run.lesson), next = run.lessons[number + 1];
@@ -56,13 +70,18 @@ function showLesson(run, isOwn) {
   $("number").textContent = `Lesson ${number + 1} of ${run.lessons.length}`;
   $("question").textContent = document.title = run.question;
   $("text").replaceChildren(...run.text.map((it) => make("p", it)));
-  $("try").replaceChildren(...(run.try ? [make("b", "Try this. "), run.try] : []));
+  $("try").hidden = !run.try;
+  $("exercise").textContent = run.try;
+  $("answer").hidden = !run.answer;
+  $("answer").lastChild.textContent = run.answer;
+  $("timing").hidden = !run.timing;
+  $("rule").textContent = run.rule;
   $("code").hidden = !run.code.source;
   $("code").firstChild.textContent = `The code that decides it: ${run.code.name}`;
   $("code").lastChild.replaceChildren(...(run.code.source ? codeOf(run.code) : []));
   $("further").replaceChildren(...[
     run.paper && make("span.soft", `Raft paper, section ${run.paper}`),
-    next && make("a", { href: `?lesson=${next[0]}` }, `Next: ${next[1]}`),
+    next && make("a", { href: linkTo(next[0]) }, `Next: ${next[1]}`),
   ].filter((it) => it));
   $("note").hidden = !run.note;
   $("note").textContent = run.note;

@@ -9,7 +9,8 @@ const roleOf = (id, node) => (isLearner(id, node) ? "learner" : ROLES[node.role]
 const around = ([x, y], width, height = width) => ({ x: x - width / 2, y: y - height / 2, width, height });
 
 // `letter` is the width of a character of small text, at most, and `line` the height of a line.
-const scaleOf = (width) => (width < 600 ? { radius: 18, letter: 6.6, line: 14, card: 103 } : { radius: 27, letter: 7.8, line: 17, card: 132 });
+const isSmall = (width, height) => width < 600 || height < 290;
+const scaleOf = (small) => (small ? { radius: 18, letter: 6.6, line: 14, card: 103 } : { radius: 27, letter: 7.8, line: 17, card: 132 });
 
 // Where each node of a ring is, with a margin for the labels below.
 function placesOf(size, box, { radius, line }) {
@@ -46,12 +47,12 @@ function drawNode(id, node, [cx, cy], { lines, middle: [x, y] }, now, { radius, 
 function drawLinks(groups, frame, places) {
   return linksOf(groups).flatMap(([a, b]) => {
     const [x1, y1] = places[a - 1], [x2, y2] = places[b - 1], cut = isCut(frame, a, b), ends = { x1, y1, x2, y2 };
-    return [make("line", { ...ends, class: cut ? "link cut" : "link" }), make("line.hit", { ...ends, "data-do": `${cut ? "join" : "cut"}-${a}-${b}` })];
+    return [make("line", { ...ends, class: cut ? "link cut" : "link" }), !RECORDED && make("line.hit", { ...ends, "data-do": `${cut ? "join" : "cut"}-${a}-${b}` })];
   });
 }
 
-function drawRing(ring, run, frame, now) {
-  const { width, height } = ring.getBoundingClientRect(), scale = scaleOf(width), groups = groupsOf(run, frame);
+function drawRing(ring, run, frame, now, chosen) {
+  const { width, height } = ring.getBoundingClientRect(), small = isSmall(width, height), scale = scaleOf(small), groups = groupsOf(run, frame);
   const top = clientHeight(scale) + 1.6 * scale.line, area = { x: 0, y: top, width, height: height - top };
   const boxes = groups.map((_, n) => ({ ...area, x: (n * width) / groups.length, width: width / groups.length }));
   const places = boxes.flatMap((box, n) => placesOf(groups[n].length, box, scale));
@@ -59,12 +60,12 @@ function drawRing(ring, run, frame, now) {
   const titles = groups.length < 2 ? [] : groups.map(([first]) => [places[first - 1][0] - 2.5 * scale.radius - 17, places[first - 1][1] + 26]);
   const taken = [...titles.map((it) => around(it, 8 * scale.letter, scale.line)), ...places.map((it) => around(it, 2 * scale.radius + 8)), ...labels.map((it) => it.box)];
   ring.setAttribute("viewBox", `0 0 ${width} ${height}`);
-  ring.classList.toggle("narrow", width < 600);
+  ring.classList.toggle("small", small);
   fill(ring, [
     make("g", drawLinks(groups, frame, places)),
     make("g", titles.map(([x, y], n) => make("text.group", { x, y }, `Group ${n + 1}`))),
     drawClient(frame, places, width, scale),
     make("g", places.map((place, n) => drawNode(n + 1, frame[n + 1], place, labels[n], now, scale))),
-    drawLetters(run, now, places, taken, area, scale),
+    drawLetters(run, now, places, taken, area, scale, width >= 600 && groups.length === 1, chosen),
   ]);
 }
