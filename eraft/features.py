@@ -34,3 +34,4 @@ REPLAY: Final = 4  # `_REPLAY` is logged, and keeps leaders from removing expire
 RELAYED_MONITORS: Final = 4  # leaders send the calls of scripts to fronts that have monitors
 SHARED_COUNTS: Final = 4  # nodes announce their hits, misses and expired keys
 CLIENT_BROADCAST: Final = 4  # CLIENT LIST, KILL and UNBLOCK reach all nodes
+FORWARDING: Final = 4  # leaders take the proposals of programs on other nodes

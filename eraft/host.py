@@ -1,33 +1,52 @@
-"""Embedding API: a node with your own state machine in your own asyncio program.
+"""Embedding API: a node with your own state machine in your own program.
 
 The node is the one that `eraft serve` runs: peer and admin port, log,
 metaserver, config table, snapshots, comparison of the replicas, membership.
 Two things differ: its data groups run your state machine in place of shardkv,
-and your program serves the clients. `docs/library/host.md` has complete programs.
+and your program serves the clients. `docs/library/README.md` has complete programs.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
-from typing import Any, Generic, Self, TypeVar
+import os
+import threading
+from collections.abc import Awaitable, Callable, Mapping
+from contextlib import AsyncExitStack, ExitStack, closing, nullcontext
+from typing import Any, Generic, Self, TypeVar, cast
 
 from eraft import limits
 from eraft.errors import NotApplied, OutcomeUnknown, RequestError
-from eraft.net.process import dependencies
-from eraft.net.server import Server
+from eraft.net.disk_work import log_silent_disk
+from eraft.net.loop_thread import LoopThread
+from eraft.net.member_directory import Member
+from eraft.net.process import dependencies, descriptors
+from eraft.net.process import signals as process_signals
+from eraft.net.server import EXIT_FAILED, Server
+from eraft.node.leading.member_setup import MemberSetup, Plan
+from eraft.node.monitoring.health import unjoined_reasons
 from eraft.node.node import Node
 from eraft.node.options import NodeOptions
 from eraft.node.shards.hosted_replica import HostedRead, HostedReplica, not_leader
-from eraft.storage.directory import open_directory
-from eraft.storage.replica_rows import MemoryStore, ReplicaRows
+from eraft.storage.directory import DataDirectory, open_directory, unformat_directory
+from eraft.storage.hosted_rows import ReplicaRows, StateMachine
+from eraft.storage.replica_rows import MemoryStore
 from eraft.storage.rows import prefix_end
-from eraft.storage.state_machine import StateMachine
+from eraft.storage.state_machine import StateMachineFactory
 from eraft.types import METASERVER_GID, NodeAddress
 
-__all__ = ["Host", "MemoryStore", "NodeOptions", "ReplicaRows", "StateMachine", "prefix_end"]
+__all__ = [
+    "Host",
+    "MemoryStore",
+    "NodeOptions",
+    "ReplicaRows",
+    "StateMachine",
+    "SyncHost",
+    "prefix_end",
+]
 
 STOPPED = "the node has stopped"
+_RETRY_PAUSE_S = 0.02
 
 M = TypeVar("M", bound=StateMachine)
 T = TypeVar("T")
@@ -36,64 +55,150 @@ T = TypeVar("T")
 class Host(Generic[M]):
     """One node of a cluster whose nodes all have the same state machine.
 
-    Use it as an asynchronous context manager in a running event loop, at most
-    one in a process: entering starts the node, leaving stops it cleanly. The
-    loop should be uvloop's. The node handles SIGTERM and SIGINT and sets the
-    loop's exception handler. `stopped` returns after a signal or a fatal error.
+    Use it as an asynchronous context manager in the event loop of any thread: entering starts the
+    node, leaving stops it cleanly. The node changes nothing that belongs to the process, such as
+    signal handlers, the loop's exception handler, the garbage collector or resource limits.
+
+    `Host.member` makes a node that needs no set-up. The constructor is for a node that an operator
+    sets up with `eraft init` and `eraft meta join`.
 
     Args:
-        options: The data directory, which `eraft init` has formatted, the
-            addresses, and other settings. The node does not bind `client`: your
-            program listens there, and other nodes name that address to their
+        options: The data directory, the addresses, and other settings. The node does not bind
+            `client`: your program listens there, and other nodes name that address to their
             clients.
-        machine: Makes the state machine of a group from its gid and the rows of
-            a replica. Called at the start, for each new replica, and whenever a
-            snapshot has replaced the rows. See `StateMachine`.
+        machine: Makes the state machine of a group from its gid and the rows of a replica. Called
+            at the start, for each new replica, and whenever a snapshot has replaced the rows.
+        retry_s: For how long a read or a forwarded proposal is tried again while it is certainly
+            not applied, as during an election.
 
     Raises:
         ConfigError, StorageError: on entering, when the node cannot start with
             its dependencies, settings, directory, ports or disk.
     """
 
-    def __init__(self, options: NodeOptions, machine: Callable[[int, ReplicaRows], M]) -> None:
+    def __init__(
+        self, options: NodeOptions, machine: Callable[[int, ReplicaRows], M], *, retry_s: float = 0
+    ) -> None:
         self._options = options
-        self._state_machine = machine
+        self._state_machine = cast(StateMachineFactory, machine)  # the node gives it such rows
+        self._retry_s = retry_s
+        self._member: Member | None = None
         self._waiting: dict[asyncio.Future[Any], RequestError] = {}
+        self._lead_changed: asyncio.Event
         self._server: Server
         self._running: asyncio.Task[int]
 
+    @classmethod
+    def member(
+        cls,
+        machine: Callable[[int, ReplicaRows], M],
+        node_id: int,
+        peers: Mapping[int, str],
+        data_dir: str | os.PathLike[str],
+        *,
+        cluster_id: str = "eraft",
+        groups: int = 1,
+        joins: bool = False,
+        replaces: int = 0,
+        retry_s: float = limits.HOSTED_RETRY_S,
+        **settings: Any,
+    ) -> Host[M]:
+        """Return a node that formats its directory and makes its groups by itself.
+
+        A new cluster serves once all of its members have started. Later a majority is enough.
+
+        Args:
+            machine: As for `Host`.
+            node_id: This member's key in `peers`. An id is never used for a second directory.
+            peers: The host:port of every member, this one included, by node id.
+            data_dir: This member's directory; absent or empty at its first start.
+            cluster_id: A name, the same on all members.
+            groups: The number of groups; their gids begin with 1.
+            joins: Whether this is a further member of a cluster that already runs.
+            replaces: The id of a member whose place this one takes in a cluster that already runs.
+            retry_s: As for `Host`.
+            settings: Fields of `NodeOptions`. `admin` is a free port unless it is given.
+
+        Raises:
+            ConfigError: the arguments contradict each other, or other machines would reach a port
+                without TLS and `insecure` is not set.
+        """
+        member = Member(cluster_id, node_id, peers, Plan(groups, joins, replaces))
+        host = cls(member.options(os.fspath(data_dir), settings), machine, retry_s=retry_s)
+        host._member = member
+        return host
+
+    # Start and stop
+
     async def __aenter__(self) -> Self:
         dependencies.check()
-        self._directory = open_directory(self._options.data_dir)
-        try:
-            self._server = Server(self._options, self._directory, self._state_machine)
-            await self._server.start()
-        except BaseException:
-            self._directory.close()
-            raise
-        self._running = asyncio.create_task(self._run())
+        options, member = self._options, self._member
+        descriptors.warn_if_few(options)
+        with ExitStack() as undo:
+            if member is not None and member.format_if_new(options):
+                # The directory would keep a list of peers that may be the cause of the failure.
+                undo.callback(unformat_directory, options.data_dir)
+            directory = undo.enter_context(open_directory(options.data_dir))
+            if member is not None:
+                member.check(options.data_dir, directory.identity)
+            server = Server(options, directory, self._state_machine)
+            await server.start()
+            undo.pop_all()
+        self._server, node = server, server.node
+        if member is not None:
+            node.setup = MemberSetup(member.plan, node.address, node.turn, node.meta)
+        self._lead_changed = asyncio.Event()
+        node.on_leadership = self._lead_changed.set
+        self._running = asyncio.create_task(self._run(directory))
         return self
 
     async def __aexit__(self, *_: object) -> None:
         if not self._running.done():
             self._server.stop("the program ends")
-            await self._running
+            await asyncio.shield(self._running)
 
-    async def _run(self) -> int:
+    async def _run(self, directory: DataDirectory) -> int:
+        """Serve until the node stops. The directory stays locked for as long as the disk works."""
+        serving = asyncio.create_task(self._server.run())
+        serving.add_done_callback(lambda _: directory.close())
         try:
-            return await self._server.run()
+            await asyncio.shield(self._server.shell.ended)
         finally:
+            self._lead_changed.set()
             for future, error in self._waiting.items():
-                if not future.done():
-                    future.set_exception(error)
-            self._directory.close()
+                _failer(future)(error)
+        await asyncio.wait((serving,), timeout=limits.SHUT_DOWN_S)
+        if serving.done():
+            return serving.result()
+        log_silent_disk()
+        return EXIT_FAILED
 
-    async def stopped(self) -> int:
-        """Wait until the node has stopped. Return 0 after a signal, 1 after a fatal error.
+    async def stopped(self, *, signals: bool = True) -> int:
+        """Wait until the node has stopped. Return 0 after a clean stop, 1 after a fatal error.
 
-        The node cannot be started again in this process.
+        With `signals`, SIGTERM and SIGINT stop the node during this wait, unless the program has
+        its own handler for them or this is not the main thread.
         """
-        return await asyncio.shield(self._running)
+        with process_signals.borrowed(self._server.stop) if signals else nullcontext():
+            return await asyncio.shield(self._running)
+
+    @property
+    def _has_ended(self) -> bool:
+        return self._server.shell.ended.done()
+
+    async def ready(self) -> None:
+        """Wait until this node votes in all of its groups, and each of them has a leader.
+
+        Raises:
+            NotApplied: the node has stopped.
+        """
+        while not self._has_ended:
+            if _is_ready(self._server.node):
+                return
+            await asyncio.sleep(self._options.tick_s)
+        raise NotApplied(STOPPED)
+
+    # Leadership
 
     @property
     def address(self) -> NodeAddress:
@@ -106,16 +211,53 @@ class Host(Generic[M]):
         node = self._server.node
         return node.table.nodes.get(node.leader_of(gid))
 
-    async def propose(self, gid: int, payload: bytes) -> Any:
-        """Replicate `payload` in a group and return the reply of this node's state machine.
-
-        Only the group's leader takes proposals. When the reply comes, the entry
-        is durable on a majority and applied here. A reply or an error comes
-        within `limits.ANSWER_DEADLINE_S`. A caller that stops waiting earlier
-        does not know the outcome.
+    async def elected(self, gid: int) -> int:
+        """Wait until this node leads a group and has applied all earlier entries; return its term.
 
         Raises:
-            NotLeader: another node leads; `leader` is its client address.
+            NotApplied: the node has stopped.
+            ValueError: `gid` is the metaserver's.
+        """
+        while not (term := self._term_led(gid)):
+            if self._has_ended:
+                raise NotApplied(STOPPED)
+            await self._next_lead_change()
+        return term
+
+    async def deposed(self, gid: int, term: int) -> None:
+        """Wait until this node has ceased to lead a group in that term, or has stopped.
+
+        A leader that is cut off or paused notices late, so another one may have been elected
+        before. Only the group can decide which of the two still counts: see `propose`.
+        """
+        while term and self._term_led(gid) == term:
+            await self._next_lead_change()
+
+    def _term_led(self, gid: int) -> int:
+        """Return the term in which this node serves a group as its leader, 0 if it does not."""
+        _check_gid(gid)
+        replica = self._server.node.replicas.get(gid)
+        if self._has_ended or replica is None or not (replica.serving and replica.leading):
+            return 0
+        return replica.raft.term
+
+    async def _next_lead_change(self) -> None:
+        self._lead_changed.clear()
+        await self._lead_changed.wait()
+
+    # Requests
+
+    async def propose(self, gid: int, payload: bytes, *, forward: bool = False) -> Any:
+        """Replicate `payload` in a group and return the reply of this node's state machine.
+
+        Only the group's leader takes proposals; with `forward` a follower sends them there. When
+        the reply comes, the entry is durable on a majority and applied here. A payload is applied
+        at most once. An attempt ends within `limits.ANSWER_DEADLINE_S`. A caller that stops
+        waiting earlier does not know the outcome.
+
+        Raises:
+            NotLeader: another node leads, or none; `leader` is its client address. With `forward`:
+                this node reaches no leader, has no replica, or the leader has an older release.
             NotApplied: this and its other subclasses: the payload was not
                 applied and never will be. Retrying is safe.
             OutcomeUnknown: the payload was applied, or will be later, or never.
@@ -126,9 +268,18 @@ class Host(Generic[M]):
             raise ValueError(
                 f"a payload of {len(payload)} bytes: the limit is {limits.HOSTED_PAYLOAD_BYTES}"
             )
-        replica, future = self._begin(gid)
-        replica.request(bytes(payload), _setter(future), _failer(future))
-        return await self._answer(future, OutcomeUnknown(STOPPED))
+        payload = bytes(payload)
+
+        async def attempt() -> Any:
+            replica, future = self._begin(gid)
+            if forward:
+                forwarding = self._server.node.forwarding
+                forwarding.request(replica, payload, _setter(future), _failer(future))
+            else:
+                replica.request(payload, _setter(future), _failer(future))
+            return await self._answer(future, OutcomeUnknown(STOPPED))
+
+        return await (self._retried(attempt) if forward else attempt())
 
     async def read(self, gid: int, function: Callable[[M, ReplicaRows], T]) -> T:
         """Return what `function` returns for the state of a group: a linearizable read.
@@ -144,16 +295,30 @@ class Host(Generic[M]):
             NotApplied: no read index was confirmed in time. Retrying is safe.
             ValueError: `gid` is the metaserver's.
         """
-        replica, future = self._begin(gid)
-        replica.read(HostedRead(replica, function, _setter(future), _failer(future)))
-        found: T = await self._answer(future, NotApplied(STOPPED))
-        return found
+
+        async def attempt() -> T:
+            replica, future = self._begin(gid)
+            replica.read(HostedRead(replica, function, _setter(future), _failer(future)))
+            found: T = await self._answer(future, NotApplied(STOPPED))
+            return found
+
+        return await self._retried(attempt)
+
+    async def _retried(self, attempt: Callable[[], Awaitable[T]]) -> T:
+        loop = asyncio.get_running_loop()
+        deadline_s = loop.time() + self._retry_s
+        while True:
+            try:
+                return await attempt()
+            except NotApplied:
+                if self._has_ended or loop.time() + _RETRY_PAUSE_S > deadline_s:
+                    raise
+            await asyncio.sleep(_RETRY_PAUSE_S)
 
     def _begin(self, gid: int) -> tuple[HostedReplica, asyncio.Future[Any]]:
         """Update the node's clock; return the replica to ask and a future for its answer."""
-        if gid == METASERVER_GID:
-            raise ValueError("group 0 is the metaserver's")
-        if self._running.done():
+        _check_gid(gid)
+        if self._has_ended:
             raise NotApplied(STOPPED)
         self._server.shell.set_time()
         replica = hosted(self._server.node, gid)
@@ -168,12 +333,104 @@ class Host(Generic[M]):
             del self._waiting[future]
 
 
+class SyncHost(Generic[M]):
+    """A `Host` for a synchronous program: the node runs in a thread of its own, and calls block.
+
+    Use it as a context manager. Any number of threads may call it. The state machine and the
+    functions of reads run in the node's thread. A wait with `timeout_s` raises TimeoutError.
+    """
+
+    def __init__(self, host: Host[M]) -> None:
+        self._host = host
+        self._entered = AsyncExitStack()
+        self._thread: LoopThread | None = None
+        self._lock = threading.Lock()
+        """Keeps a call from reaching a loop that has ended."""
+
+    def __enter__(self) -> Self:
+        self._thread = LoopThread("eraft-host")
+        try:
+            self._call(lambda: self._entered.enter_async_context(self._host))
+        except BaseException:
+            self.__exit__()  # after Ctrl-C the node may have started all the same
+            raise
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        with self._lock:
+            thread, self._thread = self._thread, None
+        if thread is not None:
+            with closing(thread):
+                thread.start(self._entered.aclose)()
+
+    def _call(self, call: Callable[[], Awaitable[T]], timeout_s: float | None = None) -> T:
+        async def limited() -> T:
+            async with asyncio.timeout(timeout_s):
+                return await call()
+
+        with self._lock:
+            if self._thread is None:
+                raise NotApplied(STOPPED)
+            wait = self._thread.start(limited)
+        return wait()
+
+    @property
+    def address(self) -> NodeAddress:
+        """This node's id, store id and addresses."""
+        return self._host.address
+
+    def ready(self, timeout_s: float | None = None) -> None:
+        """See `Host.ready`."""
+        self._call(self._host.ready, timeout_s)
+
+    def stopped(self, timeout_s: float | None = None) -> int:
+        """See `Host.stopped`; the signals stay the program's."""
+        return self._call(self._host.stopped, timeout_s)
+
+    def leader(self, gid: int) -> NodeAddress | None:
+        """See `Host.leader`."""
+
+        async def leader() -> NodeAddress | None:
+            return self._host.leader(gid)
+
+        return self._call(leader)
+
+    def elected(self, gid: int, timeout_s: float | None = None) -> int:
+        """See `Host.elected`."""
+        return self._call(lambda: self._host.elected(gid), timeout_s)
+
+    def deposed(self, gid: int, term: int, timeout_s: float | None = None) -> None:
+        """See `Host.deposed`."""
+        self._call(lambda: self._host.deposed(gid, term), timeout_s)
+
+    def propose(self, gid: int, payload: bytes, *, forward: bool = False) -> Any:
+        """See `Host.propose`."""
+        return self._call(lambda: self._host.propose(gid, payload, forward=forward))
+
+    def read(self, gid: int, function: Callable[[M, ReplicaRows], T]) -> T:
+        """See `Host.read`."""
+        return self._call(lambda: self._host.read(gid, function))
+
+
 def hosted(node: Node, gid: int) -> HostedReplica:
     """Return the node's replica of a data group; NotLeader if the node has none."""
     replica = node.replicas.get(gid)
     if not isinstance(replica, HostedReplica):
         raise not_leader(node, gid)
     return replica
+
+
+def _is_ready(node: Node) -> bool:
+    return not unjoined_reasons(node) and all(
+        (it.serving or it.following) and node.leader_of(gid)
+        for gid, it in node.replicas.items()
+        if gid != METASERVER_GID
+    )
+
+
+def _check_gid(gid: int) -> None:
+    if gid == METASERVER_GID:
+        raise ValueError("group 0 is the metaserver's")
 
 
 def _setter(future: asyncio.Future[Any]) -> Callable[[Any], None]:

@@ -245,6 +245,7 @@ LONGEST_SYNC_S = 5.0  # to which election timeouts adapt
 
 # Hosts with their own state machine
 HOSTED_PAYLOAD_BYTES = COMMAND_SIZE_BYTES
+HOSTED_RETRY_S = 5.0  # a member's reads and forwarded proposals outlast a few elections
 
 # Snapshots
 SNAPSHOT_CHUNK_BYTES = 256 * KIB

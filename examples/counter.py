@@ -33,12 +33,12 @@ class Counters:
     ) -> None:
         name, amount = payload.split()
         value = self.value(rows, name) + int(amount)
-        rows.put(rows.data_prefix + name, b"%d" % value)
+        rows.put(name, b"%d" % value)
         if replies is not None:
             replies.append(value)
 
     def value(self, rows: ReplicaRows, name: bytes) -> int:
-        return int(rows.get(rows.data_prefix + name) or 0)
+        return int(rows.get(name) or 0)
 
 
 async def answer(host: Host[Counters], line: bytes) -> str:

@@ -39,7 +39,7 @@ class Locks:
         held = self.holder(rows, request["lock"])
         free = held is None or held["until_ms"] <= now_ms
         mine = held is not None and held["owner"] == request["owner"]
-        key = rows.data_prefix + request["lock"].encode()
+        key = request["lock"].encode()
         if request["do"] == "acquire" and (free or mine):
             # The index of an entry is unique and only grows, so it can be the fencing token.
             token = index if free else held["token"]
@@ -53,7 +53,7 @@ class Locks:
             replies.append(held)
 
     def holder(self, rows: ReplicaRows, lock: str) -> Any:
-        row = rows.get(rows.data_prefix + lock.encode())
+        row = rows.get(lock.encode())
         return None if row is None else json.loads(row)
 
 

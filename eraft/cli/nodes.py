@@ -10,8 +10,10 @@ from pathlib import Path
 from typing import Any
 
 from eraft.cli import address, admin, credentials, environment
+from eraft.cli.arguments import CommandFailed
 from eraft.cli.files import text_files
 from eraft.cli.local_cluster import cluster_file
+from eraft.types import METASERVER_GID
 
 _COMMAND = re.compile(r"eraft (meta (?!adopt)[a-z]+( \d+)*|machine balance|recover (all|\d+))")
 
@@ -95,9 +97,24 @@ def named_nodes(args: argparse.Namespace) -> Nodes:
     return Nodes({node.id: node.admin for node in cluster.nodes}, cluster.cluster_id)
 
 
+def is_hosted(status: dict[str, Any]) -> bool:
+    """Return whether a node's STATUS is that of a program. Older releases show no buckets then."""
+    groups = [it for it in status.get("groups", ()) if it["gid"] != METASERVER_GID]
+    return "hosted" in status or any(it["buckets"] is None for it in groups)
+
+
 def all_nodes(args: argparse.Namespace) -> Nodes:
-    """Return all nodes of the cluster that --node or --dir names, so that one may die meanwhile."""
+    """Return all nodes of the cluster that --node or --dir names, so that one may die meanwhile.
+
+    Raises:
+        CommandFailed: the cluster is a program's, so it has no keys to copy or to restore.
+    """
     nodes = named_nodes(args)
+    if is_hosted(nodes.ask("STATUS")):
+        raise CommandFailed(
+            "this cluster runs a program's own state machine, and this command handles only Redis"
+            " keys: see docs/library/members.md"
+        )
     for node_id, node in nodes.ask("STATUS", "TABLE")["nodes"].items():
         nodes.know(int(node_id), node["admin"])
     return nodes

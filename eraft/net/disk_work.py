@@ -5,15 +5,17 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
-import threading
 import time
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
 from typing import NamedTuple
 
 from eraft import limits
 from eraft.errors import LogCorrupt, StorageError, StoreStalled
 from eraft.net.compactor import Compactor
+from eraft.net.node_connection import guarded
 from eraft.net.prefetch_threads import PrefetchThreads
 from eraft.net.shell import Shell
 from eraft.node.disk.disk_budget import DiskBudget
@@ -44,20 +46,33 @@ class Disk(NamedTuple):
     store: RocksStore
     budget: DiskBudget
 
+    def close(self) -> None:
+        """Close the store and the log."""
+        with _logged_if_unflushed():
+            self.store.close()
+        if self.log is not None:
+            self.log.close()
+        self.files.close()
+
 
 def open_disk(directory: DataDirectory, options: NodeOptions) -> Disk:
     """Open the log and the store of a node."""
     budget = _fit_budget(directory, options)
-    files = DiskFiles(directory.log_path)
     log_options = LogOptions(
         directory.identity.store_id,
         segment_size_bytes=budget.segment_bytes,
         retention_bytes=budget.retention_bytes,
     )
-    log, corrupt = _recover_log(files, log_options)
     cache_bytes = max(options.cache_bytes, limits.MIN_CACHE_BYTES)
-    # Only now: it begins with the compactions that the last stop left, on all CPUs.
-    store = RocksStore(directory.state_path, budget.unit_bytes, cache_bytes)
+    with ExitStack() as undo:
+        files = DiskFiles(directory.log_path)
+        undo.callback(files.close)
+        log, corrupt = _recover_log(files, log_options)
+        if log is not None:
+            undo.callback(log.close)
+        # Only now: it begins with the compactions that the last stop left, on all CPUs.
+        store = RocksStore(directory.state_path, budget.unit_bytes, cache_bytes)
+        undo.pop_all()
     return Disk(directory, files, log, corrupt, store, budget)
 
 
@@ -130,7 +145,7 @@ class DiskWork:
                 self._shell.fail(error)
 
         future = self._loop.run_in_executor(self._preparer, preparation.run, self._disk.files)
-        future.add_done_callback(finished)
+        future.add_done_callback(lambda it: guarded(self._shell, partial(finished, it)))
 
     def flush_store(self) -> None:
         """Flush the store, and tell the node when that is done."""
@@ -201,38 +216,41 @@ class DiskWork:
         return None if None in known else sum(len(rows or ()) for rows in known)
 
     async def close(self, *, clean: bool) -> None:
-        """Finish the work, after a `clean` stop with all state flushed, and close the files."""
-        # Neither the log writer nor a flush that waits for a stalled store can be interrupted. To
-        # end the process meanwhile loses nothing.
-        watchdog = threading.Timer(limits.SHUT_DOWN_S, _give_up)
-        watchdog.daemon = True
-        watchdog.start()
-        self._loop.remove_reader(self._shell.log_writer)
-        await self._loop.run_in_executor(None, self._shell.log_writer.close)
-        await self._loop.run_in_executor(None, self._prefetcher.close)
-        try:
+        """Finish the work, after a `clean` stop with all state flushed, and close the files.
+
+        Neither the log writer nor a flush that waits for a stalled store can be interrupted, so
+        this may never return. To end the process meanwhile loses nothing.
+        """
+        log_writer = self._shell.log_writer
+        self._loop.remove_reader(log_writer)
+        closer = ThreadPoolExecutor(1, "eraft-close")  # the loop's own pool may be a program's
+        await self._loop.run_in_executor(closer, log_writer.close)
+        os.close(log_writer.fileno())
+        await self._loop.run_in_executor(closer, self._prefetcher.close)
+        with _logged_if_unflushed():
             if clean:
                 self._shell.node.writing.write_all()
-            # `close` flushes too, but holds the GIL meanwhile, which the watchdog needs.
-            with suppress(StorageError):  # `close` reports it
-                await self._loop.run_in_executor(self._flusher, self._store.flush)
-            self._flusher.shutdown()
-            self._preparer.shutdown()
-            self._compactor.close()
-            self._store.close()
-        except StorageError as error:
-            logger.error("state not flushed, the next start makes it from the log: %s", error)
-        if self._disk.log is not None:
-            self._disk.log.close()
-        watchdog.cancel()
+        # `close` flushes too, but holds the GIL meanwhile, which the watchdog needs.
+        with suppress(StorageError):  # `close` reports it
+            await self._loop.run_in_executor(self._flusher, self._store.flush)
+        for end in (self._flusher.shutdown, self._preparer.shutdown, self._compactor.close):
+            await self._loop.run_in_executor(closer, end)
+        closer.shutdown()
+        self._disk.close()
 
 
-def _give_up() -> None:
-    """End the process as a crash would, as the disk does not answer."""
+@contextmanager
+def _logged_if_unflushed() -> Iterator[None]:
+    try:
+        yield
+    except StorageError as error:
+        logger.error("state not flushed, the next start makes it from the log: %s", error)
+
+
+def log_silent_disk() -> None:
+    """Log that a stop no longer waits for `DiskWork.close`."""
     logger.critical(
         "the node stops without its disk, which has not answered for %d s; what was acknowledged "
         "is in the log",
         limits.SHUT_DOWN_S,
     )
-    logging.shutdown()
-    os._exit(1)

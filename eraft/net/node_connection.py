@@ -51,6 +51,20 @@ class NodeConnection:
         self.abort()
 
 
+def guarded(shell: Shell, callback: Callable[[], None]) -> None:
+    """Call a callback that belongs to no connection; a broken invariant in it stops the node.
+
+    The exception handler of the event loop cannot see to that: it may be a program's.
+    """
+    try:
+        callback()
+    except Exception as error:
+        if stops_node(error):
+            shell.fail(error)
+        elif not is_network_error(error):
+            logger.error("an error that stops nothing", exc_info=error)
+
+
 C = TypeVar("C", bound=NodeConnection)
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -62,11 +76,11 @@ def closes_on_error(
     """Wrap a callback of a connection, so that its errors go to `close_on_error`."""
 
     @functools.wraps(callback)
-    def guarded(connection: C, /, *args: P.args, **kwargs: P.kwargs) -> T | None:
+    def wrapped(connection: C, /, *args: P.args, **kwargs: P.kwargs) -> T | None:
         try:
             return callback(connection, *args, **kwargs)
         except Exception as error:
             connection.close_on_error(error)
             return None
 
-    return guarded
+    return wrapped

@@ -100,7 +100,9 @@ class NodePorts:
                 self.accepts[port.value] = partial(accept, port=port)
 
     def close(self) -> None:
-        """End the connections of all but the other nodes."""
+        """End all connections that were accepted."""
+        for receiver in (*self.receivers.known.values(), *self.receivers.unknown):
+            receiver.abort()
         for acceptor in self._acceptors.values():
             acceptor.close()
         self._traffic.end_all()

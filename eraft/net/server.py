@@ -6,17 +6,18 @@ import asyncio
 import gc
 import logging
 import os
-import signal
+import threading
+from contextlib import AsyncExitStack, ExitStack
 from random import SystemRandom
 from typing import Any
 
 import uvloop
 
-from eraft import IMPL, __version__
+from eraft import IMPL, __version__, limits
 from eraft.errors import ConfigError, InvariantViolation, StorageError, TooOld
 from eraft.net.clients.connections import Traffic
 from eraft.net.clock import Clock, boot_time_s
-from eraft.net.disk_work import DiskWork, open_disk
+from eraft.net.disk_work import Disk, DiskWork, log_silent_disk, open_disk
 from eraft.net.node_connection import is_network_error
 from eraft.net.node_ports import NodePorts
 from eraft.net.peers.peer_link import PeerLinks
@@ -24,6 +25,7 @@ from eraft.net.ports.exposure import check_exposed, with_directory
 from eraft.net.ports.listeners import Listeners
 from eraft.net.process.descriptors import client_connections
 from eraft.net.process.heap import reuse_blocks, trim_when_idle
+from eraft.net.process.signals import STOP_SIGNALS
 from eraft.net.shell import Shell
 from eraft.net.ticker import Ticker
 from eraft.node.node import Node
@@ -48,11 +50,13 @@ class Server:
         directory: DataDirectory,
         state_machine: StateMachineFactory | None = None,
     ) -> None:
-        """With a `state_machine`, the program that has it serves the clients."""
+        """With a `state_machine`, its program serves the clients and owns the process."""
         self.options = with_directory(options, directory.identity)
         self._state_machine = state_machine
         self._directory = directory
-        self._client_limit = client_connections(options)
+        self._client_limit = client_connections(options) if state_machine is None else None
+        self._watchdog: threading.Timer | None = None
+        """Ends the process if the stop takes too long; None in the process of a program."""
         self.node: Node
         self.shell: Shell
         self.links: PeerLinks
@@ -61,7 +65,16 @@ class Server:
         self.listeners: Listeners
 
     async def start(self, *, admits_clients: bool = True) -> None:
-        """Bind, recover, and serve; ConfigError or StorageError if that is impossible."""
+        """Bind, recover, and serve; ConfigError or StorageError if that is impossible.
+
+        A start that fails leaves no port, file or thread behind.
+        """
+        async with AsyncExitStack() as undo:
+            self._start(undo, admits_clients)
+            undo.pop_all()
+        self._log_start()
+
+    def _start(self, undo: AsyncExitStack, admits_clients: bool) -> None:
         options, identity = self.options, self._directory.identity
         certificates = None
         if options.tls_cert:
@@ -72,11 +85,34 @@ class Server:
         self.listeners = Listeners(options, members, strict=not identity.insecure)
         of_clients = CLIENT_PORTS if self._state_machine is None else ()
         self.listeners.bind(("peer", "admin", "http", *of_clients))
-        disk = open_disk(self._directory, options)
+        undo.callback(self.listeners.close)
         clock = Clock()
-        self.node = Node(
-            options,
-            identity,
+        with ExitStack() as until_disk_work:
+            disk = open_disk(self._directory, options)
+            until_disk_work.callback(disk.close)
+            self.node = self._make_node(disk, clock)
+            traffic = Traffic()
+            undo.callback(traffic.sockets.close)
+            shell = self.shell = Shell(self.node, clock, traffic)
+            shell.links = self.links = PeerLinks(shell, certificates)
+            shell.disk_work = self.disk_work = DiskWork(shell, disk)
+            until_disk_work.pop_all()
+        undo.push_async_callback(self._abandon)
+        ticker = Ticker(shell, clock, traffic, self.disk_work, self.listeners, certificates)
+        limit = self._client_limit
+        self.ports = NodePorts(shell, traffic, self.links, ticker.watch, certificates, limit)
+        self.listeners.start(self.ports.accepts, of_clients=False)
+        if admits_clients:
+            self.admit_clients()
+        ticker.start()
+        if self._state_machine is None:
+            self._own_process()
+        self._directory.write_pid()  # a signal removes it from now on
+
+    def _make_node(self, disk: Disk, clock: Clock) -> Node:
+        node = Node(
+            self.options,
+            self._directory.identity,
             self._address(),
             disk.log,
             disk.corrupt,
@@ -88,24 +124,29 @@ class Server:
             self._state_machine,
             disk.budget,
         )
-        self.node.master_choice.advertise(*(self.listeners.advertised[it] for it in SENTINEL_PORTS))
-        traffic = Traffic()
-        shell = self.shell = Shell(self.node, clock, traffic)
-        shell.links = self.links = PeerLinks(shell, certificates)
-        shell.disk_work = self.disk_work = DiskWork(shell, disk)
-        ticker = Ticker(shell, clock, traffic, self.disk_work, self.listeners, certificates)
-        asyncio.get_running_loop().set_exception_handler(self._unexpected)
-        client_limit = self._client_limit if self._state_machine is None else None
-        self.ports = NodePorts(shell, traffic, self.links, ticker.watch, certificates, client_limit)
-        self.listeners.start(self.ports.accepts, of_clients=False)
-        if admits_clients:
-            self.admit_clients()
-        ticker.start()
-        for number in (signal.SIGTERM, signal.SIGINT):
-            asyncio.get_running_loop().add_signal_handler(number, self.stop, number.name)
-        self._directory.write_pid()  # a signal removes it from now on
+        node.master_choice.advertise(*(self.listeners.advertised[it] for it in SENTINEL_PORTS))
+        return node
+
+    async def _abandon(self) -> None:
+        """End a node that has not had a turn yet."""
+        if not self.shell.ended.done():
+            self.shell.ended.set_result(False)
+        self.listeners.close()
+        await self.disk_work.close(clean=False)
+
+    def _own_process(self) -> None:
+        """Take what belongs to the process, for a node that has it to itself until it ends."""
+        loop = asyncio.get_running_loop()
+        loop.set_exception_handler(self._unexpected)
+        for number in STOP_SIGNALS:
+            loop.add_signal_handler(number, self.stop, number.name)
+        self._watchdog = threading.Timer(limits.SHUT_DOWN_S, _give_up)
+        self._watchdog.daemon = True
         gc.collect()
         gc.freeze()
+
+    def _log_start(self) -> None:
+        identity = self._directory.identity
         address = self.node.address
         logger.info(
             "node %d of cluster %s serves clients at %s, peers at %s, admin at %s (eraft %s, %s)",
@@ -141,7 +182,11 @@ class Server:
         self.listeners.close()
         self.links.close()
         self.ports.close()
+        if self._watchdog is not None:
+            self._watchdog.start()
         await self.disk_work.close(clean=clean)
+        if self._watchdog is not None:
+            self._watchdog.cancel()
         logger.info("stopped")
         return EXIT_OK if clean else EXIT_FAILED
 
@@ -160,6 +205,13 @@ class Server:
             self.shell.fail(error)
         elif not is_network_error(error):
             logger.error("%s", context.get("message"), exc_info=error)
+
+
+def _give_up() -> None:
+    """End the process as a crash would, as the disk does not answer."""
+    log_silent_disk()
+    logging.shutdown()
+    os._exit(EXIT_FAILED)
 
 
 async def _serve(options: NodeOptions, directory: DataDirectory) -> int:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from eraft.net.clients.connections import Traffic
 from eraft.net.clock import Clock
 from eraft.net.disk_work import DiskWork
+from eraft.net.node_connection import guarded
 from eraft.net.ports.listeners import Listeners
 from eraft.net.process import process_usage
 from eraft.net.shell import Shell
@@ -54,7 +55,7 @@ class Ticker:
             return
         now_s = self._loop.time()
         self._tick_at = max(self._tick_at + node.options.tick_s, now_s)
-        self._loop.call_at(self._tick_at, self._tick)
+        self._loop.call_at(self._tick_at, guarded, shell, self._tick)
         self._clock.add_sleep()
         # After a long turn the node would take its own delay for that of the disk.
         shell.poll_log_writer()
@@ -75,7 +76,7 @@ class Ticker:
             self._traffic.end_stalled(node.service.memory, now_s)
         for connection in list(self._traffic.paused):
             connection.flush()
-        self._loop.call_soon(self.watch.tick)  # an error there stops no node
+        self._loop.call_soon(guarded, shell, self.watch.tick)
 
     def _measure(self) -> None:
         """Tell the node how much of the disk, memory and CPU it has or takes."""

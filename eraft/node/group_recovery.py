@@ -50,7 +50,7 @@ class Recovery:
         gid = old.gid
         logger.critical("RECOVERY: group %d goes on from replica %d alone", gid, old.replica_id)
         self._start_recovery(gid)
-        rows = self._host.generations.rows(old.generation)
+        rows = self._host.generations.rows(old.gid, old.generation)
 
         def on_logged() -> None:
             entries = self._unapplied(old, rows)
@@ -65,7 +65,7 @@ class Recovery:
         self._start_recovery(gid)
         entries = entry_log.EntryLog()
         self._end_log(gid, entries)
-        rows = self._host.generations.rows(self._host.generations.new())
+        rows = self._host.generations.rows(gid, self._host.generations.new())
         self._bootstrap(gid, own, rows, entries, 1)
 
     def recover_metaserver(
@@ -84,10 +84,10 @@ class Recovery:
         self._start_recovery(METASERVER_GID)
         generations = self._host.generations
         if old is None:
-            rows = generations.rows(generations.new())
+            rows = generations.rows(METASERVER_GID, generations.new())
             self._recover_metaserver(rows, entry_log.EntryLog(), 1, table, accounts, on_done)
             return
-        rows = generations.rows(old.generation)
+        rows = generations.rows(METASERVER_GID, old.generation)
 
         def on_logged() -> None:
             entries = self._unapplied(old, rows)
@@ -117,7 +117,7 @@ class Recovery:
         newest = max(table, state_machine.table(rows), key=lambda it: it.version)
         users = max(accounts, state_machine.accounts(rows), key=lambda it: it.revision)
         # The old rows stay as they are: after a crash, the old replica may take part once more.
-        rows = self._host.generations.rows(self._host.generations.new())
+        rows = self._host.generations.rows(METASERVER_GID, self._host.generations.new())
         start = self._host.turn.wall_ms * _STARTS + self._host.random.randrange(_STARTS)
         recovered = recovered_metaserver(newest, self._host.node_id, start)
         VersionChain(rows).append(recovered, None)
@@ -136,8 +136,8 @@ class Recovery:
         entries = host.journal.log.load_before_quarantine(gid)
         if entries is None:
             return
-        rows = host.generations.rows(host.generations.new())
-        old_rows = host.generations.rows(old.generation)
+        rows = host.generations.rows(gid, host.generations.new())
+        old_rows = host.generations.rows(gid, old.generation)
         state = reinstated(old, entries, initial_table, old_rows, rows)
         if state is None:
             return

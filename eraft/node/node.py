@@ -35,6 +35,7 @@ from eraft.node.disk.prefetching import Prefetching
 from eraft.node.disk.throttle import Throttle
 from eraft.node.disk.writing import Writing
 from eraft.node.leading.leadership import Leadership
+from eraft.node.leading.member_setup import MemberSetup
 from eraft.node.leading.planner import Planner
 from eraft.node.leading.reconcile import Reconcilers
 from eraft.node.lease_switch import LeaseSwitch
@@ -60,6 +61,7 @@ from eraft.node.routing.availability import Availability
 from eraft.node.routing.master_choice import MasterChoice
 from eraft.node.routing.router import Router
 from eraft.node.session.session import Port, Session
+from eraft.node.shards.forwarding import Forwarding
 from eraft.node.shards.hosted_replica import HostedReplica
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.node.snapshots.receiving import SnapshotReceiver
@@ -114,6 +116,10 @@ class Node:
         self.random = random
         self.state_machine = state_machine
         """Makes the state machines of data groups, None for shardkv's."""
+        self.setup: MemberSetup | None = None
+        """The set-up of a program's member, None where an operator makes the groups."""
+        self.on_leadership: Callable[[], None] = lambda: None
+        """Called when a replica may have begun or ceased to lead."""
         self.counters: Counter[str] = Counter()
         """How often each event has happened, for INFO and STATUS."""
         self.replicas: dict[int, Replica] = {}
@@ -178,7 +184,7 @@ class Node:
         )
         self._log_space = LogSpace(disk_budget, self.journal, self.flushing)
         self.pins = Pins(disk_budget)
-        self.generations = Generations(self.store)
+        self.generations = Generations(self.store, hosted=self.state_machine is not None)
         self.prefetching = Prefetching(turn, self.store)
 
     def _init_control_plane(self) -> None:
@@ -247,6 +253,7 @@ class Node:
         self.events = self.service.events
         self.batch_server = BatchServer(self.service)
         self.older_fronts = OlderFronts(turn, self.router, channel)
+        self.forwarding = Forwarding(self, self.replicas, channel)
         self.load = LoadMeter(turn, lambda: self.service.statistics.total)
         self.service.context.refuses_writes = lambda: self.disk_space.full
 
@@ -305,6 +312,7 @@ class Node:
         self.turn.to_drain.clear()
         self.turn.lingering.clear()
         self.sending.close()
+        self.on_leadership()
 
     @property
     def quarantined(self) -> str:
@@ -330,6 +338,9 @@ class Node:
         self.ticking.tick()
         self.meta.tick()
         self.catalog.tick()
+        if self.setup is not None:
+            self.setup.tick(self.table)
+        self.forwarding.tick()
         self.authenticator.tick()
         self._lease_switch.follow(self.authenticator.copy.lease_reads)
         self.links.tick()
@@ -607,6 +618,7 @@ class Node:
     def on_lead_changed(self, gid: int) -> None:
         if self.replicas[gid].led:
             self.counters["elections_won"] += 1
+        self.on_leadership()
         self.gossip.announce_soon()
 
     def on_ownership_changed(self, gid: int) -> None:

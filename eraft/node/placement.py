@@ -56,14 +56,16 @@ class Placement:
         """
         host, write_ahead_log = self._host, self._host.journal.log
         self._removed = dict(write_ahead_log.tombstones)
-        host.generations.restore({it.state.generation for it in write_ahead_log.groups.values()})
+        host.generations.restore(
+            {gid: it.state.generation for gid, it in write_ahead_log.groups.items()}
+        )
         warn_of_other_groups(host.options.skip_commands, write_ahead_log.groups)
         for gid, logged in sorted(write_ahead_log.groups.items()):
             if logged.state.quarantined:
                 host.on_quarantined(logged.state)
                 self.on_quarantine_logged(gid)
                 continue
-            rows = host.generations.rows(logged.state.generation)
+            rows = host.generations.rows(gid, logged.state.generation)
             applied, applied_term, _ = rows.applied()
             entries = write_ahead_log.load(gid, applied, applied_term)
             replica = self._make(_with_conf(logged.state, rows), logged.hard_state, entries, rows)
@@ -222,7 +224,8 @@ class Placement:
         generations = self._host.generations
         state = GroupState(gid, own.replica_id, generations.new(), conf, members)
         self._host.journal.persist(group_state_item(state))
-        self._make(state, HardState(), entry_log.EntryLog(), generations.rows(state.generation))
+        rows = generations.rows(gid, state.generation)
+        self._make(state, HardState(), entry_log.EntryLog(), rows)
         logger.info("group %d: replica %d created", gid, own.replica_id)
 
     def _make(

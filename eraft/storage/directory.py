@@ -126,7 +126,7 @@ def format_directory(
         raise ConfigError(f"cannot format {path}: {problem}")
     with _config_errors(path, "cannot format the data directory"):
         os.makedirs(path, exist_ok=True)
-        if os.path.exists(os.path.join(path, _IDENTITY)):
+        if is_formatted(path):
             existing = _read_identity(path)
             raise ConfigError(
                 f"{path} is already formatted for node {existing.node_id} "
@@ -146,6 +146,18 @@ def format_directory(
     return identity
 
 
+def is_formatted(path: str) -> bool:
+    """Return whether a node has its data in this directory."""
+    return os.path.exists(os.path.join(path, _IDENTITY))
+
+
+def unformat_directory(path: str) -> None:
+    """Undo `format_directory` for a node that has never run, unless another process has it."""
+    with contextlib.suppress(ConfigError, OSError), open_directory(path):
+        _clean_up(path)
+        os.unlink(os.path.join(path, _LOCK))
+
+
 def open_directory(path: str) -> DataDirectory:
     """Lock the data directory and return it with its identity.
 
@@ -156,7 +168,7 @@ def open_directory(path: str) -> DataDirectory:
     with _config_errors(path, "cannot open the data directory"):
         if not os.path.isdir(path):
             raise ConfigError(f"{path} is not a directory; format it with `eraft init`")
-        if not os.path.exists(os.path.join(path, _IDENTITY)):
+        if not is_formatted(path):
             raise ConfigError(
                 f"{path} is not formatted: it has no {_IDENTITY}; format it with `eraft init`"
             )

@@ -192,8 +192,7 @@ class ReplicaRows(Overlay):
         if start < end:
             add_range(self._ranges, start, end)
             self.size_hint += len(start) + len(end)
-            last = _UP_TO + end[layout.GENERATION_BYTES :]
-            self.digest = codec.digest_change(self.digest, start, last)
+            self.digest = digest_deleted_range(self.digest, start, end)
 
     def _find_absent(self, start: bytes, end: bytes) -> list[tuple[bytes, int]]:
         """Return the newest items of `key_index.absent` in a range that still have no row."""
@@ -218,7 +217,7 @@ class ReplicaRows(Overlay):
 
     def applied(self) -> tuple[int, int, int]:
         """Return index and term of the last applied entry and the replica's clock in ms."""
-        return layout.decode_applied(self.get(self._applied_key))[:3]
+        return layout.decode_applied(super().get(self._applied_key))[:3]
 
     def stored_index(self) -> int:
         """Return an applied index that a start would find, if the store were flushed now.
@@ -236,7 +235,7 @@ class ReplicaRows(Overlay):
 
         None if no applied entry has changed it. ProtocolError if it is malformed.
         """
-        row = self.get(layout.conf_key(self.generation))
+        row = super().get(layout.conf_key(self.generation))
         return None if row is None else decode_conf(row)
 
     def set_conf(self, conf: ConfState, members: Sequence[ReplicaAddress]) -> None:
@@ -247,7 +246,7 @@ class ReplicaRows(Overlay):
 
     def scan(
         self, start: bytes, end: bytes, *, verify: bool = True
-    ) -> "RocksScan | MemoryScan | _MergedScan[bytes]":
+    ) -> "RocksScan | MemoryScan | MergedScan[bytes]":
         """Return the rows with start <= key < end in key order, as of the call.
 
         The overlay is merged in, not written first: a write in the middle of an applied range would
@@ -255,18 +254,18 @@ class ReplicaRows(Overlay):
         """
         stored = self.store.scan(start, end, verify=verify)
         overlay = self._overlay(start, end)
-        return _MergedScan(stored, stored.close, *overlay) if any(overlay) else stored
+        return MergedScan(stored, stored.close, *overlay) if any(overlay) else stored
 
     def sliced_scan(
         self, start: bytes, end: bytes, *, verify: bool = True
-    ) -> "SlicedScan | MemoryScan | _MergedScan[bytes | None]":
+    ) -> "SlicedScan | MemoryScan | MergedScan[bytes | None]":
         """Return the rows of `scan`, and between them keys with None: chances to pause.
 
         All rows before such a key have come. Close the scan after use.
         """
         stored = self.store.sliced_scan(start, end, verify=verify)
         overlay = self._overlay(start, end)
-        return _MergedScan(stored, stored.close, *overlay) if any(overlay) else stored
+        return MergedScan(stored, stored.close, *overlay) if any(overlay) else stored
 
     def _overlay(
         self, start: bytes, end: bytes
@@ -326,7 +325,7 @@ class ReplicaRows(Overlay):
     def frozen(self) -> Iterator["ReplicaRows"]:
         """Yield rows that stay as these are now, for single reads. They cost disk space."""
         with closing(self.store.frozen()) as store:
-            rows = ReplicaRows(cast(StateStore, store), self.generation)
+            rows = type(self)(cast(StateStore, store), self.generation)
             rows.rows, rows._ranges = self.rows.copy(), self._ranges.copy()
             rows.key_index.absent = self.key_index.absent
             rows.protocol, rows.budget_bytes = self.protocol, self.budget_bytes
@@ -336,7 +335,7 @@ class ReplicaRows(Overlay):
         """Take up a staged write that was interrupted. Call this before anything is read."""
         rows, self.staging = staging.recover(self.store, self.generation)
         self.rows.update(rows)
-        self.digest = layout.decode_applied(self.get(self._applied_key))[3]
+        self.digest = layout.decode_applied(super().get(self._applied_key))[3]
 
     def write_step(self) -> None:
         """Write the next batch of a staged write, or the first; not while the rows are `partial`.
@@ -419,7 +418,12 @@ class ReplicaRows(Overlay):
         }
 
 
-class _MergedScan(Generic[_Row]):
+def digest_deleted_range(digest: int, start: bytes, end: bytes) -> int:
+    """Return the digest after the deletion of a range."""
+    return codec.digest_change(digest, start, _UP_TO + end[layout.GENERATION_BYTES :])
+
+
+class MergedScan(Generic[_Row]):
     """A scan of the store with the unwritten rows of an overlay above it."""
 
     def __init__(

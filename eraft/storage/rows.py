@@ -69,6 +69,13 @@ TICKETS = 18
 SESSIONS = 20
 """u16 bucket, u64 node -> the last message of that node about its tickets."""
 
+# The group of a program's own state machine has neither buckets nor pages. It uses their kinds
+# because earlier releases refuse a snapshot with a kind that they do not know.
+PLAIN = BUCKET
+"""A key of the program -> its row: see `eraft.storage.hosted_rows`."""
+SHADOWED = PAGE
+"""One of `RESERVED_NAMES` -> the value that the program has set under that name."""
+
 DIRTY_MARKS = {DATA: DIRTY, PAGE: 7, TOKENS[0]: 10, TOKENS[1]: 11, GARBAGE: 13}
 DIRTY_MARKS |= {BATCHES: 17, TICKETS: 19, SESSIONS: 21}
 """The kinds whose rows move with their bucket, each with the kind of its dirty marks. The cursor of
@@ -87,6 +94,7 @@ _EXPIRY = struct.Struct(">IBQ")
 _APPLIED = struct.Struct(">QQQI")
 _APPLIED_NAME = b"applied"
 _CONF_NAME = b"conf"
+RESERVED_NAMES = (_APPLIED_NAME, _CONF_NAME)
 
 
 def prefix(generation: int, kind: int) -> bytes:

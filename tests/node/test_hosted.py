@@ -2,109 +2,17 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import pytest
 
 from eraft.errors import NotApplied, NotLeader, OutcomeUnknown, Overloaded
-from eraft.host import hosted
+from eraft.node.monitoring import health
 from eraft.node.replica.replica import PROPOSALS_PENDING
-from eraft.node.shards.hosted_replica import HostedRead, HostedReplica
-from eraft.storage.replica_rows import ReplicaRows
+from tests.node.hosted_groups import GID, Sums, add, bootstrapped, followers, read, replica, total
+from tests.sim.check_state import Violation
 from tests.sim.conditions import Conditions
 from tests.sim.world import World
 
-GID = 1
 SEGMENT_BYTES = Conditions().segment_bytes
-
-
-class Sums:
-    """Adds numbers up, a row for each name, and keeps the rows that it has seen beside them."""
-
-    def __init__(self, gid: int, rows: ReplicaRows) -> None:
-        self.cache: dict[bytes, int] = {}
-
-    def apply(
-        self, rows: ReplicaRows, index: int, term: int, payload: bytes, replies: list[Any] | None
-    ) -> None:
-        name, amount, _ = payload.split(b" ")
-        total = self.total(rows, name) + int(amount)
-        self.cache[name] = total
-        rows.put(rows.data_prefix + name, b"%d" % total)
-        if replies is not None:
-            replies.append(total)
-
-    def total(self, rows: ReplicaRows, name: bytes) -> int:
-        if name not in self.cache:
-            self.cache[name] = int(rows.get(rows.data_prefix + name) or 0)
-        return self.cache[name]
-
-
-class Answers:
-    """Replies and errors, in the order in which they came."""
-
-    def __init__(self) -> None:
-        self.found: list[Any] = []
-
-    def take(self, value: Any) -> None:
-        self.found.append(value)
-
-    def kinds(self) -> list[type]:
-        return [type(it) for it in self.found]
-
-
-def bootstrapped(conditions: Conditions | None = None, nodes: int = 3) -> World:
-    """Return a cluster with the metaserver and the group on nodes 1 to 3."""
-    world = World(nodes, members=3, conditions=conditions, state_machine=Sums)
-    world.until(lambda: world.ready(0))
-    world.until(lambda: all(len(node.table.nodes) == nodes for node in world.nodes.values()))
-    world.until(
-        lambda: all(it.client for node in world.nodes.values() for it in node.table.nodes.values())
-    )
-    assert world.meta(1, "JOIN", str(GID), "1", "2", "3").startswith(b"$")
-    world.until(lambda: world.ready(GID))
-    return world
-
-
-def replica(world: World, node_id: int) -> HostedReplica:
-    return hosted(world.nodes[node_id], GID)
-
-
-def add(world: World, node_id: int, amount: int = 1, padding: bytes = b"") -> Answers:
-    answers = Answers()
-    with world.acting(node_id):
-        payload = b"n %d %b" % (amount, padding)
-        replica(world, node_id).request(payload, answers.take, answers.take)
-    return answers
-
-
-def total(world: World, node_id: int) -> Answers:
-    answers = Answers()
-    with world.acting(node_id):
-        asked = replica(world, node_id)
-        asked.read(
-            HostedRead(asked, lambda it, rows: it.total(rows, b"n"), answers.take, answers.take)
-        )
-    return answers
-
-
-def read(world: World, node_id: int) -> int:
-    """Return the total as a node reads it, once there is a leader that confirms the read."""
-    asked = [total(world, node_id)]
-
-    def answered() -> bool:
-        if asked[-1].found and isinstance(asked[-1].found[0], Exception):
-            asked.append(total(world, node_id))
-        return bool(asked[-1].found) and not isinstance(asked[-1].found[0], Exception)
-
-    world.until(answered)
-    found: int = asked[-1].found[0]
-    return found
-
-
-def followers(world: World) -> list[int]:
-    leader = world.leader(GID)
-    return [node_id for node_id in world.ids if node_id != leader]
 
 
 def test_every_replica_reads_what_was_acknowledged() -> None:
@@ -213,3 +121,32 @@ def test_a_group_that_was_not_bootstrapped_does_not_exist() -> None:
     with pytest.raises(NotLeader, match="group 1 does not exist.*eraft meta join") as refused:
         replica(world, 1)
     assert refused.value.leader == ""
+
+
+def test_a_replica_whose_rows_without_prefix_differ_is_quarantined() -> None:
+    world = bootstrapped()
+    victim = followers(world)[0]
+    replica(world, victim).rows.put(b"balance", b"1")
+    with pytest.raises(Violation, match=f"node {victim} quarantines.*the digest of its state"):
+        world.tick(1200)
+
+
+def test_a_start_keeps_the_rows_that_an_earlier_release_stored_without_prefix() -> None:
+    world = bootstrapped()
+    for node_id in world.ids:
+        store = world.nodes[node_id].store
+        store.write({b"n": b"100"})
+        store.flush()
+        world.crash(node_id)
+        world.start(node_id)
+    assert [read(world, node_id) for node_id in world.ids] == [100] * 3
+
+
+def test_a_node_is_ready_once_it_votes_in_a_group_although_nothing_is_opened() -> None:
+    world = bootstrapped(nodes=4)
+    world.until(lambda: not health.unready_reasons(world.nodes[1]))
+    assert health.unready_reasons(world.nodes[4]) == ["this node has no replica of a data group"]
+    world.meta(1, "REPLICAS", str(GID), "ADD", "4")
+    world.until(lambda: not health.unready_reasons(world.nodes[4]), ticks=1200)
+    joined = replica(world, 4)
+    assert joined.replica_id in joined.raft.conf.voters

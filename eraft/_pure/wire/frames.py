@@ -88,6 +88,10 @@ MONITOR: Final = 27
 """A front has monitors, or gets the calls of a script: `eraft.node.events.monitors`."""
 CLIENTS: Final = 28
 """A command about a node's clients, or its reply: `eraft.node.commands.client_broadcast`."""
+FORWARD: Final = 29
+"""A proposal of a program, for the leader of its group: `eraft.node.shards.forwarding`."""
+FORWARDED: Final = 30
+"""The leader's answer: see `forwarding`."""
 
 FRAME_HEADER_BYTES: Final = 8
 """Length and checksum; the kind is the first byte after this header."""

@@ -8,14 +8,10 @@ from pathlib import Path
 from typing import Final
 
 from eraft.errors import ConfigError
+from eraft.storage.directory import is_formatted
 from eraft.storage.log_files import names_in
 
 SUBDIRECTORY: Final = "eraft-data"
-
-
-def is_formatted(path: str) -> bool:
-    """Return whether a node has its data in this directory."""
-    return os.path.exists(os.path.join(path, "identity.json"))
 
 
 def choose(directory: str, *, may_fill: bool, other_files: Iterable[str]) -> str:

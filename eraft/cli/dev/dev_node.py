@@ -12,7 +12,6 @@ import uvloop
 
 from eraft.cli.arguments import CommandFailed
 from eraft.cli.dev.configured_users import Users
-from eraft.cli.dev.data_directory import is_formatted
 from eraft.databases import STANDALONE
 from eraft.errors import ConfigError
 from eraft.metaserver import operations
@@ -26,7 +25,7 @@ from eraft.node.node import Node
 from eraft.node.options import NodeOptions
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.node.table.meta_client import Answer
-from eraft.storage.directory import format_directory, open_directory
+from eraft.storage.directory import format_directory, is_formatted, open_directory
 
 CLUSTER_ID: Final = "eraft-dev"
 _NODE: Final = 1

@@ -19,6 +19,7 @@ from eraft.cli.machines.up_settings import PORT
 from eraft.errors import ConfigError
 from eraft.net.ports.exposure import check_exposed, is_exposed
 from eraft.node.options import NodeOptions
+from eraft.storage.directory import is_formatted
 
 DEV_SEGMENT_BYTES: Final = 16 * limits.MIB  # the start waits for the first segment
 ANY_PORT: Final = f"{HOST}:0"
@@ -132,7 +133,7 @@ def _data_dir(settings: RedisSettings, report: Report, *, as_redis: bool) -> str
         data_directory.check_writable(path)
         return path
     unused = os.path.join(directory, data_directory.SUBDIRECTORY)
-    if as_redis and data_directory.is_formatted(unused):
+    if as_redis and is_formatted(unused):
         report.remark("save", f"WARNING: {unused} is not read, as nothing is to persist")
     return ""
 

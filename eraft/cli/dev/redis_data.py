@@ -26,6 +26,7 @@ from eraft.cli.dev.redis_settings import RedisSettings
 from eraft.errors import ConfigError
 from eraft.net.server import Server
 from eraft.node.options import PORTS, NodeOptions
+from eraft.storage.directory import is_formatted
 from eraft.storage.log_files import sync_directory
 
 _ANEW: Final = f"a start without {data_directory.SUBDIRECTORY}, which has the keys so far"
@@ -91,7 +92,7 @@ def load(source: Path, options: NodeOptions) -> None:
     target = Path(options.data_dir)
     work = target.with_name(f"{target.name}.loading")
     with _locked(target.parent):
-        if data_directory.is_formatted(options.data_dir):
+        if is_formatted(options.data_dir):
             return  # by another start, for which this one has waited
         say(f"loading {source}, which stays as it is")
         shutil.rmtree(work, ignore_errors=True)  # of a start that was killed

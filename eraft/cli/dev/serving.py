@@ -23,6 +23,7 @@ from eraft.cli.machines.up_settings import OFFSETS
 from eraft.metaserver.users import DEFAULT
 from eraft.net.server import Server
 from eraft.node.options import NodeOptions
+from eraft.storage.directory import is_formatted
 
 _PARENT_POLL_S: Final = 0.1
 
@@ -63,7 +64,7 @@ class Start:
         directory = self.plan.redis_directory
         if not directory or directory == options.data_dir:
             return
-        if data_directory.is_formatted(options.data_dir):
+        if is_formatted(options.data_dir):
             redis_data.warn_of_newer(directory, self.plan.settings, options.data_dir)
         elif source := redis_data.find(directory, self.plan.settings):
             redis_data.load(source, options)

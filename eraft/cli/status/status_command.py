@@ -9,7 +9,7 @@ from itertools import compress
 import orjson
 
 from eraft.cli.arguments import Commands, add_command, add_json
-from eraft.cli.nodes import add_nodes, runnable
+from eraft.cli.nodes import add_nodes, is_hosted, runnable
 from eraft.cli.status import database_status, move_status, redundancy, silent, usage_status
 from eraft.cli.status.status_report import (
     Status,
@@ -93,8 +93,10 @@ def describe(report: Status) -> list[str]:
     """Return the report as lines of text."""
     lines = alarms(report) + usage_status.alarms(report)
     standalone = report["mode"] == STANDALONE
+    hosted = any(map(is_hosted, report["nodes"]))
     opened = "open" if report["opened"] else "not open yet"
-    lines.append(f"config table version {report['table_version']}, {opened}")
+    state = "the groups run a program's own state machine" if hosted else opened
+    lines.append(f"config table version {report['table_version']}, {state}")
     lines += _mixed_versions(report["nodes"])
     lines += [
         f"machine {name} has no replicas; to give it its share: eraft machine balance"
@@ -125,7 +127,8 @@ def describe(report: Status) -> list[str]:
     lines += usage_status.describe(report)
     if not report["opened"]:
         if all(group["gid"] == METASERVER_GID for group in report["groups"]):
-            lines += ["", "next: eraft meta join ... for each group, then eraft meta open"]
+            then = "" if hosted else ", then eraft meta open"
+            lines += ["", f"next: eraft meta join ... for each group{then}"]
         elif with_buckets:
             lines += ["", "next: eraft meta open, once all groups have joined"]
     return lines

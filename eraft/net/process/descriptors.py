@@ -13,7 +13,23 @@ logger = logging.getLogger("eraft")
 
 def reserved(options: NodeOptions) -> int:
     """Return how many files the node needs for itself: the log has all its segments open."""
-    return limits.RESERVED_FILES + options.log_retention_bytes // options.segment_size_bytes
+    return limits.RESERVED_FILES + _segments(options)
+
+
+def _segments(options: NodeOptions) -> int:
+    return options.log_retention_bytes // options.segment_size_bytes
+
+
+def warn_if_few(options: NodeOptions) -> None:
+    """Warn if the limit, which stays the program's, is too low for the node's files alone."""
+    soft = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
+    needed = limits.DATABASE_FILES + limits.OWN_FILES + _segments(options)
+    if soft != resource.RLIM_INFINITY and soft < needed:
+        logger.warning(
+            "this process may have %d files open (ulimit -n), and the node alone may need %d",
+            soft,
+            needed,
+        )
 
 
 def raise_limit(options: NodeOptions) -> None:

@@ -133,6 +133,9 @@ class Copying:
 
     def begin(self, gid: int, answer: OnAnswer) -> None:
         """Take a copy of a group that this node leads, with all that was acknowledged before."""
+        if self._node.state_machine is not None:
+            answer({"error": "this node runs a program's own state machine, and has no Redis keys"})
+            return
         shard = self._node.replicas.get(gid)
         if not isinstance(shard, ShardReplica) or not shard.serving:
             answer({"error": f"this node does not lead group {gid}"})

@@ -2,22 +2,35 @@
 
 from __future__ import annotations
 
+import logging
+from collections.abc import Mapping
+
 from eraft.errors import StoreStalled
+from eraft.storage import hosted_rows, stray_rows
 from eraft.storage.replica_rows import ReplicaRows, StateStore
 from eraft.storage.snapshots import CheckRow, SnapshotSink, delete_generation, orphans
+from eraft.types import METASERVER_GID
+
+logger = logging.getLogger("eraft.groups")
 
 
 class Generations:
     """Numbers the generations, and deletes those that nothing durable names any longer."""
 
-    def __init__(self, store: StateStore) -> None:
+    def __init__(self, store: StateStore, *, hosted: bool) -> None:
+        """`hosted` if the data groups have a program's own state machine."""
+        self._hosted = hosted
         self._store = store
         self._next = 1
         self._to_delete: list[int] = []
         """Generations that the store had no time to delete yet."""
 
-    def restore(self, named: set[int]) -> None:
+    def restore(self, by_gid: Mapping[int, int]) -> None:
         """Keep the generations that the log names after a start, and delete all others."""
+        named = {*by_gid.values()}
+        hosted = [it for gid, it in by_gid.items() if self._is_hosted(gid)]
+        if hosted and (count := stray_rows.adopt(self._store, named, hosted)):
+            logger.warning("%d rows without data_prefix are replicated from now on", count)
         self._to_delete, self._next = orphans(self._store, named)
         self.tick()
 
@@ -26,9 +39,13 @@ class Generations:
         self._next += 1
         return self._next - 1
 
-    def rows(self, generation: int) -> ReplicaRows:
+    def _is_hosted(self, gid: int) -> bool:
+        return self._hosted and gid != METASERVER_GID
+
+    def rows(self, gid: int, generation: int) -> ReplicaRows:
         """Return the rows of a generation, also if a staged write to it was interrupted."""
-        rows = ReplicaRows(self._store, generation)
+        kind = hosted_rows.ReplicaRows if self._is_hosted(gid) else ReplicaRows
+        rows = kind(self._store, generation)
         rows.recover()
         return rows
 

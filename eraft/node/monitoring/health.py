@@ -6,6 +6,7 @@ from eraft import limits
 from eraft.node.faults import Code, Fault
 from eraft.node.node import Node
 from eraft.node.shards.shard_replica import ShardReplica
+from eraft.types import METASERVER_GID
 
 
 def faults(node: Node) -> list[Fault]:
@@ -57,6 +58,19 @@ def worst_clock(node: Node) -> tuple[int, int]:
     return max(offsets, key=lambda it: abs(it[0]), default=(0, 0))
 
 
+def unjoined_reasons(node: Node) -> list[str]:
+    """Return why a program's node is no full member yet. Its cluster has no buckets to open."""
+    if node.setup is not None and not node.setup.done:
+        return ["this member has not finished its set-up"]
+    if node.replicas.keys() <= {METASERVER_GID}:
+        return ["this node has no replica of a data group"]
+    return [
+        f"the replica of group {gid} does not vote yet"
+        for gid, replica in sorted(node.replicas.items())
+        if not replica.raft.conf.votes(replica.replica_id)
+    ]
+
+
 def unready_reasons(node: Node) -> list[str]:
     """Return the reasons for which clients should use other nodes for now."""
     found: list[str] = [*faults(node)]
@@ -64,6 +78,8 @@ def unready_reasons(node: Node) -> list[str]:
         found.append("this node was removed from the cluster: only an empty directory can join")
     elif node.node_id not in node.table.nodes:
         found.append("this node is not in the config table yet")
+    elif node.state_machine is not None:
+        found += unjoined_reasons(node)
     elif not node.table.opened:
         found.append("the cluster is not open yet: see `eraft meta open`")
     if node.authenticator.only:

@@ -86,6 +86,7 @@ def of_node(node: Node, keys: Mapping[int, int]) -> dict[str, Any]:
         "client_memory_bytes": node.service.memory.held_bytes,
         "groups": _groups(node, keys),
         "stats": {**context.statistics.counters, **node.store.stats()},
+        **({"hosted": True} if node.state_machine is not None else {}),
         **({"codes": codes} if codes else {}),
     }
 

@@ -48,7 +48,7 @@ class Installer:
         where = (
             f"group {self._gid}, replica {self._replica_id}: snapshot as of entry {head.base_index}"
         )
-        rows = self._host.generations.rows(sink.generation)
+        rows = self._host.generations.rows(self._gid, sink.generation)
         if self._replica_id not in head.conf.members:
             raise ProtocolError(f"{where}: its members are {describe(head.conf)}")
         if (rows.conf() or (head.conf, head.members)) != (head.conf, head.members):

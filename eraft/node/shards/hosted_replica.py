@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
+from typing import Any, cast
 
 from eraft._impl import entry_log
 from eraft.errors import InvariantViolation, NotApplied, NotLeader, Overloaded, stops_node
-from eraft.node.replica.proposals import OneReply, Proposal
+from eraft.node.replica.proposals import OUTCOME_UNKNOWN, OneReply, Proposal
 from eraft.node.replica.read_request import LoneRead
 from eraft.node.replica.replica import Replica
 from eraft.node.replica.replica_host import ReplicaHost
+from eraft.raft import fast_path
 from eraft.shardkv.write_ranks import Rank
+from eraft.storage import hosted_rows
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.storage.state_machine import StateMachineFactory
 from eraft.types import GroupState, HardState
@@ -25,7 +27,7 @@ def not_leader(host: ReplicaHost, gid: int) -> NotLeader:
     if gid not in host.table.groups:
         return NotLeader(
             f"group {gid} does not exist as far as node {host.node_id} knows: "
-            "`eraft meta join` makes it"
+            "`eraft meta join` makes it, or `Host.member` once all members have started"
         )
     address = host.table.nodes.get(host.leader_of(gid))
     leader = "" if address is None or address.node_id == host.node_id else address.client
@@ -49,9 +51,16 @@ class HostedReplica(Replica):
     ) -> None:
         super().__init__(host, state, hard_state, entries, rows, factory(state.gid, rows))
         self._factory = factory
+        self._owes_commit = False
+        """Whether a follower waits for an entry that was just applied here."""
 
-    def request(self, payload: bytes, on_reply: OnReply, on_error: OnError) -> None:
-        """Propose a payload as leader.
+    @property
+    def applies_at_once(self) -> bool:  # type: ignore[override]
+        """Whether the program waits for an entry that another replica commits."""
+        return bool(self.proposals.deposed)
+
+    def request(self, payload: bytes, on_reply: OnReply, on_error: OnError) -> int:
+        """Propose a payload as leader; return the index of its entry.
 
         Raises:
             NotApplied: it was not proposed; a subclass or the text says why.
@@ -63,8 +72,33 @@ class HostedReplica(Replica):
         refusal = self.host.write_refusal(self.gid, Rank.EXCHANGE)  # any payload may grow
         if refusal is not None:
             raise NotApplied(refusal.decode())
-        self.propose(payload, [OneReply(on_reply, on_error, self.turn.now_s)])
+        index = self.propose(payload, [OneReply(on_reply, on_error, self.turn.now_s)])
         self.turn.touch(self)
+        return index
+
+    def request_for_follower(self, payload: bytes) -> int:
+        """Propose a forwarded payload as `request` does. The follower makes the reply itself."""
+        return self.request(payload, self._on_forwarded_applied, lambda _: None)
+
+    def _on_forwarded_applied(self, _: object) -> None:
+        self._owes_commit = True
+
+    def on_applied(self) -> None:
+        if self._owes_commit:  # or the follower would wait for the next heartbeat
+            self._owes_commit = False
+            self.raft.broadcast_commit()
+            self.turn.touch(self)
+
+    def await_entry(self, index: int, term: int, waiter: OneReply) -> None:
+        """Answer a waiter once an entry is committed at the index of its forwarded proposal."""
+        if self.retired or index <= self.applied:
+            waiter.fail(OUTCOME_UNKNOWN)  # the entry has overtaken the leader's answer
+            return
+        proposal = Proposal(index, term, 0, self.turn.now_s, [waiter])
+        proposal.deadline_s = waiter.deadline_s
+        self.proposals.put_back(proposal)
+        fast_path.enable_fast_path(self.raft, 0)
+        self.advance()
 
     def resolve(self, proposal: Proposal, replies: list[Any]) -> None:
         if len(replies) != 1:
@@ -86,7 +120,7 @@ class HostedRead(LoneRead):
     def __init__(
         self,
         replica: HostedReplica,
-        function: Callable[[Any, ReplicaRows], Any],
+        function: Callable[[Any, hosted_rows.ReplicaRows], Any],
         on_reply: OnReply,
         on_error: OnError,
     ) -> None:
@@ -97,7 +131,8 @@ class HostedRead(LoneRead):
         self._on_error = on_error
 
     def serve(self, replica: HostedReplica) -> bool:
-        self._on_reply(self._function(replica.state_machine, replica.rows))
+        rows = cast(hosted_rows.ReplicaRows, replica.rows)
+        self._on_reply(self._function(replica.state_machine, rows))
         return True
 
     def reroute(self) -> None:

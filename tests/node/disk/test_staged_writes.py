@@ -71,7 +71,7 @@ def test_a_start_finds_the_stored_index_after_every_step(world: World) -> None:
     rows = world.nodes[1].replicas[1].rows
     while rows.staging is not None:
         rows.write_step()
-        found = world.nodes[1].generations.rows(rows.generation)
+        found = world.nodes[1].generations.rows(1, rows.generation)
         assert found.applied()[0] >= rows.stored_index()
         if rows.stored_index() == rows.applied()[0]:
             data = layout.kind_range(rows.generation, layout.DATA)

@@ -1,0 +1,88 @@
+"""The settings and the data directory of a member that starts from a list of peers."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from eraft import limits
+from eraft.errors import ConfigError
+from eraft.metaserver.initial_table import bootstrap_table
+from eraft.net.ports.advertised import format_address, unusable
+from eraft.net.ports.exposure import check_exposed
+from eraft.node.leading.member_setup import Plan
+from eraft.node.options import NodeOptions
+from eraft.storage.directory import Identity, format_directory, is_formatted
+from eraft.types import split_address
+
+
+@dataclass(slots=True, frozen=True)
+class Member:
+    """The arguments of `Host.member`; ConfigError if they contradict each other."""
+
+    cluster_id: str
+    node_id: int
+    peers: Mapping[int, str]
+    plan: Plan
+
+    def __post_init__(self) -> None:
+        if not isinstance(self.peers, Mapping):
+            raise ConfigError('peers must map node ids to addresses: {1: "10.0.0.1:7001", ...}')
+        if self.node_id not in self.peers:
+            raise ConfigError(f"node {self.node_id!r} is not among the peers {[*self.peers]}")
+        if self.plan.replaces in self.peers:
+            raise ConfigError(f"node {self.plan.replaces} is replaced: remove it from the peers")
+        if not 1 <= self.plan.groups < limits.TABLE_GROUPS:
+            raise ConfigError(f"groups must be 1 to {limits.TABLE_GROUPS - 1}")
+        if len(self.cluster_id) > limits.NAME_CHARS:
+            raise ConfigError(f"cluster_id is longer than {limits.NAME_CHARS} characters")
+        bootstrap_table(self.peers)
+        addresses = [*self.peers.values()]
+        for node_id, address in self.peers.items():
+            why = "listed twice" if addresses.count(address) > 1 else unusable(address, addresses)
+            if why:
+                raise ConfigError(f"peers: node {node_id}: {address}: {why}")
+        if not self._founders:
+            raise ConfigError("a member that joins a cluster needs the address of another one")
+
+    @property
+    def _founders(self) -> dict[int, str]:
+        """The metaserver's bootstrap list, which never has a node that comes later."""
+        is_late = self.plan.joins or self.plan.replaces
+        return {
+            it: at for it, at in sorted(self.peers.items()) if it != self.node_id or not is_late
+        }
+
+    def options(self, data_dir: str, settings: Mapping[str, Any]) -> NodeOptions:
+        """Return the node's settings: those that follow from the peers, unless others are given."""
+        own = self.peers[self.node_id]
+        derived = {
+            "peer": own,
+            "advertise_peer": own if "peer" in settings else "",
+            "admin": format_address(split_address(own)[0], 0),
+            "client": own,  # the config table needs one, even if the program has no clients
+            "peers_at": ",".join(f"{it}={at}" for it, at in self.peers.items()),
+        }
+        options = NodeOptions(data_dir, **(derived | {**settings}))
+        check_exposed(options)
+        return options
+
+    def format_if_new(self, options: NodeOptions) -> bool:
+        """Format the data directory at the member's first start; return whether this is it."""
+        path, size_bytes = options.data_dir, options.segment_size_bytes
+        if is_formatted(path):
+            return False
+        founders = self._founders
+        format_directory(
+            path, self.cluster_id, self.node_id, founders, segment_size_bytes=size_bytes
+        )
+        return True
+
+    def check(self, path: str, identity: Identity) -> None:
+        """Raise ConfigError if a directory is another member's."""
+        if (identity.cluster_id, identity.node_id) != (self.cluster_id, self.node_id):
+            raise ConfigError(
+                f"{path} belongs to node {identity.node_id} of cluster {identity.cluster_id!r}, not"
+                f" to node {self.node_id} of cluster {self.cluster_id!r}"
+            )
