@@ -1,4 +1,4 @@
-"""docs/library/host.md shows what the examples are, and its snippets do what they say."""
+"""docs/library shows what the examples are, and its snippets do what they say."""
 
 from __future__ import annotations
 
@@ -15,7 +15,8 @@ from eraft._pure.log import entry_log
 from eraft.raft import confchange, quorum
 
 ROOT = Path(__file__).resolve().parents[2]
-PAGE = (ROOT / "docs/library/host.md").read_text()
+PAGES = {it.name: it.read_text() for it in sorted((ROOT / "docs/library").glob("*.md"))}
+PAGE = "".join(text for name, text in PAGES.items() if name != "lessons.md")
 BLOCKS = re.findall(r"^```python\n(.*?)^```$", PAGE, re.MULTILINE | re.DOTALL)
 SESSIONS = [block for block in BLOCKS if block.startswith(">>>")]
 SHOWN = [block for block in BLOCKS if not block.startswith(">>>")]
@@ -30,6 +31,15 @@ def test_the_page_has_blocks_of_both_kinds():
 @pytest.mark.parametrize("block", SHOWN, ids=lambda block: block.split("\n")[0][:40].strip())
 def test_what_is_shown_is_in_an_example(block):
     assert any("\n" + block in path.read_text() for path in EXAMPLES)
+
+
+@pytest.mark.parametrize(
+    ("name", "page"), [("hello.py", "README.md"), ("scheduler.py", "programs.md")]
+)
+def test_a_page_has_the_whole_program(name, page):
+    source = (ROOT / "examples" / name).read_text()
+    shown = "".join(re.findall(r"^```python\n(.*?)^```$", PAGES[page], re.MULTILINE | re.DOTALL))
+    assert "".join(source[source.index("import asyncio") :].split()) in "".join(shown.split())
 
 
 @pytest.mark.parametrize("session", SESSIONS)

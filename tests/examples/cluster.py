@@ -1,4 +1,4 @@
-"""Three processes of an example program, started as docs/library/host.md says."""
+"""Three processes of an example program, started as docs/library/members.md says."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The Raft core with the program's own transport, as in docs/library/host.md."""
+"""The Raft core with the program's own transport, as in docs/library/core.md."""
 
 from __future__ import annotations
 

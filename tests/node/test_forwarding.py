@@ -40,10 +40,14 @@ def test_every_member_gets_the_reply_of_its_own_state_machine(world, size_bytes)
         assert answers.found == [number]
 
 
-def test_a_reply_waits_for_no_heartbeat(world):
-    answers = forward(world, followers(world)[0])
-    world.run_for(int(limits.APPLY_DELAY_S * 1e6) - 1)
-    assert answers.found == [1]
+@pytest.mark.parametrize("slow_us", [0, 3000])
+def test_a_reply_waits_for_no_heartbeat_even_if_others_made_the_majority(world, slow_us):
+    follower = followers(world)[0]
+    world.slow_us[follower] = slow_us
+    for number in range(1, 6):
+        answers = forward(world, follower)
+        world.run_for(int(limits.APPLY_DELAY_S * 1e6) - 1)
+        assert answers.found == [number]
 
 
 def test_a_refusal_of_the_leader_keeps_its_kind(world):

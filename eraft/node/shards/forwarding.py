@@ -127,7 +127,7 @@ class Forwarding:
         try:
             if not isinstance(replica, HostedReplica):
                 raise not_leader(self._host, gid)
-            index = replica.request_for_follower(body[_FORWARD.size :])
+            index = replica.request_for_follower(node_id, body[_FORWARD.size :])
         except NotApplied as error:
             code = _CODES.get(type(error), _CODES[NotApplied])
             answer = _FORWARDED.pack(request_id, code, 0, 0) + str(error).encode()

@@ -51,8 +51,8 @@ class HostedReplica(Replica):
     ) -> None:
         super().__init__(host, state, hard_state, entries, rows, factory(state.gid, rows))
         self._factory = factory
-        self._owes_commit = False
-        """Whether a follower waits for an entry that was just applied here."""
+        self._awaited: dict[int, int] = {}
+        """By node: its last forwarded entry that is applied here, until it has been told so."""
 
     @property
     def applies_at_once(self) -> bool:  # type: ignore[override]
@@ -76,18 +76,38 @@ class HostedReplica(Replica):
         self.turn.touch(self)
         return index
 
-    def request_for_follower(self, payload: bytes) -> int:
+    def request_for_follower(self, node_id: int, payload: bytes) -> int:
         """Propose a forwarded payload as `request` does. The follower makes the reply itself."""
-        return self.request(payload, self._on_forwarded_applied, lambda _: None)
 
-    def _on_forwarded_applied(self, _: object) -> None:
-        self._owes_commit = True
+        def on_reply(_: object) -> None:
+            self._awaited[node_id] = index
+
+        index = self.request(payload, on_reply, lambda _: None)
+        return index
 
     def on_applied(self) -> None:
-        if self._owes_commit:  # or the follower would wait for the next heartbeat
-            self._owes_commit = False
-            self.raft.broadcast_commit()
-            self.turn.touch(self)
+        if self._awaited:
+            self._tell_commit()
+
+    def advance(self) -> None:
+        if self._awaited:
+            self._tell_commit()
+        super().advance()
+
+    def _tell_commit(self) -> None:
+        """Spare followers the wait for the next heartbeat, once they have their entries.
+
+        A heartbeat tells a follower no commit index beyond the entries that it has acknowledged.
+        """
+        nodes, peers = self.members.nodes, self.host.peers
+        matched = {nodes.get(it.replica_id): it.match_index for it in self.raft.status().peers}
+        for node_id, index in [*self._awaited.items()]:
+            if node_id not in matched or not peers[node_id].connected:
+                del self._awaited[node_id]
+            elif matched[node_id] >= index:
+                del self._awaited[node_id]
+                self.raft.broadcast_commit()
+                self.turn.touch(self)
 
     def await_entry(self, index: int, term: int, waiter: OneReply) -> None:
         """Answer a waiter once an entry is committed at the index of its forwarded proposal."""
