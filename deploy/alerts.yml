@@ -1,15 +1,5 @@
-# Prometheus alerting rules for eraft. For machines that run `eraft up`, in prometheus.yml:
-#
-#   rule_files: [alerts.yml]
-#   scrape_configs:
-#     - job_name: eraft
-#       scheme: https
-#       tls_config: {ca_file: ca.crt}
-#       basic_auth: {username: prometheus, password_file: password.txt}
-#       static_configs: [{targets: ["10.0.0.1:8379", "10.0.0.2:8379", "10.0.0.3:8379"]}]
-#
-# docs/operate/monitoring.md says how to make that user. The annotation `runbook` of each alert is the
-# path of the page that says what to do.
+# Prometheus alerting rules for eraft. docs/operate/monitoring.md has the lines for prometheus.yml.
+# The annotation `runbook` of each alert is the path of the page that says what to do.
 #
 # Several clusters can be watched, in one job or in several with any names: eraft_build_info tells to
 # which cluster a node belongs. If the targets have a label `cluster` already, Prometheus calls that

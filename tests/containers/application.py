@@ -1,7 +1,7 @@
 """An application with the stock client: it writes until SIGTERM, and then reads all of it back.
 
-Usage: application.py MODE URL [COUNT]. With COUNT it only reads so many keys. Each acknowledged write
-prints a dot, and the last line is the number of keys, all of which are there.
+Usage: application.py MODE URL [COUNT]. With COUNT it only reads so many keys. Each acknowledged
+write prints a dot, and the last line is the number of keys, all of which are there.
 """
 
 import signal

@@ -6,6 +6,6 @@ CERTS, SETTINGS, SERVICE, UP, STATUS, CLIENTS, USER = blocks("deploy/systemd.md"
 (URL,) = blocks("deploy/systemd.md", "text")
 _, SECRETS, HELM_INSTALL, _ = blocks("deploy/kubernetes.md")
 _, METRICS = blocks("operate/monitoring.md")
-BACKUP, _, _, TRIAL, RESTORE = blocks("operate/backups.md")
+BACKUP, BACKUP_LOGIN, _, TRIAL, RESTORE = blocks("operate/backups.md")
 LOGIN = STATUS.removesuffix("eraft status\n")
 """The variables that the pages on operating eraft assume."""

@@ -13,7 +13,7 @@ import pytest
 from tests.chaos.privileges import real
 from tests.cli.local import WAIT_S, wait_until
 from tests.deploy import systemd
-from tests.deploy.manual import CERTS, SERVICE, SETTINGS
+from tests.deploy.manual import BACKUP_LOGIN, CERTS, SERVICE, SETTINGS
 
 UNIT = Path(__file__).parents[2] / "deploy/eraft.service"
 
@@ -41,7 +41,8 @@ def test_systemd_accepts_the_unit(tmp_path: Path) -> None:
 def machine(tmp_path: Path) -> Iterator[systemd.Booted]:
     with systemd.booted(tmp_path) as machine:
         machine.do(f"ln -s {Path(sys.executable).parents[1]} /opt/eraft; mkdir /etc/eraft")
-        shutil.copy(UNIT, machine.root / "etc/systemd/system")
+        for unit in UNIT.parent.glob("eraft*.service"):
+            shutil.copy(unit, machine.root / "etc/systemd/system")
         yield machine
 
 
@@ -64,6 +65,9 @@ def test_a_machine_runs_the_service(machine: systemd.Booted) -> None:
     says("the cluster is open")
     assert "[node 1] node 1 of cluster" in journal(r"-p info -g '\[node 1\]'")
     assert not journal("-p warning")
+
+    machine.do(BACKUP_LOGIN + "systemctl start eraft-backup")
+    assert "manifest.json" in machine.do("ls /var/lib/eraft-backups/*")
 
     machine.do(certs)
     says("a new certificate is in use", 2)  # the node and `eraft up`
