@@ -45,7 +45,7 @@ def test_the_contents_list_every_page_once() -> None:
 def test_every_command_in_the_manual_has_flags_that_eraft_knows(capsys) -> None:
     parser, refused = build_parser(), []
     scripts = "".join(script(block) for page in PAGES for block in blocks(page, "sh|console"))
-    commands = re.findall(r"(?m)^ *eraft ((?:'.*?'|[^#|>;&\n])*)", scripts.replace("\\\n", ""))
+    commands = re.findall(r'(?m)^ *eraft ((?:".*?"|[^#|>;&\n])*)', scripts.replace("\\\n", ""))
     for command in commands:
         try:
             parser.parse_args(shlex.split(command.replace("$N", "1")))
