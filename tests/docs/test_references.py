@@ -42,7 +42,8 @@ def test_the_contents_list_every_page_once() -> None:
     assert sorted(link for link in listed if not link.startswith("..")) == sorted(pages)
 
 
-def test_every_command_in_the_manual_has_flags_that_eraft_knows(capsys) -> None:
+def test_every_command_in_the_manual_has_flags_that_eraft_knows(capsys, monkeypatch) -> None:
+    monkeypatch.setenv("ERAFT_NODE", "10.0.0.1:26379")
     parser, refused = build_parser(), []
     scripts = "".join(script(block) for page in PAGES for block in blocks(page, "sh|console"))
     commands = re.findall(r'(?m)^ *eraft ((?:".*?"|[^#|>;&\n])*)', scripts.replace("\\\n", ""))
