@@ -91,7 +91,7 @@ class Host(Generic[M]):
     @classmethod
     def member(
         cls,
-        machine: Callable[[int, ReplicaRows], M],
+        state_machine: Callable[[int, ReplicaRows], M],
         node_id: int,
         peers: Mapping[int, str],
         data_dir: str | os.PathLike[str],
@@ -108,7 +108,7 @@ class Host(Generic[M]):
         A new cluster serves once all of its members have started. Later a majority is enough.
 
         Args:
-            machine: As for `Host`.
+            state_machine: As `machine` of `Host`; here that name is a setting.
             node_id: This member's key in `peers`. An id is never used for a second directory.
             peers: The host:port of every member, this one included, by node id.
             data_dir: This member's directory; absent or empty at its first start.
@@ -124,7 +124,7 @@ class Host(Generic[M]):
                 without TLS and `insecure` is not set.
         """
         member = Member(cluster_id, node_id, peers, Plan(groups, joins, replaces))
-        host = cls(member.options(os.fspath(data_dir), settings), machine, retry_s=retry_s)
+        host = cls(member.options(os.fspath(data_dir), settings), state_machine, retry_s=retry_s)
         host._member = member
         return host
 

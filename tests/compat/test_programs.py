@@ -1,7 +1,9 @@
 """The example programs of releases run unchanged."""
 
+import signal
 import subprocess
 import sys
+from functools import partial
 
 import pytest
 
@@ -33,13 +35,16 @@ def test_a_program_with_its_own_transport_runs(commit):
         ("locks.py", b'{"do":"release","lock":"door","owner":"ann"}', b'{"held": null}'),
     ],
 )
-def test_a_program_on_the_ready_host_serves(tmp_path, commit, name, line, answer):
+def test_a_program_on_the_ready_host_serves_until_a_signal(tmp_path, commit, name, line, answer):
     cluster = Example(tmp_path, program(commit, name))
     try:
         cluster.start()
         wait_until(
             lambda: answer in [cluster.ask(node_id, line) for node_id in IDS], "the leader answers"
         )
+        for node_id, number in ((1, signal.SIGTERM), (2, signal.SIGINT)):
+            wait_until(partial(cluster.ask, node_id, line), "the program waits for its node")
+            assert cluster.stop(node_id, number) == 0
     finally:
         cluster.end()
 

@@ -27,6 +27,6 @@ def free_peers(count):
     return {n: f"127.0.0.1:{base + n - 1}" for n in range(1, count + 1)}
 
 
-def member(path, node_id, peers, machine=Total, **more):
+def member(path, node_id, peers, state_machine=Total, **more):
     more["segment_size_bytes"] = SEGMENT_SIZE_BYTES
-    return Host.member(machine, node_id, peers, path / f"n{node_id}", **more)
+    return Host.member(state_machine, node_id, peers, path / f"n{node_id}", **more)

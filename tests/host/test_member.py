@@ -7,10 +7,12 @@ from contextlib import AsyncExitStack
 
 import pytest
 
+from eraft.cli.certificates import ca
 from eraft.errors import ConfigError, NotApplied, NotLeader
 from eraft.host import SyncHost
 from tests.cli.local import ERAFT, WAIT_S
 from tests.host.members import GID, Total, free_peers, member
+from tests.net.serving import certificate_of
 
 STEADY = {"balance_interval_s": 3600.0, "retry_s": WAIT_S}
 
@@ -55,6 +57,14 @@ async def test_a_leader_that_loses_its_majority_is_deposed(tmp_path):
         leader, term = await first_elected([one, two])
         await (two if leader is one else one).__aexit__()
         await leader.deposed(GID, term)
+
+
+async def test_members_speak_tls(tmp_path):
+    peers = free_peers(2)
+    ca.make(tmp_path, "eraft").issue("m1", ["127.0.0.1"], 30)
+    tls = {**certificate_of(tmp_path), "tls_only": True, "machine": "m1", **STEADY}
+    async with member(tmp_path, 1, peers, **tls) as one, member(tmp_path, 2, peers, **tls) as two:
+        assert [await it.propose(GID, b"1", forward=True) for it in (one, two)] == [1, 2]
 
 
 async def test_a_request_gives_up_and_says_what_the_cluster_waits_for(tmp_path):
