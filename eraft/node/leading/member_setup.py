@@ -36,8 +36,7 @@ class Plan:
 def next_step(table: ConfigTable, own: NodeAddress, plan: Plan) -> Operation | str | None:
     """Return the next request to the metaserver, or what the member waits for; None if done."""
     node_id, old = own.node_id, plan.replaces
-    known = table.nodes.get(node_id)
-    if known is None or known.store_id != own.store_id:
+    if table.nodes.get(node_id) != own:
         return "a majority of the members, to register with them"
     if old and old not in table.nodes and old not in table.removed_nodes:
         return f"node {old}, which it is to replace, but the cluster has no such node"
