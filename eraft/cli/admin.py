@@ -25,7 +25,7 @@ _IS_ADMIN = "is it an admin port?"
 _CUT = "the connection was closed in the middle of an answer"
 _ENDED = "the node has ended the connection; does it still run?"
 _HINTS = {
-    "NOAUTH": " Give --user and --password-file, or a certificate.",
+    "NOAUTH": " Give --user and --password-file. At an admin port, a certificate is enough.",
     "WRONGPASS": " They are those of --user and --password-file, or ERAFT_USER and so on.",
 }
 
