@@ -35,3 +35,4 @@ RELAYED_MONITORS: Final = 4  # leaders send the calls of scripts to fronts that 
 SHARED_COUNTS: Final = 4  # nodes announce their hits, misses and expired keys
 CLIENT_BROADCAST: Final = 4  # CLIENT LIST, KILL and UNBLOCK reach all nodes
 FORWARDING: Final = 4  # leaders take the proposals of programs on other nodes
+KNOWN_STORES: Final = 4  # the members of a program's new cluster announce the stores they know

@@ -47,12 +47,15 @@ class Member:
             raise ConfigError("a member that joins a cluster needs the address of another one")
 
     @property
+    def _is_late(self) -> bool:
+        """Whether the member comes into a cluster that already runs."""
+        return bool(self.plan.joins or self.plan.replaces)
+
+    @property
     def _founders(self) -> dict[int, str]:
         """The metaserver's bootstrap list, which never has a node that comes later."""
-        is_late = self.plan.joins or self.plan.replaces
-        return {
-            it: at for it, at in sorted(self.peers.items()) if it != self.node_id or not is_late
-        }
+        peers = sorted(self.peers.items())
+        return {it: at for it, at in peers if it != self.node_id or not self._is_late}
 
     def options(self, data_dir: str, settings: Mapping[str, Any]) -> NodeOptions:
         """Return the node's settings: those that follow from the peers, unless others are given."""
@@ -80,9 +83,16 @@ class Member:
         return True
 
     def check(self, path: str, identity: Identity) -> None:
-        """Raise ConfigError if a directory is another member's."""
+        """Raise ConfigError if a directory is another member's, or was made for another plan."""
         if (identity.cluster_id, identity.node_id) != (self.cluster_id, self.node_id):
             raise ConfigError(
                 f"{path} belongs to node {identity.node_id} of cluster {identity.cluster_id!r}, not"
                 f" to node {self.node_id} of cluster {self.cluster_id!r}"
+            )
+        if self._is_late and self.node_id in identity.metaserver:
+            argument = "replaces" if self.plan.replaces else "joins"
+            raise ConfigError(
+                f"{path} was first started without `{argument}`, as a founder of a cluster. If node"
+                f" {self.node_id} is one, leave `{argument}` out. If it is a new member, start it"
+                f" with `{argument}`, a new id and an empty directory"
             )

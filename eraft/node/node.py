@@ -67,6 +67,7 @@ from eraft.node.shards.shard_replica import ShardReplica
 from eraft.node.snapshots.receiving import SnapshotReceiver
 from eraft.node.snapshots.sending import SnapshotSender
 from eraft.node.table.catalog import Catalog
+from eraft.node.table.known_stores import stores_digest
 from eraft.node.table.meta_client import MetaClient, OnAnswer
 from eraft.node.table.meta_replica import RETRY, MetaReplica
 from eraft.node.ticking import Ticking
@@ -339,7 +340,7 @@ class Node:
         self.meta.tick()
         self.catalog.tick()
         if self.setup is not None:
-            self.setup.tick(self.table)
+            self.setup.tick(self.table, self.peers)
         self.forwarding.tick()
         self.authenticator.tick()
         self._lease_switch.follow(self.authenticator.copy.lease_reads)
@@ -593,6 +594,7 @@ class Node:
                 reach=self.availability.reach,
                 standing=self.master_choice.announced,
                 counts=self.service.statistics.keyspace.since_start if tells_counts else None,
+                stores="" if self.state_machine is None else stores_digest(self.table),
             )
         )
         self.on_leads(self.node_id, leads)

@@ -2,6 +2,9 @@
 
 Each step follows from the config table alone, so every member may take it, also after a crash. The
 metaserver refuses a step that another member has taken, or that a stale table has suggested.
+
+Emptied members must never create the groups again. The first group therefore waits until every
+member would refuse them (see `known_stores`), and `_check_growth` limits the size of the cluster.
 """
 
 from __future__ import annotations
@@ -9,9 +12,14 @@ from __future__ import annotations
 import logging
 from dataclasses import dataclass
 
+from eraft.errors import ConfigError
 from eraft.metaserver.operation_kinds import Operation
 from eraft.metaserver.operations import Forget, Join, Replicas
 from eraft.metaserver.table import ConfigTable
+from eraft.node.faults import Code
+from eraft.node.peers.handshake import Refused
+from eraft.node.peers.known import Peers
+from eraft.node.table.known_stores import is_new, stores_digest
 from eraft.node.table.meta_client import Answer, MetaClient
 from eraft.node.turn import Turn
 from eraft.types import METASERVER_GID, NodeAddress
@@ -34,7 +42,11 @@ class Plan:
 
 
 def next_step(table: ConfigTable, own: NodeAddress, plan: Plan) -> Operation | str | None:
-    """Return the next request to the metaserver, or what the member waits for; None if done."""
+    """Return the next request to the metaserver, or what the member waits for; None if done.
+
+    Raises:
+        ConfigError: the cluster cannot take this member.
+    """
     node_id, old = own.node_id, plan.replaces
     if table.nodes.get(node_id) != own:
         return "a majority of the members, to register with them"
@@ -44,6 +56,8 @@ def next_step(table: ConfigTable, own: NodeAddress, plan: Plan) -> Operation | s
         wanted = {it.node_id for it in group.replicas}
         remove = (old,) if old in wanted else ()
         add = (node_id,) if node_id not in wanted and (remove or plan.joins) else ()
+        if add and gid == METASERVER_GID:
+            _check_growth(table, node_id, plan)
         if add or remove:
             return Replicas(gid, add, remove)
     for gid, group in table.groups.items():
@@ -60,7 +74,55 @@ def next_step(table: ConfigTable, own: NodeAddress, plan: Plan) -> Operation | s
             if missing := [str(it) for it in nodes if not table.nodes[it].store_id]:
                 return f"the first start of node {', '.join(missing)}"
             return Join(gid, nodes)
+    for gid, group in table.groups.items():
+        if all(it.node_id != node_id for it in group.replicas):
+            return f"a replica of group {gid}: see `eraft meta replicas`, `joins` and `replaces`"
     return None
+
+
+def _check_growth(table: ConfigTable, node_id: int, plan: Plan) -> None:
+    """Raise ConfigError if a cluster with this new member could outlive its founders' disks.
+
+    If all founders start on emptied directories, nothing tells them that this is not their first
+    start. They create a second cluster, so the other members must have no majority without them.
+    """
+    founders = table.groups[METASERVER_GID].founders
+    if founders[0] != 1:  # `eraft recover` has replaced the list
+        return
+    undo = f"Run `eraft meta forget {node_id}`, and see docs/library/members.md"
+    if len(founders) == 1:
+        raise ConfigError(
+            "a cluster that was created by one member takes no other: on an emptied directory,"
+            f" that member would create a second cluster. {undo}"
+        )
+    # Nodes, not replicas: of members that join at once, the last to register counts them all.
+    if not plan.replaces and len(table.nodes) > 2 * len(founders):
+        raise ConfigError(
+            f"a cluster that was created by {len(founders)} members can have at most"
+            f" {2 * len(founders)}, and {len(table.nodes)} have registered. {undo}"
+        )
+
+
+def _check_admitted(node_id: int, peers: Peers) -> None:
+    """Raise ConfigError if another member knows this one with another store."""
+    for other, peer in peers.items():
+        if isinstance(peer.refusal, Refused) and peer.refusal.code is Code.FORMATTED_AGAIN:
+            raise ConfigError(
+                f"node {other} knows node {node_id} with another data directory, and refuses this"
+                " one. Start the member with its own directory. If that is lost, start one with"
+                f" a new id, an empty directory and replaces={node_id}: see docs/library/members.md"
+            )
+
+
+def _unconfirmed(table: ConfigTable, node_id: int, peers: Peers) -> str:
+    """Return which members the first group still waits for, "" if none."""
+    digest = stores_digest(table)
+    missing = [
+        str(it.node_id)
+        for it in table.groups[METASERVER_GID].replicas
+        if it.node_id != node_id and not (digest and peers[it.node_id].stores == digest)
+    ]
+    return f"node {', '.join(missing)} to learn of all members" if missing else ""
 
 
 class MemberSetup:
@@ -77,11 +139,15 @@ class MemberSetup:
         self._again_s = 0.0
         self._refusal = ""
 
-    def tick(self, table: ConfigTable) -> None:
-        """Take the next step, if there is one."""
+    def tick(self, table: ConfigTable, peers: Peers) -> None:
+        """Take the next step, if there is one. ConfigError, which stops the node, if none helps."""
         if self.done or self._asking:
             return
         before, step = self._step, next_step(table, self._own, self._plan)
+        if is_new(table):  # a member with data must not stop on the word of an emptied one
+            _check_admitted(self._own.node_id, peers)
+            if isinstance(step, Join):
+                step = _unconfirmed(table, self._own.node_id, peers) or step
         self._step = step
         if step is None:
             self.done = True

@@ -96,6 +96,8 @@ class Announcement:
         KeyspaceCounts | None, optional(_COUNTS.read_array), Since(features.SHARED_COUNTS)
     ] = None
     """Since the sender's start; only in standalone mode."""
+    stores: Annotated[str, schema.name, Since(features.KNOWN_STORES)] = ""
+    """The `stores_digest` of the sender's durable config table; only from a program's node."""
 
 
 _ANNOUNCEMENT = schema.Codec(Announcement)
@@ -138,5 +140,5 @@ class Gossip:
         peer.wall_ms, peer.heard_s = told.clock, self._turn.now_s
         peer.stats, peer.full, peer.leaving = told.figures, told.full, told.leaving
         peer.refused_rank = None if told.refused_rank < 0 else told.refused_rank
-        peer.reach, peer.standing = told.reach, told.standing
+        peer.reach, peer.standing, peer.stores = told.reach, told.standing, told.stores
         return told

@@ -42,6 +42,12 @@ Forget = Callable[[], object]
 """To be called when a connection has ended, on either side."""
 
 
+class Refused(Fault):
+    """The reason for which the other node rejects this one, and not this node the other one."""
+
+    __slots__ = ()
+
+
 @dataclass(slots=True, frozen=True, eq=False)
 class Hello:
     """The node at the other end of a connection, and which of the two connections it is."""
@@ -131,7 +137,7 @@ def check(body: bytes, identity: Identity, table: ConfigTable) -> Hello:
     form = _validated(schema.mapping, _validated(schema.document, body))
     if "error" in form:
         why = f"refuses this one: {str(form['error'])[:_REASON_CHARS]!r}"
-        raise ProtocolError(Fault(why, Code(form["code"])) if "code" in form else why)
+        raise ProtocolError(Refused(why, Code(form["code"])) if "code" in form else why)
     protocol = form.get("protocol")
     if not isinstance(protocol, int) or protocol > PROTOCOL:
         why = f"its cluster uses version {schema.short(protocol)}, this node knows {PROTOCOL}"

@@ -53,6 +53,8 @@ class Peer:
     """None if it does not tell."""
     standing: Standing | None = None
     """None if it does not tell."""
+    stores: str = ""
+    """The `stores_digest` of its durable config table, "" if it does not tell."""
     stats: LoadStats = UNKNOWN
     wall_ms: int = 0
     """The node's wall clock when it was last heard, 0 before that."""
