@@ -3,7 +3,9 @@
 import pytest
 
 from eraft.errors import ConfigError
+from eraft.node.faults import Code, Fault
 from eraft.node.leading.member_setup import MemberSetup, Plan, next_step
+from eraft.node.peers.handshake import Refused
 from tests.node.hosted_groups import GID, Sums, add, read
 from tests.sim.world import World
 
@@ -171,3 +173,16 @@ def test_the_replacement_of_a_half_replaced_member_is_not_done_without_every_gro
             world.meta(1, "REPLICAS", str(gid), "ADD", str(node_id), "REMOVE", "2")
     world.until(lambda: setup.done, ticks=2000)
     assert placement(world) == {gid: [1, 3, 5] for gid in range(3)}
+
+
+def test_a_founder_does_not_stop_because_it_refuses_an_emptied_one():
+    world = without_the_third()
+    world.nodes[1].peers[2].refusal = Fault("formatted again", Code.FORMATTED_AGAIN)
+    setup = start(world, 3)
+    world.until(lambda: setup.done)
+
+
+def test_a_member_with_data_does_not_stop_when_emptied_ones_refuse_it(world):
+    world.nodes[1].peers[2].refusal = Refused("formatted again", Code.FORMATTED_AGAIN)
+    setup = set_up(world, 1, Plan(2))
+    world.until(lambda: setup.done)
