@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from random import Random
+from types import SimpleNamespace
 
 import pytest
 
@@ -55,6 +56,31 @@ def test_a_refusal_of_the_leader_keeps_its_kind(world):
     answers = forward(world, followers(world)[0])
     world.until(lambda: bool(answers.found))
     assert answers.kinds() == [Overloaded]
+
+
+def test_a_node_that_no_longer_leads_names_the_leader(world):
+    leader, (follower, other) = world.leader(GID), followers(world)
+    misled, answers = SimpleNamespace(following=True, leader_node=other, gid=GID), Answers()
+    with world.acting(follower) as node:
+        node.forwarding.request(misled, b"n 1 ", answers.take, answers.take)
+    world.until(lambda: bool(answers.found))
+    assert answers.kinds() == [NotLeader]
+    assert answers.found[0].leader == world.nodes[leader].address.client
+
+
+@pytest.mark.parametrize("is_deposed_leader", [False, True])
+def test_a_proposal_ends_if_apply_raises_at_its_member_alone(world, is_deposed_leader):
+    world.checks.turned = lambda *_: None  # it forbids any quarantine
+    node_id = world.leader(GID) if is_deposed_leader else followers(world)[0]
+    asked = replica(world, node_id)
+    asked.state_machine.apply = lambda *_: 1 / 0
+    answers = forward(world, node_id)
+    if is_deposed_leader:
+        with world.acting(node_id):
+            asked.process_ready()
+            asked.raft.step_down("the test says so")
+    world.until(lambda: asked.retired)
+    assert answers.kinds() == [OutcomeUnknown]
 
 
 def test_silence_of_the_leader_is_an_unknown_outcome(world):

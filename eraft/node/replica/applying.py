@@ -125,7 +125,7 @@ class Applying:
                 first, run, replies, budget.left_bytes
             )
         except Exception as error:
-            self._fail(error, first)
+            self._fail(error, first, proposal)
             return 0
         if index > first:
             self.applied, self.applied_term = index - 1, entries.term(index - 1)
@@ -226,7 +226,7 @@ class Applying:
             elif kind == CHECK:
                 self._apply_check(index, payload)
         except Exception as error:
-            self._fail(error, index)
+            self._fail(error, index, proposal)
             return False
         if self._rows.partial:
             if self._rows.torn and self._long_index != index:
@@ -267,11 +267,13 @@ class Applying:
             then = self._skipping.on_durable if is_stored else self._flush_skips
             self._replica.host.flushing.call_flushed(then)
 
-    def _fail(self, error: Exception, index: int) -> None:
+    def _fail(self, error: Exception, index: int, proposal: Proposal | None) -> None:
         """Quarantine or suspend the replica, unless the error stops the node.
 
         The error comes from the entry at `index`, or from a later one of the same run.
         """
+        if proposal is not None:
+            self._proposals.put_back(proposal)  # a replica that retires answers those that it has
         replica, state_machine = self._replica, self._replica.state_machine
         if isinstance(state_machine, ShardStateMachine) and not isinstance(error, StorageError):
             index = max(index, state_machine.index)

@@ -9,7 +9,8 @@ unknown*. A connection delivers a frame at most once, so no payload is applied t
 Numbers are little-endian:
 
     FORWARD     u64 request id, u32 gid, the payload
-    FORWARDED   u64 request id, u8 answer, u64 index, u64 term, the reason of a refusal in UTF-8
+    FORWARDED   u64 request id, u8 answer, u64 index, u64 term; after a refusal, in UTF-8, the
+                leader's client address if the refusal names one, a zero byte, and the reason
 """
 
 from __future__ import annotations
@@ -115,7 +116,9 @@ class Forwarding:
         if code == _APPENDED:
             sent.replica.await_entry(index, term, sent.waiter)
         else:
-            sent.on_error(_REFUSALS[code](body[_FORWARDED.size :].decode(errors="replace")))
+            leader, _, why = body[_FORWARDED.size :].decode(errors="replace").partition("\0")
+            kind = _REFUSALS[code]
+            sent.on_error(NotLeader(why, leader) if kind is NotLeader else kind(why))
 
     # As the leader
 
@@ -130,7 +133,8 @@ class Forwarding:
             index = replica.request_for_follower(node_id, body[_FORWARD.size :])
         except NotApplied as error:
             code = _CODES.get(type(error), _CODES[NotApplied])
-            answer = _FORWARDED.pack(request_id, code, 0, 0) + str(error).encode()
+            leader = error.leader if isinstance(error, NotLeader) else ""
+            answer = _FORWARDED.pack(request_id, code, 0, 0) + f"{leader}\0{error}".encode()
         else:
             answer = _FORWARDED.pack(request_id, _APPENDED, index, replica.raft.term)
         self._channel.send(node_id, frames.FORWARDED, answer)  # ahead of the entry's append
