@@ -76,6 +76,9 @@ class Placement:
                 entries.last_index,
                 replica.applied,
             )
+            if host.generations.is_mixed(rows.generation):
+                why = "an older release could not read the rows without data_prefix in its snapshot"
+                replica.isolation.quarantine(why, applied, applied_term)
 
     def on_quarantine_logged(self, gid: int) -> None:
         """Called when the log has all that a replica had before it was quarantined."""

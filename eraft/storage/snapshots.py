@@ -20,8 +20,9 @@ CRC-32 so far, last key.
 
 import struct
 import zlib
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
+from itertools import accumulate
 
 import orjson
 
@@ -345,6 +346,12 @@ class SnapshotSink:
             )
         self.cursor = replace(self.cursor, number=self.cursor.number + 1)
         self.complete = True
+
+
+def fills_chunk(rows: Iterable[tuple[bytes, bytes]]) -> bool:
+    """Return whether these rows of the store are enough for a source to end a chunk."""
+    sizes = (_ROW.size + len(key) - layout.GENERATION_BYTES + len(row) for key, row in rows)
+    return any(it >= limits.SNAPSHOT_CHUNK_BYTES for it in accumulate(sizes))
 
 
 def generations(store: StateStore) -> list[int]:

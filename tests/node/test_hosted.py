@@ -7,12 +7,15 @@ import pytest
 from eraft.errors import NotApplied, NotLeader, OutcomeUnknown, Overloaded
 from eraft.node.monitoring import health
 from eraft.node.replica.replica import PROPOSALS_PENDING
+from eraft.storage import rows as layout
 from tests.node.hosted_groups import GID, Sums, add, bootstrapped, followers, read, replica, total
 from tests.sim.check_state import Violation
 from tests.sim.conditions import Conditions
 from tests.sim.world import World
 
 SEGMENT_BYTES = Conditions().segment_bytes
+UNMARKED = dict.fromkeys(layout.meta_key(0, it) for it in (b"adopted", b"mixed"))
+"""Deletes the rows that no earlier release has written."""
 
 
 def test_every_replica_reads_what_was_acknowledged() -> None:
@@ -135,11 +138,29 @@ def test_a_start_keeps_the_rows_that_an_earlier_release_stored_without_prefix() 
     world = bootstrapped()
     for node_id in world.ids:
         store = world.nodes[node_id].store
-        store.write({b"n": b"100"})
+        store.write({b"n": b"100"} | UNMARKED)
         store.flush()
         world.crash(node_id)
         world.start(node_id)
     assert [read(world, node_id) for node_id in world.ids] == [100] * 3
+
+
+def test_an_earlier_release_s_replica_with_a_snapshot_of_this_one_is_quarantined() -> None:
+    world = bootstrapped()
+    world.checks.turned = lambda *_: None  # it forbids any quarantine
+    add(world, world.leader(GID), 1)
+    node_id = followers(world)[0]
+    world.until(lambda: replica(world, node_id).rows.get(b"n") == b"1")
+    rows = replica(world, node_id).rows
+    rows.write()
+    rows.store.write({b"n": b"older or newer"} | UNMARKED)
+    rows.store.flush()
+    for ticks in (0, 20, 20):  # the first start does not get to log the quarantine
+        world.crash(node_id)
+        world.start(node_id)
+        assert "older release" in world.nodes[node_id].quarantines[GID].quarantined
+        world.tick(ticks)
+    assert read(world, followers(world)[1]) == 1
 
 
 def test_a_node_is_ready_once_it_votes_in_a_group_although_nothing_is_opened() -> None:

@@ -4,6 +4,7 @@ from random import Random
 
 import pytest
 
+from eraft import limits
 from eraft.storage import hosted_rows, stray_rows
 from eraft.storage import rows as layout
 from eraft.storage.hosted_rows import DATA_PREFIX
@@ -115,3 +116,39 @@ def test_stray_rows_are_adopted_once_and_those_of_eraft_stay(tmp_path):
     assert (rows.meta(b"count"), rows.digest) == (b"4", old.digest)
     assert {key: store.get(key) for key in own} == own
     store.close()
+
+
+def rows_of(store, generation):
+    return dict(hosted_rows.ReplicaRows(store, generation).scan(b"", END))
+
+
+def test_a_new_directory_never_adopts():
+    store = MemoryStore()
+    stray_rows.adopt(store, set(), [])
+    store.write({layout.meta_key(3, b"accounts"): b"the first row of a snapshot"})
+    assert stray_rows.adopt(store, {2}, [2]) == 0
+    assert rows_of(store, 2) == {}
+
+
+def test_the_beginning_of_a_snapshot_that_an_earlier_release_left_is_not_adopted():
+    store, stray = MemoryStore(), layout.meta_key(4, b"a program's")
+    half = bytes(limits.SNAPSHOT_CHUNK_BYTES // 2)
+    store.write({layout.meta_key(3, b"a"): half, layout.meta_key(3, b"ab"): half, stray: b"1"})
+    stray_rows.adopt(store, {2}, [2])
+    assert rows_of(store, 2) == {stray: b"1"}
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_rows_from_a_snapshot_are_not_overwritten_and_a_crash_loses_no_stray(seed):
+    store = MemoryStore()
+    strays = {b"row %d" % it: bytes(limits.SLICE_BYTES) for it in range(3)}
+    store.write({**strays, layout.prefix(3, layout.PLAIN) + b"row 0": b"the leader's"})
+    store.flush()
+    stray_rows.adopt(store, {2, 3}, [2, 3])
+    store.crash(Random(seed))
+    stray_rows.adopt(store, {2, 3}, [2, 3])
+    assert rows_of(store, 3) == {b"row 0": b"the leader's"}
+    assert rows_of(store, 2) == strays
+    assert stray_rows.mixed(store) == {3}
+    stray_rows.adopt(store, {2}, [2])  # the number may be used again
+    assert stray_rows.mixed(store) == set()

@@ -29,10 +29,14 @@ class Generations:
         """Keep the generations that the log names after a start, and delete all others."""
         named = {*by_gid.values()}
         hosted = [it for gid, it in by_gid.items() if self._is_hosted(gid)]
-        if hosted and (count := stray_rows.adopt(self._store, named, hosted)):
+        if self._hosted and (count := stray_rows.adopt(self._store, named, hosted)):
             logger.warning("%d rows without data_prefix are replicated from now on", count)
         self._to_delete, self._next = orphans(self._store, named)
         self.tick()
+
+    def is_mixed(self, generation: int) -> bool:
+        """Return whether an earlier release has spoiled a generation: see `stray_rows`."""
+        return self._hosted and generation in stray_rows.mixed(self._store)
 
     def new(self) -> int:
         """Return a generation in which nothing was ever written."""
