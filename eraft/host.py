@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import signal
 import threading
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import AsyncExitStack, ExitStack, closing, nullcontext
@@ -20,6 +21,7 @@ from eraft.errors import NotApplied, OutcomeUnknown, RequestError
 from eraft.net.disk_work import log_silent_disk
 from eraft.net.loop_thread import LoopThread
 from eraft.net.member_directory import Member
+from eraft.net.patient_task import PatientTask, finished
 from eraft.net.process import dependencies, descriptors
 from eraft.net.process import signals as process_signals
 from eraft.net.server import EXIT_FAILED, Server
@@ -86,7 +88,10 @@ class Host(Generic[M]):
         self._waiting: dict[asyncio.Future[Any], RequestError] = {}
         self._lead_changed: asyncio.Event
         self._server: Server
-        self._running: asyncio.Task[int]
+        self._serving: asyncio.Task[int]
+        self._status: asyncio.Future[int]
+        """No task, so that a program which cancels all tasks leaves it alone."""
+        self._handlers: Mapping[signal.Signals, Any]
 
     @classmethod
     def member(
@@ -149,38 +154,56 @@ class Host(Generic[M]):
             node.setup = MemberSetup(member.plan, node.address, node.turn, node.meta)
         self._lead_changed = asyncio.Event()
         node.on_leadership = self._lead_changed.set
-        self._running = asyncio.create_task(self._run(directory))
+        self._handlers = process_signals.handlers()
+        self._run(directory)
         return self
 
     async def __aexit__(self, *_: object) -> None:
-        if not self._running.done():
+        if not (self._has_ended or self._server.node.leadership.leaving):
             self._server.stop("the program ends")
-            await asyncio.shield(self._running)
+        if not self._status.done():
+            await finished(self._status)
 
-    async def _run(self, directory: DataDirectory) -> int:
+    def _run(self, directory: DataDirectory) -> None:
         """Serve until the node stops. The directory stays locked for as long as the disk works."""
-        serving = asyncio.create_task(self._server.run())
-        serving.add_done_callback(lambda _: directory.close())
-        try:
-            await asyncio.shield(self._server.shell.ended)
-        finally:
+        loop, server = asyncio.get_running_loop(), self._server
+        status = self._status = loop.create_future()
+
+        def on_ended(_: object) -> None:
             self._lead_changed.set()
             for future, error in self._waiting.items():
                 _failer(future)(error)
-        await asyncio.wait((serving,), timeout=limits.SHUT_DOWN_S)
-        if serving.done():
-            return serving.result()
-        log_silent_disk()
-        return EXIT_FAILED
+            timer = loop.call_later(limits.SHUT_DOWN_S, give_up)
+            status.add_done_callback(lambda _: timer.cancel())
+
+        def give_up() -> None:
+            log_silent_disk()
+            _setter(status)(EXIT_FAILED)
+
+        def on_closed(serving: asyncio.Task[int]) -> None:
+            if serving.cancelled():  # the disk is still silent
+                return
+            directory.close()
+            try:
+                _setter(status)(serving.result())
+            except Exception as error:
+                _failer(status)(error)
+
+        server.shell.ended.add_done_callback(on_ended)
+        # `asyncio.run` cancels all tasks after a SystemExit, which may have torn an entry in two.
+        self._serving = PatientTask(server.run(), server.abort)
+        self._serving.add_done_callback(on_closed)
 
     async def stopped(self, *, signals: bool = True) -> int:
-        """Wait until the node has stopped. Return 0 after a clean stop, 1 after a fatal error.
+        """Wait until the node has stopped. Return 0 after a clean stop, 1 after any other.
 
-        With `signals`, SIGTERM and SIGINT stop the node during this wait, unless the program has
-        its own handler for them or this is not the main thread.
+        With `signals`, SIGTERM and SIGINT stop the node during this wait, in the main thread. A
+        handler that the program had before it entered the host is called too. One that it has
+        installed since then has the signal to itself.
         """
-        with process_signals.borrowed(self._server.stop) if signals else nullcontext():
-            return await asyncio.shield(self._running)
+        stop = self._server.stop
+        with process_signals.borrowed(stop, self._handlers) if signals else nullcontext():
+            return await asyncio.shield(self._status)
 
     @property
     def _has_ended(self) -> bool:
@@ -421,7 +444,7 @@ def hosted(node: Node, gid: int) -> HostedReplica:
 
 
 def _is_ready(node: Node) -> bool:
-    return not unjoined_reasons(node) and all(
+    return not (node.quarantines or unjoined_reasons(node)) and all(
         (it.serving or it.following) and node.leader_of(gid)
         for gid, it in node.replicas.items()
         if gid != METASERVER_GID

@@ -225,6 +225,7 @@ class DiskWork:
         self._loop.remove_reader(log_writer)
         closer = ThreadPoolExecutor(1, "eraft-close")  # the loop's own pool may be a program's
         await self._loop.run_in_executor(closer, log_writer.close)
+        log_writer.heard()  # ends `quiet`, after which no late event reads the descriptor
         os.close(log_writer.fileno())
         await self._loop.run_in_executor(closer, self._prefetcher.close)
         with _logged_if_unflushed():

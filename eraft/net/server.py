@@ -20,6 +20,7 @@ from eraft.net.clock import Clock, boot_time_s
 from eraft.net.disk_work import Disk, DiskWork, log_silent_disk, open_disk
 from eraft.net.node_connection import is_network_error
 from eraft.net.node_ports import NodePorts
+from eraft.net.patient_task import PatientTask, finished
 from eraft.net.peers.peer_link import PeerLinks
 from eraft.net.ports.exposure import check_exposed, with_directory
 from eraft.net.ports.listeners import Listeners
@@ -129,10 +130,9 @@ class Server:
 
     async def _abandon(self) -> None:
         """End a node that has not had a turn yet."""
-        if not self.shell.ended.done():
-            self.shell.ended.set_result(False)
+        self.abort()
         self.listeners.close()
-        await self.disk_work.close(clean=False)
+        await finished(PatientTask(self.disk_work.close(clean=False)))
 
     def _own_process(self) -> None:
         """Take what belongs to the process, for a node that has it to itself until it ends."""
@@ -194,6 +194,11 @@ class Server:
         """Hand over what the node leads and stop; when called again, stop at once."""
         logger.info("stopping: %s", why)
         self.shell.leave()
+
+    def abort(self) -> None:
+        """Stop at once, without writing the rows that are only in memory: the log has them."""
+        if not self.shell.ended.done():
+            self.shell.ended.set_result(False)
 
     def _unexpected(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
         """Called with an exception out of a connection's callback, which ends that connection.

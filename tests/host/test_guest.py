@@ -1,6 +1,7 @@
 """A host takes nothing that belongs to the process, and leaves nothing behind."""
 
 import asyncio
+import fcntl
 import gc
 import logging
 import os
@@ -144,16 +145,103 @@ async def test_a_wait_for_the_stop_borrows_unhandled_signals(tmp_path, number, d
             assert signal.getsignal(number) == default
 
 
-@pytest.mark.parametrize(
-    ("handler", "signals"), [(print, True), (signal.SIG_IGN, True), (signal.SIG_DFL, False)]
-)
-async def test_a_wait_for_the_stop_leaves_the_program_its_signals(tmp_path, handler, signals):
-    with handled(signal.SIGTERM, handler):
+@pytest.mark.parametrize("run", [asyncio.run, uvloop.run])
+@pytest.mark.parametrize("kind", ["function", "loop", "ignored"])
+def test_a_wait_for_the_stop_shares_a_signal_with_an_earlier_handler(tmp_path, run, kind):
+    async def main():
+        if kind == "loop":
+            asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, heard.append, 1)
+        before = signal.getsignal(signal.SIGTERM)
         async with member(tmp_path, 1, free_peers(1)) as host:
+            asyncio.get_running_loop().call_soon(signal.raise_signal, signal.SIGTERM)
+            assert await host.stopped() == 0
+            assert signal.getsignal(signal.SIGTERM) == before
+        assert heard == ([] if kind == "ignored" else [1])
+
+    heard = []
+    handler = (lambda *_: heard.append(1)) if kind == "function" else signal.SIG_IGN
+    with handled(signal.SIGTERM, handler):
+        run(asyncio.wait_for(main(), WAIT_S))
+
+
+@pytest.mark.parametrize(
+    ("earlier", "later", "signals"),
+    [(signal.SIG_DFL, print, True), (print, print, False), (signal.SIG_DFL, signal.SIG_DFL, False)],
+)
+async def test_a_wait_for_the_stop_leaves_the_program_its_signals(
+    tmp_path, earlier, later, signals
+):
+    with handled(signal.SIGTERM, earlier):
+        async with member(tmp_path, 1, free_peers(1)) as host:
+            signal.signal(signal.SIGTERM, later)
             wait = asyncio.create_task(host.stopped(signals=signals))
             await asyncio.sleep(0)
-            assert signal.getsignal(signal.SIGTERM) == handler
+            assert signal.getsignal(signal.SIGTERM) == later
         assert await wait == 0
+
+
+async def test_leaving_after_a_signal_does_not_cut_the_handover_short(tmp_path, caplog):
+    caplog.set_level(logging.INFO, "eraft")
+    async with member(tmp_path, 1, free_peers(1)) as host:
+        host._server.stop("SIGTERM")
+    assert "the program ends" not in caplog.text  # a second stop would end the node at once
+
+
+async def test_a_borrowed_signal_that_the_program_puts_back_late_is_not_swallowed(tmp_path):
+    with handled(signal.SIGINT, signal.default_int_handler):
+        async with member(tmp_path, 1, free_peers(1)) as host:
+            wait = asyncio.create_task(host.stopped())
+            await asyncio.sleep(0)
+            borrowed = signal.signal(signal.SIGINT, print)
+        await wait
+        signal.signal(signal.SIGINT, borrowed)
+        with pytest.raises(KeyboardInterrupt):
+            signal.raise_signal(signal.SIGINT)
+
+
+@pytest.mark.parametrize("run", [asyncio.run, uvloop.run])
+@pytest.mark.parametrize("when", ["at once", "while it serves", "while it stops"])
+def test_a_host_gives_back_all_although_all_tasks_are_cancelled(tmp_path, run, when):
+    def cancel_all():
+        for task in asyncio.all_tasks():
+            task.cancel()
+        asyncio.get_running_loop().call_later(0.002, cancel_all)
+
+    async def main():
+        opened = resources()
+        with pytest.raises(asyncio.CancelledError):
+            async with member(tmp_path, 1, free_peers(1)) as host:
+                if when != "at once":
+                    await host.ready()
+                if when == "while it stops":
+                    host._server.shell.ended.add_done_callback(lambda _: cancel_all())
+                else:
+                    cancel_all()
+                    await asyncio.sleep(WAIT_S)
+        left.append(resources() - opened)
+
+    left = []
+    with suppress(asyncio.CancelledError):
+        run(main())
+    assert left == [set()]
+
+
+async def test_a_late_turn_does_not_read_a_descriptor_that_the_program_has_reused(tmp_path):
+    async with member(tmp_path, 1, free_peers(1)) as host:
+        shell = host._server.shell
+        await host.ready()
+        await until(lambda: not (shell._scheduled or shell.log_writer.pending))
+        shell.log_writer.submit(-1, 0, b"a last record, which fails", 2**60, quiet=True)
+        host._server.abort()
+    number, counter = shell.log_writer.fileno(), os.eventfd(7, os.EFD_NONBLOCK)
+    reused = fcntl.fcntl(counter, fcntl.F_DUPFD, number)
+    try:
+        assert number in (counter, reused)
+        shell.flush()
+        assert os.eventfd_read(counter) == 7
+    finally:
+        os.close(counter)
+        os.close(reused)
 
 
 def refuse(gid, rows):

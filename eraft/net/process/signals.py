@@ -1,52 +1,84 @@
-"""SIGTERM and SIGINT, borrowed from a program that has no handlers of its own."""
+"""SIGTERM and SIGINT, borrowed from a program while it waits for its node to stop."""
 
 import asyncio
 import signal
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
-from typing import Any, Final
+from types import FrameType
+from typing import Any, Final, NamedTuple
 
 STOP_SIGNALS: Final = (signal.SIGTERM, signal.SIGINT)
 
-_borrowers: list[Callable[[str], None]] = []
-_lent: dict[signal.Signals, Any] = {}
-"""The handlers that the process had before."""
+
+class _Borrower(NamedTuple):
+    numbers: list[signal.Signals]
+    loop: asyncio.AbstractEventLoop
+    stop: Callable[[str], None]
+
+
+_borrowers: list[_Borrower] = []
+
+
+class _Handler:
+    """Stops the nodes that have borrowed a signal, and passes it on to the program's handler."""
+
+    def __init__(self, before: Any) -> None:
+        self.before = before
+
+    def __call__(self, number: int, frame: FrameType | None) -> None:
+        borrowers = _borrowers_of(number)
+        for it in borrowers:
+            it.loop.call_soon_threadsafe(it.stop, signal.Signals(number).name)
+        if not _is_default(self.before):
+            if callable(self.before):
+                self.before(number, frame)
+        elif not borrowers:  # the program had saved this handler, and has put it back
+            signal.signal(number, self.before)
+            signal.raise_signal(number)
+
+
+def handlers() -> dict[signal.Signals, Any]:
+    """Return the program's own handlers of the signals that stop a node."""
+    found = {it: signal.getsignal(it) for it in STOP_SIGNALS}
+    return {number: it.before if isinstance(it, _Handler) else it for number, it in found.items()}
 
 
 @contextmanager
-def borrowed(stop: Callable[[str], None]) -> Iterator[None]:
-    """Call `stop` in the running loop with the name of each signal that would end the process.
+def borrowed(stop: Callable[[str], None], at_start: Mapping[signal.Signals, Any]) -> Iterator[None]:
+    """Call `stop` in the running loop with the name of each signal; a program's handler runs too.
 
-    A signal that the program handles or ignores stays the program's. Only the main thread can
-    handle signals, so in another one this does nothing.
+    `at_start` are the `handlers` at the start of the node. A signal whose handler the program has
+    installed later is the program's alone. Released programs rely on both, as their node replaced
+    the handlers at its start. Only the main thread can handle signals: in others this does nothing.
     """
     if threading.current_thread() is not threading.main_thread():
         yield
         return
-    loop = asyncio.get_running_loop()
-
-    def borrower(name: str) -> None:
-        loop.call_soon_threadsafe(stop, name)
-
+    numbers = [
+        number
+        for number, handler in handlers().items()
+        # None is a handler in C, which Python can neither call nor put back.
+        if handler is not None and (handler == at_start[number] or _is_default(handler))
+    ]
+    borrower = _Borrower(numbers, asyncio.get_running_loop(), stop)
     _borrowers.append(borrower)
     # Not `add_signal_handler`: the loop could not give the earlier handler back.
-    for number in STOP_SIGNALS:
-        if _is_default(signal.getsignal(number)):
-            _lent[number] = signal.signal(number, _on_signal)
+    for number in numbers:
+        if not isinstance(handler := signal.getsignal(number), _Handler):
+            signal.signal(number, _Handler(handler))
     try:
         yield
     finally:
         _borrowers.remove(borrower)
-        while _lent and not _borrowers:
-            number, handler = _lent.popitem()
-            if signal.getsignal(number) is _on_signal:
-                signal.signal(number, handler)
+        for number in numbers:
+            handler = signal.getsignal(number)
+            if isinstance(handler, _Handler) and not _borrowers_of(number):
+                signal.signal(number, handler.before)
 
 
-def _on_signal(number: int, _: object) -> None:
-    for borrower in _borrowers:
-        borrower(signal.Signals(number).name)
+def _borrowers_of(number: int) -> list[_Borrower]:
+    return [it for it in _borrowers if number in it.numbers]
 
 
 def _is_default(handler: object) -> bool:
