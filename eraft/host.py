@@ -9,6 +9,7 @@ and your program serves the clients. `docs/library/README.md` has complete progr
 from __future__ import annotations
 
 import asyncio
+import inspect
 import os
 import signal
 import threading
@@ -17,7 +18,7 @@ from contextlib import AsyncExitStack, ExitStack, closing, nullcontext
 from typing import Any, Generic, Self, TypeVar, cast
 
 from eraft import limits
-from eraft.errors import NotApplied, OutcomeUnknown, RequestError
+from eraft.errors import NotApplied, NotLeader, OutcomeUnknown, RequestError
 from eraft.net.disk_work import log_silent_disk
 from eraft.net.loop_thread import LoopThread
 from eraft.net.member_directory import Member
@@ -81,6 +82,10 @@ class Host(Generic[M]):
     def __init__(
         self, options: NodeOptions, machine: Callable[[int, ReplicaRows], M], *, retry_s: float = 0
     ) -> None:
+        if not callable(machine):
+            raise TypeError(f"give the class of the state machine, not {machine!r}")
+        if inspect.iscoroutinefunction(getattr(machine, "apply", None)):
+            raise TypeError("a state machine's `apply` must not be async: it may not wait")
         self._options = options
         self._state_machine = cast(StateMachineFactory, machine)  # the node gives it such rows
         self._retry_s = retry_s
@@ -209,6 +214,21 @@ class Host(Generic[M]):
     def _has_ended(self) -> bool:
         return self._server.shell.ended.done()
 
+    @property
+    def _obstacle(self) -> str:
+        """Why a member has not finished its set-up, "" if it has."""
+        setup = self._server.node.setup
+        return "" if setup is None or setup.done else setup.obstacle
+
+    def _stopped_error(self) -> NotApplied:
+        return NotApplied(f"{STOPPED}: {self._obstacle}" if self._obstacle else STOPPED)
+
+    def _check_call(self, gid: int) -> None:
+        if gid == METASERVER_GID:
+            raise ValueError("group 0 is the metaserver's")
+        if asyncio.get_running_loop() is not self._status.get_loop():
+            raise RuntimeError("call a Host in the event loop that entered it, or use SyncHost")
+
     async def ready(self) -> None:
         """Wait until this node votes in all of its groups, and each of them has a leader.
 
@@ -219,7 +239,7 @@ class Host(Generic[M]):
             if _is_ready(self._server.node):
                 return
             await asyncio.sleep(self._options.tick_s)
-        raise NotApplied(STOPPED)
+        raise self._stopped_error()
 
     # Leadership
 
@@ -243,7 +263,7 @@ class Host(Generic[M]):
         """
         while not (term := self._term_led(gid)):
             if self._has_ended:
-                raise NotApplied(STOPPED)
+                raise self._stopped_error()
             await self._next_lead_change()
         return term
 
@@ -258,7 +278,7 @@ class Host(Generic[M]):
 
     def _term_led(self, gid: int) -> int:
         """Return the term in which this node serves a group as its leader, 0 if it does not."""
-        _check_gid(gid)
+        self._check_call(gid)
         replica = self._server.node.replicas.get(gid)
         if self._has_ended or replica is None or not (replica.serving and replica.leading):
             return 0
@@ -287,11 +307,14 @@ class Host(Generic[M]):
             ValueError: `payload` is larger than `limits.HOSTED_PAYLOAD_BYTES`,
                 or `gid` is the metaserver's.
         """
+        try:
+            payload = bytes(memoryview(payload))
+        except TypeError:
+            raise TypeError(f"a payload must be bytes, not {type(payload).__name__}") from None
         if len(payload) > limits.HOSTED_PAYLOAD_BYTES:
             raise ValueError(
                 f"a payload of {len(payload)} bytes: the limit is {limits.HOSTED_PAYLOAD_BYTES}"
             )
-        payload = bytes(payload)
 
         async def attempt() -> Any:
             replica, future = self._begin(gid)
@@ -310,8 +333,8 @@ class Host(Generic[M]):
         `function` is called with this node's state machine and rows, once they hold
         everything that was acknowledged before this call. The leader confirms
         with a quorum that it still leads (ReadIndex, Raft dissertation 6.4); a
-        follower asks the leader. `function` must not write, block or keep the
-        rows. An exception that it raises is raised here.
+        follower asks the leader. `function` cannot write, and must not block or keep
+        the rows. An exception that it raises is raised here.
 
         Raises:
             NotLeader: no leader answers, or this node has no replica of the group.
@@ -340,9 +363,11 @@ class Host(Generic[M]):
 
     def _begin(self, gid: int) -> tuple[HostedReplica, asyncio.Future[Any]]:
         """Update the node's clock; return the replica to ask and a future for its answer."""
-        _check_gid(gid)
+        self._check_call(gid)
         if self._has_ended:
-            raise NotApplied(STOPPED)
+            raise self._stopped_error()
+        if gid not in self._server.node.table.groups and self._obstacle:
+            raise NotLeader(self._obstacle)
         self._server.shell.set_time()
         replica = hosted(self._server.node, gid)
         return replica, asyncio.get_running_loop().create_future()
@@ -449,11 +474,6 @@ def _is_ready(node: Node) -> bool:
         for gid, it in node.replicas.items()
         if gid != METASERVER_GID
     )
-
-
-def _check_gid(gid: int) -> None:
-    if gid == METASERVER_GID:
-        raise ValueError("group 0 is the metaserver's")
 
 
 def _setter(future: asyncio.Future[Any]) -> Callable[[Any], None]:

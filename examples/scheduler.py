@@ -163,5 +163,5 @@ async def get_job(name: str) -> Any:
 
 @app.exception_handler(RequestError)
 async def unavailable(request: Request, error: RequestError) -> JSONResponse:
-    """Both requests are safe to repeat, so an unknown outcome needs no answer of its own."""
+    """Both requests are safe to repeat, so every error becomes a 503."""
     return JSONResponse({"detail": str(error)}, 503, {"Retry-After": "1"})

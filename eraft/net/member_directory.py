@@ -31,6 +31,8 @@ class Member:
             raise ConfigError('peers must map node ids to addresses: {1: "10.0.0.1:7001", ...}')
         if self.node_id not in self.peers:
             raise ConfigError(f"node {self.node_id!r} is not among the peers {[*self.peers]}")
+        if not all(isinstance(it, int) and it > 0 for it in self.peers):
+            raise ConfigError(f"the ids of the peers must be numbers from 1 on: {[*self.peers]}")
         if self.plan.replaces in self.peers:
             raise ConfigError(f"node {self.plan.replaces} is replaced: remove it from the peers")
         if not 1 <= self.plan.groups < limits.TABLE_GROUPS:

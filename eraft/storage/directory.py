@@ -124,8 +124,7 @@ def format_directory(
     problem = _problem(identity)
     if problem:
         raise ConfigError(f"cannot format {path}: {problem}")
-    with _config_errors(path, "cannot format the data directory"):
-        os.makedirs(path, exist_ok=True)
+    with _config_errors(path, "cannot format the data directory"), _reserved(path):
         if is_formatted(path):
             existing = _read_identity(path)
             raise ConfigError(
@@ -144,6 +143,24 @@ def format_directory(
             raise
         sync_directory(os.path.dirname(os.path.abspath(path)))
     return identity
+
+
+@contextlib.contextmanager
+def _reserved(path: str) -> Iterator[None]:
+    """Make a directory, and keep others from formatting it: a failed format removes its files."""
+    os.makedirs(path, exist_ok=True)
+    descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    try:
+        try:
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise ConfigError(f"{path} is in use by another process, which formats it") from None
+        except OSError as error:
+            if error.errno != errno.EBADF:  # NFS locks only what is open for writing
+                raise
+        yield
+    finally:
+        os.close(descriptor)
 
 
 def is_formatted(path: str) -> bool:

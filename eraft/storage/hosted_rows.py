@@ -11,6 +11,7 @@ those releases take part in the same comparisons during an upgrade.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from itertools import chain
 from typing import Any, Final, Protocol, TypeVar
 
@@ -44,8 +45,23 @@ class ReplicaRows(replica_rows.ReplicaRows):
         self.data_prefix = DATA_PREFIX
         self._named = layout.prefix(generation, layout.DATA)
         self._plain = layout.prefix(generation, layout.PLAIN)
+        self._is_read_only = False
+
+    @contextmanager
+    def read_only(self) -> Iterator[None]:
+        """Refuse writes, which outside of `apply` would change this replica alone."""
+        self._is_read_only = True
+        try:
+            yield
+        finally:
+            self._is_read_only = False
+
+    def _check_writable(self) -> None:
+        if self._is_read_only:
+            raise RuntimeError("only `apply` may change the rows: propose the change")
 
     def _stored(self, key: bytes) -> bytes:
+        _check_bytes("key", key)
         return stored_key(self._named, self._plain, key)
 
     def get(self, key: bytes) -> bytes | None:
@@ -73,6 +89,8 @@ class ReplicaRows(replica_rows.ReplicaRows):
         super().discard(self._stored(key))
 
     def _set(self, stored: bytes, key: bytes, row: bytes | None) -> None:
+        self._check_writable()
+        _check_bytes("row", row)
         digest = codec.digest_change(self.digest, _digested(key), row)
         if row is None:
             super().delete(stored)
@@ -82,6 +100,7 @@ class ReplicaRows(replica_rows.ReplicaRows):
 
     def delete_range(self, start: bytes, end: bytes) -> None:
         """Remove every row with start <= key < end."""
+        self._check_writable()
         digest = self.digest
         for first, after, _ in self._pieces(start, end):
             super().delete_range(first, after)
@@ -101,6 +120,7 @@ class ReplicaRows(replica_rows.ReplicaRows):
         self._set(self._stored_name(name), self._meta_prefix + name, None)
 
     def _stored_name(self, name: bytes) -> bytes:
+        _check_bytes("name", name)
         kind = layout.SHADOWED if name in layout.RESERVED_NAMES else layout.META
         return layout.prefix(self.generation, kind) + name
 
@@ -130,6 +150,8 @@ class ReplicaRows(replica_rows.ReplicaRows):
 
     def _pieces(self, start: bytes, end: bytes) -> Iterator[tuple[bytes, bytes, bytes]]:
         """Yield the stored ranges of a range in order, each with the prefix that its keys lack."""
+        _check_bytes("key", start)
+        _check_bytes("key", end)
         if start < (after := min(end, DATA_PREFIX)):
             yield self._plain + start, self._plain + after, b""
         if (first := max(start, DATA_PREFIX)) < min(end, _DATA_END):
@@ -137,6 +159,11 @@ class ReplicaRows(replica_rows.ReplicaRows):
             yield self._stored(first), after, DATA_PREFIX
         if (first := max(start, _DATA_END)) < end:
             yield self._plain + first, self._plain + end, b""
+
+
+def _check_bytes(what: str, value: object) -> None:
+    if isinstance(value, str):
+        raise TypeError(f"a {what} must be bytes, not str: {value[:40]!r}")
 
 
 def stored_key(named: bytes, plain: bytes, key: bytes) -> bytes:

@@ -16,7 +16,7 @@ from eraft.errors import ConfigError
 from eraft.metaserver.operation_kinds import Operation
 from eraft.metaserver.operations import Forget, Join, Replicas
 from eraft.metaserver.table import ConfigTable
-from eraft.node.faults import Code
+from eraft.node.faults import Code, Fault
 from eraft.node.peers.handshake import Refused
 from eraft.node.peers.known import Peers
 from eraft.node.table.known_stores import is_new, stores_digest
@@ -27,6 +27,7 @@ from eraft.types import METASERVER_GID, NodeAddress
 logger = logging.getLogger("eraft.groups")
 
 AGAIN_S = 1.0  # before the same step is taken again, if the table has not changed
+_UNFINISHED = "this member has not finished its set-up"
 
 
 @dataclass(slots=True, frozen=True)
@@ -114,6 +115,17 @@ def _check_admitted(node_id: int, peers: Peers) -> None:
             )
 
 
+def _with_other_list(peers: Peers) -> str:
+    """Return a member that was first started with other peers, and the remedy; "" if none."""
+    for other, peer in peers.items():
+        if isinstance(peer.refusal, Fault) and peer.refusal.code is Code.BOOTSTRAP_LIST:
+            return (
+                f"node {other}, which was first started with other `peers`. A directory keeps its"
+                " first list: see docs/library/members.md, If a member does not become ready"
+            )
+    return ""
+
+
 def _unconfirmed(table: ConfigTable, node_id: int, peers: Peers) -> str:
     """Return which members the first group still waits for, "" if none."""
     digest = stores_digest(table)
@@ -130,6 +142,8 @@ class MemberSetup:
 
     def __init__(self, plan: Plan, own: NodeAddress, turn: Turn, meta: MetaClient) -> None:
         self.done = False
+        self.obstacle = _UNFINISHED
+        """Why the set-up is not done, in words for the program and its operator."""
         self._plan = plan
         self._own = own
         self._turn = turn
@@ -143,22 +157,34 @@ class MemberSetup:
         """Take the next step, if there is one. ConfigError, which stops the node, if none helps."""
         if self.done or self._asking:
             return
-        before, step = self._step, next_step(table, self._own, self._plan)
-        if is_new(table):  # a member with data must not stop on the word of an emptied one
-            _check_admitted(self._own.node_id, peers)
-            if isinstance(step, Join):
-                step = _unconfirmed(table, self._own.node_id, peers) or step
+        try:
+            before, step = self._step, self._choose(table, peers)
+        except ConfigError as error:
+            self.obstacle = str(error)
+            raise
         self._step = step
+        self.obstacle = f"this member waits for {step}" if isinstance(step, str) else _UNFINISHED
         if step is None:
             self.done = True
         elif isinstance(step, str):
             if step != before:
-                logger.info("this member waits for %s", step)
+                logger.info("%s", self.obstacle)
         elif step != before or self._turn.now_s >= self._again_s:
             if step == before and self._refusal:
                 logger.warning("this member cannot finish its set-up yet: %s", self._refusal)
             self._asking = True
             self._meta.request(step, self._on_answer)
+
+    def _choose(self, table: ConfigTable, peers: Peers) -> Operation | str | None:
+        node_id, step = self._own.node_id, next_step(table, self._own, self._plan)
+        if not is_new(table):  # a member with data must not stop on the word of an emptied one
+            return step
+        _check_admitted(node_id, peers)
+        if isinstance(step, Join):
+            return _unconfirmed(table, node_id, peers) or step
+        if isinstance(step, str):
+            return _with_other_list(peers) or step
+        return step
 
     def _on_answer(self, answer: Answer) -> None:
         self._asking = False

@@ -61,7 +61,7 @@ def worst_clock(node: Node) -> tuple[int, int]:
 def unjoined_reasons(node: Node) -> list[str]:
     """Return why a program's node is no full member yet. Its cluster has no buckets to open."""
     if node.setup is not None and not node.setup.done:
-        return ["this member has not finished its set-up"]
+        return [node.setup.obstacle]
     if node.replicas.keys() <= {METASERVER_GID}:
         return ["this node has no replica of a data group"]
     return [

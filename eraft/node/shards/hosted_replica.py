@@ -27,7 +27,7 @@ def not_leader(host: ReplicaHost, gid: int) -> NotLeader:
     if gid not in host.table.groups:
         return NotLeader(
             f"group {gid} does not exist as far as node {host.node_id} knows: "
-            "`eraft meta join` makes it, or `Host.member` once all members have started"
+            "`eraft meta join` makes it, or `groups` of `Host.member`"
         )
     address = host.table.nodes.get(host.leader_of(gid))
     leader = "" if address is None or address.node_id == host.node_id else address.client
@@ -152,7 +152,9 @@ class HostedRead(LoneRead):
 
     def serve(self, replica: HostedReplica) -> bool:
         rows = cast(hosted_rows.ReplicaRows, replica.rows)
-        self._on_reply(self._function(replica.state_machine, rows))
+        with rows.read_only():
+            found = self._function(replica.state_machine, rows)
+        self._on_reply(found)
         return True
 
     def reroute(self) -> None:
