@@ -182,10 +182,10 @@ def writes(log: EntryLog, indexes: Iterable[int]) -> list[str]:
 
 def removed(texts: Sequence[str], leader_id: int) -> str:
     """Return what happens to entries that another leader does not have."""
-    why = "it was" if len(texts) == 1 else "they were"
+    gone = f"{texts[0]} was" if len(texts) == 1 else "those entries were"
     return NODES + (
-        f"[removes|remove] {names(texts)} from [its log|their logs], because {why} never committed."
-        f" [It takes|They take] the entries of node {leader_id} instead."
+        f"[removes|remove] {names(texts)} from [its log, which conflicts|their logs, which"
+        f" conflict] with the log of node {leader_id}. That is safe: {gone} never committed."
     )
 
 

@@ -138,10 +138,10 @@ def crash(reader):
     assert "x=1" in reader.browser.ask("$('table').rows[2].innerText")
 
 
-@exercise("This is step (c), and a majority has x=1. Keep node 1 alive, and write to it.")
+@exercise("This is step (c), and a majority has x=1. Stop node 2 instead of node 1.")
 def majority_not_committed(reader):
     assert reader.story.endswith("The entry is still not committed.")
-    reader.do("Write: node 1")
+    reader.do("Stop: node 2")
     assert "current term, 4. Node 1 commits it, and that commits x=1 too." in reader.story
 
 

@@ -193,6 +193,7 @@ def test_majority_not_committed_an_entry_on_a_majority_is_replaced():
     told = text_of("majority-not-committed")
     assert "A majority has x=1. Node 1 does not commit it yet" in told
     assert "That log ends at index 1 in term 2, and its own ends at index 2 in term 2." in told
+    assert "remove x=1 from their logs, which conflict with the log of node 5." in told
 
 
 @pytest.mark.slow

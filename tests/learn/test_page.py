@@ -83,6 +83,11 @@ def test_a_laptop_shows_all_logs_whole(browser, address):
         assert browser.ask(COVERED) == [], name
 
 
+def test_a_laptop_shows_the_long_text_of_figure_8_with_its_exercise(browser, address):
+    visit(browser, address, "lesson=majority-not-committed", 1366, 768)
+    assert browser.ask("$('lesson-text').getBoundingClientRect().bottom") <= 768
+
+
 @pytest.mark.parametrize("name", ["majority-not-committed", "members", "buckets"])
 def test_the_logs_also_fit_below_the_toolbars_of_a_laptop_s_browser(browser, address, name):
     visit(browser, address, f"lesson={name}", 1366, 650)

@@ -8,14 +8,14 @@ from eraft.learn.world import World
     "What happens to a write?",
     """
     Three nodes keep the same data, so that one of them may fail. One node is the leader, and the
-    others are followers. A leader's period of office is a term. Each term has a number, and on this
-    page also a colour.
+    others are followers. A leader's period of office is a term. Each term has a number.
 
     A client sends its write to the leader. The leader appends the write to its log as a new entry.
     Then it sends the entry to the followers in a message called AppendEntries.
 
-    The leader commits the entry once a quorum has stored it. A quorum is a majority of the nodes:
-    here, two of three. A committed entry is never lost, so the leader can now answer the client.
+    The leader commits an entry of its own term once a quorum has stored it. A quorum is a majority
+    of the nodes: here, two of three. A committed entry is never lost, so the leader can now answer
+    the client.
     """,
     "Stop node 3 and write to node 1. Then stop node 2 as well and write again. Which write gets"
     " an OK?",
@@ -25,14 +25,15 @@ from eraft.learn.world import World
     pre_vote=False,
     code="eraft.raft.quorum:commit_index",
     line="commit.quorum_index(",
-    rule="The leader commits up to the highest index that a quorum has stored.",
+    rule="The leader commits up to the highest index that a quorum has stored, if that entry is"
+    " from its own term.",
     paper="5.3",
 )
 def first_write(world: World) -> None:
     world.wait(20)
     world.write(1)
     world.wait(15)
-    world.say("AppendEntries is on its way to both followers. Click a message to see its fields.")
+    world.say("AppendEntries is on its way to both followers.")
     world.wait(20)
     world.say("Each follower has stored the entry on its disk, and replies with success.")
     world.wait(105)
@@ -47,8 +48,8 @@ def first_write(world: World) -> None:
     Entries flow only from the leader to the followers. A follower accepts no write, and sends the
     client to the leader instead.
 
-    The leader sends heartbeats to show that it is alive. They are the dots in the picture. When the
-    heartbeats stop, the followers elect a new leader. Nobody can write until they have done so.
+    The leader sends heartbeats to show that it is alive. When the heartbeats stop, the followers
+    elect a new leader. Nobody can write until they have done so.
     """,
     "Write to node 3. Then stop node 1. When another node leads, write to that node. Which write"
     " gets an OK?",

@@ -105,8 +105,8 @@ def log_matching(world: World) -> None:
     conflict if they have the same index but different terms.
 
     The current leader's log always wins. When the old leader comes back as a follower, the
-    consistency check finds the last entry that both logs share. The follower deletes its entries
-    after that one, and stores the leader's. The deleted entries were never committed.
+    consistency check finds the last entry that both logs share. The follower replaces its entries
+    after that one with the leader's. That is safe, because the old ones were never committed.
     """,
     "Only node 1 has x=2 and x=3. Connect it before the others elect a new leader. Are the two"
     " writes lost?",
@@ -149,7 +149,7 @@ def logs_disagree(world: World) -> None:
 
     A committed entry is on a majority, and a candidate needs the votes of a majority. At least one
     node is in both, and it refuses a candidate that lacks the entry. The paper calls the result
-    Leader Completeness.
+    Leader Completeness. Lesson 16 shows why it needs one more rule.
     """,
     "Node 3 lacks x=1. Stop node 2 and start node 1. Which of the two running nodes becomes the"
     " leader?",
@@ -260,24 +260,26 @@ def _figure_8_up_to_c(world: World) -> None:
 @lesson(
     "Does a majority mean committed? (Figure 8)",
     """
-    Not for an entry from an earlier term. This scene plays Figure 8 of the paper, where the nodes
-    are called S1 to S5. Watch index 2 of the logs.
+    Not for an earlier term's entry. Watch index 2.
 
-    (a) Node 1 leads term 2, and replicates x=1 only to node 2. (b) Node 1 crashes. Node 5 wins term
-    3 with the votes of nodes 3 and 4, and puts another entry at index 2.
+    (a) Node 1 leads term 2. Only node 2 gets x=1.
 
-    (c) Node 5 crashes. Node 1 wins term 4, and replicates x=1 to a majority.
+    (b) Node 1 crashes. Node 5 wins term 3, and puts its no-op at index 2.
 
-    (d) Node 1 crashes again. Node 5 can still win, because its lastLogTerm is 3 and that of the
-    voters is 2. Its AppendEntries then overwrite x=1.
+    (c) Node 5 crashes. Node 1 wins term 4, and replicates x=1 to a majority. Its no-op has to
+    follow later, because in this scene each AppendEntries carries only one entry.
 
-    Had node 1 committed x=1 in step (c), a committed entry would now be lost. So a leader never
-    commits an entry from an earlier term by counting replicas.
+    (d) Node 1 crashes again. Node 5 still wins, because a later last term beats having x=1: its
+    lastLogTerm is 3, and that of the voters is 2. Node 5 then overwrites x=1.
+
+    Had node 1 committed x=1 in step (c), a committed entry would be lost. So a leader counts
+    replicas only for entries of its own term.
+
+    Unlike in the paper, index 1 has term 2, and step (c) also reaches node 4.
     """,
-    "This is step (c), and a majority has x=1. Keep node 1 alive, and write to it. What commits"
-    " x=1?",
-    answer="An entry of term 4 does. Once a majority has the no-op of term 4, node 1 commits it,"
-    " and all entries before it. The next lesson shows why that is safe.",
+    "This is step (c), and a majority has x=1. Stop node 2 instead of node 1. What commits x=1?",
+    answer="The no-op of term 4 does, which is already on its way to nodes 3 and 4. Node 1 then"
+    " commits it, and all entries before it. The next lesson shows why that is safe.",
     size=5,
     leader=1,
     term=2,
@@ -304,17 +306,17 @@ def majority_not_committed(world: World) -> None:
 @lesson(
     "When is an entry from an earlier term committed? (Figure 8e)",
     """
-    It is committed together with a later entry from the leader's current term. This scene repeats
-    Figure 8 up to step (c), and then takes the other ending.
+    A leader commits an entry of its own term once a majority has it. That also commits all entries
+    before it. This scene repeats Figure 8 up to step (c), and then takes the other ending.
 
-    (e) Node 1 replicates an entry of term 4 to a majority before it crashes. These nodes now have
-    lastLogTerm 4, and node 5 has only 3. By the election restriction, node 5 cannot win.
+    (e) Node 1 replicates its no-op of term 4 to a majority, and commits it. By the Log Matching
+    Property, every log with that entry also has x=1 before it. So x=1 is committed too.
 
-    So the entry of term 4 is committed. By the Log Matching Property, every log with that entry
-    also has x=1 before it. That commits x=1 too.
+    That is safe even when node 1 crashes. A majority now has lastLogTerm 4, and node 5 has only 3.
+    By the election restriction, node 5 cannot win.
 
-    A new leader does not wait for a client to supply such an entry. It appends an empty one, the
-    no-op, as soon as it is elected.
+    This is why each new leader appends a no-op: it need not wait for a client to supply an entry
+    of its term.
     """,
     "Node 5 is back, and node 1 has crashed. Stop node 2 as well. Can node 5 win now?",
     answer="No. Node 5 needs the votes of nodes 3 and 4, and both have an entry of term 4. One of"
@@ -333,7 +335,7 @@ def majority_not_committed(world: World) -> None:
 def current_term(world: World) -> None:
     _figure_8_up_to_c(world)
     world.wait(65)
-    world.say("Step (e): a majority also has the entry of term 4, so x=1 is safe.")
+    world.say("Step (e): a majority also has the no-op of term 4, so x=1 is committed.")
     world.wait(5)
     world.stop(1)
     world.start(5)
