@@ -100,7 +100,10 @@ class Recording:
             "messages": [
                 _letter(letter) for letter in self._network.letters if letter.way[-1][0] >= 0
             ],
-            "events": [{"t": event.at_ms, "text": event.text} for event in self._story.events],
+            "events": [
+                {"t": event.at_ms, "text": event.text, "is_step": event.is_step}
+                for event in self._story.events
+            ],
         }
 
 

@@ -1,4 +1,4 @@
-"""Lessons, by the names that links use."""
+"""Lessons, by the names that links use and by their numbers."""
 
 import difflib
 import importlib
@@ -112,9 +112,22 @@ def _named(code: str) -> Any:
 
 
 def find(name: str) -> Lesson:
-    """Return a lesson; ConfigError names those with similar names if there is none."""
-    if name not in LESSONS:
-        near = difflib.get_close_matches(name, LESSONS, 3, 0.4)
-        hint = f"did you mean {' or '.join(near)}?" if near else f"there are {', '.join(LESSONS)}"
-        raise ConfigError(f"no lesson {name!r}: {hint}")
-    return LESSONS[name]
+    """Return a lesson by its name or number; ConfigError names similar ones if there is none."""
+    numbered = {str(number): it for number, it in enumerate(LESSONS.values(), 1)}
+    if found := LESSONS.get(name) or numbered.get(name):
+        return found
+    raise ConfigError(f"no lesson {name!r}: {_hint(name)}")
+
+
+def _hint(name: str) -> str:
+    if name.isdigit():
+        return f"the numbers go from 1 to {len(LESSONS)}"
+    # A word of the question, as in "figure8", says more than a similar spelling.
+    word = _squeezed(name)
+    about = [it.name for it in LESSONS.values() if word and word in _squeezed(it.question)]
+    near = about[:3] or difflib.get_close_matches(name, LESSONS, 3, 0.4)
+    return f"did you mean {' or '.join(near)}?" if near else f"there are {', '.join(LESSONS)}"
+
+
+def _squeezed(text: str) -> str:
+    return "".join(filter(str.isalnum, text.lower()))

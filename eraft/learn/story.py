@@ -24,6 +24,8 @@ class Event:
     """`{}` stands for the nodes, and `[is|are]` for a word that depends on their number.
     Without nodes, the pattern is plain text."""
     nodes: list[int]
+    is_step: bool = False
+    """Whether the scene itself says the sentence, to name a step."""
     first_ms: int = field(init=False)
 
     def __post_init__(self) -> None:
@@ -42,6 +44,10 @@ class Story:
 
     def __init__(self) -> None:
         self.events: list[Event] = []
+
+    def name_step(self, now_ms: int, text: str) -> None:
+        """Add a sentence of the scene's own."""
+        self.events.append(Event(now_ms, text, [], is_step=True))
 
     def tell(self, now_ms: int, pattern: str, *nodes: int) -> None:
         """Add an event, or nodes to one that has just happened."""

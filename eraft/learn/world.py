@@ -126,7 +126,7 @@ class World:
 
     def say(self, text: str) -> None:
         """Add a sentence of the scene's own to the events."""
-        self._tell(text)
+        self._story.name_step(self.now_ms, text)
 
     def begin_exercise(self) -> None:
         """Note that the exercise begins at this moment, and not at time 0."""

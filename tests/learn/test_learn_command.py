@@ -11,7 +11,9 @@ import urllib.request
 import pytest
 
 from eraft import limits
-from eraft.learn import LESSONS
+from eraft.cli.learn.terminal import tell
+from eraft.errors import ConfigError
+from eraft.learn import LESSONS, find
 from tests.cli.local import ERAFT, WAIT_S, eraft
 from tests.learn.pages import served
 
@@ -36,6 +38,67 @@ def get(address, host=None):
 def test_the_list_has_all_lessons():
     result = eraft("learn", "--list")
     assert [line.split()[0] for line in result.stdout.splitlines()] == list(LESSONS)
+
+
+def test_the_list_has_the_numbers_of_the_pages_after_the_names():
+    assert "\nmajority-not-committed  16. Does a majority" in eraft("learn", "--list").stdout
+
+
+def test_a_lesson_is_found_by_its_number():
+    assert eraft("learn", "--text", "16").stdout.startswith("Does a majority mean committed?")
+
+
+@pytest.mark.parametrize(
+    ("name", "hint"),
+    [
+        ("figure8", "did you mean majority-not-committed or current-term?"),
+        ("0", "the numbers go from 1 to 22"),
+        ("23", "the numbers go from 1 to 22"),
+        ("?", "there are first-write, "),
+    ],
+)
+def test_an_unknown_lesson_gets_a_hint(name, hint):
+    with pytest.raises(ConfigError) as error:
+        find(name)
+    assert hint in str(error.value)
+
+
+def test_the_terminal_shows_the_logs_at_each_step_and_at_the_end(capsys):
+    tell(LESSONS["majority-not-committed"])
+    told = capsys.readouterr().out
+    assert told.count("Log index") == 5
+    assert told.partition("Step (c)")[2].split("\n\n")[1].splitlines() == [
+        "          Log index         1          2          3",
+        "          Node 1 leader     [2 no-op]  (2 x=1)    (4 no-op)",
+        "          Node 2 follower   [2 no-op]  (2 x=1)",
+        "          Node 3 follower   [2 no-op]  (2 x=1)",
+        "          Node 4 follower   [2 no-op]  (2 x=1)",
+        "          Node 5 stopped    [2 no-op]  (3 no-op)",
+    ]
+    assert told.endswith("Node 5 leader     [2 no-op]  [3 no-op]  [5 no-op]\n")
+
+
+def test_each_group_has_its_own_table_of_logs(capsys):
+    tell(LESSONS["buckets"])
+    rows = capsys.readouterr().out.partition("Group 2 index")[2].splitlines()[1:4]
+    assert [row.split()[1] for row in rows] == ["4", "5", "6"]
+
+
+def test_a_long_log_with_a_snapshot_fits_the_terminal(tmp_path):
+    path = tmp_path / "own.py"
+    scene = "world.wait(200); world.compact(1); [world.write(1) for _ in range(12)]"
+    path.write_text(OWN.replace('one."', 'one.", leader=1').replace("world.write(1)", scene))
+    told = eraft("learn", "--text", path).stdout
+    assert "Node 1 leader     [snapshot]  [1 x=1]" in told
+    assert "1 x=12" in told
+    assert max(map(len, told.splitlines())) <= 80
+
+
+@pytest.mark.parametrize("name", ["first-write", "why-leader"])
+def test_the_terminal_does_not_speak_of_the_page(name, capsys):
+    tell(LESSONS[name])
+    told = capsys.readouterr().out
+    assert not any(word in told for word in ("Click", "picture", "page"))
 
 
 def test_a_scene_is_told_in_the_terminal():

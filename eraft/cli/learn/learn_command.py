@@ -4,13 +4,10 @@ from __future__ import annotations
 
 import argparse
 import contextlib
-import functools
-import textwrap
 import webbrowser
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from eraft import limits
 from eraft.cli.arguments import CommandFailed, Commands, add_command, interruptible
 from eraft.errors import ConfigError
 
@@ -36,7 +33,9 @@ def add_parser(commands: Commands) -> None:
     parser = add_command(
         commands, "learn", run, "learn Raft from the code that runs", TEXT, EXAMPLES
     )
-    parser.add_argument("lesson", nargs="?", metavar="LESSON", help="its name, or FILE.py")
+    parser.add_argument(
+        "lesson", nargs="?", metavar="LESSON", help="its name or number, or FILE.py"
+    )
     parser.add_argument("--list", action="store_true", help="print the names of all lessons")
     parser.add_argument("--text", action="store_true", help="tell the scene in the terminal")
     parser.add_argument(
@@ -68,10 +67,13 @@ def run(args: argparse.Namespace) -> int:
         print(f"wrote {len(LESSONS)} lessons: open {export(Path(args.export))}")
     elif args.list:
         width = max(map(len, LESSONS))
-        for item in LESSONS.values():
-            print(f"{item.name:{width}}  {item.question}")
+        for number, item in enumerate(LESSONS.values(), 1):
+            # The name comes first, because programs read it there.
+            print(f"{item.name:{width}}  {number:2}. {item.question}")
     elif args.text:
-        _tell(lesson)
+        from eraft.cli.learn.terminal import tell
+
+        tell(lesson)
     else:
         _serve(lesson, args.port, not args.no_browser)
     return 0
@@ -85,26 +87,6 @@ def _check_export(args: argparse.Namespace, *, is_file: bool) -> None:
     for flag, given in (("--list", args.list), ("--text", args.text), ("--port", args.port)):
         if given:
             raise ConfigError(f"--export cannot be combined with {flag}")
-
-
-def _tell(lesson: Lesson) -> None:
-    from eraft.learn import play
-    from eraft.learn.sentences import beginning
-
-    trace = play(lesson).recording.trace()
-    nodes = {int(name): it for name, it in trace["frames"][0].items() if name.isdigit()}
-    leaders = [node for node, it in nodes.items() if it["role"] == "leader"]
-    first = {"t": 0, "text": beginning(leaders, [node for node in nodes if node not in leaders])}
-    fill = functools.partial(textwrap.fill, width=80, break_on_hyphens=False)
-    print(lesson.question)
-    for paragraph in lesson.text:
-        print("\n" + fill(paragraph))
-    print()
-    for event in [first, *trace["events"]]:
-        when = f"{event['t']:5} ms  "
-        print(fill(event["text"], initial_indent=when, subsequent_indent=" " * 10))
-    if trace["until"] == limits.LEARN_MS:
-        print(f"{limits.LEARN_MS} ms  This is the end: no lesson lasts longer.")
 
 
 def _serve(lesson: Lesson, port: int, opens: bool) -> None:
