@@ -47,15 +47,6 @@ class ReplicaRows(replica_rows.ReplicaRows):
         self._plain = layout.prefix(generation, layout.PLAIN)
         self._is_read_only = False
 
-    @contextmanager
-    def read_only(self) -> Iterator[None]:
-        """Refuse writes, which outside of `apply` would change this replica alone."""
-        self._is_read_only = True
-        try:
-            yield
-        finally:
-            self._is_read_only = False
-
     def _check_writable(self) -> None:
         if self._is_read_only:
             raise RuntimeError("only `apply` may change the rows: propose the change")
@@ -159,6 +150,16 @@ class ReplicaRows(replica_rows.ReplicaRows):
             yield self._stored(first), after, DATA_PREFIX
         if (first := max(start, _DATA_END)) < end:
             yield self._plain + first, self._plain + end, b""
+
+
+@contextmanager
+def read_only(rows: ReplicaRows) -> Iterator[None]:
+    """Refuse writes, which outside of `apply` would change one replica alone."""
+    rows._is_read_only = True
+    try:
+        yield
+    finally:
+        rows._is_read_only = False
 
 
 def _check_bytes(what: str, value: object) -> None:

@@ -7,6 +7,7 @@ from eraft.learn import LESSONS
 from tests.cli.local import wait_until
 from tests.learn.reader import (
     OWN_FRAMES,
+    Reader,
     click,
     fields,
     mouse_at,
@@ -290,3 +291,9 @@ def test_in_a_narrow_window_people_see_what_is_wrong(browser, address):
     press(browser, "Other random times")
     wait_until(lambda: "seed=1000000 is not" in browser.text, "the page says why")
     assert browser.ask("$('note').getBoundingClientRect().top") >= 0
+
+
+def test_a_click_at_an_earlier_moment_replaces_the_later_clicks(browser, address):
+    visit(browser, address, "lesson=log&do=5-read-1.300-stop-2&t=100")
+    Reader(browser, patient=False).do("Write: node 1")
+    assert browser.ask("query().get('do')") == "5-read-1.100-write-1"

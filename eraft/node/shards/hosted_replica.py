@@ -152,7 +152,7 @@ class HostedRead(LoneRead):
 
     def serve(self, replica: HostedReplica) -> bool:
         rows = cast(hosted_rows.ReplicaRows, replica.rows)
-        with rows.read_only():
+        with hosted_rows.read_only(rows):
             found = self._function(replica.state_machine, rows)
         self._on_reply(found)
         return True
