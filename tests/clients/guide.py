@@ -15,11 +15,13 @@ from collections.abc import Mapping
 from contextlib import ExitStack
 from pathlib import Path
 
+from eraft.cli.lifecycle.processes import wait_until
 from tests.clients.application import end_group
 from tests.clients.library import ANSWER_S
 
 GUIDES = Path(__file__).parents[2] / "docs" / "guides"
 PRODUCTION = "\n## Connect in production\n"
+RECOVERY_S = 120.0
 
 _FILE = re.compile(r"^```\w+\n((?:#|//|--) (\w+\.\w+)\n.*?)^```", re.DOTALL | re.MULTILINE)
 _CONSOLE = re.compile(r"^```console\n(.*?)^```", re.DOTALL | re.MULTILINE)
@@ -37,6 +39,7 @@ class Guide(ExitStack):
         """`ports` has the port at 127.0.0.1 that replaces each host of the text."""
         super().__init__()
         self._directory, self._log = directory, directory / "workers.log"
+        self._sent = directory / "sender.log"
         self._variables = {**os.environ, **variables}
         text = _ADDRESS.sub(lambda it: f"127.0.0.1{it[2]}{ports[it[1]]}", text)
         for content, name in _FILE.findall(text):
@@ -48,10 +51,26 @@ class Guide(ExitStack):
         self._output = [it for it in lines if not it.startswith("$ ")]
         self._log.touch()
 
-    def start_workers(self) -> None:
+    def start_workers(self, supervised: bool = False) -> None:
+        """Start the workers. A supervised worker starts again when it exits."""
         with self._log.open("a") as log:
             for worker in self._workers:
-                self._start(worker, log.fileno(), log.fileno())
+                script = f"while :; do {worker} || :; sleep 1; done" if supervised else worker
+                self._start(script, log.fileno(), log.fileno())
+
+    def start_sender(self, script: str) -> None:
+        """Start an application that keeps its client, and prints "ok" after each round trip."""
+        with self._sent.open("w") as sent, self._log.open("a") as log:
+            self._start(script, sent.fileno(), log.fileno())
+
+    def await_round_trips(self, count: int) -> None:
+        """Wait until the sender has made `count` more round trips."""
+
+        def made() -> int:
+            return self._sent.read_text().splitlines().count("ok")
+
+        goal = made() + count
+        assert wait_until(lambda: made() >= goal, RECOVERY_S), self._log.read_text()
 
     def check(self) -> None:
         """Run the commands. They must succeed, and print the output that the page shows, if any."""
