@@ -55,7 +55,10 @@ SENDERS = {
         "it = tasks.add.delay(2, 3); assert any(time.sleep(0.1) or it.ready() for _ in range(50))",
     ),
     "rq": PYTHON_SENDER
-    % ("from enqueue import queue", 'assert queue.enqueue("os.getpid").latest_result(timeout=4)'),
+    % (
+        "from enqueue import queue",
+        'it = queue.enqueue("os.getpid"); assert any(it.latest_result(timeout=4) for _ in range(5))',
+    ),
     "bullmq": """node -e '
         const { Queue, QueueEvents } = require("bullmq"), connection = require("./connection");
         const queue = new Queue("sums", { connection }).on("error", console.error);
