@@ -57,7 +57,7 @@ SENDERS = {
     "rq": PYTHON_SENDER
     % (
         "from enqueue import queue",
-        'it = queue.enqueue("os.getpid"); assert any(it.latest_result(timeout=4) for _ in range(5))',
+        'it = queue.enqueue("os.getpid"); assert any(it.latest_result(4) for _ in range(5))',
     ),
     "bullmq": """node -e '
         const { Queue, QueueEvents } = require("bullmq"), connection = require("./connection");
