@@ -82,10 +82,6 @@ class Host(Generic[M]):
     def __init__(
         self, options: NodeOptions, machine: Callable[[int, ReplicaRows], M], *, retry_s: float = 0
     ) -> None:
-        if not callable(machine):
-            raise TypeError(f"give the class of the state machine, not {machine!r}")
-        if inspect.iscoroutinefunction(getattr(machine, "apply", None)):
-            raise TypeError("a state machine's `apply` must not be async: it may not wait")
         self._options = options
         self._state_machine = cast(StateMachineFactory, machine)  # the node gives it such rows
         self._retry_s = retry_s
@@ -133,6 +129,10 @@ class Host(Generic[M]):
             ConfigError: the arguments contradict each other, or other machines would reach a port
                 without TLS and `insecure` is not set.
         """
+        if not callable(state_machine):
+            raise TypeError(f"give the class of the state machine, not {state_machine!r}")
+        if inspect.iscoroutinefunction(getattr(state_machine, "apply", None)):
+            raise TypeError("a state machine's `apply` must not be async: it may not wait")
         member = Member(cluster_id, node_id, peers, Plan(groups, joins, replaces))
         host = cls(member.options(os.fspath(data_dir), settings), state_machine, retry_s=retry_s)
         host._member = member

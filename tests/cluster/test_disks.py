@@ -276,10 +276,16 @@ def test_a_disk_that_a_queue_has_filled_is_backed_up_and_drained(
     node.flags = ["--segment-size-bytes", str(MIB)]
     node.start().open()
     with Wire(node.client) as wire:
-        while (reply := wire.ask("RPUSH", "jobs", *jobs)).startswith(b":"):
-            added = int(reply[1:])
-        assert reply.startswith(b"-MISCONF")
-        assert added * 4000 > 64 * MIB, "the log has given way"
+
+        def fill() -> int:
+            while (reply := wire.ask("RPUSH", "jobs", *jobs)).startswith(b":"):
+                pass
+            assert reply.startswith(b"-MISCONF")
+            return int(wire.ask("LLEN", "jobs")[1:])
+
+        # The first refusal can come before a flush has freed the log's segments.
+        wait_until(lambda: fill() * 4000 > 64 * MIB, "the log has given way")
+        added = fill()
         backup = eraft("backup", "create", small_disk.parent / "backup", "--node", node.admin)
         assert backup.returncode == 0, backup.stderr
         for _ in range(added // len(jobs)):

@@ -69,7 +69,7 @@ async def test_members_speak_tls(tmp_path):
 
 async def test_a_request_gives_up_and_says_what_the_cluster_waits_for(tmp_path):
     async with member(tmp_path, 1, free_peers(3), retry_s=0.1) as host:
-        with pytest.raises(NotLeader, match="once all members have started"):
+        with pytest.raises(NotLeader, match="waits for a majority of the members"):
             await host.propose(GID, b"1", forward=True)
 
 
