@@ -20,7 +20,7 @@ each_page = pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.rel
 
 @each_page
 def test_a_page_names_files_that_exist(page: Path) -> None:
-    named = set(re.findall(r"`(\w+/[\w/]+\.pyx?)`", page.read_text()))
+    named = set(re.findall(r"`([\w/]+\.pyx?)`", page.read_text()))
     assert not [name for name in named if not any(file.endswith(f"/{name}") for file in FILES)]
 
 
