@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import re
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -17,6 +15,7 @@ from eraft.client import ExactlyOnce
 from eraft.types import BUCKETS
 from tests.cli.local import wait_until
 from tests.cluster.nodes import Cluster
+from tests.docs.pages import blocks
 
 THREADS = 4
 ROUNDS = 25
@@ -24,8 +23,7 @@ ROUNDS = 25
 LONG_S = 60.0
 SHORT_S = 0.1
 
-PAGE = Path(__file__).parents[2] / "docs/guides/locks.md"
-ACQUIRE, WRITE = re.findall(r"```lua\n(.*?)```", PAGE.read_text(), re.DOTALL)
+ACQUIRE, WRITE = blocks("guides/locks.md", "lua")
 
 
 class FencedLock(Lock):

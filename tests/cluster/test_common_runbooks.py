@@ -13,7 +13,8 @@ import pytest
 
 from tests.cli.local import WAIT_S, wait_until
 from tests.cluster.nodes import FLAGS, Cluster
-from tests.docs.runbooks import Example, blocks, examples
+from tests.docs.pages import blocks
+from tests.docs.runbooks import Example, examples
 
 IMPATIENT = [str(Path(__file__).parent / "impatient"), *filter(None, [os.getenv("PYTHONPATH")])]
 VARYING = re.compile(r".*\d.*|-|[cp]ython|([KM]i)?B(/s)?,?")
@@ -75,7 +76,7 @@ def test_a_node_is_down_and_comes_back(cluster: Cluster) -> None:
 @pytest.mark.skipif(shutil.which("redis-cli") is None, reason="redis-cli is not installed")
 def test_a_stuck_queue_is_named_until_a_job_is_taken(cluster: Cluster) -> None:
     stuck, *looks, over = examples("queue-stuck.md")
-    (hold,) = blocks("queue-stuck.md", "sh")
+    (hold,) = blocks("runbooks/queue-stuck.md")
     jobs = count()  # a sample that has both a push and a pop sees the pop by the two new ends
     with cluster.wire() as wire:
         assert wire.ask("BLPOP", "mail", "2.5") == b"*-1\r\n"  # a worker, for one sample

@@ -11,11 +11,12 @@ from redis.cluster import RedisCluster
 from tests.chaos.machines import Machines, connected
 from tests.chaos.privileges import real
 from tests.cli.local import WAIT_S, await_no_alarms, wait_until
-from tests.docs.runbooks import blocks, examples
+from tests.docs.pages import blocks
+from tests.docs.runbooks import RUNBOOKS, examples
 
 PAGE = "lost-majority.md"
 (LOOK,) = examples(PAGE)
-RECOVER, REPLACE, *_ = blocks(PAGE, "sh")
+RECOVER, REPLACE, *_ = blocks(RUNBOOKS / PAGE)
 NODE = "export ERAFT_NODE=10.0.0.1:26379,10.0.0.2:26379,10.0.0.3:26379\n"
 UP = (
     "eraft up --machine m{0} --machines m1=10.0.0.1,m2=10.0.0.2,m3=10.0.0.3"

@@ -1,7 +1,6 @@
 """The pages of the manual, and their blocks of code."""
 
 import re
-import textwrap
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -11,8 +10,9 @@ PAGES = [*sorted(ROOT.glob("*.md")), *sorted(DOCS.rglob("*.md"))]
 
 def blocks(page: str | Path, language: str = "sh") -> list[str]:
     """Return the blocks of code of a page below docs/. `language` is a regular expression."""
-    pattern = rf"(?ms)^ *```(?:{language})\n(.*?)^ *```$"
-    return [textwrap.dedent(block) for block in re.findall(pattern, (DOCS / page).read_text())]
+    found = re.findall(rf"(?ms)^( *)```(?:{language})\n(.*?)^ *```$", (DOCS / page).read_text())
+    # A block within a list loses the list's indentation, and keeps its own.
+    return [re.sub(rf"(?m)^{indent}", "", block) for indent, block in found]
 
 
 def script(block: str) -> str:

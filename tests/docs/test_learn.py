@@ -1,13 +1,12 @@
 """The scene and the session in docs/library/lessons.md do what the page says."""
 
 import doctest
-import re
-from pathlib import Path
 
 from tests.cli.local import eraft
+from tests.docs.pages import DOCS, blocks
 
-PAGE = (Path(__file__).resolve().parents[2] / "docs/library/lessons.md").read_text()
-SCENE, SESSION = re.findall(r"^```python\n(.*?)^```$", PAGE, re.MULTILINE | re.DOTALL)
+PAGE = (DOCS / "library/lessons.md").read_text()
+SCENE, SESSION = blocks("library/lessons.md", "python")
 
 
 def test_the_scene_is_told_as_shown(tmp_path):

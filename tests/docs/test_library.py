@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import doctest
 import inspect
-import re
-from pathlib import Path
 
 import pytest
 
@@ -13,11 +11,11 @@ import eraft.raft
 from eraft import host
 from eraft._pure.log import entry_log
 from eraft.raft import confchange, quorum
+from tests.docs.pages import DOCS, ROOT, blocks
 
-ROOT = Path(__file__).resolve().parents[2]
-PAGES = {it.name: it.read_text() for it in sorted((ROOT / "docs/library").glob("*.md"))}
-PAGE = "".join(text for name, text in PAGES.items() if name != "lessons.md")
-BLOCKS = re.findall(r"^```python\n(.*?)^```$", PAGE, re.MULTILINE | re.DOTALL)
+PAGES = [it for it in sorted(DOCS.glob("library/*.md")) if it.name != "lessons.md"]
+PAGE = "".join(page.read_text() for page in PAGES)
+BLOCKS = [block for page in PAGES for block in blocks(page, "python")]
 SESSIONS = [block for block in BLOCKS if block.startswith(">>>")]
 SHOWN = [block for block in BLOCKS if not block.startswith(">>>")]
 EXAMPLES = sorted((ROOT / "examples").glob("*.py"))
@@ -38,7 +36,7 @@ def test_what_is_shown_is_in_an_example(block):
 )
 def test_a_page_has_the_whole_program(name, page):
     source = (ROOT / "examples" / name).read_text()
-    shown = "".join(re.findall(r"^```python\n(.*?)^```$", PAGES[page], re.MULTILINE | re.DOTALL))
+    shown = "".join(blocks(f"library/{page}", "python"))
     assert "".join(source[source.index("import asyncio") :].split()) in "".join(shown.split())
 
 

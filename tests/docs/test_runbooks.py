@@ -2,7 +2,8 @@
 
 import re
 
-from tests.docs.runbooks import ROOT, RUNBOOKS
+from tests.docs.pages import ROOT
+from tests.docs.runbooks import RUNBOOKS
 
 INDEX = (RUNBOOKS / "README.md").read_text()
 RULES = (ROOT / "deploy/alerts.yml").read_text().split("- alert: ")[1:]
