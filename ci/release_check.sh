@@ -3,6 +3,9 @@
 # Usage: ci/release_check.sh [STEP...], all steps by default. docs/internals/testing.md describes them.
 source "$(dirname "$0")/common.sh"
 
+# Go's own installer puts it here. Without it, the tests of go-redis are skipped.
+PATH=$PATH:/usr/local/go/bin
+
 steps=(clients servers lowest newest containers moves drain spec mutations sanitize fuzz)
 
 check_clients() { make test-clients; }
