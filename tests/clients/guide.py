@@ -18,13 +18,13 @@ from pathlib import Path
 from eraft.cli.lifecycle.processes import wait_until
 from tests.clients.application import end_group
 from tests.clients.library import ANSWER_S
+from tests.docs.pages import DOCS, blocks_in
 
-GUIDES = Path(__file__).parents[2] / "docs" / "guides"
+GUIDES = DOCS / "guides"
 PRODUCTION = "\n## Connect in production\n"
 RECOVERY_S = 120.0
 
-_FILE = re.compile(r"^```\w+\n((?:#|//|--) (\w+\.\w+)\n.*?)^```", re.DOTALL | re.MULTILINE)
-_CONSOLE = re.compile(r"^```console\n(.*?)^```", re.DOTALL | re.MULTILINE)
+_FILE_NAME = re.compile(r"(?:#|//|--) (\w+\.\w+)\n")
 _ADDRESS = re.compile(r"(127\.0\.0\.1|eraft(?:-\d)?)(:|\", |\", port: )[67]379")
 _SCRIPTS = {"python": "", "celery": "-m celery", "rq": "-m rq.cli", "pytest": "-m pytest"}
 """The arguments of this Python that stand for the scripts of an activated environment."""
@@ -42,9 +42,10 @@ class Guide(ExitStack):
         self._sent = directory / "sender.log"
         self._variables = {**os.environ, **variables}
         text = _ADDRESS.sub(lambda it: f"127.0.0.1{it[2]}{ports[it[1]]}", text)
-        for content, name in _FILE.findall(text):
-            (directory / name).write_text(content)
-        lines = _CONSOLE.findall(text)[-1].splitlines()
+        for block in blocks_in(text, r"\w+"):
+            if name := _FILE_NAME.match(block):
+                (directory / name[1]).write_text(block)
+        lines = blocks_in(text, "console")[-1].splitlines()
         commands = [it.removeprefix("$ ") for it in lines if it.startswith("$ ")]
         self._workers = [it.removesuffix(" &") for it in commands if it.endswith(" &")]
         self._script = "\n".join(it for it in commands if not it.endswith(" &"))

@@ -9,8 +9,13 @@ PAGES = [*sorted(ROOT.glob("*.md")), *sorted(DOCS.rglob("*.md"))]
 
 
 def blocks(page: str | Path, language: str = "sh") -> list[str]:
-    """Return the blocks of code of a page below docs/. `language` is a regular expression."""
-    found = re.findall(rf"(?ms)^( *)```(?:{language})\n(.*?)^ *```$", (DOCS / page).read_text())
+    """Return the blocks of code of a page below docs/."""
+    return blocks_in((DOCS / page).read_text(), language)
+
+
+def blocks_in(text: str, language: str) -> list[str]:
+    """Return the blocks of code in Markdown. `language` is a regular expression."""
+    found = re.findall(rf"(?ms)^( *)```(?:{language})\n(.*?)^ *```$", text)
     # A block within a list loses the list's indentation, and keeps its own.
     return [re.sub(rf"(?m)^{indent}", "", block) for indent, block in found]
 

@@ -13,16 +13,16 @@ from pathlib import Path
 
 from eraft.cli.local_cluster.free_ports import choose_base_port
 from tests.cli.local import WAIT_S
+from tests.docs.pages import DOCS, ROOT, blocks_in
 from tests.examples.cluster import EXAMPLES
 
-ROOT = EXAMPLES.parent
 PORTS = ("700", "710", "720", "800")
 """The pages and the examples append the id of a member to these digits."""
 _COMMAND = re.compile(r"^\$ (.*\n(?: .*\n)*)", re.MULTILINE)
 
 
 def page(name: str) -> str:
-    return (ROOT / "docs/library" / name).read_text()
+    return (DOCS / "library" / name).read_text()
 
 
 def install_examples(path: Path) -> Callable[[str], str]:
@@ -41,7 +41,7 @@ def install_examples(path: Path) -> Callable[[str], str]:
 
 def follow(text: str, path: Path, then: str = "", packages: str = "") -> None:
     """Run the sessions in a text, and `then`. Each command must succeed and print what is shown."""
-    sessions = "".join(re.findall(r"^```console\n(.*?)^```$", text, re.MULTILINE | re.DOTALL))
+    sessions = "".join(blocks_in(text, "console"))
     script = install_examples(path)("".join(_COMMAND.findall(sessions)) + then)
     environment = {
         **os.environ,

@@ -128,7 +128,8 @@ def without_leader(why: Cause, node_ids: Collection[int], machines: Mapping[int,
         return Advice("An election is under way, which takes about a second.", "")
     return Advice(
         "More than half of the replicas can be reached, but none of them leads.",
-        "Look at the logs of the nodes, their disks, and the network between them",
+        "Look at the logs of the nodes, their disks, and the network between them:"
+        " see docs/runbooks/no-leader.md",
         "eraft status",
     )
 
