@@ -37,6 +37,8 @@ QUIET_S = 10.0
 """A start that takes longer prints its obstacles. Those of a normal start look like faults."""
 _CHANGEABLE = ("skip_commands", "free_disk_bytes")
 """The settings that a later start can change: the remedies for a stuck group and a full disk."""
+_LOGIN_CODES = ("NOAUTH", "WRONGPASS", "NOPERM")
+"""The error codes that only other credentials can mend."""
 
 
 @dataclass(slots=True, frozen=True)
@@ -57,8 +59,8 @@ def start(directory: Path, flags: StartFlags, timeout_s: float) -> Cluster:
 
     Raises:
         ConfigError: the flags contradict each other or the cluster in the directory.
-        CommandFailed: a node does not come up, or the cluster does not serve
-            in time. The nodes that this call has started are stopped again.
+        CommandFailed: a node does not come up, the nodes refuse the login, or the cluster does
+            not serve in time. The nodes that this call has started are stopped again.
     """
     try:
         directory.mkdir(parents=True, exist_ok=True)
@@ -284,6 +286,7 @@ class Starter:
             try:
                 step()
             except EraftError as error:
+                _check_login(error.__cause__ or error)
                 return str(error)
             return ""
 
@@ -307,8 +310,16 @@ class Starter:
         return status_report.ask_all({node.id: node.admin for node in self._cluster.nodes})
 
     def _all_answer(self) -> None:
-        for node in self._cluster.nodes:
-            cluster_nodes.check_answers(node)
+        try:
+            for node in self._cluster.nodes:
+                cluster_nodes.check_answers(node)
+        except CommandFailed:
+            # A single node may have outdated users. A new cluster has no password, so a refusal
+            # comes from another cluster that holds its ports.
+            errors = [answer.get("error", "") for answer in self._statuses().values()]
+            if self._cluster.opened and all(it.startswith(_LOGIN_CODES) for it in errors):
+                raise admin.Refused(errors[0]) from None
+            raise
 
     def _table(self) -> Table:
         table: Table = admin.ask(self._where, "META", "QUERY")
@@ -392,6 +403,17 @@ class Starter:
             named = {start: f"{first[0].decode()}:{first[1]}" for start, _, first, *_ in slots}
             if named != wanted:
                 raise CommandFailed(f"{node.name} does not know the leaders of all groups yet")
+
+
+def _check_login(error: BaseException) -> None:
+    """Raise CommandFailed if the error refuses the credentials, because waiting cannot help."""
+    code = str(error).partition(" ")[0]
+    if isinstance(error, admin.Refused) and code in _LOGIN_CODES:
+        raise CommandFailed(
+            f"cannot check that the cluster serves: the nodes refuse the login ({code}).\n"
+            "Any nodes that this command started are stopped again. Repeat it with an operator's"
+            " password in --password-file FILE, and with --user NAME unless that user is `default`."
+        ) from error
 
 
 def _as_client(node: NodeEntry) -> admin.Connection:
