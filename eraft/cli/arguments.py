@@ -118,14 +118,14 @@ def add_command(
 
 
 def add_json(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--json", action="store_true", help="print JSON, for programs")
+    parser.add_argument("--json", action="store_true", help="print the result as JSON")
 
 
 def add_mode(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--mode",
         choices=MODES,
-        help="a new cluster is for Redis Cluster clients (default), or for those of a single Redis",
+        help="whether a new cluster acts as a Redis Cluster (default) or as a standalone Redis",
     )
 
 

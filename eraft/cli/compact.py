@@ -14,8 +14,8 @@ from eraft.cli.status.status_report import Status, size
 from eraft.errors import EraftError
 
 TEXT = """
-Lets one node after the other rewrite its keys without the deleted ones, while clients read
-and write. Nodes do that by themselves once a quarter of their data is deleted.
+Frees the disk space of deleted keys by compacting the data of one node at a time. Clients can
+read and write meanwhile. A node also compacts by itself once a quarter of its data is deleted.
 """
 EXAMPLES = """
   eraft compact --node 10.0.0.1:26379

@@ -17,13 +17,19 @@ from eraft.metaserver.users import DEFAULT
 logger = logging.getLogger("eraft.credentials")
 
 _FLAGS: Final = {
-    "user": ("NAME", "the user that the command is for the nodes"),
-    "password_file": ("FILE", "a file with the user's password"),
-    "tls_ca": ("FILE", "speak TLS with nodes whose certificates are of this authority"),
-    "tls_cert": ("FILE", "a certificate of the cluster, instead of a password"),
-    "tls_key": ("FILE", "the key of --tls-cert"),
+    "user": ("NAME", "log in to the nodes as this user"),
+    "password_file": ("FILE", "read the user's password from this file"),
+    "tls_ca": ("FILE", "connect with TLS, and verify the nodes with this CA certificate"),
+    "tls_cert": (
+        "FILE",
+        "log in with this certificate from the cluster's CA instead of a password",
+    ),
+    "tls_key": ("FILE", "the private key for --tls-cert"),
 }
-TEXT: Final = "Also before the command, or as environment variables: ERAFT_USER, ERAFT_TLS_CA, ..."
+TEXT: Final = (
+    "Put these flags before the command, or after it if its help lists them. You\n"
+    "can also set environment variables, such as ERAFT_USER and ERAFT_TLS_CA."
+)
 
 
 @dataclass(slots=True)
@@ -66,7 +72,7 @@ mine = Credentials()
 
 def add_flags(parser: argparse.ArgumentParser, *, again: bool = False, tls: bool = True) -> None:
     """Add the flags. With `again`, a subcommand's flags override the global ones if given."""
-    group = parser.add_argument_group("who asks the nodes", TEXT)
+    group = parser.add_argument_group("login flags", TEXT)
     for name, (metavar, text) in _FLAGS.items():
         if name.startswith("tls_") and not tls:
             continue

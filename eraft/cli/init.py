@@ -13,15 +13,15 @@ from eraft.net.ports.advertised import unusable
 from eraft.storage.directory import format_directory
 
 TEXT = """
-Formats DIR, which must not exist or be empty, as the data directory of node N.
-It then has an identity with a random store id, and an empty write-ahead log. A
-directory is formatted only once. A node that has lost its directory is replaced
-by one with a new node id.
+Formats DIR as the data directory of node N. DIR must be empty or not exist. The command
+writes the node's identity, with a random store id, and an empty write-ahead log. You can
+format a directory only once. If a node loses its directory, replace it with a node that has
+a new id.
 
---metaserver is the founding list of the metaserver: its nodes with their peer
-addresses, the same on every node. Begin with 1, 3 or 5 nodes. Other numbers are
-accepted, but 2 nodes tolerate no dead node, and 4 tolerate no more than 3 do. A
-node that is added later gets the present members of the metaserver instead.
+The metaserver is the Raft group that stores the cluster's configuration. --metaserver lists
+its first members with their peer addresses, and must be the same on every node. Start with
+1, 3 or 5 members. Other numbers work, but 2 members tolerate no failure, and 4 tolerate no
+more failures than 3. For a node that you add later, list the current members instead.
 """
 EXAMPLES = """
   eraft init --data-dir /var/lib/eraft --cluster-id shop --node-id 1 \\
@@ -34,20 +34,35 @@ def add_parser(commands: Commands) -> None:
     parser = add_command(
         commands, "init", run, "format the data directory of a new node", TEXT, EXAMPLES
     )
-    parser.add_argument("--data-dir", type=text_files.path, required=True, metavar="DIR")
     parser.add_argument(
-        "--cluster-id", required=True, metavar="C", help="a name, the same on all nodes"
+        "--data-dir",
+        type=text_files.path,
+        required=True,
+        metavar="DIR",
+        help="the directory to format",
     )
-    parser.add_argument("--node-id", required=True, type=positive, metavar="N")
     parser.add_argument(
-        "--metaserver", required=True, metavar="ID=HOST:PEERPORT,...", help="the founding list"
+        "--cluster-id", required=True, metavar="C", help="the cluster's name, the same on all nodes"
+    )
+    parser.add_argument(
+        "--node-id",
+        required=True,
+        type=positive,
+        metavar="N",
+        help="the node's id, unique in the cluster",
+    )
+    parser.add_argument(
+        "--metaserver",
+        required=True,
+        metavar="ID=HOST:PEERPORT,...",
+        help="the members of the metaserver, with their peer addresses",
     )
     parser.add_argument(
         "--segment-size-bytes",
         type=positive,
         default=limits.SEGMENT_SIZE_BYTES,
         metavar="N",
-        help="size of the log's first segment (default %(default)s)",
+        help="the size of the log's first segment (default %(default)s)",
     )
     add_json(parser)
 

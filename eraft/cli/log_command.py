@@ -26,15 +26,17 @@ from eraft.storage.write_ahead_log import LogOptions, WriteAheadLog
 from eraft.types import METASERVER_GID
 
 TEXT = """
-Lists the entries that a stopped node applies when it starts again. Each command has
-its position, GROUP:INDEX:NUMBER, which the setting skip_commands takes. A position, or
-its beginning, selects what is shown. A single command is shown in full, with what
-skipping it would mean. docs/runbooks/stuck-group.md says when to do that.
+Lists the Raft log entries that a stopped node will apply at its next start. Each command has a
+position, GROUP:INDEX:NUMBER, which you can put into the setting skip_commands.
+docs/runbooks/stuck-group.md explains when to skip a command.
+
+To narrow the list, give GROUP or GROUP:INDEX. If you give a full position, the output has the
+whole command, and explains the consequences of skipping it.
 """
 EXAMPLES = """
   eraft log show --data-dir ./n1
-  eraft log show --data-dir ./n1 1:5012      one entry of group 1
-  eraft log show --data-dir ./n1 1:5012:3    one command
+  eraft log show --data-dir ./n1 1:5012      show entry 5012 of group 1
+  eraft log show --data-dir ./n1 1:5012:3    show one command of that entry
 """
 _IDENTITY: Final = "identity.json"
 _SELECTION: Final = re.compile(r"[1-9][0-9]{0,18}(:[1-9][0-9]{0,18}){0,2}")
@@ -55,11 +57,19 @@ Shown = dict[str, Any]
 
 
 def add_parser(commands: Commands) -> None:
-    parser = add_command(commands, "log", None, "the log of a stopped node", TEXT, EXAMPLES)
+    parser = add_command(
+        commands, "log", None, "inspect the Raft log of a stopped node", examples=EXAMPLES
+    )
     inner = parser.add_subparsers(title="operations", metavar="OPERATION", required=True)
-    show = add_command(inner, "show", run, "list the entries that are not applied", TEXT, EXAMPLES)
+    show = add_command(
+        inner, "show", run, "list the log entries that the node has not applied yet", TEXT, EXAMPLES
+    )
     show.add_argument(
-        "--data-dir", type=text_files.path, required=True, metavar="DIR", help="that of the node"
+        "--data-dir",
+        type=text_files.path,
+        required=True,
+        metavar="DIR",
+        help="the node's data directory",
     )
     show.add_argument(
         "selection",
@@ -67,7 +77,7 @@ def add_parser(commands: Commands) -> None:
         type=_selection,
         default=(),
         metavar="GROUP[:INDEX[:NUMBER]]",
-        help="only this group, entry or command",
+        help="show only this group, entry or command",
     )
     add_json(show)
 

@@ -19,19 +19,19 @@ _INT_DIGITS: Final = 4300
 to raise on all replicas or on none."""
 
 TEXT = """
-A sharded key-value store with Redis's protocol and etcd's guarantees.
+eraft is a sharded key-value store with Redis's protocol and etcd's guarantees.
 
-In place of redis-server:    eraft dev, or eraft redis-server
-Coming from Redis:           eraft check-redis, then eraft import
-On one machine, to try it:   eraft cluster start --dir DIR
+Replace redis-server:        eraft dev, or eraft redis-server
+Migrate from Redis:          eraft check-redis, then eraft import
+Try a cluster locally:       eraft cluster start --dir DIR
                              redis-cli -c -p PORT
-On each server:              eraft up
-Node by node:                eraft init, eraft serve, then eraft meta join, eraft meta open
-What is going on:            eraft status
-How Raft works:              eraft learn
+Deploy a cluster:            eraft up, on each machine
+Set up each node yourself:   eraft init, eraft serve, eraft meta join, eraft meta open
+Check a cluster:             eraft status
+Learn how Raft works:        eraft learn
 
-`eraft COMMAND --help` explains each, with examples. Exit status: 0 done, 1 failed,
-2 wrong usage or configuration, 130 interrupted.
+Run `eraft COMMAND --help` for details and examples. The exit status is 0 on success,
+1 on failure, 2 for wrong usage or configuration, and 130 after an interruption.
 """
 
 MODULES: Final = {

@@ -64,11 +64,14 @@ def add_nodes(parser: argparse.ArgumentParser) -> argparse._MutuallyExclusiveGro
         "--node",
         action="append",
         metavar="HOST:ADMINPORT",
-        help="any node's admin address; may be repeated: one node that answers is enough. Or set"
-        " ERAFT_NODE, with commas",
+        help="the admin address of any node; repeat it in case one is down"
+        " (default: the comma-separated list in ERAFT_NODE)",
     )
     where.add_argument(
-        "--dir", type=text_files.path, metavar="DIR", help="the directory of a local cluster"
+        "--dir",
+        type=text_files.path,
+        metavar="DIR",
+        help="the directory of a local cluster, instead of --node",
     )
     credentials.add_flags(parser, again=True)
     return where

@@ -11,15 +11,15 @@ from eraft.cli.files import text_files
 from eraft.cli.machines import capacity
 
 TEXT = """
-Runs the node of a data directory that `eraft init` has formatted. It stays in
-the foreground and logs to standard error. SIGTERM or Ctrl-C stops it cleanly.
+Runs one node from a data directory that `eraft init` has formatted. The node stays in the
+foreground and logs to standard error. SIGTERM or Ctrl-C stops it cleanly.
 
-Every setting is a flag and a key of the TOML file (client = "127.0.0.1:6379",
-segment_size_bytes = 67108864, ...). Flags override the file.
+You can give each setting as a flag or as a key in the TOML file, such as
+client = "127.0.0.1:6379" or segment_size_bytes = 67108864. Flags override the file.
 
-Ports that other machines reach need TLS (--tls-cert, --tls-key, --tls-ca; `eraft
-certs` makes the files), or --insecure. Until the cluster has a password, a node
-serves only clients on its own machine; with --insecure it serves everybody.
+If other machines can reach the node's ports, you need either TLS or --insecure. For TLS,
+create the files with `eraft certs`, and give --tls-cert, --tls-key and --tls-ca. Until the
+cluster has a password, the node accepts only local clients, unless you give --insecure.
 """
 EXAMPLES = """
   eraft serve --data-dir ./n1
@@ -29,9 +29,12 @@ EXAMPLES = """
 
 
 def add_parser(commands: Commands) -> None:
-    parser = add_command(commands, "serve", run, "run one node", TEXT, EXAMPLES)
+    parser = add_command(commands, "serve", run, "run one node of a cluster", TEXT, EXAMPLES)
     parser.add_argument(
-        "--config", type=text_files.path, metavar="FILE.toml", help="settings; flags override it"
+        "--config",
+        type=text_files.path,
+        metavar="FILE.toml",
+        help="read settings from this file; flags override them",
     )
     node_settings.add_flags(parser)
 

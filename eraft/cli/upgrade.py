@@ -11,9 +11,10 @@ from eraft.cli.nodes import add_nodes, named_nodes
 from eraft.cli.status import status_report
 
 TEXT = """
-Nodes of two versions of eraft work together. Until all have the new one, the cluster
-uses only formats and protocols that both know, and every node can go back to the old
-version. `finish` ends that: from then on the cluster uses what is new.
+Checks and finishes a rolling upgrade. Nodes with the old and the new version of eraft can run
+in one cluster. Until you run `finish`, the cluster uses only the formats and protocols that
+both versions know, and you can downgrade any node. Run `finish` once all nodes have the new
+version. After that, the cluster uses the new formats and protocols.
 """
 EXAMPLES = """
   eraft upgrade status --node 10.0.0.1:26379
@@ -26,11 +27,17 @@ For job queues, let it be delivered again in that case:
 
 
 def add_parser(commands: Commands) -> None:
-    parser = add_command(commands, "upgrade", None, "end an upgrade", TEXT, EXAMPLES)
+    parser = add_command(
+        commands, "upgrade", None, "check and finish a rolling upgrade", TEXT, EXAMPLES
+    )
     inner = parser.add_subparsers(title="operations", metavar="OPERATION", required=True)
     for name, run, summary in (
-        ("status", run_status, "show which version each node has"),
-        ("finish", run_finish, "let the cluster use what is new; there is no way back"),
+        ("status", run_status, "show which version each node runs"),
+        (
+            "finish",
+            run_finish,
+            "switch to the new formats and protocols; you cannot downgrade afterwards",
+        ),
     ):
         add_nodes(add_command(inner, name, run, summary))
 

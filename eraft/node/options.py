@@ -58,41 +58,51 @@ class NodeOptions:
         metadata={"text": "data directory, made by `eraft init`", "takes": "DIR", "redis": b"dir"}
     )
     # Programs give these by position too, so their order never changes.
-    client: str = _setting("127.0.0.1:6379", "address for clients without TLS; '' for none", "H:P")
-    peer: str = _setting("127.0.0.1:16379", "address for the other nodes", "H:P")
-    admin: str = _setting("127.0.0.1:26379", "address for `eraft status` and `eraft meta`", "H:P")
-    advertise_client: str = _setting("", "client address to announce, if it differs", "H:P")
-    advertise_peer: str = _setting("", "peer address to announce, if it differs", "H:P")
-    advertise_admin: str = _setting("", "admin address to announce, if it differs", "H:P")
+    client: str = _setting(
+        "127.0.0.1:6379", "address for clients without TLS; '' turns this port off", "H:P"
+    )
+    peer: str = _setting(
+        "127.0.0.1:16379", "address on which other nodes connect to this one", "H:P"
+    )
+    admin: str = _setting(
+        "127.0.0.1:26379", "address for admin commands such as `eraft status`", "H:P"
+    )
+    advertise_client: str = _setting("", "address to advertise in place of `client`", "H:P")
+    advertise_peer: str = _setting("", "address to advertise in place of `peer`", "H:P")
+    advertise_admin: str = _setting("", "address to advertise in place of `admin`", "H:P")
     tick_s: float = _setting(limits.TICK_S, "length of a Raft tick in seconds", (0.001, 10))
     election_ticks: int = _setting(
         limits.ELECTION_TICKS,
-        "election timeout in ticks; a replica waits 1 to 2 times as long",
+        "election timeout in ticks; a follower waits one to two timeouts for its leader",
         (2, 1000),
     )
     heartbeat_ticks: int = _setting(limits.HEARTBEAT_TICKS, "ticks between heartbeats", (1, 999))
     check_ticks: int = _setting(
-        limits.CHECK_TICKS, "ticks between comparisons of the replicas of a group", (1, 10_000_000)
+        limits.CHECK_TICKS,
+        "ticks between checks that a group's replicas have the same state",
+        (1, 10_000_000),
     )
     balance_interval_s: float = _setting(
         limits.BALANCE_INTERVAL_S, "seconds between attempts to balance leaders", (0.1, 86400)
     )
     segment_size_bytes: int = _setting(
-        limits.SEGMENT_SIZE_BYTES, "size of a log segment; less on a small disk", (64 * KIB, _GIB)
+        limits.SEGMENT_SIZE_BYTES,
+        "size of a Raft log segment; the default shrinks on a small disk",
+        (64 * KIB, _GIB),
     )
     log_tail_bytes: int = _setting(
         limits.LOG_TAIL_BYTES,
-        "memory for the recent log of all groups, for slow followers",
+        "memory that caches recent log entries for slow followers, shared by all groups",
         (64 * KIB, _GIB),
     )
     log_retention_bytes: int = _setting(
         limits.LOG_RETENTION_BYTES,
-        "disk space for old log, so that followers can catch up; less on a small disk",
+        "disk space for old entries that followers may need; the default shrinks on a small disk",
         (MIB, _TIB),
     )
     free_disk_bytes: int = _setting(
         limits.FREE_DISK_BYTES,
-        "free disk space below which all writes are refused; less on a small disk",
+        "free disk space below which all writes are refused; the default shrinks on a small disk",
         (MIB, _TIB),
     )
     connections: int = _setting(
@@ -105,18 +115,22 @@ class NodeOptions:
         redis=b"proto-max-bulk-len",
     )
     _: KW_ONLY
-    client_tls: str = _setting("", "address for clients with TLS; none without it", "H:P")
-    http: str = _setting("", "address for /metrics, /health and /ready; none without it", "H:P")
-    advertise_client_tls: str = _setting("", "TLS address to announce, if it differs", "H:P")
-    advertise_http: str = _setting("", "HTTP address to announce, if it differs", "H:P")
-    machine: str = _setting("", "name of the machine; used to keep the replicas of a group apart")
-    zone: str = _setting("", "room, building or region; used to keep replicas apart")
+    client_tls: str = _setting("", "address for clients with TLS; off unless set", "H:P")
+    http: str = _setting("", "address for /metrics, /health and /ready; off unless set", "H:P")
+    advertise_client_tls: str = _setting("", "address to advertise in place of `client_tls`", "H:P")
+    advertise_http: str = _setting("", "address to advertise in place of `http`", "H:P")
+    machine: str = _setting(
+        "", "name of the node's machine; eraft spreads a group's replicas over machines"
+    )
+    zone: str = _setting(
+        "", "the node's room, building or region; eraft spreads a group's replicas over zones"
+    )
     tls_cert: str = _setting("", "this node's certificate, made by `eraft certs`", "FILE")
-    tls_key: str = _setting("", "the private key of tls_cert", "FILE")
+    tls_key: str = _setting("", "the private key for `tls_cert`", "FILE")
     tls_ca: str = _setting("", "the certificate of the cluster's CA", "FILE")
     tls_only: bool = _setting(False, "require TLS on the peer, admin and HTTP ports")
     tls_client_certs: bool = _setting(
-        False, "require a certificate of the cluster from TLS clients"
+        False, "require TLS clients to present a certificate from the cluster's CA"
     )
     client_memory_bytes: int = _setting(
         limits.CLIENT_MEMORY_BYTES,
@@ -128,7 +142,7 @@ class NodeOptions:
         "text", "format of log messages; json has one object per line", "text|json"
     )
     insecure: bool = _setting(
-        False, "accept other machines without TLS, or before a password is set"
+        False, "let other machines connect without TLS, and before a password is set"
     )
     cache_bytes: int = _setting(
         0,
@@ -137,23 +151,29 @@ class NodeOptions:
         zero="a share of the machine's memory",
     )
     peers_at: str = _setting(
-        "", "new addresses of nodes or machines, if all have moved", "ID=H:P,..."
+        "",
+        "fallback peer addresses of nodes or machines, for when all addresses have changed",
+        "ID=H:P,...",
     )
-    loopback: bool = _setting(False, "serve clients, operators and HTTP at 127.0.0.1 too")
+    loopback: bool = _setting(False, "also open the client, admin and HTTP ports on 127.0.0.1")
     script_time_s: float = _setting(
-        limits.LONG_SCRIPT_S, "CPU seconds after which a script ends without any effect", (0.1, 600)
+        limits.LONG_SCRIPT_S,
+        "CPU seconds after which a script is stopped and its writes are dropped",
+        (0.1, 600),
     )
     command_memory_bytes: int = _setting(
         0, "max memory that one command may take", (MIB, _TIB), zero="a third of the node's memory"
     )
     skip_commands: str = _setting(
-        "", "logged commands to skip, because they stop their group", "GROUP:INDEX:NUMBER,..."
+        "",
+        "commands in the Raft log to skip, to free a group that is stuck on them",
+        "GROUP:INDEX:NUMBER,...",
     )
     sentinel: str = _setting("", "address at which the node acts only as a Redis Sentinel", "H:P")
-    sentinel_replica: str = _setting("", "address that sentinels list as a replica", "H:P")
-    advertise_sentinel: str = _setting("", "sentinel address to announce, if it differs", "H:P")
+    sentinel_replica: str = _setting("", "address that Sentinel replies list as a replica", "H:P")
+    advertise_sentinel: str = _setting("", "address to advertise in place of `sentinel`", "H:P")
     advertise_sentinel_replica: str = _setting(
-        "", "replica address to announce, if it differs", "H:P"
+        "", "address to advertise in place of `sentinel_replica`", "H:P"
     )
 
     @property

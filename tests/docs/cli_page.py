@@ -15,8 +15,8 @@ from eraft.node.options import SETTINGS
 from tests.docs import markup
 from tests.docs.markup import capitalized, code
 
-_LAID_OUT = re.compile(r"^(\s|\d+\. |- )|   ", re.MULTILINE)
-"""Matches in a paragraph of help that has columns, a list or an indented example."""
+_LAID_OUT = re.compile(r"^\s|   ")
+"""Matches in a paragraph of help that has columns or is an indented example."""
 _CODE_OR_MARKUP = re.compile(r"(`[^`]*`)|([*<\[])")
 
 

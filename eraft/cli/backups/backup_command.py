@@ -30,9 +30,11 @@ from eraft.errors import ConfigError, EraftError
 from eraft.metaserver.users import Accounts
 
 TEXT = """
-A backup is a directory with all keys, functions and users of a cluster. It is made while
-clients read and write: each group's keys are as of one moment. Buckets do not move meanwhile.
-With - in place of DIR it is one stream, on standard output or standard input.
+Creates, verifies and restores backups. A backup is a directory with all keys, functions and
+users of a cluster. Give - instead of DIR to stream it to standard output or from standard input.
+
+Clients can read and write during a backup, but buckets do not move between groups. The backup
+holds a point-in-time snapshot of each group.
 """
 EXAMPLES = """
   eraft backup create /backups/monday --node 10.0.0.1:26379
@@ -43,40 +45,57 @@ EXAMPLES = """
   aws s3 cp s3://bucket/monday.tar - | eraft backup restore - --node 10.1.0.1:26379
 """
 CREATE_TEXT = """
-Writes a backup to DIR on this machine, or with - to standard output; the keys come from the
-nodes' admin ports. Without --keep, DIR must be missing or empty. An interrupted backup has no
-manifest.json, and is none.
+Reads all keys through the nodes' admin ports, and writes a backup to DIR on this machine.
+DIR must be empty or not exist, unless you give --keep. An interrupted backup has no
+manifest.json, and cannot be restored.
 """
 RESTORE_TEXT = """
-Brings a backup into an empty cluster of the same mode, which may have other groups and
-nodes. Until all is there, the cluster serves nobody else. If the command is
-interrupted, that stays so; when it is given again, it begins anew. A directory is verified
-first, standard input (-) while it is loaded.
+Restores a backup into an empty cluster. The cluster must have the same mode as the original,
+but may have different groups and nodes. The command verifies a directory before it loads
+anything, and verifies standard input (-) while loading it.
+
+The cluster refuses other clients until the restore is complete, even if the command is
+interrupted. In that case, run the command again, and it starts from the beginning.
 """
 _UNFINISHED = "the cluster serves nobody until this command is given again and ends"
 
 
 def add_parser(commands: Commands) -> None:
     parser = add_command(
-        commands, "backup", None, "make, check and restore backups", TEXT, EXAMPLES
+        commands, "backup", None, "create, verify and restore backups", TEXT, EXAMPLES
     )
     inner = parser.add_subparsers(title="operations", metavar="OPERATION", required=True)
-    create = add_command(inner, "create", run_create, "make a backup", CREATE_TEXT)
-    create.add_argument("--without-users", action="store_true", help="only the keys")
-    verify = add_command(inner, "verify", run_verify, "check that a backup is complete and sound")
+    create = add_command(inner, "create", run_create, "create a backup", CREATE_TEXT)
+    create.add_argument(
+        "--without-users",
+        action="store_true",
+        help="back up only the keys, without users and functions",
+    )
+    verify = add_command(
+        inner, "verify", run_verify, "check that a backup is complete and undamaged"
+    )
     restore = add_command(
-        inner, "restore", run_restore, "bring a backup into an empty cluster", RESTORE_TEXT
+        inner, "restore", run_restore, "restore a backup into an empty cluster", RESTORE_TEXT
     )
     for operation in (create, verify, restore):
-        operation.add_argument("directory", type=text_files.local, metavar="DIR")
+        operation.add_argument(
+            "directory",
+            type=text_files.local,
+            metavar="DIR",
+            help="the backup's directory, or - to stream it",
+        )
     create.add_argument(
-        "--bytes-per-s", type=positive, default=0, metavar="N", help="read no faster than this"
+        "--bytes-per-s",
+        type=positive,
+        default=0,
+        metavar="N",
+        help="read at most N bytes per second",
     )
     create.add_argument(
         "--keep",
         type=positive,
         metavar="N",
-        help="make it in DIR, named by its time; then delete all but the newest N there",
+        help="write to a timestamped subdirectory of DIR, then delete all but the newest N backups",
     )
     for operation in (create, restore):
         add_nodes(operation)

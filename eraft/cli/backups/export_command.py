@@ -23,13 +23,16 @@ from eraft.errors import ConfigError, ProtocolError
 from eraft.quoting import shown
 
 TEXT = """
-Writes all keys and functions as commands, for `eraft import FILE` into a cluster of either
-mode, or for any Redis from 6.2 on (7.0 for streams and functions, 7.4 for fields that
-expire): redis-cli --pipe < FILE. With --rdb it writes a dump.rdb instead, which Redis 7.0
-and later, and Valkey, load at their start.
+Writes all keys and functions to FILE as Redis commands. To load them into an eraft cluster of
+either mode, run `eraft import FILE`. To load them into Redis 6.2 or later, run
+`redis-cli --pipe < FILE`. Streams and functions need Redis 7.0, and hash fields that expire
+need Redis 7.4.
 
-Each group's keys are as of one moment. With - the file goes to standard output. Until all
-keys are there, a file of that name stays as it was.
+With --rdb, the command writes a dump.rdb instead. Valkey and Redis 7.0 or later load this
+file when they start.
+
+The export holds a point-in-time snapshot of each group. It replaces an existing file only
+once it is complete.
 """
 EXAMPLES = """
   eraft export --rdb dump.rdb --node 10.0.0.1:26379
@@ -40,20 +43,30 @@ _OLDEST = "7.0"
 
 
 def add_parser(commands: Commands) -> None:
-    summary = "write all keys as commands, or as a dump.rdb"
+    summary = "export all keys as Redis commands or as a dump.rdb"
     parser = add_command(commands, "export", run, summary, TEXT, EXAMPLES)
-    parser.add_argument("file", type=text_files.local, metavar="FILE")
-    parser.add_argument("--rdb", action="store_true", help="write an RDB file")
+    parser.add_argument(
+        "file",
+        type=text_files.local,
+        metavar="FILE",
+        help="the file to write, or - for standard output",
+    )
+    parser.add_argument("--rdb", action="store_true", help="write an RDB file instead of commands")
     parser.add_argument(
         "--for",
         dest="dialect",
         choices=DIALECTS,
-        help=f"the server that loads the RDB file (default {_OLDEST}, in which no field expires)",
+        help="the server that will load the RDB file"
+        f" (default {_OLDEST}, which cannot expire hash fields)",
     )
     parser.add_argument(
-        "--bytes-per-s", type=positive, default=0, metavar="N", help="read no faster than this"
+        "--bytes-per-s",
+        type=positive,
+        default=0,
+        metavar="N",
+        help="read at most N bytes per second",
     )
-    parser.add_argument("--without-functions", action="store_true", help="only the keys")
+    parser.add_argument("--without-functions", action="store_true", help="export only the keys")
     add_nodes(parser)
 
 

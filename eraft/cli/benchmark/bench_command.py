@@ -48,39 +48,43 @@ MAX_UNANSWERED = 5_000_000
 """Commands of all clients together, which take about 300 bytes each and their values."""
 
 TEXT = """
-Loads a running cluster as Redis Cluster clients do and reports, for each
-operation in turn, operations per second, latency percentiles, and how much
-CPU time the nodes used per operation (when they run on this machine):
-all together, and the busiest, which is the limit if each has its own machine.
+Benchmarks a running cluster, connecting as a Redis Cluster client does. It runs each operation
+of --ops in turn, and reports the throughput and the latency percentiles. If the nodes run on
+this machine, it also reports their CPU time per operation, in total and for the busiest node.
+The busiest node limits the throughput when each node has its own machine.
 
-An operation is a command, a ratio of SETs to GETs such as 1:10, or a workload
-of YCSB, with a zipfian skew and one value of 1000 bytes for each record:
+An operation can be a command, a ratio of SETs to GETs such as 1:10, or a YCSB workload. The
+YCSB workloads use a zipfian key distribution and one value of 1000 bytes per record:
+
   ycsb-a  50% GET, 50% SET      ycsb-c  only GET
   ycsb-b  95% GET, 5% SET       ycsb-f  50% GET, 50% GET and then SET of that key
 
-Or it is a job. With list and stream, each client is a blocked worker and a
-producer, on two connections:
+An operation can also be a job workload. With list and stream, each client uses two
+connections, one as a producer and one as a blocked worker:
+
   list     LPUSH, BRPOP         stream   XADD, XREADGROUP, XACK
   zset     ZADD, ZPOPMIN        scripts  two scripts like those of BullMQ
   limiter  a rate limiter as a script
 
-It overwrites key:0 to key:N-1, with incr counter:0 to counter:N-1, with limiter
-hits:0 to hits:N-1, with other jobs keys that begin with {bench}:, and no other
-keys. If a command reads, or with a ratio, all N keys are written first.
-With --tls-ca, the load goes to the nodes' ports for clients with TLS.
-In standalone mode it goes to database 0, at the node that leads it.
+The benchmark overwrites the following keys and no others, where N is --keys. Before it runs a
+command that reads, or a ratio, it writes all N keys.
 
-Each client waits for the replies to its pipeline before it sends the next.
-Refused commands (MOVED, TRYAGAIN, CLUSTERDOWN) are tried again and counted as
-retries; their latency counts from the first attempt. With --rate, it counts
-from the moment that was planned for the command, even if no client was free.
+  incr        counter:0 to counter:N-1     other jobs   keys that begin with {bench}:
+  limiter     hits:0 to hits:N-1           all others   key:0 to key:N-1
 
---compare needs no cluster. It starts one of compiled nodes, then one of pure
-Python, in a new directory below the current one, and removes both again.
+With --tls-ca, the clients connect to the TLS ports. In standalone mode, they use database 0,
+on the node that leads it.
 
-A build with line tracing is refused, because its figures would mislead. With
---impl, a cluster of any other implementation is refused. Exit status 1 if
-any command ended in an error.
+Each client waits for the replies to one pipeline before it sends the next. After MOVED,
+TRYAGAIN or CLUSTERDOWN, it sends the command again and counts a retry. Latency is measured
+from the first attempt. With --rate, it is measured from the time at which the command was
+scheduled, even if no client was free.
+
+--compare needs no running cluster. It starts a cluster of compiled nodes and then one of
+pure-Python nodes, in a new subdirectory of the current directory, and removes both afterwards.
+
+The benchmark refuses a build with line tracing, because the results would be misleading. The
+exit status is 1 if any command ended in an error.
 """
 EXAMPLES = """
   eraft bench --dir ./try                         a cluster of `eraft cluster start --dir ./try`
@@ -89,7 +93,7 @@ EXAMPLES = """
   eraft bench --dir ./try --ops 1:10,ycsb-a --keys 1000000 --seconds 60
   eraft bench --dir ./try --ops 1:1 --zipf 0.99 --rate 10000
   eraft bench --dir ./try --ops list,stream,scripts --clients 32
-  eraft bench --compare                           compiled against pure Python
+  eraft bench --compare                           compare compiled and pure-Python nodes
 """
 
 
@@ -114,65 +118,85 @@ COMPARED = Load(ops=("set", "get", "1:10"), pipeline=16)
 
 
 def add_parser(commands: Commands) -> None:
-    parser = add_command(commands, "bench", run, "load a running cluster", TEXT, EXAMPLES)
+    parser = add_command(
+        commands, "bench", run, "measure the throughput and latency of a cluster", TEXT, EXAMPLES
+    )
     add_nodes(parser).add_argument(
-        "--compare", action="store_true", help="measure compiled nodes against pure Python"
+        "--compare", action="store_true", help="compare compiled nodes with pure-Python nodes"
     )
     parser.add_argument(
-        "--clients", type=positive, metavar="N", help="concurrent clients (default 64)"
+        "--clients",
+        type=positive,
+        metavar="N",
+        help="the number of concurrent clients (default 64)",
     )
     parser.add_argument(
         "--pipeline",
         type=positive,
         metavar="N",
-        help="commands at a time (default 1; 16 with --compare)",
+        help="the number of commands per pipeline (default 1; 16 with --compare)",
     )
     parser.add_argument(
         "--ops",
         type=operation_names,
         metavar="OP,...",
-        help=f"of {', '.join(operations.NAMES)}, or SETS:GETS"
-        " (default set,get; and 1:10 with --compare)",
+        help=f"the operations to run: {', '.join(operations.NAMES)}, or SETS:GETS"
+        " (default set,get; --compare adds 1:10)",
     )
     length = parser.add_mutually_exclusive_group()
-    length.add_argument("--requests", type=positive, metavar="N", help="commands per operation")
+    length.add_argument(
+        "--requests", type=positive, metavar="N", help="run each operation for N commands"
+    )
     length.add_argument(
         "--seconds",
         type=seconds,
         metavar="S",
-        help=f"time per operation (default {DEFAULT_SECONDS:g})",
+        help=f"run each operation for S seconds (default {DEFAULT_SECONDS:g})",
     )
     parser.add_argument(
         "--warm-up",
         type=up_to(86400),
         metavar="S",
-        help="seconds of each operation before it is counted (default 1; 0 with --requests)",
+        help="run each operation for S seconds before measuring (default 1; 0 with --requests)",
     )
     parser.add_argument(
         "--rate",
         type=positive,
         metavar="N",
-        help="operations per second of all clients together (default: as many as possible)",
+        help="send N operations per second over all clients (default: as many as possible)",
     )
-    parser.add_argument("--keys", type=positive, metavar="N", help="how many keys (default 10000)")
+    parser.add_argument(
+        "--keys", type=positive, metavar="N", help="the number of keys (default 10000)"
+    )
     parser.add_argument(
         "--zipf",
         type=up_to(operations.MAX_ZIPF),
         metavar="X",
-        help=f"skew of the keys, up to {operations.MAX_ZIPF} (default 0: uniform; 0.99 for YCSB)",
+        help=f"the skew of the key distribution, from 0 (uniform) to {operations.MAX_ZIPF}"
+        " (default 0; 0.99 for YCSB)",
     )
     parser.add_argument(
         "--value-bytes",
         type=positive,
         metavar="N",
-        help="size of values (default 64; 1000 if an operation is of YCSB)",
+        help="the size of each value (default 64; 1000 if --ops has a YCSB workload)",
     )
     parser.add_argument(
-        "--json", type=text_files.path, metavar="FILE", help="write the figures to a file too"
+        "--json",
+        type=text_files.path,
+        metavar="FILE",
+        help="also write the results to this file, as JSON",
     )
-    parser.add_argument("--chart", type=text_files.path, metavar="FILE", help="draw them, as SVG")
     parser.add_argument(
-        "--impl", choices=("cython", "python"), help="refuse a cluster of another implementation"
+        "--chart",
+        type=text_files.path,
+        metavar="FILE",
+        help="draw the results as an SVG chart in this file",
+    )
+    parser.add_argument(
+        "--impl",
+        choices=("cython", "python"),
+        help="refuse to run unless the nodes use this implementation",
     )
 
 

@@ -16,21 +16,22 @@ if TYPE_CHECKING:
     from eraft.cli.certificates.ca import CertificateAuthority
 
 TEXT = """
-Makes certificates for the machines of a cluster in DIR, each with its key, and at
-the first call the cluster's authority, ca.crt and ca.key. A call with the same DIR
-renews the certificates that it names, or adds some; without names it renews all.
-Running nodes take renewed files over at once, without a restart.
+Creates a TLS certificate and key in DIR for each machine that you name. The first run also
+creates the cluster's certificate authority (CA), ca.crt and ca.key. Run the command again
+with the same DIR to add or renew certificates. If you name no machine, it renews them all.
+Running nodes load renewed files without a restart.
 
-Copy ca.crt, NAME.crt and NAME.key to machine NAME. Keep ca.key off the machines:
-who has it can become part of the cluster. A certificate is valid for the addresses
-and host names given here. It also is an operator's: on a machine, use its files
-with `eraft --tls-ca ca.crt --tls-cert NAME.crt --tls-key NAME.key status ...`.
+Copy ca.crt, NAME.crt and NAME.key to the machine NAME. Keep ca.key off the machines, because
+anyone who has it can join the cluster. A machine's certificate also logs you in as an operator:
+`eraft --tls-ca ca.crt --tls-cert NAME.crt --tls-key NAME.key status ...`.
 
-An authority is valid for 10 years. To renew it while the cluster serves:
-1. --renew-authority adds a new one to ca.crt. Copy that to all machines and clients.
-2. Without names, the command renews all certificates. Copy them to their machines.
-3. --drop-old-authority removes the old one from ca.crt. Copy that as in step 1.
-A machine that was away gets its three files later.
+The CA is valid for 10 years. To renew it without downtime, run the command three times:
+
+1. With --renew-authority, it adds a new CA to ca.crt. Copy ca.crt to all machines and clients.
+2. Without names, it renews all certificates. Copy each one to its machine.
+3. With --drop-old-authority, it removes the old CA from ca.crt. Copy ca.crt again.
+
+If a machine is down during these steps, copy its three files to it later.
 """
 EXAMPLES = """
   eraft certs --cluster-id shop --dir certs m1=10.0.0.1 m2=10.0.0.2,m2.example.org m3=10.0.0.3
@@ -41,23 +42,43 @@ EXAMPLES = """
 
 def add_parser(commands: Commands) -> None:
     parser = add_command(
-        commands, "certs", run, "make the certificates of a cluster", TEXT, EXAMPLES
-    )
-    parser.add_argument("--cluster-id", required=True, metavar="C", help="as in `eraft init`")
-    parser.add_argument(
-        "--dir", required=True, type=text_files.directory, metavar="DIR", help="where to put them"
+        commands, "certs", run, "create and renew the TLS certificates of a cluster", TEXT, EXAMPLES
     )
     parser.add_argument(
-        "--days", type=positive, default=365, metavar="N", help="how long they are valid (365)"
+        "--cluster-id",
+        required=True,
+        metavar="C",
+        help="the cluster's name, as given to `eraft up` or `eraft init`",
+    )
+    parser.add_argument(
+        "--dir",
+        required=True,
+        type=text_files.directory,
+        metavar="DIR",
+        help="the directory for the certificates and keys",
+    )
+    parser.add_argument(
+        "--days",
+        type=positive,
+        default=365,
+        metavar="N",
+        help="how many days the certificates are valid (default 365)",
     )
     step = parser.add_mutually_exclusive_group()
     step.add_argument(
-        "--renew-authority", action="store_true", help="make a new authority beside the old one"
+        "--renew-authority",
+        action="store_true",
+        help="create a new CA, and keep trusting the old one",
     )
     step.add_argument(
-        "--drop-old-authority", action="store_true", help="trust only the new authority"
+        "--drop-old-authority", action="store_true", help="remove the old CA from ca.crt"
     )
-    parser.add_argument("machines", nargs="*", metavar="NAME=ADDRESS[,ADDRESS...]")
+    parser.add_argument(
+        "machines",
+        nargs="*",
+        metavar="NAME=ADDRESS[,ADDRESS...]",
+        help="a machine, and the addresses and host names for which its certificate is valid",
+    )
 
 
 def run(args: argparse.Namespace) -> int:

@@ -39,19 +39,20 @@ READ_BATCH = 500
 BALANCE_INTERVAL_S = 1
 
 TEXT = """
-Starts 3 node processes on loopback with the metaserver and 2 data groups of 3
-replicas each. Writes and reads with redis-py, and with redis-cli if it is
-installed. Kills a leader, adds a node and a group, which gets its share of the
-buckets, takes a group away, and kills all nodes. Checks that no acknowledged
-write is lost. At the end it stops all processes and removes its directory.
+Shows that a cluster loses no acknowledged write when its nodes fail. The demo starts 3 nodes
+on 127.0.0.1, with the metaserver and 2 groups of 3 replicas each. It writes and reads with
+redis-py, and with redis-cli if that is installed.
 
-Exit status 0 if all checks pass; otherwise 1, and the failed check is named.
+It then kills a leader, adds a node and a group, moves buckets to the new group, removes a
+group, and kills all nodes. At the end, it stops all processes and removes its directory.
+
+The exit status is 0 if all checks pass. Otherwise it is 1, and the demo names the failed check.
 """
 
 
 def add_parser(commands: Commands) -> None:
     parser = add_command(
-        commands, "demo", run, "show a cluster that loses nodes but no writes", TEXT
+        commands, "demo", run, "watch a cluster survive failures without losing writes", TEXT
     )
     parser.add_argument(
         "--dir",

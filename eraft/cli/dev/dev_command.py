@@ -16,27 +16,29 @@ from eraft.errors import ConfigError
 from eraft.node.options import SETTINGS
 
 TEXT = """
-Runs one node in the foreground, in standalone mode: any Redis client on this machine
-can use it as a single Redis. The port opens when the node serves. Ctrl-C or SIGTERM
-stops the node, and removes its data unless --dir, --appendonly yes or --save is given.
+Runs one node in the foreground, in standalone mode. Any Redis client on this machine can
+use it like a single Redis. The port opens once the node is ready. Ctrl-C or SIGTERM stops
+the node and deletes its data, unless you give --dir, --appendonly yes or --save.
 
-It takes a redis.conf and the flags of redis-server, such as --requirepass, --bind,
---unixsocket and --loglevel. Each is honoured, or accepted with a line that says why it
-needs nothing here, or refused with the way out. A dump.rdb or an append-only file in
---dir is loaded once, and stays as it is. docs/start/development.md has the details.
+You can pass a redis.conf and the flags of redis-server, such as --requirepass, --bind,
+--unixsocket and --loglevel. If eraft ignores a directive, it prints why. If it refuses
+one, it tells you what to use instead. If --dir contains a dump.rdb or an append-only file,
+the node loads it once and never changes it. See docs/start/development.md for details.
 
-The command prints the admin address, which `eraft status` and `eraft import` take as
---node. Its port is 20000 above that for clients, if that is free and below 32768.
+The command prints the node's admin address. Pass it as --node to `eraft status` and
+`eraft import`. The admin port is the client port plus 20000, if that port is free and
+below 32768.
 """
 EXAMPLES = """
-  eraft dev                            redis://127.0.0.1:6379
-  eraft dev --dir ./data --port 6380   the keys stay for the next start
-  eraft dev --port 0 --json            for a program: a free port, named in the first line
+  eraft dev                            serve redis://127.0.0.1:6379
+  eraft dev --dir ./data --port 6380   keep the data between runs
+  eraft dev --port 0 --json            pick a free port, and print the addresses as JSON
   eraft dev redis.conf --requirepass secret --http 127.0.0.1:8379
 """
 ALIAS_TEXT = """
-`eraft dev` with the defaults of Redis: it listens at all addresses, in protected mode,
-and the data stays in ./eraft-data unless --save "" is given without --appendonly yes.
+Runs `eraft dev` with the defaults of Redis. The node listens on all addresses, in protected
+mode, and keeps its data in ./eraft-data. To discard the data on exit, give --save "" and
+leave out --appendonly yes.
 """
 ALIAS_EXAMPLES = """
   eraft {name} --appendonly yes --requirepass secret
@@ -53,30 +55,49 @@ _OWN_FLAGS: Final = ("help", "version", "port", "dir", "json", "parent", "config
 
 
 def add_parser(commands: Commands) -> None:
-    parser = add_command(commands, "dev", run, "one node for development", TEXT, EXAMPLES)
-    _add_flags(parser, "0 for a free one, or with --unixsocket for none", as_redis=False)
+    parser = add_command(commands, "dev", run, "run a single node for development", TEXT, EXAMPLES)
+    _add_flags(parser, "0 picks a free port, or opens none with --unixsocket", as_redis=False)
     for name in ("redis-server", "valkey-server"):
-        summary, examples = "`eraft dev` with Redis's defaults", ALIAS_EXAMPLES.format(name=name)
+        summary, examples = (
+            "run `eraft dev` with the defaults of Redis",
+            ALIAS_EXAMPLES.format(name=name),
+        )
         parser = add_command(commands, name, run, summary, ALIAS_TEXT, examples)
-        _add_flags(parser, "0 for none", as_redis=True)
+        _add_flags(parser, "0 opens none", as_redis=True)
 
 
 def _add_flags(parser: argparse.ArgumentParser, port_zero: str, *, as_redis: bool) -> None:
     parser.usage = "%(prog)s [redis.conf | -] [--DIRECTIVE VALUE ...] [options]"
     parser.set_defaults(as_redis=as_redis, split_words=partial(command_line.split, own=_OWN_FLAGS))
     add = parser.add_argument
-    add("file", nargs="?", type=text_files.path, metavar="redis.conf", help="- for standard input")
+    add(
+        "file",
+        nargs="?",
+        type=text_files.path,
+        metavar="redis.conf",
+        help="a Redis configuration file, or - for standard input",
+    )
     add(
         "--port",
         type=lambda text: whole(text, f"a port from 0 to {_MAX_PORT}", maximum=_MAX_PORT),
         metavar="P",
-        help=f"the port for clients, {port_zero} (default {PORT})",
+        help=f"the client port; {port_zero} (default {PORT})",
     )
     add("--dir", type=text_files.path, metavar="DIR", help="keep the data in this directory")
     add_json(parser)
     add("-v", "--version", action="version", version=f"eraft {__version__} ({IMPL})")
-    add("--parent", type=positive, metavar="PID", help="stop once this is no longer the parent")
-    add("--config", type=text_files.path, metavar="FILE.toml", help="eraft's own settings")
+    add(
+        "--parent",
+        type=positive,
+        metavar="PID",
+        help="exit when the parent process, which has this PID, ends",
+    )
+    add(
+        "--config",
+        type=text_files.path,
+        metavar="FILE.toml",
+        help="read eraft's own settings from this file",
+    )
     node_settings.add_flags(parser, without=tuple(plan.WITHOUT))
 
 

@@ -15,11 +15,11 @@ if TYPE_CHECKING:
     from eraft.learn import Lesson
 
 TEXT = """
-Opens a page on which nodes with the real Raft core elect leaders, copy logs, crash
-and come back, and say why. Go through the lessons, or stop nodes and cut links
-yourself. Nothing of a cluster is needed or touched.
+Opens interactive Raft lessons in your browser. Simulated nodes run eraft's real Raft code: they
+elect leaders, replicate logs, crash and restart, and explain their decisions. Follow the
+lessons, or stop nodes and cut links yourself. The command neither needs nor touches a cluster.
 
-A lesson can also be a Python file with scenes of your own: see docs/library/lessons.md.
+You can also write your own lesson as a Python file. See docs/library/lessons.md.
 """
 EXAMPLES = """
   eraft learn
@@ -31,21 +31,30 @@ EXAMPLES = """
 
 def add_parser(commands: Commands) -> None:
     parser = add_command(
-        commands, "learn", run, "learn Raft from the code that runs", TEXT, EXAMPLES
+        commands, "learn", run, "learn Raft in interactive lessons", TEXT, EXAMPLES
     )
     parser.add_argument(
-        "lesson", nargs="?", metavar="LESSON", help="its name or number, or FILE.py"
+        "lesson", nargs="?", metavar="LESSON", help="a lesson's name or number, or your own FILE.py"
     )
     parser.add_argument("--list", action="store_true", help="print the names of all lessons")
-    parser.add_argument("--text", action="store_true", help="tell the scene in the terminal")
     parser.add_argument(
-        "--export", metavar="DIR", help="write all lessons as static pages, with DIR/index.html"
+        "--text",
+        action="store_true",
+        help="print the lesson in the terminal instead of opening a browser",
     )
     parser.add_argument(
-        "--no-browser", action="store_true", help="print the address of the page, and open nothing"
+        "--export",
+        metavar="DIR",
+        help="write all lessons as static pages, starting at DIR/index.html",
     )
     parser.add_argument(
-        "--port", type=int, default=0, help="the port on 127.0.0.1 (default: any free one)"
+        "--no-browser", action="store_true", help="print the URL without opening a browser"
+    )
+    parser.add_argument(
+        "--port",
+        type=int,
+        default=0,
+        help="serve the lessons on this port of 127.0.0.1 (default: a free port)",
     )
 
 

@@ -24,30 +24,32 @@ from eraft.cli.status import status_command
 from eraft.databases import CLUSTER
 
 TEXT = """
-Makes, starts and breaks a cluster of node processes on this machine, all under
-one directory. DIR/cluster.json lists the nodes with their addresses, process
-ids and command lines, and the groups. Every command brings it up to date.
+Runs a whole cluster on this machine, so that you can try eraft and test failures. Each node
+is a process, and all files are in one directory. DIR/cluster.json lists the groups, and the
+nodes with their addresses, process ids and command lines. Every operation updates that file.
 """
 EXAMPLES = """
-  eraft cluster start --dir ./try           3 nodes, 2 groups with 3 replicas each
-  eraft cluster start --dir ./one --mode standalone     for clients that know no cluster
+  eraft cluster start --dir ./try                     3 nodes, 2 groups with 3 replicas each
+  eraft cluster start --dir ./one --mode standalone   for clients without cluster support
   eraft cluster status --dir ./try
-  eraft cluster kill n2 --dir ./try         SIGKILL, like a crash
+  eraft cluster kill n2 --dir ./try                   simulate a crash
   eraft cluster restart n2 --dir ./try
-  eraft cluster replace-node n2 --dir ./try a new node takes the place of n2
-  eraft cluster add-group --dir ./try       a new group gets its share of the buckets
+  eraft cluster replace-node n2 --dir ./try           replace n2 with a new node
+  eraft cluster add-group --dir ./try                 add a shard, and move buckets to it
   eraft cluster stop --dir ./try
 """
 START_TEXT = """
-Starts a cluster and returns when it serves: all buckets are owned, every node
-has the newest config table, and each group has answered a linearizable read.
-If the directory already has a cluster, only its stopped nodes are started. Give
-the same flags as the first time then, or none. Only --skip-commands and
---free-disk-bytes can change, after `eraft cluster stop`; the cluster keeps them.
+Starts a cluster and waits until it is ready: every bucket (hash slot) has an owner, every node
+has the newest config table, and every group has answered a linearizable read.
 
-The flags for settings are those of `eraft serve` and are passed on to every node.
-With a certificate for 127.0.0.1 the nodes speak TLS with each other, and each has a
-further port for clients with TLS:
+If DIR already holds a cluster, the command starts only its stopped nodes. Give the same flags
+as the first time, or none. You can change only --skip-commands and --free-disk-bytes, after
+`eraft cluster stop`, and the cluster keeps the new values. If the cluster has a password,
+give --password-file.
+
+The command accepts the settings of `eraft serve` and passes them to every node. If you give
+a certificate for 127.0.0.1, the nodes use TLS with each other, and each opens an additional
+port for TLS clients:
 
   eraft certs --cluster-id try --dir certs local=127.0.0.1
   eraft cluster start --dir ./try --tls-ca certs/ca.crt \\
@@ -57,45 +59,70 @@ further port for clients with TLS:
 
 def add_parser(commands: Commands) -> None:
     parser = add_command(
-        commands, "cluster", None, "a whole cluster on this machine", TEXT, EXAMPLES
+        commands, "cluster", None, "run a test cluster on this machine", TEXT, EXAMPLES
     )
     inner = parser.add_subparsers(title="operations", metavar="OPERATION", required=True)
 
     start = add_command(
-        inner, "start", run_start, "start a cluster, or its stopped nodes", START_TEXT
+        inner,
+        "start",
+        run_start,
+        "start a new cluster, or the stopped nodes of an existing one",
+        START_TEXT,
     )
     add_mode(start)
-    start.add_argument("--nodes", type=positive, metavar="N", help="node processes (default 3)")
-    start.add_argument("--groups", type=positive, metavar="N", help="data groups (default 2)")
     start.add_argument(
-        "--replicas", type=positive, metavar="N", help="replicas per group (default 3)"
+        "--nodes", type=positive, metavar="N", help="the number of nodes (default 3)"
+    )
+    start.add_argument(
+        "--groups", type=positive, metavar="N", help="the number of groups, or shards (default 2)"
+    )
+    start.add_argument(
+        "--replicas",
+        type=positive,
+        metavar="N",
+        help="the number of replicas per group (default 3)",
     )
     start.add_argument(
         "--base-port",
         type=positive,
         metavar="P",
-        help="client ports P, P+1, ..., then peer, admin, HTTP and TLS ports (default: free ones)",
+        help="use P, P+1, ... as client ports, followed by the peer, admin, HTTP and TLS ports"
+        " (default: free ports)",
     )
     start.add_argument(
-        "--sentinel-ports", action="store_true", help="open ports as a sentinel and as a replica"
+        "--sentinel-ports",
+        action="store_true",
+        help="open a sentinel port and a replica port on each node, for Sentinel clients",
     )
     start.add_argument(
-        "--timeout-s", type=seconds, default=60.0, metavar="S", help="time-out (default 60)"
+        "--timeout-s",
+        type=seconds,
+        default=60.0,
+        metavar="S",
+        help="the timeout in seconds (default 60)",
     )
     node_settings.add_flags(start, without=("data_dir", "peers_at", *node_settings.ADDRESSES))
     stop = add_command(inner, "stop", run_stop, "stop all nodes cleanly (SIGTERM)")
-    shown = add_command(inner, "status", status_command.run, "the same as `eraft status --dir DIR`")
+    shown = add_command(
+        inner,
+        "status",
+        status_command.run,
+        "show the cluster's state, like `eraft status --dir DIR`",
+    )
     shown.set_defaults(node=None)
     status_command.add_output(shown)
     operations = [start, stop, shown]
     for name, run, summary in (
-        ("kill", run_kill, "kill a node with SIGKILL; returns when the process is gone"),
-        ("restart", run_restart, "start a node again; returns when it answers clients"),
+        ("kill", run_kill, "kill a node (SIGKILL), and wait until its process is gone"),
+        ("restart", run_restart, "restart a node, and wait until it answers clients"),
         ("pause", run_pause, "pause a node's process (SIGSTOP)"),
         ("resume", run_resume, "resume a paused node (SIGCONT)"),
     ):
         operation = add_command(inner, name, run, summary)
-        operation.add_argument("name", metavar="NODE", help="n1, n2, ... or the node id")
+        operation.add_argument(
+            "name", metavar="NODE", help="the node's name, such as n1, or its id"
+        )
         operations.append(operation)
     operations += [*cluster_members.add_parsers(inner), *cluster_groups.add_parsers(inner)]
     for operation in operations:

@@ -27,19 +27,19 @@ from eraft.cli.nodes import runnable
 from eraft.cli.table.meta_operations import joined
 
 ADD_TEXT = """
-Adds a data group, moves the fewest buckets after which every group has its share
-of them, and waits until they have moved. Clients read and write all the time.
-In standalone mode the group stays empty until `eraft meta move` gives it a database.
+Adds a group (shard), rebalances the buckets (hash slots), and waits until they have moved.
+It moves as few buckets as possible, and clients can read and write meanwhile. In standalone
+mode, the new group stays empty until you move a database to it with `eraft meta move`.
 
-If the command is interrupted, the buckets go on moving; `eraft status` shows it.
-To repeat it would add another group.
+If you interrupt the command, the buckets keep moving, and `eraft status` shows the progress.
+Do not run the command again, because that would add another group.
 """
 REMOVE_TEXT = """
-Moves all buckets of a group to the others and waits until the group, now empty,
-has left the config table. Its number is never used again. Clients read and write
-all the time. Refused for the last group.
+Moves all buckets (hash slots) of a group to the other groups, and waits until the empty group
+has been removed. Clients can read and write meanwhile. The group's id is never reused. You
+cannot remove the last group.
 
-If the command is interrupted, the buckets go on moving; `eraft status` shows it.
+If you interrupt the command, the buckets keep moving, and `eraft status` shows the progress.
 """
 
 
@@ -57,7 +57,8 @@ def add_parsers(inner: Commands) -> list[argparse.ArgumentParser]:
         "--nodes",
         nargs="+",
         metavar="NODE",
-        help="nodes that get a replica (default: as many as group 1 has, the least used ones)",
+        help="the nodes for the group's replicas"
+        " (default: the least used nodes, as many as group 1 has)",
     )
     remove = add_command(
         inner,
@@ -66,7 +67,7 @@ def add_parsers(inner: Commands) -> list[argparse.ArgumentParser]:
         "move all buckets of a group to the others, and remove it",
         REMOVE_TEXT,
     )
-    remove.add_argument("gid", type=positive, metavar="GID")
+    remove.add_argument("gid", type=positive, metavar="GID", help="the group's id")
     for operation in (add, remove):
         add_json(operation)
     return [add, remove]

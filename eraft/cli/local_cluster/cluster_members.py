@@ -32,28 +32,28 @@ from eraft.cli.local_cluster.cluster_file import Cluster, NodeEntry
 from eraft.types import METASERVER_GID
 
 ADD_TEXT = """
-Formats and starts a new node, with the settings of the others, and waits until
-it is registered. The node has no replicas at first. --group gives it a replica
-of a group (0: the metaserver) and waits until that replica votes.
+Formats and starts a new node with the same settings as the others, and waits until it has
+registered. The node has no replicas at first. With --group, the command also adds a replica
+of that group to the node, and waits until the replica is a voter.
 """
 REMOVE_TEXT = """
-Takes a node out of the cluster. Each of its replicas moves to the node with the
-fewest replicas that has none of the same group; if there is no such node, the
-group goes on with fewer replicas. Then the node leaves the config table, its
-process is stopped, and its id is never used again. Its directory stays.
+Removes a node from the cluster. The node may be down. Each of its replicas moves to another
+node: the one with the fewest replicas among those that are not in the group yet. If there is
+no such node, the group continues with fewer replicas. The command then removes the node from
+the config table and stops it. The node's directory stays, and its id is never reused.
 
-Refused if a group would lose its quorum or its last replica, or is already
-changing. The node itself need not run.
+The command refuses if a group would lose its quorum or its last replica, or is already
+changing its members.
 """
 REPLACE_TEXT = """
-Replaces a node by a new one, or by an existing one (--with NODE). The successor
-gets a new replica of each group of the old node, with the state from the
-group's other replicas, while the cluster serves. Use it for a node whose disk
-is lost, and for a quarantined node or a node with quarantined replicas. The old
-node need not run; it is stopped at the end, and its directory stays. After an
-interruption the same command goes on with the node that it has made.
+Replaces a node with a new one, or with an existing one (--with NODE), while the cluster keeps
+serving. Use it if a node has lost its disk, or if the node or one of its replicas is
+quarantined. The replacement joins each group of the old node, and copies the data from the
+other replicas.
 
-Refused if a group has no quorum without the node, or is already changing.
+The old node may be down. The command stops it at the end, and keeps its directory. If you
+run the command again after an interruption, it continues with the node that it has created.
+It refuses if a group has no quorum without the old node, or is already changing its members.
 """
 
 
@@ -66,22 +66,35 @@ def add_parsers(inner: Commands) -> list[argparse.ArgumentParser]:
         action="append",
         default=[],
         metavar="GID",
-        help="a group that gets a replica on the new node; may be repeated",
+        help="add a replica of this group (0 is the metaserver); can be repeated",
     )
     remove = add_command(
         inner, "remove-node", run_remove, "move a node's replicas away and remove it", REMOVE_TEXT
     )
     replace = add_command(
-        inner, "replace-node", run_replace, "replace a node, whatever state it is in", REPLACE_TEXT
+        inner,
+        "replace-node",
+        run_replace,
+        "replace a node, even one that is down or damaged",
+        REPLACE_TEXT,
     )
     replace.add_argument(
-        "--with", dest="by", metavar="NODE", help="an existing node (default: a new one)"
+        "--with",
+        dest="by",
+        metavar="NODE",
+        help="use this existing node as the replacement (default: create a new node)",
     )
     for operation in (remove, replace):
-        operation.add_argument("name", metavar="NODE", help="n1, n2, ... or the node id")
+        operation.add_argument(
+            "name", metavar="NODE", help="the node's name, such as n1, or its id"
+        )
     for operation in (add, remove, replace):
         operation.add_argument(
-            "--timeout-s", type=seconds, default=600.0, metavar="S", help="time-out (default 600)"
+            "--timeout-s",
+            type=seconds,
+            default=600.0,
+            metavar="S",
+            help="the timeout in seconds (default 600)",
         )
         add_json(operation)
     return [add, remove, replace]

@@ -42,62 +42,76 @@ _REGISTRATION_S: Final = 10.0
 """The time allowed from `eraft up` on a new machine until its nodes serve."""
 
 TEXT = """
-The machines are those of `eraft up`, or the setting `machine` of `eraft serve`. Every
-command works while clients read and write, and can be repeated after an interruption:
-it goes on from what there is.
+Manages the machines of a cluster. A machine is a host that runs `eraft up`, or all nodes of
+`eraft serve` that have the same --machine. Clients can read and write during every operation.
+If an operation is interrupted, run it again, and it continues where it stopped.
 """
 EXAMPLES = """
   eraft machine list --node 10.0.0.1:26379
   eraft machine balance --node 10.0.0.1:26379       after `eraft up` on a new machine
-  eraft machine drain m2 --node 10.0.0.1:26379      before m2 is switched off for long
+  eraft machine drain m2 --node 10.0.0.1:26379      before a long downtime of m2
   eraft machine replace m2 --node 10.0.0.1:26379    m2 has come back without its data
-  eraft machine remove m2 --node 10.0.0.1:26379     m2 does not come back
+  eraft machine remove m2 --node 10.0.0.1:26379     m2 is gone permanently
 """
 BALANCE_TEXT = f"""
-Gives each machine its share: as many groups as there are nodes, each with three replicas
-on as many machines and in as many zones if there are so many, evenly spread, and the
-buckets divided between the groups. In standalone mode the databases stay in their groups.
+Spreads the data evenly over the machines. The command adds groups until there is one per
+node, and divides the buckets (hash slots) between them. Each group gets three replicas, on
+different machines and in different zones if there are enough of them. In standalone mode,
+each database stays in its group.
 
-A new machine counts once its nodes have registered. Without --wait-for, the command takes
-at least {_REGISTRATION_S:g} s, so that it includes a machine that has just been started.
+A new machine is included once its nodes have registered. Without --wait-for, the command
+runs for at least {_REGISTRATION_S:g} s, so that it finds a machine that you have just started.
 """
 DRAIN_TEXT = """
-Moves all replicas from the nodes of a machine to others. The machine stays in the
-cluster without any, unless the others become too few; `balance` gives it some again.
+Moves all replicas from a machine to the other machines. The machine stays in the cluster. It
+gets replicas again when you run `eraft machine balance`, or if too few other machines remain.
 """
 REMOVE_TEXT = """
-Drains a machine, which need not run, and removes its nodes from the cluster. Stop
-`eraft up` there first or afterwards. What is left in its directory is of no use.
+Drains a machine and removes its nodes from the cluster. The machine may be down. Stop
+`eraft up` on it before or after this command. Its data directory is useless afterwards.
 """
 REPLACE_TEXT = """
-Lets a machine whose data is lost begin anew. `eraft up` has to run there, with an empty
-directory; it waits for this command. Its new nodes take the places of the old ones,
-unless it is in another zone now: then the replicas go where their groups stay spread.
+Lets a machine that has lost its data rejoin the cluster. First start `eraft up` on it with an
+empty data directory, where it waits for this command. The machine's new nodes then take over
+the replicas of its old nodes. If the machine has moved to another zone, eraft instead places
+those replicas so that each group stays spread over the zones.
 """
 
 
 def add_parser(commands: Commands) -> None:
     parser = add_command(
-        commands, "machine", None, "spread, drain, replace and remove machines", TEXT, EXAMPLES
+        commands,
+        "machine",
+        None,
+        "list, balance, drain, replace and remove machines",
+        TEXT,
+        EXAMPLES,
     )
     inner = parser.add_subparsers(title="operations", metavar="OPERATION", required=True)
     for name, run, summary, text in (
-        ("list", run_list, "show the machines", ""),
-        ("balance", run_balance, "give each machine its share", BALANCE_TEXT),
+        ("list", run_list, "list the machines with their nodes and replicas", ""),
+        ("balance", run_balance, "spread the data evenly over the machines", BALANCE_TEXT),
         ("drain", run_drain, "move all replicas off a machine", DRAIN_TEXT),
-        ("replace", run_replace, "let a machine without its data begin anew", REPLACE_TEXT),
+        ("replace", run_replace, "let a machine that has lost its data rejoin", REPLACE_TEXT),
         ("remove", run_remove, "remove a machine from the cluster", REMOVE_TEXT),
     ):
         operation = add_command(inner, name, run, summary, text)
         if name in ("drain", "replace", "remove"):
-            operation.add_argument("machine", metavar="NAME")
+            operation.add_argument("machine", metavar="NAME", help="the machine's name")
         if name == "balance":
             operation.add_argument(
-                "--wait-for", type=positive, metavar="N", help="begin once so many nodes serve"
+                "--wait-for",
+                type=positive,
+                metavar="N",
+                help="wait until N nodes are serving before balancing",
             )
         if name != "list":
             operation.add_argument(
-                "--timeout-s", type=seconds, default=3600.0, metavar="S", help="most seconds (3600)"
+                "--timeout-s",
+                type=seconds,
+                default=3600.0,
+                metavar="S",
+                help="the timeout in seconds (default 3600)",
             )
         else:
             add_json(operation)

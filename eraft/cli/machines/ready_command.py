@@ -15,13 +15,13 @@ from eraft.net.ports.advertised import reason
 from eraft.types import is_unspecified, split_address
 
 TEXT = """
-Asks /ready of each node that `eraft up` runs on this machine, and prints why one is not
-ready. It finds them by the same file and environment variables as `eraft up`, and
-does not see that command's flags. In a container of the image without such settings,
-it asks `eraft redis-server`.
+Checks the /ready endpoint of each node that `eraft up` runs on this machine, and prints the
+reason if a node is not ready. To find the nodes, it reads the same TOML file and environment
+variables as `eraft up`. It cannot see the flags that you gave to `eraft up`. In eraft's
+container image, without such settings, it checks the node of `eraft redis-server`.
 
-Exit status 0 if all are ready: then the next machine may be restarted. Otherwise 1, or 2 if
-the settings are wrong.
+The exit status is 0 if all nodes are ready, so that you may restart the next machine. It is
+1 if a node is not ready, and 2 if the settings are wrong.
 """
 EXAMPLES = """
   eraft ready                                  in a container

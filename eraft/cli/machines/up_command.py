@@ -27,34 +27,35 @@ from eraft.types import is_loopback, is_unspecified, split_address
 logger = logging.getLogger("eraft.machine")
 
 TEXT = """
-Runs the nodes of this machine, one for every processor that it may use if there is memory
-for them, and starts those again that end.
-Give the same list of machines on each. Once all of them are there and have empty
-directories, they found a cluster: a group for each machine (with --nodes: for each node),
-each with its replicas on different machines, and open for clients. Until then the command
-says for whom it waits. Later the list only tells where to ask: a machine that is not in
-the cluster yet joins it. `eraft machine balance` gives it its share, and adds groups until
-there is one for each node.
+Runs the nodes of this machine, and restarts any that exit. By default it runs one node for
+each available CPU, or fewer if memory is short.
 
-With --mode standalone on all machines, every node of the new cluster appears as one whole
-Redis with 16 databases. The mode cannot be changed later.
+To create a cluster, run the command on every machine, with the same --machines list and an
+empty data directory. It prints which machines it is waiting for. Once all are up, they
+create one group (shard) per machine, or one per node if you set --nodes. The replicas of a
+group go to different machines, and the cluster opens for clients.
 
-A machine that comes back without its data does not begin by itself: `eraft machine
-replace NAME` lets it.
+With --mode standalone on all machines, every node of the new cluster acts as a single Redis
+with 16 databases. You cannot change the mode later.
 
-With --certs, everything speaks TLS: DIR has ca.crt, NAME.crt and NAME.key, as
-`eraft certs` makes them. Machines that others reach need them, or --insecure.
---password-file gives the user `default` its password when the cluster is founded.
+A machine that you start later uses the list only to find the cluster, and joins it. Then run
+`eraft machine balance`, which moves replicas to it and adds groups until there is one per
+node. A machine that has lost its data waits until you run `eraft machine replace NAME`.
 
-Each setting is a flag, an environment variable (ERAFT_DATA_DIR) and a key of the TOML
-file, and the first of these counts. So are those of `eraft serve` that are no addresses.
+--certs DIR turns on TLS for all ports. DIR must contain ca.crt, NAME.crt and NAME.key from
+`eraft certs`. If other hosts can reach the machine, you need either --certs or --insecure.
+--password-file sets the password of the user `default` when the cluster is created.
 
-The clients' ports begin with 6379, or with TLS at 7379; the others are 2000 (HTTP), 10000
-(peers) and 20000 (admin) above 6379. They are open at the machine's address in the list and
-at 127.0.0.1, or in a container with --listen 0.0.0.0 at all addresses.
+The first node uses port 6379 for clients (7379 with TLS), 8379 for HTTP, 16379 for peers and
+26379 for admin commands. Further nodes use the next ports. The nodes listen on the machine's
+address in the list and on 127.0.0.1. In a container, --listen 0.0.0.0 opens all addresses.
 
-In paths, ~ and $NAME count as in a shell. A relative path in the file is looked for in
-the working directory, and then beside the file. Write whole paths for a service.
+You can give each setting as a flag, as an environment variable such as ERAFT_DATA_DIR, or as
+a key in the TOML file, in that order of precedence. This includes the settings of
+`eraft serve`, except for its addresses and TLS files.
+
+In paths, eraft expands ~ and $NAME. It looks for a relative path from the TOML file in the
+working directory first, and then next to the file. Use absolute paths for a service.
 """
 EXAMPLES = """
   eraft up --machine m1 --machines m1=10.0.0.1,m2=10.0.0.2,m3=10.0.0.3 \\
@@ -66,20 +67,45 @@ EXAMPLES = """
 """
 
 _OWN: Final = {
-    "machine": Setting(str, "the name of this machine (its host name)"),
-    "machines": Setting(str, "all machines; PORT is the first for clients", "NAME=HOST[:PORT],..."),
-    "data_dir": Setting(str, "where the nodes keep their data", "DIR"),
-    "cluster_id": Setting(str, "name of the cluster, as in the certificates", default="eraft"),
-    "mode": Setting(str, "for cluster clients (default), or those of one Redis", "|".join(MODES)),
-    "nodes": Setting(int, f"how many nodes (by CPUs and memory, at most {limits.MACHINE_NODES})"),
-    "certs": Setting(str, "ca.crt, and this machine's certificate and key", "DIR"),
-    "password_file": Setting(str, "the password of the user `default` in a new cluster", "FILE"),
-    "insecure": Setting(bool, "allow ports that others reach without TLS and without a password"),
-    "listen": Setting(str, "where the ports are open (this machine's host in the list)", "HOST"),
-    "loopback": Setting(bool, "listen at 127.0.0.1", default=True),
-    "advertise_client": Setting(str, "the first port for clients, as they reach it", "HOST[:PORT]"),
-    "advertise_http": Setting(str, "the first HTTP port, as browsers reach it", "HOST[:PORT]"),
-    "sentinel_ports": Setting(bool, "open ports as a sentinel (9379) and as a replica (10379)"),
+    "machine": Setting(str, "this machine's name in --machines (default: its host name)"),
+    "machines": Setting(
+        str,
+        "all machines of the cluster; PORT is a machine's first client port",
+        "NAME=HOST[:PORT],...",
+    ),
+    "data_dir": Setting(str, "the directory in which the nodes keep their data", "DIR"),
+    "cluster_id": Setting(
+        str, "the cluster's name, which must match the certificates", default="eraft"
+    ),
+    "mode": Setting(
+        str, "act as a Redis Cluster (default) or as a standalone Redis", "|".join(MODES)
+    ),
+    "nodes": Setting(
+        int,
+        f"the number of nodes, up to {limits.MACHINE_NODES} (default: chosen from CPUs and memory)",
+    ),
+    "certs": Setting(
+        str, "the directory with ca.crt and this machine's certificate and key", "DIR"
+    ),
+    "password_file": Setting(
+        str, "a file with the password for the user `default` of a new cluster", "FILE"
+    ),
+    "insecure": Setting(bool, "let other hosts connect without TLS and without a password"),
+    "listen": Setting(
+        str, "the address to listen on (default: this machine's host in --machines)", "HOST"
+    ),
+    "loopback": Setting(bool, "listen on 127.0.0.1", default=True),
+    "advertise_client": Setting(
+        str,
+        "the first node's client address as clients reach it, such as through NAT",
+        "HOST[:PORT]",
+    ),
+    "advertise_http": Setting(
+        str, "the first node's HTTP address as browsers reach it", "HOST[:PORT]"
+    ),
+    "sentinel_ports": Setting(
+        bool, "open a sentinel port (9379) and a replica port (10379) for Sentinel clients"
+    ),
 }
 """The settings of the machine itself, which `settings_of` checks."""
 _REQUIRED: Final = ("machines", "data_dir")
@@ -102,7 +128,7 @@ def add_config(parser: argparse.ArgumentParser) -> None:
         type=text_files.path,
         default=environment.text("config") or None,
         metavar="FILE.toml",
-        help="settings; flags and environment variables override it",
+        help="read settings from this file; flags and environment variables override them",
     )
 
 

@@ -35,24 +35,25 @@ from eraft.cli.nodes import Nodes, add_nodes, all_nodes
 from eraft.errors import ConfigError, EraftError
 
 TEXT = """
-Brings keys, times to live and functions from one of these sources:
+Imports keys, their TTLs, and functions from one of these sources:
 
-  a running Redis, Valkey or Redis Cluster: redis://[user:password@]host:port[/database], or
-    rediss:// for TLS. Without --follow, stop its writers first
-  a dump.rdb of Redis 6 to 8 or Valkey, which is checked before any key is loaded
-  an append-only file: its directory, its manifest, or the single file before Redis 7
-  a file that `eraft export` has written; - reads a single file from standard input
+- A running Redis, Valkey or Redis Cluster, as redis://[user:password@]host:port[/database]
+  or rediss:// for TLS. Stop its writers first, unless you give --follow.
+- A dump.rdb of Redis 6 to 8 or Valkey. The command checks it before it loads any key.
+- An append-only file. Name its directory, its manifest, or the single file before Redis 7.
+- A file from `eraft export`.
 
-With --follow the application goes on working. The command copies a Redis 7 or later, and
-then replays its writes as a replica does. Stop the application, give the command with
---cut-over in a second terminal, and start the application on eraft. If the command ends
-before that, give it again: it goes on where it was.
+With --follow, your application keeps running during the import. The command copies a Redis 7
+or later, and then replays its writes like a replica. To switch over, stop the application, run
+the command with --cut-over in a second terminal, and start the application on eraft. If
+--follow exits before the cut-over, run it again, and it resumes.
 
-A cluster in standalone mode takes the databases 0 to 15, one in cluster mode database 0.
---follow and append-only files need standalone mode and empty databases. Otherwise keys of
-the same name are replaced and others stay, so the command can be repeated. What stays
-behind is listed in a file, with exit status 1: other databases, types of modules, and
-values beyond eraft's limits. `eraft check-redis` tells that in advance.
+Standalone mode accepts databases 0 to 15, and cluster mode only database 0. --follow and
+append-only files need standalone mode and empty databases. Any other import overwrites keys
+with the same name and keeps the rest, so you can repeat it.
+
+eraft cannot import other databases, module types, or values beyond its limits. The command
+lists such keys in a report, and exits with status 1. `eraft check-redis` finds them in advance.
 """
 EXAMPLES = """
   eraft import redis://10.0.9.9:6379 --follow --node 10.0.0.1:26379
@@ -67,32 +68,56 @@ _OF_SERVERS: Final = ("follow", "cut_over", "users")
 
 
 def add_parser(commands: Commands) -> None:
-    summary = "copy or follow a running Redis, or load its files"
+    summary = "import data from a running Redis or from its files"
     parser = add_command(commands, "import", run, summary, TEXT, EXAMPLES)
     parser.usage = (
         "eraft import [-h] (FILE | - | redis://HOST:PORT) (--node HOST:ADMINPORT | --dir DIR)"
         "\n                    [--follow] [--cut-over] [--users] [--database N [--into N]]"
     )
     add = parser.add_argument
-    add("source", metavar="redis://HOST:PORT", help="or FILE, or -")
-    add("--database", type=_database, metavar="N", help="only this database of the source")
-    add("--into", type=_database, metavar="N", help="the database that gets it (default: the same)")
-    add("--follow", action="store_true", help="copy, then replay the writes until the cut-over")
-    add("--cut-over", action="store_true", help="end --follow once the source gets no more writes")
-    add("--without-source", action="store_true", help="cut over although the source is lost")
-    add("--users", action="store_true", help="at the end, bring the users and passwords too")
+    add(
+        "source",
+        metavar="redis://HOST:PORT",
+        help="the source: a server's URL, a file, or - to read one file from standard input",
+    )
+    add("--database", type=_database, metavar="N", help="import only this database of the source")
+    add(
+        "--into",
+        type=_database,
+        metavar="N",
+        help="import --database into this database (default: the same number)",
+    )
+    add(
+        "--follow",
+        action="store_true",
+        help="copy the data, then replay new writes until the cut-over",
+    )
+    add(
+        "--cut-over",
+        action="store_true",
+        help="finish a --follow import, after you have stopped the source's writers",
+    )
+    add(
+        "--without-source",
+        action="store_true",
+        help="with --cut-over, finish even though the source is lost",
+    )
+    add(
+        "--users", action="store_true", help="also import the users and their passwords, at the end"
+    )
     add(
         "--spool",
         type=text_files.local,
         metavar="DIR",
-        help="where --follow keeps the snapshot and the writes (default: in ~/.local/state/eraft)",
+        help="the directory in which --follow buffers the snapshot and the writes"
+        " (default: under ~/.local/state/eraft)",
     )
     add(
         "--report",
         type=text_files.local,
         default="",
         metavar="FILE",
-        help="the list of what stays behind (default: a temporary file, if anything does)",
+        help="list the keys that were not imported in this file (default: a temporary file)",
     )
     add_nodes(parser)
 

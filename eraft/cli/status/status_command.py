@@ -38,22 +38,26 @@ from eraft.node.monitoring.advice import (
 from eraft.types import BUCKETS, METASERVER_GID
 
 TEXT = """
-Asks one node for its config table, and then all nodes in the table for their
-state. Shows for each group its leader, term, commit and applied index, size of
-the log, buckets and keys; for each node its role, addresses, uptime and
-implementation; then databases, the longest queues, and disks. Problems come first:
-nodes that do not answer, quarantined nodes (the log is damaged) and replicas (the
-state differs from the group's), and queues that grow while nothing is taken.
+Shows the state of a cluster. The command gets the config table from one node, and then
+queries every node in that table. The report has these parts:
 
-Exit status 0 if everything is served: every bucket has an owner, and every group
-with buckets has a leader that takes reads and writes. One dead node does not
-change that, nor does a stuck queue. A node that runs but takes no part does, for
-example because its peers refuse it. So does one that is behind or cannot connect to
-another one for 3 s: no other node may be stopped then. Otherwise the exit status is
-1, also if no node answers.
+- Problems: nodes that do not answer, quarantined nodes (their log is damaged), quarantined
+  replicas (their state differs from the group's), and growing queues that nobody consumes.
+- Each node's role, addresses, uptime and implementation.
+- Each group's leader, term, commit index, applied index, log size, buckets and keys.
+- The databases, the longest queues, and the disks.
 
-For a health check name several nodes, and use --no-keys: a node that has just
-started reads all its keys to count them, a million in about a second.
+The exit status is 0 if all keys are served: every bucket (hash slot) has an owner, and every
+group with buckets has a leader that accepts reads and writes. One dead node or a stuck queue
+does not change that. The exit status is 1 in these cases:
+
+- Some keys are not served, or no node answers.
+- A node is running but takes no part in the cluster, for example because its peers refuse it.
+- A running node lags behind, or cannot connect to another node, for 3 s. Do not stop any
+  other node in this state.
+
+For a health check, give several --node flags and --no-keys. To count its keys, a node that
+has just started must read them all, which takes about a second per million keys.
 """
 EXAMPLES = """
   eraft status --node 127.0.0.1:26379
@@ -64,7 +68,9 @@ EXAMPLES = """
 
 
 def add_parser(commands: Commands) -> None:
-    parser = add_command(commands, "status", run, "show nodes and groups", TEXT, EXAMPLES)
+    parser = add_command(
+        commands, "status", run, "show the state and the problems of a cluster", TEXT, EXAMPLES
+    )
     add_nodes(parser)
     add_output(parser)
 
@@ -75,7 +81,7 @@ def add_output(parser: argparse.ArgumentParser) -> None:
         "--no-keys",
         dest="count_keys",
         action="store_false",
-        help="do not count the keys, for which a node that has just started reads them all",
+        help="do not count the keys, which is slow on a node that has just started",
     )
     add_json(parser)
 

@@ -24,112 +24,154 @@ START_S = 10.0
 """How long `join` and `replicas` wait for nodes that have not registered yet."""
 
 TEXT = """
-The config table has the group of each bucket (hash slot), the nodes of each
-group's replicas, and the addresses of each node. Every change makes the next
-version, and every version can be read again. Give the admin address of any node,
-or of several in case one is down: it passes the request on to the metaserver. For a
-local cluster, --dir is enough.
+Shows and changes the config table. This table records which group (shard) owns each bucket
+(hash slot), which nodes hold each group's replicas, and the addresses of each node. Every
+change creates a new version, and you can still read the old ones.
 
-First let all groups join. Then open the table, once: this splits the 16384
-buckets between the groups. `join` and `replicas` wait up to 10 s for nodes that
-have not registered yet.
+The metaserver (group 0) stores the table, and any node forwards requests to it. Name a node
+with --node, or several in case one is down. For a local cluster, give --dir instead.
 
-Later `rebalance`, `move` and `leave` move buckets between groups while clients use
-them. These commands return at once, or with --wait when the buckets have moved.
-Each can be repeated: what is already under way does not begin again.
+To set up a cluster, add each group with `join`. Then run `open` once, which divides the 16384
+buckets between the groups. `join` and `replicas` wait up to 10 s for nodes that have not
+registered yet.
+
+Later, `rebalance`, `move` and `leave` move buckets between groups while clients use them.
+They return immediately, unless you give --wait. You can safely repeat them, because they do
+not restart a move that is in progress.
 """
 EXAMPLES = """
-  eraft meta join 1 1 2 3 --node 127.0.0.1:26379     group 1 on the nodes 1, 2 and 3
+  eraft meta join 1 1 2 3 --node 127.0.0.1:26379      add group 1 on nodes 1, 2 and 3
   eraft meta join 2 1 2 3 --node 127.0.0.1:26379
-  eraft meta open --node 127.0.0.1:26379             split the buckets between them
-  eraft meta query --node 127.0.0.1:26379            the newest version
+  eraft meta open --node 127.0.0.1:26379              divide the buckets between the groups
+  eraft meta query --node 127.0.0.1:26379             show the newest version
   eraft meta replicas 1 --add 4 --remove 3 --node 127.0.0.1:26379
-  eraft meta forget 3 --node 127.0.0.1:26379         once no group needs node 3
-  eraft meta rebalance --wait --node 127.0.0.1:26379 give groups that joined later their share
+  eraft meta forget 3 --node 127.0.0.1:26379          remove node 3, once it has no replicas
+  eraft meta rebalance --wait --node 127.0.0.1:26379  move buckets to groups that joined later
   eraft meta move 2 0-4095 8192 --node 127.0.0.1:26379
-  eraft meta move 2 db3 --node 127.0.0.1:26379       a database, in standalone mode
-  eraft meta leave 1 --node 127.0.0.1:26379          move all buckets of group 1, then remove it
-  eraft meta log --node 127.0.0.1:26379              what has changed, and when
-  eraft meta query 2 --node 127.0.0.1:26379          version 2
+  eraft meta move 2 db3 --node 127.0.0.1:26379        move a database, in standalone mode
+  eraft meta leave 1 --node 127.0.0.1:26379           empty group 1, and then remove it
+  eraft meta log --node 127.0.0.1:26379               show what has changed, and when
+  eraft meta query 2 --node 127.0.0.1:26379           show version 2
 """
 REPLICAS_TEXT = """
-Changes which nodes have a replica of a group (0: the metaserver). The command
-returns when the config table has the change; the group's leader then carries it
-out. A new replica is a learner until it has caught up. Then it becomes a voter,
-and the old replica is removed in the same step. `eraft status` shows the
-progress. A node in both lists gets a new replica in place of its old one. The
-leader waits with a step that would cost the group its quorum.
+Changes which nodes hold the replicas of a group. The command returns once the config table
+records the change. The group's leader then carries it out, and `eraft status` shows the
+progress.
+
+A new replica is a learner until it has caught up. Then it becomes a voter, and the old replica
+is removed in the same step. The leader delays any step that would cost the group its quorum.
+If you name a node in both --add and --remove, it gets a new replica in place of its old one.
 """
 MODE_TEXT = """
-In cluster mode, the default, clients are those of Redis Cluster. In standalone mode
-every node appears as one whole Redis with 16 databases. Once the cluster is open, its
-mode is final.
+Sets the mode of a new cluster. In cluster mode, the default, clients must support Redis
+Cluster. In standalone mode, every node acts as a single Redis with 16 databases. You cannot
+change the mode after `eraft meta open`.
 """
 LOG_TEXT = """
-Shows when each version of the config table was made, and what it has changed: the
-last 32 versions up to VERSION. The times are those of the nodes that passed on the
-requests.
+Shows when each version of the config table was created, and what it changed. By default, the
+command lists the last 32 versions up to VERSION. Each time comes from the clock of the node
+that forwarded the request.
 """
 ADOPT_TEXT = """
-Gives a node the config table of another node. It is for a node that was down while
-all others were replaced: the addresses that it knows no longer lead to them.
+Copies the config table from one node to another. Use it for a node that was down while all
+other nodes were replaced. Such a node knows only outdated addresses, so it cannot find the
+cluster by itself.
 """
 
 
 def add_parser(commands: Commands) -> None:
-    parser = add_command(commands, "meta", None, "change and show the config table", TEXT, EXAMPLES)
+    parser = add_command(
+        commands, "meta", None, "show and change the groups, replicas and buckets", TEXT, EXAMPLES
+    )
     inner = parser.add_subparsers(title="operations", metavar="OPERATION", required=True)
 
-    join = add_command(inner, "join", run_join, "add a group on some nodes")
-    join.add_argument("gid", type=positive, metavar="GID", help="the new group's number")
-    join.add_argument("nodes", type=positive, nargs="+", metavar="NODE_ID", help="one per replica")
+    join = add_command(inner, "join", run_join, "add a group with replicas on the given nodes")
+    join.add_argument("gid", type=positive, metavar="GID", help="the new group's id")
     join.add_argument(
-        "--weight", type=positive, metavar="N", help="share of the buckets (default 1)"
+        "nodes",
+        type=positive,
+        nargs="+",
+        metavar="NODE_ID",
+        help="the nodes that each get a replica",
+    )
+    join.add_argument(
+        "--weight",
+        type=positive,
+        metavar="N",
+        help="the group's relative share of the buckets (default 1)",
     )
     replicas = add_command(
         inner, "replicas", run_replicas, "add and remove replicas of a group", REPLICAS_TEXT
     )
-    replicas.add_argument("gid", type=int, help="the group's number, 0 for the metaserver")
-    for flag, what in (("--add", "get a new replica"), ("--remove", "lose theirs")):
+    replicas.add_argument("gid", type=int, help="the group's id, or 0 for the metaserver")
+    for flag, what in (("--add", "get a new replica"), ("--remove", "lose their replica")):
         replicas.add_argument(
-            flag, type=positive, nargs="+", default=[], metavar="node_id", help=f"nodes that {what}"
+            flag,
+            type=positive,
+            nargs="+",
+            default=[],
+            metavar="node_id",
+            help=f"the nodes that {what}",
         )
     forget = add_command(
         inner,
         "forget",
         sends("FORGET", "node_id"),
-        "remove a node without replicas; its id is never used again",
+        "remove a node that has no replicas; its id is never reused",
     )
     forget.add_argument("node_id", type=positive)
     mode = add_command(
-        inner, "mode", sends("MODE", "mode"), "choose the mode, before `open`", MODE_TEXT
+        inner,
+        "mode",
+        sends("MODE", "mode"),
+        "choose cluster or standalone mode, before `open`",
+        MODE_TEXT,
     )
     mode.add_argument("mode", choices=MODES)
-    add_command(inner, "open", sends("OPEN"), "split the buckets between the groups, once")
-    query = add_command(inner, "query", run_query, "show a version of the table")
+    add_command(
+        inner,
+        "open",
+        sends("OPEN"),
+        "open a new cluster by dividing the buckets between its groups",
+    )
+    query = add_command(inner, "query", run_query, "show the config table")
     query.add_argument(
-        "version", type=int, nargs="?", metavar="VERSION", help="default: the newest"
+        "version",
+        type=int,
+        nargs="?",
+        metavar="VERSION",
+        help="the version to show (default: the newest)",
     )
-    log = add_command(inner, "log", run_log, "show what each version has changed", LOG_TEXT)
+    log = add_command(inner, "log", run_log, "show the history of the config table", LOG_TEXT)
     log.add_argument(
-        "version", type=int, nargs="?", metavar="VERSION", help="the last one: default the newest"
+        "version",
+        type=int,
+        nargs="?",
+        metavar="VERSION",
+        help="the last version to list (default: the newest)",
     )
-    log.add_argument("--all", action="store_true", help="from the first version on")
+    log.add_argument(
+        "--all", action="store_true", help="list all versions, starting with the first"
+    )
     adopt = add_command(
-        inner, "adopt", run_adopt, "give a node the config table of another one", ADOPT_TEXT
+        inner,
+        "adopt",
+        run_adopt,
+        "copy the config table to a node that cannot find the cluster",
+        ADOPT_TEXT,
     )
     adopt.add_argument(
         "--from",
         dest="source",
         required=True,
         metavar="HOST:ADMINPORT",
-        help="admin address of a node that is up to date",
+        help="the admin address of a node that is up to date",
     )
     adopt.add_argument(
         "--node",
         required=True,
         metavar="HOST:ADMINPORT",
-        help="admin address of the node that gets the table",
+        help="the admin address of the node that gets the table",
     )
     move_operations.add_parsers(inner)
     for operation in inner.choices.values():

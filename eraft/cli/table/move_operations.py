@@ -34,61 +34,80 @@ LOAD_S = 30.0
 """How long a leader has to measure the load before it counts."""
 
 MOVE_TEXT = """
-Gives buckets to a group. The command returns once the config table says so; the
-groups' leaders then copy the keys while clients read and write them. A bucket
-changes its owner when the new group has everything. In standalone mode db0 to db15
-name the buckets of the databases.
+Moves buckets (hash slots) to a group. The command returns once the config table records the
+move. The leaders then copy the keys, while clients keep reading and writing them. A bucket
+changes its owner once the new group has all its data. In standalone mode, give db0 to db15
+to move a database.
 """
 LEAVE_TEXT = """
-Moves all buckets of a group to the others, those with the fewest buckets for
-their weight first. Then the group is removed, with all its replicas. Its number is
-never used again. To keep a group that is leaving, give it a weight.
+Moves all buckets (hash slots) of a group to the other groups, and then removes the group with
+all its replicas. The buckets go first to the groups that have the fewest for their weight.
+The group's id is never reused. To keep a group that is still leaving, give it a weight with
+`eraft meta weight`.
 """
 REBALANCE_TEXT = """
-Gives each group its share of the buckets, in proportion to its weight, and moves
-as few of them as possible. Use it after `join` and `weight`, which move nothing.
-What other commands wanted of buckets that have not moved yet is forgotten.
-In standalone mode only groups that leave give buckets away: `move` moves a database.
+Divides the buckets (hash slots) between the groups in proportion to their weights, and moves
+as few as possible. Run it after `join` or `weight`, which move nothing themselves. It replaces
+any earlier plan for buckets that have not moved yet.
+
+In standalone mode, it moves only the databases of groups that are leaving. Use
+`eraft meta move` to move any other database.
 """
 CANCEL_TEXT = """
-Leaves buckets where they are, all that have not moved yet if none are named. A move
-under way is cancelled as a whole, unless it is completed before that.
+Cancels the moves of the given buckets (hash slots), which stay with their current group. If
+you name no buckets, it cancels all moves. A move in progress is cancelled with all its
+buckets, unless it finishes first.
 """
 
 
 def add_parsers(inner: Commands) -> None:
     """Add the parsers of all operations on buckets."""
-    leave = add_command(inner, "leave", run_leave, "move a group's buckets away", LEAVE_TEXT)
-    leave.add_argument("gid", type=positive, metavar="GID")
-    move = add_command(inner, "move", run_move, "move buckets to a group", MOVE_TEXT)
-    move.add_argument("gid", type=positive, metavar="GID")
-    weight = add_command(
-        inner, "weight", sends("WEIGHT", "gid", "weight"), "set a group's share for `rebalance`"
+    leave = add_command(
+        inner, "leave", run_leave, "move all buckets off a group, and remove it", LEAVE_TEXT
     )
-    weight.add_argument("gid", type=positive, metavar="GID")
-    weight.add_argument("weight", type=positive, metavar="N")
+    leave.add_argument("gid", type=positive, metavar="GID", help="the group's id")
+    move = add_command(inner, "move", run_move, "move buckets to a group", MOVE_TEXT)
+    move.add_argument("gid", type=positive, metavar="GID", help="the group that gets the buckets")
+    weight = add_command(
+        inner,
+        "weight",
+        sends("WEIGHT", "gid", "weight"),
+        "set the share of the buckets that `rebalance` gives a group",
+    )
+    weight.add_argument("gid", type=positive, metavar="GID", help="the group's id")
+    weight.add_argument("weight", type=positive, metavar="N", help="the group's relative share")
     rebalance = add_command(
-        inner, "rebalance", run_rebalance, "give each group its share", REBALANCE_TEXT
+        inner,
+        "rebalance",
+        run_rebalance,
+        "divide the buckets between the groups by their weights",
+        REBALANCE_TEXT,
     )
     rebalance.add_argument(
         "--by",
         choices=("buckets", "bytes", "load"),
         default="buckets",
-        help="what is shared: the buckets, the size of their keys and values, or the commands of"
-        " the last minutes",
+        help="balance the number of buckets (default), the size of their keys and values, or"
+        " their commands in the last minutes",
     )
-    rebalance.add_argument("--dry-run", action="store_true", help="only say what would move")
-    cancel = add_command(inner, "cancel", run_cancel, "leave buckets where they are", CANCEL_TEXT)
+    rebalance.add_argument(
+        "--dry-run", action="store_true", help="show what would move, and change nothing"
+    )
+    cancel = add_command(inner, "cancel", run_cancel, "cancel moves of buckets", CANCEL_TEXT)
     for parser, count in ((move, "+"), (cancel, "*")):
         parser.add_argument(
-            "buckets", type=_buckets, nargs=count, metavar="BUCKET", help="as 8192, 0-4095, or db3"
+            "buckets",
+            type=_buckets,
+            nargs=count,
+            metavar="BUCKET",
+            help="a bucket (8192), a range (0-4095) or a database (db3)",
         )
     for parser in (leave, move, rebalance, cancel):
-        parser.add_argument(
-            "--wait", action="store_true", help="return only when the buckets have moved"
-        )
-    add_command(inner, "pause", sends("PAUSE"), "begin no new moves; those under way go on")
-    add_command(inner, "resume", sends("RESUME"), "begin new moves again")
+        parser.add_argument("--wait", action="store_true", help="wait until the moves have ended")
+    add_command(
+        inner, "pause", sends("PAUSE"), "stop starting new moves; moves in progress continue"
+    )
+    add_command(inner, "resume", sends("RESUME"), "start new moves again after `pause`")
     rate = add_command(
         inner, "rate", sends("RATE", "bytes_per_s"), "limit how fast buckets are copied"
     )
@@ -96,7 +115,7 @@ def add_parsers(inner: Commands) -> None:
         "bytes_per_s",
         type=lambda text: whole(text, "a whole number of bytes per second"),
         metavar="BYTES_PER_S",
-        help="for all groups that a node leads together, 0 for no limit",
+        help="the limit per node, shared by all groups that it leads; 0 for no limit",
     )
 
 

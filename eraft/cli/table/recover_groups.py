@@ -26,26 +26,26 @@ ELECTION_S = 5.0
 """A group must be leaderless this long, as it may only be in an election."""
 
 TEXT = """
-The last resort for groups of which most nodes are lost FOR GOOD, with their disks. A
-group with a majority needs no recovery, and one whose nodes can be started again loses
-nothing: try that first.
+Recovers groups that have PERMANENTLY lost a majority of their nodes, including the disks.
+This is a last resort. A group that still has a majority needs no recovery. If you can restart
+the missing nodes, do that instead, because it loses no data.
 
-A group goes on from one node that is left. WHAT IS LOST is all that had not reached that
-node: mostly the writes of the last milliseconds, but everything since then if it had been
-cut off. Clients were told that these writes had succeeded. Without --accept-data-loss the
-command only shows what is left, and changes nothing.
+The command restarts each group from one surviving node. YOU LOSE ALL WRITES that had not
+reached that node, even though clients were told that they succeeded. Usually these are the
+writes of the last milliseconds. If the node was cut off, you lose everything since then.
+Without --accept-data-loss, the command only shows what has survived, and changes nothing.
 
-The lost replicas never have a vote again, also if their nodes come back. But do not let
-a majority of them run where they cannot reach this cluster: they would serve old data.
+The lost replicas never vote again, even if their nodes come back. But never run a majority of
+them where they cannot reach this cluster, because they would serve stale data.
 
-The metaserver (group 0) comes first, if it has lost most of its nodes too. It goes on
-from any node: each has a copy of the config table and of the users.
+If the metaserver (group 0) has also lost its majority, it must be recovered first. It can
+restart from any node, because every node has a copy of the config table and of the users.
 """
 EXAMPLES = """
-  eraft recover all --node 10.0.0.3:26379                              what would happen
+  eraft recover all --node 10.0.0.3:26379                              preview the recovery
   eraft recover all --accept-data-loss --node 10.0.0.3:26379
-  eraft recover 3 --from 5 --accept-data-loss --node 10.0.0.3:26379    one group, from node 5
-  eraft machine balance --node 10.0.0.3:26379                          more replicas again
+  eraft recover 3 --from 5 --accept-data-loss --node 10.0.0.3:26379    recover group 3 from node 5
+  eraft machine balance --node 10.0.0.3:26379                          add replicas afterwards
 """
 
 Survivors = dict[int, tuple[int, ...]]
@@ -54,35 +54,42 @@ Survivors = dict[int, tuple[int, ...]]
 
 def add_parser(commands: Commands) -> None:
     parser = add_command(
-        commands, "recover", run, "let groups go on that have lost their majority", TEXT, EXAMPLES
+        commands,
+        "recover",
+        run,
+        "recover groups that have permanently lost their quorum",
+        TEXT,
+        EXAMPLES,
     )
     parser.add_argument(
         "gid",
         type=_group,
         metavar="GROUP",
-        help="its number, 0 for the metaserver, or all: every group that has no leader",
+        help="a group's id, 0 for the metaserver, or `all` for every group without a leader",
     )
     parser.add_argument(
         "--from",
         dest="source",
         type=positive,
         metavar="NODE",
-        help="the id of the node that it goes on from (default: the one that has most)",
+        help="recover from the node with this id (default: the node with the newest data)",
     )
     parser.add_argument(
         "--anew",
         action="store_true",
-        help="let a group of which nothing is left begin without data",
+        help="restart a group without any data, if none of its replicas has survived",
     )
     parser.add_argument(
-        "--accept-data-loss", action="store_true", help="do it; without this flag nothing changes"
+        "--accept-data-loss",
+        action="store_true",
+        help="carry out the recovery; without this flag, the command only shows a preview",
     )
     parser.add_argument(
         "--timeout-s",
         type=seconds,
         default=60.0,
         metavar="S",
-        help="most seconds to wait for each group (60)",
+        help="the timeout for each group, in seconds (default 60)",
     )
     add_nodes(parser)
 

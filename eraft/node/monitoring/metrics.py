@@ -39,10 +39,10 @@ _STORE = {
     "flushes_pending": "Full write buffers that RocksDB has not flushed yet.",
     "compaction_pending_bytes": "Data that RocksDB's compactions still have to rewrite.",
     "write_stopped": "Whether RocksDB has stopped taking writes.",
-    "stalls_total": "Batches that RocksDB has refused.",
-    "tombstones": "Rows deleted since the last compaction of all rows.",
-    "compaction_steps_left": "Steps left of a compaction of all rows, 0 if none is under way.",
-    "cache_limit_bytes": "The setting `cache_bytes`, or the share of memory that it stands for.",
+    "stalls_total": "Write batches that RocksDB has refused.",
+    "tombstones": "Rows deleted since the last full compaction.",
+    "compaction_steps_left": "Steps left in the running full compaction, or 0.",
+    "cache_limit_bytes": "Cache limit in effect: `cache_bytes`, or its automatic value.",
     "row_cache_bytes": "Memory of the row cache.",
     "row_cache_hits_total": "Rows that were found in the row cache.",
     "row_cache_misses_total": "Rows that were read from RocksDB.",
@@ -154,12 +154,12 @@ def _process(node: Node) -> Iterator[_Family]:
     )
     yield _Family(
         "certificate_expires_seconds",
-        "When the certificate, or one in its chain, expires, in Unix time. 0 without one.",
+        "Earliest expiry in the node's certificate chain, in Unix time. 0 without a certificate.",
         node.expiry.certificate_s,
     )
     yield _Family(
         "authority_expires_seconds",
-        "When the CA certificate expires, in Unix time. 0 without one.",
+        "Expiry of the CA certificate, in Unix time. 0 without a certificate.",
         node.expiry.ca_expires_s,
     )
     yield _Family("process_cpu_seconds_total", "CPU time.", usage.cpu_user_s + usage.cpu_system_s)
@@ -176,7 +176,9 @@ def _clients(node: Node) -> Iterator[_Family]:
         "tickets_waiting", "Blocked commands in the groups that this node leads.", waiting
     )
     yield _Family("tickets_undelivered", "Pops whose delivery is not confirmed yet.", undelivered)
-    yield _Family("returned_elements_total", "Popped elements that went back to a key.", returned)
+    yield _Family(
+        "returned_elements_total", "Popped elements that were put back for redelivery.", returned
+    )
     yield _Family(
         "client_memory_bytes",
         "Memory for unfinished commands and unread replies.",
@@ -184,14 +186,14 @@ def _clients(node: Node) -> Iterator[_Family]:
     )
     calls = {**statistics.other_calls, b"plain_write": statistics.counters["plain_writes"]}
     for name, text, counts in (
-        ("commands", "Commands. Simple writes count as `plain_write`.", calls),
+        ("commands", "Calls of each command. Simple writes count as `plain_write`.", calls),
         ("commands_rejected", "Commands that were not executed.", statistics.rejected_calls),
         ("commands_failed", "Commands that were executed and failed.", statistics.failed_calls),
     ):
         by_name = {command.decode().lower(): count for command, count in counts.items()}
         yield _Family(f"{name}_total", text, by_name, "command")
     errors = internal_errors.counts.total()
-    yield _Family("internal_errors_total", "Commands that met a bug in eraft.", errors)
+    yield _Family("internal_errors_total", "Commands that hit a bug in eraft.", errors)
     events = {**dict.fromkeys(_EVENTS, 0), **statistics.counters}
     del events["plain_writes"], events["plain_redirects"]
     yield _Family("events_total", "Other events, as in the Stats section of INFO.", events, "event")
@@ -211,17 +213,19 @@ def _disk(node: Node) -> Iterator[_Family]:
     yield _Family("disk_free_bytes", "Free space for the data directory.", space.free_bytes)
     yield _Family(
         "disk_refused_rank",
-        "Writes that the disk has no room for: 0 for none, 1 for pushes, up to 5 for all.",
+        "Which writes are refused for lack of disk space: 0 none, 1 pushes, up to 5 for all.",
         space.refused_rank,
     )
     yield _Family("log_written_bytes_total", "Bytes written to the log.", journal.logged_bytes)
     yield _Family(
-        "log_waiting_seconds", "Duration of the current write to the log.", journal.busy_s
+        "log_waiting_seconds",
+        "How long the current write to the log has been running.",
+        journal.busy_s,
     )
     if not node.quarantined:
         yield _Family("log_size_bytes", "Size of the log on disk.", node.log.size_bytes)
     rows = sum(replica.rows.pending for replica in node.replicas.values())
-    yield _Family("unwritten_rows", "Applied rows that the state store does not have yet.", rows)
+    yield _Family("unwritten_rows", "Applied rows that are not written to RocksDB yet.", rows)
     stats = node.store.stats()
     for name, text in _STORE.items():
         yield _Family(f"store_{name}", text, stats.get(name.removesuffix("_total"), 0))
@@ -241,7 +245,7 @@ def _usage(usage: Usage) -> Iterator[_Family]:
     full_in_s = usage.disk.full_in_s
     yield _Family(
         "disk_full_seconds",
-        "Time until pushes are refused, at the last hour's growth. Infinite without growth.",
+        "Time until a full disk refuses pushes, at the last hour's growth rate. +Inf if no growth.",
         inf if full_in_s is None else full_in_s,
     )
 
@@ -274,11 +278,11 @@ def _queues(watch: Watch, reader: Permissions | None) -> Iterator[_Family]:
 
 
 def _cluster(node: Node, watch: Watch) -> Iterator[_Family]:
-    yield _Family("ailments", "Faults that /health reports.", len(health.faults(node)))
-    yield _Family("obstacles", "Reasons for which /ready fails.", len(watch.unready_reasons()))
+    yield _Family("ailments", "Number of faults that /health reports.", len(health.faults(node)))
+    yield _Family("obstacles", "Number of reasons why /ready fails.", len(watch.unready_reasons()))
     yield _Family(
         "clock_offset_seconds",
-        "Largest offset from the wall clocks among the groups that this node leads.",
+        "Largest offset of a group's clock from wall time, among the groups that this node leads.",
         health.worst_clock(node)[0] / 1000,
     )
     yield _Family(
@@ -289,7 +293,7 @@ def _cluster(node: Node, watch: Watch) -> Iterator[_Family]:
     others = [node_id for node_id in node.table.nodes if node_id != node.node_id]
     connected = sum(node.peers[node_id].connected for node_id in others)
     yield _Family("table_version", "Version of the config table.", node.table.version)
-    yield _Family("moves", "Open moves of buckets in the whole cluster.", len(node.table.moves))
+    yield _Family("moves", "Bucket moves in progress in the cluster.", len(node.table.moves))
     yield _Family("peers", "Other nodes in the config table.", len(others))
     yield _Family("peers_connected", "Other nodes that this node is connected to.", connected)
     yield _Family("replicas", "Active replicas on this node.", len(node.replicas))

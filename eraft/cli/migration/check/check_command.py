@@ -19,12 +19,13 @@ from eraft.node.monitoring.advice import duration
 from eraft.quoting import escaped
 
 TEXT = """
-Reads a running Redis, Valkey or Redis Cluster without changing it, and says whether its
-application will work on eraft, which mode to take, and how much disk a node needs.
+Inspects a running Redis, Valkey or Redis Cluster without changing it. The report tells you
+whether your application will work on eraft, which mode to choose, and how much disk space
+each node needs. The exit status is 1 if something will not work.
 
-It knows the commands that the server has counted since its start, but not their options.
-It looks at the type and size of keys for --seconds, and at the elements of very large ones.
-Exit status 1 if something will not work.
+The check reads the server's command statistics, so it sees which commands have run since the
+server started, but not their options. It also scans the types and sizes of keys for up to
+--seconds, and inspects the elements of very large keys.
 """
 EXAMPLES = """
   eraft check-redis redis://10.0.9.9:6379
@@ -40,15 +41,17 @@ _SHOWN_CHARS: Final = 40
 
 
 def add_parser(commands: Commands) -> None:
-    summary = "tell whether the application of a Redis will work on eraft"
+    summary = "check whether an application that uses Redis will work on eraft"
     parser = add_command(commands, "check-redis", run, summary, TEXT, EXAMPLES)
-    parser.add_argument("source", metavar="redis://HOST:PORT")
+    parser.add_argument(
+        "source", metavar="redis://HOST:PORT", help="the URL of the server to check"
+    )
     parser.add_argument(
         "--seconds",
         type=seconds,
         default=10.0,
         metavar="S",
-        help="look at keys for at most this long (default %(default)s)",
+        help="scan keys for at most this many seconds (default %(default)s)",
     )
     add_json(parser)
 
