@@ -297,3 +297,25 @@ def test_a_click_at_an_earlier_moment_replaces_the_later_clicks(browser, address
     visit(browser, address, "lesson=log&do=5-read-1.300-stop-2&t=100")
     Reader(browser, patient=False).do("Write: node 1")
     assert browser.ask("query().get('do')") == "5-read-1.100-write-1"
+
+
+def test_starting_over_ends_the_note_about_another_version(browser, address):
+    visit(browser, address, "lesson=log&do=5-stop-1&version=0.7.0")
+    Reader(browser, patient=False).start_over("Start over")
+    assert "This link is of eraft" not in browser.text
+
+
+def test_a_link_that_does_not_work_leads_to_the_first_lesson(browser, address):
+    browser.call("Page.navigate", url=f"{address}?lesson=lag")
+    wait_until(lambda: "did you mean log" in browser.text, "the page says why")
+    assert not browser.ask("$('next').checkVisibility()")
+    with browser.navigating():
+        click(browser, "$('note').querySelector('a')")
+    shows(browser, "Press Next to begin.")
+
+
+def test_a_late_answer_for_an_earlier_address_is_dropped(browser, address):
+    visit(browser, address, "lesson=log&do=5-stop-2")
+    late = "{ const late = open(); remember({ do: '' }); late }"
+    found = browser.call("Runtime.evaluate", expression=late, awaitPromise=True)
+    assert found["result"]["value"] is False

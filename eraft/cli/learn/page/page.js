@@ -19,6 +19,7 @@ const query = () => new URLSearchParams(location.search);
 const eventAt = (time) => run.events.findLastIndex((it) => it.t <= time);
 const frameAt = (time) => run.frames.findLast((it) => it.t <= time) ?? run.frames[0];
 const following = () => run.events[told + 1];
+const nameOfRun = () => ["lesson", "seed", "do"].map((it) => query().get(it)).join();
 const isOwn = () => !RECORDED && Boolean(query().get("do"));
 
 async function fetchRun(until) {
@@ -29,14 +30,16 @@ async function fetchRun(until) {
   halt();
   $("note").hidden = false;
   $("note").textContent = reply ? await reply.text() : "There is no answer. Look at the terminal in which eraft learn was started.";
+  if (!run) $("note").append(make("a", { href: "?" }, "Open the first lesson"));
   $("note").scrollIntoView({ block: "nearest" });
   return null;
 }
 
 async function load(until) {
-  const found = RECORDED ? { ...RECORDED } : await fetchRun(until);
-  if (!found) return false;
+  const asked = nameOfRun(), found = RECORDED ? { ...RECORDED } : await fetchRun(until);
+  if (!found || asked !== nameOfRun()) return false; // answers can overtake each other
   run = found;
+  document.querySelector("main").hidden = false;
   let all = {};
   run.frames = run.frames.map((changed) => (all = { ...all, ...changed }));
   noteLatest(run.frames);
@@ -170,7 +173,7 @@ async function perform(click) {
 }
 
 async function again(changes) {
-  remember({ do: "", t: "", ...changes }, "pushState");
+  remember({ do: "", t: "", version: "", ...changes }, "pushState");
   return open();
 }
 
@@ -264,7 +267,7 @@ addEventListener("click", ({ target }) => {
 });
 addEventListener("keydown", (event) => {
   if (event.key === "Escape" && chosen) inspect(0);
-  if (event.ctrlKey || event.metaKey || event.altKey || event.target.matches("input, select, #logs")) return;
+  if (!run || event.ctrlKey || event.metaKey || event.altKey || event.target.matches("input, select, #logs")) return;
   if (event.key === "ArrowRight") next();
   else if (event.key === "ArrowLeft") back();
   else if (event.key === " " && !event.target.matches("button, summary, a")) {
