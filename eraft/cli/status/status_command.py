@@ -206,7 +206,7 @@ def _alarms_of_node(node: Status, report: Status) -> list[str]:
         if group.get("quarantined"):
             where = f"group {group['gid']} on node {node['node_id']}"
             lines.append(f"!! {where} IS QUARANTINED: {group['quarantined']}")
-            lines.append("   this replica neither votes nor serves")
+            lines.append("   it neither votes nor serves: see docs/runbooks/quarantine.md")
     if node.get("inactive"):
         lines.append(f"{name} TAKES NO PART: {node['inactive']}")
         lines.append(f"   {next_step(node['inactive'])}")
