@@ -486,6 +486,9 @@ def _setter(future: asyncio.Future[Any]) -> Callable[[Any], None]:
 
 def _failer(future: asyncio.Future[Any]) -> Callable[[Exception], None]:
     def fail(error: Exception) -> None:
+        if isinstance(error, StopIteration):  # no future or coroutine can raise it
+            cause, error = error, RuntimeError("the function of a read raised StopIteration")
+            error.__cause__ = cause
         if not future.done():
             future.set_exception(error)
 

@@ -88,6 +88,8 @@ async def test_the_exception_of_a_read_reaches_its_caller(options):
     async with serving(options) as host:
         with pytest.raises(KeyError):
             await host.read(GID, lambda machine, rows: {}["absent"])
+        with pytest.raises(RuntimeError, match="StopIteration"):
+            await host.read(GID, lambda machine, rows: next(rows.scan(b"a", b"b")))
         assert await host.propose(GID, b"one") == 1
 
 
