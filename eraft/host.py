@@ -159,6 +159,7 @@ class Host(Generic[M]):
             node.setup = MemberSetup(member.plan, node.address, node.turn, node.meta)
         self._lead_changed = asyncio.Event()
         node.on_leadership = self._lead_changed.set
+        node.on_torn = server.shell.fail
         self._handlers = process_signals.handlers()
         self._run(directory)
         return self

@@ -121,6 +121,9 @@ class Node:
         """The set-up of a program's member, None where an operator makes the groups."""
         self.on_leadership: Callable[[], None] = lambda: None
         """Called when a replica may have begun or ceased to lead."""
+        self.on_torn: Callable[[BaseException], None] = lambda _: None
+        """Called with an exception that may have left an entry partly applied. The shell stops the
+        node on errors, but does not catch the KeyboardInterrupt or SystemExit of a program."""
         self.counters: Counter[str] = Counter()
         """How often each event has happened, for INFO and STATUS."""
         self.replicas: dict[int, Replica] = {}
@@ -548,8 +551,12 @@ class Node:
         turn.read_budget.left_bytes = limits.READ_WORK_BYTES
         if not self._long_turn:
             committed, turn.to_apply = turn.to_apply, {}
-            for replica in committed.values():
-                replica.apply()
+            try:
+                for replica in committed.values():
+                    replica.apply()
+            except BaseException as error:
+                self.on_torn(error)
+                raise
         service = self.service
         if service.waiting.next_turn:
             service.waiting.end_turn()

@@ -9,7 +9,7 @@ import resource
 import signal
 import socket
 import threading
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
 import pytest
@@ -224,6 +224,33 @@ def test_a_host_gives_back_all_although_all_tasks_are_cancelled(tmp_path, run, w
     with suppress(asyncio.CancelledError):
         run(main())
     assert left == [set()]
+
+
+class Interrupted(Total):
+    """Ctrl-C arrives after the write."""
+
+    def apply(self, *entry):
+        is_first = not self.value(entry[0])
+        super().apply(*entry)
+        if is_first:
+            raise KeyboardInterrupt
+
+
+@pytest.mark.parametrize("new_loop", [asyncio.new_event_loop, uvloop.new_event_loop])
+def test_an_entry_that_an_interrupt_has_torn_is_applied_once(tmp_path, new_loop):
+    async def add(state_machine, payload):
+        async with asyncio.timeout(WAIT_S), member(tmp_path, 1, peers, state_machine) as host:
+            await host.elected(GID)
+            return await host.propose(GID, payload)
+
+    peers = free_peers(1)
+    with closing(new_loop()) as loop:
+        main = loop.create_task(add(Interrupted, b"10"))
+        with pytest.raises(KeyboardInterrupt):
+            loop.run_until_complete(main)
+        main.cancel()  # unlike `asyncio.run`, the program leaves the node's tasks alone
+        loop.run_until_complete(asyncio.gather(main, return_exceptions=True))
+        assert loop.run_until_complete(add(Total, b"1")) == 11
 
 
 async def test_a_late_turn_does_not_read_a_descriptor_that_the_program_has_reused(tmp_path):
