@@ -14,7 +14,7 @@ import os
 import signal
 import threading
 from collections.abc import Awaitable, Callable, Mapping
-from contextlib import AsyncExitStack, ExitStack, closing, nullcontext
+from contextlib import AsyncExitStack, ExitStack, closing, nullcontext, suppress
 from typing import Any, Generic, Self, TypeVar, cast
 
 from eraft import limits
@@ -239,7 +239,7 @@ class Host(Generic[M]):
         while not self._has_ended:
             if _is_ready(self._server.node):
                 return
-            await asyncio.sleep(self._options.tick_s)
+            await self._pause(self._options.tick_s)
         raise self._stopped_error()
 
     # Leadership
@@ -360,7 +360,15 @@ class Host(Generic[M]):
             except NotApplied:
                 if self._has_ended or loop.time() + _RETRY_PAUSE_S > deadline_s:
                     raise
-            await asyncio.sleep(_RETRY_PAUSE_S)
+            await self._pause(_RETRY_PAUSE_S)
+
+    async def _pause(self, duration_s: float) -> None:
+        """Sleep, but not beyond the node's stop: `SyncHost` cancels the calls that are left."""
+        loop = asyncio.get_running_loop()
+        future = loop.create_future()
+        loop.call_later(duration_s, _setter(future), None)
+        with suppress(NotApplied):
+            await self._answer(future, NotApplied(STOPPED))
 
     def _begin(self, gid: int) -> tuple[HostedReplica, asyncio.Future[Any]]:
         """Update the node's clock; return the replica to ask and a future for its answer."""

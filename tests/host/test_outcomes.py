@@ -5,7 +5,8 @@ import asyncio
 import pytest
 
 from eraft import limits
-from eraft.errors import OutcomeUnknown
+from eraft.errors import NotApplied, OutcomeUnknown
+from tests.cli.local import WAIT_S
 from tests.host.members import GID, free_peers, member
 from tests.net.serving import until
 
@@ -22,6 +23,15 @@ async def test_a_proposal_whose_outcome_is_unknown_is_not_sent_again(tmp_path, m
             await follower.propose(GID, b"1", forward=True)
         await until(lambda: lost)
         assert await leader.propose(GID, b"0") == 1
+
+
+async def test_a_request_that_pauses_before_a_retry_ends_with_the_node(tmp_path, monkeypatch):
+    monkeypatch.setattr("eraft.host._RETRY_PAUSE_S", WAIT_S)
+    async with member(tmp_path, 1, free_peers(2), retry_s=2 * WAIT_S) as host:
+        request = asyncio.create_task(host.propose(GID, b"1", forward=True))
+        await asyncio.sleep(0)
+    assert request.done()  # or SyncHost would cancel it
+    assert isinstance(request.exception(), NotApplied)
 
 
 async def test_a_leader_that_is_elected_again_is_deposed_from_its_earlier_term(tmp_path):
