@@ -72,7 +72,7 @@ class Cursor:
     @classmethod
     def decode(cls, data: bytes) -> "Cursor":
         """Return the cursor in `data`; ProtocolError if it is malformed."""
-        if not _CURSOR.size <= len(data) <= _CURSOR.size + 2 * limits.KEY_SIZE_BYTES:
+        if not _CURSOR.size <= len(data) <= _CURSOR.size + limits.SNAPSHOT_CHUNK_LIMIT_BYTES:
             raise ProtocolError(f"snapshot: a cursor of {len(data)} bytes")
         number, rows, checksum = _CURSOR.unpack_from(data)
         if max(number, rows) >= limits.COUNT_LIMIT:

@@ -296,6 +296,11 @@ def test_malformed_cursors(data: bytes) -> None:
         Cursor.decode(data)
 
 
+def test_a_cursor_can_stand_behind_a_long_key_of_a_program() -> None:
+    cursor = Cursor(last_key=bytes(3 * limits.KEY_SIZE_BYTES))
+    assert Cursor.decode(cursor.encode()) == cursor
+
+
 def test_what_waits_in_the_overlay_is_part_of_the_snapshot() -> None:
     store = MemoryStore()
     rows = filled(store)
