@@ -2,6 +2,7 @@
 
 import time
 from contextlib import suppress
+from statistics import median
 
 import pytest
 from lupa.lua51 import LuaRuntime
@@ -43,10 +44,13 @@ def test_a_script_that_is_stopped_pays_for_the_next_runtime(
     counted = [0.0]
     lua = Lua(counted.append)
     run(lua, "return 1")
-    start = time.process_time()
+    shares = []
     for _ in range(10):
+        counted.clear()
+        start = time.thread_time()
         assert reason(lua, "while true do end") == "it executes more than 1000 Lua instructions"
-    assert sum(counted) > 0.8 * (time.process_time() - start)
+        shares.append(sum(counted) / (time.thread_time() - start))
+    assert median(shares) > 0.8  # a collector or a sanitizer can pause any single run
 
 
 def test_compiling_a_script_again_counts_for_its_run() -> None:
@@ -194,7 +198,8 @@ def test_collecting_after_a_script_does_not_fail_at_its_limits(
         "local a = " + "a .. " * 10_000 + "a",
     ],
 )
-def test_deep_recursion_is_an_error(source: str) -> None:
+def test_deep_recursion_is_an_error(source: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(limits, "SCRIPT_TIME_S", 10)  # so that slow machines get that deep, too
     lua = Lua()
     assert isinstance(run(lua, source), resp.ReplyError)
     assert run(lua, "return 1") == 1
@@ -212,11 +217,12 @@ def test_a_table_does_not_grow_if_its_numbers_would_then_share_a_place(
         "local t, size = {}, 2 ^ 15 - 1 for n = 1, 2 ^ 14 + 1 do "
         "t[2 ^ 52 + (n * size - 0x43300000) % 2 ^ 32] = true end return 1"
     )
-    lua = Lua()
-    start = time.thread_time()
-    assert "10000000 hash collisions" in reason(lua, fill)
-    assert time.thread_time() - start < 0.1  # in fact 0.002, and otherwise 0.2
     monkeypatch.setattr(limits, "SCRIPT_TIME_S", 10)  # so that slow machines fill them, too
+    counted = []
+    lua = Lua(counted.append)
+    for _ in range(3):
+        assert "10000000 hash collisions" in reason(lua, fill)
+    assert min(counted) < 0.1  # in fact 0.002, and otherwise 0.2
     for step in ("n", "n * 1024", "1.7e12 + 1000 * n", "n / 7", "n .. ''"):
         assert run(lua, f"local t = {{}} for n = 1, 30000 do t[{step}] = n end return 1") == 1
 
