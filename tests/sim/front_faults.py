@@ -6,6 +6,7 @@ from collections.abc import Callable
 from functools import partial
 
 from eraft import limits
+from eraft.metaserver.users import Redeliver
 from tests.sim.faults import SECOND_US, Nemesis
 from tests.sim.portable_random import PortableRandom
 from tests.sim.queue_clients import QueueClients
@@ -60,7 +61,10 @@ class FrontFaults:
                 world.run_for(TICK_US)
         clients.on_job_sent = clients.on_push = bool
         if self._victim:
-            world.run_for(rng.within(rng.choice((OUTAGE_US, OUTAGE_US, SHORT_OUTAGE_US))))
+            outage_us = rng.within(rng.choice((OUTAGE_US, OUTAGE_US, SHORT_OUTAGE_US)))
+            if clients.redeliver is Redeliver.NEVER:  # a reply waits for its second commit
+                world.resumed_us[self._victim] = world.now_us + outage_us
+            world.run_for(outage_us)
             world.trace(f"! node {self._victim} is back")
             world.paused.discard(self._victim)
             world.heal()

@@ -115,6 +115,7 @@ class QueueClients:
         self._prefix = self._tag + b"queue."
         """That of all their keys."""
         self._bucket = world.bucket_of(self._prefix)
+        self.redeliver = redeliver
         self.queues = _queues(redeliver)
         numbers = count(number)
         self._producer = Caller(world, histories, next(numbers), rng)

@@ -190,6 +190,18 @@ def test_with_never_the_eviction_of_waiters_loses_no_job(world, ask):
     assert answer(world, first) == JOB
 
 
+def test_with_never_a_popped_job_outlasts_the_timeout_until_its_receipt_is_answered(world, ask):
+    """An error would lose the job, because the leader may have deleted its ticket."""
+    ask("CONFIG SET redeliver never")
+    client, told = worker(world, "BLPOP q 1"), deafen(world)
+    ask("RPUSH q a")
+    deliver(world, leader_of(world), frames.TICKETED, *told[0])
+    pass_time(world, 1 + 2 * limits.HOLD_LONGEST_S)
+    assert (client.received, counts(world), queue(ask)) == (b"", (0, 0), replies([]))
+    release(world, leader_of(world))
+    assert answer(world, client) == JOB
+
+
 def test_with_never_a_return_behind_the_receipt_loses_no_job(world, ask):
     ask("CONFIG SET redeliver never")
     first, _, told = worker(world), worker(world), deafen(world)
