@@ -27,6 +27,8 @@ SIGNALS = (signal.SIGTERM, signal.SIGINT)
 
 
 def settings():
+    new_loop = asyncio.new_event_loop()  # Python 3.14 deprecates asking for the policy itself
+    new_loop.close()
     """Return the settings of the process that a library could change."""
     loggers = logging.getLogger(), logging.getLogger("eraft")
     umask = os.umask(0)
@@ -34,7 +36,7 @@ def settings():
     return {
         "signals": [signal.getsignal(it) for it in signal.valid_signals()],
         "exception handler": asyncio.get_running_loop().get_exception_handler(),
-        "loop policy": asyncio.get_event_loop_policy(),
+        "loop policy": type(new_loop),
         "gc": (gc.get_freeze_count(), gc.get_threshold(), gc.isenabled()),
         "files": resource.getrlimit(resource.RLIMIT_NOFILE),
         "logging": [(it.level, [*it.handlers]) for it in loggers],
