@@ -6,7 +6,6 @@ from collections.abc import Callable
 from functools import partial
 
 from eraft import limits
-from eraft.metaserver.users import Redeliver
 from tests.sim.faults import SECOND_US, Nemesis
 from tests.sim.portable_random import PortableRandom
 from tests.sim.queue_clients import QueueClients
@@ -61,10 +60,9 @@ class FrontFaults:
                 world.run_for(TICK_US)
         clients.on_job_sent = clients.on_push = bool
         if self._victim:
-            outage_us = rng.within(rng.choice((OUTAGE_US, OUTAGE_US, SHORT_OUTAGE_US)))
-            if clients.redeliver is Redeliver.NEVER:  # a reply waits for its second commit
-                world.resumed_us[self._victim] = world.now_us + outage_us
-            world.run_for(outage_us)
+            clients.on_outage(self._victim)
+            world.run_for(rng.within(rng.choice((OUTAGE_US, OUTAGE_US, SHORT_OUTAGE_US))))
+            clients.on_outage(0)
             world.trace(f"! node {self._victim} is back")
             world.paused.discard(self._victim)
             world.heal()

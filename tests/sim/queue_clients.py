@@ -115,7 +115,7 @@ class QueueClients:
         self._prefix = self._tag + b"queue."
         """That of all their keys."""
         self._bucket = world.bucket_of(self._prefix)
-        self.redeliver = redeliver
+        self._redeliver = redeliver
         self.queues = _queues(redeliver)
         numbers = count(number)
         self._producer = Caller(world, histories, next(numbers), rng)
@@ -139,6 +139,12 @@ class QueueClients:
         for queue in self.queues:
             for worker, form in zip(queue.workers, queue.pops, strict=True):
                 self._work(queue, worker, form)
+
+    def on_outage(self, node_id: int) -> None:
+        """Called with a front that is away, and with 0 when it is back."""
+        if self._redeliver is Redeliver.NEVER:  # a popped job waits for its second commit
+            for worker in self._workers:
+                worker.excused_node = node_id
 
     def on_returned(self, job: bytes) -> None:
         """Called when a ticket puts an element back."""

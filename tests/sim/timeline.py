@@ -27,7 +27,7 @@ class Timeline:
         self.paused: set[int] = set()
         """The nodes that do nothing at the moment."""
         self.resumed_us: dict[int, int] = {}
-        """By node: when its last pause ended, or another wait that clients must bear."""
+        """By node: when its last pause ended."""
         self._queue: list[Event] = []
         self._count = 0
         self._incarnations: dict[int, int] = {}

@@ -54,6 +54,8 @@ class Worker(Caller):
 
     is_patient = False
     """Whether its command may wait for ever."""
+    excused_node = 0
+    """The node at which a blocked command may wait for the time being."""
 
     @property
     def is_blocked(self) -> bool:
@@ -61,7 +63,7 @@ class Worker(Caller):
         return bool(self.waiting) and _blocks(self.waiting[0][1])
 
     def look(self) -> None:
-        if self.is_patient:
+        if self.is_patient or (self.is_blocked and self.node_id == self.excused_node):
             self._since_us = self.world.now_us
         super().look()
 
