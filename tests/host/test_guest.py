@@ -27,9 +27,9 @@ SIGNALS = (signal.SIGTERM, signal.SIGINT)
 
 
 def settings():
+    """Return the settings of the process that a library could change."""
     new_loop = asyncio.new_event_loop()  # Python 3.14 deprecates asking for the policy itself
     new_loop.close()
-    """Return the settings of the process that a library could change."""
     loggers = logging.getLogger(), logging.getLogger("eraft")
     umask = os.umask(0)
     os.umask(umask)

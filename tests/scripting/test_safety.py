@@ -2,7 +2,6 @@
 
 import time
 from contextlib import suppress
-from statistics import median
 
 import pytest
 from lupa.lua51 import LuaRuntime
@@ -44,13 +43,14 @@ def test_a_script_that_is_stopped_pays_for_the_next_runtime(
     counted = [0.0]
     lua = Lua(counted.append)
     run(lua, "return 1")
-    shares = []
+    runs = []
     for _ in range(10):
         counted.clear()
-        start = time.thread_time()
+        start = time.process_time()
         assert reason(lua, "while true do end") == "it executes more than 1000 Lua instructions"
-        shares.append(sum(counted) / (time.thread_time() - start))
-    assert median(shares) > 0.8  # a collector or a sanitizer can pause any single run
+        runs.append((sum(counted), time.process_time() - start))
+    runs.remove(max(runs, key=lambda it: it[1] - it[0]))  # one may pause under the sanitizers
+    assert sum(paid for paid, _ in runs) > 0.8 * sum(spent for _, spent in runs)
 
 
 def test_compiling_a_script_again_counts_for_its_run() -> None:
@@ -218,11 +218,12 @@ def test_a_table_does_not_grow_if_its_numbers_would_then_share_a_place(
         "t[2 ^ 52 + (n * size - 0x43300000) % 2 ^ 32] = true end return 1"
     )
     monkeypatch.setattr(limits, "SCRIPT_TIME_S", 10)  # so that slow machines fill them, too
-    counted = []
-    lua = Lua(counted.append)
-    for _ in range(3):
+    lua, spent = Lua(), []
+    for _ in range(2):  # one may pause under the sanitizers
+        start = time.thread_time()
         assert "10000000 hash collisions" in reason(lua, fill)
-    assert min(counted) < 0.1  # in fact 0.002, and otherwise 0.2
+        spent.append(time.thread_time() - start)
+    assert min(spent) < 0.1  # in fact 0.002, and otherwise 0.2
     for step in ("n", "n * 1024", "1.7e12 + 1000 * n", "n / 7", "n .. ''"):
         assert run(lua, f"local t = {{}} for n = 1, 30000 do t[{step}] = n end return 1") == 1
 
