@@ -15,7 +15,8 @@ import sys
 import tarfile
 import tempfile
 import time
-from contextlib import AbstractContextManager, nullcontext
+from collections.abc import Iterator
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from itertools import product
 from pathlib import Path
 from typing import Any
@@ -60,6 +61,10 @@ XREADGROUP GROUP a late COUNT 2 STREAMS stream:large > | DEL set:small
 """The late writes on collections."""
 DISCARDED = [f"{{discarded}}{number}" for number in range(400)]
 """Lists with pages, so many that their sweep takes seconds."""
+EXPIRING_HASH = "hash:expiring"
+"""Its field `soon` expires at FAR_MS, and its field `kept` never."""
+POPPED, AWAITED = "tickets:popped", "tickets:awaited"
+"""Lists that have a filled and a waiting ticket when the nodes end."""
 READS = {
     "string": "GET #",
     "hash": "HGETALL #",
@@ -145,6 +150,15 @@ def write_collections(redis: Client) -> None:
     redis.rpush("list:tall", *(f"{number:0500}" for number in range(600)))
     for key in DISCARDED:
         redis.rpush(key, *[bytes(500)] * 5)
+    for line in (
+        f"HSET {EXPIRING_HASH} soon 1 kept 2",
+        f"HPEXPIREAT {EXPIRING_HASH} {FAR_MS} FIELDS 1 soon",
+        "SETBIT string:paged 400000 1",
+        "SETRANGE string:paged 20000 piece",
+        "PFADD string:sketch a b c",
+        "GEOADD zset:places 13.4 52.5 berlin",
+    ):
+        execute(redis, *line.encode().split())
 
 
 def change_collections(redis: Client) -> None:
@@ -189,7 +203,7 @@ def state(home: Path, mode: str) -> dict[str, Any]:
 
 
 def store(eraft: str, home: Path, mode: str) -> dict[str, Any]:
-    """Fill a cluster that is left running, without n3, and with garbage that is not swept yet."""
+    """Fill a cluster that is left running, without n3. Return its `state`."""
     run(eraft, "cluster", "start", "--dir", home, "--mode", mode, *SETTINGS)
     redis = client(home, mode)
     redis.config_set("notify-keyspace-events", NOTIFICATIONS)
@@ -209,9 +223,21 @@ def store(eraft: str, home: Path, mode: str) -> dict[str, Any]:
     write(client(home, mode), "late")
     redis = client(home, mode, COLLECTIONS_DATABASE)
     change_collections(redis)
-    expected = state(home, mode)
-    redis.delete(*DISCARDED)
-    return expected
+    return state(home, mode)
+
+
+@contextmanager
+def unfinished_work(home: Path, mode: str) -> Iterator[None]:
+    """Make a waiting ticket, garbage, and a job whose grace lasts for another half a second."""
+    redis, collections = client(home, mode), client(home, mode, COLLECTIONS_DATABASE)
+    with server_of(redis, AWAITED) as waiting, server_of(redis, POPPED) as popping:
+        blocked = waiting.connection_pool.get_connection()
+        blocked.send_command("BRPOP", AWAITED, 0)
+        wait_until(lambda: waiting.info("clients")["blocked_clients"], "a worker waits")
+        collections.delete(*DISCARDED)
+        popping.lpush(POPPED, "job")
+        assert popping.brpop([POPPED]) == (POPPED.encode(), b"job")
+        yield
 
 
 def main(eraft: str, out: str) -> None:
@@ -221,7 +247,8 @@ def main(eraft: str, out: str) -> None:
             home = Path(root, ending if mode == databases.CLUSTER else f"{mode}-{ending}")
             try:
                 expected = store(eraft, home, mode)
-                end(home, endings[ending])
+                with unfinished_work(home, mode):
+                    end(home, endings[ending])
             finally:
                 run(eraft, "cluster", "stop", "--dir", home)
             (home / "expected.json").write_text(json.dumps(expected))

@@ -7,13 +7,29 @@ import pytest
 from eraft import databases
 
 from .directories import StoredCluster, unpacked
-from .store import COLLECTIONS_DATABASE, MOVED_KEY, NOTIFICATIONS, READS
+from .store import (
+    AWAITED,
+    COLLECTIONS_DATABASE,
+    EXPIRING_HASH,
+    FAR_MS,
+    MOVED_KEY,
+    NOTIFICATIONS,
+    POPPED,
+    READS,
+)
 
+WITH_TICKETS = [
+    "a67341e8 killed",
+    "a67341e8 stopped",
+    "a67341e8 standalone-killed",
+    "a67341e8 standalone-stopped",
+]
 WITH_COLLECTIONS = [
     "35ac6e2f killed",
     "35ac6e2f stopped",
     "35ac6e2f standalone-killed",
     "35ac6e2f standalone-stopped",
+    *WITH_TICKETS,
 ]
 WITH_FUNCTIONS = ["fe358ae killed", "fe358ae stopped", *WITH_COLLECTIONS]
 ALL = [
@@ -71,6 +87,24 @@ def test_queues_and_sweeps_go_on_across_the_end_of_the_upgrade(cluster: StoredCl
     assert cluster.on_key("XACK # b 5-1 7-3", stream) == 1
     assert "".join(sorted(cluster.on_key("CONFIG GET notify-*", queue)[1])) == NOTIFICATIONS
     world.until(lambda: not cluster.has_garbage())
+    check_replicas(cluster)
+
+
+@pytest.mark.parametrize("cluster", WITH_TICKETS, indirect=True)
+def test_tickets_lose_no_job_and_fields_keep_their_ttls(
+    cluster: StoredCluster, request: pytest.FixtureRequest
+) -> None:
+    cluster.settle()
+    world = cluster.world
+    first, other = (
+        databases.TAGS[it].decode() if world.standalone else "" for it in (0, COLLECTIONS_DATABASE)
+    )
+    times = cluster.on_key("HPEXPIRETIME # FIELDS 2 soon kept", other + EXPIRING_HASH)
+    assert times == [FAR_MS, -1]
+    assert cluster.on_key("LPUSH # new", first + AWAITED) == 1
+    world.until(lambda: cluster.on_key("LRANGE # 0 -1", first + AWAITED) == ["new"])
+    if "killed" in request.node.callspec.id:  # a node that stops cleanly confirms the job
+        world.until(lambda: cluster.on_key("LRANGE # 0 -1", first + POPPED) == ["job"])
     check_replicas(cluster)
 
 

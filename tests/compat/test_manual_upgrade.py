@@ -1,4 +1,4 @@
-"""The commands of docs/operate/upgrades.md upgrade a running cluster of the previous release."""
+"""The commands of docs/operate/upgrades.md upgrade a running cluster of an earlier release."""
 
 import gc
 import os
@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextlib import nullcontext
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import pytest
 from redis import Redis
@@ -24,7 +24,15 @@ from tests.docs.pages import blocks, script
 
 from .workers import BACKLOG, BlockedWorkers, Workers
 
-PREVIOUS, PREVIOUS_VERSION = "35ac6e2f", "0.7.0"
+
+class Release(NamedTuple):
+    commit: str
+    version: str
+    redeliver: str
+    """The setting of a cluster that this release has started."""
+
+
+RELEASES = (Release("35ac6e2f", "0.7.0", "never"), Release("a67341e8", "0.12.0", "blocking"))
 ROOT = Path(__file__).parents[2]
 SOURCES = ("eraft", "pyproject.toml", "setup.py", "README.md", "LICENSE")
 PREFIX = "/opt/eraft"
@@ -63,13 +71,18 @@ def wheel_of(source: Path) -> Path:
     return next(source.glob("dist/*.whl"))
 
 
+@pytest.fixture(scope="module", params=RELEASES, ids=lambda it: it.commit)
+def previous(request: pytest.FixtureRequest) -> Release:
+    return request.param
+
+
 @pytest.fixture(scope="module")
-def previous_wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
+def previous_wheel(previous: Release, tmp_path_factory: pytest.TempPathFactory) -> Path:
     directory = tmp_path_factory.mktemp("previous")
     archive = directory.with_suffix(".tar")
-    git = ("git", "-C", ROOT, "archive", "--output", archive, PREVIOUS, *SOURCES)
+    git = ("git", "-C", ROOT, "archive", "--output", archive, previous.commit, *SOURCES)
     if not shutil.which("git") or attempt(*git).returncode:
-        pytest.skip(f"the git history with commit {PREVIOUS} is not here")
+        pytest.skip(f"the git history with commit {previous.commit} is not here")
     run("tar", "-xf", archive, "-C", directory)
     return wheel_of(directory)
 
@@ -112,7 +125,7 @@ def local(tmp_path: Path) -> Iterator[Local]:
 @pytest.mark.downloads
 @pytest.mark.parametrize("mode", databases.MODES)
 def test_the_manual_upgrades_the_previous_release_under_writes(
-    mode: str, prefix: Path, present_wheel: Path, local: Local, tmp_path: Path
+    mode: str, previous: Release, prefix: Path, present_wheel: Path, local: Local, tmp_path: Path
 ) -> None:
     program, where = prefix / "bin/eraft", ("--dir", local.directory)
     settings = ("--groups", 3, "--segment-size-bytes", SEGMENT_SIZE_BYTES, "--check-ticks", 5)
@@ -126,14 +139,14 @@ def test_the_manual_upgrades_the_previous_release_under_writes(
         run(prefix / "bin/pip", "uninstall", "--yes", "cryptography")  # as if it were a new one
         run(*install_command(prefix, present_wheel))
         run(prefix / "bin/pip", "check")
-        assert run(program, "--version").split()[1] == eraft.__version__ != PREVIOUS_VERSION
+        assert run(program, "--version").split()[1] == eraft.__version__ != previous.version
         verified = run(program, "backup", "verify", tmp_path / "backup")
-        assert f"made by eraft {PREVIOUS_VERSION}" in verified
+        assert f"made by eraft {previous.version}" in verified
 
         run(program, "cluster", "restart", "n1", *where)
         wait_until(lambda: led_by_n1(local), "the upgraded node leads a group")
         status = run(program, "status", *where)
-        versions = f"eraft {PREVIOUS_VERSION} on nodes 2, 3; eraft {eraft.__version__} on node 1"
+        versions = f"eraft {previous.version} on nodes 2, 3; eraft {eraft.__version__} on node 1"
         assert versions in status
         await_no_alarms(lambda: run(program, "status", *where))
         check_replicas(local, workers)
@@ -147,7 +160,7 @@ def test_the_manual_upgrades_the_previous_release_under_writes(
         check_replicas(local, workers)
     assert {node["version"] for node in local.status()["nodes"]} == {eraft.__version__}
     with Redis.from_url(f"redis://{local.node('n1')['client']}") as client:
-        assert client.config_get("redeliver") == {"redeliver": "never"}
+        assert client.config_get("redeliver") == {"redeliver": previous.redeliver}
     gc.collect()  # a connection that is left open fails this test, not the next one
 
 
