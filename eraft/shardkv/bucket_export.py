@@ -4,11 +4,11 @@ from typing import NamedTuple
 
 from eraft.shardkv import batches, idempotency
 from eraft.shardkv.ownership import Run
-from eraft.shardkv.shard_state_machine import ShardStateMachine
 from eraft.shardkv.tickets import records
 from eraft.shardkv.types import pages, row_commands
 from eraft.shardkv.types.value_types import Command
 from eraft.storage import rows as layout
+from eraft.storage.replica_rows import ReplicaRows
 
 _NAME = 2 + 4
 """Offset of a client's key in the cursor of a DATA row: after bucket and hash."""
@@ -34,7 +34,8 @@ class Page(NamedTuple):
 
 
 def read(
-    state_machine: ShardStateMachine,
+    rows: ReplicaRows,
+    clock_ms: int,
     run: Run,
     *,
     copied: bool,
@@ -50,7 +51,8 @@ def read(
     here. The last pass, while nobody serves the buckets, would take long if it met them again.
 
     Args:
-        state_machine: The group that has the buckets.
+        rows: The rows of the group that has the buckets.
+        clock_ms: The time of that group.
         run: The buckets.
         copied: Whether the other group had all rows once; then only changed ones are read.
         upto: The other group has all changes up to this index, according to its applied log.
@@ -59,7 +61,6 @@ def read(
         limit_bytes: The size at which a page ends.
         limit_rows: The number of rows at which a page ends.
     """
-    rows = state_machine.rows
     found: list[Command] = []
     cursors: list[bytes] = []
     size_bytes = skipped = pauses = 0
@@ -87,7 +88,7 @@ def read(
                 skipped += 1
             else:
                 row = rows.get(layout.prefix(rows.generation, kind) + name) if copied else value
-                command = _command(kind, name, row, state_machine.clock_ms)
+                command = _command(kind, name, row, clock_ms)
                 if command is None:
                     skipped += 1
                 else:

@@ -70,7 +70,8 @@ class Mover:
         record = self.record
         self.source.rows.write()
         return bucket_export.read(
-            self.source.state_machine,
+            self.source.state_machine.rows,
+            self.source.state_machine.clock_ms,
             Run(self.start, self.end, State.EXPORTING),
             copied=record.copied,
             upto=record.upto,

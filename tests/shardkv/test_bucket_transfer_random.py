@@ -255,7 +255,8 @@ class Moving(RuleBasedStateMachine):
         source.rows.write()
         run = source.state_machine.ownership.within(move.start, move.end)[0]
         page = bucket_export.read(
-            source.state_machine,
+            source.state_machine.rows,
+            source.state_machine.clock_ms,
             run,
             copied=record.copied,
             upto=record.upto,

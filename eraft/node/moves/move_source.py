@@ -217,7 +217,8 @@ class Exporter:
     def _page(self, pull: Pull, run: Run) -> Page:
         shard, state_machine = self._shard, self._shard.state_machine
         found = bucket_export.read(
-            state_machine,
+            state_machine.rows,
+            state_machine.clock_ms,
             run,
             copied=pull.copied,
             upto=pull.upto,
