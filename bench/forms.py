@@ -25,7 +25,7 @@ from eraft.cli import admin
 from eraft.shardkv.command_table.grammar import split
 from eraft.shardkv.command_table.key_positions import names_key
 from eraft.shardkv.command_table.specs import CommandSpec, Kind, in_order
-from eraft.shardkv.types import dump_format
+from eraft.shardkv.rdb import dump_format
 
 T = TypeVar("T")
 State = tuple[Request, ...]

@@ -75,7 +75,7 @@ SLOW_PATHS = (
     "shardkv/command_table/test_specs.py",
     "shardkv/commands/test_lcs.py",
     "shardkv/commands/test_redis.py",
-    "shardkv/test_bucket_transfer_random.py",
+    "shardkv/moves/test_bucket_transfer_random.py",
     "shardkv/test_fast_calls.py",
     "shardkv/test_fast_writes.py",
     "sim/test_*_scenarios.py",

@@ -17,7 +17,7 @@ from eraft.learn.shard_node import BUCKET, ShardNode
 from eraft.learn.world import World
 from eraft.metaserver import operations
 from eraft.raft import Role
-from eraft.shardkv.bucket_transfer import Import
+from eraft.shardkv.moves.bucket_transfer import Import
 from eraft.shardkv.ownership import State
 from eraft.types import Message
 

@@ -16,7 +16,7 @@ from eraft.node.disk.flushing import Flushing
 from eraft.node.reinstate import reinstated
 from eraft.node.replica.replica_host import ReplicaHost
 from eraft.raft.kinds import CHECK, COMMANDS, CONF_CHANGE, NOOP
-from eraft.shardkv import bucket_recovery, bucket_transfer
+from eraft.shardkv.moves import bucket_recovery, bucket_transfer
 from eraft.storage.items import entries_item, group_state_item, hard_state_item
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.storage.retention import NO_LIMIT

@@ -11,10 +11,11 @@ from typing import Any
 from eraft import limits
 from eraft._impl import apply, resp, ticket_index
 from eraft._impl import row_codec as codec
-from eraft.shardkv import batches, bucket_transfer, pubsub
+from eraft.shardkv import batches, pubsub
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, spec_of
 from eraft.shardkv.fiber import Steps, YieldTurn, in_slices
 from eraft.shardkv.handlers import READS, WRITES
+from eraft.shardkv.moves import bucket_transfer
 from eraft.shardkv.ownership import Ownership
 from eraft.shardkv.tickets.ticket_table import TicketTable
 from eraft.shardkv.types.keyspace import Data, TurnOver

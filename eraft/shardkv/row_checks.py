@@ -1,7 +1,8 @@
 """Validation of the rows of a data group that come from another node, as in a snapshot."""
 
 from eraft.errors import ProtocolError
-from eraft.shardkv import batches, bucket_transfer, group_config, idempotency, ownership
+from eraft.shardkv import batches, group_config, idempotency, ownership
+from eraft.shardkv.moves import bucket_transfer
 from eraft.shardkv.tickets import records
 from eraft.shardkv.types import pages, value_types
 from eraft.storage import rows as layout

@@ -10,26 +10,19 @@ from typing import Any
 from eraft import limits
 from eraft._impl import hashing, pending_replies, reply_codec, resp
 from eraft._impl import row_codec as codec
-from eraft.shardkv import (
-    batches,
-    bucket_transfer,
-    group_config,
-    idempotency,
-    ownership,
-    replay,
-    transactions,
-)
-from eraft.shardkv.bucket_transfer import Import, Moves
+from eraft.shardkv import batches, group_config, idempotency, ownership, replay, transactions
 from eraft.shardkv.changed_keys import EVERYTHING, note_change
 from eraft.shardkv.commands import hash_expiry
 from eraft.shardkv.entry_executor import UNKNOWN, Entry, EntryExecutor, NotOwned, execute_in_turns
 from eraft.shardkv.errors import REPLY_TOO_LARGE, CommandError, parse_int
 from eraft.shardkv.fiber import Steps, YieldTurn, in_slices
+from eraft.shardkv.moves import bucket_transfer
+from eraft.shardkv.moves.bucket_transfer import Import, Moves
+from eraft.shardkv.moves.sweeping import Sweeper
 from eraft.shardkv.ownership import Ownership, Run, State
 from eraft.shardkv.read_view import ReadView
 from eraft.shardkv.reply_encoder import ReplyEncoder
 from eraft.shardkv.row_checks import DATA_KEY_BYTES
-from eraft.shardkv.sweeping import Sweeper
 from eraft.shardkv.tickets import messages, records
 from eraft.shardkv.types import expiry_index, measuring, pages
 from eraft.shardkv.types.keyspace import ClockBehind, Data, EntryUnfinished, Reply, TurnOver

@@ -14,7 +14,7 @@ entries up to the applied index, and the digest does not cover them:
     conf      the JSON of the configuration and the members after the last applied change. It is
               missing before the first one: then the GROUP_STATE in the log has them.
 
-`eraft.shardkv.bucket_transfer` and `eraft.metaserver` describe the other META rows.
+`eraft.shardkv.moves.bucket_transfer` and `eraft.metaserver` describe the other META rows.
 """
 
 import struct

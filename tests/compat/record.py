@@ -57,7 +57,7 @@ from eraft.metaserver.operations import (
 from eraft.metaserver.table import ConfigTable
 from eraft.metaserver.users import Redeliver
 from eraft.shardkv import idempotency, transactions
-from eraft.shardkv.types import dump_format
+from eraft.shardkv.rdb import dump_format
 from eraft.types import PROTOCOL, NodeAddress
 from tests.compat import entries
 from tests.compat.entries import RELEASES, Entry

@@ -3,15 +3,15 @@
 from typing import Final
 
 from eraft._impl import resp
-from eraft.shardkv.types.dump_collections import ENCODINGS
-from eraft.shardkv.types.dump_format import encode, sealed
+from eraft.shardkv.rdb.dump_collections import ENCODINGS
+from eraft.shardkv.rdb.dump_format import encode, sealed
 from tests.fuzz.inputs import Target, steps
 from tests.fuzz.oracle import same
 from tests.fuzz.twins import both
 from tests.shardkv.group import Group
 from tests.shardkv.types.payloads import NEWER, OLDER, packed, stream
 
-_READERS: Final = both("eraft.shardkv.types.dump_collections")
+_READERS: Final = both("eraft.shardkv.rdb.dump_collections")
 _GROUP: Final = Group()
 
 

@@ -7,12 +7,12 @@ from typing import Final
 from eraft import limits
 from eraft._core.kv import bulk_ops as compiled
 from eraft._pure.kv import bulk_ops as pure
-from eraft.shardkv.types.dump_format import encode, sealed
+from eraft.shardkv.rdb.dump_format import encode, sealed
 from tests.fuzz.inputs import Target, steps
 from tests.fuzz.oracle import Raised, invoke, same
 from tests.fuzz.twins import both
 
-_VALUES: Final = both("eraft.shardkv.types.dump_format")
+_VALUES: Final = both("eraft.shardkv.rdb.dump_format")
 _FUNCTIONS: Final = both("eraft.node.commands.function_dumps")
 
 

@@ -3,7 +3,7 @@
 from random import Random
 from typing import Final
 
-from eraft.shardkv.types import dump_collections, dump_format
+from eraft.shardkv.rdb import dump_collections, dump_format
 from eraft.shardkv.types.pieces import TYPES
 from tests.fuzz.odd_commands import FLOATS, INTEGERS, KEYS, TEXTS
 

@@ -6,7 +6,7 @@ from eraft import limits
 from eraft._impl import entry_log, resp
 from eraft.node.group_recovery import Recovery
 from eraft.raft.kinds import COMMANDS, NOOP
-from eraft.shardkv import bucket_transfer
+from eraft.shardkv.moves import bucket_transfer
 from eraft.types import ConfState, GroupState, HardState
 
 

@@ -5,9 +5,9 @@ from itertools import count, islice
 from typing import Any
 
 from eraft._impl import hashing, resp
-from eraft.shardkv import bucket_export
-from eraft.shardkv.bucket_export import Page
-from eraft.shardkv.bucket_transfer import Import
+from eraft.shardkv.moves import bucket_export
+from eraft.shardkv.moves.bucket_export import Page
+from eraft.shardkv.moves.bucket_transfer import Import
 from eraft.shardkv.ownership import Run, State
 from eraft.types import BUCKETS
 from tests.shardkv.group import Group

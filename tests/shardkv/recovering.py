@@ -3,7 +3,7 @@
 from eraft._impl import apply, resp
 from eraft.metaserver.parts import BucketRange, Group, Move
 from eraft.metaserver.table import ConfigTable
-from eraft.shardkv.bucket_recovery import entry
+from eraft.shardkv.moves.bucket_recovery import entry
 from eraft.types import ReplicaAddress
 from tests.shardkv.group import Group as DataGroup
 

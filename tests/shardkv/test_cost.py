@@ -10,8 +10,8 @@ from eraft.shardkv import cost, transactions
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import ALL_COMMANDS
 from eraft.shardkv.handlers import READS, WRITES
+from eraft.shardkv.rdb import dump_format
 from eraft.shardkv.shard_state_machine import ShardStateMachine, TurnOver
-from eraft.shardkv.types import dump_format
 from eraft.storage.replica_rows import MemoryStore, ReplicaRows
 from tests.shardkv.group import START_MS, Group, encode
 

@@ -8,7 +8,7 @@ from eraft import limits
 from eraft._impl import hashing, resp
 from eraft._impl import row_codec as codec
 from eraft.errors import ProtocolError
-from eraft.shardkv.bucket_transfer import FROZEN
+from eraft.shardkv.moves.bucket_transfer import FROZEN
 from eraft.shardkv.ownership import SERVED, Run
 from eraft.shardkv.row_checks import check_row
 from eraft.shardkv.shard_state_machine import NotOwned, ShardStateMachine, State

@@ -10,7 +10,7 @@ from collections import deque
 from dataclasses import replace
 from typing import Final, Protocol
 
-from eraft.shardkv.types import dump_format
+from eraft.shardkv.rdb import dump_format
 from tests.linear.checker import Operation
 from tests.sim.check_state import Violation
 from tests.sim.clients import NOT_EXECUTED, TOO_EARLY

@@ -13,7 +13,7 @@ from math import inf
 from random import Random
 from typing import Final
 
-from eraft.shardkv.types import dump_format
+from eraft.shardkv.rdb import dump_format
 from tests.linear.checker import Operation
 
 Words = list[bytes]

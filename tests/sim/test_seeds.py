@@ -15,7 +15,7 @@ import pytest
 
 from eraft import limits
 from eraft.cli.lifecycle import processes
-from eraft.shardkv import bucket_export
+from eraft.shardkv.moves import bucket_export
 from eraft.storage.memory_store import MemoryStore
 from tests.sim.attempts import Mode
 from tests.sim.moving import simulate_moves

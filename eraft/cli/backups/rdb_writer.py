@@ -14,8 +14,9 @@ from eraft.cli.arguments import CommandFailed
 from eraft.cli.backups.redis_commands import untagged
 from eraft.databases import STANDALONE
 from eraft.quoting import shown
-from eraft.shardkv.types import dump_collections, dump_streams, pieces, row_commands
-from eraft.shardkv.types.dump_format import encode, encode_length
+from eraft.shardkv.rdb import dump_collections, dump_streams
+from eraft.shardkv.rdb.dump_format import encode, encode_length
+from eraft.shardkv.types import pieces, row_commands
 from eraft.shardkv.types.elements import ENTRY, Element
 from eraft.shardkv.types.pieces import Piece
 from eraft.shardkv.types.value_types import PAGED_STRING, STREAM, Command

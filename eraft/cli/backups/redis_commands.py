@@ -21,7 +21,8 @@ from eraft.cli.arguments import CommandFailed
 from eraft.databases import CLUSTER, STANDALONE, split_key
 from eraft.errors import ProtocolError
 from eraft.shardkv.errors import CommandError, parse_int
-from eraft.shardkv.types import dump_collections, dump_format, pieces, row_commands
+from eraft.shardkv.rdb import dump_collections, dump_format
+from eraft.shardkv.types import pieces, row_commands
 from eraft.shardkv.types.elements import ENTRY, FORMS, IDS, Element, read_id
 from eraft.shardkv.types.pieces import Cutter, Piece
 from eraft.shardkv.types.value_types import (

@@ -23,7 +23,7 @@ from eraft.learn.shard_world import ShardWorld
     " finishes the move.",
     groups=2,
     leader=1,
-    code="eraft.shardkv.bucket_transfer:Moves._freeze",
+    code="eraft.shardkv.moves.bucket_transfer:Moves._freeze",
     line="state=State.FROZEN",
     rule="The old group stops serving the bucket by applying a log entry. The new group takes over"
     " only after that.",

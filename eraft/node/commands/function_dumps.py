@@ -12,7 +12,7 @@ from eraft import limits
 from eraft._impl import resp
 from eraft.errors import ProtocolError
 from eraft.shardkv.errors import CommandError
-from eraft.shardkv.types import dump_format
+from eraft.shardkv.rdb import dump_format
 
 _LIBRARY: Final = b"\xf5"
 _NOT_INTACT: Final = resp.ReplyError(b"ERR DUMP payload version or checksum are wrong")

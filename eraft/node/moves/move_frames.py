@@ -91,7 +91,7 @@ class Chunk:
 
 @dataclass(slots=True, frozen=True)
 class PageHead:
-    """The head of a page; see `eraft.shardkv.bucket_transfer.Import`."""
+    """The head of a page; see `eraft.shardkv.moves.bucket_transfer.Import`."""
 
     epoch: _Count
     target: _Count

@@ -17,7 +17,7 @@ from eraft.node.moves.pace import Pace
 from eraft.node.replica.proposals import NEVER
 from eraft.node.routing.router import Router
 from eraft.node.shards.shard_replica import ShardReplica
-from eraft.shardkv import bucket_export
+from eraft.shardkv.moves import bucket_export
 from eraft.shardkv.ownership import MARKED, Run, State
 
 logger = logging.getLogger("eraft.moves")

@@ -19,7 +19,7 @@ from eraft.node.routing.router import Router
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.node.snapshots.rate import Rate
 from eraft.shardkv import batches, idempotency
-from eraft.shardkv.bucket_transfer import ChunkHead, Import, after_chunk
+from eraft.shardkv.moves.bucket_transfer import ChunkHead, Import, after_chunk
 from eraft.shardkv.ownership import Run, State
 from eraft.shardkv.tickets import records
 from eraft.shardkv.types import pages, row_commands

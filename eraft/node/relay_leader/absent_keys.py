@@ -13,7 +13,7 @@ from eraft import limits
 from eraft._impl import resp
 from eraft._impl import row_codec as codec
 from eraft.node.shards.shard_replica import ShardReplica
-from eraft.shardkv.bucket_transfer import ChunkHead
+from eraft.shardkv.moves.bucket_transfer import ChunkHead
 from eraft.shardkv.watching import Watched
 from eraft.shardkv.write_set import WriteSet
 from eraft.types import EntryKind

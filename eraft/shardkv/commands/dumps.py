@@ -9,9 +9,9 @@ from eraft.shardkv.command_table.times import Time
 from eraft.shardkv.commands.copies import expire
 from eraft.shardkv.commands.strings import store
 from eraft.shardkv.errors import VALUE_TOO_LARGE, CommandError, error, limit_error, not_yet, to_int
-from eraft.shardkv.types import dump_collections, dump_format
+from eraft.shardkv.rdb import dump_collections, dump_format
+from eraft.shardkv.rdb.dump_collections import encoding_of, newer_encoding
 from eraft.shardkv.types.collection import Collection, gather, within_reply
-from eraft.shardkv.types.dump_collections import encoding_of, newer_encoding
 from eraft.shardkv.types.elements import FORMS
 from eraft.shardkv.types.keyspace import Data, Reply, View
 from eraft.shardkv.types.value_types import NOT_YET_MS, STRING, WRONG_TYPE, TreeType

@@ -24,7 +24,8 @@ from eraft.cli.backups.redis_commands import Exporter
 from eraft.cli.migration import redis_collections, redis_import
 from eraft.cli.migration import source as redis_source
 from eraft.cli.migration.destination import Destination
-from eraft.shardkv.types import dump_collections, row_commands
+from eraft.shardkv.rdb import dump_collections
+from eraft.shardkv.types import row_commands
 from eraft.shardkv.types.value_types import STREAM
 from eraft.storage import rows as layout
 from tests.cli.backups.parts import answers, begin_copy, copy_of

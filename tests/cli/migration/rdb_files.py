@@ -1,7 +1,7 @@
 """RDB files of given records."""
 
 from eraft._impl import bulk_ops
-from eraft.shardkv.types.dump_format import encode
+from eraft.shardkv.rdb.dump_format import encode
 
 
 def rdb(*records: bytes, header: bytes = b"REDIS0012") -> bytes:

@@ -16,7 +16,7 @@ from eraft.cli.migration import append_only, file_import
 from eraft.cli.migration.destination import Destination
 from eraft.databases import CLUSTER, STANDALONE
 from eraft.errors import ConfigError
-from eraft.shardkv.types.dump_format import encode, encode_length
+from eraft.shardkv.rdb.dump_format import encode, encode_length
 from tests.cli.backups.target import VALUE_BYTES, Target
 from tests.cli.migration.rdb_files import rdb, string
 from tests.shardkv.types.payloads import packed

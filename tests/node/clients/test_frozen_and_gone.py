@@ -20,7 +20,7 @@ def hints(world: World, node_id: int) -> int:
 def test_their_deadlines_are_deleted_on_every_node_also_after_a_restart(
     world: World, client: Conversation, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("eraft.shardkv.sweeping.SWEEP_EXPIRY_ENTRIES", 7)
+    monkeypatch.setattr("eraft.shardkv.moves.sweeping.SWEEP_EXPIRY_ENTRIES", 7)
     assert client.ask(*(f"SET key{n} v EX 1000" for n in range(KEYS))) == b"+OK\r\n" * KEYS
     world.tick(1)
     propose(world, "_EXPORT 99 2 0 8000", "_FREEZE 99", "_RELEASE 99")

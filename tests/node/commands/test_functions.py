@@ -3,7 +3,7 @@
 import pytest
 
 from eraft import limits
-from eraft.shardkv.types import dump_format
+from eraft.shardkv.rdb import dump_format
 from tests.node.commands.conftest import RealRedis
 from tests.sim import world as simulated
 from tests.sim.conditions import Conditions

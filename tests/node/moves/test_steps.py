@@ -7,7 +7,7 @@ from eraft._impl import hashing, resp
 from eraft.errors import ProtocolError
 from eraft.metaserver.parts import Move
 from eraft.node.moves.move_target import MOVE_COMMIT_S, Step, check_rows, may_freeze, next_step
-from eraft.shardkv.bucket_transfer import Import
+from eraft.shardkv.moves.bucket_transfer import Import
 from eraft.shardkv.ownership import Run, State
 
 MOVE = Move(epoch=9, start=0, end=99, src=1, dst=2)

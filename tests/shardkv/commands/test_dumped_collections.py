@@ -9,7 +9,7 @@ from eraft import limits
 from eraft._impl import resp
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.errors import REPLY_TOO_LARGE, VALUE_TOO_LARGE, CommandError
-from eraft.shardkv.types.dump_format import encode, encode_length, sealed
+from eraft.shardkv.rdb.dump_format import encode, encode_length, sealed
 from tests.shardkv.commands.redis_server import Connection
 from tests.shardkv.group import START_MS, Group
 from tests.shardkv.group import encode as encode_entry

@@ -11,7 +11,7 @@ from eraft._impl import resp
 from eraft.shardkv import cost
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.errors import VALUE_TOO_LARGE
-from eraft.shardkv.types import dump_format
+from eraft.shardkv.rdb import dump_format
 from tests.shardkv.commands.comparison import typed
 from tests.shardkv.commands.redis_server import Connection
 from tests.shardkv.group import START_MS, Group

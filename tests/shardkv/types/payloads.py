@@ -4,8 +4,8 @@ import struct
 from typing import Final
 
 from eraft._impl import bulk_ops
-from eraft.shardkv.types.dump_blocks import listpack
-from eraft.shardkv.types.dump_format import encode
+from eraft.shardkv.rdb.dump_blocks import listpack
+from eraft.shardkv.rdb.dump_format import encode
 
 ID: Final = (5 << 64).to_bytes(16, "big")
 """5-0."""

@@ -8,7 +8,7 @@ from typing import BinaryIO, Final
 from eraft import limits
 from eraft.cli.migration.left_behind import PRODUCER_IDS, TOO_LARGE, Reason
 from eraft.errors import ProtocolError
-from eraft.shardkv.types import dump_format
+from eraft.shardkv.rdb import dump_format
 
 _HEAD_BYTES: Final = 19
 """The longest head of a string: its encoding, and two lengths."""

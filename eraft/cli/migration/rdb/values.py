@@ -10,7 +10,7 @@ from eraft import limits
 from eraft.cli.migration.left_behind import of_type
 from eraft.cli.migration.rdb.file_reader import FileReader
 from eraft.errors import ProtocolError
-from eraft.shardkv.types import dump_collections
+from eraft.shardkv.rdb import dump_collections
 from eraft.shardkv.types.elements import Element
 from eraft.shardkv.types.value_types import TreeType
 

@@ -8,8 +8,8 @@ import pytest
 
 from eraft._impl import hashing, pending_replies, resp
 from eraft.shardkv import transactions
-from eraft.shardkv.bucket_export import Page
-from eraft.shardkv.bucket_transfer import ACTIVATED
+from eraft.shardkv.moves.bucket_export import Page
+from eraft.shardkv.moves.bucket_transfer import ACTIVATED
 from eraft.shardkv.ownership import State
 from eraft.shardkv.shard_state_machine import NotOwned, ShardStateMachine
 from eraft.storage import rows as layout
@@ -222,7 +222,7 @@ def test_the_size_of_a_pass_is_that_of_all_its_chunks(mover: Mover) -> None:
 def test_keys_whose_buckets_begin_to_move_during_a_sweep_still_expire(
     mover: Mover, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("eraft.shardkv.sweeping.SWEEP_EXPIRY_ENTRIES", 1)
+    monkeypatch.setattr("eraft.shardkv.moves.sweeping.SWEEP_EXPIRY_ENTRIES", 1)
     source = mover.source
     source.execute("SET", OTHER, "stays", "EX", 100)
     mover.begin()

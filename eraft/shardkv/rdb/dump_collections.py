@@ -12,9 +12,9 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from eraft.errors import ProtocolError
-from eraft.shardkv.types import dump_streams
-from eraft.shardkv.types.dump_blocks import read_intset, read_listpack, read_ziplist
-from eraft.shardkv.types.dump_format import (
+from eraft.shardkv.rdb import dump_streams
+from eraft.shardkv.rdb.dump_blocks import read_intset, read_listpack, read_ziplist
+from eraft.shardkv.rdb.dump_format import (
     FOOTER_BYTES,
     VALKEY_VERSION,
     VERSION_7_4,

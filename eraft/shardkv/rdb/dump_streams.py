@@ -21,8 +21,8 @@ from itertools import islice
 
 from eraft.errors import ProtocolError
 from eraft.shardkv.errors import parse_int
-from eraft.shardkv.types.dump_blocks import listpack, read_listpack
-from eraft.shardkv.types.dump_format import Reader, encode, encode_length
+from eraft.shardkv.rdb.dump_blocks import listpack, read_listpack
+from eraft.shardkv.rdb.dump_format import Reader, encode, encode_length
 from eraft.shardkv.types.elements import (
     CONSUMER,
     ENTRY,

@@ -10,7 +10,7 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, 
 
 from eraft import limits
 from eraft._impl import hashing, resp
-from eraft.shardkv import bucket_export
+from eraft.shardkv.moves import bucket_export
 from eraft.shardkv.ownership import MARKED, Run, State
 from eraft.shardkv.shard_state_machine import NotOwned
 from eraft.types import BUCKETS

@@ -4,7 +4,7 @@ import pytest
 
 from eraft._impl import resp
 from eraft.metaserver.parts import Move
-from eraft.shardkv.bucket_recovery import Part, Span, recovered, spans
+from eraft.shardkv.moves.bucket_recovery import Part, Span, recovered, spans
 from eraft.shardkv.ownership import Run, State
 from eraft.types import BUCKETS
 from tests.shardkv.group import Group as DataGroup

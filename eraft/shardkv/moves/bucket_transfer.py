@@ -15,9 +15,10 @@ import orjson
 from eraft import limits
 from eraft._impl import apply, resp
 from eraft.errors import ProtocolError
-from eraft.shardkv import batches, bucket_recovery, events
+from eraft.shardkv import batches, events
 from eraft.shardkv.errors import parse_int
 from eraft.shardkv.idempotency import Tokens
+from eraft.shardkv.moves import bucket_recovery
 from eraft.shardkv.ownership import MARKED, Ownership, Run, State
 from eraft.shardkv.tickets.records import Records
 from eraft.shardkv.types import pages
