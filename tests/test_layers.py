@@ -29,8 +29,6 @@ LAYERS: tuple[tuple[str, ...], ...] = (
     ("node.lease_switch",),
     ("node.leading",),
     ("node.placement",),
-    ("node.group_recovery",),
-    ("node.reinstate",),
     ("node.moves",),
     ("node.relay_leader",),
     ("node.clients",),
@@ -38,6 +36,8 @@ LAYERS: tuple[tuple[str, ...], ...] = (
     ("node.tickets",),
     ("node.relay",),
     ("node.commands",),
+    ("node.scripts",),
+    ("node.statistics",),
     ("node.tracking",),
     ("node.events",),
     ("node.table",),
@@ -52,6 +52,7 @@ LAYERS: tuple[tuple[str, ...], ...] = (
     ("node",),
     ("scripting",),
     ("shardkv",),
+    ("diagnosis",),
     ("metaserver",),
     ("raft",),
     ("storage",),
@@ -74,7 +75,7 @@ LEAVES = {"errors", "features", "limits", "fast_syntax"}
 
 
 # Packages that only decide. They get files, sockets, threads, randomness and time as arguments.
-DECIDING = {"learn", "node", "scripting", "shardkv", "metaserver", "raft"}
+DECIDING = {"learn", "node", "diagnosis", "scripting", "shardkv", "metaserver", "raft"}
 SHELL_MODULES = {"asyncio", "uvloop", "time", "threading", "socket", "selectors", "select"}
 IO_MODULES = SHELL_MODULES | {
     "_thread",

@@ -6,6 +6,7 @@ import logging
 from functools import partial
 from typing import TYPE_CHECKING
 
+from eraft.diagnosis.faults import Code, Fault
 from eraft.net.clients.admin_connection import AdminConnection
 from eraft.net.clients.client_acceptor import ClientAcceptor
 from eraft.net.clients.connections import Traffic
@@ -18,7 +19,6 @@ from eraft.net.ports.listeners import Accept
 from eraft.net.ports.refusal_log import RefusalLog
 from eraft.net.ports.wrong_protocol import answer, in_http, needs_tls
 from eraft.net.shell import Shell
-from eraft.node.faults import Code, Fault
 from eraft.node.monitoring.cluster_watch import Watch
 from eraft.node.peers import handshake
 from eraft.node.session.session import Port

@@ -9,9 +9,7 @@ node.py            the parts of a node, the events of the shell, and the two hal
 ticking.py         the ticks of all replicas, spread over turns
 lease_switch.py    the setting `lease-reads`, as it takes effect for the replicas
 leading/           membership changes, leadership transfers, planning of moves
-placement.py       creation and removal of this node's replicas
-group_recovery.py  disaster recovery of a group from one replica
-reinstate.py       reinstatement of quarantined replicas of the metaserver
+placement/         creation, removal and recovery of this node's replicas
 moves/             migration of buckets (hash slots) between groups
 relay_leader/      the leader's side of the relay: batches of other nodes
 clients/           the connections of Redis clients
@@ -19,6 +17,8 @@ execution/         the leader's work on a command, in both modes
 tickets/           blocked commands, between their front and their leader
 relay/             the front's side: commands go to the leader of their database
 commands/          server commands, which a node answers without its groups
+scripts/           the loaded scripts and functions
+statistics/        statistics of commands, errors and keys
 tracking/          client-side caching: invalidations of the keys that this node's clients have read
 events/            pub/sub: messages from the logs of all groups to this node's subscribers
 table/             the config table: this node's copy, its requests, the metaserver's replica
@@ -34,7 +34,7 @@ turn.py            the clock, the work budgets of a turn, and the replicas that 
 outputs.py         the record and the frames that a turn gives the shell
 options.py         the settings of a node
 skipped_commands.py  the logged commands that an operator has set aside
-faults.py          the codes of faults, by which status and console choose their advice
+wrong_mode.py      the errors for a client that expects the other mode
 timings.py         latency histograms and the SLOWLOG
 tls_expiry.py      expiry of the node's certificates
 """

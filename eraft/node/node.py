@@ -49,7 +49,7 @@ from eraft.node.peers.known import Peer, Peers
 from eraft.node.peers.link_health import LinkHealth
 from eraft.node.peers.node_load import LoadMeter
 from eraft.node.peers.outbox import Outbox
-from eraft.node.placement import Placement
+from eraft.node.placement.placement import Placement
 from eraft.node.relay.relays import Relays
 from eraft.node.relay.starts import Start
 from eraft.node.relay_leader.batch_server import BatchServer

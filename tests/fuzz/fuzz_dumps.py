@@ -13,7 +13,7 @@ from tests.fuzz.oracle import Raised, invoke, same
 from tests.fuzz.twins import both
 
 _VALUES: Final = both("eraft.shardkv.rdb.dump_format")
-_FUNCTIONS: Final = both("eraft.node.commands.function_dumps")
+_FUNCTIONS: Final = both("eraft.node.scripts.function_dumps")
 
 
 def _restore(payload: bytes) -> None:

@@ -6,8 +6,8 @@ import pytest
 
 from eraft import limits
 from eraft._impl import frames
+from eraft.diagnosis.faults import Code
 from eraft.node.disk.disk_budget import DiskBudget
-from eraft.node.faults import Code
 from eraft.node.monitoring import health, node_reports, node_status
 from eraft.node.options import NodeOptions
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, Kind

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 from eraft import limits
 from eraft._impl import entry_log, resp
-from eraft.node.group_recovery import Recovery
+from eraft.node.placement.group_recovery import Recovery
 from eraft.raft.kinds import COMMANDS, NOOP
 from eraft.shardkv.moves import bucket_transfer
 from eraft.types import ConfState, GroupState, HardState

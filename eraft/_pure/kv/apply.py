@@ -16,7 +16,7 @@ knows no such commands. Their arguments are described where they are executed:
     _TICKETS, _EVICT, _TICKET_ROW         `eraft.shardkv.tickets`
     _CONFIG                               `eraft.shardkv.group_config`
     _OWN                                  `eraft.shardkv.ownership`
-    _EXPORT, _FREEZE, _RELEASE, _RESUME   `eraft.shardkv.moves.bucket_transfer`: the source of a move
+    _EXPORT, _FREEZE, _RELEASE, _RESUME   `eraft.shardkv.moves`: the source of a move
     _IMPORT, _CHUNK, _PUT, _DROP,         there: the target of a move
     _ACTIVATE, _CANCEL
     _RECOVER                              there: a group that goes on from one replica

@@ -73,7 +73,7 @@ EVENTS: Final = 19
 CHANNELS: Final = 20
 """The numbers of a node's subscribers: see `event_frames`."""
 SCRIPTS: Final = 21
-"""A change of the script cache, or its confirmation: `eraft.node.commands.script_broadcast`."""
+"""A change of the script cache, or its confirmation: `eraft.node.scripts.script_broadcast`."""
 NEXT_PIECE: Final = 22
 """A front asks for more of a large reply: `eraft.node.relay.relay_frames`."""
 TICKETS: Final = 23
@@ -87,7 +87,7 @@ CHANGES: Final = 26
 MONITOR: Final = 27
 """A front has monitors, or gets the calls of a script: `eraft.node.events.monitors`."""
 CLIENTS: Final = 28
-"""A command about a node's clients, or its reply: `eraft.node.commands.client_broadcast`."""
+"""A command about a node's clients, or its reply: `eraft.node.peers.client_broadcast`."""
 FORWARD: Final = 29
 """A proposal of a program, for the leader of its group: `eraft.node.shards.forwarding`."""
 FORWARDED: Final = 30

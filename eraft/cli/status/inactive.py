@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from eraft.cli.status import silent
 from eraft.cli.status.silent import Status
-from eraft.node.faults import Code, Fault, code_of
+from eraft.diagnosis.faults import Code, Fault, code_of
 
 JOIN_S = 10.0
 """So long after its start a node is registered, and has a connection to each node in its reach."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Any
 
-from eraft.node.faults import Code, Fault
+from eraft.diagnosis.faults import Code, Fault
 from eraft.node.monitoring import advice
 from eraft.node.monitoring.advice import NodeState
 

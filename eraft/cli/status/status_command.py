@@ -24,7 +24,7 @@ from eraft.cli.status.status_report import (
     trouble,
 )
 from eraft.databases import STANDALONE, parts_of
-from eraft.node.faults import Code
+from eraft.diagnosis.faults import Code
 from eraft.node.monitoring.advice import (
     NEXT_STEPS,
     NodeState,

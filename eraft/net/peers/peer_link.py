@@ -16,13 +16,13 @@ from typing import TYPE_CHECKING, cast
 
 from eraft import limits
 from eraft._impl import frames, tls_records, wal_writer
+from eraft.diagnosis.faults import Code, Fault
 from eraft.errors import ProtocolError
 from eraft.net.node_connection import NodeConnection, closes_on_error
 from eraft.net.peers.dialler import Dialler
 from eraft.net.ports.advertised import reason
 from eraft.net.shell import Shell
 from eraft.net.tls.remote_certificate import check_certificate
-from eraft.node.faults import Code, Fault
 from eraft.node.peers import addresses, handshake
 from eraft.types import NodeAddress, split_address
 

@@ -9,6 +9,7 @@ from typing import cast
 
 from eraft import limits
 from eraft._impl import frames
+from eraft.diagnosis.faults import Code, Fault
 from eraft.errors import ProtocolError
 from eraft.net.limited_connections import LimitedConnections
 from eraft.net.node_connection import NodeConnection, closes_on_error
@@ -16,7 +17,6 @@ from eraft.net.ports.refusal_log import RefusalLog
 from eraft.net.ports.wrong_protocol import SHOWN_BYTES, in_http
 from eraft.net.shell import Shell
 from eraft.net.tls.remote_certificate import check_certificate
-from eraft.node.faults import Code, Fault
 from eraft.node.inbound import FOR_CLIENTS, Inbound
 from eraft.node.peers import handshake
 from eraft.node.replica.fast_path import FastPath

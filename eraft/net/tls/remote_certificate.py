@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING, Any
 
+from eraft.diagnosis.faults import Code, Fault
 from eraft.errors import ProtocolError
-from eraft.node.faults import Code, Fault
 from eraft.types import cluster_name
 
 if TYPE_CHECKING:  # the supervisor of a machine has no node

@@ -22,6 +22,7 @@ from eraft.node.clients import (
     idempotent_requests,
     local_commands,
     publish_commands,
+    replay_requests,
     sentinel_port,
     subscribe_commands,
     tracked_commands,
@@ -30,12 +31,7 @@ from eraft.node.clients import (
 from eraft.node.clients.authorization import authorize
 from eraft.node.clients.blocking import blocked_command
 from eraft.node.clients.client_states import DONE, METASERVER_ASKED
-from eraft.node.clients.cluster import (
-    key_commands,
-    keyspace_scans,
-    replay_requests,
-    script_commands,
-)
+from eraft.node.clients.cluster import key_commands, keyspace_scans, script_commands
 from eraft.node.clients.cluster.script_commands import Handler
 from eraft.node.clients.connection import Connection, Held
 from eraft.node.clients.service import Service
@@ -43,11 +39,11 @@ from eraft.node.clients.standalone import relayed_commands
 from eraft.node.commands import transactions
 from eraft.node.commands.context import Later
 from eraft.node.commands.error_texts import NO_REPLY
-from eraft.node.commands.statistics import NO_COMMAND
-from eraft.node.commands.wrong_mode import NOT_STANDALONE
 from eraft.node.replica.proposals import NEVER
 from eraft.node.routing import router
 from eraft.node.session.session import Port, Session
+from eraft.node.statistics.statistics import NO_COMMAND
+from eraft.node.wrong_mode import NOT_STANDALONE
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind
 from eraft.shardkv.errors import error, is_limit_error

@@ -25,8 +25,8 @@ from eraft.node.clients.client_states import (
     WRITE_QUEUED,
     State,
 )
-from eraft.node.clients.cluster.shard_reads import FastPathReads
 from eraft.node.clients.service import Service
+from eraft.node.clients.shard_reads import FastPathReads
 from eraft.node.execution.caller import Caller
 from eraft.node.execution.reading import KeyRead
 from eraft.node.relay import relay_frames

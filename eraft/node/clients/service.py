@@ -13,7 +13,6 @@ from eraft.node.clients.cluster.redirects import Redirects
 from eraft.node.clients.cluster.write_batches import WriteBatches
 from eraft.node.clients.waiting_clients import WaitingClients
 from eraft.node.commands.context import ServerContext, Usage
-from eraft.node.commands.statistics import Statistics
 from eraft.node.events.monitors import Monitors
 from eraft.node.events.node_events import NodeEvents
 from eraft.node.events.sentinel_events import SentinelEvents
@@ -25,6 +24,7 @@ from eraft.node.routing.router import Router
 from eraft.node.session.connected_client import ConnectedClient
 from eraft.node.session.reply_queue import ClientMemory, ReplyQueue, do_nothing
 from eraft.node.shards.shard_base import ShardHost
+from eraft.node.statistics.statistics import Statistics
 from eraft.node.tickets.front import Front
 from eraft.node.tickets.ticket_server import TicketServer
 from eraft.node.tracking.node_tracking import NodeTracking

@@ -14,13 +14,13 @@ from eraft import features
 from eraft._impl import resp
 from eraft.metaserver.libraries import LibraryRecord
 from eraft.metaserver.operations import DeleteLibrary, LoadLibraries
-from eraft.node.commands import function_dumps
 from eraft.node.commands.accounts_change import change
 from eraft.node.commands.context import Args, Later, ServerContext
 from eraft.node.commands.error_texts import error, misused
-from eraft.node.commands.function_cache import CachedFunction
-from eraft.node.commands.script_cache import Scripts
 from eraft.node.commands.scripting import KILLS, kill
+from eraft.node.scripts import function_dumps
+from eraft.node.scripts.function_cache import CachedFunction
+from eraft.node.scripts.script_cache import Scripts
 from eraft.node.session.session import Session
 from eraft.node.turn import Job
 from eraft.shardkv.command_table.specs import CommandGroup

@@ -11,10 +11,10 @@ from typing import Any, Final, TypeAlias
 from eraft import features, limits
 from eraft._impl import resp
 from eraft.errors import ProtocolError
-from eraft.node.commands.client_broadcast import Part, Slices
 from eraft.node.commands.client_subcommands import describe
 from eraft.node.commands.context import Args, Later, ServerContext
 from eraft.node.commands.error_texts import error, misused
+from eraft.node.peers.client_broadcast import Part, Slices
 from eraft.node.session.session import Port, Session
 from eraft.shardkv.command_table.specs import CommandGroup
 from eraft.shardkv.errors import NOT_AN_INTEGER, REPLY_TOO_LARGE, SYNTAX_ERROR, parse_int

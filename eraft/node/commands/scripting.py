@@ -11,14 +11,14 @@ from typing import Any, Final
 from eraft import features
 from eraft._impl import resp
 from eraft.node.commands.context import Args, Later, ServerContext
-from eraft.node.commands.script_broadcast import (
+from eraft.node.scripts.script_broadcast import (
     CACHE,
     FLUSH,
     KILL,
     LOAD,
     UNCACHE,
 )
-from eraft.node.commands.script_cache import Scripts
+from eraft.node.scripts.script_cache import Scripts
 from eraft.node.session.session import Session
 from eraft.scripting import Script
 from eraft.shardkv.command_table.specs import CommandGroup

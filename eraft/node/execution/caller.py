@@ -9,9 +9,9 @@ from typing import Any
 from eraft.node.commands import dispatch
 from eraft.node.commands.client_subcommands import describe
 from eraft.node.commands.context import Later, ServerContext
-from eraft.node.commands.wrong_mode import NOT_STANDALONE
 from eraft.node.events.monitors import Monitors
 from eraft.node.session.session import Session
+from eraft.node.wrong_mode import NOT_STANDALONE
 from eraft.shardkv.command_table.specs import CommandSpec
 from eraft.shardkv.errors import error
 from eraft.shardkv.permissions import Denied

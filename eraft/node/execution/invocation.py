@@ -6,9 +6,9 @@ from typing import Any, Final
 
 from eraft import features
 from eraft._impl import resp
-from eraft.node.commands.function_cache import CachedFunction
 from eraft.node.events.monitors import RecordedCalls
 from eraft.node.execution.caller import Caller
+from eraft.node.scripts.function_cache import CachedFunction
 from eraft.node.shards.long_scripts import LongCalls
 from eraft.node.shards.script_calls import ScriptCalls, TooLong
 from eraft.scripting import Exceeded, Stopped

@@ -12,11 +12,11 @@ from __future__ import annotations
 import logging
 from dataclasses import dataclass
 
+from eraft.diagnosis.faults import Code, Fault
 from eraft.errors import ConfigError
 from eraft.metaserver.operation_kinds import Operation
 from eraft.metaserver.operations import Forget, Join, Replicas
 from eraft.metaserver.table import ConfigTable
-from eraft.node.faults import Code, Fault
 from eraft.node.peers.handshake import Refused
 from eraft.node.peers.known import Peers
 from eraft.node.table.known_stores import is_new, stores_digest

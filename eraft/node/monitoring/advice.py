@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from enum import Enum
 from typing import NamedTuple
 
-from eraft.node.faults import Code, code_of
+from eraft.diagnosis.faults import Code, code_of
 from eraft.types import METASERVER_GID
 
 _QUARANTINE = "docs/runbooks/quarantine.md says why, and how to get a new replica"

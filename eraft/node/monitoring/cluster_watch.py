@@ -9,9 +9,9 @@ from math import inf
 from typing import Any, NamedTuple
 
 from eraft import limits
+from eraft.diagnosis.faults import Code, Fault
 from eraft.errors import ProtocolError
 from eraft.metaserver.table import ConfigTable
-from eraft.node.faults import Code, Fault
 from eraft.node.monitoring import advice, health, node_reports, problems
 from eraft.node.monitoring.advice import NodeState
 from eraft.node.monitoring.cluster_history import History, NodeSecond

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from eraft import limits
-from eraft.node.faults import Code, Fault
+from eraft.diagnosis.faults import Code, Fault
 from eraft.node.node import Node
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.types import METASERVER_GID

@@ -9,8 +9,8 @@ from typing import Annotated, Any, NamedTuple
 import orjson
 
 from eraft import __version__, limits, schema
+from eraft.diagnosis.faults import Fault, read_codes, write_codes
 from eraft.errors import ProtocolError
-from eraft.node.faults import Fault, read_codes, write_codes
 from eraft.node.monitoring import health
 from eraft.node.monitoring.usage.records import Usage
 from eraft.node.node import Node

@@ -7,7 +7,7 @@ from typing import Any
 
 from eraft import IMPL, __version__
 from eraft._impl import TRACED
-from eraft.node.faults import write_codes
+from eraft.diagnosis.faults import write_codes
 from eraft.node.monitoring import health
 from eraft.node.node import Node
 from eraft.node.replica.replica import Replica

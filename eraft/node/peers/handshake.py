@@ -21,9 +21,9 @@ import orjson
 
 from eraft import schema
 from eraft._impl import frames
+from eraft.diagnosis.faults import Code, Fault
 from eraft.errors import ProtocolError
 from eraft.metaserver.table import ConfigTable
-from eraft.node.faults import Code, Fault
 from eraft.storage.directory import Identity
 from eraft.types import PROTOCOL
 

@@ -6,7 +6,7 @@ from functools import partial
 from typing import Protocol
 
 from eraft._impl import entry_log
-from eraft.node.faults import Code, Fault
+from eraft.diagnosis.faults import Code, Fault
 from eraft.node.replica.install import Installer
 from eraft.node.replica.replica_host import ReplicaHost
 from eraft.node.turn import LocalReplica

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from eraft.errors import StorageError
-from eraft.node.clients import command_handlers, connection
-from eraft.node.clients.cluster import key_commands, shard_reads
+from eraft.node.clients import command_handlers, connection, shard_reads
+from eraft.node.clients.cluster import key_commands
 from eraft.node.session import reply_queue
 from eraft.node.session.reply_queue import ReplyQueue
 from tests.injection import injected, recorded

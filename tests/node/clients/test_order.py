@@ -3,7 +3,7 @@
 import pytest
 
 from eraft import limits
-from eraft.node.clients.cluster.shard_reads import FastPathReads
+from eraft.node.clients.shard_reads import FastPathReads
 from eraft.node.replica.backlog import ReadBacklog
 from eraft.types import Form
 from tests.node.clients.steering import keys_of, led_by_one

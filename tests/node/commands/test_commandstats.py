@@ -5,7 +5,7 @@ from collections import Counter
 
 from eraft import limits
 from eraft._impl import pending_replies
-from eraft.node.commands.statistics import Statistics
+from eraft.node.statistics.statistics import Statistics
 from tests.sim.opening import opened
 
 ASKED = """

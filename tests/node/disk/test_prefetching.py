@@ -3,7 +3,7 @@
 import pytest
 
 from eraft import limits
-from eraft.node.clients.cluster.shard_reads import ROWS_PER_FETCH
+from eraft.node.clients.shard_reads import ROWS_PER_FETCH
 from eraft.node.disk import prefetching
 from eraft.node.shards.lookahead import Lookahead
 from tests.node.disk.cold_store import KEYS, apply_everywhere, cold, waits

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from eraft.node.faults import Code, Fault
+from eraft.diagnosis.faults import Code, Fault
 from eraft.node.monitoring import problems
 from eraft.node.monitoring.advice import NodeState
 from eraft.node.monitoring.problems import GroupState, HangingMove, Level, Problem, Shown, State

@@ -3,7 +3,7 @@
 import pytest
 
 from eraft import limits
-from eraft.node.clients.cluster.shard_reads import ROWS_PER_FETCH
+from eraft.node.clients.shard_reads import ROWS_PER_FETCH
 from tests.sim.opening import opened
 
 

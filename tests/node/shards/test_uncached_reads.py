@@ -3,7 +3,7 @@
 import pytest
 
 from eraft import limits
-from eraft.node.clients.cluster.shard_reads import FastPathReads
+from eraft.node.clients.shard_reads import FastPathReads
 from eraft.storage.memory_store import MemoryStore
 from tests.sim.opening import opened
 

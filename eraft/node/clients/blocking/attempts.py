@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any, Protocol
 
 from eraft._impl import resp
-from eraft.node.clients.cluster.shard_reads import CommandRead
+from eraft.node.clients.shard_reads import CommandRead
 from eraft.node.execution.admission import Way, classify
 from eraft.node.execution.reading import look
 from eraft.node.relay.relay_queue import RelayQueue

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from eraft._impl import hashing
 from eraft.node.clients.cluster import script_commands
-from eraft.node.clients.cluster.shard_reads import CommandRead
 from eraft.node.clients.connection import ARGUMENT_BYTES, Connection
+from eraft.node.clients.shard_reads import CommandRead
 from eraft.node.execution.admission import Way, classify
 from eraft.node.execution.write_sets import WriteSetRequest
 from eraft.node.replica.proposals import CLUSTER_DOWN

@@ -8,9 +8,9 @@ from typing import Any, Final, TypeAlias
 
 from eraft.node.clients.client_states import DONE, RESUMED
 from eraft.node.clients.connection import Connection
-from eraft.node.commands.script_cache import DryRun
 from eraft.node.execution.write_sets import WriteSetRequest
 from eraft.node.replica.proposals import NEVER
+from eraft.node.scripts.script_cache import DryRun
 from eraft.node.shards.long_scripts import LongCalls, while_wanted
 from eraft.node.shards.script_calls import ScriptCalls, TooLong
 from eraft.scripting import Stopped

@@ -14,9 +14,9 @@ from typing import Any
 
 from eraft._impl import resp
 from eraft.node.clients.cluster import masters
-from eraft.node.clients.cluster.shard_reads import ReadBase
 from eraft.node.clients.connection import Connection
 from eraft.node.clients.service import Service
+from eraft.node.clients.shard_reads import ReadBase
 from eraft.node.execution.reading import Deferred
 from eraft.node.replica.proposals import CLUSTER_DOWN, NOT_APPLIED, OUTCOME_UNKNOWN
 from eraft.node.routing.router import FROZEN, HOLD, PAUSED

@@ -11,8 +11,8 @@ from eraft._impl import apply, hashing, resp
 from eraft.fast_syntax import READ, WRITE
 from eraft.node.clients.cluster import keyless_scripts
 from eraft.node.clients.cluster.deposed_requests import Deposed
-from eraft.node.clients.cluster.shard_reads import SettledRead
 from eraft.node.clients.connection import Connection, PendingScript
+from eraft.node.clients.shard_reads import SettledRead
 from eraft.node.execution import reading
 from eraft.node.execution.invocation import Invocation
 from eraft.node.execution.write_sets import WriteSetRequest

@@ -20,9 +20,9 @@ from typing import Final
 from eraft import limits
 from eraft._impl import frames
 from eraft.errors import ProtocolError
-from eraft.node.commands.script_cache import Scripts
 from eraft.node.peers.broadcasts import Broadcasts
 from eraft.node.peers.outbox import Outbox
+from eraft.node.scripts.script_cache import Scripts
 from eraft.node.turn import Turn
 from eraft.shardkv.errors import CommandError
 

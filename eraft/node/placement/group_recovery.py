@@ -13,7 +13,7 @@ from eraft.metaserver.table_recovery import recovered_metaserver, with_new_revis
 from eraft.metaserver.users import Accounts
 from eraft.metaserver.version_chain import VersionChain
 from eraft.node.disk.flushing import Flushing
-from eraft.node.reinstate import reinstated
+from eraft.node.placement.reinstate import reinstated
 from eraft.node.replica.replica_host import ReplicaHost
 from eraft.raft.kinds import CHECK, COMMANDS, CONF_CHANGE, NOOP
 from eraft.shardkv.moves import bucket_recovery, bucket_transfer

@@ -11,7 +11,7 @@ from eraft import limits
 from eraft._impl import resp
 from eraft.metaserver.libraries import FunctionRecord, LibraryRecord
 from eraft.node.auth.authenticator import Authenticator
-from eraft.node.commands.function_cache import CachedFunction, Functions
+from eraft.node.scripts.function_cache import CachedFunction, Functions
 from eraft.node.shards.long_reads import LongReads
 from eraft.node.turn import Turn
 from eraft.scripting import Library, Lua, Pace, Script, ScriptError, Stopped

@@ -11,7 +11,7 @@ from eraft.errors import LogCorrupt, ProtocolError
 from eraft.metaserver.table import ConfigTable
 from eraft.metaserver.users import Accounts
 from eraft.node.disk.flushing import Flushing
-from eraft.node.group_recovery import Recovery
+from eraft.node.placement.group_recovery import Recovery
 from eraft.node.replica.replica import Replica
 from eraft.node.replica.replica_host import ReplicaHost
 from eraft.node.replica.skipping import warn_of_other_groups

@@ -8,8 +8,8 @@ from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from eraft._impl import pending_replies
-from eraft.node.commands.keyspace_statistics import KeyspaceStatistics
-from eraft.node.commands.wrong_mode import Advice
+from eraft.node.statistics.keyspace_statistics import KeyspaceStatistics
+from eraft.node.wrong_mode import Advice
 
 _REJECTIONS = (
     *(b"-MOVED ", b"-CLUSTERDOWN ", b"-TRYAGAIN ", b"-CROSSSLOT ", b"-MISCONF ", b"-READONLY "),

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 
-from eraft.node.commands.statistics import Statistics
 from eraft.node.routing.router import Router
+from eraft.node.statistics.statistics import Statistics
 from eraft.node.timings import READ, WRITE, Histogram, Timings
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, Kind
 

@@ -1,0 +1,1 @@
+"""The replicas that a node hosts: their creation, removal, recovery and reinstatement."""

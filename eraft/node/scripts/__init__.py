@@ -1,0 +1,1 @@
+"""The scripts and functions that a node has loaded, and their exchange with other nodes."""

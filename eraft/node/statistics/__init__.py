@@ -1,0 +1,1 @@
+"""Statistics of commands, errors and keys, which INFO and the metrics show."""
