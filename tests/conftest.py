@@ -5,6 +5,7 @@ import gc
 import os
 import signal
 import sys
+from collections.abc import Iterator
 from importlib import import_module
 from pathlib import Path
 
@@ -12,7 +13,7 @@ import pytest
 
 import eraft
 from eraft.cli.local_cluster.free_ports import PORTS_VARIABLE, port_range
-from tests import guard
+from tests import forking, guard
 from tests.sim.internal_errors import raise_internal_errors
 
 pytest_plugins = ["tests.client_sockets", "tests.selection"]
@@ -29,6 +30,14 @@ def pytest_configure() -> None:
     guard.start()
     raise_internal_errors()
     os.environ[PORTS_VARIABLE] = _ports_of_worker()
+    forking.install()
+
+
+@pytest.fixture(scope="module")
+def real_starts() -> Iterator[None]:
+    """For the modules that test imports, or the start itself."""
+    with forking.real_starts():
+        yield
 
 
 def pytest_runtest_setup() -> None:

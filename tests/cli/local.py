@@ -7,7 +7,6 @@ import os
 import re
 import signal
 import subprocess
-import sys
 from collections import deque
 from collections.abc import Callable
 from pathlib import Path
@@ -15,8 +14,8 @@ from typing import Any
 
 from eraft.cli import admin
 from eraft.cli.lifecycle import processes
+from tests.forking import ERAFT
 
-ERAFT = [sys.executable, "-P", "-m", "eraft"]
 SEGMENT_SIZE_BYTES = 4 * 1024 * 1024
 WAIT_S = 180.0
 """For whatever has to happen: a busy machine may be ten times as slow as an idle one."""
