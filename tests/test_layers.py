@@ -30,8 +30,8 @@ LAYERS: tuple[tuple[str, ...], ...] = (
     ("node.leading",),
     ("node.placement",),
     ("node.moves",),
-    ("node.relay_leader",),
     ("node.clients",),
+    ("node.relay_leader",),
     ("node.execution",),
     ("node.tickets",),
     ("node.relay",),
@@ -252,8 +252,8 @@ def test_the_leader_executes_commands_without_a_connection() -> None:
     reached = [name for name in files if name.startswith(("node.execution", "node.relay_leader"))]
     for name in reached:
         reached += imported(files[name], {*files}) - {*reached}
-    assert "node.clients.service" in reached
-    assert "node.clients.connection" not in reached
+    assert "node.commands.dispatch" in reached
+    assert not [name for name in reached if name.startswith("node.clients")]
 
 
 def test_the_state_machines_are_pure_python() -> None:

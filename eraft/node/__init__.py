@@ -11,8 +11,8 @@ lease_switch.py    the setting `lease-reads`, as it takes effect for the replica
 leading/           membership changes, leadership transfers, planning of moves
 placement/         creation, removal and recovery of this node's replicas
 moves/             migration of buckets (hash slots) between groups
-relay_leader/      the leader's side of the relay: batches of other nodes
 clients/           the connections of Redis clients
+relay_leader/      the leader's side of the relay: batches of other nodes
 execution/         the leader's work on a command, in both modes
 tickets/           blocked commands, between their front and their leader
 relay/             the front's side: commands go to the leader of their database

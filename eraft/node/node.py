@@ -53,6 +53,7 @@ from eraft.node.placement.placement import Placement
 from eraft.node.relay.relays import Relays
 from eraft.node.relay.starts import Start
 from eraft.node.relay_leader.batch_server import BatchServer
+from eraft.node.relay_leader.context import LeaderContext
 from eraft.node.relay_leader.older_fronts import OlderFronts
 from eraft.node.replica.disk_space import DiskSpace
 from eraft.node.replica.proposals import Waiter
@@ -254,8 +255,13 @@ class Node:
             cluster_id=self.identity.cluster_id,
             pid=pid,
         )
-        self.events = self.service.events
-        self.batch_server = BatchServer(self.service)
+        service = self.service
+        self.events = service.events
+        self.batch_server = BatchServer(
+            LeaderContext(
+                service.context, self.relays, service.monitors, service.waiting.wait_for_batch
+            )
+        )
         self.older_fronts = OlderFronts(turn, self.router, channel)
         self.forwarding = Forwarding(self, self.replicas, channel)
         self.load = LoadMeter(turn, lambda: self.service.statistics.total)

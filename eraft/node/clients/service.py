@@ -22,7 +22,7 @@ from eraft.node.routing.availability import Availability
 from eraft.node.routing.master_choice import MasterChoice
 from eraft.node.routing.router import Router
 from eraft.node.session.connected_client import ConnectedClient
-from eraft.node.session.reply_queue import ClientMemory, ReplyQueue, do_nothing
+from eraft.node.session.reply_queue import ClientMemory, ReplyQueue
 from eraft.node.shards.shard_base import ShardHost
 from eraft.node.statistics.statistics import Statistics
 from eraft.node.tickets.front import Front
@@ -62,9 +62,6 @@ class Service:
         self.memory = ClientMemory(
             options.client_memory_bytes, lambda: counters.update(evicted_clients=1)
         )
-        self.relayed_replies = ReplyQueue(do_nothing, do_nothing, self.memory)
-        """Stands for the clients of all fronts while this node holds large replies for them."""
-        self.relayed_replies.spared = True
         self.clients: dict[int, ConnectedClient] = {}
         """By id, oldest first."""
         self.masters = Masters(router, self.clients)

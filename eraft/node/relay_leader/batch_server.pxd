@@ -6,7 +6,7 @@ from eraft.node.relay_leader.request cimport Request
 
 @cython.final
 cdef class BatchServer:
-    cdef object _service, _router
+    cdef object _context, _router
     cdef readonly dict _newest, _requests
 
     @cython.locals(before=Request, newest=tuple)

@@ -7,10 +7,10 @@ from functools import partial
 from eraft import databases, features
 from eraft._impl import frames, resp
 from eraft.errors import ProtocolError
-from eraft.node.clients.service import Service
 from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import WRITES, Answer, AttemptId
 from eraft.node.relay_leader.batch_admission import Admission
+from eraft.node.relay_leader.context import LeaderContext
 from eraft.node.relay_leader.logged_batch import LoggedBatch
 from eraft.node.relay_leader.read_batch import ReadBatch, RefusedBatch
 from eraft.node.relay_leader.request import Request
@@ -22,14 +22,14 @@ from eraft.shardkv import transactions
 class BatchServer:
     """Works on one batch at most for each front, database and kind."""
 
-    def __init__(self, service: Service) -> None:
-        self._service = service
-        self._router = service.router
+    def __init__(self, context: LeaderContext) -> None:
+        self._context = context
+        self._router = context.server.router
         self._newest: dict[tuple[int, int, int], AttemptId] = {}
         self._requests: dict[tuple[int, int, int], Request] = {}
-        service.relays.serve = self._serve
-        service.relays.channel.handlers[frames.RELAY] = self._on_frame
-        service.relays.channel.handlers[frames.NEXT_PIECE] = self._on_next_piece
+        context.relays.serve = self._serve
+        context.relays.channel.handlers[frames.RELAY] = self._on_frame
+        context.relays.channel.handlers[frames.NEXT_PIECE] = self._on_next_piece
 
     def tick(self) -> None:
         """Forget the batches that are answered, and tell the fronts of the others."""
@@ -52,14 +52,14 @@ class BatchServer:
         bucket = databases.BUCKET_OF[database]
         shard = self._router.leader_here(bucket)
         if shard is None or self._router.protocol < features.RELAY:
-            leader = self._router.server_of(bucket, self._service.turn.now_s)
-            self._service.relays.answer(front, attempt, Answer.AGAIN, b"%d" % leader)
+            leader = self._router.server_of(bucket, self._context.turn.now_s)
+            self._context.relays.answer(front, attempt, Answer.AGAIN, b"%d" % leader)
         elif kind == WRITES and (refusal := shard.refusal_of_all):
-            refused = RefusedBatch(self._service, shard, front, attempt, commands)
+            refused = RefusedBatch(self._context, shard, front, attempt, commands)
             self._requests[key] = refused
             refused.refuse(refusal)
         elif kind == WRITES:
-            batch = LoggedBatch(self._service, shard, front, attempt, commands)
+            batch = LoggedBatch(self._context, shard, front, attempt, commands)
             self._requests[key] = batch
             try:
                 self._write(batch, users, texts)
@@ -68,7 +68,7 @@ class BatchServer:
                 if isinstance(error, ProtocolError) and front != self._router.node_id:
                     raise  # closes the peer's connection; from this node, it would stop the node
         else:
-            reads = self._requests[key] = ReadBatch(self._service, shard, front, attempt, commands)
+            reads = self._requests[key] = ReadBatch(self._context, shard, front, attempt, commands)
             reads.begin()
 
     def _on_next_piece(self, front: int, body: bytes) -> None:
@@ -106,7 +106,7 @@ class BatchServer:
         commands = _without_refused(shard, admission.commands)
         if not admission.needs_write_set:
             shard.add(batch.command(commands), batch, admission.cost_bytes)
-        elif users > self._service.authenticator.revision:
+        elif users > self._context.server.authenticator.revision:
             batch.answer(Answer.AGAIN)
         elif (script := WriteSetBatch(batch, commands, texts)).lacks_scripts:
             batch.answer(Answer.NO_SCRIPT)

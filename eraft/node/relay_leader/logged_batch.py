@@ -35,7 +35,7 @@ class LoggedBatch(Request):
     def wait_for_room(self, admit: Callable[[], None]) -> None:
         """Call back when the group's write batch has been proposed."""
         self._admit = admit
-        self.service.waiting.wait_for_batch(self, light=False)
+        self.context.wait_for_batch(self, False)
 
     def resume(self) -> None:
         """End `wait_for_room`."""

@@ -148,7 +148,7 @@ class ReadBatch(Request):
         elif self.attempt[0] == READS:
             self.answer(Answer.TOO_LONG)
         else:
-            self._is_sliced, holder = True, self.service.relayed_replies
+            self._is_sliced, holder = True, self.context.large_replies
             slices = partial(reading.in_slices, self.shard, self, holder, self._protocol)
             self.shard.long_reads.add(slices)
 
@@ -195,7 +195,7 @@ class ReadBatch(Request):
         self._scanner.offset = self._first_offset  # it may have to begin anew
         state_machine, counts = shard.state_machine, self.turn.counts
         if args[0] in scan.OF_BUCKET:
-            chance, database = self.service.random.getrandbits(64), self.attempt[1]
+            chance, database = self.context.server.random.getrandbits(64), self.attempt[1]
             return scan.execute_in_database(
                 args, state_machine, database, chance, encoder, self.now_ms
             )

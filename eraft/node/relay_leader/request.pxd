@@ -2,7 +2,7 @@ from eraft.node.turn cimport Turn
 
 
 cdef class Request:
-    cdef readonly object service, shard, front, bucket
+    cdef readonly object context, shard, front, bucket
     cdef readonly Turn turn
     cdef public tuple attempt, newest
     cdef readonly bytes commands, tag

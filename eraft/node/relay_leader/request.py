@@ -7,9 +7,9 @@ from typing import Final
 
 from eraft import databases, limits
 from eraft.errors import stops_node
-from eraft.node.clients.service import Service
 from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import Answer, AttemptId
+from eraft.node.relay_leader.context import LeaderContext
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv import internal_errors
 
@@ -23,11 +23,16 @@ class Request:
     """A batch that a replica works on, while that stays the leader of one term."""
 
     def __init__(
-        self, service: Service, shard: ShardReplica, front: int, attempt: AttemptId, commands: bytes
+        self,
+        context: LeaderContext,
+        shard: ShardReplica,
+        front: int,
+        attempt: AttemptId,
+        commands: bytes,
     ) -> None:
-        self.service = service
+        self.context = context
         self.shard = shard
-        self.turn = turn = service.turn
+        self.turn = turn = context.turn
         self.front = front
         self.attempt = self.newest = attempt
         """A newer attempt at the same batch does not begin: a long script would never end."""
@@ -69,7 +74,7 @@ class Request:
 
     def tick(self) -> None:
         """Tell the front whether to wait."""
-        is_reachable = self.service.context.availability.is_connected
+        is_reachable = self.context.server.availability.is_connected
         if not self.is_led or (self.is_long and not is_reachable(self.front)):
             self.answer(Answer.AGAIN)
         elif self.turn.now_s - self._told_s >= limits.RELAY_BUSY_S:
@@ -86,6 +91,6 @@ class Request:
 
     def _send(self, answer: Answer, data: bytes) -> None:
         events_index = self.shard.ring.last_index if self.newest[0] == relay_frames.WRITES else 0
-        self.service.relays.answer(
+        self.context.relays.answer(
             self.front, self.newest, answer, data, self.shard.gid, events_index
         )

@@ -46,15 +46,15 @@ class WriteSetBatch(Script):
     """The admitted commands of a batch; `texts` are those of scripts that this node may lack."""
 
     def __init__(self, batch: LoggedBatch, commands: bytes, texts: list[bytes]) -> None:
-        service, now_s = batch.service, batch.turn.now_s
+        context, now_s = batch.context, batch.turn.now_s
         super().__init__(batch, batch.bucket, now_s + batch.turn.hold_s)
         self._batch = batch
         self._commands = list(transactions.split(commands))
         session = Session(
             0, "relay:0", "relay:0", now_s, database=batch.attempt[1], standalone=True
         )
-        self._caller = Caller(service.context, service.monitors, session, batch.front)
-        self._scripts = service.context.scripts
+        self._caller = Caller(context.server, context.monitors, session, batch.front)
+        self._scripts = context.server.scripts
         self._texts = {LuaScript.sha1_of(text): text for text in texts}
         self.slack_bytes = limits.CACHED_ROW_BYTES  # the replies to a batch have to fit a frame
 
@@ -160,7 +160,7 @@ class WriteSetBatch(Script):
                 raise Later
             with suppress(CommandError):  # the command then lacks its script
                 self._scripts.add(self._texts[sha1])
-        self._caller.session.account = self._batch.service.authenticator.accounts.get(user)
+        self._caller.session.account = self._batch.context.server.authenticator.accounts.get(user)
         args = relay_frames.decode_command(command)
         try:
             if not is_script(args):

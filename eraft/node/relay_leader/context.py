@@ -1,0 +1,41 @@
+"""The parts of a node that the leader's side of the relay uses."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Protocol
+
+from eraft.node.commands.context import ServerContext
+from eraft.node.events.monitors import Monitors
+from eraft.node.relay.relays import Relays
+from eraft.node.session.reply_queue import ReplyQueue, do_nothing
+
+
+class WaitingBatch(Protocol):
+    """A batch that waits for room in its group's write batch."""
+
+    def resume(self) -> None:
+        """Try to admit the batch again."""
+
+    def close_on_error(self, error: Exception) -> None:
+        """Refuse the batch because of an error in `resume`."""
+
+
+class LeaderContext:
+    """The node as the batches of fronts see it: without its client connections."""
+
+    def __init__(
+        self,
+        server: ServerContext,
+        relays: Relays,
+        monitors: Monitors,
+        wait_for_batch: Callable[[WaitingBatch, bool], None],
+    ) -> None:
+        self.server = server
+        self.turn = server.turn
+        self.relays = relays
+        self.monitors = monitors
+        self.wait_for_batch = wait_for_batch
+        self.large_replies = ReplyQueue(do_nothing, do_nothing, server.memory)
+        """Stands for the clients of all fronts while this node holds large replies for them."""
+        self.large_replies.spared = True
