@@ -36,7 +36,7 @@ cdef class Leadership:
     @cython.locals(peer=Progress, last=int64_t, first=int64_t, max_bytes=int64_t)
     cpdef send_appends(self, commit, tuple run, list messages, list fetches)
 
-    cpdef read(self, ticket, int64_t commit)
+    cpdef read(self, read_id, int64_t commit)
     cpdef ask_quorum(self, commit, list messages)
 
     @cython.locals(peer=Progress)

@@ -50,7 +50,7 @@ class Leadership:
         """Peers that need a snapshot, not handed out to the host yet."""
         self.transferee = 0
         self.remote_reads: dict[int, Message] = {}
-        """By ticket: the read requests of followers."""
+        """By read id: the read requests of followers."""
         self._transfer_ends = 0
         self._timeout_now_sent = False
         self._config = config
@@ -279,18 +279,18 @@ class Leadership:
 
     # Reads
 
-    def read(self, ticket: int, commit: int) -> None:
+    def read(self, read_id: int, commit: int) -> None:
         """Confirm a read at once if the lease allows that, otherwise by the next round."""
-        self.reads.add(ticket)
+        self.reads.add(read_id)
         if commit >= self.first_index and self.lease.is_valid():
             self.reads.confirm_all(commit)
 
-    def on_read_index(self, message: Message, ticket: int, commit: int) -> None:
+    def on_read_index(self, message: Message, read_id: int, commit: int) -> None:
         """Handle a follower's request for a read index; ignore it beyond `READS_OPEN`."""
         open_reads = [m for m in self.remote_reads.values() if m.sender == message.sender]
         if len(open_reads) < READS_OPEN:
-            self.remote_reads[ticket] = message
-            self.read(ticket, commit)
+            self.remote_reads[read_id] = message
+            self.read(read_id, commit)
 
     def ask_quorum(self, commit: int, messages: list[Message]) -> None:
         """Add heartbeats to `messages` that let a new round of reads be confirmed.
@@ -307,10 +307,10 @@ class Leadership:
     ) -> list[tuple[int, int]]:
         """Send followers the read indexes that they requested. Return those of this replica."""
         own = []
-        for ticket, index in confirmed:
-            request = self.remote_reads.pop(ticket, None)
+        for read_id, index in confirmed:
+            request = self.remote_reads.pop(read_id, None)
             if request is None:
-                own.append((ticket, index))
+                own.append((read_id, index))
                 continue
             messages.append(
                 Message(
@@ -327,8 +327,8 @@ class Leadership:
         return own
 
     def lost_reads(self) -> list[int]:
-        """Return this replica's tickets that were not handed out, now that it no longer leads."""
-        return [ticket for ticket in self.reads.drop() if ticket not in self.remote_reads]
+        """Return this replica's read ids that were not handed out, now that it no longer leads."""
+        return [read_id for read_id in self.reads.drop() if read_id not in self.remote_reads]
 
     # Snapshots
 

@@ -12,7 +12,7 @@ cdef class ReadRounds:
     cdef list _rounds, _collecting
     cdef bint _at_once
 
-    cpdef add(self, ticket)
+    cpdef add(self, read_id)
     cpdef bint is_due(self) except -1
     cpdef bint begin(self, replica_id, commit) except -1
     cpdef on_reply(self, replica_id, context)

@@ -34,19 +34,19 @@ class ReadRounds:
         self.context = 0
         """The context of the newest round, 0 before the first."""
         self.confirmed: list[tuple[int, int]] = []
-        """(ticket, index) of confirmed reads that were not handed out yet."""
+        """(read id, index) of confirmed reads that were not handed out yet."""
         self.quorum: set[int] = set()
         """The replicas that the next round asks; empty for all."""
         self._members = conf.members
         self._answered = commit_index.MatchTable(conf.voters, conf.outgoing)
         self._rounds: list[tuple[int, int, list[int]]] = []
-        """Context, index and tickets of the rounds in progress."""
+        """Context, index and read ids of the rounds in progress."""
         self._collecting: list[int] = []
         self._at_once = False
 
-    def add(self, ticket: int) -> None:
+    def add(self, read_id: int) -> None:
         """Add a read to the next round."""
-        self._collecting.append(ticket)
+        self._collecting.append(read_id)
 
     def hurry(self) -> bool:
         """Let the next round begin although another one is in progress; False without reads."""
@@ -81,8 +81,8 @@ class ReadRounds:
         rounds = self._rounds
         if rounds and rounds[0][0] <= context:
             while rounds and rounds[0][0] <= context:
-                _, index, tickets = rounds.pop(0)
-                self.confirmed += [(ticket, index) for ticket in tickets]
+                _, index, read_ids = rounds.pop(0)
+                self.confirmed += [(read_id, index) for read_id in read_ids]
             match = self._answered.match
             self.quorum = {member for member in self._members if match(member) >= context}
 
@@ -90,8 +90,8 @@ class ReadRounds:
         """Confirm all reads without a round. Those in progress come first, to keep the order."""
         self._confirm(self.context)
         self.quorum.clear()  # those that have answered need not be one
-        for ticket in self._collecting:
-            self.confirmed.append((ticket, commit))
+        for read_id in self._collecting:
+            self.confirmed.append((read_id, commit))
         self._collecting, self._at_once = [], False
 
     def reconfigure(self, conf: ConfState) -> None:
@@ -111,9 +111,9 @@ class ReadRounds:
         self._confirm(self._answered.committed())
 
     def drop(self) -> list[int]:
-        """End with the leadership. Return the tickets that were not handed out, in order."""
-        under_way = [ticket for _, _, tickets in self._rounds for ticket in tickets]
-        return [ticket for ticket, _ in self.confirmed] + under_way + self._collecting
+        """End with the leadership. Return the read ids that were not handed out, in order."""
+        under_way = [read_id for _, _, read_ids in self._rounds for read_id in read_ids]
+        return [read_id for read_id, _ in self.confirmed] + under_way + self._collecting
 
 
 class FollowerReads:
@@ -129,9 +129,9 @@ class FollowerReads:
 
     def __init__(self) -> None:
         self.collecting: list[int] = []
-        """Tickets for the next request."""
+        """Read ids for the next request."""
         self.confirmed: list[tuple[int, int]] = []
-        """(ticket, index) of confirmed reads that were not handed out yet."""
+        """(read id, index) of confirmed reads that were not handed out yet."""
         self._context = 0
         self._age = 0
         self._round: list[int] = []
@@ -148,25 +148,25 @@ class FollowerReads:
     def on_confirmed(self, context: int, index: int) -> None:
         """Called when the leader has confirmed the read index `index` for a request."""
         if context == self._context:
-            self.confirmed += [(ticket, index) for ticket in self._round]
+            self.confirmed += [(read_id, index) for read_id in self._round]
             self._round = []
 
     def on_rejected(self, context: int) -> list[int]:
-        """Called when the leader has rejected a request. Return the tickets that are lost."""
+        """Called when the leader has rejected a request. Return the read ids that are lost."""
         if context != self._context:
             return []
         lost, self._round = self._round, []
         return lost
 
     def tick(self, limit: int) -> list[int]:
-        """Advance the clock by one tick. Return the tickets of a request that is `limit` old."""
+        """Advance the clock by one tick. Return the read ids of a request that is `limit` old."""
         if not self._round:
             return []
         self._age += 1
         return self.on_rejected(self._context) if self._age >= limit else []
 
     def drop(self) -> list[int]:
-        """End with leader or term. Return the tickets that were not handed out, in order."""
-        lost = [ticket for ticket, _ in self.confirmed] + self._round + self.collecting
+        """End with leader or term. Return the read ids that were not handed out, in order."""
+        lost = [read_id for read_id, _ in self.confirmed] + self._round + self.collecting
         self.confirmed, self._round, self.collecting = [], [], []
         return lost

@@ -118,10 +118,10 @@ class Ready:
     range, its outcome is unknown."""
 
     reads: Sequence[tuple[int, int]] = ()
-    """(ticket, index): once `index` is applied, the read can be served linearizably."""
+    """(read id, index): once `index` is applied, the read can be served linearizably."""
 
     lost_reads: Sequence[int] = ()
-    """Tickets that will not be confirmed: this replica no longer leads, its leader has changed, or
+    """Read ids that will not be confirmed: this replica no longer leads, its leader has changed, or
     the leader did not answer. It is safe to request a new read index."""
 
     fetches: Sequence[Fetch] = ()

@@ -119,8 +119,8 @@ class ReplicaRules(ReplicaState):
             self._on_vote_reply(message)
         elif kind == READ_INDEX:
             if leadership is not None:
-                self._ticket += 1
-                leadership.on_read_index(message, self._ticket, self.commit)
+                self._read_id += 1
+                leadership.on_read_index(message, self._read_id, self.commit)
             else:
                 self._reply(message, reject=True)
         elif kind == READ_INDEX_REPLY:

@@ -16,7 +16,7 @@ cdef class ReplicaState:
     cdef public Durability _durability
     cdef public int64_t _elapsed, _pending_change, _handed_commit, _handed_apply
     cdef public object _handed_term, _handed_vote, _peer_ids, _listened_to, _removed, _votes
-    cdef public object _offer, _follower_reads, _ticket, _told_index, _timeout, _promise
+    cdef public object _offer, _follower_reads, _read_id, _told_index, _timeout, _promise
     cdef public list _messages, _persisted_messages, _lost_reads, _role_changes, _refusals
 
     cpdef int64_t _effective_commit(self) except? -1

@@ -104,7 +104,7 @@ class ReplicaState:
         self._persisted_messages: list[Message] = []
         self._offer: SnapshotOffer | None = None
         self._follower_reads = FollowerReads()
-        self._ticket = 0
+        self._read_id = 0
         self._lost_reads: list[int] = []
         self._role_changes: list[RoleChange] = []
         self._refusals: list[Refusal] = []
@@ -186,11 +186,11 @@ class ReplicaState:
         return self.log.append(self.term, kind, payload)
 
     def read_index(self) -> int:
-        """Request a read index. Return a ticket, which comes back in a `Ready`.
+        """Request a read index. Return a read id, which comes back in a `Ready`.
 
-        `Ready.reads` has the read index, or `Ready.lost_reads` the ticket alone. A
-        follower asks its leader. The ticket is lost when the leader or the term
-        changes, or without an answer within `Config.election_ticks`. Tickets
+        `Ready.reads` has the read index, or `Ready.lost_reads` the read id alone. A
+        follower asks its leader. The read id is lost when the leader or the term
+        changes, or without an answer within `Config.election_ticks`. Read ids
         grow and are never used again.
 
         Raises:
@@ -199,13 +199,13 @@ class ReplicaState:
         leadership = self._leadership
         if leadership is None and not self.leader_id:
             raise NotLeader(f"group {self.gid}: replica {self.replica_id} knows no leader")
-        self._ticket += 1
+        self._read_id += 1
         if leadership is not None:
-            leadership.read(self._ticket, self.commit)
+            leadership.read(self._read_id, self.commit)
         else:
             self._dirty = True
-            self._follower_reads.collecting.append(self._ticket)
-        return self._ticket
+            self._follower_reads.collecting.append(self._read_id)
+        return self._read_id
 
     def _no_proposals(self) -> NotLeader | TransferUnderWay:
         where = f"group {self.gid}: replica {self.replica_id}"

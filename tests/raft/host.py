@@ -123,13 +123,13 @@ class Host:
 
     def read(self) -> int:
         assert self.raft is not None
-        ticket: int = self.call(self._read, self.raft)
-        return ticket
+        read_id: int = self.call(self._read, self.raft)
+        return read_id
 
     def _read(self, raft: RaftReplica) -> int:
-        ticket = raft.read_index()
-        self.network.oracle.read_asked(self, ticket)
-        return ticket
+        read_id = raft.read_index()
+        self.network.oracle.read_asked(self, read_id)
+        return read_id
 
     def _tick(self, incarnation: int) -> None:
         if incarnation == self.incarnation and self.raft is not None:
@@ -177,10 +177,10 @@ class Host:
                 network.send(self, message)
         if ready.apply is not None:
             self._apply(raft, *ready.apply)
-        for ticket, index in ready.reads:
-            oracle.read_confirmed(self, ticket, index)
-        for ticket in ready.lost_reads:
-            oracle.read_lost(self, ticket)
+        for read_id, index in ready.reads:
+            oracle.read_confirmed(self, read_id, index)
+        for read_id in ready.lost_reads:
+            oracle.read_lost(self, read_id)
         for replica_id in ready.snapshots:
             network.at(network.rng.random(), self._offer, self.incarnation, replica_id)
         if ready.offer is not None:

@@ -30,7 +30,7 @@ class Oracle:
         self.denied: set[bytes] = set()
         """The payloads of proposals that were reported as not executed."""
         self.asked: dict[tuple[int, int, int], int] = {}
-        """(replica, incarnation, ticket) of a read -> the last committed index at its request."""
+        """(replica, incarnation, read id) of a read -> the last committed index at its request."""
         self.confs: dict[int, ConfState] = {}
         """The configurations, by the index of the change that made them."""
         self.reads_confirmed = 0
@@ -141,13 +141,13 @@ class Oracle:
 
     # ReadIndex
 
-    def read_asked(self, host: Host, ticket: int) -> None:
-        self.asked[host.replica_id, host.incarnation, ticket] = len(self.committed)
+    def read_asked(self, host: Host, read_id: int) -> None:
+        self.asked[host.replica_id, host.incarnation, read_id] = len(self.committed)
 
-    def read_confirmed(self, host: Host, ticket: int, index: int) -> None:
-        committed = self.asked.pop((host.replica_id, host.incarnation, ticket))
+    def read_confirmed(self, host: Host, read_id: int, index: int) -> None:
+        committed = self.asked.pop((host.replica_id, host.incarnation, read_id))
         assert index >= committed, f"stale read: {index}, but {committed} was committed by then"
         self.reads_confirmed += 1
 
-    def read_lost(self, host: Host, ticket: int) -> None:
-        del self.asked[host.replica_id, host.incarnation, ticket]
+    def read_lost(self, host: Host, read_id: int) -> None:
+        del self.asked[host.replica_id, host.incarnation, read_id]

@@ -23,7 +23,7 @@ class Rules:
         self._applied: dict[int, Entry] = {}
         """By index: the entry that the first replica has applied."""
         self._asked: dict[tuple[int, int], tuple[int, set[int]]] = {}
-        """By replica and ticket of a read: the last entry that any replica had applied before, and
+        """By replica and read id of a read: the last entry that any replica had applied before, and
         the replicas that have answered the reader since."""
 
     def role_changed(self, replica: Replica, change: RoleChange) -> None:
@@ -58,13 +58,13 @@ class Rules:
                 if reader == message.to:
                     answered.add(message.sender)
 
-    def asks(self, replica: Replica, ticket: int) -> None:
+    def asks(self, replica: Replica, read_id: int) -> None:
         """Note what a read has to see."""
-        self._asked[replica.replica_id, ticket] = max(self._applied, default=0), set()
+        self._asked[replica.replica_id, read_id] = max(self._applied, default=0), set()
 
-    def may_read(self, replica: Replica, raft: RaftReplica, ticket: int, index: int) -> None:
+    def may_read(self, replica: Replica, raft: RaftReplica, read_id: int, index: int) -> None:
         """Check that a read sees all that was applied, and that a leader still led."""
-        applied, answered = self._asked.pop((replica.replica_id, ticket))
+        applied, answered = self._asked.pop((replica.replica_id, read_id))
         assert index >= applied, f"a read as of {index}, although {applied} was applied before it"
         if raft.role is Role.LEADER:
             assert raft.log.term(index) == raft.term, "a leader reads before its first commit"

@@ -153,9 +153,9 @@ class Scenario:
         self._drain()
 
     def read(self, replica_id: str) -> None:
-        ticket = self._raft(replica_id).read_index()
-        self._rules.asks(self._replicas[int(replica_id)], ticket)
-        self._say(f"{replica_id} asks with ticket {ticket}")
+        read_id = self._raft(replica_id).read_index()
+        self._rules.asks(self._replicas[int(replica_id)], read_id)
+        self._say(f"{replica_id} asks with read id {read_id}")
         self._drain()
 
     def change(self, replica_id: str, how: str, *what: str) -> None:
@@ -306,11 +306,11 @@ class Scenario:
             self._written(replica, ready)
         if ready.apply is not None:
             self._apply(replica, raft, *ready.apply)
-        for ticket, index in ready.reads:
-            self._rules.may_read(replica, raft, ticket, index)
-            self._say(f"{name} may serve ticket {ticket} from {index} on")
-        for ticket in ready.lost_reads:
-            self._say(f"{name} has lost ticket {ticket}")
+        for read_id, index in ready.reads:
+            self._rules.may_read(replica, raft, read_id, index)
+            self._say(f"{name} may serve read id {read_id} from {index} on")
+        for read_id in ready.lost_reads:
+            self._say(f"{name} has lost read id {read_id}")
         for fetch in ready.fetches:
             self._fetch(replica, raft, fetch.replica_id, fetch.first_index)
         for peer in ready.snapshots:

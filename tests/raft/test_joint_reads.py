@@ -9,9 +9,9 @@ from tests.raft.solo import Solo
 @pytest.mark.parametrize(("first", "second"), [(2, 4), (4, 2)])
 def test_a_read_needs_a_majority_of_both_halves(first: int, second: int) -> None:
     solo = Solo(conf=ConfState((1, 2, 3), outgoing=(1, 4, 5))).lead()
-    ticket = solo.raft.read_index()
+    read_id = solo.raft.read_index()
     solo.take()
     solo.hear(MessageKind.HEARTBEAT_REPLY, first, context=1)
     assert not solo.take().reads
     solo.hear(MessageKind.HEARTBEAT_REPLY, second, context=1)
-    assert solo.take().reads == [(ticket, 1)]
+    assert solo.take().reads == [(read_id, 1)]

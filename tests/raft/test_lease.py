@@ -69,9 +69,9 @@ def leader(size: int = 3) -> Timed:
 
 def test_a_read_within_the_lease_needs_no_message() -> None:
     solo = leader()
-    ticket = solo.raft.read_index()
+    read_id = solo.raft.read_index()
     ready = solo.take()
-    assert (ready.reads, [*ready.messages]) == ([(ticket, 1)], [])
+    assert (ready.reads, [*ready.messages]) == ([(read_id, 1)], [])
 
 
 def test_a_lease_needs_the_promises_of_a_quorum() -> None:
@@ -102,11 +102,11 @@ def test_a_lease_counts_from_the_sending() -> None:
 def test_without_a_lease_a_read_takes_a_round_which_wins_one() -> None:
     solo = leader()
     solo.now_s += limits.LEASE_S + MOMENT_S
-    ticket = solo.raft.read_index()
+    read_id = solo.raft.read_index()
     ready = solo.take()
     assert not ready.reads
     solo.hear(HEARTBEAT_REPLY, 2, context=1, hint=ready.messages[0].hint)
-    assert solo.take().reads == [(ticket, 1)]
+    assert solo.take().reads == [(read_id, 1)]
     assert solo.raft.has_lease
 
 
@@ -114,12 +114,12 @@ def test_a_read_by_the_lease_does_not_overtake_earlier_ones() -> None:
     solo = Timed()
     solo.lead()
     stamp = solo.beat()
-    tickets = [solo.raft.read_index()]
+    read_ids = [solo.raft.read_index()]
     assert not solo.take().reads
-    tickets.append(solo.raft.read_index())
+    read_ids.append(solo.raft.read_index())
     solo.echo(stamp, 2)
-    tickets.append(solo.raft.read_index())
-    assert [ticket for ticket, _ in solo.take().reads] == tickets
+    read_ids.append(solo.raft.read_index())
+    assert [read_id for read_id, _ in solo.take().reads] == read_ids
     solo.leasing.enabled = False
     solo.raft.read_index()
     assert {message.to for message in solo.sent(HEARTBEAT)} == {2, 3}

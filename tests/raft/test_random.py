@@ -138,9 +138,9 @@ def run(seed: int) -> Network:
     leader.read()
     net.run_until(lambda: net.oracle.reads_confirmed > confirmed, 60, "a read")
     net.run(2 * 10)  # until read requests to a leader are answered or given up
-    for replica_id, incarnation, ticket in net.oracle.asked:
+    for replica_id, incarnation, read_id in net.oracle.asked:
         alive = net.hosts[replica_id].incarnation == incarnation
-        assert not alive, f"read {ticket} of replica {replica_id} was neither confirmed nor lost"
+        assert not alive, f"read {read_id} of replica {replica_id} was neither confirmed nor lost"
     return net
 
 

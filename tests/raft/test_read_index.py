@@ -22,13 +22,13 @@ def contexts(messages: object) -> set[int]:
 
 def test_a_read_needs_replies_of_a_quorum_to_a_later_message() -> None:
     solo = Solo(size=5).lead()
-    ticket = solo.raft.read_index()
+    read_id = solo.raft.read_index()
     assert contexts(solo.take().messages) == {1}
     solo.hear(HEARTBEAT_REPLY, 2, context=1)
     solo.hear(HEARTBEAT_REPLY, 2, context=1)
     assert not solo.take().reads
     solo.hear(HEARTBEAT_REPLY, 3, context=1)
-    assert solo.take().reads == [(ticket, 1)]
+    assert solo.take().reads == [(read_id, 1)]
     solo.hear(HEARTBEAT_REPLY, 4, context=1)
     assert not solo.take().reads
 
@@ -41,12 +41,12 @@ def test_one_round_is_in_progress_while_the_next_one_collects() -> None:
     assert not contexts(solo.take().messages)
     solo.hear(HEARTBEAT_REPLY, 2, context=1)
     ready = solo.take()
-    assert [ticket for ticket, _ in ready.reads] == first
+    assert [read_id for read_id, _ in ready.reads] == first
     assert contexts(ready.messages) == {2}
     solo.hear(HEARTBEAT_REPLY, 3, context=1)
     assert not solo.take().reads, "an old reply confirms no newer read"
     solo.hear(HEARTBEAT_REPLY, 3, context=2)
-    assert [ticket for ticket, _ in solo.take().reads] == second
+    assert [read_id for read_id, _ in solo.take().reads] == second
     assert sorted(first + second) == first + second
 
 
@@ -62,12 +62,12 @@ def test_a_round_that_does_not_wait_for_the_one_before() -> None:
     fourth = solo.raft.read_index()
     assert not contexts(solo.take().messages)
     solo.hear(HEARTBEAT_REPLY, 2, context=1)
-    assert [ticket for ticket, _ in solo.take().reads] == [first]
+    assert [read_id for read_id, _ in solo.take().reads] == [first]
     fifth = solo.raft.read_index()
     assert solo.raft.hurry_reads()
     assert contexts(solo.take().messages) == {3}
     solo.hear(HEARTBEAT_REPLY, 2, context=3)
-    assert [ticket for ticket, _ in solo.take().reads] == [second, third, fourth, fifth]
+    assert [read_id for read_id, _ in solo.take().reads] == [second, third, fourth, fifth]
 
 
 def asked(solo: Solo) -> set[int]:
@@ -133,44 +133,44 @@ def test_contexts_that_were_never_issued_confirm_nothing() -> None:
     solo = Solo().lead()
     solo.hear(HEARTBEAT_REPLY, 2, context=1)
     solo.hear(HEARTBEAT_REPLY, 2, context=7)
-    ticket = solo.raft.read_index()
+    read_id = solo.raft.read_index()
     solo.take()
     for context in (0, 2, 7, 2**63):
         solo.hear(HEARTBEAT_REPLY, 2, context=context)
         assert not solo.take().reads
     solo.hear(HEARTBEAT_REPLY, 2, context=1)
-    assert solo.take().reads == [(ticket, 1)]
+    assert solo.take().reads == [(read_id, 1)]
 
 
 def test_the_position_is_the_commit_index_at_the_start_of_the_round() -> None:
     solo = Solo().lead()
-    ticket = solo.raft.read_index()
+    read_id = solo.raft.read_index()
     solo.take()
     index = solo.raft.propose(b"x")
     solo.settle()
     solo.acknowledge(2, index)
     solo.settle()
     solo.hear(HEARTBEAT_REPLY, 3, context=1)
-    assert solo.take().reads == [(ticket, index - 1)]
+    assert solo.take().reads == [(read_id, index - 1)]
 
 
 def test_acknowledged_appends_confirm_reads() -> None:
     solo = Solo().lead()
-    ticket = solo.raft.read_index()
+    read_id = solo.raft.read_index()
     index = solo.raft.propose(b"x")
     ready = solo.take()
     assert {m.context for m in ready.messages} == {1}
     solo.acknowledge(2, index, context=1)
-    assert solo.take().reads == [(ticket, 1)]
+    assert solo.take().reads == [(read_id, 1)]
 
 
 def test_a_rejected_append_confirms_reads_too() -> None:
     """A rejection also shows that the peer has no newer leader."""
     solo = Solo().lead()
-    ticket = solo.raft.read_index()
+    read_id = solo.raft.read_index()
     solo.take()
     solo.acknowledge(2, 1, context=1, reject=True)
-    assert solo.take().reads == [(ticket, 1)]
+    assert solo.take().reads == [(read_id, 1)]
 
 
 def test_replies_from_another_term_confirm_nothing() -> None:
@@ -202,11 +202,11 @@ def test_a_message_from_an_earlier_leadership_confirms_nothing_in_a_later_one() 
 
 def test_a_read_that_was_confirmed_when_leadership_ended_is_reported_lost() -> None:
     solo = Solo().lead()
-    ticket = solo.raft.read_index()
+    read_id = solo.raft.read_index()
     solo.take()
     solo.hear(HEARTBEAT_REPLY, 2, context=1)
     solo.raft.step_down("test")
-    assert solo.take().lost_reads == [ticket]
+    assert solo.take().lost_reads == [read_id]
 
 
 def test_a_single_voter_confirms_its_reads_alone() -> None:
@@ -222,8 +222,8 @@ def test_a_single_voter_confirms_its_reads_alone() -> None:
 
 def test_rounds_alone() -> None:
     rounds = ReadRounds(ConfState((1, 2, 3)))
-    for ticket in (1, 2, 3):
-        rounds.add(ticket)
+    for read_id in (1, 2, 3):
+        rounds.add(read_id)
     assert rounds.begin(1, 8)
     assert not rounds.begin(1, 8)
     rounds.add(4)
@@ -273,12 +273,12 @@ def test_a_follower_learns_from_the_position_what_is_committed() -> None:
     solo = following()
     solo.hear(MessageKind.APPEND, 2, index=1, log_term=1, entries=blob(1, 1))
     solo.settle()
-    ticket = solo.raft.read_index()
+    read_id = solo.raft.read_index()
     asked = question(solo)
     assert solo.raft.commit == 0
     solo.hear(MessageKind.READ_INDEX_REPLY, 2, index=2, commit=1, context=asked.context)
     assert solo.raft.commit == 1, "more than that the leader does not announce yet"
-    assert solo.take().reads == [(ticket, 2)]
+    assert solo.take().reads == [(read_id, 2)]
     solo.hear(MessageKind.READ_INDEX_REPLY, 2, index=2, commit=2, context=asked.context)
     assert solo.raft.commit == 2
     solo.hear(MessageKind.READ_INDEX_REPLY, 2, index=9, commit=9, context=asked.context)
@@ -341,24 +341,24 @@ def test_follower_reads_are_lost_with_the_leader_or_the_term(
     kind: MessageKind, sender: int
 ) -> None:
     solo = following()
-    tickets = [solo.raft.read_index()]
+    read_ids = [solo.raft.read_index()]
     asked = question(solo)
-    tickets.append(solo.raft.read_index())
+    read_ids.append(solo.raft.read_index())
     solo.hear(kind, sender, term=2)
-    assert solo.take().lost_reads == tickets
+    assert solo.take().lost_reads == read_ids
     solo.hear(MessageKind.READ_INDEX_REPLY, 2, index=7, context=asked.context)
     assert not solo.take().reads
 
 
 def test_follower_reads_are_lost_by_a_rejection_or_a_timeout() -> None:
     solo = following()
-    ticket = solo.raft.read_index()
+    read_id = solo.raft.read_index()
     asked = question(solo)
     solo.hear(MessageKind.READ_INDEX_REPLY, 2, reject=True, context=asked.context + 1)
     assert not solo.take().lost_reads
     solo.hear(MessageKind.READ_INDEX_REPLY, 2, reject=True, context=asked.context)
-    assert solo.take().lost_reads == [ticket]
-    ticket = solo.raft.read_index()
+    assert solo.take().lost_reads == [read_id]
+    read_id = solo.raft.read_index()
     solo.settle()
     lost: list[int] = []
     for _ in range(solo.config.election_ticks):
@@ -366,7 +366,7 @@ def test_follower_reads_are_lost_by_a_rejection_or_a_timeout() -> None:
         solo.raft.tick()
         solo.hear(MessageKind.HEARTBEAT, 2)
         lost += solo.take().lost_reads
-    assert lost == [ticket]
+    assert lost == [read_id]
 
 
 def test_a_follower_cannot_flood_its_leader() -> None:

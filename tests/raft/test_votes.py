@@ -174,11 +174,11 @@ def test_a_sender_with_an_old_term_is_told_the_newer_one(kind: MessageKind) -> N
 def test_a_leader_with_an_old_term_becomes_a_follower() -> None:
     solo = Solo().lead()
     solo.raft.propose(b"x")
-    tickets = [solo.raft.read_index()]
+    read_ids = [solo.raft.read_index()]
     solo.acknowledge(2, 0, term=2, reject=True)
     assert (solo.raft.role, solo.raft.term) == (Role.FOLLOWER, 2)
     ready = solo.take()
-    assert ready.lost_reads == tickets
+    assert ready.lost_reads == read_ids
     assert [(c.role, c.term, c.leader_id) for c in ready.role_changes] == [(Role.FOLLOWER, 2, 0)]
     for ask in (solo.raft.read_index, lambda: solo.raft.propose(b"y")):
         with pytest.raises(NotLeader):
@@ -216,13 +216,13 @@ def test_a_replica_that_may_not_campaign_does_not() -> None:
 def test_stepping_down_keeps_term_and_vote() -> None:
     solo = Solo().lead()
     term = solo.raft.term
-    ticket = solo.raft.read_index()
+    read_id = solo.raft.read_index()
     solo.raft.step_down("the disk stalls")
     ready = solo.take()
     assert [(c.role, c.term, c.leader_id, c.why) for c in ready.role_changes] == [
         (Role.FOLLOWER, term, 0, "the disk stalls")
     ]
-    assert ready.lost_reads == [ticket]
+    assert ready.lost_reads == [read_id]
     assert ready.token == 0
     assert (solo.raft.term, solo.raft.vote) == (term, 1)
     solo.raft.step_down("again")

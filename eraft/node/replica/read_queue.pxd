@@ -18,7 +18,7 @@ cdef class ReadQueue(shared_state.ReadsBase):
 
     cpdef ask(self, bint led)
     cdef _ask(self, bint led)
-    cpdef on_read_index(self, ticket, index)
+    cpdef on_read_index(self, read_id, index)
 
     @cython.locals(at=Py_ssize_t)
     cpdef confirm(self, index, list reads)

@@ -44,7 +44,7 @@ class ReadQueue(shared_state.ReadsBase):
         self._applied = 0
         """The applied index at which reads are being served."""
         self._asked: dict[int, list[Read]] = {}
-        """By ticket: reads that have asked for their read index."""
+        """By read id: reads that have asked for their read index."""
         self._asked_s = 0.0
         """When a read index was last asked for without waiting for others."""
 
@@ -84,9 +84,9 @@ class ReadQueue(shared_state.ReadsBase):
                 pass
         self.reroute(reads)
 
-    def on_read_index(self, ticket: int, index: int) -> None:
-        """Called when the read index of this ticket is confirmed."""
-        self.confirm(index, self._asked.pop(ticket))
+    def on_read_index(self, read_id: int, index: int) -> None:
+        """Called when the read index of this read id is confirmed."""
+        self.confirm(index, self._asked.pop(read_id))
 
     def confirm(self, index: int, reads: list[Read]) -> None:
         """Queue reads for when `index` is applied; a barrier can be far above later indexes."""
@@ -125,9 +125,9 @@ class ReadQueue(shared_state.ReadsBase):
         self.collecting += self.behind_writes
         self.behind_writes.clear()
 
-    def on_lost(self, ticket: int) -> None:
-        """Called when the reads of this ticket get no read index."""
-        self.reroute(self._asked.pop(ticket))
+    def on_lost(self, read_id: int) -> None:
+        """Called when the reads of this read id get no read index."""
+        self.reroute(self._asked.pop(read_id))
         self._ask_next()
 
     def _serve_backlog(self) -> None:

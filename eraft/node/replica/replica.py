@@ -307,8 +307,8 @@ class Replica:
 
     def _take_reads(self) -> None:
         """Schedule the reads that the core has confirmed as leader; that needs no Ready."""
-        for ticket, index in self.raft.take_reads():
-            self.reads.on_read_index(ticket, index)
+        for read_id, index in self.raft.take_reads():
+            self.reads.on_read_index(read_id, index)
             self.turn.apply_later(self)
 
     def drain(self) -> None:
@@ -434,10 +434,10 @@ class Replica:
             self.role_log.on_refused(refusal)
         if ready.reads and not self.led:
             fast_path.enable_fast_path(self.raft, 0)  # they wait for what the next appends commit
-        for ticket, index in ready.reads:
-            self.reads.on_read_index(ticket, index)
-        for ticket in ready.lost_reads:
-            self.reads.on_lost(ticket)
+        for read_id, index in ready.reads:
+            self.reads.on_read_index(read_id, index)
+        for read_id in ready.lost_reads:
+            self.reads.on_lost(read_id)
 
     def _on_role_changed(self, change: RoleChange) -> None:
         self.role_log.on_role_changed(change)
