@@ -3,7 +3,7 @@
 from eraft._impl import frames
 from eraft.learn.entries import name_of
 from eraft.learn.network import Frame
-from eraft.node.moves.move_frames import Page, Pull, Word
+from eraft.node.moves.move_frames import MoveOutcome, Page, Pull
 from eraft.shardkv.ownership import State
 
 STATES = {
@@ -59,4 +59,4 @@ def word_of(frame: Frame) -> str:
     if frame.kind == frames.MOVE_PAGE:
         page = Page.decode(frame.body)
         return " ".join(name_of(bytes(8) + it.commands) for it in page.chunks) or "no change"
-    return "I serve it" if Word.decode(frame.body).activated else "I gave up"
+    return "I serve it" if MoveOutcome.decode(frame.body).activated else "I gave up"

@@ -1,10 +1,10 @@
 """The frames of a move of buckets: PULL, PAGE and WORD.
 
-The target PULLs, and the source answers with a PAGE. In the end the target says by a WORD what has
-become of the move. PULL and WORD are a JSON array: the fields of `Pull` or `Word` in their order,
-bytes in hexadecimal. A PAGE is u32 size of its head (little-endian), the head, and the commands of
-all chunks. The head is a JSON array: the fields of `PageHead`, then `[cursor behind it, size,
-rows]` for each chunk.
+The target PULLs, and the source answers with a PAGE. In the end the target sends the outcome of the
+move in a WORD. PULL and WORD are a JSON array: the fields of `Pull` or `MoveOutcome` in their
+order, bytes in hexadecimal. A PAGE is u32 size of its head (little-endian), the head, and the
+commands of all chunks. The head is a JSON array: the fields of `PageHead`, then `[cursor behind it,
+size, rows]` for each chunk.
 """
 
 from __future__ import annotations
@@ -156,7 +156,7 @@ class Page:
 
 
 @dataclass(slots=True, frozen=True)
-class Word:
+class MoveOutcome:
     """The final outcome of a move, which the target sends to the source.
 
     `activated`: the target serves the buckets. Otherwise it has given up the move.
@@ -172,17 +172,17 @@ class Word:
         return frames.encode_frame(frames.MOVE_WORD, _json(self))
 
     @staticmethod
-    def decode(body: bytes) -> Word:
-        """Return the word in a frame; ProtocolError if the frame is malformed."""
-        return _WORD.read_array(schema.document(body, "word"), "word")
+    def decode(body: bytes) -> MoveOutcome:
+        """Return the outcome in a frame; ProtocolError if the frame is malformed."""
+        return _OUTCOME.read_array(schema.document(body, "word"), "word")
 
 
-_WORD = schema.Codec(Word)
+_OUTCOME = schema.Codec(MoveOutcome)
 
 
-Send: TypeAlias = Callable[[int, Pull | Page | Word], None]
+Send: TypeAlias = Callable[[int, Pull | Page | MoveOutcome], None]
 """Sends a message to the leader on a node."""
 
 
-def _json(fields: Pull | Word) -> bytes:
+def _json(fields: Pull | MoveOutcome) -> bytes:
     return orjson.dumps([it.hex() if isinstance(it, bytes) else it for it in astuple(fields)])

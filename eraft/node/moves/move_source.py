@@ -11,7 +11,7 @@ from eraft._impl import apply, resp
 from eraft.metaserver.operations import Cancelled
 from eraft.metaserver.parts import Move
 from eraft.metaserver.table import ConfigTable
-from eraft.node.moves.move_frames import Chunk, Page, PageHead, Pull, Send, Word
+from eraft.node.moves.move_frames import Chunk, MoveOutcome, Page, PageHead, Pull, Send
 from eraft.node.moves.move_proposals import MoveProposals, Reports
 from eraft.node.moves.pace import Pace
 from eraft.node.replica.proposals import NEVER
@@ -78,16 +78,16 @@ class Exporter:
         until_s = from_s + MOVE_PULL_KEPT_S
         self._pulls[pull.epoch] = _PendingPull(pull, node_id, from_s, until_s)
 
-    def on_word(self, word: Word) -> None:
+    def on_outcome(self, outcome: MoveOutcome) -> None:
         """Called when the target says how a move has ended."""
-        run = self._shard.state_machine.ownership.find(word.epoch)
-        if run is None or run.state not in _GIVEN_UP or run.peer != word.target:
+        run = self._shard.state_machine.ownership.find(outcome.epoch)
+        if run is None or run.state not in _GIVEN_UP or run.peer != outcome.target:
             return
-        if not word.activated:
-            self._router.activated.discard(word.epoch)  # it may have lost them since
-            self._cancelled.add(word.epoch)
-        elif run.state == State.FROZEN and word.epoch not in self._router.activated:
-            self._router.activated.add(word.epoch)
+        if not outcome.activated:
+            self._router.activated.discard(outcome.epoch)  # it may have lost them since
+            self._cancelled.add(outcome.epoch)
+        elif run.state == State.FROZEN and outcome.epoch not in self._router.activated:
+            self._router.activated.add(outcome.epoch)
             self._close(run)
             self._shard.host.on_ownership_changed(self._shard.gid)
 

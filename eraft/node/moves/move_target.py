@@ -13,7 +13,7 @@ from eraft.errors import InvariantViolation, ProtocolError
 from eraft.metaserver.operations import Done, Emptied
 from eraft.metaserver.parts import Move
 from eraft.metaserver.table import ConfigTable
-from eraft.node.moves.move_frames import Page, Pull, Send, Word
+from eraft.node.moves.move_frames import MoveOutcome, Page, Pull, Send
 from eraft.node.moves.move_proposals import MoveProposals, Reports
 from eraft.node.routing.router import Router
 from eraft.node.shards.shard_replica import ShardReplica
@@ -205,7 +205,7 @@ class Importer:
         if leader and now_s >= self._told_s.get(move.epoch, 0.0):
             self._told_s = {it: at_s for it, at_s in self._told_s.items() if at_s > now_s}
             self._told_s[move.epoch] = now_s + limits.MOVE_TELL_AGAIN_S
-            self._send(leader, Word(move.epoch, move.src, move.dst, activated))
+            self._send(leader, MoveOutcome(move.epoch, move.src, move.dst, activated))
 
     def progress(self, table: ConfigTable) -> list[dict[str, Any]]:
         """Return the progress of the moves to this group, for STATUS."""

@@ -8,7 +8,7 @@ from typing import Any
 
 from eraft import limits
 from eraft._impl import frames
-from eraft.node.moves.move_frames import Page, Pull, Word
+from eraft.node.moves.move_frames import MoveOutcome, Page, Pull
 from eraft.node.moves.move_proposals import MoveProposals, Reports
 from eraft.node.moves.move_source import Exporter
 from eraft.node.moves.move_target import Importer
@@ -20,10 +20,10 @@ from eraft.node.table.catalog import Catalog
 from eraft.node.table.meta_client import MetaClient
 
 MOVE_BURST_S = 0.1  # for which the rate limit may be exceeded
-_MESSAGES: dict[int, type[Pull | Page | Word]] = {
+_MESSAGES: dict[int, type[Pull | Page | MoveOutcome]] = {
     frames.MOVE_PULL: Pull,
     frames.MOVE_PAGE: Page,
-    frames.MOVE_WORD: Word,
+    frames.MOVE_WORD: MoveOutcome,
 }
 
 
@@ -59,7 +59,7 @@ class Mover:
         """
         self._reports = Reports(meta, host.turn)
         self._sides: dict[int, _Sides] = {}
-        self._inbox: list[tuple[int, Pull | Page | Word]] = []
+        self._inbox: list[tuple[int, Pull | Page | MoveOutcome]] = []
         self._rate: Rate | None = None
         self._bytes_per_s = 0
         self.ended: deque[dict[str, int]] = deque(maxlen=limits.MOVES_REMEMBERED)
@@ -83,7 +83,7 @@ class Mover:
         self._inbox.append((node_id, _MESSAGES[kind].decode(body)))
         self.woken = True
 
-    def _send(self, node_id: int, message: Pull | Page | Word) -> None:
+    def _send(self, node_id: int, message: Pull | Page | MoveOutcome) -> None:
         if node_id == self._host.node_id:
             self._inbox.append((node_id, message))
             self.woken = True
@@ -143,7 +143,7 @@ class Mover:
             now_s = self._host.turn.now_s
             self._rate = Rate(bytes_per_s, MOVE_BURST_S, now_s) if bytes_per_s else None
 
-    def _deliver(self, node_id: int, message: Pull | Page | Word) -> None:
+    def _deliver(self, node_id: int, message: Pull | Page | MoveOutcome) -> None:
         """Deliver a message to the source or the target, if its group is led here."""
         if isinstance(message, Page):
             side = self._sides.get(message.head.target)
@@ -157,4 +157,4 @@ class Mover:
         if isinstance(message, Pull):
             side.exporter.on_pull(node_id, message)
         else:
-            side.exporter.on_word(message)
+            side.exporter.on_outcome(message)

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from eraft._impl import frames
 from eraft.errors import ProtocolError
-from eraft.node.moves.move_frames import Chunk, Page, PageHead, Pull, Word
+from eraft.node.moves.move_frames import Chunk, MoveOutcome, Page, PageHead, Pull
 
 NUMBERS = st.integers(0, 2**62 - 1)
 CURSORS = st.binary(max_size=80)
@@ -60,9 +60,9 @@ def test_pages_arrive_as_they_were(page: Page) -> None:
     assert Page.decode(body(page.encode())) == page
 
 
-def test_words_arrive_as_they_were() -> None:
-    word = Word(7, 1, 2, True)
-    assert Word.decode(body(word.encode())) == word
+def test_outcomes_arrive_as_they_were() -> None:
+    outcome = MoveOutcome(7, 1, 2, True)
+    assert MoveOutcome.decode(body(outcome.encode())) == outcome
 
 
 @given(st.binary(max_size=60), st.binary(min_size=1, max_size=3), st.integers(0, 400))
@@ -71,7 +71,7 @@ def test_damaged_frames_are_refused(junk: bytes, patch: bytes, place: int) -> No
     whole = body(page.encode())
     patched = whole[:place] + patch + whole[place + len(patch) :]
     for damaged in (junk, patched, whole[:place]):
-        for kind in (Pull, Page, Word):
+        for kind in (Pull, Page, MoveOutcome):
             try:
                 kind.decode(damaged)
             except ProtocolError as error:
@@ -89,7 +89,7 @@ def test_damaged_frames_are_refused(junk: bytes, patch: bytes, place: int) -> No
 )
 def test_a_refusal_says_what_is_wrong(values: object, complaint: str) -> None:
     with pytest.raises(ProtocolError, match=complaint):
-        Word.decode(orjson.dumps(values))
+        MoveOutcome.decode(orjson.dumps(values))
 
 
 def test_a_page_says_where_its_chunks_end() -> None:

@@ -6,7 +6,7 @@ from eraft import limits
 from eraft._impl import hashing, row_codec
 from eraft.metaserver.operations import Move, Weight
 from eraft.node.disk.flushing import Flushing
-from eraft.node.moves.move_frames import Chunk, Page, PageHead, Pull, Word
+from eraft.node.moves.move_frames import Chunk, MoveOutcome, Page, PageHead, Pull
 from eraft.shardkv.ownership import Run, State
 from tests.sim.check_moves import contents_of
 from tests.sim.conditions import Conditions
@@ -219,7 +219,7 @@ def test_a_node_without_a_replica_of_the_target_cannot_end_a_move() -> None:
     with world.acting(1):
         for message in (
             Pull(9, source, 3 - source, 1, 1, False, 0, 0, b"", 0, True, 0),
-            Word(9, source, 3 - source, True),
+            MoveOutcome(9, source, 3 - source, True),
         ):
             node.mover._inbox.append((77, message))
         node.mover.woken = True
