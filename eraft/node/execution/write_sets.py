@@ -11,7 +11,7 @@ from eraft.node.execution.invocation import Invocation
 from eraft.node.execution.transaction_calls import TOO_MUCH_WORK, AdmittedCalls, run_transaction
 from eraft.node.session.slow_commands import note_slow
 from eraft.node.shards.script_calls import ScriptCalls, TooLong
-from eraft.node.shards.script_queue import Later, Outcome, Script
+from eraft.node.shards.script_queue import Outcome, QueuedRequest, Retry
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv import idempotency, transactions
 from eraft.shardkv.command_table.specs import Kind, spec_of
@@ -77,12 +77,12 @@ class WriteSetRequest:
         return AdmittedCalls(caller, calls)(args)
 
     def execute(
-        self, shard: ShardReplica, script: Script, calls: ScriptCalls, data: WriteSet
+        self, shard: ShardReplica, script: QueuedRequest, calls: ScriptCalls, data: WriteSet
     ) -> Outcome:
         """Run the request, unless its token is known. `script` is its place in the group's queue.
 
         Raises:
-            Later: an earlier request of this entry has the same token.
+            Retry: an earlier request of this entry has the same token.
             Aborted: it has met a limit, but `script` may run it again with more room.
         """
         once = self.once
@@ -90,7 +90,7 @@ class WriteSetRequest:
             script.timed = self
         if once is not None:
             if once.name in data.tokens:
-                raise Later
+                raise Retry
             known = shard.state_machine.tokens.find(once.name, shard.clock_ms)
             if known is not None:
                 return script.encode(idempotency.answer(known, once.digest), None), None, False

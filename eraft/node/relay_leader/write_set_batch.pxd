@@ -5,14 +5,14 @@ from eraft._core.client.shared_state cimport Budget
 from eraft.node.execution.write_sets cimport WriteSetRequest
 from eraft.node.relay_leader.request cimport Request
 from eraft.node.shards.script_calls cimport ScriptCalls
-from eraft.node.shards.script_queue cimport Script
+from eraft.node.shards.script_queue cimport QueuedRequest
 from eraft.node.turn cimport Turn
 
 
 cdef bytes _AS, _EXEC
 
 
-cdef class WriteSetBatch(Script):
+cdef class WriteSetBatch(QueuedRequest):
     cdef Request _batch
     cdef list _commands
     cdef object _caller, _scripts

@@ -25,8 +25,8 @@ from eraft.node.replica.proposals import Waiter
 from eraft.node.replica.read_request import LoneRead, Read
 from eraft.node.session.session import Session
 from eraft.node.shards.script_calls import ScriptCalls, TooLong
-from eraft.node.shards.script_queue import Later, Outcome, Script
-from eraft.scripting import Script as LuaScript
+from eraft.node.shards.script_queue import Outcome, QueuedRequest, Retry
+from eraft.scripting import Script
 from eraft.shardkv import batches, transactions
 from eraft.shardkv.command_table.specs import Kind
 from eraft.shardkv.errors import REPLY_TOO_LARGE, Aborted, CommandError
@@ -42,7 +42,7 @@ _TOO_LARGE: Final = (
 )
 
 
-class WriteSetBatch(Script):
+class WriteSetBatch(QueuedRequest):
     """The admitted commands of a batch; `texts` are those of scripts that this node may lack."""
 
     def __init__(self, batch: LoggedBatch, commands: bytes, texts: list[bytes]) -> None:
@@ -55,7 +55,7 @@ class WriteSetBatch(Script):
         )
         self._caller = Caller(context.server, context.monitors, session, batch.front)
         self._scripts = context.server.scripts
-        self._texts = {LuaScript.sha1_of(text): text for text in texts}
+        self._texts = {Script.sha1_of(text): text for text in texts}
         self.slack_bytes = limits.CACHED_ROW_BYTES  # the replies to a batch have to fit a frame
 
     @property
@@ -107,7 +107,7 @@ class WriteSetBatch(Script):
             try:
                 request = self._prepare(args, calls, data)
                 reply, command, is_dropped = request.execute(shard, self, calls, data)
-            except (Later, Aborted) as end:
+            except (Retry, Aborted) as end:
                 if calls is total and type(end) is TooLong:
                     raise
                 data.restore_absences()
@@ -157,7 +157,7 @@ class WriteSetBatch(Script):
         _, user, sha1s, command = args
         for sha1 in self._uncached(sha1s):
             if sha1 not in self._texts or (self._batch.turn.scripts_wait and not self.is_long):
-                raise Later
+                raise Retry
             with suppress(CommandError):  # the command then lacks its script
                 self._scripts.add(self._texts[sha1])
         self._caller.session.account = self._batch.context.server.authenticator.accounts.get(user)

@@ -15,7 +15,7 @@ from typing import Any, TypeVar
 from eraft import limits
 from eraft._impl import resp
 from eraft.node.shards.script_calls import ScriptCalls
-from eraft.node.shards.script_queue import Outcome, Script, ScriptQueue
+from eraft.node.shards.script_queue import Outcome, QueuedRequest, ScriptQueue
 from eraft.node.shards.shard_base import ShardBase
 from eraft.node.turn import Job
 from eraft.scripting import Lua, Pace, Stopped
@@ -68,7 +68,7 @@ class LongScript:
         self,
         shard: ShardBase,
         queue: ScriptQueue,
-        script: Script,
+        script: QueuedRequest,
         clock_ms: int,
         propose: Callable[[resp.WriteBatch, int], None],
     ) -> None:

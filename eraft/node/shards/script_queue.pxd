@@ -8,7 +8,7 @@ from eraft.node.turn cimport Turn
 from eraft.node.shards.script_calls cimport ScriptCalls
 
 
-cdef class Script:
+cdef class QueuedRequest:
     cdef readonly object client, bucket
     cdef readonly double deadline_s
     cdef public object slack_bytes, used_bytes, timed
@@ -29,22 +29,22 @@ cdef class ScriptQueue:
     cdef dict _parked
     cdef readonly dict timed
     cdef public bint running
-    cdef public Script long
+    cdef public QueuedRequest long
 
-    cpdef add(self, Script script)
+    cpdef add(self, QueuedRequest script)
     cpdef on_answered(self)
 
     @cython.locals(
-        shard=Replica, turn=Turn, budget=Budget, script=Script, usable=bint, has_room=bint,
+        shard=Replica, turn=Turn, budget=Budget, script=QueuedRequest, usable=bint, has_room=bint,
     )
     cpdef take(self, WriteBatch batch, index, clock_ms)
 
     @cython.locals(calls=ScriptCalls, outcome=tuple)
-    cdef bint _run(self, Script script, data, WriteBatch batch, index) except -1
+    cdef bint _run(self, QueuedRequest script, data, WriteBatch batch, index) except -1
 
     @cython.locals(shard=Replica, reply=bytes, is_dropped=bint, writes=int64_t, work_bytes=int64_t)
     cpdef bint conclude(
-        self, Script script, ScriptCalls calls, tuple outcome, data, WriteBatch batch, index
+        self, QueuedRequest script, ScriptCalls calls, tuple outcome, data, WriteBatch batch, index
     ) except -1
 
-    cdef bint _overtakes_replies(self, Script script, data, index) except -1
+    cdef bint _overtakes_replies(self, QueuedRequest script, data, index) except -1

@@ -29,7 +29,7 @@ Outcome: TypeAlias = "tuple[bytes, list[bytes] | None, bool]"
 """The encoded reply of a script, its command for the log, and whether its writes are dropped."""
 
 
-class Later(Exception):
+class Retry(Exception):
     """A request has not begun, and has to wait for the next entry."""
 
 
@@ -55,7 +55,7 @@ class Timed(Protocol):
         """Add it to the SLOWLOG if it has taken long."""
 
 
-class Script:
+class QueuedRequest:
     """Requests of one origin that wait for the write set of an entry."""
 
     def __init__(self, client: ScriptOrigin, bucket: int, deadline_s: float) -> None:
@@ -101,17 +101,17 @@ class ScriptQueue:
     def __init__(self, shard: ShardBase, expensive: ExpensiveWrites) -> None:
         self._shard = shard
         self._expensive = expensive
-        self.waiting: deque[Script] = deque()
-        self._parked: dict[Script, None] = {}
+        self.waiting: deque[QueuedRequest] = deque()
+        self._parked: dict[QueuedRequest, None] = {}
         """The scripts that wait until their rows are prefetched."""
         self.running = False
         """Whether scripts run for the next entry: their clients' next commands come behind it."""
-        self.long: Script | None = None
+        self.long: QueuedRequest | None = None
         """The long script that has the next entry for itself."""
         self.timed: dict[Waiter, Timed] = {}
         """By their waiters: the requests whose writes are in the next entry to be applied."""
 
-    def add(self, script: Script) -> None:
+    def add(self, script: QueuedRequest) -> None:
         """Queue a script; its connection resumes once it has run, or is routed again."""
         shard = self._shard
         if shard.read_times.slow:
@@ -122,7 +122,7 @@ class ScriptQueue:
         self.waiting.append(script)
         shard.turn.touch(shard)
 
-    def _unpark(self, script: Script) -> None:
+    def _unpark(self, script: QueuedRequest) -> None:
         del self._parked[script]
         self.waiting.append(script)
         self._shard.turn.touch(self._shard)
@@ -148,7 +148,7 @@ class ScriptQueue:
         shard, turn = self._shard, self._shard.turn
         budget = turn.answer_budget
         data = new_write_set(shard.rows, index, clock_ms)
-        later: deque[Script] = deque()
+        later: deque[QueuedRequest] = deque()
         usable = True
         self.running = True
         while self.waiting:
@@ -165,19 +165,21 @@ class ScriptQueue:
             else:
                 try:
                     usable = self._run(script, data, batch, index)
-                except Later:
+                except Retry:
                     later.append(script)
         self.waiting, self.running = later, False
         if later:
             turn.touch(shard)
 
-    def _run(self, script: Script, data: WriteSet, batch: resp.WriteBatch, index: int) -> bool:
+    def _run(
+        self, script: QueuedRequest, data: WriteSet, batch: resp.WriteBatch, index: int
+    ) -> bool:
         """Run a script; return False if the write set has writes of it that are not logged."""
         epoch_of = self._shard.state_machine.ownership.epoch_of
         calls = ScriptCalls(data, script.bucket, epoch_of)
         try:
             outcome = script.execute(calls, data)
-        except Later:
+        except Retry:
             raise
         except TooLong:
             self.run_again(script, data)
@@ -188,7 +190,7 @@ class ScriptQueue:
             return False  # a command may have left a part of its changes
         return self.conclude(script, calls, outcome, data, batch, index)
 
-    def run_again(self, script: Script, data: WriteSet) -> None:
+    def run_again(self, script: QueuedRequest, data: WriteSet) -> None:
         """Drop a run of a script with its write set. The next one comes behind the write batch."""
         data.restore_absences()
         script.is_long = False
@@ -196,7 +198,7 @@ class ScriptQueue:
 
     def conclude(
         self,
-        script: Script,
+        script: QueuedRequest,
         calls: ScriptCalls,
         outcome: Outcome,
         data: WriteSet,
@@ -238,7 +240,7 @@ class ScriptQueue:
         client.on_script_run()
         return not (is_dropped and writes)
 
-    def _overtakes_replies(self, script: Script, data: WriteSet, index: int) -> bool:
+    def _overtakes_replies(self, script: QueuedRequest, data: WriteSet, index: int) -> bool:
         """Return whether a script has to run again for the next entry, behind the present batch.
 
         It would make a value much larger than admission has expected for the replies in the write

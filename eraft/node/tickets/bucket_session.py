@@ -146,7 +146,10 @@ class _Next:
 
 
 class BucketSession:
-    """It lasts as long as its node runs: the bucket remembers the number of its last message."""
+    """A front's tickets in one bucket.
+
+    It lives until the node stops, because the numbers of its messages must rise.
+    """
 
     def __init__(self, host: SessionHost, bucket: int) -> None:
         self._host = host

@@ -5,7 +5,7 @@ from eraft.node.clients.connection cimport Connection
 from eraft.node.execution.invocation cimport Invocation
 from eraft.node.execution.write_sets cimport WriteSetRequest
 from eraft.node.shards.script_calls cimport ScriptCalls
-from eraft.node.shards.script_queue cimport Script, ScriptQueue
+from eraft.node.shards.script_queue cimport QueuedRequest, ScriptQueue
 from eraft.node.turn cimport Turn
 
 
@@ -13,7 +13,7 @@ cdef Py_ssize_t _KEYS_AT
 cdef object _SCRIPT
 
 
-cdef class ClientScript(Script):
+cdef class ClientScript(QueuedRequest):
     cdef WriteSetRequest request
     cdef object shard
 

@@ -20,7 +20,7 @@ from eraft.node.replica.proposals import CLUSTER_DOWN, Waiter
 from eraft.node.routing import router
 from eraft.node.session.reply_queue import PendingReply
 from eraft.node.shards.script_calls import ScriptCalls
-from eraft.node.shards.script_queue import Outcome, Script
+from eraft.node.shards.script_queue import Outcome, QueuedRequest
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import COMMANDS, CommandSpec, Kind
@@ -154,7 +154,7 @@ def _route(
     return None
 
 
-class ClientScript(Script):
+class ClientScript(QueuedRequest):
     """The request of a connection, in the queue of its group."""
 
     client: Connection
