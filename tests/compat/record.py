@@ -1,10 +1,8 @@
 """Entries of the log with the digests that this tree computes: see README.md.
 
-Usage: python -m tests.compat.record            after a change of the tree
-       python -m tests.compat.record COMMIT     for a release, in its tree
+Usage: python -m tests.compat.record COMMIT
 
-The first writes the groups that no release has yet to releases/next.jsonl. The second writes all
-groups to releases/COMMIT.jsonl.
+Run in the tree of a release, that writes all groups to releases/COMMIT.jsonl.
 """
 
 import random
@@ -351,12 +349,15 @@ def released() -> list[list[Entry]]:
     return [group for path in files for group in entries.read(path).values()]
 
 
+def write_next() -> None:
+    """Write the groups that no release has yet."""
+    known = released()
+    entries.write(NEXT, chain(*(group for group in recorded().values() if group not in known)))
+
+
 if __name__ == "__main__":
     match sys.argv[1:]:
-        case []:
-            path, known = NEXT, released()
         case [commit]:
-            path, known = RELEASES / f"{commit}.jsonl", []
+            entries.write(RELEASES / f"{commit}.jsonl", chain(*recorded().values()))
         case _:
             sys.exit(__doc__)
-    entries.write(path, chain(*(group for group in recorded().values() if group not in known)))

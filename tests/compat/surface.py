@@ -1,10 +1,9 @@
 """What programs, scripts and operators may rely on, a line for each promise: see README.md.
 
-Usage: python -m tests.compat.surface                     after a change of the tree
-       python -m tests.compat.surface COMMIT [PYTHON]     for a release
+Usage: python -m tests.compat.surface COMMIT [PYTHON]
 
-The first writes the names that no release has yet to releases/next-surface.txt. The second
-writes all lines of a release to releases/COMMIT-surface.txt; PYTHON is that of its environment.
+That writes all lines of a release to releases/COMMIT-surface.txt. PYTHON is that of the release's
+environment.
 """
 
 import os
@@ -62,9 +61,14 @@ def write(path: Path, lines: set[str]) -> None:
     path.write_text("".join(f"{line}\n" for line in sorted(lines)))
 
 
+def write_next() -> None:
+    """Write the names that no release has yet."""
+    write(NEXT, names(sys.executable) - released())
+
+
 if __name__ == "__main__":
     match sys.argv[1:]:
-        case []:
-            write(NEXT, names(sys.executable) - released())
         case [commit, *python]:
             write(RELEASES / f"{commit}-surface.txt", surface(*python or [sys.executable]))
+        case _:
+            sys.exit(__doc__)

@@ -62,7 +62,7 @@ def test_entries_of_the_metaserver_keep_their_effect(name: str) -> None:
 @pytest.mark.slow
 def test_each_group_of_the_recorders_is_in_a_file() -> None:
     missing = {*recorded()} - {name.partition(" ")[2] for name in GROUPS}
-    assert not missing, "run: .venv/bin/python -m tests.compat.record"
+    assert not missing, "run: make generate"
 
 
 def test_riding_reads_leave_the_digests_that_a_release_had_without_them() -> None:

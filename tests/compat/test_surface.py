@@ -5,7 +5,7 @@ from collections.abc import Iterable
 
 from .surface import NEXT, names, released, surface
 
-UPDATE = "then run: .venv/bin/python -m tests.compat.surface"
+UPDATE = "then run: make generate"
 
 
 def message(lines: Iterable[str], what: str, to_do: str) -> str:

@@ -1,6 +1,4 @@
-"""The generator of the reference pages that follow from the code.
-
-Usage: python -m tests.docs.generate
+"""The reference pages that follow from the code, which `make generate` writes.
 
 A page is its template in templates/, filled in. `$name` in lower case stands for a part that the
 page's module makes. `$NAME` in upper case stands for a constant of `eraft.limits`.
@@ -21,7 +19,7 @@ PARTS: dict[str, Callable[[], dict[str, str]]] = {
     "metrics.md": metrics_page.parts,
     "settings.md": settings_page.parts,
 }
-NOTICE = "<!-- Do not edit: `python -m tests.docs.generate` writes this page from the code. -->"
+NOTICE = "<!-- Do not edit: `make generate` writes this page from the code. -->"
 
 
 def page(name: str) -> str:
@@ -31,6 +29,7 @@ def page(name: str) -> str:
     return f"{title}\n\n{NOTICE}\n{rest}"
 
 
-if __name__ == "__main__":
+def write_all() -> None:
+    """Write all pages."""
     for name in PARTS:
         (REFERENCE / name).write_text(page(name))

@@ -14,7 +14,7 @@ from tests.docs import generated_pages
 @pytest.mark.parametrize("name", generated_pages.PARTS)
 def test_a_generated_page_is_current(name: str) -> None:
     assert (generated_pages.REFERENCE / name).read_text() == generated_pages.page(name), (
-        "run: python -m tests.docs.generated_pages"
+        "run: make generate"
     )
 
 
