@@ -11,13 +11,14 @@ from eraft.errors import InvariantViolation, ProtocolError
 from eraft.metaserver import bucket_moves, formats, membership, modes, operations, table_recovery
 from eraft.metaserver.balance import first_assignment
 from eraft.metaserver.change_texts import changes
+from eraft.metaserver.cluster_settings import Redeliver
 from eraft.metaserver.formats import Format
 from eraft.metaserver.membership import Outcome, Reply
 from eraft.metaserver.operation_kinds import AccountsChange, Change, Reading
 from eraft.metaserver.parts import Group
 from eraft.metaserver.requests import RequestLog
 from eraft.metaserver.table import ConfigTable
-from eraft.metaserver.users import Accounts, Redeliver
+from eraft.metaserver.users import Accounts
 from eraft.metaserver.version_chain import VersionChain
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.types import METASERVER_GID, ReplicaAddress

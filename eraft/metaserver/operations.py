@@ -12,6 +12,7 @@ from typing import Annotated, Self
 
 from eraft import limits, schema
 from eraft.errors import ProtocolError
+from eraft.metaserver.cluster_settings import Redeliver, read_redeliver
 from eraft.metaserver.libraries import Libraries, Text
 from eraft.metaserver.meta_command import number, parse_ranges, texts
 from eraft.metaserver.operation_kinds import (
@@ -26,9 +27,7 @@ from eraft.metaserver.operation_kinds import (
 from eraft.metaserver.parts import NODE, Bucket, Epoch, Ranges, read_mode
 from eraft.metaserver.users import (
     Accounts,
-    Redeliver,
     Texts,
-    read_redeliver,
     read_rules,
     read_texts,
 )

@@ -9,13 +9,13 @@ import hashlib
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
-from enum import StrEnum
 from typing import Annotated, Any, Final
 
 import orjson
 
 from eraft import limits, schema
 from eraft.errors import ProtocolError
+from eraft.metaserver.cluster_settings import Redeliver, read_redeliver
 from eraft.metaserver.libraries import Libraries, LibraryRecord, Text, joined
 
 DEFAULT: Final = "default"
@@ -196,24 +196,6 @@ def _read_users(value: object, where: str) -> dict[str, User]:
     if DEFAULT not in users:
         raise ProtocolError("users: there is no user 'default'")
     return {name: _USER.read(it, f"user {schema.short(name)}") for name, it in users.items()}
-
-
-class Redeliver(StrEnum):
-    """The pops whose elements return to their keys if the reply may not have been sent."""
-
-    BLOCKING = "blocking"
-    ALL = "all"
-    NEVER = "never"
-    """An element goes to one client at most, and may be lost with the node of that client."""
-
-
-def read_redeliver(value: object, where: str) -> Redeliver:
-    """Return the value of `redeliver` in a JSON form."""
-    if value not in list(Redeliver):
-        raise ProtocolError(
-            f"{where}: must be of {', '.join(Redeliver)}, not {schema.short(value)}"
-        )
-    return Redeliver(str(value))
 
 
 @dataclass(slots=True, frozen=True)

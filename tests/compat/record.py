@@ -16,6 +16,7 @@ from pathlib import Path
 
 from eraft import limits
 from eraft._impl import bulk_ops, reply_codec, resp
+from eraft.metaserver.cluster_settings import Redeliver
 from eraft.metaserver.libraries import FunctionRecord, LibraryRecord
 from eraft.metaserver.meta_state_machine import MetaStateMachine
 from eraft.metaserver.operation_kinds import Operation
@@ -53,7 +54,6 @@ from eraft.metaserver.operations import (
     encode,
 )
 from eraft.metaserver.table import ConfigTable
-from eraft.metaserver.users import Redeliver
 from eraft.shardkv import idempotency, transactions
 from eraft.shardkv.rdb import dump_format
 from eraft.types import PROTOCOL, NodeAddress

@@ -10,7 +10,7 @@ from itertools import count
 from math import inf
 from typing import Any
 
-from eraft.metaserver.users import Redeliver
+from eraft.metaserver.cluster_settings import Redeliver
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv.tickets.records import State, Ticket
 from tests.linear.collection_model import Command, Error

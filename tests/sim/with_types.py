@@ -7,7 +7,7 @@ from dataclasses import replace
 from unittest.mock import patch
 
 from eraft import limits
-from eraft.metaserver.users import Redeliver
+from eraft.metaserver.cluster_settings import Redeliver
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv import write_set
 from eraft.shardkv.ownership import State

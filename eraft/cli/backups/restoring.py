@@ -20,7 +20,8 @@ from eraft.cli.elections import is_permanent, through_elections
 from eraft.cli.nodes import Nodes
 from eraft.cli.status import status_report
 from eraft.errors import EraftError
-from eraft.metaserver.users import DEFAULT, Accounts, Redeliver, User
+from eraft.metaserver.cluster_settings import Redeliver
+from eraft.metaserver.users import DEFAULT, Accounts, User
 from eraft.types import METASERVER_GID
 
 _USER: Final = "eraft-restore-"

@@ -12,7 +12,7 @@ from typing import Any, TypeAlias
 
 from eraft import databases, limits
 from eraft._impl import connection_input, pending_replies, resp
-from eraft.metaserver.users import Redeliver
+from eraft.metaserver.cluster_settings import Redeliver
 from eraft.node.auth.authenticator import Account
 from eraft.node.clients.client_states import (
     BLOCKED,

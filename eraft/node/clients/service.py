@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 
-from eraft.metaserver.users import Redeliver
+from eraft.metaserver.cluster_settings import Redeliver
 from eraft.node.clients.blocking.blocked_clients import BlockedClients
 from eraft.node.clients.blocking.polling import Polling
 from eraft.node.clients.cluster.masters import Masters

@@ -6,7 +6,7 @@ from contextlib import suppress
 from typing import Final
 
 from eraft import limits
-from eraft.metaserver.users import Redeliver
+from eraft.metaserver.cluster_settings import Redeliver
 from eraft.node.clients.connection import Connection
 from eraft.node.session.tracker import Tracker
 from eraft.node.session.transaction import Transaction

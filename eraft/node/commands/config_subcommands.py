@@ -9,9 +9,9 @@ from typing import Any, Final, NamedTuple
 from eraft import features, limits
 from eraft._impl import resp
 from eraft.databases import DATABASES
+from eraft.metaserver.cluster_settings import Redeliver
 from eraft.metaserver.operation_kinds import AccountsChange
 from eraft.metaserver.operations import SetLeaseReads, SetNotifications, SetRedeliver
-from eraft.metaserver.users import Redeliver
 from eraft.node.commands import accounts_change
 from eraft.node.commands.context import Args, Later, ServerContext
 from eraft.node.commands.settings import LEASE_READS, NOTIFICATIONS, REDELIVER

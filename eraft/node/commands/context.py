@@ -8,7 +8,7 @@ from random import Random
 from typing import Any, NamedTuple, TypeAlias
 
 from eraft import features
-from eraft.metaserver.users import Redeliver
+from eraft.metaserver.cluster_settings import Redeliver
 from eraft.node.auth.authenticator import Authenticator
 from eraft.node.commands.settings import Settings
 from eraft.node.events.subscriber_counts import SubscriberCounts

@@ -15,7 +15,7 @@ from typing import Final
 
 from eraft import limits
 from eraft._impl import resp
-from eraft.metaserver.users import Redeliver
+from eraft.metaserver.cluster_settings import Redeliver
 from eraft.node.commands.error_texts import error
 from eraft.node.commands.setting_values import (
     InvalidValue,

@@ -5,7 +5,8 @@ from unittest.mock import Mock, call
 import pytest
 
 from eraft.cli.backups import restoring
-from eraft.metaserver.users import Accounts, Redeliver
+from eraft.metaserver.cluster_settings import Redeliver
+from eraft.metaserver.users import Accounts
 
 
 @pytest.mark.parametrize("pops", [Redeliver.ALL, Redeliver.NEVER])

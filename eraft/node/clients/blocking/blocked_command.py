@@ -13,7 +13,7 @@ from typing import Any, Final, Protocol
 
 from eraft import features, limits
 from eraft._impl import resp
-from eraft.metaserver.users import Redeliver
+from eraft.metaserver.cluster_settings import Redeliver
 from eraft.node.clients.authorization import authorize
 from eraft.node.clients.cluster import key_commands
 from eraft.node.clients.cluster.script_commands import Dispatch
