@@ -1,4 +1,4 @@
-"""The way of a write into the log, by its estimated cost. Each transport has its own queues.
+"""The path of a write into the log, by its estimated cost. Each transport has its own queues.
 
 The parser and the relay's scanner admit the most frequent writes without an estimate. Those are
 all cheap by `classify`.
@@ -18,8 +18,8 @@ from eraft.shardkv.transactions import EXEC, WITHOUT_ROWS, parts
 from eraft.shardkv.watching import has_absent_key
 
 
-class Way(Enum):
-    """The way in which a write enters an entry."""
+class WritePath(Enum):
+    """The path by which a write enters an entry."""
 
     CHEAP = auto()
     """Into the next entry, as it is."""
@@ -32,7 +32,7 @@ class Way(Enum):
 class Estimate(NamedTuple):
     """The prediction for a write, from the sizes that its values have now."""
 
-    way: Way
+    path: WritePath
     cost_bytes: int = 0
     """The work for each replica; 0 if that is just the size of the command."""
     values: int = 0
@@ -47,7 +47,7 @@ class Estimate(NamedTuple):
         return cost_bytes + self.values * limits.CACHED_ROW_BYTES
 
 
-_CHEAP, _EXPENSIVE, _WRITE_SET = Way
+_CHEAP, _EXPENSIVE, _WRITE_SET = WritePath
 _NO_COST: Final = Estimate(_CHEAP)
 _SMALL_TRANSACTION: Final = Estimate(_CHEAP, copies=True)
 
@@ -68,13 +68,13 @@ def classify(shard: ShardReplica, args: list[bytes], is_small: bool = False) -> 
     if name in WITHOUT_ROWS or not (is_compound or name in ALL_COMMANDS):
         return _NO_COST
     cost_bytes, values = shard.expensive.estimate_cost(args), count_values(args)
-    way = _EXPENSIVE if cost_bytes > limits.CHEAP_WRITE_BYTES else _CHEAP
-    if is_compound and _may_meet_limit(args, way, values):
-        way = _WRITE_SET
-    return Estimate(way, cost_bytes, values, is_compound or ALL_COMMANDS[name].copies_value(args))
+    path = _EXPENSIVE if cost_bytes > limits.CHEAP_WRITE_BYTES else _CHEAP
+    if is_compound and _may_meet_limit(args, path, values):
+        path = _WRITE_SET
+    return Estimate(path, cost_bytes, values, is_compound or ALL_COMMANDS[name].copies_value(args))
 
 
-def _may_meet_limit(request: list[bytes], way: Way, values: int) -> bool:
+def _may_meet_limit(request: list[bytes], path: WritePath, values: int) -> bool:
     """Return whether an `_EXEC` or `_ONCE` could meet a limit half-way, where no log can undo it.
 
     Cheap writes under way can still enlarge its values, so its cost alone does not tell.
@@ -86,7 +86,7 @@ def _may_meet_limit(request: list[bytes], way: Way, values: int) -> bool:
         if len(commands) == 1:
             return False
     return (
-        way is _EXPENSIVE
+        path is _EXPENSIVE
         or values > limits.TRANSACTION_VALUES
         or any(it[0] not in WITHOUT_ROWS and spec_of(it).work is not None for it in commands)
     )

@@ -11,7 +11,7 @@ from typing import Final
 from eraft import limits
 from eraft._impl import relayed
 from eraft.errors import ProtocolError
-from eraft.node.execution.admission import Way, classify
+from eraft.node.execution.admission import WritePath, classify
 from eraft.node.relay import relay_frames
 from eraft.node.relay_leader import checks
 from eraft.node.shards.shard_replica import ShardReplica
@@ -71,12 +71,12 @@ class Admission:
         if is_cheap and not args[2]:
             return True
         checker.check(args)
-        way, cost_bytes, values, copies = classify(self._shard, args, is_cheap)
-        if way is Way.WRITE_SET:
+        path, cost_bytes, values, copies = classify(self._shard, args, is_cheap)
+        if path is WritePath.WRITE_SET:
             return self._use_write_set()
         if not cost_bytes:
             return True
-        is_expensive = way is Way.EXPENSIVE
+        is_expensive = path is WritePath.EXPENSIVE
         is_too_much = self.cost_bytes + cost_bytes > limits.EXPENSIVE_WRITE_BYTES
         if (is_too_much and not is_first) or (is_expensive and self.needs_write_set):
             return False

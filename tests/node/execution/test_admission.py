@@ -6,7 +6,7 @@ from random import Random
 import pytest
 
 from eraft import databases, limits
-from eraft.node.execution.admission import Way, classify
+from eraft.node.execution.admission import WritePath, classify
 from eraft.shardkv.command_table import tags, validation
 from eraft.shardkv.command_table.specs import Kind
 from eraft.shardkv.errors import CommandError
@@ -35,10 +35,10 @@ def test_a_write_that_is_admitted_without_an_estimate_is_cheap(mode) -> None:
         fill, *rest = FILLS.get(spec.group, "SET").encode().split()
         key = spec.key_of(args)
         client.ask(encoded(b"DEL", key), encoded(fill, key, *rest, bytes(rng.choice(SIZES))))
-        way = classify(shard, logged).way
+        path = classify(shard, logged).path
         estimated.clear()
         client.ask(encoded(*args))
-        assert estimated or way is Way.CHEAP, args
-        seen[way, bool(estimated)] += 1
-    assert seen[Way.CHEAP, False] > 100
-    assert seen[Way.EXPENSIVE, True] > 10
+        assert estimated or path is WritePath.CHEAP, args
+        seen[path, bool(estimated)] += 1
+    assert seen[WritePath.CHEAP, False] > 100
+    assert seen[WritePath.EXPENSIVE, True] > 10

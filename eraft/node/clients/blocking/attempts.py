@@ -7,7 +7,7 @@ from typing import Any, Protocol
 
 from eraft._impl import resp
 from eraft.node.clients.shard_reads import CommandRead
-from eraft.node.execution.admission import Way, classify
+from eraft.node.execution.admission import WritePath, classify
 from eraft.node.execution.reading import look
 from eraft.node.relay.relay_queue import RelayQueue
 from eraft.node.replica.proposals import CLUSTER_DOWN, NOT_APPLIED
@@ -79,7 +79,7 @@ class PopAttempt(Attempt):
         """Add the write to the write batch of its group, or to the expensive writes."""
         if refusal := shard.refusal_of(args):
             self.fail(refusal)
-        elif (estimate := classify(shard, args)).way is Way.EXPENSIVE or shard.batch.full:
+        elif (estimate := classify(shard, args)).path is WritePath.EXPENSIVE or shard.batch.full:
             shard.expensive.add(args, self, self)
         else:
             shard.add(args, self, estimate.reply_bytes)

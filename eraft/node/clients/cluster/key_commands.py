@@ -6,7 +6,7 @@ from eraft._impl import hashing
 from eraft.node.clients.cluster import script_commands
 from eraft.node.clients.connection import ARGUMENT_BYTES, Connection
 from eraft.node.clients.shard_reads import CommandRead
-from eraft.node.execution.admission import Way, classify
+from eraft.node.execution.admission import WritePath, classify
 from eraft.node.execution.write_sets import WriteSetRequest
 from eraft.node.replica.proposals import CLUSTER_DOWN
 from eraft.node.routing import router
@@ -63,9 +63,9 @@ def _write(
     logged: list[bytes],
 ) -> None:
     """Queue a write at its group, or hold it until there is space."""
-    way, cost_bytes, _, copies = estimate = classify(shard, logged, is_small)
+    path, cost_bytes, _, copies = estimate = classify(shard, logged, is_small)
     reply_bytes = estimate.reply_bytes
-    if way is Way.WRITE_SET:
+    if path is WritePath.WRITE_SET:
         request = WriteSetRequest(connection.caller, logged)
         request.cost_bytes = cost_bytes
         script_commands.submit(connection, request, spec, args, hashing.bucket_of(args[1]), since_s)
@@ -73,7 +73,7 @@ def _write(
         connection.reply(refusal)
     elif reply_bytes and connection.hold_for_room(spec, args):
         return
-    elif way is Way.EXPENSIVE:
+    elif path is WritePath.EXPENSIVE:
         connection.reserve(reply_bytes)
         connection.hold_for_group(spec, args, since_s)
         shard.expensive.add(logged, connection.open_reply(since_s), connection)
