@@ -1,7 +1,7 @@
-"""The path of a write into the log, by its estimated cost. Each transport has its own queues.
+"""Admission of writes: the estimate that decides their path into the log, and their booking.
 
 The parser and the relay's scanner admit the most frequent writes without an estimate. Those are
-all cheap by `classify`.
+all cheap by `classify`. Each transport has its own queues.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from enum import Enum, auto
 from typing import Final, NamedTuple
 
 from eraft import limits
+from eraft.node.replica.proposals import Waiter
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv import idempotency, replay
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, INTERNAL, spec_of
@@ -72,6 +73,27 @@ def classify(shard: ShardReplica, args: list[bytes], is_small: bool = False) -> 
     if is_compound and _may_meet_limit(args, path, values):
         path = _WRITE_SET
     return Estimate(path, cost_bytes, values, is_compound or ALL_COMMANDS[name].copies_value(args))
+
+
+def add_to_batch(
+    shard: ShardReplica, args: list[bytes], waiter: Waiter, estimate: Estimate
+) -> None:
+    """Put a write into the next entry, full or not, and book it."""
+    shard.add(args, waiter, max(estimate.cost_bytes, estimate.reply_bytes))
+    book(shard, args, estimate, limits.CHEAP_WRITE_BYTES)
+
+
+def book(shard: ShardReplica, args: list[bytes], estimate: Estimate, slack_bytes: int) -> None:
+    """Let later estimates know the values that a write makes, before the rows have them.
+
+    The transport leaves room for values that grow by `slack_bytes`, so it needs no sizes of those.
+    """
+    if estimate.cost_bytes:
+        shard.expensive.note_filled_keys(args)
+    if estimate.cost_bytes > slack_bytes:
+        shard.expensive.note_sizes(args)
+    if estimate.copies:
+        shard.batch.growth_bytes += sum(map(len, args))
 
 
 def _may_meet_limit(request: list[bytes], path: WritePath, values: int) -> bool:

@@ -11,7 +11,7 @@ from typing import Final
 from eraft import limits
 from eraft._impl import relayed
 from eraft.errors import ProtocolError
-from eraft.node.execution.admission import WritePath, classify
+from eraft.node.execution.admission import WritePath, book, classify
 from eraft.node.relay import relay_frames
 from eraft.node.relay_leader import checks
 from eraft.node.shards.shard_replica import ShardReplica
@@ -71,7 +71,7 @@ class Admission:
         if is_cheap and not args[2]:
             return True
         checker.check(args)
-        path, cost_bytes, values, copies = classify(self._shard, args, is_cheap)
+        path, cost_bytes, values, copies = estimate = classify(self._shard, args, is_cheap)
         if path is WritePath.WRITE_SET:
             return self._use_write_set()
         if not cost_bytes:
@@ -84,7 +84,9 @@ class Admission:
         self.cost_bytes += cost_bytes
         self._left_bytes -= cost_bytes + values * self._value_bytes
         if spec_of(args).kind is Kind.WRITE:
-            self._note_growth(args, cost_bytes, copies)
+            book(self._shard, args, estimate, limits.CACHED_ROW_BYTES)  # replies must fit a frame
+            if copies and cost_bytes <= limits.CACHED_ROW_BYTES:
+                self._value_bytes += sum(map(len, args))
         return True
 
     def _is_cheap_transaction(self, args: list[bytes]) -> bool:
@@ -95,15 +97,6 @@ class Admission:
         scanner = relayed.Scanner(checks.batch_commands(), self._tag, args[3])
         self._skip_cheap(scanner, limits.TRANSACTION_VALUES)
         return scanner.offset == len(args[3])
-
-    def _note_growth(self, args: list[bytes], cost_bytes: int, copies: bool) -> None:
-        """Let the estimates for later commands, also of other fronts, know what a write makes."""
-        expensive = self._shard.expensive
-        expensive.note_filled_keys(args)
-        if cost_bytes > limits.CACHED_ROW_BYTES:
-            expensive.note_sizes(args)
-        elif copies:
-            self._value_bytes += sum(map(len, args))
 
     def _use_write_set(self) -> bool:
         """Let the batch run on a write set, unless an expensive write would run twice for that."""

@@ -7,7 +7,7 @@ from typing import Any, Protocol
 
 from eraft._impl import resp
 from eraft.node.clients.shard_reads import CommandRead
-from eraft.node.execution.admission import WritePath, classify
+from eraft.node.execution.admission import WritePath, add_to_batch, classify
 from eraft.node.execution.reading import look
 from eraft.node.relay.relay_queue import RelayQueue
 from eraft.node.replica.proposals import CLUSTER_DOWN, NOT_APPLIED
@@ -82,7 +82,7 @@ class PopAttempt(Attempt):
         elif (estimate := classify(shard, args)).path is WritePath.EXPENSIVE or shard.batch.full:
             shard.expensive.add(args, self, self)
         else:
-            shard.add(args, self, estimate.reply_bytes)
+            add_to_batch(shard, args, self, estimate)
             self._taken = True
 
     def on_write_taken(self) -> None:

@@ -6,7 +6,7 @@ from eraft._impl import hashing
 from eraft.node.clients.cluster import script_commands
 from eraft.node.clients.connection import ARGUMENT_BYTES, Connection
 from eraft.node.clients.shard_reads import CommandRead
-from eraft.node.execution.admission import WritePath, classify
+from eraft.node.execution.admission import WritePath, add_to_batch, classify
 from eraft.node.execution.write_sets import WriteSetRequest
 from eraft.node.replica.proposals import CLUSTER_DOWN
 from eraft.node.routing import router
@@ -63,11 +63,11 @@ def _write(
     logged: list[bytes],
 ) -> None:
     """Queue a write at its group, or hold it until there is space."""
-    path, cost_bytes, _, copies = estimate = classify(shard, logged, is_small)
-    reply_bytes = estimate.reply_bytes
+    estimate = classify(shard, logged, is_small)
+    path, reply_bytes = estimate.path, estimate.reply_bytes
     if path is WritePath.WRITE_SET:
         request = WriteSetRequest(connection.caller, logged)
-        request.cost_bytes = cost_bytes
+        request.cost_bytes = estimate.cost_bytes
         script_commands.submit(connection, request, spec, args, hashing.bucket_of(args[1]), since_s)
     elif refusal := shard.refusal_of(logged):
         connection.reply(refusal)
@@ -79,11 +79,7 @@ def _write(
         shard.expensive.add(logged, connection.open_reply(since_s), connection)
     elif not shard.batch.full:
         connection.reserve(reply_bytes)
-        shard.add(logged, connection.open_reply(since_s), max(cost_bytes, reply_bytes))
-        if cost_bytes:
-            shard.expensive.note_filled_keys(logged)
-        if copies:
-            shard.batch.growth_bytes += sum(map(len, logged))
+        add_to_batch(shard, logged, connection.open_reply(since_s), estimate)
     elif connection.is_late(since_s) and not shard.has_extended_deadlines:
         connection.reply(CLUSTER_DOWN)
     else:

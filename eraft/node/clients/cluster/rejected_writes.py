@@ -12,7 +12,7 @@ from typing import Any
 from eraft import limits
 from eraft._impl import resp
 from eraft.node.clients.cluster.write_batches import WriteBatches
-from eraft.node.execution.admission import classify
+from eraft.node.execution.admission import add_to_batch, classify
 from eraft.node.replica.proposals import PROPOSED_S, Waiter
 from eraft.node.routing.router import TRY_AGAIN, Hold, Router, Serve
 from eraft.node.session.reply_queue import session_of
@@ -65,7 +65,7 @@ class Rejected:
             self.fill(index, TRY_AGAIN)
         else:  # also an expensive one: later writes would overtake it in its queue
             waiter = _RetriedWrite(self, index, self._waiter.deadline_s)
-            shard.add(args, waiter, classify(shard, args).cost_bytes)
+            add_to_batch(shard, args, waiter, classify(shard, args))
 
     def fill(self, index: int, reply: Any) -> None:
         """Take the reply to the command at `index`."""
