@@ -275,15 +275,21 @@ class EntryExecutor:
             data.prefix, args[key_index] if key_index else spec_of(args).key_of(args)
         )
         bucket = row_key[_BUCKET_HIGH] << 8 | row_key[_BUCKET_LOW]
-        served = self._entry.served
-        if not served[bucket]:
-            rejected = NotOwned(bucket, args)
-            if served is self._served:
-                self.not_owned = rejected
-            return rejected
+        if not self._entry.served[bucket]:  # spares nearly every command a call
+            return self._reject_unowned(bucket, args)
         if not self._answers and args[0] in READS:
             return None
         return execute_in_turns(function, data, args, row_key)
+
+    def _reject_unowned(self, bucket: int, args: list[bytes]) -> NotOwned | None:
+        """Return the reply to a command whose bucket is not served, otherwise None."""
+        served = self._entry.served
+        if served[bucket]:
+            return None
+        rejected = NotOwned(bucket, args)
+        if served is self._served:  # no client waits for the commands of a `_CHUNK`
+            self.not_owned = rejected
+        return rejected
 
     def _execute_within(self, inner: Entry, replies: list[Any] | None) -> Steps:
         """Execute the commands in an argument; return the space that is left for replies."""

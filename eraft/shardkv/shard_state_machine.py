@@ -193,9 +193,8 @@ class ShardStateMachine(EntryExecutor):
     def _exec(self, args: list[bytes]) -> Steps:
         """`_EXEC`: execute the commands of a transaction, unless a watched key has changed."""
         entry, bucket = self._entry, hashing.bucket_of(args[1])
-        if not entry.served[bucket]:
-            self.not_owned = NotOwned(bucket, args)
-            return self.not_owned
+        if rejected := self._reject_unowned(bucket, args):
+            return rejected
         if changed(self._data, args[2], self.ownership.epoch_of(bucket)):
             return resp.NO_ARRAY
         inner, replies = entry.enter(args[3])
@@ -209,9 +208,8 @@ class ShardStateMachine(EntryExecutor):
         """`_ONCE`: execute a request, unless its token is known; see `tokens`."""
         _, key, token, digest, given, command = args
         entry, bucket, clock_ms = self._entry, hashing.bucket_of(key), self.clock_ms
-        if not entry.served[bucket]:
-            self.not_owned = NotOwned(bucket, args)
-            return self.not_owned
+        if rejected := self._reject_unowned(bucket, args):
+            return rejected
         name = idempotency.name_of(bucket, token)
         known = self.tokens.find(name, clock_ms)
         if known is not None:
@@ -232,9 +230,8 @@ class ShardStateMachine(EntryExecutor):
         """`_REPLAY`: execute another server's writes if the checkpoint is the expected one."""
         _, key, expected, checkpoint, commands = args
         data, bucket = self._data, hashing.bucket_of(key)
-        if not self._entry.served[bucket]:
-            self.not_owned = NotOwned(bucket, args)
-            return self.not_owned
+        if rejected := self._reject_unowned(bucket, args):
+            return rejected
         row_key = codec.data_key(data.prefix, key)
         try:
             found = data.find_short(row_key)
@@ -281,9 +278,8 @@ class ShardStateMachine(EntryExecutor):
         entry, bucket = self._entry, hashing.bucket_of(tag)
         inner, replies = entry.enter(commands)
         replies = replies or []
-        if not entry.served[bucket]:
-            self.not_owned = NotOwned(bucket, args)
-            return self.not_owned
+        if rejected := self._reject_unowned(bucket, args):
+            return rejected
         known = batches.known_answer(self.rows, bucket, batch_id)
         if known is not None:
             return known
