@@ -8,9 +8,10 @@ import pytest
 from eraft._impl import frames
 from eraft.cli import admin
 from eraft.cli.status import inactive, silent, status_report
+from eraft.diagnosis import advice
 from eraft.diagnosis.faults import Code, Fault, code_of, read_codes
 from eraft.errors import ProtocolError
-from eraft.node.monitoring import advice, health, node_reports, node_status
+from eraft.node.monitoring import health, node_reports, node_status
 from eraft.node.monitoring.node_reports import GroupText, Report
 from eraft.node.node import Node
 from eraft.node.peers import handshake

@@ -15,8 +15,8 @@ from eraft.cli.lifecycle import config_table, processes
 from eraft.cli.lifecycle.config_table import Table
 from eraft.cli.nodes import Nodes
 from eraft.cli.status import status_report
+from eraft.diagnosis.advice import name_of
 from eraft.errors import EraftError
-from eraft.node.monitoring.advice import name_of
 
 Say = Callable[[str], None]
 """Prints a line of progress."""

@@ -21,10 +21,10 @@ from eraft.cli.local_cluster.cluster_file import Cluster, GroupEntry, NodeEntry
 from eraft.cli.local_cluster.free_ports import PORTS_BELOW
 from eraft.cli.status import status_report
 from eraft.databases import CLUSTER, STANDALONE
+from eraft.diagnosis.advice import buckets_to_move
 from eraft.errors import ConfigError, EraftError
 from eraft.net.ports.advertised import is_certified
 from eraft.node.disk.disk_budget import DiskBudget
-from eraft.node.monitoring.advice import buckets_to_move
 from eraft.node.options import NodeOptions
 from eraft.shardkv.write_ranks import Rank
 from eraft.storage.free_space import FileSystem

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from eraft.cli.elections import through_elections
 from eraft.cli.status import silent
 from eraft.cli.status.silent import Status
-from eraft.node.monitoring.advice import listed
+from eraft.diagnosis.advice import listed
 
 PATIENCE_S = 3.0
 """For which the nodes are asked again: they may be connecting, electing, or a moment behind."""

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Any
 
+from eraft.diagnosis import advice
+from eraft.diagnosis.advice import NodeState
 from eraft.diagnosis.faults import Code, Fault
-from eraft.node.monitoring import advice
-from eraft.node.monitoring.advice import NodeState
 
 Status = dict[str, Any]
 

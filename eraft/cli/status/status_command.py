@@ -24,8 +24,7 @@ from eraft.cli.status.status_report import (
     trouble,
 )
 from eraft.databases import STANDALONE, parts_of
-from eraft.diagnosis.faults import Code
-from eraft.node.monitoring.advice import (
+from eraft.diagnosis.advice import (
     NEXT_STEPS,
     NodeState,
     duration,
@@ -35,6 +34,7 @@ from eraft.node.monitoring.advice import (
     next_step,
     warned,
 )
+from eraft.diagnosis.faults import Code
 from eraft.types import BUCKETS, METASERVER_GID
 
 TEXT = """

@@ -14,9 +14,9 @@ from eraft.cli.lifecycle import config_table
 from eraft.cli.nodes import named_nodes
 from eraft.cli.status import first_release, inactive, move_status, silent
 from eraft.databases import CLUSTER, parts_of
+from eraft.diagnosis.advice import NodeState, buckets_to_move, shared_machines, vital
 from eraft.diagnosis.faults import read_codes
 from eraft.errors import EraftError
-from eraft.node.monitoring.advice import NodeState, buckets_to_move, shared_machines, vital
 from eraft.types import BUCKETS, METASERVER_GID
 
 STATUS_S = 3.0

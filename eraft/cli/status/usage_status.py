@@ -8,8 +8,8 @@ from typing import Final
 from eraft.cli import admin
 from eraft.cli.status.status_report import STATUS_S, Status, columns, size
 from eraft.databases import STANDALONE
+from eraft.diagnosis.advice import duration
 from eraft.errors import EraftError
-from eraft.node.monitoring.advice import duration
 from eraft.node.monitoring.usage import view
 
 _NONE: Final[Status] = {"queues": [], "more_queues": False, "databases": [], "disks": []}

@@ -18,8 +18,8 @@ from eraft.cli.arguments import (
 from eraft.cli.lifecycle import processes
 from eraft.cli.nodes import add_nodes, runnable
 from eraft.cli.status import silent, status_report
+from eraft.diagnosis.advice import name_of
 from eraft.errors import ConfigError, EraftError
-from eraft.node.monitoring.advice import name_of
 from eraft.types import METASERVER_GID
 
 ELECTION_S = 5.0

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from eraft import limits
+from eraft.diagnosis.advice import name_of
 from eraft.metaserver.operations import Recover
-from eraft.node.monitoring.advice import name_of
 from eraft.node.node import Node
 from eraft.node.table.meta_client import OnAnswer
 from eraft.types import METASERVER_GID

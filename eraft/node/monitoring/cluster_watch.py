@@ -9,14 +9,10 @@ from math import inf
 from typing import Any, NamedTuple
 
 from eraft import limits
+from eraft.diagnosis import advice, problems
+from eraft.diagnosis.advice import NodeState
 from eraft.diagnosis.faults import Code, Fault
-from eraft.errors import ProtocolError
-from eraft.metaserver.table import ConfigTable
-from eraft.node.monitoring import advice, health, node_reports, problems
-from eraft.node.monitoring.advice import NodeState
-from eraft.node.monitoring.cluster_history import History, NodeSecond
-from eraft.node.monitoring.node_reports import MoveProgress, Report
-from eraft.node.monitoring.problems import (
+from eraft.diagnosis.problems import (
     BucketRange,
     GroupState,
     HangingMove,
@@ -24,6 +20,11 @@ from eraft.node.monitoring.problems import (
     Problem,
     State,
 )
+from eraft.errors import ProtocolError
+from eraft.metaserver.table import ConfigTable
+from eraft.node.monitoring import health, node_reports
+from eraft.node.monitoring.cluster_history import History, NodeSecond
+from eraft.node.monitoring.node_reports import MoveProgress, Report
 from eraft.node.monitoring.readiness import Readiness
 from eraft.node.monitoring.usage.meter import UsageMeter
 from eraft.node.monitoring.usage.records import USAGE, Usage

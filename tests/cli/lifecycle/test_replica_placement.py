@@ -7,7 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from eraft.cli.lifecycle import replica_placement
-from eraft.node.monitoring.advice import vital
+from eraft.diagnosis.advice import vital
 
 machines = st.lists(st.integers(1, 4), min_size=1, max_size=6)
 

@@ -3,7 +3,7 @@
 import pytest
 
 from eraft.cli.status import inactive
-from eraft.node.monitoring.advice import next_step
+from eraft.diagnosis.advice import next_step
 
 
 def node(unconnected=(), uptime_s=60.0, **more):

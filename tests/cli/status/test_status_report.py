@@ -9,7 +9,7 @@ from eraft.cli.arguments import CommandFailed
 from eraft.cli.machines.machine_command import machine_rows
 from eraft.cli.status import move_status, redundancy, silent, status_command, status_report
 from eraft.cli.table import recover_groups
-from eraft.node.monitoring.advice import buckets_to_move, duration
+from eraft.diagnosis.advice import buckets_to_move, duration
 from eraft.node.monitoring.usage import view
 from eraft.node.monitoring.usage.records import Database, Disk, Group, Queue, Usage
 

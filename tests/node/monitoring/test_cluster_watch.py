@@ -7,14 +7,14 @@ from dataclasses import replace
 import pytest
 
 from eraft._impl import frames
+from eraft.diagnosis.advice import buckets_to_move
+from eraft.diagnosis.problems import Level, Problem
 from eraft.errors import ProtocolError
 from eraft.metaserver.parts import Move
 from eraft.node.inbound import Inbound
 from eraft.node.monitoring import node_reports
-from eraft.node.monitoring.advice import buckets_to_move
 from eraft.node.monitoring.cluster_watch import CpuMeter
 from eraft.node.monitoring.node_reports import MoveProgress, Report
-from eraft.node.monitoring.problems import Level, Problem
 from eraft.node.peers.node_load import Latencies
 from tests.node.monitoring.watched import Watched
 

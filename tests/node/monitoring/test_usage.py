@@ -7,7 +7,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from eraft import limits
 from eraft.cli.admin import encode
-from eraft.node.monitoring import problems
+from eraft.diagnosis import problems
 from eraft.node.monitoring.cluster_watch import Watch
 from eraft.node.monitoring.metrics import Exposition
 from eraft.node.monitoring.overview import Overview

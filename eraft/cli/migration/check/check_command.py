@@ -15,7 +15,7 @@ from eraft.cli.migration import source
 from eraft.cli.migration.check import findings, survey
 from eraft.cli.migration.check.findings import Level
 from eraft.cli.status.status_report import size
-from eraft.node.monitoring.advice import duration
+from eraft.diagnosis.advice import duration
 from eraft.quoting import escaped
 
 TEXT = """

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
 from eraft import limits, quoting
-from eraft.node.monitoring.advice import duration
-from eraft.node.monitoring.problems import Level, Problem
+from eraft.diagnosis.advice import duration
+from eraft.diagnosis.problems import Level, Problem
 from eraft.node.monitoring.usage.records import Queue, Usage
 from eraft.shardkv.permissions import Permissions
 

@@ -8,10 +8,10 @@ from enum import Flag, StrEnum, auto
 from typing import NamedTuple
 
 from eraft.databases import CLUSTER, DATABASES, STANDALONE, databases_in, parts_of
+from eraft.diagnosis import advice
+from eraft.diagnosis.advice import Cause, NodeState, count_buckets, listed, nodes_by_machine
 from eraft.diagnosis.faults import Code, code_of
 from eraft.metaserver.bucket_ranges import coalesced
-from eraft.node.monitoring import advice
-from eraft.node.monitoring.advice import Cause, NodeState, count_buckets, listed, nodes_by_machine
 from eraft.types import BUCKETS, METASERVER_GID
 
 UNREACHABLE = "unreachable"

@@ -6,10 +6,10 @@ from dataclasses import replace
 
 import pytest
 
+from eraft.diagnosis import problems
+from eraft.diagnosis.advice import NodeState
 from eraft.diagnosis.faults import Code, Fault
-from eraft.node.monitoring import problems
-from eraft.node.monitoring.advice import NodeState
-from eraft.node.monitoring.problems import GroupState, HangingMove, Level, Problem, Shown, State
+from eraft.diagnosis.problems import GroupState, HangingMove, Level, Problem, Shown, State
 from eraft.types import METASERVER_GID
 
 AGAIN = "node 2 comes with another store: its directory was formatted again"
