@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import logging
 import ssl
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -77,15 +78,25 @@ def add_flags(parser: argparse.ArgumentParser, *, again: bool = False, tls: bool
         if name.startswith("tls_") and not tls:
             continue
         default = argparse.SUPPRESS if again else environment.text(name)
-        flag = "--" + name.replace("_", "-")
         group.add_argument(
-            flag,
+            _flag(name),
             dest=f"my_{name}",
             type=str if name == "user" else text_files.path,
             default=default,
             metavar=metavar,
             help=text,
         )
+
+
+def _flag(name: str) -> str:
+    return "--" + name.replace("_", "-")
+
+
+def word_after_flags(words: Sequence[str]) -> str:
+    """Return the first word of a command line after these flags and their values, "" if none."""
+    while words and words[0].partition("=")[0] in map(_flag, _FLAGS):
+        words = words[1 if "=" in words[0] else 2 :]
+    return words[0] if words else ""
 
 
 def take(args: argparse.Namespace) -> None:

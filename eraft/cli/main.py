@@ -18,6 +18,8 @@ _INT_DIGITS: Final = 4300
 """The max length of a text that `int` converts. The environment must not change it: a command has
 to raise on all replicas or on none."""
 
+_VERSION: Final = "--version"
+
 TEXT = """
 eraft is a sharded key-value store with Redis's protocol and etcd's guarantees.
 
@@ -78,7 +80,7 @@ class _CommandParser(arguments.Parser):
 def build_parser(first_word: str = "") -> argparse.ArgumentParser:
     """Return the parser of the command with this name, or else that of all commands.
 
-    To import them all takes longer than most commands do.
+    To import them all takes longer than most commands do. `--version` needs none.
     """
     from eraft.cli import credentials
 
@@ -88,14 +90,14 @@ def build_parser(first_word: str = "") -> argparse.ArgumentParser:
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument(
-        "--version", action="version", version=f"eraft {eraft.__version__} ({eraft.IMPL})"
+        _VERSION, action="version", version=f"eraft {eraft.__version__} ({eraft.IMPL})"
     )
     credentials.add_flags(parser)
     commands = parser.add_subparsers(
         title="commands", metavar="COMMAND", required=True, parser_class=_CommandParser
     )
     modules = [MODULES[first_word]] if first_word in MODULES else dict.fromkeys(MODULES.values())
-    for module in modules:
+    for module in () if first_word == _VERSION else modules:
         import_module(f"eraft.cli.{module}").add_parser(commands)
     return parser
 
@@ -122,11 +124,11 @@ def _run_command(argv: Sequence[str]) -> int:
     try:
         from eraft.cli import credentials
 
-        if argv and argv[0] not in MODULES:
+        if credentials.word_after_flags(argv) not in (_VERSION, *MODULES):
             from eraft.cli.dev import image
 
             argv = image.with_command(argv)
-        args = build_parser(*argv[:1]).parse_args(argv)
+        args = build_parser(credentials.word_after_flags(argv)).parse_args(argv)
         credentials.take(args)
         run: arguments.Run = args.run
         return run(args)

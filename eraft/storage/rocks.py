@@ -19,11 +19,10 @@ from eraft.storage.frozen_store import FrozenStore
 from eraft.storage.garbage import Garbage, Usage
 from eraft.storage.key_ranges import Range, add_range
 from eraft.storage.read_times import ReadTimes
+from eraft.storage.rocks_bounds import COMPACTION, WRITE_BUFFER_BYTES
 from eraft.storage.rocks_options import (
     BLOB_RENEWED,
     BLOCK_CACHE_BYTES,
-    COMPACTION,
-    WRITE_BUFFER_BYTES,
     compact_options,
     database_options,
     scan_options,

@@ -12,9 +12,8 @@ from rocksdict import (
 )
 
 from eraft import limits
+from eraft.storage import rocks_bounds as bounds
 
-WRITE_BUFFER_BYTES = 8 * limits.MIB
-"""Small enough for the CPU cache: a row costs 2.4 us in one of 16 MiB, 1.3 us in one of 4."""
 WRITE_BUFFERS = 3
 """One is filled, one is flushed and one is spare: with two, writers wait for a flush."""
 ARENA_BLOCKS = 32
@@ -41,28 +40,6 @@ BLOB_RENEWED = 0.1
 BYTES_PER_SYNC = 1 * limits.MIB
 """New files go to the disk bit by bit. All at once, the log's next sync would wait for that."""
 
-# Bounds of the disk use, in write buffers. Each level below the first has a key at most once. So
-# the bound depends on how far the first level grows, how much work compactions may leave undone,
-# and how much a running compaction stores twice.
-LEVEL0_COMPACTION = 16
-LEVEL0_STALL = 24
-LEVEL1 = 64
-LEVEL_GROWTH = 6
-"""The size ratio of adjacent levels.
-
-A ratio of 10, with half as many files in the first level, doubles the write amplification up to 1
-GiB.
-"""
-TABLE_FILE = 4
-COMPACTION = 16
-COMPACTION_DEBT = 512
-MANIFEST = 1 / 4
-"""RocksDB's own journal of its files, which would grow to 1 GiB."""
-INFO_LOG = 1 / 16
-OVERHEAD_BUFFERS = 52
-"""A database takes at most three times its rows and this, in write buffers, however often rows are
-overwritten."""
-
 
 def database_options(cache: Cache, write_buffer_bytes: int) -> Options:
     """Return the settings of the database: little memory, bounded disk use."""
@@ -84,27 +61,27 @@ def database_options(cache: Cache, write_buffer_bytes: int) -> Options:
     options.set_unordered_write(True)
     # This keeps most of the rows in the last level, whatever their number.
     options.set_level_compaction_dynamic_level_bytes(True)
-    options.set_level_zero_file_num_compaction_trigger(LEVEL0_COMPACTION)
-    options.set_level_zero_slowdown_writes_trigger(LEVEL0_STALL)
-    options.set_level_zero_stop_writes_trigger(LEVEL0_STALL)
-    options.set_max_bytes_for_level_base(LEVEL1 * write_buffer_bytes)
-    options.set_max_bytes_for_level_multiplier(LEVEL_GROWTH)
-    options.set_target_file_size_base(TABLE_FILE * write_buffer_bytes)
-    options.set_max_compaction_bytes(COMPACTION * write_buffer_bytes)
-    options.set_soft_pending_compaction_bytes_limit(COMPACTION_DEBT * write_buffer_bytes)
-    options.set_hard_pending_compaction_bytes_limit(COMPACTION_DEBT * write_buffer_bytes)
+    options.set_level_zero_file_num_compaction_trigger(bounds.LEVEL0_COMPACTION)
+    options.set_level_zero_slowdown_writes_trigger(bounds.LEVEL0_STALL)
+    options.set_level_zero_stop_writes_trigger(bounds.LEVEL0_STALL)
+    options.set_max_bytes_for_level_base(bounds.LEVEL1 * write_buffer_bytes)
+    options.set_max_bytes_for_level_multiplier(bounds.LEVEL_GROWTH)
+    options.set_target_file_size_base(bounds.TABLE_FILE * write_buffer_bytes)
+    options.set_max_compaction_bytes(bounds.COMPACTION * write_buffer_bytes)
+    options.set_soft_pending_compaction_bytes_limit(bounds.COMPACTION_DEBT * write_buffer_bytes)
+    options.set_hard_pending_compaction_bytes_limit(bounds.COMPACTION_DEBT * write_buffer_bytes)
     options.set_enable_blob_files(True)
     options.set_min_blob_size(BLOB_BYTES)
     options.set_blob_file_size(write_buffer_bytes)
     options.set_enable_blob_gc(True)
     options.set_blob_gc_age_cutoff(BLOB_RENEWED)
-    options.set_max_manifest_file_size(int(MANIFEST * write_buffer_bytes))
+    options.set_max_manifest_file_size(int(bounds.MANIFEST * write_buffer_bytes))
     options.set_compression_type(DBCompressionType.none())  # LZ4 doubles the time of a bulk load
     options.set_bytes_per_sync(BYTES_PER_SYNC)
     # Otherwise the end of a scan deletes the files that it has pinned, on the event loop.
     options.set_avoid_unnecessary_blocking_io(True)
     options.set_max_open_files(limits.DATABASE_FILES)
-    options.set_max_log_file_size(int(INFO_LOG * write_buffer_bytes))
+    options.set_max_log_file_size(int(bounds.INFO_LOG * write_buffer_bytes))
     options.set_keep_log_file_num(INFO_LOG_FILES)
     options.set_stats_dump_period_sec(0)
     options.set_stats_persist_period_sec(0)

@@ -11,7 +11,8 @@ from eraft.node.disk.disk_budget import DiskBudget
 from eraft.node.monitoring import health, node_reports, node_status
 from eraft.node.options import NodeOptions
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, Kind
-from eraft.shardkv.write_ranks import Rank, footprint, rank_of
+from eraft.shardkv.write_ranking import footprint, rank_of
+from eraft.shardkv.write_ranks import Rank
 from tests.node.relay.fronts import answer, intercept, release, replies
 from tests.sim.conditions import Conditions
 from tests.sim.conversation import Conversation, encoded

@@ -16,7 +16,7 @@ from rocksdict import Env
 
 from eraft import limits
 from eraft.errors import StoreStalled
-from eraft.storage import rocks_options
+from eraft.storage import rocks_bounds, rocks_options
 from eraft.storage.rocks import RocksStore
 from eraft.storage.rows import DATA, generation_range, prefix
 from eraft.storage.snapshots import delete_generation
@@ -24,7 +24,7 @@ from tests.cli.local import wait_until
 
 BUFFER = 256 * limits.KIB
 ROW = 1000
-FIXED = rocks_options.OVERHEAD_BUFFERS * BUFFER
+FIXED = rocks_bounds.OVERHEAD_BUFFERS * BUFFER
 
 
 def size(path: Path, pattern: str = "*") -> int:
@@ -144,10 +144,10 @@ def test_overwrites_take_bounded_space_while_much_is_to_be_compacted(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """That work need not be in the first level, whose limits usually come before this one."""
-    monkeypatch.setattr(rocks_options, "LEVEL0_STALL", 1 << 20)
+    monkeypatch.setattr(rocks_bounds, "LEVEL0_STALL", 1 << 20)
     buffer = 64 * limits.KIB
-    live = rocks_options.COMPACTION_DEBT // 2 * buffer
-    bound = 3 * live + rocks_options.OVERHEAD_BUFFERS * buffer
+    live = rocks_bounds.COMPACTION_DEBT // 2 * buffer
+    bound = 3 * live + rocks_bounds.OVERHEAD_BUFFERS * buffer
     store = RocksStore(str(tmp_path), buffer)
     with watched(tmp_path) as sizes:
         with no_compactions():

@@ -10,11 +10,11 @@ from rocksdict import Cache, Options, Rdict
 
 from eraft import limits
 from eraft.errors import StoreStalled
-from eraft.storage import rocks, rocks_options
+from eraft.storage import rocks, rocks_bounds, rocks_options
 from eraft.storage.filters import lacks_filter
 from eraft.storage.rocks import RocksStore
 
-BUFFER = rocks_options.WRITE_BUFFER_BYTES
+BUFFER = rocks_bounds.WRITE_BUFFER_BYTES
 ROWS = {b"%05d" % number: bytes(100) for number in range(0, 20_000, 2)}
 MISSING = b"00001"
 
@@ -28,14 +28,14 @@ SETTINGS = {
     "enable_blob_files": "true",
     "enable_blob_garbage_collection": "true",
     "filter_policy": "bloomfilter",
-    "hard_pending_compaction_bytes_limit": str(rocks_options.COMPACTION_DEBT * BUFFER),
+    "hard_pending_compaction_bytes_limit": str(rocks_bounds.COMPACTION_DEBT * BUFFER),
     "keep_log_file_num": str(rocks_options.INFO_LOG_FILES),
-    "level0_file_num_compaction_trigger": str(rocks_options.LEVEL0_COMPACTION),
-    "level0_slowdown_writes_trigger": str(rocks_options.LEVEL0_STALL),
-    "level0_stop_writes_trigger": str(rocks_options.LEVEL0_STALL),
-    "max_bytes_for_level_base": str(rocks_options.LEVEL1 * BUFFER),
-    "max_bytes_for_level_multiplier": f"{rocks_options.LEVEL_GROWTH:.6f}",
-    "max_compaction_bytes": str(rocks_options.COMPACTION * BUFFER),
+    "level0_file_num_compaction_trigger": str(rocks_bounds.LEVEL0_COMPACTION),
+    "level0_slowdown_writes_trigger": str(rocks_bounds.LEVEL0_STALL),
+    "level0_stop_writes_trigger": str(rocks_bounds.LEVEL0_STALL),
+    "max_bytes_for_level_base": str(rocks_bounds.LEVEL1 * BUFFER),
+    "max_bytes_for_level_multiplier": f"{rocks_bounds.LEVEL_GROWTH:.6f}",
+    "max_compaction_bytes": str(rocks_bounds.COMPACTION * BUFFER),
     "max_log_file_size": str(BUFFER // 16),
     "max_manifest_file_size": str(BUFFER // 4),
     "max_open_files": str(limits.DATABASE_FILES),
@@ -43,10 +43,10 @@ SETTINGS = {
     "memtable_prefix_bloom_size_ratio": f"{rocks_options.MEMORY_FILTER:.6f}",
     "memtable_whole_key_filtering": "true",
     "min_blob_size": str(rocks_options.BLOB_BYTES),
-    "soft_pending_compaction_bytes_limit": str(rocks_options.COMPACTION_DEBT * BUFFER),
+    "soft_pending_compaction_bytes_limit": str(rocks_bounds.COMPACTION_DEBT * BUFFER),
     "stats_dump_period_sec": str(0),
     "stats_persist_period_sec": str(0),
-    "target_file_size_base": str(rocks_options.TABLE_FILE * BUFFER),
+    "target_file_size_base": str(rocks_bounds.TABLE_FILE * BUFFER),
     "unordered_write": "true",
     "write_buffer_size": str(BUFFER),
 }

@@ -8,9 +8,9 @@ from typing import Final
 from eraft.cli import admin
 from eraft.cli.status.status_report import STATUS_S, Status, columns, size
 from eraft.databases import STANDALONE
+from eraft.diagnosis import usage_problems
 from eraft.diagnosis.advice import duration
 from eraft.errors import EraftError
-from eraft.node.monitoring.usage import view
 
 _NONE: Final[Status] = {"queues": [], "more_queues": False, "databases": [], "disks": []}
 _HIDDEN: Final = "(you may not read it)"
@@ -30,7 +30,7 @@ def ask(report: Status) -> Status:
 def alarms(report: Status) -> list[str]:
     """Return the queues that are stuck, and the disks that fill."""
     lines = []
-    for problem, age_s in view.problems(_NONE | report, report["mode"] == STANDALONE):
+    for problem, age_s in usage_problems.find(_NONE | report, report["mode"] == STANDALONE):
         lines.append(
             f"!! {problem.what.removesuffix('.')}" + f", for {duration(age_s)}" * bool(age_s)
         )

@@ -17,7 +17,7 @@ from typing import Final
 from eraft import limits
 from eraft.node.options import NodeOptions
 from eraft.shardkv.write_ranks import Rank
-from eraft.storage.rocks_options import LEVEL0_STALL, LEVEL1, WRITE_BUFFER_BYTES
+from eraft.storage.rocks_bounds import LEVEL0_STALL, LEVEL1, WRITE_BUFFER_BYTES
 
 _COMPACTION: Final = LEVEL0_STALL + LEVEL1
 """The largest compaction copies the first two levels."""

@@ -11,6 +11,7 @@ import orjson
 
 from eraft import limits
 from eraft.databases import BUCKET_OF, databases_in
+from eraft.diagnosis import usage_problems
 from eraft.diagnosis.advice import buckets_to_move
 from eraft.diagnosis.problems import ALL_SERVED, Level, Problem, Shown
 from eraft.errors import ProtocolError
@@ -58,9 +59,10 @@ class Overview:
             self._made_s, self._made, self._usages = now_s, self._make(), self._watch.usages()
         made, standalone = self._made, self._node.router.standalone
         usage = view.of_cluster(self._usages, reader)
-        added = [self._problem(it, now_s - age_s) for it, age_s in view.problems(usage, standalone)]
+        of_usage = usage_problems.find(usage, standalone)
+        added = [self._problem(it, now_s - age_s) for it, age_s in of_usage]
         problems = sorted([*added, *made["problems"]], key=lambda it: [*Level].index(it["level"]))
-        stuck = made["headline"] == ALL_SERVED and view.headline(usage, standalone)
+        stuck = made["headline"] == ALL_SERVED and usage_problems.headline(usage, standalone)
         return orjson.dumps(
             made
             | usage

@@ -15,7 +15,7 @@ from eraft.shardkv import cost, internal_errors
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import spec_of
 from eraft.shardkv.types.value_types import Extent, extent_of
-from eraft.shardkv.write_ranks import footprint, rank_of
+from eraft.shardkv.write_ranking import footprint, rank_of
 
 T = TypeVar("T")
 

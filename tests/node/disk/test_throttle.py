@@ -5,7 +5,8 @@ import pytest
 from eraft import limits
 from eraft.node.disk import throttle
 from eraft.shardkv.write_ranks import Rank
-from eraft.storage.rocks_options import BLOB_BYTES, WRITE_BUFFER_BYTES
+from eraft.storage.rocks_bounds import WRITE_BUFFER_BYTES
+from eraft.storage.rocks_options import BLOB_BYTES
 from tests.node.relay.fronts import answer, replies
 from tests.sim.conversation import Conversation, encoded
 from tests.sim.opening import opened

@@ -7,7 +7,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from eraft import limits
 from eraft.cli.admin import encode
-from eraft.diagnosis import problems
+from eraft.diagnosis import problems, usage_problems
 from eraft.node.monitoring.cluster_watch import Watch
 from eraft.node.monitoring.metrics import Exposition
 from eraft.node.monitoring.overview import Overview
@@ -288,5 +288,5 @@ def test_a_disk_that_fills_soon_is_a_problem() -> None:
         return Usage((), False, (Database(0, 1, 0, None, None),), Disk(1, 2, full_in_s))
 
     usage = view.of_cluster({1: sample(3600), 2: sample(limits.DISK_FILLS_S)}, None)
-    ((problem, _),) = view.problems(usage, standalone=True)
+    ((problem, _),) = usage_problems.find(usage, standalone=True)
     assert problem.what == "The disk of node 1 is full in about 1h00m."

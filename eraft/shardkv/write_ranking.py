@@ -1,0 +1,60 @@
+"""The rank of a write and its footprint on the disk, which follow from its commands."""
+
+from collections.abc import Callable, Iterator
+from typing import Final
+
+from eraft import limits
+from eraft.shardkv.command_table.specs import ALL_COMMANDS, INTERNAL, CommandSpec, Kind
+from eraft.shardkv.transactions import split
+from eraft.shardkv.write_ranks import Rank
+
+_PUSHES: Final = frozenset((b"LPUSH", b"RPUSH", b"LPUSHX", b"RPUSHX", b"LINSERT", b"XADD"))
+_MOVES: Final = frozenset((b"LMOVE", b"BLMOVE", b"RPOPLPUSH", b"BRPOPLPUSH"))
+"""They take jobs, though Redis flags them as `denyoom`."""
+_NEUTRAL: Final = frozenset(
+    {b"EXPIRE", b"PEXPIRE", b"EXPIREAT", b"PEXPIREAT", b"PERSIST", b"GETEX", b"LTRIM", b"XTRIM"}
+    | {b"RENAME", b"RENAMENX", b"XGROUP|SETID"}
+)
+"""They do not grow. But producers send them too, so they do not count as removals."""
+
+
+def rank_of(args: list[bytes]) -> Rank:
+    """Return the rank of a command for the log. A script's writes come as an `_EXEC`."""
+    pushes = grows = removes = False
+    for spec, part in _writes(args):
+        name = part[0]
+        if name in _NEUTRAL:
+            continue
+        pushes = pushes or name in _PUSHES
+        if "denyoom" in spec.flags and name not in _MOVES:
+            grows = True
+        else:
+            removes = True
+        if grows and removes:
+            return Rank.EXCHANGE
+    if not grows:
+        return Rank.DRAIN
+    if pushes:
+        return Rank.PUSH
+    if args[0] in INTERNAL:
+        return Rank.TRANSACTION
+    return Rank.COMMAND if sum(map(len, args)) <= limits.SMALL_WRITE_BYTES else Rank.PUSH
+
+
+def footprint(args: list[bytes], cost_of: Callable[[list[bytes]], int]) -> int:
+    """Return about how much of the disk a command for the log takes until the next compaction.
+
+    That is its entry, and twice the cost of its writes, as large rows are staged. Costs go by the
+    largest element of a key, so the sum of many has the same bound as a pop with a count.
+    """
+    cost_bytes = sum(cost_of(part) for _, part in _writes(args))
+    return sum(map(len, args)) + 2 * min(cost_bytes, limits.ELEMENTS_REPLY_BYTES)
+
+
+def _writes(args: list[bytes]) -> Iterator[tuple[CommandSpec, list[bytes]]]:
+    """Yield a write, or those in it if it is a transaction or has an idempotency token."""
+    if args[0] in INTERNAL:
+        for part in split(args[-1]):
+            yield from _writes(part)
+    elif (spec := ALL_COMMANDS.get(args[0])) and spec.kind is Kind.WRITE:
+        yield spec, args
