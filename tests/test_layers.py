@@ -24,6 +24,8 @@ LAYERS: tuple[tuple[str, ...], ...] = (
     ("node.admin",),
     ("node.monitoring",),
     ("node.inbound",),
+    ("node.assembly",),
+    ("node.replica_events",),
     ("node.node",),
     ("node.ticking",),
     ("node.lease_switch",),

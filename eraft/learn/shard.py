@@ -36,7 +36,7 @@ class Shard:
         self, gid: int, node_id: int, raft: RaftReplica, metaserver: Metaserver, send: SendFrame
     ) -> None:
         self.gid, self.node_id, self.raft = gid, node_id, raft
-        self.host = self.outbox = self
+        self.host = self.listener = self.outbox = self
         self.send_frame = self.send_bulk = send
         self.turn = Turn(0, 0.0)
         self.disk_space = DiskSpace(node_id, DiskBudget.of(NodeOptions("")), Peers())

@@ -29,6 +29,7 @@ from eraft.net.process.heap import reuse_blocks, trim_when_idle
 from eraft.net.process.signals import STOP_SIGNALS
 from eraft.net.shell import Shell
 from eraft.net.ticker import Ticker
+from eraft.node.assembly import assemble
 from eraft.node.node import Node
 from eraft.node.options import CLIENT_PORTS, REGISTERED_PORTS, SENTINEL_PORTS, NodeOptions
 from eraft.storage.directory import DataDirectory, open_directory
@@ -111,7 +112,7 @@ class Server:
         self._directory.write_pid()  # a signal removes it from now on
 
     def _make_node(self, disk: Disk, clock: Clock) -> Node:
-        node = Node(
+        node = assemble(
             self.options,
             self._directory.identity,
             self._address(),

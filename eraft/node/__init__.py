@@ -5,7 +5,9 @@ Start reading at `node.py`. From top to bottom; imports point downwards only:
 admin/             the admin port, for operators
 monitoring/        status, metrics, health and the console's data
 inbound.py         dispatch of frames from other nodes
-node.py            the parts of a node, the events of the shell, and the two halves of a turn
+assembly.py        makes the parts of a node, and connects them
+replica_events.py  the reactions of a node to the events of its replicas
+node.py            the events of the shell, and the two halves of a turn
 ticking.py         the ticks of all replicas, spread over turns
 lease_switch.py    the setting `lease-reads`, as it takes effect for the replicas
 leading/           membership changes, leadership transfers, planning of moves

@@ -1,4 +1,4 @@
-"""One node without I/O: its parts, the events that the shell reports, and a turn's output.
+"""One node without I/O: the events that the shell reports, and a turn's output.
 
 The shell sets the time with `at`, then reports events: bytes, ticks, a durable log position. A turn
 of its event loop calls `drain` and sends the outputs. Then it calls `apply`, which works while
@@ -8,23 +8,17 @@ for each peer.
 
 from __future__ import annotations
 
-import logging
 from collections import Counter
 from collections.abc import Callable, Sequence
 from random import Random
-from typing import Any
 
 from eraft import features, limits
-from eraft._impl import entry_log, resp
-from eraft.errors import LogCorrupt
-from eraft.metaserver.initial_table import bootstrap_table
+from eraft._impl import resp
 from eraft.metaserver.table import ConfigTable
 from eraft.node.auth.authenticator import Authenticator
 from eraft.node.clients import command_handlers
-from eraft.node.clients.cluster.rejected_writes import Rejected
 from eraft.node.clients.connection import Connection
 from eraft.node.clients.service import Service
-from eraft.node.disk.disk_budget import DiskBudget
 from eraft.node.disk.disk_speed import DiskSpeed
 from eraft.node.disk.flushing import Flushing
 from eraft.node.disk.generations import Generations
@@ -34,6 +28,7 @@ from eraft.node.disk.pins import Pins
 from eraft.node.disk.prefetching import Prefetching
 from eraft.node.disk.throttle import Throttle
 from eraft.node.disk.writing import Writing
+from eraft.node.events.node_events import NodeEvents
 from eraft.node.leading.leadership import Leadership
 from eraft.node.leading.member_setup import MemberSetup
 from eraft.node.leading.planner import Planner
@@ -42,29 +37,24 @@ from eraft.node.lease_switch import LeaseSwitch
 from eraft.node.moves.mover import Mover
 from eraft.node.options import NodeOptions
 from eraft.node.outputs import Outputs
-from eraft.node.peers.channel import Channel
 from eraft.node.peers.gossip import Announcement, Gossip, Lead
 from eraft.node.peers.handshake import Handshakes
-from eraft.node.peers.known import Peer, Peers
+from eraft.node.peers.known import Peers
 from eraft.node.peers.link_health import LinkHealth
 from eraft.node.peers.node_load import LoadMeter
 from eraft.node.peers.outbox import Outbox
 from eraft.node.placement.placement import Placement
 from eraft.node.relay.relays import Relays
-from eraft.node.relay.starts import Start
 from eraft.node.relay_leader.batch_server import BatchServer
-from eraft.node.relay_leader.context import LeaderContext
 from eraft.node.relay_leader.older_fronts import OlderFronts
 from eraft.node.replica.disk_space import DiskSpace
-from eraft.node.replica.proposals import Waiter
 from eraft.node.replica.replica import Replica
 from eraft.node.routing.availability import Availability
 from eraft.node.routing.master_choice import MasterChoice
 from eraft.node.routing.router import Router
 from eraft.node.session.session import Port, Session
 from eraft.node.shards.forwarding import Forwarding
-from eraft.node.shards.hosted_replica import HostedReplica
-from eraft.node.shards.shard_replica import ShardReplica
+from eraft.node.shards.shard_base import ShardListener
 from eraft.node.snapshots.receiving import SnapshotReceiver
 from eraft.node.snapshots.sending import SnapshotSender
 from eraft.node.table.catalog import Catalog
@@ -74,42 +64,85 @@ from eraft.node.table.meta_replica import RETRY, MetaReplica
 from eraft.node.ticking import Ticking
 from eraft.node.tls_expiry import Expiry
 from eraft.node.turn import Turn, hold_of
-from eraft.raft import SnapshotOffer, fast_path
+from eraft.raft import Leasing, fast_path
 from eraft.shardkv.ownership import Ownership
 from eraft.shardkv.write_ranks import Rank
 from eraft.storage.directory import Identity
-from eraft.storage.replica_rows import ReplicaRows, StateStore
-from eraft.storage.rows import NODE_GENERATION
+from eraft.storage.replica_rows import StateStore
 from eraft.storage.state_machine import StateMachineFactory
 from eraft.storage.write_ahead_log import WriteAheadLog
-from eraft.types import METASERVER_GID, GroupState, HardState, NodeAddress
-
-logger = logging.getLogger("eraft.node")
+from eraft.types import METASERVER_GID, GroupState, NodeAddress
 
 ID_NODES, ID_SESSIONS = 10**4, 10**11  # the ids of clients stay exact in a double
 LONG_RECORD_BYTES = 2 * limits.MIB  # a turn that logs this much has no time to apply entries
 
 
 class Node:
-    """One node, from start to stop of the process. It is the `ShardHost` of its replicas."""
+    """One node, from start to stop of the process. It is the `ShardHost` of its replicas.
+
+    `assembly.assemble` makes it, and sets the parts that are declared here.
+    """
+
+    listener: ShardListener
+
+    peers: Peers
+    router: Router
+    outbox: Outbox
+    gossip: Gossip
+    links: LinkHealth
+    availability: Availability
+    master_choice: MasterChoice
+    handshakes: Handshakes
+    expiry: Expiry
+    """The expiry of this node's certificate."""
+
+    disk_space: DiskSpace
+    journal: Journal
+    disk_speed: DiskSpeed
+    throttle: Throttle
+    writing: Writing
+    flushing: Flushing
+    log_space: LogSpace
+    pins: Pins
+    generations: Generations
+    prefetching: Prefetching
+
+    leadership: Leadership
+    ticking: Ticking
+    meta: MetaClient
+    catalog: Catalog
+    table: ConfigTable
+    """The version of the config table that this node acts on."""
+    reconcilers: Reconcilers
+    planner: Planner
+    authenticator: Authenticator
+    lease_switch: LeaseSwitch
+    leasing: Leasing
+
+    relays: Relays
+    service: Service
+    events: NodeEvents
+    batch_server: BatchServer
+    older_fronts: OlderFronts
+    forwarding: Forwarding
+    load: LoadMeter
+
+    mover: Mover
+    sending: SnapshotSender
+    receiving: SnapshotReceiver
+    placement: Placement
 
     def __init__(
         self,
         options: NodeOptions,
         identity: Identity,
         address: NodeAddress,
-        log: WriteAheadLog | None,
-        corrupt: str,
         store: StateStore,
         random: Random,
-        pid: int,
         wall_ms: int,
         now_s: float,
-        clock_s: Callable[[], float],
-        state_machine: StateMachineFactory | None = None,
-        disk_budget: DiskBudget | None = None,
+        state_machine: StateMachineFactory | None,
     ) -> None:
-        """`clock_s` returns the monotonic time anew at each call, as leases need it."""
         self.options = options
         self.identity = identity
         self.node_id = identity.node_id
@@ -131,7 +164,6 @@ class Node:
         """By group: the active replicas on this node."""
         self.quarantines: dict[int, GroupState] = {}
         """By group: the quarantined replicas on this node."""
-        self._initial_table = bootstrap_table(identity.metaserver)
         self.peers_changed = False
         """Whether the set of peers has changed, so that the shell has to update its links."""
         self._session_id = self.node_id % ID_NODES * ID_SESSIONS
@@ -142,187 +174,6 @@ class Node:
         # Programs with their own state machine hold nothing, and know limits.ANSWER_DEADLINE_S.
         hold_s = hold_of(options.election_s) if state_machine is None else limits.HOLD_NO_LEADER_S
         self.turn = Turn(wall_ms, now_s, hold_s)
-        # Each step uses parts of the steps before it.
-        self._init_peers()
-        self._init_disk(log, corrupt, disk_budget or DiskBudget.of(options))
-        self._init_control_plane()
-        self._init_authenticator()
-        self._init_leases(clock_s)
-        self._init_clients(pid)
-        self._init_placement()
-        if log is not None:
-            self._restore_replicas()
-        self._learn_peers()
-
-    def _init_peers(self) -> None:
-        self.peers = Peers()
-        self.router = Router(self.node_id)
-        self.outbox = Outbox(self.peers)
-        self.gossip = Gossip(self.turn, self.peers, self.outbox)
-        self.links = LinkHealth(self.node_id, self.turn, self.peers)
-        self.availability = Availability(
-            self.turn, self.router, self.peers, self.links, self.gossip
-        )
-        self.master_choice = MasterChoice(
-            self.turn, self.router, self.peers, self.links, self.availability, self.gossip
-        )
-        self.handshakes = Handshakes()
-        self.expiry = Expiry()
-        """The expiry of this node's certificate."""
-
-    def _init_disk(self, log: WriteAheadLog | None, corrupt: str, disk_budget: DiskBudget) -> None:
-        turn = self.turn
-        self.disk_space = DiskSpace(self.node_id, disk_budget, self.peers)
-        self.journal = Journal(log, corrupt, turn, self.outbox)
-        self.disk_speed = DiskSpeed(self.node_id, turn, self.journal, self.peers, self.gossip)
-        self._throttle = Throttle(turn, disk_budget, self.replicas)
-        self.writing = Writing(
-            turn, self.replicas, self._throttle.before_write, self._on_staged_end
-        )
-        self.flushing = Flushing(
-            turn,
-            self.journal,
-            self.writing,
-            self.replicas,
-            self.quarantines,
-            disk_budget.retention_bytes,
-        )
-        self._log_space = LogSpace(disk_budget, self.journal, self.flushing)
-        self.pins = Pins(disk_budget)
-        self.generations = Generations(self.store, hosted=self.state_machine is not None)
-        self.prefetching = Prefetching(turn, self.store)
-
-    def _init_control_plane(self) -> None:
-        self.leadership = Leadership(
-            self,
-            self.router,
-            self.gossip,
-            self.links,
-            self.disk_space,
-            self.disk_speed,
-            self.replicas,
-        )
-        self.ticking = Ticking(self, self.leadership, self.disk_speed, self.replicas)
-        self.meta = MetaClient(self.turn, self.router, self.outbox, self.random, self.request_meta)
-        self.catalog = Catalog(
-            ReplicaRows(self.store, NODE_GENERATION),
-            self._initial_table,
-            self.address,
-            self._on_table,
-            self,
-            self.gossip,
-            self.flushing,
-            self.meta,
-        )
-        self.table = self.catalog.table
-        """The version of the config table that this node acts on."""
-        self.router.set_table(self.table)
-        self.reconcilers = Reconcilers(self.peers, self.meta)
-        self.planner = Planner(self.turn, self.router, self.meta)
-
-    def _init_authenticator(self) -> None:
-        self.authenticator = Authenticator(
-            self.turn,
-            self.catalog.rows,
-            self.catalog.flush_soon,
-            self.meta.request,
-            self.meta.ask_for_copy,
-            founds=self.node_id in self.identity.metaserver,
-            has_peers=self.table.opened and len(self.table.nodes) > 1,
-            insecure=self.options.insecure,
-        )
-        self.authenticator.use_protocol(self.table.protocol)
-        self.authenticator.on_change = self._on_users
-        self.meta.on_copy = self.authenticator.on_copy
-
-    def _init_leases(self, clock_s: Callable[[], float]) -> None:
-        self._lease_switch = LeaseSwitch(clock_s, self.catalog.rows, self.writing, self.flushing)
-        self.leasing = self._lease_switch.leasing
-
-    def _init_clients(self, pid: int) -> None:
-        turn, random = self.turn, self.random
-        start = Start(turn, self.catalog.rows, self.writing, self.flushing)
-        channel = Channel(self.node_id, self.outbox)
-        self.relays = Relays(turn, self.router, channel, self.authenticator, start, random)
-        self.service = Service(
-            self,
-            self.router,
-            self.counters,
-            relays=self.relays,
-            availability=self.availability,
-            master_choice=self.master_choice,
-            client_address=self.address.client,
-            cluster_id=self.identity.cluster_id,
-            pid=pid,
-        )
-        service = self.service
-        self.events = service.events
-        self.batch_server = BatchServer(
-            LeaderContext(
-                service.context, self.relays, service.monitors, service.waiting.wait_for_batch
-            )
-        )
-        self.older_fronts = OlderFronts(turn, self.router, channel)
-        self.forwarding = Forwarding(self, self.replicas, channel)
-        self.load = LoadMeter(turn, lambda: self.service.statistics.total)
-        self.service.context.refuses_writes = lambda: self.disk_space.full
-
-    def _init_placement(self) -> None:
-        """Make the parts that bring buckets and replicas to this node, and take them away."""
-        self.mover = Mover(self, self.router, self.catalog, self.meta)
-        self.service.context.progress = self.mover.progress
-        self.service.context.moved = self.mover.ended
-        self.sending = SnapshotSender(self, self.replicas)
-        self.receiving = SnapshotReceiver(
-            self, self.flushing, self.disk_space, self.replicas, self.counters
-        )
-        self.placement = Placement(
-            self,
-            self.identity.store_id,
-            self.replicas,
-            self.quarantines,
-            self._make_replica,
-            self.flushing,
-            self._initial_table,
-        )
-
-    def _restore_replicas(self) -> None:
-        try:
-            self.placement.restore()
-            self.placement.follow(self.table)
-            if METASERVER_GID in self.replicas:  # its rows may be newer than this node's copy
-                self.replicas[METASERVER_GID].on_applied()
-        except LogCorrupt as error:
-            self._quarantine_all(str(error))
-
-    def _make_replica(
-        self,
-        state: GroupState,
-        hard_state: HardState,
-        entries: entry_log.EntryLog,
-        rows: ReplicaRows,
-    ) -> Replica:
-        """Make a replica of the kind that its group needs."""
-        common = (self, state, hard_state, entries, rows)
-        if state.gid == METASERVER_GID:
-            return MetaReplica(*common, self.catalog, self._initial_table, self.authenticator)
-        if self.state_machine is not None:
-            return HostedReplica(*common, self.state_machine)
-        shard = ShardReplica(*common)
-        self.service.batches.open(shard)
-        self.router.groups[state.gid] = shard
-        return shard
-
-    def _quarantine_all(self, why: str) -> None:
-        """Quarantine all of this node's replicas until they are replaced."""
-        self.journal.quarantine(why)
-        self.quarantines.clear()
-        self.replicas.clear()
-        self.router.groups.clear()
-        self.turn.to_drain.clear()
-        self.turn.lingering.clear()
-        self.sending.close()
-        self.on_leadership()
 
     @property
     def quarantined(self) -> str:
@@ -352,7 +203,7 @@ class Node:
             self.setup.tick(self.table, self.peers)
         self.forwarding.tick()
         self.authenticator.tick()
-        self._lease_switch.follow(self.authenticator.copy.lease_reads)
+        self.lease_switch.follow(self.authenticator.copy.lease_reads)
         self.links.tick()
         self.leadership.tick()
         self.availability.tick()
@@ -439,10 +290,10 @@ class Node:
             is_compacted: Whether no compaction is under way or can begin.
         """
         room_bytes = free_bytes + due_bytes
-        self._log_space.fit(room_bytes)
+        self.log_space.fit(room_bytes)
         self.pins.on_measured(room_bytes)
-        self._throttle.on_measured(room_bytes, is_compacted)
-        if self.disk_space.measure(free_bytes, self._throttle.room_bytes):
+        self.throttle.on_measured(room_bytes, is_compacted)
+        if self.disk_space.measure(free_bytes, self.throttle.room_bytes):
             self.on_disk_space_changed()
 
     def connect(
@@ -570,11 +421,6 @@ class Node:
         turn.answer_budget.left_bytes = limits.ANSWER_WORK_BYTES
         turn.scripts_s = limits.TURN_SCRIPTS_S  # scripts that arrive now wait for the next turn
 
-    def _on_staged_end(self) -> None:
-        """Let snapshots and moves read the store now: the next entry may be staged too."""
-        self.sending.retry()
-        self.mover.tick()
-
     def _announce(self) -> None:
         """Announce the groups that this node leads, and their clocks, to the other nodes."""
         leads, clocks = [], []
@@ -612,7 +458,7 @@ class Node:
         )
         self.on_leads(self.node_id, leads)
 
-    # Callbacks of the replicas (`ShardHost`)
+    # Queries of the replicas (`ShardHost`)
 
     def leader_of(self, gid: int) -> int:
         return self.router.leader(gid, self.turn.now_s)
@@ -624,85 +470,7 @@ class Node:
         refusal = self.disk_space.refusal(self.replicas[gid])
         return refusal.reply if refusal and rank <= refusal.rank else None
 
-    def on_leader_tick(self, gid: int) -> None:
-        replica = self.replicas[gid]
-        self.reconcilers.of(replica).tick()
-        if isinstance(replica, MetaReplica):
-            self.planner.tick(replica)
-
-    def on_lead_changed(self, gid: int) -> None:
-        if self.replicas[gid].led:
-            self.counters["elections_won"] += 1
-        self.on_leadership()
-        self.gossip.announce_soon()
-
-    def on_ownership_changed(self, gid: int) -> None:
-        replica = self.replicas[gid]
-        if isinstance(replica, ShardReplica):
-            replica.refusal = self.disk_space.refusal(replica)
-            self.service.waiting.readmit()
-            self.service.batches.update(replica)
-            self.service.waiting.route_soon()
-            self.relays.route_again()
-            self.service.ticket_server.on_ownership_changed(replica)
-            self.service.tickets.on_ownership_changed()
-            self.service.polling.route_again()
-        self.gossip.announce_soon()
-
-    def on_tickets_changed(self, gid: int) -> None:
-        self.service.ticket_server.on_applied(self.router.groups[gid])
-
-    def on_batch_replaced(self, gid: int) -> None:
-        self.service.batches.renew(gid)
-
-    def on_batch_drained(self) -> None:
-        self.service.waiting.on_batch_drained()
-
-    def on_rejected(self, waiter: Waiter, replies: list[Any]) -> None:
-        self.counters["writes_rejected"] += 1
-        self.service.waiting.on_rejected(Rejected(waiter, replies, self.turn))
-
-    def on_deposed(self, gid: int) -> None:
-        self.service.waiting.redirect_writes(self.router.groups[gid])
-
-    def on_move_due(self) -> None:
-        self.mover.woken = True
-
-    def on_snapshot_wanted(self, gid: int, replica_id: int) -> None:
-        self.sending.send(gid, replica_id)
-
-    def on_snapshot_offered(self, gid: int, offer: SnapshotOffer) -> None:
-        self.receiving.on_offer(gid, offer)
-
-    def on_quarantined(self, state: GroupState) -> None:
-        logger.critical(
-            "QUARANTINED: group %d, replica %d: %s", state.gid, state.replica_id, state.quarantined
-        )
-        self.forget(state.gid)
-        self.quarantines[state.gid] = state
-
-    def on_quarantine_logged(self, gid: int) -> None:
-        self.placement.on_quarantine_logged(gid)
-
-    def on_removed(self, gid: int) -> None:
-        replica = self.replicas[gid]
-        self.forget(gid)
-        self.placement.delete(gid, replica.replica_id, replica.rows.generation)
-        self.service.waiting.route_again()
-
-    def forget(self, gid: int) -> None:
-        self.replicas.pop(gid, None)
-        self.quarantines.pop(gid, None)
-        self.router.groups.pop(gid, None)
-        self.service.batches.close(gid)
-        self.turn.to_drain.pop(gid, None)
-        self.turn.lingering.pop(gid, None)
-        self.journal.want_record.pop(gid, None)
-        self.receiving.forget(gid)
-        self.reconcilers.forget(gid)
-        self.gossip.announce_soon()
-
-    # Events from other nodes and the config table
+    # Events from other nodes
 
     def on_leads(self, node_id: int, leads: Sequence[tuple[int, int]]) -> None:
         """Called when a node says that it leads these groups, as (gid, term), and no others."""
@@ -718,7 +486,7 @@ class Node:
     def on_disk_space_changed(self) -> None:
         """Called when the disk of this node or of a peer has passed a mark."""
         for gid, replica in self.replicas.items():
-            self.on_ownership_changed(gid)
+            self.listener.on_ownership_changed(gid)
             if self.disk_space.full:
                 fast_path.enable_fast_path(replica.raft, 0)
         self.gossip.announce_soon()
@@ -730,46 +498,3 @@ class Node:
             replica.request(body, on_answer)
         else:
             on_answer(RETRY)
-
-    def _on_users(self) -> None:
-        """Called when the users have changed."""
-        self._lease_switch.follow(self.authenticator.copy.lease_reads)
-        for client in list(self.service.clients.values()):
-            client.on_users_changed()
-        self.events.subscriptions.on_users_changed()
-        self.service.sentinel_events.subscriptions.on_users_changed()
-        for shard in self.router.groups.values():
-            shard.sync_notifier()
-        self.service.waiting.route_soon()  # some may have waited for them
-        self.gossip.announce_soon()
-
-    def _on_table(self, table: ConfigTable) -> None:
-        """Called when there is a newer version of the config table to act on."""
-        before, self.table = self.table, table
-        self.router.set_table(table)
-        if table.opened != before.opened or table.mode != before.mode:
-            for client in self.service.clients.values():
-                if client.session.transaction is not None and table.mode != before.mode:
-                    client.session.transaction.refused = True  # its channels have no tag
-                client.sync_session()
-        self.relays.route_again()
-        self.authenticator.use_protocol(table.protocol)
-        self._learn_peers()
-        self.handshakes.enforce(table)
-        if not self.quarantined:
-            self.placement.follow(table)
-        self.events.fetcher.on_table()
-        self.gossip.announce_soon()
-        self.mover.woken = True
-        metaserver = self.replicas.get(METASERVER_GID)
-        if isinstance(metaserver, MetaReplica) and metaserver.serving and metaserver.leading:
-            self.planner.tick(metaserver)
-
-    def _learn_peers(self) -> None:
-        for node_id in self.table.nodes:
-            if node_id != self.node_id:
-                self.peers.setdefault(node_id, Peer())
-        for node_id in self.table.removed_nodes:
-            if self.peers.pop(node_id, None) is not None:
-                self.router.on_link_down(node_id)
-        self.peers_changed = True

@@ -18,6 +18,7 @@ from eraft._impl import hashing
 from eraft.errors import LogCorrupt, StorageError
 from eraft.metaserver.table import ConfigTable
 from eraft.node.admin.admin_client import AdminClient
+from eraft.node.assembly import assemble
 from eraft.node.inbound import Inbound
 from eraft.node.node import Node
 from eraft.node.options import NodeOptions
@@ -169,7 +170,7 @@ class World(Timeline):
             corrupt = str(error)
         self.checks.opened(node_id, log, corrupt)
         rng = PortableRandom(self.rng.getrandbits(64))
-        node = Node(
+        node = assemble(
             options,
             disk.identity,
             address,

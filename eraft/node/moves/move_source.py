@@ -89,7 +89,7 @@ class Exporter:
         elif run.state == State.FROZEN and outcome.epoch not in self._router.activated:
             self._router.activated.add(outcome.epoch)
             self._close(run)
-            self._shard.host.on_ownership_changed(self._shard.gid)
+            self._shard.host.listener.on_ownership_changed(self._shard.gid)
 
     @property
     def has_pulls(self) -> bool:

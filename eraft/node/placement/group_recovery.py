@@ -156,7 +156,7 @@ class Recovery:
 
     def _start_recovery(self, gid: int) -> None:
         self.under_way.add(gid)
-        self._host.forget(gid)
+        self._host.listener.forget(gid)
 
     def _when_logged(self, old: GroupState, call: Callable[[], None]) -> None:
         """Call back when all that the old replica has received can be read from the log."""

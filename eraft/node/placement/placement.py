@@ -62,7 +62,7 @@ class Placement:
         warn_of_other_groups(host.options.skip_commands, write_ahead_log.groups)
         for gid, logged in sorted(write_ahead_log.groups.items()):
             if logged.state.quarantined:
-                host.on_quarantined(logged.state)
+                host.listener.on_quarantined(logged.state)
                 self.on_quarantine_logged(gid)
                 continue
             rows = host.generations.rows(gid, logged.state.generation)

@@ -44,7 +44,9 @@ class Isolation:
         state = self._take_out(f"{why} (until this replica is replaced)")
         state = replace(state, base_index=index, base_term=term)
         self._host.journal.persist(group_state_item(state))
-        self._host.journal.call_durable(partial(self._host.on_quarantine_logged, state.gid))
+        self._host.journal.call_durable(
+            partial(self._host.listener.on_quarantine_logged, state.gid)
+        )
 
     def suspend(self, why: str) -> None:
         """Take part in nothing until the node starts again."""
@@ -76,5 +78,5 @@ class Isolation:
             # The replica keeps the snapshot's rows. Later entries were not persisted.
             self._installer.persist(replace(hard_state, commit=0))
         self._retire()
-        self._host.on_quarantined(state)
+        self._host.listener.on_quarantined(state)
         return state

@@ -179,7 +179,7 @@ class Replica:
         self.checks.tick()
         if self.serving and self.leading:  # the core may have stepped down since the last turn
             self._check_digests()
-            self.host.on_leader_tick(self.gid)
+            self.host.listener.on_leader_tick(self.gid)
         if self.has_work:
             self.turn.touch(self)
         host = self.host
@@ -425,9 +425,9 @@ class Replica:
         for wanted in ready.fetches:
             fetching.fetch(self.raft, journal.log, wanted)
         for replica_id in ready.snapshots:
-            host.on_snapshot_wanted(self.gid, replica_id)
+            host.listener.on_snapshot_wanted(self.gid, replica_id)
         if ready.offer is not None:
-            host.on_snapshot_offered(self.gid, ready.offer)
+            host.listener.on_snapshot_offered(self.gid, ready.offer)
         for change in ready.role_changes:
             self._on_role_changed(change)
         for refusal in ready.refusals:
@@ -446,7 +446,7 @@ class Replica:
         if change.role is not Role.LEADER:
             self.reads.drop()
             self.proposals.depose()
-        self.host.on_lead_changed(self.gid)
+        self.host.listener.on_lead_changed(self.gid)
 
     def send(self, message: Message) -> None:
         """Queue a message for another replica, or drop it if its node is not known."""
@@ -467,13 +467,13 @@ class Replica:
         """Called when the group has other members, or some are on other nodes."""
         self.checks.keep(self.members.nodes)
         self.bulk.keep(self.members.nodes)
-        self.host.on_ownership_changed(self.gid)
+        self.host.listener.on_ownership_changed(self.gid)
 
     def leave(self) -> None:
         """Leave the group, after sending what this replica still has for the others."""
         self.process_ready()
         self._retire()
-        self.host.on_removed(self.gid)
+        self.host.listener.on_removed(self.gid)
 
     def _retire(self) -> None:
         """Take part in nothing any longer, and answer everything that waits."""
@@ -527,7 +527,7 @@ class Replica:
 
     def on_serving_changed(self) -> None:
         """Called when this replica has begun or ceased to answer as leader."""
-        self.host.on_lead_changed(self.gid)
+        self.host.listener.on_lead_changed(self.gid)
 
     def on_rows_replaced(self) -> None:
         """Called when the rows are those of a snapshot: rebuild the derived state."""

@@ -21,32 +21,8 @@ from eraft.storage.state_machine import StateMachineFactory
 from eraft.types import GroupState
 
 
-class ReplicaHost(Protocol):
-    """The node of a replica: its services, queries and callbacks."""
-
-    node_id: int
-    options: NodeOptions
-    random: Random
-    turn: Turn
-    leasing: Leasing
-    peers: Peers
-    outbox: Outbox
-    journal: Journal
-    writing: Writing
-    flushing: Flushing
-    generations: Generations
-    state_machine: StateMachineFactory | None
-    """Makes the state machines of data groups, None for shardkv's."""
-
-    @property
-    def table(self) -> ConfigTable:
-        """The version of the config table that the node acts on."""
-
-    def leader_of(self, gid: int) -> int:
-        """Return the node that leads a group as far as this node knows, 0 if it knows none."""
-
-    def write_refusal(self, gid: int, rank: Rank) -> resp.ReplyError | None:
-        """Return why the group that is led here takes no writes of a rank now, None if it does."""
+class ReplicaListener(Protocol):
+    """The part of a node that reacts to the events of its replicas."""
 
     def on_leader_tick(self, gid: int) -> None:
         """Called at every tick while a replica leads its group."""
@@ -74,3 +50,35 @@ class ReplicaHost(Protocol):
 
     def on_removed(self, gid: int) -> None:
         """Called when a replica has left its group for good."""
+
+
+class ReplicaHost(Protocol):
+    """The node of a replica: its services and queries."""
+
+    node_id: int
+    options: NodeOptions
+    random: Random
+    turn: Turn
+    leasing: Leasing
+    peers: Peers
+    outbox: Outbox
+    journal: Journal
+    writing: Writing
+    flushing: Flushing
+    generations: Generations
+    state_machine: StateMachineFactory | None
+    """Makes the state machines of data groups, None for shardkv's."""
+
+    @property
+    def listener(self) -> ReplicaListener:
+        """The receiver of the replica's events."""
+
+    @property
+    def table(self) -> ConfigTable:
+        """The version of the config table that the node acts on."""
+
+    def leader_of(self, gid: int) -> int:
+        """Return the node that leads a group as far as this node knows, 0 if it knows none."""
+
+    def write_refusal(self, gid: int, rank: Rank) -> resp.ReplyError | None:
+        """Return why the group that is led here takes no writes of a rank now, None if it does."""

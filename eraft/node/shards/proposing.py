@@ -154,7 +154,7 @@ class Proposing:
         if expensive:
             self.expensive.on_proposed(index)
         if full:
-            replica.host.on_batch_drained()
+            replica.host.listener.on_batch_drained()
 
     def run_scripts(self, clock_ms: int) -> resp.WriteBatch | None:
         """Run the scripts that are ready. Return their writes, if any."""
@@ -221,7 +221,7 @@ class Proposing:
             waiter.fail(error)
         shard.reads.on_refused()
         if full:
-            shard.host.on_batch_drained()
+            shard.host.listener.on_batch_drained()
 
     # Maintenance
 

@@ -16,7 +16,7 @@ from eraft.node.prefetches import Prefetch, cold_keys
 from eraft.node.replica.disk_space import DiskSpace, Refusal
 from eraft.node.replica.proposals import Waiter
 from eraft.node.replica.replica import Replica
-from eraft.node.replica.replica_host import ReplicaHost
+from eraft.node.replica.replica_host import ReplicaHost, ReplicaListener
 from eraft.node.shards.bucket_loads import Loads
 from eraft.node.shards.event_ring import EventRing
 from eraft.node.shards.group_clock import GroupClock
@@ -35,15 +35,8 @@ KEYS_LOADED_WORK_BYTES = 3 * limits.MIB  # of loading limits.KEYS_LOADED keys
 TICK = (b"_TICK",)
 
 
-class ShardHost(ReplicaHost, Protocol):
-    """The additional interface of a node to the replica of a data group."""
-
-    authenticator: Authenticator
-    disk_space: DiskSpace
-    prefetching: Prefetching
-
-    def claim(self, gid: int, ownership: Ownership) -> list[bytes] | None:
-        """Return the command by which a group takes its first buckets, None if it has them."""
+class ShardListener(ReplicaListener, Protocol):
+    """The additional events of the replica of a data group."""
 
     def on_batch_replaced(self, gid: int) -> None:
         """Called when the replica has another write batch, which takes the commands from now on."""
@@ -62,6 +55,21 @@ class ShardHost(ReplicaHost, Protocol):
 
     def on_move_due(self) -> None:
         """Called when the group has applied what one of its moves waits for."""
+
+
+class ShardHost(ReplicaHost, Protocol):
+    """The additional interface of a node to the replica of a data group."""
+
+    authenticator: Authenticator
+    disk_space: DiskSpace
+    prefetching: Prefetching
+
+    @property
+    def listener(self) -> ShardListener:
+        """The receiver of the replica's events."""
+
+    def claim(self, gid: int, ownership: Ownership) -> list[bytes] | None:
+        """Return the command by which a group takes its first buckets, None if it has them."""
 
 
 class ShardBase(Replica):
@@ -117,7 +125,7 @@ class ShardBase(Replica):
         self._equip_applying()
         self._load_keys()
         self.batch = self._new_batch()
-        self.host.on_batch_replaced(self.gid)
+        self.host.listener.on_batch_replaced(self.gid)
 
     def sync_notifier(self) -> None:
         """Record the keyspace notifications that the setting of the cluster asks for."""

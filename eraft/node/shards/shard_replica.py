@@ -150,11 +150,11 @@ class ShardReplica(ShardBase):
             self._steer_clock()
         else:
             self._clock.steer(UNKNOWN, self.turn.now_s)  # it may be long until a node leads
-            self.host.on_deposed(self.gid)
+            self.host.listener.on_deposed(self.gid)
             self.proposing.refuse_batch(NOT_APPLIED)
             self.expensive.refuse(NOT_APPLIED)
             self.scripts.route_again()
-        self.host.on_ownership_changed(self.gid)
+        self.host.listener.on_ownership_changed(self.gid)
 
     @property
     def has_outdated_writes(self) -> bool:
@@ -167,7 +167,7 @@ class ShardReplica(ShardBase):
         if self.state_machine.ownership.version != self._ownership:
             self._ownership = self.state_machine.ownership.version
             self.proposing.on_ownership_changed()
-            self.host.on_ownership_changed(self.gid)
+            self.host.listener.on_ownership_changed(self.gid)
             if self.rows.changed is not None:  # keys may change in another group from now on
                 self.rows.changed.append(EVERYTHING)
         if self.rows.changed:
@@ -175,10 +175,10 @@ class ShardReplica(ShardBase):
         self.proposing.on_applied()
         tickets = self.state_machine.tickets
         if tickets.filled or tickets.returned:
-            self.host.on_tickets_changed(self.gid)
+            self.host.listener.on_tickets_changed(self.gid)
         if self.applied >= self.wake_at:
             self.wake_at = NEVER
-            self.host.on_move_due()
+            self.host.listener.on_move_due()
 
     def execute(self, index: int, term: int, payload: bytes, replies: list[Any] | None) -> bool:
         """Apply an entry as every replica does, but in several turns if it is much work."""
@@ -204,7 +204,7 @@ class ShardReplica(ShardBase):
             end = start + waiter.count
             rejected = any(type(reply) is NotOwned for reply in replies[start:end])
             if rejected and not getattr(waiter, "routes_itself", False):
-                self.host.on_rejected(waiter, replies[start:end])
+                self.host.listener.on_rejected(waiter, replies[start:end])
             else:
                 waiter.resolve(replies, start)
             start = end

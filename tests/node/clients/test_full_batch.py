@@ -30,7 +30,7 @@ def route_again(world: World, client: Conversation, count: int, args: list[bytes
     node = world.nodes[client.node_id]
     write = NotOwned(hashing.bucket_of(b"k"), args)
     slot = client.client.replies.open(count, 2, node.turn.now_s + node.turn.answer_s)
-    node.on_rejected(slot, [write] * count)
+    node.listener.on_rejected(slot, [write] * count)
     node.service.waiting.readmit()
 
 

@@ -42,7 +42,7 @@ def test_a_client_of_a_new_node_gets_the_fast_path_with_the_first_table():
     parser = world.connect(node.node_id).client.parser
     assert not parser.fast
     with world.acting(node.node_id):
-        node._on_table(world.table)
+        node.catalog._on_table(world.table)
     assert parser.fast
 
 

@@ -201,7 +201,7 @@ def test_a_leader_that_does_not_know_the_mode_yet_holds_commands_on_keys():
     }
     clients = {line: world.connect(1) for line in expected}
     assert not any(client.ask(line) for line, client in clients.items())
-    world.nodes[1]._on_table(table)
+    world.nodes[1].catalog._on_table(table)
     world.until(lambda: all(client.received for client in clients.values()))
     assert all(clients[line].received.startswith(reply) for line, reply in expected.items())
     assert answer(world, world.connect(1), "MGET k once") == replies([b"v", b"v"])

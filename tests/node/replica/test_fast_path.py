@@ -17,6 +17,7 @@ import pytest
 from eraft import limits
 from eraft._impl import entry_log, frames
 from eraft.errors import InvariantViolation
+from eraft.node.assembly import assemble
 from eraft.node.disk.journal import Batch
 from eraft.node.inbound import Inbound
 from eraft.node.node import Node
@@ -57,7 +58,7 @@ class Driven:
     def __init__(self, fast: bool) -> None:
         disk = disks_of_opened(1, 3, ALL, 0)[OWN].copy(Conditions())
         address = NodeAddress(OWN, disk.identity.store_id, "a:1", "a:2", "a:3")
-        self.node = Node(
+        self.node = assemble(
             NodeOptions(data_dir="node", insecure=True),
             disk.identity,
             address,

@@ -41,7 +41,7 @@ class Shard(Replica):
 
         self.reads = Reads(self)
         self.host = SimpleNamespace(
-            on_batch_drained=lambda: told.append("drained"),
+            listener=SimpleNamespace(on_batch_drained=lambda: told.append("drained")),
             journal=Journal(None, "", self.turn, None),
         )
         self.expensive = SimpleNamespace(
