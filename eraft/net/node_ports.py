@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+from collections.abc import Mapping
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -10,15 +11,15 @@ from eraft.diagnosis.faults import Code, Fault
 from eraft.net.clients.admin_connection import AdminConnection
 from eraft.net.clients.client_acceptor import ClientAcceptor
 from eraft.net.clients.connections import Traffic
-from eraft.net.peers import links
-from eraft.net.peers.peer_link import PeerLinks
-from eraft.net.peers.peer_receiver import PeerReceivers
+from eraft.net.peers.peer_link import PeerLink, PeerLinks
+from eraft.net.peers.peer_receiver import PeerReceiver, PeerReceivers
 from eraft.net.ports.acceptor import Acceptor, Context, Factory, Refuse
 from eraft.net.ports.exposure import is_encrypted
 from eraft.net.ports.listeners import Accept
 from eraft.net.ports.refusal_log import RefusalLog
 from eraft.net.ports.wrong_protocol import answer, in_http, needs_tls
 from eraft.net.shell import Shell
+from eraft.node.commands.context import Link
 from eraft.node.monitoring.cluster_watch import Watch
 from eraft.node.peers import handshake
 from eraft.node.session.session import Port
@@ -29,6 +30,7 @@ if TYPE_CHECKING:
 
 logger = logging.getLogger("eraft")
 
+_Connections = Mapping[tuple[int, int], PeerLink | PeerReceiver]
 _ONLY_TLS = Fault("this node takes only TLS", Code.TLS)
 
 
@@ -61,7 +63,7 @@ class NodePorts:
             peer_tls, operator_tls = lambda: certificates.peers, lambda: certificates.operators
         refusals = RefusalLog()
         self.receivers = PeerReceivers(shell, refusals, peer_links.on_handshake)
-        node.service.context.describe_links = lambda: links.describe(peer_links, self.receivers)
+        node.service.context.describe_links = lambda: describe_links(peer_links, self.receivers)
 
         def acceptor(
             name: str, factory: Factory, tls: Context | None, refuse: Refuse = needs_tls
@@ -111,3 +113,19 @@ class NodePorts:
         self._traffic.sockets.close()
         if self.web is not None:
             self.web.close()
+
+
+def describe_links(links: PeerLinks, receivers: PeerReceivers) -> list[Link]:
+    """Return a link to and one from each node, for CLUSTER LINKS. Two channels count as one."""
+    return _describe(links.links, outgoing=True) + _describe(receivers.known, outgoing=False)
+
+
+def _describe(connections: _Connections, *, outgoing: bool) -> list[Link]:
+    found = []
+    for node_id, channel in sorted(connections):
+        main = connections[node_id, channel]
+        if channel == handshake.MAIN and main.opened_ms:
+            bulk = connections.get((node_id, handshake.BULK))
+            unsent_bytes = main.unsent_bytes + (0 if bulk is None else bulk.unsent_bytes)
+            found.append(Link(node_id, outgoing, main.opened_ms, unsent_bytes))
+    return found

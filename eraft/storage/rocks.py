@@ -14,7 +14,6 @@ from eraft._impl import row_cache
 from eraft._impl import row_codec as codec
 from eraft.errors import StorageError, StoreStalled
 from eraft.storage.cache import Head, first_rows, head_of
-from eraft.storage.filters import lacks_filter
 from eraft.storage.frozen_store import FrozenStore
 from eraft.storage.garbage import Garbage, Usage
 from eraft.storage.key_ranges import Range, add_range
@@ -55,6 +54,10 @@ _PROPERTIES = {
     "compaction_pending_bytes": "rocksdb.estimate-pending-compaction-bytes",
     "write_stopped": "rocksdb.is-write-stopped",
 }
+_FILTER = b"fullfilter."
+"""The prefix of a filter's name in a table's index of its parts (`kFullFilterBlockPrefix`)."""
+_TAIL_BYTES = 512
+"""At the end of a table there are this index, which takes some 200 bytes, and a footer of 53."""
 
 
 class RocksScan:
@@ -488,3 +491,13 @@ def _open_error(text: str) -> str:
     if "corruption" in lowered:
         return f"the database is damaged, replace this node's replicas from their peers: {text}"
     return f"cannot open the database: {text}"
+
+
+def lacks_filter(path: Path) -> bool:
+    """Whether the file is a table without a Bloom filter; it may have been deleted meanwhile."""
+    try:
+        with path.open("rb") as file:
+            file.seek(max(path.stat().st_size - _TAIL_BYTES, 0))
+            return _FILTER not in file.read()
+    except FileNotFoundError:
+        return False

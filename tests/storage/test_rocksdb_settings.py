@@ -11,8 +11,7 @@ from rocksdict import Cache, Options, Rdict
 from eraft import limits
 from eraft.errors import StoreStalled
 from eraft.storage import rocks, rocks_bounds, rocks_options
-from eraft.storage.filters import lacks_filter
-from eraft.storage.rocks import RocksStore
+from eraft.storage.rocks import RocksStore, lacks_filter
 
 BUFFER = rocks_bounds.WRITE_BUFFER_BYTES
 ROWS = {b"%05d" % number: bytes(100) for number in range(0, 20_000, 2)}

@@ -13,7 +13,6 @@ from eraft.metaserver.parts import Move
 from eraft.metaserver.table import ConfigTable
 from eraft.node.moves.move_frames import Chunk, MoveOutcome, Page, PageHead, Pull, Send
 from eraft.node.moves.move_proposals import MoveProposals, Reports
-from eraft.node.moves.pace import Pace
 from eraft.node.replica.proposals import NEVER
 from eraft.node.routing.router import Router
 from eraft.node.shards.shard_replica import ShardReplica
@@ -24,6 +23,29 @@ logger = logging.getLogger("eraft.moves")
 
 MOVE_PULL_KEPT_S = 1.0  # for which a source holds a pull that it cannot answer at once
 _GIVEN_UP = (State.FROZEN, State.GONE)
+MOVE_COMMAND_S = 500e-6  # pause after a page, for each client command since the last one
+MOVE_REST_S = 0.2  # max pause after a page
+
+
+class Pace:
+    """Pauses a move after each page for about as long as clients have waited because of the page.
+
+    A pause is never longer than the page has taken. So a move has at least half of the time, and
+    all of it while no client sends anything.
+    """
+
+    def __init__(self, served: int, now_s: float) -> None:
+        """`served` is the number of client commands that both groups have executed so far."""
+        self._served = served
+        self._from_s = now_s
+
+    def next_s(self, served: int, now_s: float) -> float:
+        """Called with each pull; return when its page may be read."""
+        meanwhile_s = (served - self._served) * MOVE_COMMAND_S
+        rest_s = min(meanwhile_s, now_s - self._from_s, MOVE_REST_S)
+        self._served = served
+        self._from_s = now_s + max(rest_s, 0.0)
+        return self._from_s
 
 
 @dataclass(slots=True)

@@ -8,7 +8,6 @@ from typing import Any
 from eraft import features, limits
 from eraft._impl import apply, resp
 from eraft.node.replica.proposals import PROPOSED_S
-from eraft.node.shards import memory_budget
 from eraft.node.shards.expensive_writes import ExpensiveWrites
 from eraft.node.shards.group_clock import GroupClock
 from eraft.node.shards.long_scripts import LongScript
@@ -238,7 +237,7 @@ class Proposing:
         shard.state_machine.unmeasured.tick()
         if not self.maintenance.waiting:
             claim = shard.host.claim(shard.gid, shard.state_machine.ownership)
-            protocol, budget_bytes = shard.host.table.protocol, memory_budget.wanted_bytes(shard)
+            protocol, budget_bytes = shard.host.table.protocol, _wanted_budget_bytes(shard)
             config = group_config.due(shard.rows, protocol, budget_bytes)
             if claim is not None:
                 self._add([*config, claim])
@@ -301,3 +300,18 @@ class Maintenance(NoReply):
     def resolve(self, replies: list[Any], start: int) -> None:
         self._counts.expired += replies[start : start + self.count].count(1)
         super().resolve(replies, start)
+
+
+def _wanted_budget_bytes(shard: ShardBase) -> int:
+    """Return the memory budget that a leader wants for its group: see `shardkv.types.budget`.
+
+    That is its setting, or less if the disk of a member could not take such a write. The share of
+    the disk is rounded down to a power of two, so that it seldom changes.
+    """
+    host, memory_bytes = shard.host, shard.command_memory_bytes
+    measured = map(host.disk_space.room_bytes_of, {host.node_id, *shard.members.nodes.values()})
+    free_bytes = min(filter(None, measured), default=None)
+    if free_bytes is None:
+        return memory_bytes
+    share_bytes = int(host.disk_space.spare_bytes(free_bytes) * limits.BUDGET_SHARE)
+    return min(memory_bytes, 1 << max(share_bytes, limits.MIN_BUDGET_BYTES).bit_length() - 1)

@@ -2,7 +2,7 @@
 
 from types import SimpleNamespace
 
-from eraft.net.peers.links import describe
+from eraft.net.node_ports import describe_links
 from eraft.node.commands.context import Link
 from eraft.node.peers.handshake import BULK, MAIN
 
@@ -19,5 +19,5 @@ def test_both_channels_of_a_node_are_one_link_in_each_direction() -> None:
         (2, BULK): connection(21, 5),
     }
     accepted = {(3, MAIN): connection(31, 7)}
-    links = describe(SimpleNamespace(links=dialled), SimpleNamespace(known=accepted))
+    links = describe_links(SimpleNamespace(links=dialled), SimpleNamespace(known=accepted))
     assert links == [Link(2, True, 20, 105), Link(3, False, 31, 7)]

@@ -2,7 +2,7 @@
 
 import pytest
 
-from eraft.node.moves.pace import MOVE_COMMAND_S, MOVE_REST_S, Pace
+from eraft.node.moves.move_source import MOVE_COMMAND_S, MOVE_REST_S, Pace
 
 MANY = 1_000_000
 
