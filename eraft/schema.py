@@ -1,4 +1,4 @@
-"""Strict JSON schemas: validating readers for data from peers, disks and clients, and a writer.
+"""Strict schemas: validating readers for data from peers, disks and clients, and a JSON writer.
 
 Each reader takes a value and `where` it was found, and raises a ProtocolError that names both.
 Unknown fields are refused too: a table that is read and written again must be the same on every
@@ -18,6 +18,7 @@ A record is a dataclass. The annotation of each field says how it is read, and a
 import re
 from collections.abc import Callable, Collection
 from inspect import signature
+from struct import Struct
 from typing import Annotated, Any, Generic, NamedTuple, TypeAlias, TypeVar, get_type_hints
 
 import orjson
@@ -44,6 +45,14 @@ def document(body: bytes | bytearray | memoryview, what: str) -> object:
         return orjson.loads(body)
     except orjson.JSONDecodeError as error:
         raise ProtocolError(f"{what}: not JSON: {error}") from error
+
+
+def unpack(layout: Struct, data: bytes, what: str, *, is_head: bool = False) -> tuple[Any, ...]:
+    """Return the fields of binary data that have this layout, or with `is_head` begin with it."""
+    if len(data) < layout.size or (len(data) > layout.size and not is_head):
+        expected = f"{layout.size} or more" if is_head else layout.size
+        raise ProtocolError(f"{what} of {len(data)} bytes instead of {expected}")
+    return layout.unpack_from(data)
 
 
 def record(value: object, where: str, fields: Collection[str]) -> dict[str, Any]:

@@ -1,6 +1,7 @@
 """Records are read as their fields say, and written so that older versions can read them."""
 
 from dataclasses import dataclass
+from struct import Struct
 from typing import Annotated, NamedTuple
 
 import pytest
@@ -75,3 +76,13 @@ def test_a_field_without_a_reader_is_refused_at_once() -> None:
 
     with pytest.raises(KeyError):
         Codec(Unclear)
+
+
+def test_binary_data_must_have_the_size_of_its_layout_unless_that_is_a_head() -> None:
+    pair = Struct("BB")
+    assert schema.unpack(pair, b"\1\2", "pair") == (1, 2)
+    assert schema.unpack(pair, b"\1\2\3", "pair", is_head=True) == (1, 2)
+    with pytest.raises(ProtocolError, match="pair of 3 bytes instead of 2"):
+        schema.unpack(pair, b"\1\2\3", "pair")
+    with pytest.raises(ProtocolError, match="pair of 1 bytes instead of 2 or more"):
+        schema.unpack(pair, b"\1", "pair", is_head=True)

@@ -24,7 +24,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import IntEnum
 
-from eraft import limits
+from eraft import limits, schema
 from eraft.errors import ConfChangeRefused, ProtocolError
 from eraft.types import ConfState
 
@@ -228,9 +228,7 @@ def encode(change: ConfChange) -> bytes:
 
 def decode(payload: bytes) -> ConfChange:
     """Return the change in the payload of an entry. Raise `ProtocolError` if it is malformed."""
-    if len(payload) < _HEADER.size:
-        raise ProtocolError(f"configuration change of {len(payload)} bytes")
-    transition, count = _HEADER.unpack_from(payload)
+    transition, count = schema.unpack(_HEADER, payload, "configuration change", is_head=True)
     if transition not in _TRANSITIONS:
         raise ProtocolError(f"configuration change: unknown transition {transition}")
     end = _HEADER.size + count * _CHANGE.size

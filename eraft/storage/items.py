@@ -18,6 +18,7 @@ from typing import Any
 
 import orjson
 
+from eraft import schema
 from eraft._impl import wal as codec
 from eraft.errors import ProtocolError
 from eraft.types import ConfState, GroupState, HardState, ReplicaAddress
@@ -78,10 +79,7 @@ def tombstone_item(gid: int, replica_id: int) -> Item:
 
 def decode_term(payload: bytes) -> int:
     """Return the term in a COMPACT item; ProtocolError if it is malformed."""
-    if len(payload) != _TERM.size:
-        raise ProtocolError(f"term of {len(payload)} bytes instead of {_TERM.size}")
-    term: int = _TERM.unpack(payload)[0]
-    return term
+    return int(schema.unpack(_TERM, payload, "term")[0])
 
 
 def decode_hard_state(payload: bytes) -> HardState:

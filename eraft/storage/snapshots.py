@@ -26,7 +26,7 @@ from itertools import accumulate
 
 import orjson
 
-from eraft import limits
+from eraft import limits, schema
 from eraft.errors import (
     ChecksumMismatch,
     FrameTooLarge,
@@ -243,9 +243,8 @@ class SnapshotSink:
         where = f"snapshot {self.snapshot_id} of group {self.gid}"
         if len(chunk) > limits.SNAPSHOT_CHUNK_LIMIT_BYTES:
             raise FrameTooLarge(f"{where}: a chunk of {len(chunk)} bytes")
-        if len(chunk) < _HEADER.size:
-            raise ProtocolError(f"{where}: a chunk of only {len(chunk)} bytes")
-        checksum, gid, snapshot_id, number, kind = _HEADER.unpack_from(chunk)
+        header = schema.unpack(_HEADER, chunk, f"{where}: a chunk", is_head=True)
+        checksum, gid, snapshot_id, number, kind = header
         if checksum != zlib.crc32(memoryview(chunk)[_CHECKSUM.size :]):
             raise ChecksumMismatch(f"{where}: damaged chunk")
         if gid != self.gid:
@@ -325,9 +324,7 @@ class SnapshotSink:
         self.cursor = self.cursor.after(body, rows)
 
     def _take_end(self, body: bytes, where: str) -> None:
-        if len(body) != _END.size:
-            raise ProtocolError(f"{where}: an end of {len(body)} bytes")
-        rows, checksum = _END.unpack(body)
+        rows, checksum = schema.unpack(_END, body, f"{where}: an end")
         if rows != self.cursor.rows:
             raise ProtocolError(f"{where}: {rows} rows were sent, {self.cursor.rows} are here")
         if checksum != self.cursor.checksum:

@@ -200,7 +200,7 @@ def test_bad_chunks_are_refused_and_change_nothing() -> None:
     head, good, later, end = chunks[0], chunks[1], chunks[2], chunks[-1]
     body = good[25:]
     bad: list[tuple[bytes, type[Exception], str]] = [
-        (good[:20], ProtocolError, "only 20 bytes"),
+        (good[:20], ProtocolError, "a chunk of 20 bytes"),
         (good[:-1], ChecksumMismatch, "damaged chunk"),
         (good[:30] + bytes((good[30] ^ 1,)) + good[31:], ChecksumMismatch, "damaged chunk"),
         (changed(good, 4, "<I", 2), ProtocolError, "a chunk of group 2"),
@@ -216,7 +216,7 @@ def test_bad_chunks_are_refused_and_change_nothing() -> None:
         (sealed(good[4:25], struct.pack("<II", 0, 0)), ProtocolError, "a row of 0"),
         (changed(end, 16, "<Q", 1)[:-1], ChecksumMismatch, "damaged"),
         (bytes(limits.SNAPSHOT_CHUNK_LIMIT_BYTES + 1), FrameTooLarge, "bytes"),
-        (b"", ProtocolError, "only 0 bytes"),
+        (b"", ProtocolError, "a chunk of 0 bytes"),
     ]
     for chunk, error, why in bad:
         before = sink.cursor

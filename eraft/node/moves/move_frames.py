@@ -136,9 +136,7 @@ class Page:
     @staticmethod
     def decode(body: bytes) -> Page:
         """Return the page in a frame; ProtocolError if the frame is malformed."""
-        if len(body) < _SIZE.size:
-            raise ProtocolError(f"page: only {len(body)} bytes")
-        offset = _SIZE.size + _SIZE.unpack_from(body)[0]
+        offset = _SIZE.size + schema.unpack(_SIZE, body, "page", is_head=True)[0]
         fields = schema.sequence(schema.document(body[_SIZE.size : offset], "page"), "page", 16)
         head = _HEAD.read_array(fields[:-1], "page")
         chunks = []

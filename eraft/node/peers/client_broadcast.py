@@ -12,6 +12,7 @@ import struct
 from collections.abc import Callable, Generator
 from typing import Any, Final, TypeAlias
 
+from eraft import schema
 from eraft._impl import frames, reply_codec
 from eraft.errors import ProtocolError
 from eraft.node.peers.broadcasts import Broadcasts
@@ -45,9 +46,7 @@ class ClientBroadcast:
 
     def on_frame(self, execute: Callable[[list[bytes]], Slices], node_id: int, body: bytes) -> None:
         """Called with the body of a CLIENTS frame; ProtocolError if it is malformed."""
-        if len(body) < _HEADER.size:
-            raise ProtocolError("a frame about clients has no header")
-        action, request_id = _HEADER.unpack_from(body)
+        action, request_id = schema.unpack(_HEADER, body, "CLIENTS body", is_head=True)
         value: Any = reply_codec.decode(body[_HEADER.size :])
         if action == _ANSWER and isinstance(value, (bytes, int)):
             self.requests.on_answer(node_id, request_id, value)

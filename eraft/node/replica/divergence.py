@@ -28,6 +28,7 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from enum import IntEnum
 
+from eraft import schema
 from eraft.errors import Diverged, ProtocolError
 from eraft.raft.quorum import VoteResult, vote_result
 from eraft.types import ConfState
@@ -89,9 +90,7 @@ class DigestReport:
     @classmethod
     def decode(cls, body: bytes) -> DigestReport:
         """Return the report in a DIGEST frame; ProtocolError if the bytes are malformed."""
-        if len(body) != _REPORT.size:
-            raise ProtocolError(f"digest report of {len(body)} bytes instead of {_REPORT.size}")
-        return cls(*_REPORT.unpack(body))
+        return cls(*schema.unpack(_REPORT, body, "digest report"))
 
 
 _OWN = re.compile(r"at entry (\d+) .*(?:the digest of its state is|the own one is) ([0-9a-f]{8})\b")

@@ -17,7 +17,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Final
 
-from eraft import limits
+from eraft import limits, schema
 from eraft._impl import frames
 from eraft.errors import ProtocolError
 from eraft.node.peers.broadcasts import Broadcasts
@@ -54,9 +54,9 @@ class ScriptBroadcast:
 
     def on_frame(self, node_id: int, body: bytes) -> None:
         """Called with the body of a SCRIPTS frame; ProtocolError if it is malformed."""
-        if len(body) < _HEADER.size or body[0] > KILLED:
-            raise ProtocolError("a frame about scripts is malformed")
-        action, request_id = _HEADER.unpack_from(body)
+        action, request_id = schema.unpack(_HEADER, body, "SCRIPTS body", is_head=True)
+        if action > KILLED:
+            raise ProtocolError(f"SCRIPTS body with the unknown action {action}")
         if action in (DONE, KILLED):
             self.requests.on_answer(node_id, request_id, action == KILLED)
             return

@@ -19,6 +19,7 @@ import struct
 from dataclasses import dataclass
 from enum import IntEnum
 
+from eraft import schema
 from eraft._impl import frames
 from eraft.errors import ProtocolError
 from eraft.storage.snapshots import Cursor
@@ -89,7 +90,4 @@ def encode_id(snapshot_id: int) -> bytes:
 
 def decode_id(metadata: bytes) -> int:
     """Return the id of the offered snapshot; ProtocolError if it is malformed."""
-    if len(metadata) != _ID.size:
-        raise ProtocolError(f"snapshot offer: an id of {len(metadata)} bytes")
-    found: int = _ID.unpack(metadata)[0]
-    return found
+    return int(schema.unpack(_ID, metadata, "snapshot offer: an id")[0])

@@ -11,6 +11,7 @@ from __future__ import annotations
 import struct
 from typing import NamedTuple, TypeAlias
 
+from eraft import schema
 from eraft._impl import resp
 from eraft.errors import InvariantViolation, ProtocolError
 from eraft.shardkv.transactions import split
@@ -39,9 +40,7 @@ def encode_track(gid: int) -> bytes:
 
 def decode_track(body: bytes) -> int:
     """Return the group in a TRACK frame; ProtocolError if it is malformed."""
-    if len(body) != _TRACK.size:
-        raise ProtocolError(f"TRACK body of {len(body)} bytes instead of {_TRACK.size}")
-    return int(_TRACK.unpack(body)[0])
+    return int(schema.unpack(_TRACK, body, "TRACK body")[0])
 
 
 def encode_runs(runs: list[Run]) -> bytes:
