@@ -1,10 +1,10 @@
 """A sharded, replicated, linearizable key-value store, and the Raft library under it."""
 
+import os
 import sys
 from collections.abc import Sequence
 from importlib.machinery import EXTENSION_SUFFIXES, ModuleSpec
 from importlib.util import spec_from_file_location
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
@@ -34,10 +34,10 @@ class _SourceFinder:
     def find_spec(name: str, path: Sequence[str] | None, *_: object) -> ModuleSpec | None:
         if not name.startswith("eraft.") or not path:
             return None
-        source = Path(path[0], name.rpartition(".")[2] + ".py")
-        has_both = source.with_suffix(EXTENSION_SUFFIXES[0]).exists() and source.exists()
+        stem = f"{path[0]}/{name.rpartition('.')[2]}"  # with pathlib, imports take a tenth longer
+        has_both = os.path.exists(stem + EXTENSION_SUFFIXES[0]) and os.path.exists(f"{stem}.py")
         if has_both and __getattr__("IMPL") == "python":
-            return spec_from_file_location(name, source)
+            return spec_from_file_location(name, f"{stem}.py")
         return None
 
 

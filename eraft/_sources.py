@@ -3,6 +3,7 @@
 setup.py runs this file before eraft is installed, so it imports nothing of eraft.
 """
 
+import os
 from pathlib import Path
 from typing import Final
 from zlib import crc32
@@ -12,11 +13,15 @@ PACKAGE: Final = Path(__file__).parent
 
 def sources() -> list[Path]:
     """Return all files that go into the compiled modules."""
-    declarations = [*PACKAGE.rglob("*.pxd")]
-    # A Python file is compiled where it stands if a `.pxd` has its C types.
-    in_place = filter(Path.exists, (path.with_suffix(".py") for path in declarations))
-    core = PACKAGE / "_core"
-    return sorted([*declarations, *in_place, *core.rglob("*.pyx"), *core.rglob("*.h")])
+    found = []
+    for folder, folders, names in os.walk(PACKAGE):  # each start pays for this: `rglob` is slower
+        folders[:] = {*folders} - {"__pycache__"}
+        for name in names:
+            stem, _, suffix = name.rpartition(".")
+            # A Python file is compiled where it stands if a `.pxd` has its C types.
+            if suffix in ("pxd", "pyx", "h") or (suffix == "py" and f"{stem}.pxd" in names):
+                found.append(Path(folder, name))
+    return sorted(found)
 
 
 def digest() -> int:

@@ -8,7 +8,7 @@ from importlib import import_module
 from typing import Any, Final
 
 import eraft
-from eraft.cli import arguments, output
+from eraft.cli import arguments, imports, output
 from eraft.errors import ConfigError, EraftError
 
 INTERRUPTED = 130
@@ -128,7 +128,8 @@ def _run_command(argv: Sequence[str]) -> int:
             from eraft.cli.dev import image
 
             argv = image.with_command(argv)
-        args = build_parser(credentials.word_after_flags(argv)).parse_args(argv)
+        with imports.uncollected():
+            args = build_parser(credentials.word_after_flags(argv)).parse_args(argv)
         credentials.take(args)
         run: arguments.Run = args.run
         return run(args)

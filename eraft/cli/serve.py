@@ -5,9 +5,10 @@ from __future__ import annotations
 import argparse
 import logging
 
-from eraft.cli import logs, node_settings
+from eraft.cli import imports, logs, node_settings
 from eraft.cli.arguments import Commands, add_command
 from eraft.cli.files import text_files
+from eraft.cli.lifecycle import processes
 from eraft.cli.machines import capacity
 
 TEXT = """
@@ -49,13 +50,14 @@ def start_logging(log_format: str, level: int = logging.INFO) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    from eraft.net.process import dependencies, heap
+    from eraft.net.process import dependencies
 
     options = node_settings.load(args.config, node_settings.given_flags(args))
-    heap.ask_for_huge_pages()  # the first time this runs the command again and does not return
+    processes.ask_for_huge_pages()  # may run the command again, and then does not return
     dependencies.check()
     options = capacity.with_shares(options)
     start_logging(options.log_format)
-    from eraft.net import server
+    with imports.uncollected(freeze=True):
+        from eraft.net import server
 
     return server.run(options)

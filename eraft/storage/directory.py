@@ -30,6 +30,9 @@ from eraft.storage.write_ahead_log import LogOptions, format_log
 FORMAT_VERSION = 1
 IDENTITY_BYTES = 1 * limits.MIB
 STORE_ID_BYTES = 16
+QUICK_SEGMENT_BYTES = 4 * limits.MIB
+"""The first segment of a node for which somebody waits: it is written and read before the node
+serves. The next one is prepared in the background."""
 
 _IDENTITY = "identity.json"
 _LOCK = "LOCK"

@@ -7,7 +7,7 @@ from functools import partial
 from typing import Final
 
 from eraft import IMPL, __version__
-from eraft.cli import node_settings
+from eraft.cli import imports, node_settings
 from eraft.cli.arguments import Commands, add_command, add_json, interruptible, positive, whole
 from eraft.cli.dev import command_line, image, plan, process_setup
 from eraft.cli.files import text_files
@@ -116,6 +116,7 @@ def run(args: argparse.Namespace) -> int:
     if daemon and daemon.child:
         with interruptible():
             return daemon.wait()
-    from eraft.cli.dev.serving import Start
+    with imports.uncollected(freeze=True):
+        from eraft.cli.dev.serving import Start
 
     return Start(planned, args.json, args.as_redis, args.parent, daemon).run()

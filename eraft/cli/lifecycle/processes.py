@@ -14,10 +14,21 @@ from eraft.cli.arguments import CommandFailed
 
 SERVE = (sys.executable, "-P", "-m", "eraft", "serve")
 """The command that starts a node, with the running interpreter."""
+HUGE_PAGES = {"GLIBC_TUNABLES": "glibc.malloc.hugetlb=1"}
+"""The environment that puts a node's large blocks into huge pages; glibc has no other way.
+
+A new block of 8 MiB otherwise costs 2,048 page faults, several times the cost of filling it.
+"""
 POLL_S = 0.02
 PIDFD_OPEN = 434
 """The number of this Linux system call."""
 LOG_TAIL_LINES = 8
+
+
+def ask_for_huge_pages() -> None:
+    """Re-execute this program with `HUGE_PAGES`, unless its environment has that variable."""
+    if not HUGE_PAGES.keys() & os.environ:
+        os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], HUGE_PAGES | os.environ)
 
 
 def spawn(command: Sequence[str], log: Path) -> int:
@@ -29,6 +40,7 @@ def spawn(command: Sequence[str], log: Path) -> int:
             stdout=output,
             stderr=output,
             cwd="/",
+            env=HUGE_PAGES | os.environ,
             start_new_session=True,
         )
     # The process is meant to outlive this one: prevent Popen's warning that it still runs.

@@ -13,7 +13,7 @@ from eraft.cli.local_cluster.cluster_file import HOST, Cluster, NodeEntry
 from eraft.cli.local_cluster.free_ports import PORT_KINDS, port_kinds
 from eraft.cli.machines import capacity
 from eraft.cli.status import first_release, status_report
-from eraft.storage.directory import format_directory
+from eraft.storage.directory import QUICK_SEGMENT_BYTES, format_directory
 
 STOP_S = 20.0
 ANSWER_S = 30.0
@@ -56,6 +56,7 @@ def new_node(
 def format_node(cluster: Cluster, node: NodeEntry, metaserver: Mapping[int, str]) -> None:
     """Do what `eraft init` does."""
     size = int(node.setting("segment_size_bytes") or limits.SEGMENT_SIZE_BYTES)
+    size = min(size, QUICK_SEGMENT_BYTES)
     format_directory(
         node.data_dir, cluster.cluster_id, node.id, metaserver, segment_size_bytes=size
     )

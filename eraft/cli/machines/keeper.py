@@ -60,7 +60,7 @@ class Keeper:
             try:
                 process = await asyncio.create_subprocess_exec(
                     *command,
-                    env={**os.environ, logs.SPEAKER: str(node_id)},
+                    env={**processes.HUGE_PAGES, **os.environ, logs.SPEAKER: str(node_id)},
                     preexec_fn=_end_with_parent,
                     process_group=0,  # otherwise Ctrl-C reaches the nodes too, and counts twice
                 )

@@ -1,9 +1,7 @@
-"""Tuning of glibc's malloc: huge pages, and returning freed memory to the kernel."""
+"""Tuning of glibc's malloc: reusing freed blocks, and returning memory to the kernel."""
 
 import asyncio
 import ctypes
-import os
-import sys
 import time
 
 from eraft import limits
@@ -11,18 +9,6 @@ from eraft import limits
 HEAP_SPARE_BYTES = 16 * limits.MIB  # of small freed blocks, kept at the end of a heap for reuse
 _M_TRIM_THRESHOLD = -1
 _M_MMAP_THRESHOLD = -3
-_TUNABLES = "GLIBC_TUNABLES"
-
-
-def ask_for_huge_pages() -> None:
-    """Re-execute this program with large blocks in huge pages, unless that has happened.
-
-    A new block of 8 MiB otherwise costs 2,048 page faults, several times the cost of
-    filling it. glibc takes this setting only from its environment.
-    """
-    if _TUNABLES not in os.environ:
-        os.environ[_TUNABLES] = "glibc.malloc.hugetlb=1"
-        os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:]])
 
 
 def reuse_blocks() -> None:
