@@ -15,12 +15,6 @@ NEW = 4
 """The node that has no replica at first."""
 
 
-@pytest.fixture(autouse=True)
-def leader_stays(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A cut link holds the change back here, and must not make the leader hand over."""
-    monkeypatch.setattr("eraft.limits.LINK_COMPARED_S", 3600)
-
-
 class Replacement:
     """The voters leader, `slow` and `old` have become leader, `slow` and `NEW`; all are down.
 
@@ -36,7 +30,8 @@ class Replacement:
         self.leader = world.leader(GID)
         self.slow, self.old = world.others(self.leader, NEW)
         raft = world.nodes[self.leader].replicas[GID].raft
-        world.cut_link(self.leader, NEW)
+        world.cut_link(self.leader, NEW)  # holds the change back
+        world.cut_link(self.slow, self.old)  # a node without a broken link would get the leadership
         world.send_admin(self.slow, "META", "REPLICAS", GID, "ADD", NEW, "REMOVE", self.old)
         world.until(lambda: all(it.table.groups[GID].changing for it in world.nodes.values()))
         self.commit_before = raft.commit
@@ -44,6 +39,7 @@ class Replacement:
         world.stalled.add(self.slow)
         self.ask("SET other 1")
         self.ask("SET other 2")
+        assert world.leader(GID) == self.leader
         world.heal()
         while not raft.conf.outgoing:
             world.run_one()

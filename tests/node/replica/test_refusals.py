@@ -8,17 +8,16 @@ from tests.sim.opening import opened
 
 
 @pytest.mark.slow
-def test_a_refusal_is_logged_once_until_there_is_a_leader(
-    caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("eraft.limits.LINK_COMPARED_S", 3600)  # or the third node would lead
-    world = opened()
+def test_a_refusal_is_logged_once_until_there_is_a_leader(caplog: pytest.LogCaptureFixture) -> None:
+    world = opened(nodes=4)
     leader = world.leader(1)
-    cut_off, third = world.others(leader)
+    cut_off, third, fourth = world.others(leader)
     caplog.set_level(logging.INFO, "eraft.replica")
     caplog.clear()
     world.cut_link(leader, cut_off)
+    world.cut_link(third, fourth)  # a node without a broken link would get the leadership
     world.tick(400)  # it campaigns again and again, which the third node hears
+    assert world.leader(1) == leader
     replica = world.nodes[third].router.groups[1]
     refused = f"group 1: replica {replica.replica_id} refuses node {cut_off}: "
     lines = [line for line in caplog.messages if line.startswith(refused)]
