@@ -162,7 +162,7 @@ def new_write_set(rows: ReplicaRows, index: int, clock_ms: int) -> WriteSet:
     above = ReplicaRows(cast(StateStore, _Beneath(rows)), rows.generation)
     above.late_expiries = rows.late_expiries
     above.protocol, above.budget_bytes = rows.protocol, rows.budget_bytes
-    above.has_pages, above.awaited = True, rows.awaited
+    above.has_pages, above.awaited, above.draws = True, rows.awaited, rows.draws
     above.key_index.cursor = None  # `fast` lets it know the keys that it uses
     above.key_index.absent = rows.key_index.absent  # a deletion on the write set counts at once
     data = WriteSet(above, fast_calls.FastCalls(above, rows, index, clock_ms), rows.key_index)

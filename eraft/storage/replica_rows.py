@@ -4,6 +4,7 @@ from bisect import bisect_left
 from collections import defaultdict, deque
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
+from types import SimpleNamespace
 from typing import Generic, Protocol, TypeAlias, TypeVar, cast
 
 from eraft import features, limits
@@ -121,6 +122,8 @@ class ReplicaRows(Overlay):
         """The filter for each kind of tokens: see `TokenFilters`."""
         self.longest: LongestTrees | None = None
         """None unless the DATA rows are keys of clients."""
+        self.draws = SimpleNamespace(count=0)
+        """How many reads have drawn at random, here and on the write sets, which share this."""
         self._too_many_large = False
         self._meta_prefix = layout.prefix(generation, layout.META)
 

@@ -14,12 +14,12 @@ from eraft.shardkv.command_table.specs import ALL_COMMANDS, Kind
 from eraft.shardkv.errors import CommandError
 from eraft.shardkv.handlers import runs_on_cursor
 from eraft.shardkv.notifications import Notifier
+from eraft.shardkv.types.chance import Chance
+from eraft.shardkv.types.keyspace import View
 from tests.hot.parsing import command
 from tests.shardkv import random_commands, random_types
 from tests.shardkv.group import Group
 from tests.shardkv.types.trees import check_trees, make_tiny
-
-BY_CHANCE = (b"SRANDMEMBER", b"HRANDFIELD", b"ZRANDMEMBER")
 
 
 def admitted(args):
@@ -37,7 +37,7 @@ def draw(rng, kind):
             spec, args = admitted(args)
         except CommandError:
             continue
-        if spec.kind in (Kind.READ, Kind.WRITE) and args[0] not in (*BY_CHANCE, b"WATCH"):
+        if spec.kind in (Kind.READ, Kind.WRITE) and args[0] != b"WATCH":
             return args
 
 
@@ -136,3 +136,17 @@ def test_reads_draw_anew_within_one_millisecond():
     group = prepared()
     group.execute("SADD", "s", *range(30))
     assert len(set(group.entry(*[[b"SRANDMEMBER", b"s"]] * 20))) > 5
+
+
+def test_a_draw_that_compiled_code_leaves_to_python_counts_once(monkeypatch):
+    group, in_python, of_read = prepared(), [], Chance.of_read
+    monkeypatch.setattr(
+        Chance, "of_read", lambda view: in_python.append(isinstance(view, View)) or of_read(view)
+    )
+    monkeypatch.setattr(apply, "apply_fast_path", compiled.apply_fast_path)
+    group.execute("SADD", "s", *range(30))
+    count = limits.APPLY_WORK_BYTES // limits.ELEMENT_WORK_BYTES * 3 // 4  # it does half a turn
+    _, drawn = group.entry([b"SRANDMEMBER", b"s"], [b"SRANDMEMBER", b"s", b"%d" % -count])
+    assert len(drawn) == count
+    assert in_python == [False, False, True]
+    assert group.rows.draws.count == 2

@@ -16,7 +16,6 @@ from tests.shardkv.random_writes import KEYS, draw
 from tests.shardkv.types.trees import make_tiny
 
 READS = (b"get", b"EXISTS", b"TTL", b"pttl", b"STRLEN", b"GETRANGE")
-BY_CHANCE = (b"SRANDMEMBER", b"HRANDFIELD", b"ZRANDMEMBER")
 
 
 def call(rng: random.Random) -> list[bytes]:
@@ -65,8 +64,10 @@ def test_both_ways_do_the_same_for_each_type(type_name: str, monkeypatch) -> Non
         index, now_ms = group.index + 1, group.wall_ms
         fast, slow = (calls_on(group.rows, index, now_ms, plain=it) for it in (True, False))
         for args in (random_types.mixed(rng, type_name) for _ in range(rng.choice((1, 12)))):
-            if args[0].upper() not in BY_CHANCE:
-                assert answer(fast, args) == answer(slow, args), args
+            draws = group.rows.draws.count
+            found = answer(fast, args)
+            group.rows.draws.count = draws  # the two write sets share it
+            assert found == answer(slow, args), args
         assert fast.writes.commands == slow.writes.commands
         group.entry(*transactions.split(fast.writes.commands))
 

@@ -81,7 +81,7 @@ cdef class CursorView:
     cdef public int64_t reply_bytes, steps
     cdef readonly list notifications
     cdef Key _key
-    cdef bint _writes, _has_moved
+    cdef bint _writes, _has_moved, _has_drawn
     cdef Py_ssize_t _left_bytes, _gathered_bytes
     cdef list _opened
     # The key whose row the cursor has read.
@@ -123,11 +123,9 @@ cdef class CursorView:
     def now_ms(self):
         return max(self._key.clock_ms, self._key.now_ms)
 
-    @property
-    def work_bytes(self):
-        """It seeds chance, so it has to rise, also between reads whose cursor is never saved."""
-        self._key._rows.add_work(_element_bytes)
-        return self._key._rows.work_bytes
+    def count_draw(self):
+        self._has_drawn = True  # `_save` counts it: Python may still have to draw the same
+        return self._key._rows.draws.count
 
     def name_of(self, bytes row_key not None):
         if self._key.tag is None:
@@ -350,6 +348,8 @@ cdef class CursorView:
             self._save_roots()
         elif self._changed_key is not None:
             self._save_row()
+        if self._has_drawn:
+            key._rows.draws.count += 1
         if self._reports and key._notifier is not None:
             for name, row_key in self._reports:
                 key._notifier.notify(key._version, name, row_key)

@@ -28,8 +28,8 @@ class Chance:
 
     @classmethod
     def of_read(cls, view: View) -> "Chance":
-        """Return the generator of a read. The work so far differs between any two reads."""
-        return cls(b"%d %d" % (view.now_ms, view.work_bytes))
+        """Return the generator of a read, which depends neither on the mode nor on the view."""
+        return cls(b"%d %d" % (view.now_ms, view.count_draw()))
 
     def below(self, count: int) -> int:
         """Return one of `count` ranks."""

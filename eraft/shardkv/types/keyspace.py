@@ -130,6 +130,12 @@ class View:
         """The checksum of all changes to these rows so far."""
         return self._rows.digest
 
+    def count_draw(self) -> int:
+        """Count a read that draws at random, and return how many have done so before."""
+        earlier: int = self._rows.draws.count
+        self._rows.draws.count += 1
+        return earlier
+
     def add_work(self, work_bytes: int) -> None:
         """Count work that is not the reading or writing of a row."""
         self._rows.add_work(work_bytes)
