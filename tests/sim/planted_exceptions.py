@@ -95,8 +95,7 @@ def before_change(spec: CommandSpec) -> Iterator[list[View]]:
     calls: list[View] = []
 
     def bug(view: View) -> int:
-        if isinstance(view, View):  # compiled code leaves a command that raises to Python
-            calls.append(view)
+        calls.append(view)
         raise Planted(spec.name)
 
     with _planted(spec, bug):

@@ -9,6 +9,7 @@ import pytest
 from eraft.databases import MODES
 from eraft.shardkv import internal_errors
 from eraft.shardkv.command_table.specs import CommandSpec, Kind
+from eraft.shardkv.types.keyspace import View
 from tests.fuzz.odd_commands import specs
 from tests.sim import planted_exceptions as planted
 from tests.sim.conversation import Conversation
@@ -42,7 +43,10 @@ def test_before_the_first_change_it_is_a_reply_and_the_replicas_stay_equal(mode:
         with answered(), planted.before_change(spec) as calls:
             failed = {way for way in requests if fails(client, way, requests[way])}
             planted.assert_equal_replicas(world)
-        assert internal_errors.counts.total() == len(calls)
+        # Compiled code drops an attempt that raises, and Python repeats it: that counts once.
+        attempts = "".join("p" if isinstance(view, View) else "c" for view in calls)
+        assert re.fullmatch("(c?p)*", attempts), spec.name
+        assert internal_errors.counts.total() == attempts.count("p")
         if spec.kind is Kind.WRITE:
             assert failed == requests.keys(), spec.name
         else:  # compiled code answers some reads outside the log

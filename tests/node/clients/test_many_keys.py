@@ -1,9 +1,13 @@
 """Commands on many keys and large transactions take several turns, and nobody sees a part."""
 
+from typing import Any
+
 import pytest
 
-from eraft import limits
+from eraft import IMPL, limits
 from eraft.shardkv import transactions
+from eraft.shardkv.command_table.specs import ALL_COMMANDS
+from eraft.shardkv.types.keyspace import View
 from tests.sim.conversation import encoded
 from tests.sim.opening import opened
 
@@ -41,6 +45,30 @@ def test_a_write_of_many_keys_is_atomic_over_several_turns(
     world.settle()
     assert torn > 3 and reader.received.endswith(after)
     assert set(reader.received.splitlines(keepends=True)) <= {before, after}
+
+
+@pytest.mark.skipif(IMPL == "python", reason="only compiled code has its own view")
+def test_a_transaction_pauses_on_the_compiled_view_and_executes_each_command_once(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    world, spec, count = opened(nodes=1), ALL_COMMANDS[b"SETBIT"], 100
+    writer, rows, declared = world.connect(1), world.nodes[1].replicas[1].rows, spec.function
+    pauses, calls = 0, []
+
+    def function(view: View, *values: Any) -> Any:
+        calls.append((pauses, isinstance(view, View)))
+        return declared(view, *values)
+
+    monkeypatch.setattr(spec, "function", function)
+    monkeypatch.setattr(limits, "APPLY_WORK_BYTES", 64 * limits.COMMAND_WORK_BYTES)
+    writer.send("MULTI", *(encoded(b"SETBIT", key, b"7", b"1") for key in KEYS[:count]), "EXEC")
+    while b"*" not in writer.received:
+        world.step()
+        pauses += rows.torn
+    turns, in_python = zip(*calls[-count:], strict=True)  # a dry run may come before these
+    assert len(set(turns)) > 2 and not any(in_python)
+    assert writer.received.endswith(b"*%d\r\n" % count + b":0\r\n" * count)
+    assert writer.ask(encoded(b"EXISTS", *KEYS)) == b":%d\r\n" % count
 
 
 @pytest.mark.parametrize(

@@ -172,15 +172,16 @@ def test_a_crash_amid_an_entry_that_takes_several_turns_does_no_harm(
     leader = world.leader(1)
     client.ask(encoded(b"SET", b"k", bytes(100 * limits.KIB)))
     others = [world.connect(leader) for _ in range(50)]
-    for other in others:
-        other.send("APPEND k x")
+    with world.acting(leader):  # all in one round of the event loop, and so in one entry
+        for other in others:
+            other.client.receive(b"APPEND k x\r\n")
     node = world.nodes[leader]
     for _ in range(100):
         if node.replicas[1].rows.partial:
             break
         world.step()
     assert node.replicas[1].rows.partial
-    assert not any(other.received for other in others[1:])  # the first may have its own entry
+    assert not any(other.received for other in others)
     node.writing.write_all()
     world.crash(leader)
     world.start(leader)
