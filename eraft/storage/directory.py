@@ -14,7 +14,7 @@ import glob
 import os
 import secrets
 import shutil
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
@@ -23,9 +23,9 @@ import orjson
 from eraft import limits
 from eraft.errors import ConfigError, DiskFull, StorageError
 from eraft.storage.free_space import FileSystem
-from eraft.storage.initial_state import bootstrap_state
 from eraft.storage.log_files import DiskFiles, names_in, sync_directory
 from eraft.storage.write_ahead_log import LogOptions, format_log
+from eraft.types import METASERVER_GID, ConfState, GroupState, ReplicaAddress
 
 FORMAT_VERSION = 1
 IDENTITY_BYTES = 1 * limits.MIB
@@ -39,6 +39,8 @@ _LOCK = "LOCK"
 _PID = "pid"
 _LOG = "log"
 _STATE = "state"
+BOOTSTRAP_GENERATION = 1
+"""Generation of the metaserver's bootstrap replica; 0 is the node's own."""
 
 
 @dataclass(slots=True, frozen=True)
@@ -98,6 +100,29 @@ class DataDirectory:
                 os.unlink(os.path.join(self.path, _PID))
         os.close(self._lock)
         self._lock = -1
+
+
+def bootstrap_state(node_id: int, metaserver: Collection[int]) -> GroupState | None:
+    """Return the bootstrap state of a node's metaserver replica, None if the node has none.
+
+    Args:
+        node_id: This node.
+        metaserver: The bootstrap nodes, in any order. Replica ids are 1..k in the order of the node
+            ids, so every node assigns the same ones. The members' store ids are not known yet ("").
+    """
+    if node_id not in metaserver:
+        return None
+    founders = sorted(metaserver)
+    members = tuple(
+        ReplicaAddress(replica_id, founder) for replica_id, founder in enumerate(founders, 1)
+    )
+    return GroupState(
+        gid=METASERVER_GID,
+        replica_id=founders.index(node_id) + 1,
+        generation=BOOTSTRAP_GENERATION,
+        conf=ConfState(tuple(member.replica_id for member in members)),
+        members=members,
+    )
 
 
 def format_directory(

@@ -14,7 +14,7 @@ from eraft.metaserver.diff import Diff
 from eraft.metaserver.initial_table import bootstrap_table
 from eraft.metaserver.parts import UNOWNED, BucketRange, Group, Move
 from eraft.metaserver.table import ConfigTable
-from eraft.storage.initial_state import bootstrap_state
+from eraft.storage.directory import bootstrap_state
 from eraft.types import BUCKETS, METASERVER_GID, NodeAddress, ReplicaAddress
 from tests.metaserver.conftest import BOOTSTRAP_TABLE
 

@@ -9,8 +9,7 @@ from math import inf
 from random import Random
 
 from eraft.errors import StoreStalled
-from eraft.storage.directory import Identity
-from eraft.storage.initial_state import bootstrap_state
+from eraft.storage.directory import Identity, bootstrap_state
 from eraft.storage.memory_store import MemoryStore
 from eraft.storage.write_ahead_log import LogOptions, WriteRequest, format_log
 from tests.sim.conditions import Conditions
