@@ -14,7 +14,7 @@ from eraft.cli.dev import directive_table
 from eraft.cli.dev.directives import Directive, Report
 from eraft.cli.dev.process_setup import LOG_LEVELS
 from eraft.databases import DATABASES
-from eraft.node.commands.setting_values import InvalidValue, Read, number, one_of, yes_or_no
+from eraft.metaserver.setting_values import InvalidValue, Read, number, one_of, yes_or_no
 from eraft.node.commands.settings import Settings
 from eraft.node.options import SETTINGS, NodeOptions
 from eraft.node.turn import Turn

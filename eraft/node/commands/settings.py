@@ -16,8 +16,7 @@ from typing import Final
 from eraft import limits
 from eraft._impl import resp
 from eraft.metaserver.cluster_settings import Redeliver
-from eraft.node.commands.error_texts import error
-from eraft.node.commands.setting_values import (
+from eraft.metaserver.setting_values import (
     InvalidValue,
     Read,
     notification_flags,
@@ -26,6 +25,7 @@ from eraft.node.commands.setting_values import (
     output_limits,
     yes_or_no,
 )
+from eraft.node.commands.error_texts import error
 from eraft.node.options import SETTINGS, NodeOptions
 from eraft.node.session.reply_queue import output_limit_bytes
 from eraft.node.turn import Turn
