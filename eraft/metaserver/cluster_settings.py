@@ -1,9 +1,79 @@
-"""The settings of the whole cluster."""
+"""The settings of the whole cluster, which the metaserver keeps in the record of the users.
 
+CONFIG GET and SET, the logged operations, the stored fields, the directives of `eraft dev`, the
+restore of a backup and docs/reference/settings.md follow from these declarations.
+"""
+# ruff: noqa: RUF009 (`_setting` returns a field)
+
+from dataclasses import dataclass, field, fields
 from enum import StrEnum
+from typing import Annotated, Any, Final, TypeVar
 
-from eraft import schema
+from eraft import features, schema
 from eraft.errors import ProtocolError
+from eraft.metaserver.libraries import read_text
+from eraft.metaserver.setting_values import InvalidValue, Read, one_of, yes_or_no
+
+ALL_CLASSES: Final = "g$lshzxetd"
+"""The classes of keyspace notifications that the flag A stands for."""
+CHANNELS: Final = "KE"
+_T = TypeVar("_T")
+
+
+@dataclass(slots=True, frozen=True)
+class ClusterSetting:
+    """The declaration of a setting. Its default is a bool, an int, a str or a `StrEnum`."""
+
+    attribute: str
+    """The field of `ClusterSettings`, and of the stored record."""
+    default: Any
+    name: bytes
+    protocol: int
+    """The first version in which a cluster accepts another value."""
+    text: str
+    takes: Read | None = None
+    """The parser of an int or a str, from `setting_values.py`."""
+    formerly: Any = None
+    """The value in effect below `protocol`, unless that is the default. An upgrade keeps it."""
+    lacking: bytes = b"such settings"
+    """The subject of the error below `protocol`: "there are no ..."."""
+    logged_as: str = "value"
+    """The field of the logged operation."""
+
+    @property
+    def choices(self) -> list[str]:
+        """The values of a `StrEnum`."""
+        return list(type(self.default)) if isinstance(self.default, StrEnum) else []
+
+    @property
+    def annotation(self) -> object:
+        """The annotation by which a `schema.Codec` reads the value."""
+        kind = type(self.default)
+        if issubclass(kind, str):
+            return Annotated[kind, self._read_choice if self.choices else read_text]
+        return kind
+
+    def _read_choice(self, value: object, where: str) -> object:
+        if value not in self.choices:
+            known = ", ".join(self.choices)
+            raise ProtocolError(f"{where}: must be of {known}, not {schema.short(value)}")
+        return type(self.default)(value)
+
+    def read(self, given: bytes) -> bytes:
+        """Return an argument of CONFIG SET as CONFIG GET shows it; raise InvalidValue."""
+        if self.choices:
+            return one_of(*(it.encode() for it in self.choices))(given)
+        return (self.takes or yes_or_no)(given)
+
+    def value(self, settings: "ClusterSettings", protocol: int) -> Any:
+        """Return the value that is in effect in a cluster of this version."""
+        if protocol < self.protocol and self.formerly is not None:
+            return self.formerly
+        return getattr(settings, self.attribute)
+
+
+def _setting(default: _T, name: bytes, protocol: int, text: str, **more: Any) -> _T:
+    return field(default=default, metadata=dict(more, name=name, protocol=protocol, text=text))
 
 
 class Redeliver(StrEnum):
@@ -15,10 +85,55 @@ class Redeliver(StrEnum):
     """An element goes to one client at most, and may be lost with the node of that client."""
 
 
-def read_redeliver(value: object, where: str) -> Redeliver:
-    """Return the value of `redeliver` in a JSON form."""
-    if value not in list(Redeliver):
-        raise ProtocolError(
-            f"{where}: must be of {', '.join(Redeliver)}, not {schema.short(value)}"
-        )
-    return Redeliver(str(value))
+def _notification_flags(value: bytes) -> bytes:
+    known = ALL_CLASSES + "n" + CHANNELS
+    if value.translate(None, b"Am" + known.encode()):
+        raise InvalidValue(b"Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
+    if b"m" in value:
+        raise InvalidValue(b"key misses are not reported, as reads are not logged: leave out 'm'")
+    implied = ALL_CLASSES if b"A" in value else ""
+    flags = "".join(it for it in known if it in implied or ord(it) in value)
+    return flags.replace(ALL_CLASSES, "A").encode()
+
+
+@dataclass(slots=True, frozen=True, kw_only=True)
+class ClusterSettings:
+    """A record with the settings that all nodes share.
+
+    Replicas compare digests of the stored record. So the fields keep their names, their defaults
+    and their order.
+    """
+
+    notifications: str = _setting(
+        "",
+        b"notify-keyspace-events",
+        features.EVENTS,
+        "flags of the [keyspace notifications](notifications.md) that are published",
+        takes=_notification_flags,
+        lacking=b"keyspace events",
+        logged_as="flags",
+    )
+    redeliver: Redeliver = _setting(
+        Redeliver.BLOCKING,
+        b"redeliver",
+        features.TICKETS,
+        "pops whose [elements return](../guarantees/jobs.md) if the reply may not have been sent",
+        formerly=Redeliver.NEVER,  # earlier releases have promised one delivery at most
+        lacking=b"redeliveries",
+        logged_as="pops",
+    )
+    lease_reads: bool = _setting(
+        False,
+        b"lease-reads",
+        features.LEASES,
+        "let leaders answer reads by their [leases](protocol.md#lease-reads)",
+        lacking=b"lease reads",
+        logged_as="enabled",
+    )
+
+
+CLUSTER_SETTINGS: Final[dict[bytes, ClusterSetting]] = {
+    it.metadata["name"]: ClusterSetting(it.name, it.default, **it.metadata)
+    for it in fields(ClusterSettings)
+}
+"""By the name in CONFIG GET."""

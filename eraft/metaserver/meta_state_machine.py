@@ -5,13 +5,13 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import Any
 
-from eraft import features, limits
+from eraft import limits
 from eraft.databases import STANDALONE
 from eraft.errors import InvariantViolation, ProtocolError
 from eraft.metaserver import bucket_moves, formats, membership, modes, operations, table_recovery
 from eraft.metaserver.balance import first_assignment
 from eraft.metaserver.change_texts import changes
-from eraft.metaserver.cluster_settings import Redeliver
+from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS
 from eraft.metaserver.formats import Format
 from eraft.metaserver.membership import Outcome, Reply
 from eraft.metaserver.operation_kinds import AccountsChange, Change, Reading
@@ -136,9 +136,10 @@ class MetaStateMachine:
                 chain.append(table, None, form.table)
             chain.append(changed, table, form.table)
             self._newest = changed
-            if table.opened and table.protocol < features.TICKETS <= changed.protocol:
-                # Earlier releases have promised that an element goes to one client at most.
-                self._change_accounts(rows, operations.SetRedeliver(Redeliver.NEVER))
+            for name, it in CLUSTER_SETTINGS.items():
+                is_new = table.protocol < it.protocol <= changed.protocol
+                if table.opened and is_new and it.formerly is not None:
+                    self._change_accounts(rows, operations.SETTERS[name](it.formerly))
         return reply
 
     def _change_accounts(self, rows: ReplicaRows, wanted: AccountsChange) -> Reply:

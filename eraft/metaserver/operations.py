@@ -5,14 +5,14 @@ sender chooses one request id for all attempts at a request, so that repeated at
 Requests without a time were written to logs before buckets could move.
 """
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
 from itertools import pairwise
-from typing import Annotated, Self
+from typing import Annotated, Any, Final, Self
 
 from eraft import limits, schema
 from eraft.errors import ProtocolError
-from eraft.metaserver.cluster_settings import Redeliver, read_redeliver
+from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS, ClusterSetting
 from eraft.metaserver.libraries import Libraries, Text
 from eraft.metaserver.meta_command import number, parse_ranges, texts
 from eraft.metaserver.operation_kinds import (
@@ -25,12 +25,7 @@ from eraft.metaserver.operation_kinds import (
     operation,
 )
 from eraft.metaserver.parts import NODE, Bucket, Epoch, Ranges, read_mode
-from eraft.metaserver.users import (
-    Accounts,
-    Texts,
-    read_rules,
-    read_texts,
-)
+from eraft.metaserver.users import Accounts, Texts, read_rules, read_texts
 from eraft.schema import U32, U63, Gid, NodeId, array, optional, whole
 from eraft.types import BUCKETS, NodeAddress
 
@@ -421,34 +416,29 @@ class DeleteLibrary(AccountsChange):
         return accounts.without_library(self.name)
 
 
-@operation()
-class SetNotifications(AccountsChange):
-    """Choose the keyspace notifications of the cluster."""
-
-    flags: Text
-
-    def change(self, accounts: Accounts) -> Accounts:
-        return accounts.with_settings(notifications=self.flags)
+# Settings of the whole cluster. The node that is asked has checked the value.
 
 
-@operation()
-class SetRedeliver(AccountsChange):
-    """Choose the pops whose elements are delivered again."""
+def _operation_of(setting: ClusterSetting) -> Callable[[Any], AccountsChange]:
+    """Declare the operation that changes a setting: `max_jobs` is logged as `setmaxjobs`."""
 
-    pops: Annotated[Redeliver, read_redeliver]
+    def change(self: AccountsChange, accounts: Accounts) -> Accounts:
+        changed = replace(accounts, **{setting.attribute: getattr(self, setting.logged_as)})
+        return accounts if changed == accounts else replace(changed, revision=changed.revision + 1)
 
-    def change(self, accounts: Accounts) -> Accounts:
-        return accounts.with_settings(redeliver=self.pops)
+    name = "Set" + setting.attribute.title().replace("_", "")
+    members = {"__annotations__": {setting.logged_as: setting.annotation}, "change": change}
+    return operation()(type(name, (AccountsChange,), members))
 
 
-@operation()
-class SetLeaseReads(AccountsChange):
-    """Choose whether leaders answer reads by their leases."""
+SETTERS: Final = {name: _operation_of(it) for name, it in CLUSTER_SETTINGS.items()}
+"""The operations that change settings, by the name in CONFIG GET. Each takes the new value."""
 
-    enabled: bool
 
-    def change(self, accounts: Accounts) -> Accounts:
-        return accounts.with_settings(lease_reads=self.enabled)
+def set_setting(name: bytes, shown: bytes) -> AccountsChange:
+    """Return the operation for a checked argument of CONFIG SET."""
+    kind = type(CLUSTER_SETTINGS[name].default)
+    return SETTERS[name](shown == b"yes" if kind is bool else kind(shown.decode()))
 
 
 # The table

@@ -6,9 +6,8 @@ import re
 from collections.abc import Callable
 from typing import Final, TypeAlias
 
-from eraft import limits
-from eraft.shardkv.errors import INT64_MAX, parse_int
-from eraft.shardkv.notifications import ALL_CLASSES, CHANNELS, CLASSES
+from eraft import limits, schema
+from eraft._impl import primitives
 
 _MEMORY: Final = re.compile(rb"(\d{1,19})(|b|k|kb|m|mb|g|gb)", re.IGNORECASE)
 _UNITS: Final = {
@@ -31,7 +30,7 @@ Read: TypeAlias = Callable[[bytes], bytes]
 """Returns a value as CONFIG GET shows it; raises InvalidValue."""
 
 
-def number(low: int = 0, high: int = INT64_MAX, *, memory: bool = False) -> Read:
+def number(low: int = 0, high: int = schema.U63, *, memory: bool = False) -> Read:
     """Read integers within these bounds; sizes in `memory` may have a unit."""
 
     def read(value: bytes) -> bytes:
@@ -41,7 +40,7 @@ def number(low: int = 0, high: int = INT64_MAX, *, memory: bool = False) -> Read
                 raise InvalidValue(b"argument must be a memory value")
             found = int(match[1]) * _UNITS[match[2].lower()]
         else:
-            parsed = parse_int(value)
+            parsed = primitives.parse_int(value)
             if parsed is None:
                 raise InvalidValue(b"argument couldn't be parsed into an integer")
             found = parsed
@@ -59,28 +58,20 @@ def yes_or_no(value: bytes) -> bytes:
     return value.lower()
 
 
+def shown(value: object) -> str:
+    """Return a value as CONFIG GET shows it."""
+    return ("yes" if value else "no") if isinstance(value, bool) else str(value)
+
+
 def one_of(*words: bytes) -> Read:
     """Read one of these words."""
 
     def read(value: bytes) -> bytes:
         if value.lower() not in words:
-            shown = b", ".join(words)
-            raise InvalidValue(b"argument(s) must be one of the following: " + shown)
+            raise InvalidValue(b"argument(s) must be one of the following: " + b", ".join(words))
         return value.lower()
 
     return read
-
-
-def notification_flags(value: bytes) -> bytes:
-    """Read the flags of `notify-keyspace-events`."""
-    known = "".join(CLASSES) + CHANNELS
-    if value.translate(None, b"Am" + known.encode()):
-        raise InvalidValue(b"Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
-    if b"m" in value:
-        raise InvalidValue(b"key misses are not reported, as reads are not logged: leave out 'm'")
-    implied = ALL_CLASSES if b"A" in value else ""
-    flags = "".join(it for it in known if it in implied or ord(it) in value)
-    return flags.replace(ALL_CLASSES, "A").encode()
 
 
 def output_limits(limit_bytes: int) -> Read:

@@ -1,8 +1,8 @@
 """ACL users, by the rules of Redis, and the record that stores them.
 
-That record also has the function libraries. It is separate from the config table, which everybody
-may read and whose versions are all kept. Texts of clients are bytes; here, each byte is one
-character (Latin-1).
+That record also has the function libraries and the cluster's settings. It is separate from the
+config table, which everybody may read and whose versions are all kept. Texts of clients are bytes;
+here, each byte is one character (Latin-1).
 """
 
 import hashlib
@@ -15,7 +15,7 @@ import orjson
 
 from eraft import limits, schema
 from eraft.errors import ProtocolError
-from eraft.metaserver.cluster_settings import Redeliver, read_redeliver
+from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS, ClusterSettings
 from eraft.metaserver.libraries import Libraries, LibraryRecord, Text, joined
 
 DEFAULT: Final = "default"
@@ -199,8 +199,8 @@ def _read_users(value: object, where: str) -> dict[str, User]:
 
 
 @dataclass(slots=True, frozen=True)
-class Accounts:
-    """All users and function libraries. A new cluster lets everybody in."""
+class Accounts(ClusterSettings):
+    """All users, function libraries and settings. A new cluster lets everybody in."""
 
     revision: int = 0
     """The number of changes to this record."""
@@ -213,10 +213,6 @@ class Accounts:
     """In the order of their names."""
     deleted_library: Annotated[Text, schema.Since(2)] = ""
     """The library that was deleted last, unless others have been loaded since."""
-    notifications: Annotated[Text, schema.Since(3)] = ""
-    """The flags of `notify-keyspace-events`. All nodes share this setting, and those below."""
-    redeliver: Annotated[Redeliver, read_redeliver, schema.Since(4)] = Redeliver.BLOCKING
-    lease_reads: Annotated[bool, schema.Since(4)] = False
 
     def with_user(self, name: str, rules: Iterable[str]) -> "Accounts":
         """Return the accounts after ACL SETUSER; ProtocolError says why that is refused."""
@@ -271,11 +267,6 @@ class Accounts:
             raise ProtocolError("Library not found")
         return replace(self, revision=self.revision + 1, libraries=left, deleted_library=name)
 
-    def with_settings(self, **values: Any) -> "Accounts":
-        """Return the accounts after CONFIG SET."""
-        changed = replace(self, **values)
-        return self if changed == self else replace(changed, revision=self.revision + 1)
-
     def to_dict(self) -> dict[str, Any]:
         """Return the parsed JSON form."""
         form: dict[str, Any] = orjson.loads(self.to_json())
@@ -296,4 +287,8 @@ class Accounts:
         return Accounts.from_dict(schema.document(body, "users"))
 
 
-_ACCOUNTS = schema.Codec(Accounts)
+_SETTING_FIELDS = {
+    it.attribute: Annotated[it.annotation, schema.Since(it.protocol)]
+    for it in CLUSTER_SETTINGS.values()
+}
+_ACCOUNTS = schema.Codec(Accounts, **_SETTING_FIELDS)

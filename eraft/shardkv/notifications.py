@@ -10,6 +10,7 @@ from typing import Final
 
 from eraft import limits
 from eraft._impl import row_codec as codec
+from eraft.metaserver.cluster_settings import ALL_CLASSES, CHANNELS
 from eraft.shardkv import internal_errors
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows
@@ -39,9 +40,6 @@ CLASSES: Final = {
 """The declaration of all notifications, by their flag in Redis's order. There are no evictions
 (e) and no modules (d)."""
 DECLARED: Final = frozenset(b" ".join(CLASSES.values()).split())
-ALL_CLASSES: Final = "g$lshzxetd"
-"""The meaning of the flag A."""
-CHANNELS: Final = "KE"
 
 _SIZES: Final = struct.Struct(">BI")
 

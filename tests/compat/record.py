@@ -21,6 +21,7 @@ from eraft.metaserver.libraries import FunctionRecord, LibraryRecord
 from eraft.metaserver.meta_state_machine import MetaStateMachine
 from eraft.metaserver.operation_kinds import Operation
 from eraft.metaserver.operations import (
+    SETTERS,
     Cancel,
     Cancelled,
     DeleteLibrary,
@@ -44,9 +45,6 @@ from eraft.metaserver.operations import (
     Replicas,
     Reserve,
     Resume,
-    SetLeaseReads,
-    SetNotifications,
-    SetRedeliver,
     Settle,
     SetUser,
     Upgrade,
@@ -166,9 +164,10 @@ def standalone_mode(table: Callable[[], ConfigTable]) -> Iterator[Operation]:
     yield from upgrade(table)
     yield from (Mode("standalone"), Join(1, (1, 2, 3)), Join(2, (3, 2, 1)), Open(), Mode("cluster"))
     assert table().mode == "standalone"
-    yield from (SetNotifications("AKE"), Join(3, (1,)), Rebalance(), Leave(1), SetNotifications(""))
-    yield from map(SetRedeliver, Redeliver)
-    yield from map(SetLeaseReads, (True, False))
+    notify = SETTERS[b"notify-keyspace-events"]
+    yield from (notify("AKE"), Join(3, (1,)), Rebalance(), Leave(1), notify(""))
+    yield from map(SETTERS[b"redeliver"], Redeliver)
+    yield from map(SETTERS[b"lease-reads"], (True, False))
 
 
 def metaservers() -> list[Entry]:

@@ -1,5 +1,7 @@
-"""The table of docs/reference/settings.md, from the declarations of the settings."""
+"""The tables of docs/reference/settings.md, from the declarations of the settings."""
 
+from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS, ClusterSetting
+from eraft.metaserver.setting_values import shown
 from eraft.node.options import SETTINGS, Setting
 from tests.docs import markup
 from tests.docs.markup import capitalized, code
@@ -15,7 +17,22 @@ def parts() -> dict[str, str]:
     return {
         "settings": markup.table(("Setting", "Meaning", "Default", "Values"), rows),
         "aliases": markup.table(("Setting", "Name in CONFIG GET"), aliases),
+        "shared": markup.table(
+            ("Setting", "Meaning", "Default", "Values", "Protocol"),
+            (_shared(it) for _, it in sorted(CLUSTER_SETTINGS.items())),
+        ),
     }
+
+
+def _shared(setting: ClusterSetting) -> tuple[str, ...]:
+    choices = ("yes", "no") if isinstance(setting.default, bool) else setting.choices
+    return (
+        code(setting.name.decode()),
+        capitalized(setting.text),
+        code(shown(setting.default)),
+        " or ".join(map(code, choices)),
+        str(setting.protocol),
+    )
 
 
 def _default(name: str, setting: Setting) -> str:

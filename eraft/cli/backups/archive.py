@@ -1,6 +1,6 @@
 """The backup format: a directory with a command file per group, the users, and a manifest.
 
-The users' file also holds the function libraries and `notify-keyspace-events`. The manifest is
+The users' file also holds the function libraries and the cluster's settings. The manifest is
 written last.
 """
 

@@ -20,7 +20,8 @@ from eraft.cli.elections import is_permanent, through_elections
 from eraft.cli.nodes import Nodes
 from eraft.cli.status import status_report
 from eraft.errors import EraftError
-from eraft.metaserver.cluster_settings import Redeliver
+from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS
+from eraft.metaserver.setting_values import shown
 from eraft.metaserver.users import DEFAULT, Accounts, User
 from eraft.types import METASERVER_GID
 
@@ -201,12 +202,9 @@ def _restore_accounts(
         through_elections(lambda: sender.call("FUNCTION", "FLUSH"))
         for library in accounts.libraries:
             sender.load_library(library.code.encode("latin-1"))
-    if flags := accounts.notifications:
-        through_elections(lambda: sender.call("CONFIG", "SET", "notify-keyspace-events", flags))
-    if (pops := accounts.redeliver) is not Redeliver.BLOCKING:
-        through_elections(lambda: sender.call("CONFIG", "SET", "redeliver", pops.value))
-    if accounts.lease_reads:
-        through_elections(lambda: sender.call("CONFIG", "SET", "lease-reads", "yes"))
+    for it in CLUSTER_SETTINGS.values():
+        if (value := getattr(accounts, it.attribute)) != it.default:
+            through_elections(partial(sender.call, "CONFIG", "SET", it.name.decode(), shown(value)))
     # The password of `default` comes last: the operator may need it for a rerun.
     for name, user in sorted(accounts.users.items(), key=lambda it: it[0] == DEFAULT):
         _change_users(operator, "SETUSER", name.encode("latin-1"), *_rules(user))

@@ -15,12 +15,12 @@ from eraft.cli.dev.configured_users import Users
 from eraft.databases import STANDALONE
 from eraft.errors import ConfigError
 from eraft.metaserver import operations
+from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS
 from eraft.metaserver.operation_kinds import Operation
 from eraft.metaserver.operations import DeleteUsers, Join, Mode, Open, ReadUsers, SetUser
-from eraft.metaserver.users import Redeliver, User
+from eraft.metaserver.users import User
 from eraft.net.process.heap import reuse_blocks, trim_when_idle
 from eraft.net.server import Server
-from eraft.node.commands.settings import LEASE_READS, NOTIFICATIONS, REDELIVER
 from eraft.node.node import Node
 from eraft.node.options import NodeOptions
 from eraft.node.shards.shard_replica import ShardReplica
@@ -33,12 +33,6 @@ _GID: Final = 1
 _METASERVER: Final = {_NODE: "127.0.0.1:16379"}
 """Nobody dials this address, and the node registers its real one at each start."""
 _POLL_S: Final = 0.005
-_STORED: Final[dict[bytes, Callable[[str], Operation]]] = {
-    NOTIFICATIONS: operations.SetNotifications,
-    REDELIVER: lambda value: operations.SetRedeliver(Redeliver(value)),
-    LEASE_READS: lambda value: operations.SetLeaseReads(value == "yes"),
-}
-"""The settings that the metaserver keeps."""
 
 Work = Callable[[Server], Coroutine[Any, Any, None]]
 """Opens the ports of a node that serves. The node stops when this returns."""
@@ -97,10 +91,10 @@ async def set_users(server: Server, users: Users) -> None:
 
 async def change_settings(server: Server, changed: dict[bytes, bytes]) -> None:
     """Change checked settings, as CONFIG SET does."""
-    own = {name: value for name, value in changed.items() if name not in _STORED}
+    own = {name: value for name, value in changed.items() if name not in CLUSTER_SETTINGS}
     server.node.service.context.settings.change(own)
     for name in changed.keys() - own.keys():
-        await _request(server, _STORED[name](changed[name].decode()))
+        await _request(server, operations.set_setting(name, changed[name]))
         await _read_users(server)
 
 

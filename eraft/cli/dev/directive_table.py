@@ -6,9 +6,11 @@ import difflib
 from fnmatch import fnmatchcase
 from typing import Final, NamedTuple
 
+from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS
+
 LIVE: Final = (
     *("timeout", "slowlog-log-slower-than", "slowlog-max-len", "tracking-table-max-keys"),
-    *("notify-keyspace-events", "redeliver", "lease-reads"),
+    *map(bytes.decode, CLUSTER_SETTINGS),
 )
 """The directives that take effect as by CONFIG SET."""
 HONOURED: Final = (

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
-from eraft import features, limits
+from eraft import limits
 from eraft._impl import resp
 from eraft.databases import DATABASES
-from eraft.metaserver.cluster_settings import Redeliver
+from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS
 from eraft.metaserver.operation_kinds import AccountsChange
-from eraft.metaserver.operations import SetLeaseReads, SetNotifications, SetRedeliver
+from eraft.metaserver.operations import set_setting
+from eraft.metaserver.setting_values import shown
 from eraft.node.commands import accounts_change
 from eraft.node.commands.context import Args, Later, ServerContext
-from eraft.node.commands.settings import LEASE_READS, NOTIFICATIONS, REDELIVER
 from eraft.node.session.session import Session
 from eraft.shardkv.command_table.specs import CommandGroup
 from eraft.shardkv.errors import SYNTAX_ERROR
@@ -24,38 +24,6 @@ _config = CommandGroup("server", flags="admin noscript loading stale")
 _config.container("CONFIG", "2.0.0", "settings")
 
 _STANDALONE: Final = {b"cluster-enabled": b"no", b"databases": b"%d" % DATABASES}
-
-
-class _Shared(NamedTuple):
-    """A setting of the whole cluster."""
-
-    value: Callable[[ServerContext], str]
-    operation: Callable[[str], AccountsChange]
-    protocol: int
-    lacking: bytes
-    """What older clusters lack."""
-
-
-_SHARED: Final = {
-    NOTIFICATIONS: _Shared(
-        lambda context: context.authenticator.copy.notifications,
-        SetNotifications,
-        features.EVENTS,
-        b"keyspace events",
-    ),
-    REDELIVER: _Shared(
-        lambda context: context.redeliver,
-        lambda value: SetRedeliver(Redeliver(value)),
-        features.TICKETS,
-        b"redeliveries",
-    ),
-    LEASE_READS: _Shared(
-        lambda context: "yes" if context.authenticator.copy.lease_reads else "no",
-        lambda value: SetLeaseReads(value == "yes"),
-        features.LEASES,
-        b"lease reads",
-    ),
-}
 
 
 @_config.local(
@@ -71,7 +39,7 @@ def _config_get(context: ServerContext, session: Session, args: Args) -> Any:
         return resp.ReplyError(b"ERR too many patterns, or too long ones")
     context.add_work(size_bytes * limits.PATTERN_WORK_PER_BYTE)
     settings = context.settings.values | (_STANDALONE if session.standalone else {})
-    settings |= {name: it.value(context).encode() for name, it in _SHARED.items()}
+    settings |= {name: _shared_value(context, name) for name in CLUSTER_SETTINGS}
     found: dict[bytes, bytes] = {}
     for arg, pattern in zip(args[2:], patterns, strict=True):
         if pattern in settings:
@@ -81,7 +49,7 @@ def _config_get(context: ServerContext, session: Session, args: Args) -> Any:
             for name in sorted(settings):
                 if matches(name):
                     found.setdefault(name, name)
-    return {shown: settings[name] for name, shown in found.items()}
+    return {asked: settings[name] for name, asked in found.items()}
 
 
 @_config.local(
@@ -91,8 +59,7 @@ def _config_get(context: ServerContext, session: Session, args: Args) -> Any:
     tips="request_policy:all_nodes response_policy:all_succeeded",
     differs="`timeout`, `maxclients`, `loglevel`, `slowlog-log-slower-than`, `slowlog-max-len`"
     " and `tracking-table-max-keys` change on this node until it restarts."
-    " [`notify-keyspace-events`](notifications.md), [`redeliver`](../guarantees/jobs.md) and"
-    " [`lease-reads`](protocol.md#lease-reads) change for the whole cluster, and survive"
+    " The [settings of the whole cluster](settings.md#settings-of-the-whole-cluster) survive"
     " restarts. eraft accepts and ignores other settings that tools commonly set. It refuses a"
     " value that would promise something it does not do, and says why.",
 )
@@ -102,7 +69,7 @@ def _config_set(context: ServerContext, _session: Session, args: Args) -> Any:
     changed = context.settings.check(list(zip(args[2::2], args[3::2], strict=True)))
     if isinstance(changed, resp.ReplyError):
         return changed
-    shared = {name: changed.pop(name).decode() for name in _SHARED if name in changed}
+    shared = {name: changed.pop(name) for name in CLUSTER_SETTINGS if name in changed}
     shared = {name: it for name, it in shared.items() if not _is_in_effect(context, name, it)}
 
     def change_own() -> resp.Reply:
@@ -114,18 +81,23 @@ def _config_set(context: ServerContext, _session: Session, args: Args) -> Any:
         return change_own()
     if not context.router.table.opened:
         return resp.ReplyError(b"LOADING this node does not know the version of the cluster yet")
-    for name in shared:
-        if context.router.protocol < _SHARED[name].protocol:
-            lacking = _SHARED[name].lacking
+    for setting in (CLUSTER_SETTINGS[name] for name in shared):
+        if context.router.protocol < setting.protocol:
+            lacking = setting.lacking
             return resp.ReplyError(b"ERR there are no %b before `eraft upgrade finish`" % lacking)
-    operations = [_SHARED[name].operation(value) for name, value in shared.items()]
+    operations = [set_setting(name, value) for name, value in shared.items()]
     return Later(partial(_store, context, operations, change_own))
 
 
-def _is_in_effect(context: ServerContext, name: bytes, value: str) -> bool:
+def _shared_value(context: ServerContext, name: bytes) -> bytes:
+    value = CLUSTER_SETTINGS[name].value(context.authenticator.copy, context.router.protocol)
+    return shown(value).encode()
+
+
+def _is_in_effect(context: ServerContext, name: bytes, value: bytes) -> bool:
     """Return whether all nodes have this value already: frameworks set it at each start."""
-    authenticator, setting = context.authenticator, _SHARED[name]
-    return value == setting.value(context) and (
+    authenticator, setting = context.authenticator, CLUSTER_SETTINGS[name]
+    return value == _shared_value(context, name) and (
         context.router.protocol < setting.protocol
         or (
             not authenticator.behind

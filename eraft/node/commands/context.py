@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import InitVar, dataclass
 from random import Random
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple, TypeAlias
 
-from eraft import features
-from eraft.metaserver.cluster_settings import Redeliver
+from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS, Redeliver
 from eraft.node.auth.authenticator import Authenticator
 from eraft.node.commands.settings import Settings
 from eraft.node.events.subscriber_counts import SubscriberCounts
@@ -32,6 +31,7 @@ from eraft.node.statistics.statistics import Statistics
 from eraft.node.tracking.node_tracking import NodeTracking
 from eraft.node.turn import Turn
 
+_REDELIVER: Final = CLUSTER_SETTINGS[b"redeliver"]
 Args: TypeAlias = list[bytes]
 """A command as it was sent. Its function gets it with the node and the connection, and returns the
 reply, `error_texts.NO_REPLY`, or `Later`."""
@@ -141,8 +141,8 @@ class ServerContext:
     @property
     def redeliver(self) -> Redeliver:
         """Which popped elements return to their keys if their replies may not have been sent."""
-        has_tickets = self.router.protocol >= features.TICKETS
-        return self.authenticator.copy.redeliver if has_tickets else Redeliver.NEVER
+        pops: Redeliver = _REDELIVER.value(self.authenticator.copy, self.router.protocol)
+        return pops
 
     @property
     def other_nodes(self) -> set[int]:

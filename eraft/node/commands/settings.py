@@ -15,14 +15,14 @@ from typing import Final
 
 from eraft import limits
 from eraft._impl import resp
-from eraft.metaserver.cluster_settings import Redeliver
+from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS
 from eraft.metaserver.setting_values import (
     InvalidValue,
     Read,
-    notification_flags,
     number,
     one_of,
     output_limits,
+    shown,
     yes_or_no,
 )
 from eraft.node.commands.error_texts import error
@@ -30,11 +30,6 @@ from eraft.node.options import SETTINGS, NodeOptions
 from eraft.node.session.reply_queue import output_limit_bytes
 from eraft.node.turn import Turn
 from eraft.types import split_address
-
-NOTIFICATIONS: Final = b"notify-keyspace-events"
-LEASE_READS: Final = b"lease-reads"
-REDELIVER: Final = b"redeliver"
-"""The settings of the whole cluster. The metaserver keeps them, so `Settings` only checks them."""
 
 _INT_MAX: Final = 2**31 - 1
 _UINT_MAX: Final = 2**32 - 1
@@ -119,6 +114,8 @@ _TAKEN: Final = {
     b"repl-timeout": _Setting(b"60", _positive),
 }
 """Settings that are accepted without any effect, with the defaults of Redis."""
+_SHARED: Final = {name: _Setting(b"", it.read) for name, it in CLUSTER_SETTINGS.items()}
+"""The settings of the whole cluster. The metaserver keeps them, so `Settings` only checks them."""
 
 
 def _own(options: NodeOptions, client_address: str) -> dict[bytes, _Setting]:
@@ -143,13 +140,10 @@ def _own(options: NodeOptions, client_address: str) -> dict[bytes, _Setting]:
         b"latency-monitor-threshold": _Setting(
             b"0", number(), b"there are no latency events: see SLOWLOG and LATENCY HISTOGRAM"
         ),
-        LEASE_READS: _Setting(b"", yes_or_no),
         b"loglevel": _Setting(b"notice", one_of(*_LOG_LEVELS)),
         b"maxmemory": _Setting(b"0", _size, _NO_EVICTION),
         b"maxmemory-policy": _Setting(b"noeviction", bytes.lower, _NO_EVICTION),
         b"min-replicas-to-write": _Setting(b"0", _count, _REPLICATED, alias=b"min-slaves-to-write"),
-        NOTIFICATIONS: _Setting(b"", notification_flags),
-        REDELIVER: _Setting(b"", one_of(*(it.encode() for it in Redeliver))),
         b"save": _Setting(b"", why=_NO_DUMPS),
         b"slowlog-log-slower-than": _Setting(b"%d" % (limits.SLOW_COMMAND_S * 1e6), number(-1)),
         b"slowlog-max-len": _Setting(
@@ -161,8 +155,7 @@ def _own(options: NodeOptions, client_address: str) -> dict[bytes, _Setting]:
 
 
 def _fixed(value: object) -> _Setting:
-    shown = ("yes" if value else "no") if isinstance(value, bool) else str(value)
-    return _Setting(shown.encode(), why=b"can't set immutable config")
+    return _Setting(shown(value).encode(), why=b"can't set immutable config")
 
 
 def _bulk_length(max_bytes: int) -> _Setting:
@@ -190,7 +183,7 @@ class Settings:
     """The settings of a node, with their present values."""
 
     def __init__(self, options: NodeOptions, client_address: str, turn: Turn) -> None:
-        self._known = _TAKEN | _own(options, client_address)
+        self._known = _TAKEN | _SHARED | _own(options, client_address)
         for name, it in SETTINGS.items():
             if it.redis:
                 self._known[it.redis] = _LOWERABLE.get(name, _fixed)(getattr(options, name))
@@ -231,11 +224,11 @@ class Settings:
                 return error(b"Unknown option or number of arguments for CONFIG SET - '%b'", name)
             if names[index] in names[:index]:
                 return _failed(name, b"duplicate parameter")
-        for name, (shown, value) in zip(names, pairs, strict=True):
+        for name, (given, value) in zip(names, pairs, strict=True):
             try:
                 changed[name] = self._read(name, value)
             except InvalidValue as refusal:
-                return _failed(shown.lower(), refusal.args[0])
+                return _failed(given.lower(), refusal.args[0])
         return changed
 
     def change(self, changed: dict[bytes, bytes]) -> None:
