@@ -7,22 +7,24 @@ import sys
 
 import pytest
 
-from tests.trace_command import NOTES
+from tests.trace_command import WRITE_NOTES
 
 SCRIPT = "EVAL return(redis.call('INCR',KEYS[1])) 1 key"
 
 
-def traced(words: str) -> list[str]:
-    """Return the calls as `role file function`, and then the line with the reply."""
-    tool = [sys.executable, "-m", "tests.trace_command", *words.split()]
+def traced(words: str, *flags: str) -> list[str]:
+    """Return the calls as `role file function`, the remarks, and the line with the reply."""
+    tool = [sys.executable, "-m", "tests.trace_command", *flags, *words.split()]
     output = subprocess.run(tool, capture_output=True, text=True, check=True).stdout
     *lines, reply = output.splitlines()
     calls, role = [], ""
     for line in lines:
         if line.startswith(" "):
             calls.append(" ".join([role, *line.split()[:2]]))
-        else:
+        elif line.endswith(":"):
             role = line.removesuffix(":")
+        else:
+            calls.append(line)
     return [*calls, reply]
 
 
@@ -67,7 +69,7 @@ def test_a_script_in_standalone_mode_passes_all_milestones() -> None:
     ]
     assert calls[0] == "front net/shell.py Shell.take_requests"
     assert sorted(path, key=calls.index) == path
-    assert {call.split()[2] for call in calls} >= {*NOTES}
+    assert {call.split()[2] for call in calls} >= {*WRITE_NOTES}
     assert reply == r"reply: b':1\r\n'"
 
 
@@ -76,3 +78,31 @@ def test_a_transaction_is_followed_up_to_its_last_reply(flag: str) -> None:
     *calls, reply = traced(f"{flag} MULTI , INCRBY key -3 , {SCRIPT} , EXEC")
     assert "leader node/execution/transaction_calls.py run_transaction" in calls
     assert reply == r"reply: b'+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:-3\r\n:-2\r\n'"
+
+
+def functions(calls: list[str]) -> list[str]:
+    return [call if call.endswith(".") else call.split()[2] for call in calls]
+
+
+@pytest.mark.parametrize("flag", ["", "--standalone"])
+def test_a_waiting_pop_is_followed_through_the_one_tick_that_ends_it(flag: str) -> None:
+    *calls, reply = traced(f"{flag} BRPOP queue 1")
+    names = functions(calls)
+    path = ["ReplicaState.propose", "The client waits until this tick.", "Blocked.time_out"]
+    assert sorted(path, key=names.index) == path
+    assert names.count("Ticker._tick") == 1
+    assert "fdatasync()" in names[names.index("Blocked.time_out") :]
+    assert reply == r"reply: b'*-1\r\n'"
+
+
+def test_a_push_of_a_second_client_wakes_a_waiting_pop() -> None:
+    *calls, reply = traced("BRPOP queue 0", "--meanwhile", "LPUSH queue job")
+    path = ["fdatasync()", "A second client sends LPUSH queue job.", "lpush", "Blocked.on_filled"]
+    assert sorted(path, key=functions(calls).index) == path
+    assert reply == r"reply: b'*2\r\n$5\r\nqueue\r\n$3\r\njob\r\n'"
+
+
+def test_a_command_that_never_ends_is_shown_as_far_as_it_got() -> None:
+    *calls, remark, reply = traced("--wait-s 0.2 PING , BRPOP queue 0")
+    assert "ReplicaState.propose" in functions(calls)
+    assert (remark, reply) == ("The client still waits after 0.2 s.", r"reply: b'+PONG\r\n'")
