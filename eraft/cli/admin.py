@@ -22,11 +22,11 @@ ANSWER_S = 15.0
 PEERS = "other nodes"
 
 _IS_ADMIN = "is it an admin port?"
-_CUT = "the connection was closed in the middle of an answer"
-_ENDED = "the node has ended the connection; does it still run?"
+_CUT = "the connection was closed in the middle of a reply"
+_ENDED = "the node closed the connection; is it still running?"
 _HINTS = {
     "NOAUTH": " Give --user and --password-file. At an admin port, a certificate is enough.",
-    "WRONGPASS": " They are those of --user and --password-file, or ERAFT_USER and so on.",
+    "WRONGPASS": " Check --user and --password-file, or ERAFT_USER and ERAFT_PASSWORD_FILE.",
 }
 
 _PEER_REFUSAL = b'%c{"error":' % frames.HELLO
@@ -91,9 +91,9 @@ class Connection:
                 self._socket = login.context.wrap_socket(self._socket, server_hostname=host)
             except OSError as error:
                 self._socket.close()
-                why = f"no TLS: {_why(error)} (--tls-ca or ERAFT_TLS_CA asks for it)"
+                why = f"TLS failed: {_why(error)} (--tls-ca or ERAFT_TLS_CA turns TLS on)"
                 if isinstance(error, ssl.SSLCertVerificationError):
-                    why = f"its certificate does not fit this address or --tls-ca: {_why(error)}"
+                    why = f"its certificate does not match this address or --tls-ca: {_why(error)}"
                 raise Unreachable(f"{where}: {why}") from error
         self._file = self._socket.makefile("rb")
         self._answered = False
@@ -189,14 +189,14 @@ class Connection:
                 raise Unreachable(f"{self.where}: {_ENDED}")
             raise Unreachable(
                 f"{self.where}: the connection was closed without an answer;"
-                f" {'does it take this certificate?' if self._login.context else _IS_ADMIN}"
+                f" {'does it accept this certificate?' if self._login.context else _IS_ADMIN}"
             )
         if line[frames.FRAME_HEADER_BYTES :].startswith(_PEER_REFUSAL):
             raise self._port_of(PEERS)
         if not line.endswith(b"\n") and len(line) < limits.ADMIN_COMMAND_BYTES:
             raise Unreachable(f"{self.where}: {_CUT}")
         if not line.endswith(b"\r\n"):
-            raise WrongPort(f"{self.where}: this is no answer of an admin port: {line[:40]!r}")
+            raise WrongPort(f"{self.where}: this is not an admin port: it replied {line[:40]!r}")
         self._answered = True
         return line[:-2]
 
@@ -212,7 +212,7 @@ class Connection:
             own = self._login is credentials.mine
             raise Refused(text + (_hint(text.partition(" ")[0]) if own else ""))
         if kind not in b":$*" or not rest.lstrip(b"-").isdigit():
-            raise WrongPort(f"{self.where}: this is no answer of an admin port: {line[:40]!r}")
+            raise WrongPort(f"{self.where}: this is not an admin port: it replied {line[:40]!r}")
         number = int(rest)
         if kind == b":":
             return number

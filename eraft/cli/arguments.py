@@ -79,7 +79,7 @@ class _Store(argparse.Action):
             if self.nargs in ("+", "*"):
                 values = before + values
             elif values != before:
-                print(f"eraft: {option_string} is repeated: only the last counts", file=sys.stderr)
+                print(f"eraft: {option_string} is repeated: using the last value", file=sys.stderr)
         self._given = namespace, values
         setattr(namespace, self.dest, values)
 

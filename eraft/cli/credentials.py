@@ -61,8 +61,8 @@ class Credentials:
         self.password, known = password, self.from_file
         if known is not None and password == known.earlier:
             logger.warning(
-                "%s: the cluster was founded with the byte order mark of this file in the password:"
-                " clients have to send it too, until ACL SETUSER sets another password",
+                "%s: the cluster's password includes this file's byte order mark: clients must"
+                " send it too, until ACL SETUSER sets another password",
                 known.file,
             )
 
@@ -133,7 +133,5 @@ def context(ca_file: str, cert: str, key: str) -> ssl.SSLContext | None:
     except OSError as error:
         no_key = "; give --tls-key too" if cert and not key else ""
         why = f"{getattr(error, 'reason', '') or error}{marked}{no_key}"
-        raise ConfigError(
-            f"these are no certificates and keys that fit: {', '.join(given)}: {why}"
-        ) from error
+        raise ConfigError(f"cannot load the TLS files {', '.join(given)}: {why}") from error
     return made

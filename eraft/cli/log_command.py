@@ -48,9 +48,7 @@ _ESCAPES: Final = {
 }
 """The escapes that redis-cli reads between double quotes."""
 _WORD: Final = re.compile(rb"[A-Z_.|]+")
-_LATER: Final = (
-    "if %s or a later command is a script, its writes may rest on the effect of this one"
-)
+_LATER: Final = "if %s or a later command is a script, its writes may depend on this command"
 
 Shown = dict[str, Any]
 """A group, an entry or a command, as `--json` prints it."""
@@ -109,7 +107,7 @@ def _check_directory(path: str) -> None:
     except OSError as error:
         raise ConfigError(f"{path}: {error.strerror}") from error
     if os.stat(path).st_uid != os.geteuid() == 0:
-        raise ConfigError(f"run this as the owner of {path}: its node could not open files of root")
+        raise ConfigError(f"run this as the owner of {path}: its node cannot open root's files")
 
 
 def _read(path: str, selection: tuple[int, ...]) -> list[Shown]:
@@ -138,9 +136,9 @@ def _group(
     applied, term, _ = rows.applied()
     entries = log.load(gid, applied, term)
     if index and index <= applied:
-        raise CommandFailed(f"this replica is past entry {index}: it has applied up to {applied}")
+        raise CommandFailed(f"this replica has already applied entry {index} (now at {applied})")
     if index > entries.last_index:
-        raise CommandFailed(f"this replica lacks entry {index}: its last is {entries.last_index}")
+        raise CommandFailed(f"this replica has no entry {index}: it ends at {entries.last_index}")
     indexes = [index] if index else range(applied + 1, entries.last_index + 1)
     return {
         "gid": gid,
@@ -197,7 +195,7 @@ def _warnings(entry: str, command: Command) -> Iterator[str]:
     if command.commands is not None:
         yield "skipping it skips all the commands in it"
     elif command.args[0].startswith(b"_"):
-        yield "it is eraft's own: without it, a move of buckets may lose keys or never end"
+        yield "it is an internal command: without it, a bucket move may lose keys or never end"
     for outer in command.within:
         name, position = outer.args[0], f"{entry}:{outer.number}"
         if name == transactions.EXEC:
@@ -211,7 +209,7 @@ def _warnings(entry: str, command: Command) -> Iterator[str]:
                 " where one ends, and the others take effect without it"
             )
         if name in (batches.BATCH, idempotency.ONCE) and outer.args[-1]:
-            yield f"{position} keeps its replies, so a client may be told that it has succeeded"
+            yield f"{position} caches its replies, so a client may still get a success reply"
 
 
 def _lines(group: Shown) -> Iterator[str]:

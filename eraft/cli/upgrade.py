@@ -57,7 +57,7 @@ def run_status(args: argparse.Namespace) -> int:
     newest = max(node["protocol"] for node in table["nodes"].values())
     print(f"\nthe cluster uses version {table['protocol']} of formats and protocols")
     if newest > table["protocol"]:
-        print("once all nodes have the new version: eraft upgrade finish")
+        print("once all nodes have the new version, run: eraft upgrade finish")
     return 0
 
 

@@ -41,11 +41,11 @@ def test_an_error_reply_is_a_refusal_in_the_nodes_words(answering):
     ("answer", "complaint"),
     [
         (b"", "closed without an answer"),
-        (b"+PON", "the connection was closed in the middle of an answer"),
+        (b"+PON", "the connection was closed in the middle of a reply"),
         (b"$5\r\nab", "closed in the middle"),
-        (b"HTTP/1.1 400 Bad Request\r\n", "no answer of an admin port"),
-        (b"$x\r\n", "no answer of an admin port"),
-        (b"\r\n", "no answer of an admin port"),
+        (b"HTTP/1.1 400 Bad Request\r\n", "this is not an admin port"),
+        (b"$x\r\n", "this is not an admin port"),
+        (b"\r\n", "this is not an admin port"),
         (b"$99999999999\r\n", "too large"),
         (b"*99999999999\r\n", "too large"),
         (b"+OK\r\n", "not a JSON reply"),
@@ -71,7 +71,7 @@ def test_a_connection_that_ends_later_is_no_wrong_port(answering):
     with connection:
         assert connection.call("PING") == b"PONG"
         connection._socket.shutdown(socket.SHUT_WR)
-        with pytest.raises(Unreachable, match="does it still run"):
+        with pytest.raises(Unreachable, match="is it still running"):
             connection._reply()
 
 

@@ -17,14 +17,14 @@ def test_the_lists_of_a_repeated_flag_are_joined(capsys) -> None:
 
 def test_of_other_repeated_flags_the_last_counts_with_a_warning(capsys) -> None:
     assert parse("export f --bytes-per-s 1 --bytes-per-s 2").bytes_per_s == 2
-    assert "--bytes-per-s is repeated: only the last counts" in capsys.readouterr().err
+    assert "--bytes-per-s is repeated: using the last value" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("command", ["backup create", "backup restore", "export"])
 def test_a_url_is_refused(command: str, capsys, tmp_path, monkeypatch) -> None:
     monkeypatch.chdir(tmp_path)
     assert main.main([*command.split(), "s3://bucket/x", "--node", "127.0.0.1:1"]) == 2
-    assert "this is a URL" in capsys.readouterr().err
+    assert "only local files, not URLs" in capsys.readouterr().err
     assert not [*tmp_path.iterdir()]
 
 

@@ -24,7 +24,7 @@ def test_a_failed_check_ends_the_demo(tmp_path, capsys):
     shown = Demo(tmp_path)
     shown._check(True, "water is wet")
     assert "ok: water is wet" in capsys.readouterr().out
-    with pytest.raises(CommandFailed, match="not true: water is dry"):
+    with pytest.raises(CommandFailed, match="check failed: water is dry"):
         shown._check(False, "water is dry")
 
 
@@ -57,7 +57,7 @@ def test_a_failed_check_is_named_and_everything_is_removed(cli, tmp_path, monkey
     monkeypatch.setattr(Demo, "show", broken)
     result = cli("demo", "--dir", tmp_path / "d")
     assert result.status == 1
-    assert "FAILED: not true: water is dry" in result.out
+    assert "FAILED: check failed: water is dry" in result.out
     assert not (tmp_path / "d").exists()
 
 

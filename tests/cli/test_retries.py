@@ -46,7 +46,7 @@ def test_a_backup_waits_only_once(answering, monkeypatch, capsys, tmp_path: Path
     monkeypatch.setattr(group_copies, "LEADER_S", 0)
     with pytest.raises(CommandFailed, match="no node answers"):
         group_copies._copy_part(Nodes({1: answering(CUT)}), tmp_path, 1, Meter("backup"))
-    assert "begins again" not in capsys.readouterr().err
+    assert "restarting the copy" not in capsys.readouterr().err
 
 
 def test_a_backup_outwaits_other_commands_until_it_is_cancelled(monkeypatch) -> None:

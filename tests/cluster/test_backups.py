@@ -150,7 +150,7 @@ def test_keys_go_to_redis_and_come_back(cluster: Cluster, tmp_path: Path) -> Non
         client.flushall()
         redis.execute(b"RPUSH", b"list", b"a")
         result = eraft("import", f"redis://127.0.0.1:{redis.port}", "--node", node)
-        assert "301 keys are copied" in result.stdout
+        assert "301 keys were copied" in result.stdout
         assert client.lrange("list", 0, -1) == ["a"]
         assert client.get("key299") == "299"
         assert 400 < client.ttl("key299") <= 500
@@ -181,7 +181,7 @@ def test_an_exported_file_can_be_loaded_again_and_again(cluster: Cluster, export
     assert exported.stat().st_mode & 0o077 == 0, "others can read what the cluster protects"
     with cluster.client(decode_responses=False) as client:
         for _ in range(2):
-            assert "300 keys are loaded" in ok("import", exported, "--node", node)
+            assert "300 keys were loaded" in ok("import", exported, "--node", node)
             assert client.get(b"\xff\r\n298") == b"298"
             assert 400 < client.ttl(b"\xff\r\n297") <= 500
             assert client.ttl(b"\xff\r\n298") == -1
@@ -189,7 +189,7 @@ def test_an_exported_file_can_be_loaded_again_and_again(cluster: Cluster, export
     exported.write_bytes(exported.read_bytes()[: -1 - len(END_MARK)])
     result = eraft("import", exported, "--node", node)
     assert result.returncode == 2
-    assert "this command is not complete: the end is missing; 299 keys are loaded" in result.stderr
+    assert "this command is not complete: the end is missing; 299 keys were loaded" in result.stderr
     exported.write_bytes(admin.encode("SET", "huge", bytes(17_000_000)))
     ok("import", exported, "--node", node)
     with cluster.client() as client:
@@ -281,7 +281,7 @@ def test_a_backup_is_one_stream_that_is_checked_to_its_end(
     made = piped("create", b"", "--node", cluster.node("n1")["admin"])
     assert (made.returncode, b"30 keys" in made.stderr) == (0, True), made.stderr
     target = ("--node", empty.node("n1")["admin"])
-    assert b"are not as they were" in piped("verify", made.stdout.replace(b"key7", b"kex7")).stderr
+    assert b"do not match their" in piped("verify", made.stdout.replace(b"key7", b"kex7")).stderr
     cut = piped("restore", made.stdout[: len(made.stdout) // 2], *target)
     assert (cut.returncode, b"serves nobody" in cut.stderr) == (2, True), cut.stderr
     assert b"30 keys are restored" in piped("restore", made.stdout, *target).stdout

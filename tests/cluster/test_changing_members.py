@@ -94,7 +94,7 @@ def test_an_interrupted_replacement_goes_on_with_the_same_new_node(cluster: Clus
         error = process.stderr.readline()
         os.close(reader)
     assert process.returncode == 130
-    assert error.endswith(f"to finish what was begun: eraft cluster {' '.join(words)}\n")
+    assert error.endswith(f"to finish, run: eraft cluster {' '.join(words)}\n")
     assert cluster.result_of("replace-node", "n2")["by"] == "n4"
     assert cluster.names() == ["n1", "n3", "n4"]
     assert homes(cluster, "n1") == {gid: {1, 3, 4} for gid in (0, 1, 2)}
@@ -131,7 +131,7 @@ def test_impossible_changes_are_refused(shared: Cluster) -> None:
     assert taken.returncode == 1
     assert "node 3 already has a replica of group 0" in taken.stderr
     dead = cluster.cluster("replace-node", "n3", "--with", "n2")
-    assert "n2 does not serve; start it first" in dead.stderr
+    assert "n2 is not serving; start it first" in dead.stderr
     unknown = cluster.cluster("replace-node", "n9")
     assert unknown.returncode == 2
     assert "there is no node 'n9'" in unknown.stderr

@@ -80,7 +80,7 @@ def test_each_write_arrives_once_while_a_leader_and_the_importer_die(moving, ver
                 cluster.repair()
                 moving.wait_for_writes(redis)
             second = moving.follow(redis)
-            second.wait_for("goes on from offset")
+            second.wait_for("resuming from offset")
             moving.wait_for_writes(redis)
         with second:
             status, said = moving.cut_over(redis)
@@ -112,7 +112,11 @@ def test_a_source_that_has_lost_the_missed_writes_is_copied_anew(moving, redis) 
     for _ in range(100):
         call(redis, "SET", "b", "x" * 10_000)
     status, said = moving.cut_over(redis)
-    assert (status, "copied anew" in said, call(moving.front, "KEYS", "*")) == (0, True, [b"b"])
+    assert (status, "copy starts again" in said, call(moving.front, "KEYS", "*")) == (
+        0,
+        True,
+        [b"b"],
+    )
 
 
 def test_the_follower_goes_on_at_the_new_master_after_a_failover(moving, redis) -> None:
@@ -192,7 +196,7 @@ def test_an_earlier_cut_over_vouches_for_nothing(moving, redis) -> None:
     call(redis, "SET", "later", "v")
     for flags in ((), ("--follow",), ("--without-source",)):
         status, said = moving.cut_over(redis, *flags)
-        assert (status, "has cut over already" in said) == (1, True)
+        assert (status, "has already cut over" in said) == (1, True)
     call(moving.front, "FLUSHALL")
     assert moving.cut_over(redis, "--follow")[0] == 0
     assert call(moving.front, "DBSIZE") == 3
@@ -259,7 +263,7 @@ def test_a_follower_that_brings_a_password_does_not_lock_the_cut_over_out(tmp_pa
         with Following(tmp_path, f":secret@{redis}", "--users", *flags) as following:
             following.wait_for("caught up")
             done = eraft("import", f"redis://:secret@{redis}", "--cut-over", *flags)
-    assert done.stdout.splitlines()[1:] == ["1 users are brought"], done.stderr
+    assert done.stdout.splitlines()[1:] == ["1 users were imported"], done.stderr
 
 
 def test_a_source_is_not_asked_for_snapshots_without_end(moving, redis) -> None:
@@ -271,7 +275,7 @@ def test_a_source_is_not_asked_for_snapshots_without_end(moving, redis) -> None:
             return following.process.poll() is not None
 
         wait_until(has_given_up, "it has given up")
-        assert "has broken off 3 snapshots" in following.log.read_text()
+        assert "has aborted 3 snapshots" in following.log.read_text()
     assert call(moving.front, "DBSIZE") == 0
 
 
@@ -283,16 +287,16 @@ def test_ctrl_c_says_how_to_go_on(moving, redis) -> None:
             in moving.run(f"redis://{redis}", "--follow", "--spool", moving.directory / "spool")[1]
         )
         following.process.send_signal(signal.SIGINT)
-        following.wait_for("give the same command to go on")
+        following.wait_for("run the same command to continue")
 
 
 def test_users_are_offered_and_brought(moving, redis) -> None:
     call(redis, "ACL", "SETUSER", "worker", "on", ">secret", "~jobs:*", "+@all")
     call(redis, "ACL", "SETUSER", "picky", "on", "(+get ~a)")
-    assert "--users brings them" in moving.run(f"redis://{redis}")[1]
+    assert "add --users to import them" in moving.run(f"redis://{redis}")[1]
     status, said = moving.run(f"redis://{redis}", "--users")
     try:
-        assert (status, "1 users are brought" in said, 'the user "picky"' in said) == (
+        assert (status, "1 users were imported" in said, 'the user "picky"' in said) == (
             1,
             True,
             True,
@@ -392,7 +396,7 @@ def test_an_append_only_file_is_loaded_whole_or_not_at_all(moving, end, complain
     file = moving.directory / "appendonly.aof"
     file.write_bytes(admin.encode("SELECT", 0) + admin.encode("SET", "a", "1") + end)
     status, said = moving.run(moving.directory)
-    assert status and complaint in said and "0 keys are loaded" in said, said
+    assert status and complaint in said and "0 keys were loaded" in said, said
     assert call(moving.front, "DBSIZE") == 0
 
 

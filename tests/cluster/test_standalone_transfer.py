@@ -70,7 +70,7 @@ def test_all_databases_come_from_redis_and_go_back(standalone, front, tmp_path: 
         check(front)
         clear(front)
         result = piped(standalone, subprocess.check_output([*cli, "--rdb", "-"]), "import")
-        assert (result.returncode, result.stdout[:18]) == (0, b"17 keys are loaded"), result.stderr
+        assert (result.returncode, result.stdout[:19]) == (0, b"17 keys were loaded"), result.stderr
         clear(source)
         assert run(standalone, "export", tmp_path / "all") == 0
         subprocess.run([*cli, "--pipe"], input=(tmp_path / "all").read_bytes(), check=True)
@@ -117,7 +117,7 @@ def test_a_cluster_is_not_imported_into_itself(standalone, front, capsys) -> Non
 def test_a_library_that_is_refused_is_named(standalone, tmp_path, capsys) -> None:
     (tmp_path / "f").write_bytes(BEGIN_MARK + library_command(b"#!js name=x\n1") + END_MARK)
     assert run(standalone, "import", tmp_path / "f") == 1
-    assert '"#!js name=x", as FUNCTION LOAD answers: Engine' in capsys.readouterr().err
+    assert '"#!js name=x", which FUNCTION LOAD refused: Engine' in capsys.readouterr().err
 
 
 @pytest.mark.skipif(SERVER is None, reason="redis-server is not installed")
@@ -125,7 +125,7 @@ def test_the_password_of_a_source_goes_into_its_url(standalone, tmp_path, capsys
     with redis_server(tmp_path, cluster=False) as redis, Redis(port=redis.port) as client:
         client.config_set("requirepass", "secret")
         assert run(standalone, "import", f"redis://127.0.0.1:{redis.port}") == 1
-        assert "the source wants a password" in capsys.readouterr().err
+        assert "the source requires a password" in capsys.readouterr().err
         assert run(standalone, "import", f"redis://:secret@127.0.0.1:{redis.port}") == 0
 
 

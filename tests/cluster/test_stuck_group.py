@@ -72,13 +72,13 @@ def test_an_internal_error_stops_nothing_and_an_operator_skips_what_does(cluster
     for name in cluster.names():
         wait_until(lambda it=name: "skip_commands is done" in cluster.log(it), "all have flushed")
     cluster.do("kill", leader)
-    assert "this replica is past entry" in show(cluster, leader, position)[1]
+    assert "has already applied entry" in show(cluster, leader, position)[1]
     with cluster.wire(cluster.wait_for_leader(1)) as wire:
         assert wire.ask("EXISTS", "acknowledged", "neighbour") == b":2\r\n"
         assert wire.ask("EXISTS", "n") == b":0\r\n"
 
     cluster.do("stop")
-    assert "this replica is past entry" in show(cluster, leader, position)[1]
+    assert "has already applied entry" in show(cluster, leader, position)[1]
     cluster.do("start", "--skip-commands", "", **BUG)
     assert "--skip-commands" not in cluster.node(leader)["command"]
     cluster.wait_equal()

@@ -168,7 +168,7 @@ def test_a_loop_in_an_own_file_that_never_ends_is_told(tmp_path):
     soon = "from eraft import limits; limits.LEARN_SCENE_S = 1; from eraft.cli.main import main; "
     command = [sys.executable, "-c", f"{soon}main(['learn', '--text', {str(path)!r}])"]
     result = subprocess.run(command, capture_output=True, text=True, timeout=WAIT_S, check=False)
-    assert result.stderr.startswith(f"eraft: {path}, line 6: TimeoutError: no end after 1 s.")
+    assert result.stderr.startswith(f"eraft: {path}, line 6: TimeoutError: still running after 1 s")
 
 
 def test_a_scene_that_waits_for_ever_has_an_end(tmp_path):
@@ -181,7 +181,7 @@ def test_a_scene_that_waits_for_ever_has_an_end(tmp_path):
     ("mistake", "why"),
     [
         ("world.write(9)", "ConfigError: there is no node 9, only 1, 2 and 3"),
-        ("pass", "TimeoutError: no end after 1 s. Does a loop let no time pass?"),
+        ("pass", "TimeoutError: still running after 1 s: is there an endless loop?"),
     ],
 )
 def test_a_mistake_that_needs_other_random_times_is_told(tmp_path, mistake, why):
@@ -234,7 +234,7 @@ def test_a_run_has_its_lesson_and_the_code_that_decides_it(address):
 
 def test_a_link_of_another_version_says_so(address):
     _, body = get(f"{address}run?lesson=log&version=0.0.1")
-    assert json.loads(body)["note"].startswith("This link is of eraft 0.0.1.")
+    assert json.loads(body)["note"].startswith("This link was made by eraft 0.0.1.")
 
 
 @pytest.mark.parametrize(

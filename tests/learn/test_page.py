@@ -302,7 +302,7 @@ def test_a_click_at_an_earlier_moment_replaces_the_later_clicks(browser, address
 def test_starting_over_ends_the_note_about_another_version(browser, address):
     visit(browser, address, "lesson=log&do=5-stop-1&version=0.7.0")
     Reader(browser, patient=False).start_over("Start over")
-    assert "This link is of eraft" not in browser.text
+    assert "This link was made by eraft" not in browser.text
 
 
 def test_a_link_that_does_not_work_leads_to_the_first_lesson(browser, address):

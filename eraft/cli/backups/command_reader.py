@@ -38,8 +38,8 @@ BEGIN_MARK: Final = _MARK_FORM % (len(_BEGIN), _BEGIN)
 END_MARK: Final = _MARK_FORM % (len(_END), _END)
 
 _LINE_ENDS: Final = (
-    "git or an editor has changed its line ends, and with them the values: take the original, and"
-    " keep such files binary (*.resp -text in .gitattributes)"
+    "git or an editor has changed its line endings, which corrupts the values: use the original,"
+    " and mark such files as binary (*.resp -text in .gitattributes)"
 )
 _FOREIGN: Final = (
     (b"\x1f\x8b", "it is compressed: zcat FILE | eraft import -"),
@@ -110,7 +110,7 @@ def commands(
         foreign = [why for start, why in _FOREIGN if not offset and rest.startswith(start)]
         raise Damaged(f"{name}: byte {offset}: {foreign[0] if foreign else _why(rest, is_wrong)}")
     if marks.open or marks.cut:
-        raise Damaged(f"{name}: byte {offset}: the export is not complete: it is cut off")
+        raise Damaged(f"{name}: byte {offset}: the export is not complete: the file is truncated")
 
 
 def _why(rest: bytes, is_wrong: bool) -> str:
@@ -119,11 +119,11 @@ def _why(rest: bytes, is_wrong: bool) -> str:
     starts = (b"*%b\r\n%b" % (count, name) for name in _NAMES if count.isdigit() or not count)
     is_command = any(start.startswith(rest[: len(start)].upper()) for start in starts)
     if is_command and is_wrong:
-        return "this command is damaged, as by git or an editor that changes line ends"
+        return "this command is damaged; git or an editor may have changed its line endings"
     if is_command or BEGIN_MARK.startswith(rest) or END_MARK.startswith(rest):
         return "this command is not complete: the end is missing"
     return (
-        "this is no SET, nor another command that `eraft export` writes, nor an RDB file:"
+        "this is neither an RDB file nor a command that `eraft export` writes:"
         f" {rest[:_SHOWN_BYTES]!r}"
     )
 

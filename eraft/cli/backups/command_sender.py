@@ -33,7 +33,7 @@ _REMOVAL_TIMEOUT_S: Final = 5.0
 _THREADS: Final = 16
 _RETRYABLE: Final = ("MOVED", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "MISCONF", "TIMEOUT")
 """Error codes after which a command is retried. One that makes a whole key is idempotent."""
-NO_COLLECTIONS: Final = "it has only strings until all nodes are upgraded: `eraft upgrade finish`"
+NO_COLLECTIONS: Final = "it supports only strings: upgrade all nodes, then `eraft upgrade finish`"
 
 
 class _KeyRefused(CommandFailed):

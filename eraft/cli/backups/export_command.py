@@ -72,9 +72,9 @@ def add_parser(commands: Commands) -> None:
 
 def run(args: argparse.Namespace) -> int:
     if args.dialect and not args.rdb:
-        raise ConfigError("--for goes with --rdb")
+        raise ConfigError("--for needs --rdb")
     if args.file.endswith(".rdb") and not args.rdb:
-        print(f"eraft: {args.file} gets commands: an RDB file takes --rdb", file=sys.stderr)
+        print(f"eraft: {args.file} will not be an RDB file: add --rdb", file=sys.stderr)
     nodes = all_nodes(args)
     meter = Meter("export", bytes_per_s=args.bytes_per_s)
     mode, libraries = archive.mode_of(nodes), [] if args.without_functions else _libraries(nodes)
@@ -94,7 +94,7 @@ def run(args: argparse.Namespace) -> int:
         except OSError as error:
             raise ConfigError(f"{args.file}: {error.strerror}") from error
     progress_line.clear()
-    print(f"{keys} keys, {meter.rate()}", file=sys.stderr if to_stdout else sys.stdout)
+    print(f"{keys} keys exported, {meter.rate()}", file=sys.stderr if to_stdout else sys.stdout)
     return 0
 
 
@@ -139,7 +139,7 @@ def _copy_groups(nodes: Nodes, write: Callable[[bytes], object], meter: Meter) -
         try:
             write(data)
         except ProtocolError as error:
-            raise CommandFailed(f"{error}: take the newer eraft that the cluster has") from error
+            raise CommandFailed(f"{error}: use the cluster's newer version of eraft") from error
 
     with group_copies.moves_held(nodes):
         gids = group_copies.leaders(nodes)
@@ -147,5 +147,5 @@ def _copy_groups(nodes: Nodes, write: Callable[[bytes], object], meter: Meter) -
     try:
         archive.check_buckets({head["gid"]: head["buckets"] for head in heads})
     except command_reader.Damaged as error:
-        raise CommandFailed(f"buckets have moved meanwhile, so try again: {error}") from error
+        raise CommandFailed(f"buckets moved during the export, so try again: {error}") from error
     return sum(head["keys"] for head in heads)

@@ -78,7 +78,7 @@ def _release_moves(nodes: Nodes, timeout_s: float) -> None:
     except EraftError as error:
         progress_line.clear()
         print(
-            f"warning: moves of buckets may stay held for up to {HOLD_S} s: {error}",
+            f"warning: bucket moves may stay paused for up to {HOLD_S} s: {error}",
             file=sys.stderr,
         )
 
@@ -164,7 +164,7 @@ def _copy_part(nodes: Nodes, directory: Path, gid: int, meter: Meter) -> Part:
         except _Interrupted as error:
             if attempt == _RETRIES - 1 or meter.stopped:
                 raise
-            meter.say(f"group {gid} begins again: {error}")
+            meter.say(f"restarting the copy of group {gid}: {error}")
             meter.wait(_RETRY_S * 3**attempt)  # for a compaction, if the disk is full
     raise AssertionError("the last attempt returns or raises")
 

@@ -41,7 +41,7 @@ class Meter:
     def check(self) -> None:
         """Raise Cancelled once another thread has failed."""
         if self.stopped:
-            raise Cancelled("stopped, as another part has failed")
+            raise Cancelled("stopped, because another part failed")
 
     def add(self, size_bytes: int) -> None:
         """Count data; wait if it came too fast. Raises as `check`."""

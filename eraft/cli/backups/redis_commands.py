@@ -57,7 +57,7 @@ def untagged(args: Command) -> int:
     """Take the tag off the key of a backup's command; return its database."""
     found = split_key(args[1])
     if found is None:
-        raise CommandFailed(f"the key {args[1]!r} is in no database: delete it after ERAFT.STORED")
+        raise CommandFailed(f"the key {args[1]!r} has no database: run ERAFT.STORED, then DEL")
     database, args[1] = found
     return database
 
@@ -162,7 +162,7 @@ class Importer:
             yield from self.finish()
             self._key = args[1]
         elif args[1] != self._key:
-            raise ProtocolError(f"`eraft export` writes no {name.decode()} without a DEL before it")
+            raise ProtocolError(f"unexpected {name.decode()} without a DEL before it")
         elif name == b"PEXPIREAT" and len(args) == 3 and (time_ms := parse_int(args[2])):
             yield from self.finish(time_ms)
         elif name == b"HPEXPIREAT" and self._is_hash and args[3:] == _named(self._last):
@@ -206,13 +206,13 @@ class Importer:
             case b"XSETID", [last_id, b"ENTRIESADDED", added] if self._deleted_id is not None:
                 deleted_id, self._deleted_id = self._deleted_id, None
                 return iter([(IDS, last_id, deleted_id, added)])
-        raise ProtocolError(f"`eraft export` writes no such {name.decode()}")
+        raise ProtocolError(f"`eraft export` does not write this {name.decode()}")
 
 
 def _groups_in(payload: bytes) -> Iterator[Element]:
     encoding = dump_collections.ENCODINGS.get(payload[0]) if payload else None
     if encoding is None or encoding.type is not STREAM or not dump_format.is_intact(payload):
-        raise ProtocolError("`eraft export` writes no such RESTORE")
+        raise ProtocolError("`eraft export` does not write this RESTORE")
     try:
         yield from (it for it in dump_collections.load(payload, lambda _: None) if it[0] != IDS)
     except CommandError as error:

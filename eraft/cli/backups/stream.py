@@ -74,9 +74,9 @@ class Reader:
         self._members = _members(file)
         name, body = next(self._members, ("", b""))
         if name != _FIRST:
-            raise Damaged(f"{_NAME}: this is not what `eraft backup create -` writes")
+            raise Damaged(f"{_NAME}: this is not a stream from `eraft backup create -`")
         if body not in _FORMATS:
-            raise Damaged(f"{_NAME} has another format: take the newer eraft that has made it")
+            raise Damaged(f"{_NAME} has an unknown format: use the newer eraft that created it")
         self.format, self.mode = _FORMATS[body]
 
     def commands(self, on_read: Callable[[int], None]) -> Iterator[list[Command]]:
@@ -106,7 +106,7 @@ class Reader:
         written = {part.gid: part.sha256 for part in self.manifest.parts}
         for gid in sorted({*written, *digests}):
             if digests[gid].hexdigest() != written.get(gid):
-                raise Damaged(f"{_NAME}: the keys of group {gid} are not as they were written")
+                raise Damaged(f"{_NAME}: the keys of group {gid} do not match their checksum")
         self.accounts = archive.parse_users(
             lambda: files.get(archive.USERS, b""), self.manifest, f"{_NAME}: {archive.USERS}"
         )
@@ -122,4 +122,4 @@ def _members(file: BinaryIO) -> Iterator[tuple[str, bytes]]:
                     yield member.name, body.read()
                 members.members.clear()  # type: ignore[attr-defined]  # it would keep them all
     except tarfile.TarError as error:
-        raise Damaged(f"{_NAME}: this is no complete backup: {error}") from error
+        raise Damaged(f"{_NAME}: this is not a complete backup: {error}") from error

@@ -319,7 +319,7 @@ def client_addresses(nodes: list[dict[str, Any]]) -> list[str]:
     if found:
         return found
     if plain:
-        raise ConfigError("the nodes take only clients with TLS: give --tls-ca")
+        raise ConfigError("the nodes accept only TLS clients: give --tls-ca")
     raise ConfigError("--tls-ca: no node has a port for clients with TLS (the setting client_tls)")
 
 

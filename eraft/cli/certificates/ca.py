@@ -65,8 +65,8 @@ class CertificateAuthority:
         """Issue a certificate for a machine's addresses and host names; return its expiry time."""
         if self.expires - datetime.now(UTC) < _MIN_VALIDITY:
             raise ConfigError(
-                f"{self.file}: the authority expires on {self.expires:%Y-%m-%d}, and all that it"
-                " signs with it: make a new one first, with --renew-authority"
+                f"{self.file}: the CA expires on {self.expires:%Y-%m-%d}, and so would new"
+                " certificates: renew it first, with --renew-authority"
             )
         key = ec.generate_private_key(ec.SECP256R1())
         uses = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
@@ -117,7 +117,7 @@ class CertificateAuthority:
     def drop_old(self) -> None:
         """Trust only this CA from now on."""
         if not self.old:
-            raise ConfigError(f"{self.file} has no old authority")
+            raise ConfigError(f"{self.file} has no old CA")
         self._check_old_ca_unused()
         _write(self.file, self.certificate, *self._foreign)
 
@@ -140,8 +140,8 @@ class CertificateAuthority:
         ]
         if left:
             raise ConfigError(
-                f"{', '.join(left)}: still with certificates of the old authority, so nobody would"
-                " let them in: renew these, and copy them to their machines, or delete the files of"
+                f"{', '.join(left)}: still signed by the old CA, and would be refused without it:"
+                " renew these certificates and copy them to their machines, or delete the files of"
                 " machines that are gone"
             )
 
@@ -163,7 +163,7 @@ def read(directory: Path, cluster_id: str) -> CertificateAuthority | None:
     name, public = _name(cluster_id, NAME), key.public_key()
     own = [it for it in known if it.subject == name and it.public_key() == public]
     if not own or not isinstance(key, ec.EllipticCurvePrivateKey):
-        raise ConfigError(f"{path}: this is not the authority of cluster {cluster_id!r}")
+        raise ConfigError(f"{path}: this is not the CA of cluster {cluster_id!r}")
     others = tuple(it for it in known if it != own[0])
     if link is not None and link.public_key() != public:
         link = None  # the renewal was interrupted

@@ -27,7 +27,7 @@ def names_of(host: str) -> list[x509.GeneralName]:
         return [x509.DNSName(name) for name in _dns_names(host)]
     if "%" in bare:
         raise ConfigError(
-            f"{host!r}: clients do not compare the interface: leave out what is after %"
+            f"{host!r}: a certificate cannot name a network interface: leave out the part from % on"
         )
     return [x509.IPAddress(address)]
 
@@ -41,13 +41,13 @@ def hosts_in(certificate: x509.Certificate) -> list[str]:
 
 def _dns_names(host: str) -> list[str]:
     if re.search(r"(^[^:]+|\]):\d*$", host):
-        raise ConfigError(f"{host!r}: a certificate is for a host, whatever the port: leave it out")
+        raise ConfigError(f"{host!r}: a certificate names only a host: leave out the port")
     name = _ascii(host).removesuffix(".")
     rest = name.removeprefix("*.")
     if "*" in rest or (rest != name and "." not in rest):
         raise ConfigError(
-            f"{host!r}: clients take a * only for the whole first part of a name, and before two"
-            " more parts, as in *.example.org"
+            f"{host!r}: a * must be the whole first label, followed by at least two more, as in"
+            " *.example.org"
         )
     labels = rest.split(".")
     valid = len(name) <= _NAME_CHARS and all(map(_LABEL.fullmatch, labels))
@@ -65,4 +65,4 @@ def _ascii(host: str) -> str:
             raise UnicodeError
         return lower if lower.isascii() else lower.encode("idna").decode()
     except UnicodeError:
-        raise ConfigError(f"{host!r}: write this name as it is in the DNS, with xn--") from None
+        raise ConfigError(f"{host!r}: write this name in Punycode (xn--)") from None

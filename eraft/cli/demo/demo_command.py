@@ -132,7 +132,7 @@ class Demo:
     def _check(self, holds: bool, text: str, failure: str = "") -> None:
         """Print a check that has passed; CommandFailed if it has not."""
         if not holds:
-            raise CommandFailed(failure or f"not true: {text}")
+            raise CommandFailed(failure or f"check failed: {text}")
         self._say(f"  ok: {text}")
 
     def _eraft(self, *arguments: str, may_fail: bool = False) -> None:
@@ -154,7 +154,7 @@ class Demo:
             return writer.failure if writer else ""
 
         if not processes.wait_until(lambda: bool(failure()) or condition(), WAIT_S):
-            raise CommandFailed(f"not true after {WAIT_S:g} s: {text}")
+            raise CommandFailed(f"check failed after {WAIT_S:g} s: {text}")
         self._check(not failure(), text, failure())
 
     def _cluster(self) -> cluster_file.Cluster:
@@ -259,7 +259,7 @@ class Demo:
         return next(node for node in self._cluster().nodes if node.id != victim.id)
 
     def _kill_leader(self, writer: Writer, victim: NodeEntry) -> None:
-        self._wait(lambda: writer.since(0) >= WRITES_BEFORE, "the writer writes", writer)
+        self._wait(lambda: writer.since(0) >= WRITES_BEFORE, "the writer is running", writer)
         before_s = time.monotonic()
         self._eraft("cluster", "kill", victim.name, "--dir", str(self._directory))
         gone_s = time.monotonic()
@@ -312,7 +312,7 @@ class Demo:
         )
 
     def _remove_group(self, writer: Writer) -> None:
-        self._say("Group 1, to whose keys the writer writes, is taken away")
+        self._say("Group 1 is removed while the writer writes to its keys")
         self._move_buckets(writer, "remove-group", "1")
         counts = self._buckets()
         self._check(

@@ -17,7 +17,7 @@ _FILE_BYTES: Final = 16 * limits.MIB
 _NESTED_FILES: Final = 32
 _BINARY: Final = ("requirepass", "user", "masterauth", "primaryauth")
 _UNBALANCED: Final = (
-    'a quote is not closed, or no blank follows it: write a value with quotes as "it\'s \\"so\\""'
+    'unbalanced quotes, or no space after a closing quote: escape quotes as in "it\'s \\"so\\""'
 )
 
 
@@ -42,7 +42,7 @@ def lines_of(path: str, where: str, report: Report) -> Iterator[tuple[str, bytes
         return
     text = text_files.as_utf8(data)
     if len(data) > _FILE_BYTES or b"\0" in text:
-        report.refuse_at(where, f"{name} is no text file of settings: save it as UTF-8")
+        report.refuse_at(where, f"{name} is not a text file: save it as UTF-8")
         return
     for number, line in enumerate(map(bytes.strip, text.splitlines()), 1):
         if line and not line.startswith(b"#"):
@@ -85,7 +85,7 @@ class _Reader:
 
     def _include(self, directive: Directive, parents: tuple[str, ...]) -> None:
         if len(directive.values) != 1:
-            self._report.refuse(directive, "takes one path: put one with blanks in quotes")
+            self._report.refuse(directive, "takes one path: put it in quotes if it has spaces")
             return
         # Redis looks only in its working directory. Users expect a file beside the including one.
         places = [self._directory, *map(os.path.dirname, parents[-1:])]

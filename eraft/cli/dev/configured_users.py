@@ -29,7 +29,7 @@ def read(settings: RedisSettings, report: Report) -> Users | None:
         return None
     password = required.values[0] if required else b""
     if required and not password:
-        report.remark("requirepass", "the password is empty, which means none")
+        report.remark("requirepass", "the password is empty, so none is required")
     if file and settings.users:
         report.refuse(settings.users[0], "aclfile is given too: move this line into that file")
     lines = _lines(file, settings.last["aclfile"], report) if file else settings.users
@@ -37,7 +37,7 @@ def read(settings: RedisSettings, report: Report) -> Users | None:
     declared = _declared([*lines], first, report)
     if required and password and DEFAULT in declared and not _takes(declared[DEFAULT], password):
         report.refuse(
-            required, "the rules of `user default` lack this password: remove one of them"
+            required, "the rules of `user default` do not include this password: remove one"
         )
     return {**only_default(password), **declared}
 
@@ -59,7 +59,7 @@ def _declared(lines: Sequence[Directive], first: tuple[bytes, ...], report: Repo
         words = [it for it in line.values[1:] if it]
         try:
             if not name or " " in name or "\0" in name or name in users:
-                raise ProtocolError("give each user one line, and a name without blanks")
+                raise ProtocolError("give each user one line, and a name without spaces")
             _check_rules(words)
             users[name] = read_rules([*first, *words])
             accounts = accounts.with_user(name, ("reset", *users[name]))  # for the limits
@@ -79,7 +79,7 @@ def _check_rules(words: Sequence[bytes]) -> None:
             user = user.changed(rules)
         except ProtocolError as error:
             why = str(error).rpartition(f"'{rules[0]}': ")[2]
-            raise ProtocolError(f"correct rule {position} after the name: {why}") from None
+            raise ProtocolError(f"fix rule {position} after the user's name: {why}") from None
 
 
 def _takes(rules: tuple[str, ...], password: bytes) -> bool:

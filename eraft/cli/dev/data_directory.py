@@ -44,9 +44,9 @@ def _unusable(path: str, why: str) -> ConfigError:
     way_out = "give another --dir"
     if os.path.isdir(path) and (owner := os.stat(path)).st_uid != os.getuid():
         way_out = (
-            f"it belongs to uid {owner.st_uid}, and this is uid {os.getuid()}. Run as its owner (in"
-            f' Compose, `user: "{owner.st_uid}:{owner.st_gid}"`), or hand it over with'
-            f" `chown -R {os.getuid()} {path}`"
+            f"it belongs to uid {owner.st_uid}, but eraft runs as uid {os.getuid()}. Run as its"
+            f' owner (in Compose, `user: "{owner.st_uid}:{owner.st_gid}"`), or change its owner'
+            f" with `chown -R {os.getuid()} {path}`"
         )
     elif os.path.isdir(path):
         way_out += ", or in a container mount a volume there"

@@ -69,4 +69,4 @@ class Report:
         lines = self._refusals[:_SHOWN_REFUSALS]
         if more := len(self._refusals) - len(lines):
             lines.append(f"and {more} more")
-        raise ConfigError("\n  ".join(["nothing is started, because of these settings:", *lines]))
+        raise ConfigError("\n  ".join(["cannot start, because of these settings:", *lines]))

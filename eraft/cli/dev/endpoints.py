@@ -78,7 +78,7 @@ def _bind(word: str, port: int) -> list[socket.socket]:
             return []
         if number in (errno.EADDRINUSE, errno.EACCES):
             raise ConfigError(
-                f"port {port} is not available: does a Redis or another `eraft dev` run? Stop it,"
+                f"port {port} is not available: is Redis or another `eraft dev` running? Stop it,"
                 " or give another --port"
             ) from error
         raise ConfigError(

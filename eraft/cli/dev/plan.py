@@ -76,10 +76,10 @@ def make(args: argparse.Namespace) -> Plan:
     )
     is_daemon = settings.get("daemonize") == "yes" and not is_supervised
     if is_daemon and (image.is_inside() or args.parent):
-        report.remark("daemonize", "the node stays in the foreground, or it would end at once")
+        report.remark("daemonize", "staying in the foreground: a daemon would end at once")
         is_daemon = False
     if args.as_redis and not os.path.isdir(settings.get("dir", ".")):
-        report.refuse(settings.last["dir"], f"{settings.get('dir')} is no directory: make it first")
+        report.refuse(settings.last["dir"], f"{settings.get('dir')} is not a directory: create it")
     report.check()
     data_dir = _data_dir(settings, report, as_redis=args.as_redis)
     options = _options(data_dir, settings, own, args.config)
@@ -134,7 +134,7 @@ def _data_dir(settings: RedisSettings, report: Report, *, as_redis: bool) -> str
         return path
     unused = os.path.join(directory, data_directory.SUBDIRECTORY)
     if as_redis and is_formatted(unused):
-        report.remark("save", f"WARNING: {unused} is not read, as nothing is to persist")
+        report.remark("save", f"WARNING: {unused} is not loaded, because persistence is off")
     return ""
 
 
@@ -160,7 +160,10 @@ def _with_protected_mode(
     if mode == "yes" or options.insecure:
         return options
     if is_exposed(options.admin) or is_exposed(options.http):
-        why = "it stays on, as others reach the admin or HTTP port: give a password, or --insecure"
+        why = (
+            "protected mode stays on, as the admin or HTTP port is exposed: give a password, or"
+            " --insecure"
+        )
         report.remark("protected-mode", why)
         return options
     return replace(options, insecure=True)

@@ -50,7 +50,7 @@ def pid_file(path: str) -> Iterator[None]:
     try:
         Path(path).write_text(f"{os.getpid()}\n")
     except OSError as error:
-        say(f"pidfile {path} is not written: {error.strerror}")
+        say(f"cannot write the pidfile {path}: {error.strerror}")
         path = ""
     try:
         yield

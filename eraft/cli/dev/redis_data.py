@@ -29,7 +29,7 @@ from eraft.node.options import PORTS, NodeOptions
 from eraft.storage.directory import is_formatted
 from eraft.storage.log_files import sync_directory
 
-_ANEW: Final = f"a start without {data_directory.SUBDIRECTORY}, which has the keys so far"
+_ANEW: Final = f"start without {data_directory.SUBDIRECTORY}, which has the current keys"
 
 
 def find(directory: str, settings: RedisSettings) -> Path | None:
@@ -42,11 +42,11 @@ def find(directory: str, settings: RedisSettings) -> Path | None:
         return log
     if log and _changed_s(log) > _changed_s(dump):
         raise ConfigError(
-            f"{log} has the newest keys, and only the first start loads any: give --appendonly yes"
-            " to load it, or move it away"
+            f"{log} has the newest keys, and eraft imports only at its first start: give"
+            " --appendonly yes to load it, or move it away"
         )
     if log:
-        say(f"WARNING: {log} is not loaded, as in Redis: that takes --appendonly yes, and {_ANEW}")
+        say(f"WARNING: {log} is not loaded. To load it, give --appendonly yes, and {_ANEW}")
     return dump
 
 
@@ -55,7 +55,7 @@ def warn_of_newer(directory: str, settings: RedisSettings, data_dir: str) -> Non
     first_start_s = os.stat(os.path.join(data_dir, "identity.json")).st_mtime
     for path in _files(directory, settings):
         if _changed_s(path) > first_start_s:
-            say(f"WARNING: {path} is new, but is not loaded: that takes {_ANEW}")
+            say(f"WARNING: {path} is new, but is not loaded. To load it, {_ANEW}")
 
 
 def _files(directory: str, settings: RedisSettings) -> tuple[Path | None, Path | None]:
@@ -94,16 +94,16 @@ def load(source: Path, options: NodeOptions) -> None:
     with _locked(target.parent):
         if is_formatted(options.data_dir):
             return  # by another start, for which this one has waited
-        say(f"loading {source}, which stays as it is")
+        say(f"loading {source}; the file is not changed")
         shutil.rmtree(work, ignore_errors=True)  # of a start that was killed
         work.mkdir(mode=0o700)
         try:
             filled = Event()
             staged = _staging_options(options, work / "node")
             if dev_node.run(staged, partial(_fill, source, work, filled)):
-                raise CommandFailed(f"{source} is not loaded: the node has failed")
+                raise CommandFailed(f"{source} was not loaded: the node failed")
             if not filled.is_set():  # a signal has stopped the node
-                raise KeyboardInterrupt(f"{source} is not loaded")
+                raise KeyboardInterrupt(f"{source} was not loaded")
             (work / "node").rename(target)
             sync_directory(str(target.parent))
         finally:
@@ -141,8 +141,8 @@ async def _fill(source: Path, work: Path, filled: Event, server: Server) -> None
         server.listeners.pause(name)
     if status:
         raise CommandFailed(
-            f"{source} cannot be loaded in full, so nothing is kept and nothing is started. Do what"
-            " the error above says, or move the file away to start without its keys"
+            f"{source} cannot be loaded completely, so the node does not start. Fix the error"
+            " above, or move the file away to start without its keys"
         )
     await dev_node.set_users(server, configured_users.only_default(b""))
     say(output)

@@ -129,7 +129,7 @@ class Start:
             print(self._text(urls, admin), flush=True)
         default = server.node.authenticator.copy.users[DEFAULT]
         if plan.users is None and not default.any_password:
-            say('the stored password of `default` still counts: --requirepass "" removes all users')
+            say('`default` still has its stored password; --requirepass "" removes all users')
         if plan.is_supervised:
             process_setup.notify_systemd()
         if self.daemon:

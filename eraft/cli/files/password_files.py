@@ -33,9 +33,9 @@ class Password(NamedTuple):
         try:
             text = self.text.decode()
         except UnicodeDecodeError:
-            return f"{self.file}: the password is not in UTF-8, as that of most clients would be"
+            return f"{self.file}: the password is not valid UTF-8, which most clients need"
         if text != text.strip():
-            what = "a blank at the beginning or end"
+            what = "a space at the beginning or end"
         elif len(text) > 1 and text[0] + text[-1] in _QUOTES:
             what = "quotes"
         else:
@@ -60,7 +60,7 @@ def read(file: str) -> Password:
         )
     text, earlier = _first_line(text_files.as_utf8(data)), _first_line(data)
     if not text:
-        raise ConfigError(f"{file}: its first line is empty, where the password should be")
+        raise ConfigError(f"{file}: its first line must be the password, but is empty")
     return Password(file, text, earlier if earlier != text else b"")
 
 

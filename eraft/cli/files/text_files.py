@@ -43,7 +43,7 @@ def path(text: str) -> str:
     if os.path.lexists(text):
         return text
     if _WINDOWS.match(text):
-        raise ConfigError(f"{text}: this is a path of Windows; with WSL, C:\\ is /mnt/c/")
+        raise ConfigError(f"{text}: this is a Windows path; in WSL, C:\\ is /mnt/c/")
     found = os.path.expandvars(os.path.expanduser(text))
     if found == "~" or found.startswith("~/"):
         raise ConfigError(f"{text}: this user has no home directory")
@@ -57,7 +57,7 @@ def local(text: str) -> str:
     """Return the path that a flag means, which eraft may create: so a URL is refused."""
     if _URL.match(text):
         raise ConfigError(
-            f"{text}: this is a URL, and eraft has only files. Give - instead, and pipe to or from"
+            f"{text}: eraft takes only local files, not URLs. Give - instead, and pipe to or from"
             " a program such as `aws s3 cp` or `rclone`"
         )
     return path(text)

@@ -107,7 +107,7 @@ def _serve(lesson: Lesson, port: int, opens: bool) -> None:
         raise CommandFailed(f"port {port}: {error}") from None
     with contextlib.suppress(KeyboardInterrupt), interruptible(), server:
         address = f"{server.address}?lesson={lesson.name}"
-        print(f"{address}\nCtrl-C ends it", flush=True)
+        print(f"{address}\nPress Ctrl-C to stop", flush=True)
         if opens:
             webbrowser.open(address)
         server.serve_forever(poll_interval=3600)  # only a signal stops the server

@@ -48,8 +48,8 @@ def answer(query: dict[str, str]) -> dict[str, Any]:
     version, note = query.get("version") or eraft.__version__, ""
     if version != eraft.__version__:
         note = (
-            f"This link is of eraft {version}. This is {eraft.__version__}, so something else may"
-            " happen here."
+            f"This link was made by eraft {version}. This is eraft {eraft.__version__}, so the"
+            " lesson may play differently."
         )
     return {**run_of(lesson, seed, clicks, until_ms), "note": note}
 
@@ -65,9 +65,7 @@ class _Request(BaseHTTPRequestHandler):
         url = urlsplit(self.path)
         host = self.headers.get("Host", "").partition(":")[0]
         if host not in OWN_HOSTS:
-            self._reply(
-                403, f"this page is not for {host or 'nobody'}: open {self.server.address}\n"
-            )
+            self._reply(403, f"wrong host name {host!r}: open {self.server.address}\n")
         elif url.path == "/":
             self._reply(200, self.server.page, "text/html; charset=utf-8")
         elif url.path == "/run":
@@ -81,7 +79,7 @@ class _Request(BaseHTTPRequestHandler):
             else:
                 self._reply(200, json.dumps(found, separators=(",", ":")), "application/json")
         else:
-            self._reply(404, f"no such page; there is {self.server.address}\n")
+            self._reply(404, f"no such page; open {self.server.address}\n")
 
     def _reply(self, status: int, body: str, kind: str = "text/plain; charset=utf-8") -> None:
         data = body.encode()

@@ -39,7 +39,9 @@ def mistakes_in(path: str) -> Iterator[None]:
     """
 
     def give_up(*_: object) -> None:
-        raise TimeoutError(f"no end after {limits.LEARN_SCENE_S} s. Does a loop let no time pass?")
+        raise TimeoutError(
+            f"still running after {limits.LEARN_SCENE_S} s: is there an endless loop?"
+        )
 
     signal.signal(signal.SIGVTALRM, give_up)
     signal.setitimer(signal.ITIMER_VIRTUAL, limits.LEARN_SCENE_S)

@@ -47,8 +47,8 @@ def arrival(nodes: Nodes, version: int, buckets: Iterable[int]) -> Left:
         given_up = sum(wanted[bucket] != targets[bucket] for bucket in away)
         if given_up:
             raise CommandFailed(
-                f"another command has changed what is wanted: {given_up} of {len(targets)} buckets"
-                " do not move as this one asked"
+                f"another command has changed the plan: {given_up} of {len(targets)} buckets will"
+                " not move as requested"
             )
         return len(away)
 
@@ -72,7 +72,7 @@ def departure(gid: int) -> Left:
             return 0
         staying = table.wanted_owners().count(gid)
         if group.weight or staying:
-            why = f"{staying} of its buckets are to stay" if staying else "it has a weight again"
+            why = f"{staying} of its buckets will stay" if staying else "it has a weight again"
             raise CommandFailed(f"another command has stopped group {gid} from leaving: {why}")
         return max(table.bucket_count(gid), 1)
 
@@ -122,7 +122,7 @@ class _Watch:
     def report(self, left: int, paused: bool, now_s: float) -> None:
         if self._nodes.first != self._node:
             progress_line.clear()
-            print(f"{self._node} does not answer: asking {self._nodes.first}", file=sys.stderr)
+            print(f"{self._node} does not answer; trying {self._nodes.first}", file=sys.stderr)
             self._node = self._nodes.first
         if self._estimate is None:
             self._estimate = progress_line.Estimate(left, now_s)
@@ -132,7 +132,7 @@ class _Watch:
         elif now_s - max(self._estimate.changed_s, self._asked_s) >= STUCK_S:
             self._asked_s = now_s
             self._why = self._cause()
-        resume = f"moves are paused: eraft meta resume --node {self._nodes.first}"
+        resume = f"moves are paused; to resume them: eraft meta resume --node {self._nodes.first}"
         why = resume if paused else self._why
         self.print(f"{line}; {why}" if why else line, now_s)
 

@@ -162,7 +162,7 @@ def run_start(args: argparse.Namespace) -> int:
             client += f", sentinel {sentinel}"
         http = f", {'https' if tls else 'http'}://{node.http}" if node.http else ""
         print(f"{node.name}: pid {node.pid}, client {client}, admin {node.admin}{http}")
-    print(f"the cluster serves; try: {shlex.join(redis_cli(cluster.nodes[0], cluster.mode))}")
+    print(f"the cluster is ready; try: {shlex.join(redis_cli(cluster.nodes[0], cluster.mode))}")
     return 0
 
 

@@ -143,9 +143,9 @@ def read(directory: Path) -> Cluster:
     try:
         values = orjson.loads(text_files.as_utf8(path.read_bytes()))
     except FileNotFoundError:
-        advice = f"`eraft cluster start --dir {directory}` makes a cluster"
+        advice = f"`eraft cluster start --dir {directory}` creates a cluster"
         if (directory / "identity.json").exists():
-            advice = "it is that of one node, as of `eraft dev`: give its admin address as --node"
+            advice = "it is a single node's directory: give that node's admin address as --node"
         raise ConfigError(f"{directory} has no {FILE}; {advice}") from None
     except OSError as error:
         raise ConfigError(f"{path}: {error.strerror}") from error

@@ -146,7 +146,7 @@ def run_replace(args: argparse.Namespace) -> int:
 def _resumable(*words: str) -> AbstractContextManager[None]:
     """After an interruption, name the command that finishes the work."""
     command = shlex.join(["eraft", "cluster", *words])
-    return if_interrupted(f"to finish what was begun: {command}")
+    return if_interrupted(f"to finish, run: {command}")
 
 
 class LocalMembers(Members):
@@ -185,7 +185,7 @@ class LocalMembers(Members):
     def check_serves(self, node: NodeEntry) -> None:
         """Refuse a node that could not take over replicas."""
         if node.id not in self.serving():
-            raise CommandFailed(f"{node.name} does not serve; start it first")
+            raise CommandFailed(f"{node.name} is not serving; start it first")
 
     def add_node(self, replaces: str | None = None) -> NodeEntry:
         """Format and start a new node, and wait until it is registered."""

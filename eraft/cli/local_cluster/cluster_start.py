@@ -189,9 +189,9 @@ def new_cluster_id(certificate: str | None) -> str:
     name = cluster_of(Path(certificate))
     if not is_certified(certificate, cluster_file.HOST):
         raise ConfigError(
-            f"--tls-cert {certificate}: the nodes are at {cluster_file.HOST}, which it does not"
-            f" name: `eraft certs --cluster-id {name} --dir DIR local={cluster_file.HOST}`"
-            " makes one that does"
+            f"--tls-cert {certificate} is not valid for {cluster_file.HOST}, where the nodes"
+            f" listen: create one with `eraft certs --cluster-id {name} --dir DIR"
+            f" local={cluster_file.HOST}`"
         )
     return f"{name}:{secrets.token_hex(4)}"
 
@@ -244,7 +244,7 @@ def _change_setting(cluster: Cluster, name: str, value: str) -> None:
     flag = node_settings.flag(name)
     changed = [node for node in cluster.nodes if node.setting(name) != value]
     if any(node.state != "stopped" for node in changed):
-        raise ConfigError(f"{flag}: all nodes have to start with it: `eraft cluster stop` first")
+        raise ConfigError(f"{flag}: to change it, run `eraft cluster stop` first")
     for node in changed:
         if flag in node.command:
             index = node.command.index(flag)

@@ -51,15 +51,15 @@ class Capacity:
         if needed_bytes <= self.memory_bytes:
             return ""
         return (
-            f"the nodes here can take {needed_bytes >> 20} MiB of memory, and have"
+            f"the nodes here may use up to {needed_bytes >> 20} MiB of memory, but have only"
             f" {self.memory_bytes >> 20} MiB ({self.memory_limit}): lower `client_memory_bytes`"
             + (" or `cache_bytes`" if cache_bytes > limits.MIN_CACHE_BYTES else "")
         )
 
     def __str__(self) -> str:
         return (
-            f"{self.cpus} processors ({self.cpus_limit}) and"
-            f" {self.memory_bytes >> 20} MiB of memory ({self.memory_limit})"
+            f"{self.cpus} CPUs ({self.cpus_limit}) and {self.memory_bytes >> 20} MiB of memory"
+            f" ({self.memory_limit})"
         )
 
 
@@ -79,7 +79,7 @@ def with_shares(options: NodeOptions) -> NodeOptions:
 def measure(machine: Path = cgroups.MACHINE) -> Capacity:
     """Return the CPU and memory limits of this process; the kernel's files are below `machine`."""
     allowed = len(os.sched_getaffinity(0))
-    cpus = min([(float(allowed), "those it may run on"), *_quotas(machine)])
+    cpus = min([(float(allowed), "CPU affinity"), *_quotas(machine)])
     memory = min([*_memory(machine)], default=(limits.COUNT_LIMIT, "unknown"))
     return Capacity(max(1, int(cpus[0])), cpus[1], *memory)
 
@@ -102,7 +102,7 @@ def _memory(machine: Path) -> Iterator[tuple[int, str]]:
     """Yield the machine's total memory, and the memory limit of each cgroup."""
     for line in cgroups.lines(machine / "proc/meminfo"):
         if line.startswith("MemTotal:"):
-            yield int(line.split()[1]) * limits.KIB, "all there is"
+            yield int(line.split()[1]) * limits.KIB, "the machine's total"
     for group in cgroups.groups("memory", machine):
         for file in ("memory.max", "memory.high", "memory.limit_in_bytes"):
             for line in cgroups.lines(group / file):

@@ -38,7 +38,7 @@ def serve(
     async def respond(reader: asyncio.StreamReader, transport: asyncio.BaseTransport) -> bytes:
         line = await reader.readline()
         if context is not None and not is_member(transport, cluster):
-            return _error(f"this machine is of cluster {cluster!r} only")
+            return _error(f"this machine accepts only certificates of cluster {cluster!r}")
         return _answer(line, handle)
 
     host, port = address.parse(where, "machine")
@@ -48,7 +48,7 @@ def serve(
     except (OSError, UnicodeError) as error:
         why = f"machine address {where}: {reason(error, host)}"
         in_use = getattr(error, "errno", None) == errno.EADDRINUSE
-        hint = "does `eraft up` run already?" if in_use else "is this the machine of that name?"
+        hint = "is `eraft up` already running?" if in_use else "is that this machine's address?"
         raise CommandFailed(f"{why}; {hint}") from error  # the address may appear later
 
 
@@ -103,7 +103,7 @@ async def ask(where: str, request: Mapping[str, Any], context: ssl.SSLContext | 
         raise ProtocolError(f"{where}: {why or reason(error, host)}") from error
     if not line:
         needs = (
-            "" if context is None else ": it takes only certificates of the cluster (--tls-cert)"
+            "" if context is None else ": it accepts only certificates of the cluster (--tls-cert)"
         )
         raise ProtocolError(f"{where}: the connection was closed{needs}")
     found = schema.mapping(schema.document(line, where), where)

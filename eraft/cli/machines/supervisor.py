@@ -64,7 +64,7 @@ class Supervisor:
         self._record = record.read(settings.data_dir)
         if self._record is not None:
             if self._record.name != self._name:
-                raise ConfigError(f"{settings.data_dir} is of machine {self._record.name!r}")
+                raise ConfigError(f"{settings.data_dir} belongs to machine {self._record.name!r}")
             self._check_mode(self._record.plan)
         self._anew = False
         """Whether an operator lets this machine begin without its data."""
@@ -111,7 +111,7 @@ class Supervisor:
     def _warn_of_sentinel_ports(self, plan: Plan) -> None:
         if self._settings.sentinel_ports and plan.mode == CLUSTER:
             logger.warning(
-                "--sentinel-ports is of no use: %s is in cluster mode, which has no Sentinel",
+                "--sentinel-ports is ignored: %s is in cluster mode, which has no Sentinel",
                 plan.cluster_id,
             )
 
@@ -130,11 +130,11 @@ class Supervisor:
                     self._anew = True
                 elif not set(old).isdisjoint(own := self._record.plan.node_ids[self._name]):
                     raise ProtocolError(
-                        f"its directory has the nodes {', '.join(map(str, own))}; if they are out"
-                        " of the cluster, it has to begin with an empty one"
+                        f"its data directory still has the nodes {', '.join(map(str, own))}; if"
+                        " they have left the cluster, start it with an empty directory"
                     )
                 return {}
-        raise ProtocolError("this cannot be answered now")
+        raise ProtocolError("this machine cannot answer that request now")
 
     def _report(self) -> Report:
         settings, known = self._settings, self._record
@@ -165,7 +165,7 @@ class Supervisor:
     async def _supervise(self, keeper: Keeper) -> None:
         with closing(self._waiting), closing(await self._listen()):
             if self._record is None:
-                logger.info("nodes: %d, for %s", self._settings.nodes, capacity.measure())
+                logger.info("starting %d nodes on %s", self._settings.nodes, capacity.measure())
             if self._record is None or not self._record.founded:
                 self._waiting.open()
             while self._record is None or not self._record.founded:
@@ -212,11 +212,11 @@ class Supervisor:
                 keeper.keep(node_id, settings | shares)
             else:
                 path = self._directory(node_id)
-                logger.error("node %d does not start: %s has lost its data", node_id, path)
+                logger.error("node %d cannot start: %s has lost its data", node_id, path)
         numbers = ", ".join(map(str, node_ids))
         if len(node_ids) != (wanted := self._settings.nodes):
             logger.warning(
-                "%d nodes stay, not %d: their number counts when a machine joins",
+                "running %d nodes, not %d: the number is fixed when a machine joins",
                 *(len(node_ids), wanted),
             )
         if shortage := room.shortage(len(node_ids), memory_bytes, shares["cache_bytes"]):
@@ -271,14 +271,14 @@ class Supervisor:
         # Machines that join at the same time get different node ids only if they ask the same one.
         self._passed_over = 0 if is_first else self._passed_over + 1
         if 0 < self._passed_over <= MACHINE_JOIN_STEPS:
-            self._wait(Wait(f"a machine before {by} in the list does not answer"))
+            self._wait(Wait(f"a machine listed before {by} does not answer"))
             return False
         request = {"ask": "join", "nodes": self._settings.nodes}
         try:
             found = await port.ask(self._settings.supervisor(by), request, self._dialling())
             plan = PLAN.read(found, by)
         except ProtocolError as error:
-            self._wait(Wait(f"{by} lets no machine join yet: {error}"))
+            self._wait(Wait(f"cannot join through {by} yet: {error}"))
             return False
         self._check_mode(plan)
         own = replace(plan, node_ids={self._name: plan.node_ids[""]})
@@ -358,13 +358,13 @@ class Supervisor:
             where = self._settings.port("admin")
             self._table = await asyncio.to_thread(admin.ask, where, "STATUS", "TABLE")
         except EraftError as error:
-            self._say(f"the nodes do not tell who is in the cluster: {error}")
+            self._say(f"cannot read the config table from the local nodes: {error}")
             return
         known = {it["machine"] for it in self._table["nodes"].values()} - {""}
         if unlisted := known - {*self._settings.machines}:
             self._say(
-                f"add {', '.join(sorted(unlisted))} to `machines` here: if all that are listed lost"
-                " their data at the same time, they would found another cluster"
+                f"add {', '.join(sorted(unlisted))} to `machines` here: otherwise, if all listed"
+                " machines lost their data at once, they would create a second cluster"
             )
         elif self._name in config_table.unused_machines(self._table):
             self._say(f"{self._name} has no replicas: `eraft machine balance` gives it its share")

@@ -188,8 +188,8 @@ def remarks(args: argparse.Namespace, values: dict[str, Any]) -> Iterator[str]:
     is_of_file = "data_dir" not in args and not environment.text("data_dir")
     if is_elsewhere and is_of_file and not path.is_absolute() and not path.exists():
         yield (
-            f"{args.config}: data_dir: {path.absolute()} is new. A start from another directory"
-            " would make another one: write the whole path"
+            f"{args.config}: data_dir is relative, and means the new directory {path.absolute()}"
+            " here. Write an absolute path, or a start from elsewhere will not find the data"
         )
 
 
@@ -198,8 +198,8 @@ def _listens_elsewhere(settings: Settings) -> Iterator[str]:
     own = split_address(settings.machines[settings.machine])[0]
     if settings.listen not in ("", own) and not is_unspecified(settings.listen):
         yield (
-            f"--listen {settings.listen}: all nodes, also those of this machine, connect to {own}"
-            " as in `machines`. Unless that leads there, no cluster opens"
+            f"--listen {settings.listen}: all nodes, including this machine's, connect to {own}"
+            " from `machines`. The cluster opens only if that address reaches the --listen address"
         )
 
 
@@ -208,8 +208,8 @@ def settings_of(values: dict[str, Any]) -> Settings:
     for name in _REQUIRED:
         if not values.get(name):
             raise ConfigError(
-                f"{node_settings.flag(name)} is missing; `eraft ready` needs it as"
-                f" {environment.variable(name)} or in the file of --config, which `up` takes too"
+                f"{node_settings.flag(name)} is missing; `eraft ready` reads it only from"
+                f" {environment.variable(name)} or from the --config file"
             )
     machines = parse_machines(values["machines"])
     machine = _own_name(values.get("machine", ""), machines)
@@ -252,14 +252,14 @@ def _own_name(given: str, machines: dict[str, str]) -> str:
     if given:
         raise ConfigError(f"--machine {given} is not in the list of machines")
     raise ConfigError(
-        f"--machine is missing, and the host name {host} is none of {', '.join(machines)}"
+        f"--machine is missing, and the host name {host} is not one of {', '.join(machines)}"
     )
 
 
 def _listen(text: str) -> str:
     """Return the host of the setting `listen`, which may be an IPv6 address without brackets."""
     if text.isdigit() or text.rpartition("]")[2].count(":") == 1:
-        raise ConfigError(f"--listen {text}: give only a host; the port is that in `machines`")
+        raise ConfigError(f"--listen {text}: give only a host; the port comes from `machines`")
     return text and address.parse(f"[{text.strip('[]')}]:1", "--listen")[0]
 
 
@@ -276,11 +276,11 @@ def _advertised(values: dict[str, Any], settings: Settings) -> dict[str, str]:
             if why := unusable(found[kind], ()):
                 raise ConfigError(f"{flag} {text}: {why}")
             if split_address(found[kind])[1] + limits.MACHINE_NODES > 1 << 16:
-                raise ConfigError(f"{flag} {text}: further nodes need the ports above that")
+                raise ConfigError(f"{flag} {text}: too high; further nodes use the ports above it")
     if clients in found and settings.sentinel_ports:
         found |= {kind: settings.beside(kind, found[clients]) for kind in SENTINEL_PORTS}
         if split_address(found["sentinel_replica"])[1] + limits.MACHINE_NODES > 1 << 16:
-            raise ConfigError("--advertise-client: --sentinel-ports needs the ports above that")
+            raise ConfigError("--advertise-client: too high; --sentinel-ports uses higher ports")
     return found
 
 
@@ -297,7 +297,7 @@ def _node_settings(values: dict[str, Any]) -> dict[str, Any]:
     found = {name: it for name, it in values.items() if name in SETTINGS and name not in _OWN}
     for name in found:
         if name in _DERIVED:
-            raise ConfigError(f"{name}: `eraft up` sets it for each node")
+            raise ConfigError(f"{name} cannot be set: `eraft up` chooses it for each node")
     return found
 
 

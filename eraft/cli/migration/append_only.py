@@ -22,7 +22,7 @@ _MANIFEST: Final = ".manifest"
 _MANIFEST_BYTES: Final = 1024 * 1024
 _PART: Final = re.compile(r"\.\d+\.(base\.rdb|base\.aof|incr\.aof)$")
 _BEGINS: Final = re.compile(rb"(#TS:\d+\r\n)?\*2\r\n\$6\r\nSELECT\r\n|#TS:\d+\r\n")
-_REPAIR: Final = "copy it again, or repair it with `redis-check-aof --fix`, which drops the rest"
+_REPAIR: Final = "copy it again, or repair it with `redis-check-aof --fix`, which truncates it"
 
 
 class Part(NamedTuple):
@@ -85,7 +85,7 @@ def open_parts(manifest: Path, stack: ExitStack) -> list[Part]:
         if kind != b"h":
             listed.append((kind, int(seq), manifest.with_name(os.fsdecode(name))))
     if not listed or [it[0] for it in listed].count(b"b") > 1 or len({*listed}) < len(listed):
-        raise Damaged(f"{manifest} lists no file, two bases, or a file twice")
+        raise Damaged(f"{manifest} is invalid: it lists no file, two base files, or a file twice")
     try:
         return [Part(stack.enter_context(it.open("rb")), str(it)) for _, _, it in sorted(listed)]
     except FileNotFoundError as error:
@@ -116,9 +116,9 @@ def _check(part: Part, meter: Meter) -> _Checked:
         raise Damaged(f"{name} is damaged: {error}; {_REPAIR}") from None
     if stream.offset < end:
         raise Damaged(
-            f"{name} is cut off, in the command or transaction from byte {stream.offset} on. If a"
-            " copy was interrupted, copy it again. If Redis has crashed while it wrote that, drop"
-            f" these {end - stream.offset} bytes: truncate -s {stream.offset} FILE"
+            f"{name} is truncated, in the command or transaction at byte {stream.offset}. If a"
+            " copy was interrupted, copy it again. If Redis crashed while writing it, drop these"
+            f" {end - stream.offset} bytes: truncate -s {stream.offset} FILE"
         )
     return _Checked(snapshot, range(start, end))
 

@@ -164,7 +164,7 @@ class Destination:
             self.libraries += 1
         except admin.Refused as error:
             name = shown(code.partition(b"\n")[0])
-            self.left.notes.add(f"the library {name}, as FUNCTION LOAD answers: {error}")
+            self.left.notes.add(f"the library {name}, which FUNCTION LOAD refused: {error}")
 
     def flush(self) -> None:
         """Send the keys that wait."""
@@ -207,7 +207,7 @@ def fits(value_type: TreeType, element: Element, max_value_bytes: int) -> bool:
 def _tags(mode: str, only: int | None, into: int | None) -> dict[int, bytes]:
     if mode != STANDALONE:
         if into:
-            raise ConfigError("--into needs a cluster of --mode standalone: this has one database")
+            raise ConfigError("--into needs --mode standalone: this cluster has one database")
         return {only or 0: b""}
     if only is None:
         if into is not None:

@@ -61,14 +61,14 @@ def _before_any_effect(name: str) -> Iterator[None]:
     try:
         yield
     except FileNotFoundError:
-        hint = "; a running Redis is redis://HOST:PORT" if ":" in name else ""
+        hint = "; for a running Redis, give redis://HOST:PORT" if ":" in name else ""
         raise ConfigError(f"{name}: there is no such file{hint}") from None
     except OSError as error:
         raise ConfigError(
-            f"{error.filename or name}: {error.strerror}; 0 keys are loaded"
+            f"{error.filename or name}: {error.strerror}; 0 keys were loaded"
         ) from error
     except Damaged as error:
-        raise Damaged(f"{error}; 0 keys are loaded") from error
+        raise Damaged(f"{error}; 0 keys were loaded") from error
 
 
 @contextmanager
@@ -78,15 +78,15 @@ def _counting_keys(name: str, destination: Destination) -> Iterator[None]:
         yield
     except OSError as error:
         raise ConfigError(
-            f"{name}: {error.strerror}; {destination.keys} keys are loaded"
+            f"{name}: {error.strerror}; {destination.keys} keys were loaded"
         ) from error
     except Damaged as error:
-        raise Damaged(f"{error}; {destination.keys} keys are loaded") from error
+        raise Damaged(f"{error}; {destination.keys} keys were loaded") from error
     except EraftError as error:  # part of the batch may be loaded
-        raise CommandFailed(f"{error}; at least {destination.keys} keys are loaded") from error
+        raise CommandFailed(f"{error}; at least {destination.keys} keys were loaded") from error
     except KeyboardInterrupt:
         raise KeyboardInterrupt(
-            f"at least {destination.keys} keys are loaded; the command can be repeated"
+            f"at least {destination.keys} keys were loaded; you can run the command again"
         ) from None
 
 
@@ -117,7 +117,7 @@ def _rewound(file: BinaryIO, head: bytes, stack: ExitStack, *, seeks: bool) -> B
         shutil.copyfileobj(file, copy)
         copy.flush()
     except OSError as error:
-        where = f"a piped file of Redis is first copied to {tempfile.gettempdir()} (TMPDIR)"
+        where = f"cannot copy the piped file to {tempfile.gettempdir()} (TMPDIR)"
         raise OSError(error.errno, f"{where}: {error.strerror}") from error
     return copy
 
@@ -140,11 +140,11 @@ def _replay(parts: Sequence[Part], target: Target) -> tuple[Destination, Meter]:
         replayer.checkpoints.flush()
     except (EraftError, OSError, KeyboardInterrupt) as error:
         target.sender.begin_clean_up()
-        note = "0 keys are loaded"
+        note = "0 keys were loaded"
         try:
             replayer.checkpoints.discard()
         except (EraftError, KeyboardInterrupt):
-            note = "the cluster has a part of the file: empty it with FLUSHALL"
+            note = "the file was only partly loaded: empty the cluster with FLUSHALL"
         if isinstance(error, KeyboardInterrupt):
             raise KeyboardInterrupt(note) from None
         raise (Damaged if isinstance(error, Damaged) else CommandFailed)(
@@ -171,9 +171,9 @@ def _load_export(file: BinaryIO, name: str, destination: Destination) -> Meter:
         destination.flush()
     if not marks.seen:
         if is_empty:
-            raise Damaged(f"{name} is empty: even an export without keys has two marks")
+            raise Damaged(f"{name} is empty, so it is not a complete export")
         progress_line.clear()
-        warning = "has no end mark, as exports before eraft 0.4.0: it may be cut off"
+        warning = "has no end mark: it is truncated, or was exported before eraft 0.4.0"
         print(f"eraft: {name} {warning}", file=sys.stderr)
     return meter
 
@@ -189,4 +189,4 @@ def _add(command: Command, name: str, destination: Destination) -> None:
         case [b"FUNCTION", b"LOAD", b"REPLACE", code]:
             destination.add_library(code)
         case _:
-            raise Damaged(f"{name}: `eraft export` writes no such {command.name.decode()}")
+            raise Damaged(f"{name}: `eraft export` does not write this {command.name.decode()}")

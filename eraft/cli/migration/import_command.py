@@ -140,11 +140,11 @@ def run(args: argparse.Namespace) -> int:
         with target.opened(nodes, only, args.into, report) as cluster:
             destination, outcome, brought = _bring(args, server, cluster, accounts)
         progress_line.clear()
-        print(f"{destination.keys} keys are {outcome}", flush=True)
+        print(f"{destination.keys} keys were {outcome}", flush=True)
         if destination.libraries:
-            print(f"{destination.libraries} libraries of functions are loaded", flush=True)
+            print(f"{destination.libraries} function libraries were loaded", flush=True)
         if brought is not None:
-            print(f"{brought} users are brought")
+            print(f"{brought} users were imported")
         elif server and not args.without_source and (args.cut_over or not args.follow):
             _offer_users(server)
         check_complete(destination)
@@ -160,9 +160,9 @@ def _check_flags(args: argparse.Namespace, server: Server | None, only: int | No
                 f"--{name.replace('_', '-')} needs a running Redis: redis://HOST:PORT"
             )
     if args.without_source and (args.follow or args.users or not args.cut_over):
-        raise ConfigError("--without-source goes with --cut-over, and not with --follow or --users")
+        raise ConfigError("--without-source needs --cut-over, and excludes --follow and --users")
     if args.spool is not None and not (args.spool and (args.follow or args.cut_over)):
-        raise ConfigError("--spool names a directory for --follow and --cut-over")
+        raise ConfigError("--spool needs a directory, and --follow or --cut-over")
     with suppress(OSError):
         if args.report and os.path.samefile(args.report, text_files.path(args.source)):
             raise ConfigError("--report would overwrite the source")
@@ -185,7 +185,7 @@ def _users_of(server: Server) -> Accounts:
 def _offer_users(server: Server) -> None:
     with suppress(EraftError):
         if count := len(users.read(server)):
-            print(f"the source has {count} users with rules of their own: --users brings them")
+            print(f"the source has {count} ACL users: add --users to import them")
 
 
 def check_complete(destination: Destination) -> None:
@@ -217,7 +217,7 @@ def _bring(
     destination = cluster.destination()
     ahead_ms = source.clock_ahead_ms(lambda: cluster.sender.request(admin.encode("TIME")))
     meter = redis_import.copy(server, destination, ahead_ms)
-    outcome = f"copied, {meter.rate()}; what was written meanwhile may be missing"
+    outcome = f"copied, {meter.rate()}; writes during the copy may be missing"
     if accounts is None:
         return _Result(destination, outcome)
     return _Result(
@@ -230,7 +230,7 @@ def _follow(
 ) -> _Result:
     """Follow, or wait for the process that does; return after the cut-over."""
     path = Path(args.spool) if args.spool else _default_spool(cluster.nodes, cluster.only)
-    hint = "the import is not complete: give the same command to go on"
+    hint = "the import is not complete: run the same command to continue"
     with ExitStack() as stack, if_interrupted(hint):
         try:
             spool = Spool(path.absolute())
@@ -247,7 +247,7 @@ def _follow(
                 notes = follower.replayer.left.notes
                 follower.note_users(users.bring(accounts, cluster.nodes, notes))
         except OSError as error:
-            raise CommandFailed(f"{path}: {error.strerror}; --spool names another place") from error
+            raise CommandFailed(f"{path}: {error.strerror}; give another --spool") from error
     return _Result(follower.replayer, "cut over: start the application on eraft", follower.users)
 
 
@@ -272,7 +272,7 @@ def _wait_for_spool(spool: Spool, stack: ExitStack, *, may_wait: bool) -> None:
                 return
         if not may_wait:
             raise CommandFailed(
-                f"another `eraft import --follow` works in {spool.path}: end it first"
+                f"another `eraft import --follow` is using {spool.path}: stop it first"
             )
         meter.show(lambda: spool.status)
         time.sleep(_POLL_S)

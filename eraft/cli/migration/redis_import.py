@@ -67,7 +67,7 @@ def _ask(connection: admin.Connection, left: LeftBehind, *words: str) -> Any:
         return connection.call(*words)
     except admin.Refused as error:
         if words[0] == "INFO" or str(error).startswith("NOPERM"):  # before Redis 7: no functions
-            left.notes.add(f"possibly more, as the source refuses {' '.join(words)}: allow it")
+            left.notes.add(f"possibly more, because the source refuses {' '.join(words)}: allow it")
         return None
 
 

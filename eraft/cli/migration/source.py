@@ -37,7 +37,7 @@ class Server(NamedTuple):
         try:
             connection = admin.Connection(self.where, answer_s=ANSWER_S, login=self.login)
         except admin.Refused as error:
-            raise admin.Refused(f"{self.where} refuses the login of the URL: {error}") from None
+            raise admin.Refused(f"{self.where} refuses the URL's credentials: {error}") from None
         connection.kept_bytes = limits.LARGEST_VALUE_BYTES + 1
         return connection
 
@@ -100,7 +100,7 @@ def _masters(connection: admin.Connection, where: str) -> list[Master]:
     except admin.Refused as error:
         if str(error).startswith("NOAUTH"):
             raise CommandFailed(
-                f"the source wants a password: name it as redis://[USER]:PASSWORD@{where}"
+                f"the source requires a password: give it as redis://[USER]:PASSWORD@{where}"
             ) from error
         return [Master("", (where,))]  # standalone
     asked = where.rpartition(":")[0]
@@ -132,8 +132,8 @@ def connect(master: Master, login: Credentials) -> admin.Connection:
         problems.append(f"{where}: another node answers")
     raise CommandFailed(
         f"the source names {master.addresses[0]} as one of its nodes, which cannot be reached from"
-        f" here ({'; '.join(problems)}). Run this command where it can be, or have that node tell"
-        " an address that can: CONFIG SET cluster-announce-ip"
+        f" here ({'; '.join(problems)}). Run this command on a host that reaches it, or let that"
+        " node announce another address: CONFIG SET cluster-announce-ip"
     )
 
 

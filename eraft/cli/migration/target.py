@@ -45,8 +45,8 @@ class Target:
         """Return the destination for a snapshot and the writes behind it."""
         if self.mode != STANDALONE:
             raise ConfigError(
-                "a Redis's writes need a cluster of --mode standalone. For this one, import into"
-                " `eraft dev`, and go on from there with `eraft export - | eraft import -`"
+                "replaying Redis's writes needs --mode standalone. For this cluster, import into"
+                " `eraft dev` first, then copy with `eraft export - | eraft import -`"
             )
         if not self.is_upgraded:
             raise CommandFailed("the cluster cannot replay writes before `eraft upgrade finish`")
@@ -122,4 +122,4 @@ def _remove_incomplete(sender: CommandSender, key: bytes) -> str:
     except (EraftError, KeyboardInterrupt) as error:
         why = str(error) or "interrupted"
         return f"the key {name} may be left incomplete, without its time to live: delete it ({why})"
-    return f"the key {name} was incomplete, and is removed"
+    return f"the key {name} was incomplete, and has been removed"

@@ -49,7 +49,7 @@ def bring(users: dict[bytes, list[bytes]], nodes: Nodes, notes: set[str]) -> int
                 group_copies.ask_metaserver(nodes, "SETUSER", name, "reset", *rules)
                 count += 1
             else:
-                notes.add(f"the user {shown(name)}: the cluster has one of that name, which stays")
+                notes.add(f"the user {shown(name)}: the cluster keeps its own user of that name")
         except (ProtocolError, admin.Refused) as error:
             notes.add(f"the user {shown(name)}: {error}")
     return count

@@ -177,7 +177,7 @@ def _dry_run(args: argparse.Namespace, words: list[str | int]) -> int:
     if args.json:
         print(orjson.dumps({"wanted": changed.to_dict()["wanted"], **reply}).decode())
     else:
-        print(f"rebalance: nothing is changed; it would mean: {reply['note']}")
+        print(f"rebalance: dry run, nothing was changed: {reply['note']}")
     return 0
 
 
@@ -200,8 +200,8 @@ def _move(
         for line in _leaderless(nodes):
             print(line)
     if args.wait:
-        stop = f"the moves go on; to stop them: eraft meta cancel --node {nodes.first}"
-        with if_interrupted("the cancellation goes on" if name == "CANCEL" else stop):
+        stop = f"the moves continue; to stop them: eraft meta cancel --node {nodes.first}"
+        with if_interrupted("the cancellation continues" if name == "CANCEL" else stop):
             move_progress.wait(nodes, name.lower(), left_since(nodes, answer["version"]))
         if not args.json:
             print(f"{name.lower()}: done")
@@ -214,7 +214,7 @@ def _leaderless(nodes: Nodes) -> list[str]:
         if awaiting := move_status.awaiting(nodes.ask("META", "QUERY")):
             groups = status_report.gather(nodes.addresses)["groups"]
             awaiting -= {group["gid"] for group in groups if status_report.leader_of(group)}
-            return [f"group {gid} has no leader: its new buckets wait" for gid in sorted(awaiting)]
+            return [f"group {gid} has no leader: moves to it wait" for gid in sorted(awaiting)]
     return []
 
 
@@ -225,8 +225,8 @@ def measured(known: Nodes, by: str) -> list[int]:
     for leader, answer in answers.items():
         if by == "load" and answer["measured_s"] < LOAD_S:
             raise CommandFailed(
-                f"node {leader} has led a group for only {answer['measured_s']:.0f} s, which says"
-                f" little about its load: try again after {LOAD_S:.0f} s"
+                f"node {leader} has led a group for only {answer['measured_s']:.0f} s, which is"
+                f" too short to measure its load: try again after {LOAD_S:.0f} s"
             )
         sums = [total + value for total, value in zip(sums, answer["figures"], strict=True)]
     return sums

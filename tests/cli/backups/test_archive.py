@@ -91,7 +91,7 @@ def change(path: Path, **fields: object) -> None:
         (
             "group-1.resp",
             lambda it: it.write_text("hello" * 9),
-            "group-1.resp: byte 0: this is no SET",
+            "group-1.resp: byte 0: this is neither an RDB file",
         ),
         ("group-2.resp", Path.unlink, "group-2.resp: No such file"),
         ("users.json", flip, "users.json has changed since the backup was made"),

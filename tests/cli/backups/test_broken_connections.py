@@ -212,7 +212,7 @@ def test_a_cut_export_leaves_no_part_of_a_collection(
     empty: Cluster, cut: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert main(["import", cut, "--node", empty.node("n1")["admin"]]) == 2
-    assert 'the key "q" was incomplete, and is removed' in capsys.readouterr().err
+    assert 'the key "q" was incomplete, and has been removed' in capsys.readouterr().err
     assert not keys_of(empty)
 
 

@@ -211,7 +211,7 @@ def test_an_export_behind_a_cut_one_does_not_complete_its_collection() -> None:
     batches = command_reader.commands(io.BytesIO(begun * 2), "f", lambda _: None)
     assembled = collection_pieces.assembled(batches, "f")
     assert next(assembled) == []
-    with pytest.raises(Damaged, match="cut off"):
+    with pytest.raises(Damaged, match="truncated"):
         next(assembled)
 
 
@@ -226,13 +226,13 @@ def test_an_export_can_be_imported_again_and_again(source: Group) -> None:
 @pytest.mark.parametrize(
     ("lines", "complaint"),
     [
-        (["RPUSH k a"], "no RPUSH without a DEL before it"),
-        (["DEL k", "RPUSH k a", "PEXPIREAT k 5", "RPUSH k b"], "no RPUSH without a DEL"),
+        (["RPUSH k a"], "unexpected RPUSH without a DEL before it"),
+        (["DEL k", "RPUSH k a", "PEXPIREAT k 5", "RPUSH k b"], "unexpected RPUSH without a DEL"),
         (["DEL k"], "not complete"),
-        (["DEL k", "SADD k a", "RPUSH k a"], "no such RPUSH"),
+        (["DEL k", "SADD k a", "RPUSH k a"], "not write this RPUSH"),
         (["DEL k", "HSET k a"], "not complete"),
-        (["DEL k", "XADD k 1-1 a b"], "no such XADD"),
-        (["DEL k", "RESTORE k 0 text"], "no such RESTORE"),
+        (["DEL k", "XADD k 1-1 a b"], "not write this XADD"),
+        (["DEL k", "RESTORE k 0 text"], "not write this RESTORE"),
     ],
 )
 def test_commands_that_no_export_has_are_refused(lines: list[str], complaint: str) -> None:

@@ -54,18 +54,21 @@ def test_a_file_that_ends_too_early_is_refused_with_the_offset(monkeypatch, read
 @pytest.mark.parametrize(
     ("data", "complaint"),
     [
-        (FILE + b"hello", f"byte {len(FILE)}: this is no SET.*hello"),
-        (FILE + b"hello\n" * 9, f"byte {len(FILE)}: this is no SET.*hello"),
+        (FILE + b"hello", f"byte {len(FILE)}: this is neither an RDB file.*hello"),
+        (FILE + b"hello\n" * 9, f"byte {len(FILE)}: this is neither an RDB file.*hello"),
         (FILE[:20] + b"?" + FILE, "byte 0: this command is damaged"),
         (
             admin.encode("ERAFT.RESTORE", "r", b"\7" + bytes(16)),
             "the key b'r': this program does not",
         ),
         (admin.encode("ERAFT.RESTORE", "r"), "has not the arguments that it needs"),
-        (b"SET a b\n", "byte 0: this is no SET, nor another command that `eraft export` writes"),
-        (admin.encode("PING"), "byte 0: this is no SET"),
-        (EXPORT.replace(b"\r\n", b"\n"), "byte 0: git or an editor has changed its line ends"),
-        (EXPORT.replace(b"\n", b"\r\n"), "byte 0: git or an editor has changed its line ends"),
+        (
+            b"SET a b\n",
+            "byte 0: this is neither an RDB file nor a command that `eraft export` writes",
+        ),
+        (admin.encode("PING"), "byte 0: this is neither an RDB file"),
+        (EXPORT.replace(b"\r\n", b"\n"), "byte 0: git or an editor has changed its line endings"),
+        (EXPORT.replace(b"\n", b"\r\n"), "byte 0: git or an editor has changed its line endings"),
         (b"\xef\xbb\xbf" + EXPORT, "byte 0: an editor or a shell has saved it as text"),
         (BEGIN_MARK + FILE + EXPORT, "the export is not complete"),
         (FILE + END_MARK, "the export is not complete"),

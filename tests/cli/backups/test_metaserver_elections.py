@@ -57,7 +57,7 @@ def test_a_silent_metaserver_spoils_no_copy(answering, monkeypatch, capsys, tmp_
         with group_copies.moves_held(nodes):
             pass
         assert nodes.ask("META", "QUERY")["held_until_ms"]  # left to expire
-        assert capsys.readouterr().err.count("may stay held for up to 60 s") == 2
+        assert capsys.readouterr().err.count("may stay paused for up to 60 s") == 2
 
     async def serve() -> None:
         async with serving_tls(tmp_path) as server:

@@ -65,12 +65,12 @@ def test_clients_find_the_name_that_they_use_in_the_certificate(
 @pytest.mark.parametrize(
     ("host", "complaint"),
     [
-        ("*.example", "clients take a * only for"),
-        ("m*.example.org", "clients take a * only for"),
-        ("10.0.0.1:6379", "whatever the port"),
-        ("[::1]:6379", "whatever the port"),
-        ("fe80::1%eth0", "leave out what is after %"),
-        ("straße.example", "write this name as it is in the DNS"),
+        ("*.example", "a * must be the whole first label"),
+        ("m*.example.org", "a * must be the whole first label"),
+        ("10.0.0.1:6379", "leave out the port"),
+        ("[::1]:6379", "leave out the port"),
+        ("fe80::1%eth0", "leave out the part from % on"),
+        ("straße.example", "write this name in Punycode"),
         ("10.0.0.256", "neither an IP address nor a host name"),
         ("https://m1", "neither an IP address nor a host name"),
         ("m1..example", "neither an IP address nor a host name"),
@@ -112,7 +112,7 @@ def test_no_certificate_outlives_its_ca(
     monkeypatch.setattr(ca, "DAYS", 0.9)
     ca.make(tmp_path, "shop")
     monkeypatch.undo()
-    assert "make a new one first, with --renew-authority" in certs("m1=127.0.0.1")
+    assert "renew it first, with --renew-authority" in certs("m1=127.0.0.1")
 
 
 def test_a_certificate_is_valid_for_the_days_that_are_wanted(certs: Certs) -> None:
@@ -146,11 +146,9 @@ def test_a_ca_is_dropped_only_when_nothing_needs_it(certs: Certs, tmp_path: Path
     assert "the new authority, until 20" in certs("--renew-authority")
     assert old in (tmp_path / "ca.crt").read_bytes()
     for step in ("--renew-authority", "--drop-old-authority"):
-        assert "m1, m2: still with certificates of the old authority" in certs(step)
+        assert "m1, m2: still signed by the old CA" in certs(step)
     certs("m1=127.0.0.1")
-    assert "eraft: m2: still with certificates of the old authority" in certs(
-        "--drop-old-authority"
-    )
+    assert "eraft: m2: still signed by the old CA" in certs("--drop-old-authority")
     assert "--drop-old-authority" in certs()
     assert "only the new authority" in certs("--drop-old-authority")
     assert old not in (tmp_path / "ca.crt").read_bytes()

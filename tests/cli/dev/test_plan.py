@@ -72,9 +72,9 @@ def test_later_settings_override_earlier_ones_through_includes() -> None:
 
 def test_all_refusals_come_together_with_their_lines_and_without_passwords() -> None:
     wrong = {
-        'requirepass "hunter2': "quote is not closed",
+        'requirepass "hunter2': "unbalanced quotes",
         "requirepass hunter2 # mine": "takes one value",
-        "user bob on hunter2": "rule 2 after the name",
+        "user bob on hunter2": "rule 2 after the user's name",
         "user eve on >hunter2 (+get ~k)": "Selectors",
         "maxmemory 1.5gb": "as in 256mb",
         "include redis.conf": "includes itself",
@@ -102,7 +102,7 @@ def test_all_refusals_come_together_with_their_lines_and_without_passwords() -> 
     [
         ("--requirepass", "value is missing"),
         ("--requirepass --appendonly yes", "takes one value"),
-        ("--requirepass a --user default on nopass", "lack this password"),
+        ("--requirepass a --user default on nopass", "do not include this password"),
         ("--aclfile absent.acl", "No such file"),
         ("--protected-mode no --http 0.0.0.0:8379", "is not loopback"),
     ],

@@ -146,5 +146,7 @@ def test_data_that_cannot_be_loaded_in_full_prevents_the_start(tmp_path: Path) -
         timeout=WAIT_S,
         check=False,
     )
-    assert (result.returncode, "nothing is kept" in result.stderr) == (1, True), result.stderr
+    assert (result.returncode, "the node does not start" in result.stderr) == (1, True), (
+        result.stderr
+    )
     assert not any(tmp_path.glob("eraft-data*"))

@@ -49,7 +49,7 @@ def test_what_released_versions_read_is_known(write):
     [
         (SECRET, ""),
         ('say "hi"', ""),
-        (f"{SECRET} ", "blank at the beginning or end"),
+        (f"{SECRET} ", "space at the beginning or end"),
         (f"'{SECRET}'", "quotes"),
         (f"“{SECRET}”", "quotes"),
     ],
@@ -62,11 +62,11 @@ def test_what_may_not_belong_to_a_password_stays_and_is_named(write, text, remar
 
 
 def test_a_password_in_latin_1_is_named(write):
-    assert "not in UTF-8" in password_files.read(str(write(SECRET.encode("latin-1")))).remark
+    assert "not valid UTF-8" in password_files.read(str(write(SECRET.encode("latin-1")))).remark
 
 
 def test_a_file_without_a_password_is_refused(write):
-    with pytest.raises(ConfigError, match="its first line is empty"):
+    with pytest.raises(ConfigError, match="its first line must be the password, but is empty"):
         password_files.read(str(write(b"\xef\xbb\xbf\r\nsecret")))
 
 

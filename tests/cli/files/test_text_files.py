@@ -57,7 +57,7 @@ def test_what_earlier_versions_made_literally_is_still_used(home):
     ("text", "complaint"),
     [
         ("$NOTHING/d", "the environment has no variable \\$NOTHING"),
-        ("C:\\eraft\\data", "this is a path of Windows"),
+        ("C:\\eraft\\data", "this is a Windows path"),
     ],
 )
 def test_a_path_that_can_only_be_a_mistake_is_refused(home, text, complaint):

@@ -37,5 +37,5 @@ def test_an_interrupted_replacement_goes_on_with_its_node_if_that_serves(cluster
     members = Members(cluster)
     assert members.replacement(cluster.node("n2")) is cluster.node("n4")
     members.down = {4}  # or it is quarantined
-    with pytest.raises(CommandFailed, match="n4 does not serve; start it first"):
+    with pytest.raises(CommandFailed, match="n4 is not serving; start it first"):
         members.replacement(cluster.node("n2"))

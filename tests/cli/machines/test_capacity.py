@@ -158,8 +158,8 @@ def test_nodes_fit_into_the_memory(tmp_path: Path) -> None:
     assert found.nodes(128 * MIB) == 12
     assert found.nodes(64 * limits.KIB * MIB) == 1
     assert not found.shortage(6, limits.CLIENT_MEMORY_BYTES)
-    assert "can take 4480 MiB of memory" in found.shortage(7, limits.CLIENT_MEMORY_BYTES)
-    assert "12 processors" in str(found)
+    assert "may use up to 4480 MiB of memory" in found.shortage(7, limits.CLIENT_MEMORY_BYTES)
+    assert "12 CPUs" in str(found)
     assert f"4096 MiB of memory ({tmp_path}/sys/fs/cgroup/memory.max)" in str(found)
 
 

@@ -119,7 +119,7 @@ def test_a_machine_warns_of_sentinel_ports_in_cluster_mode(
     known = Record("m1", replace(PLAN, mode=mode), founded=True, formatted=True)
     with pytest.raises(InterruptedError):
         asyncio.run(supervisor._run_nodes(Mock(), known))
-    assert ("--sentinel-ports is of no use" in caplog.text) == (mode == "cluster")
+    assert ("--sentinel-ports is ignored" in caplog.text) == (mode == "cluster")
 
 
 def test_cluster_mode_is_not_named_to_earlier_releases(

@@ -31,7 +31,7 @@ def remarks(tmp_path, monkeypatch):
 
 def test_a_data_directory_that_other_starts_would_not_find_is_named(remarks, tmp_path):
     (found,) = remarks("elsewhere")
-    assert f"{tmp_path}/elsewhere/data is new. A start from another directory" in found
+    assert f"the new directory {tmp_path}/elsewhere/data here. Write an absolute" in found
     assert not remarks(".")
     assert not remarks("elsewhere", "--data-dir", "data")
     (tmp_path / "data" / "n1").mkdir(parents=True)
@@ -126,7 +126,7 @@ def test_the_password_of_an_operator_does_not_become_that_of_a_new_cluster(
 def test_a_machine_is_called_as_its_host(monkeypatch, host):
     monkeypatch.setattr(socket, "gethostname", lambda: host)
     assert settings("--machines=m1=127.0.0.1,m2=127.0.0.2", "--data-dir=d").machine == "m2"
-    with pytest.raises(ConfigError, match=f"the host name {host} is none of m1$"):
+    with pytest.raises(ConfigError, match=f"the host name {host} is not one of m1$"):
         settings("--machines=m1=127.0.0.1", "--data-dir=d")
 
 
@@ -152,7 +152,7 @@ def test_listening_and_advertising_are_apart():
         ("--machines=m=127.0.0.1 --advertise-client=6380", "this is not HOST or HOST:PORT"),
         ("--machines=m=127.0.0.1 --advertise-http=http://a:80/", "this is not HOST or HOST:PORT"),
         ("--machines=m=127.0.0.1 --advertise-client=0.0.0.0", "others cannot connect to it"),
-        ("--machines=m=127.0.0.1 --advertise-http=a:65535", "further nodes need the ports"),
+        ("--machines=m=127.0.0.1 --advertise-http=a:65535", "further nodes use the ports"),
     ],
 )
 def test_addresses_with_which_no_node_can_run_are_refused_at_once(flags, error):
@@ -204,5 +204,5 @@ def test_sentinel_ports_lie_above_those_of_clients_also_behind_nat() -> None:
     node = settings(*flags, "--sentinel-ports", "--advertise-client=out.example:7000").node(5, 1)
     assert (node["sentinel"], node["sentinel_replica"]) == ("127.0.0.1:9380", "127.0.0.1:10380")
     assert node["advertise_sentinel"] == "out.example:10001"
-    with pytest.raises(ConfigError, match="--sentinel-ports needs the ports above"):
+    with pytest.raises(ConfigError, match="--sentinel-ports uses higher ports"):
         settings(*flags, "--sentinel-ports", "--advertise-client=out.example:62000")

@@ -17,7 +17,7 @@ def test_an_ordinary_application_gets_one_screen_and_nothing_changes(cli, tmp_pa
         before = call(f":secret@{redis}", "INFO", "persistence")
         result = cli("check-redis", f"redis://:secret@{redis}")
         assert call(f":secret@{redis}", "INFO", "persistence") == before
-        assert "wants a password" in cli("check-redis", f"redis://{redis}").err
+        assert "requires a password" in cli("check-redis", f"redis://{redis}").err
     assert (result.status, result.out.count("\n") < 24) == (0, True), result
     assert "--mode standalone" in result.out and "--follow" in result.out
     assert "jobs\\x1b[2J" in result.out and "secret" not in result.out

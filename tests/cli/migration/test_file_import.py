@@ -58,7 +58,7 @@ def test_a_dump_that_is_cut_or_changed_anywhere_has_no_effect(importing: Importi
     for at in range(len(SOUND)):
         changed = SOUND[:at] + bytes((SOUND[at] ^ 1,)) + SOUND[at + 1 :]
         for data in (SOUND[:at], changed):
-            with pytest.raises(Damaged, match="; 0 keys are loaded"):
+            with pytest.raises(Damaged, match="; 0 keys were loaded"):
                 importing.load(data)
     assert not importing.keys()
 
@@ -66,19 +66,19 @@ def test_a_dump_that_is_cut_or_changed_anywhere_has_no_effect(importing: Importi
 @pytest.mark.parametrize(
     ("data", "complaint"),
     [
-        (SOUND[:-12] + bytes(12), "cut off or damaged: copy it again"),
-        (SOUND * 2 + b"\n", "cut off or damaged"),
-        (b"REDIS_URL=redis://localhost\n", "this is no RDB file"),
-        (b"REDIS0003\xff", "of a Redis before 2.6"),
+        (SOUND[:-12] + bytes(12), "truncated or damaged: copy it again"),
+        (SOUND * 2 + b"\n", "truncated or damaged"),
+        (b"REDIS_URL=redis://localhost\n", "this is not an RDB file"),
+        (b"REDIS0003\xff", "from a Redis older than 2.6"),
         (gzip.compress(SOUND, mtime=0), "zcat FILE"),
-        (rdb(string(b"a"), b"\x63"), "byte 15: .* records of type 99: let a redis-server load"),
+        (rdb(string(b"a"), b"\x63"), "byte 15: .* records of type 99: load it into a redis-server"),
         (rdb(string(b"a"), b"\x18", header=b"VALKEY080"), "records of type 24"),
         (rdb(string(b"a"), b"\x10\1h\3bad"), 'the key "h" cannot be read'),
-        (rdb(string(b"a"), b"\0\1b" + encode_length(2**60)), "a string is cut off"),
-        (rdb(string(b"a"), b"\xff"), "something follows"),
+        (rdb(string(b"a"), b"\0\1b" + encode_length(2**60)), "a string is truncated"),
+        (rdb(string(b"a"), b"\xff"), "data after the last record"),
         (rdb(b"\xfa\x08aof-base\xc0\1", string(b"a")), "only a part of an append-only file"),
-        (export("SELECT x", "SET a b"), "writes no such SELECT"),
-        (export("FUNCTION FLUSH"), "writes no such FUNCTION"),
+        (export("SELECT x", "SET a b"), "does not write this SELECT"),
+        (export("FUNCTION FLUSH"), "does not write this FUNCTION"),
     ],
     ids=lambda it: it if isinstance(it, str) else "",
 )

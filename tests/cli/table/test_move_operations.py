@@ -64,7 +64,7 @@ def test_buckets_that_are_no_longer_wanted_end_the_wait(tables: list[ConfigTable
     tables += [asked]
     left = move_progress.arrival(NODES, asked.version, range(100))
     cancelled, _ = outcome(asked, Cancel(((0, 9),)))
-    with pytest.raises(CommandFailed, match="10 of 100 buckets do not move as this one asked"):
+    with pytest.raises(CommandFailed, match="10 of 100 buckets will not move as requested"):
         left(cancelled)
 
 
@@ -106,7 +106,7 @@ def test_the_wait_says_why_nothing_moves(
     assert lines[1].endswith(
         "; the metaserver opens no moves of buckets: no leader is known of group 3"
     )
-    assert lines[2].endswith("; moves are paused: eraft meta resume --node h:1")
+    assert lines[2].endswith("; moves are paused; to resume them: eraft meta resume --node h:1")
 
 
 def test_an_estimate_is_made_from_the_last_minute() -> None:
@@ -161,7 +161,7 @@ def test_the_wait_continues_with_the_nodes_that_answer(
     monkeypatch.setattr(admin, "ask", ask)
     monkeypatch.setattr(move_progress, "POLL_S", 0.0)
     move_progress.wait(Nodes({0: "h:1"}), "move", lambda table: table.bucket_count(1) - 8092)
-    assert "h:1 does not answer: asking h:3\n" in capsys.readouterr().err
+    assert "h:1 does not answer; trying h:3\n" in capsys.readouterr().err
 
 
 def test_an_interrupted_wait_says_that_the_moves_continue(
@@ -175,7 +175,7 @@ def test_an_interrupted_wait_says_that_the_moves_continue(
     result = cli("meta", "leave", 3, "--wait", "--node", "h:1")
     assert result.status == 130
     assert result.err == (
-        "eraft: interrupted; the moves go on; to stop them: eraft meta cancel --node h:1\n"
+        "eraft: interrupted; the moves continue; to stop them: eraft meta cancel --node h:1\n"
     )
 
 
@@ -241,7 +241,7 @@ def test_a_move_to_a_group_without_a_leader_says_that_it_waits(
     )
     monkeypatch.setattr(admin, "ask", lambda *words: table)
     result = cli("meta", "move", 3, "0-99", "--node", "h:1")
-    assert result.out.splitlines()[1:] == ["group 3 has no leader: its new buckets wait"]
+    assert result.out.splitlines()[1:] == ["group 3 has no leader: moves to it wait"]
 
 
 def test_commands_in_a_reply_can_be_run_as_they_are() -> None:

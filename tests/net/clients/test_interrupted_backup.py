@@ -34,5 +34,5 @@ async def test_a_copy_that_breaks_off_begins_again(capsys, tmp_path: Path, cause
         stream.writer.close()
         nodes = Nodes({1: server.options.admin})
         [part] = await asyncio.to_thread(group_copies.copy_all, nodes, tmp_path, Cutting("backup"))
-    assert "group 1 begins again" in capsys.readouterr().err
+    assert "restarting the copy of group 1" in capsys.readouterr().err
     assert (part.keys, part.size_bytes) == (1, (tmp_path / "group-1.resp").stat().st_size)

@@ -302,7 +302,7 @@ async def test_an_operator_learns_that_a_certificate_names_another_address(certs
     login = Credentials("", b"", context(certs, "right"))
     async with serving_tls_only(certs) as server:
         where = server.options.admin.replace("127.0.0.1", "localhost")
-        with pytest.raises(admin.Unreachable, match="does not fit this address .*'localhost'"):
+        with pytest.raises(admin.Unreachable, match="does not match this address .*'localhost'"):
             await asyncio.to_thread(admin.Connection, where, login=login)
 
 

@@ -34,7 +34,7 @@ EXAMPLES = """
 _TITLES: Final = {
     Level.FAILS: "Will not work",
     Level.DIFFERS: "Needs your attention",
-    Level.UNKNOWN: "Not known",
+    Level.UNKNOWN: "Could not be checked",
 }
 _WIDTH: Final = 100
 _SHOWN_CHARS: Final = 40
@@ -97,8 +97,8 @@ def _report(facts: survey.Survey) -> dict[str, Any]:
 def describe(report: dict[str, Any], url: str) -> list[str]:
     """Return the report as lines of text."""
     levels = [it["level"] for it in report["findings"]]
-    verdict = "Nothing that was seen keeps" if report["works"] else "Something keeps"
-    lines = [f"{verdict} the application of this {report['server']} from working on eraft."]
+    verdict = "No blockers were found" if report["works"] else "There are blockers"
+    lines = [f"{verdict} for moving from this {report['server']} to eraft."]
     for level in filter(levels.__contains__, Level):
         lines += ["", f"{_TITLES[level]}:"]
         for it in report["findings"]:
@@ -122,13 +122,15 @@ def _summary(report: dict[str, Any], url: str) -> list[tuple[str, str]]:
     disk, data = size(report["disk_bytes"]), size(report["data_bytes"])
     flags = f"{'' if why else ' --follow'} --users --node HOST:26379"
     rows = {
-        "commands": f"eraft has {sum(works)} of the {len(works)} that were called in the last"
-        f" {duration(report['uptime_s'])}",
+        "commands": (
+            f"eraft supports {sum(works)} of the {len(works)} that were called in the last"
+            f" {duration(report['uptime_s'])}"
+        ),
         "keys": f"{keys:,} in {len(report['databases'])} databases{types and f'; seen: {types}'}",
         "largest": largest,
         "mode": f"--mode {report['mode']}",
         "disk": f"{disk} on each node, for {data} of data",
-        "pause": f"for the whole copy, as it cannot be followed: {why}" if why else "a few seconds",
+        "pause": f"the whole copy, as --follow will not work: {why}" if why else "a few seconds",
         "next": f"eraft import {url}{flags}",
     }
     return [it for it in rows.items() if it[1]]

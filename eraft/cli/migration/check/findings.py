@@ -122,14 +122,18 @@ def _keys(survey: Survey) -> Iterator[Finding]:
     if survey.large_strings:
         what = f"strings of more than 16 MiB: {_named(survey.large_strings)}"
         yield Finding(
-            Level.DIFFERS, what, "they are imported, but only APPEND, SETRANGE and SETBIT make such"
+            Level.DIFFERS,
+            what,
+            "eraft imports them, but only APPEND, SETRANGE and SETBIT can create such strings",
         )
     if high := sorted(it for it in survey.sizes if it >= DATABASES):
         what = f"keys in database {_listed([*map(str, high)])}"
-        yield Finding(Level.FAILS, what, "eraft has 0 to 15: import with --database N --into M")
+        yield Finding(Level.FAILS, what, "eraft has only 0 to 15: use --database N --into M")
     if survey.modules:
         what = f"modules: {_listed(sorted(escaped(it.encode()) for it in survey.modules))}"
-        yield Finding(Level.DIFFERS, what, "eraft has none, which matters only if they are used")
+        yield Finding(
+            Level.DIFFERS, what, "eraft has no modules; this matters only if they are used"
+        )
 
 
 def _settings(survey: Survey) -> Iterator[Finding]:
@@ -144,7 +148,7 @@ def _settings(survey: Survey) -> Iterator[Finding]:
         )
     if flags := escaped(settings.get("notify-keyspace-events", "").encode()):
         lacking = "; eraft does not report misses (m)" if "m" in flags else ""
-        advice = f"give CONFIG SET notify-keyspace-events {flags.replace('m', '')} once{lacking}"
+        advice = f"run CONFIG SET notify-keyspace-events {flags.replace('m', '')} once{lacking}"
         yield Finding(Level.DIFFERS, "keyspace notifications are on", advice)
 
 
@@ -158,8 +162,8 @@ def _users(survey: Survey) -> Iterator[Finding]:
 
 def _unknown(survey: Survey) -> Iterator[Finding]:
     if (seen := survey.types.total()) < (keys := survey.sizes.total()) * 0.99:
-        what = f"{keys - seen:,} of {keys:,} keys were not looked at"
-        yield Finding(Level.UNKNOWN, what, "give more --seconds")
+        what = f"{keys - seen:,} of {keys:,} keys were not scanned"
+        yield Finding(Level.UNKNOWN, what, "raise --seconds")
     if survey.refused:
         why = escaped(next(iter(survey.refused.values())).encode())
         yield Finding(Level.UNKNOWN, f"not read: {_listed([*survey.refused])}", why)

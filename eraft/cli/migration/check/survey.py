@@ -94,7 +94,7 @@ class _Reader:
             info = Info.read(call("INFO", "all"))
         except admin.Refused as error:
             raise CommandFailed(
-                f"the source refuses INFO, without which nothing is known: {error}"
+                f"the source refuses INFO, which the check needs: {error}"
             ) from None
         sizes = {it: keys for it, keys in info.sizes.items() if server.database in (None, it)}
         survey.infos.append(info)
@@ -169,7 +169,7 @@ class _Reader:
                 _keep(self._survey.too_large, sample)
                 return
             if time.monotonic() > self.deadline_s:
-                self._survey.refused["all elements of large keys"] = "the time was over"
+                self._survey.refused["all elements of large keys"] = "raise --seconds"
                 return
 
 

@@ -52,7 +52,7 @@ class CutOver:
         if info.get("master_link_status", "up") != "up":
             return "the source is a replica without a link to its master, so it may lack writes"
         if not self._reach(info):
-            return "the last writes are on their way"
+            return "the last writes are still being copied"
         if not self.is_quiet():
             return self._still_written()
         for key in self._replayer.claimed & positions.keys():
@@ -64,7 +64,7 @@ class CutOver:
 
     def _still_written(self) -> str:
         if not self._replayer.last_write:
-            return "it watches whether the source is still written to"
+            return "checking that writes to the source have stopped"
         name, *rest = self._replayer.last_write
         last = " ".join((escaped(name.upper()[:40]), *map(shown, rest[:1])))
         return f"stop the application, whose last write was {last}"
@@ -80,8 +80,8 @@ class CutOver:
                 if time.monotonic() - self._different_s < _DIFFERENT_S:
                     return why
                 raise CommandFailed(
-                    f"{why}, so there is no cut-over. Has a client written to the cluster? Stop it,"
-                    " empty the cluster (FLUSHALL), and follow anew"
+                    f"{why}, so the cut-over is cancelled. If a client has written to the cluster,"
+                    " stop it, empty the cluster (FLUSHALL), and run --follow again"
                 )
         return ""
 

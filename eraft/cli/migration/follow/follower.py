@@ -35,7 +35,7 @@ _SAVE_S: Final = 2.0
 _CAUGHT_UP_S: Final = 1.0
 _BACKLOG_BYTES: Final = 64 * limits.MIB
 _LARGER_BACKLOG: Final = "CONFIG SET repl-backlog-size 512mb"
-_PLAIN: Final = "stop the application, and copy with a plain `eraft import redis://...`"
+_PLAIN: Final = "stop the application, and run `eraft import redis://...` without --follow"
 
 
 def check_source(server: Server, say: Callable[[str], None]) -> None:
@@ -44,12 +44,12 @@ def check_source(server: Server, say: Callable[[str], None]) -> None:
         try:
             info = Info.read(connection.call("INFO"))
         except admin.Refused as error:
-            hint = "name a user and a password in the URL that may call it"
+            hint = "put a user that may call it, and its password, in the URL"
             raise CommandFailed(f"the source refuses INFO: {error}; {hint}") from None
     if info.number("cluster_enabled"):
         raise CommandFailed(f"the source is a Redis Cluster, which cannot be followed: {_PLAIN}")
     if "eraft_version" in info:
-        raise CommandFailed(f"the source is an eraft, which cannot be followed: {_PLAIN}")
+        raise CommandFailed(f"the source is an eraft cluster, which cannot be followed: {_PLAIN}")
     if info.is_before_7:
         raise CommandFailed(
             f"the source is {info.name}, whose replicas get relative expiry times: upgrade it to"
@@ -57,8 +57,8 @@ def check_source(server: Server, say: Callable[[str], None]) -> None:
         )
     if (backlog_bytes := info.number("repl_backlog_size")) < _BACKLOG_BYTES:
         say(
-            f"the source keeps {size(backlog_bytes)} of writes for a replica that is away; after"
-            f" more, all is copied anew. To raise that: {_LARGER_BACKLOG}"
+            f"the source's replication backlog is only {size(backlog_bytes)}, so a long"
+            f" disconnection restarts the whole copy. To raise it: {_LARGER_BACKLOG}"
         )
 
 
@@ -87,7 +87,7 @@ class Follower:
         self._status, self._status_s = "", 0.0
         target.sender.timeout_s = inf  # the spool keeps the source's writes meanwhile
         target.sender.on_retry = lambda why: self._show(
-            f"the cluster does not take the writes: {why}"
+            f"the cluster is not accepting the writes: {why}"
         )
         self._progress = Progress(secrets.token_hex(8), target.only)
 
@@ -101,7 +101,7 @@ class Follower:
         if not is_resumed and not may_begin:
             raise self._no_run()
         if is_resumed and self._progress.offset >= 0:
-            self._meter.say(f"it goes on from offset {self._progress.offset}")
+            self._meter.say(f"resuming from offset {self._progress.offset}")
         else:
             check_source(self._server, self._meter.say)
             self._begin(keeps_files=is_resumed)
@@ -113,8 +113,8 @@ class Follower:
                 break
             except BacklogLost:
                 self._meter.say(
-                    "the source no longer has the writes that were missed, so all is copied anew."
-                    f" To prevent that: {_LARGER_BACKLOG}"
+                    "the source no longer has the missed writes, so the copy starts again. To"
+                    f" prevent that: {_LARGER_BACKLOG}"
                 )
                 self._begin(keeps_files=False)
             except (CommandFailed, KeyboardInterrupt):
@@ -132,7 +132,7 @@ class Follower:
             self._finish_earlier(may_begin=False)
             return
         self._apply(CommandStream(self._spool.read_at, self._progress.offset), self._spool.end)
-        self._meter.say("the source's last writes may be missing, and nothing is compared")
+        self._meter.say("the source's last writes may be missing; keys were not compared")
         self._finish()
 
     @property
@@ -164,7 +164,7 @@ class Follower:
         )
         if progress.only != self._progress.only:
             if replayer.checkpoints.offsets:
-                raise ConfigError(f"{self._spool.path} is of an import with another --database")
+                raise ConfigError(f"{self._spool.path} was made with another --database")
             return False
         if not progress.is_cut_over and not (
             is_whole and progress.has_files and self._spool.history
@@ -225,9 +225,9 @@ class Follower:
         if may_begin and not self.replayer.count_keys():
             return True
         raise CommandFailed(
-            "an earlier command has cut over already. If the application has not written to the"
-            " source since, run it on eraft. If it has, empty the cluster (FLUSHALL), and follow"
-            " anew"
+            "an earlier command has already cut over. If the application has not written to the"
+            " source since, run it on eraft. If it has, empty the cluster (FLUSHALL), and run"
+            " --follow again"
         )
 
     # Following
@@ -237,8 +237,8 @@ class Follower:
             return
         while not self._spool.history:
             link.check()
-            received = f"{size(link.snapshot_bytes)} of the snapshot are received"
-            self._show(f"it waits for the source: {link.trouble}" if link.trouble else received)
+            received = f"received {size(link.snapshot_bytes)} of the snapshot"
+            self._show(f"waiting for the source: {link.trouble}" if link.trouble else received)
             time.sleep(_IDLE_S)
         offset = self._spool.snapshot_offset
         name = str(self._spool.snapshot(offset))
@@ -288,7 +288,7 @@ class Follower:
                 if not link.trouble and spool.is_cut_over_wanted:
                     if not (why := cut_over.attempt()):
                         break
-                    status = f"the cut-over waits: {why}"
+                    status = f"the cut-over is waiting: {why}"
                 time.sleep(_IDLE_S)
             self._show(status)
         self._progress.offset = stream.offset
@@ -321,7 +321,7 @@ class Follower:
     def _describe(self, link: ReplicaLink, stream: CommandStream, per_s: int) -> str:
         lag = f"lag {link.lag_s:.1f} s ({size(self._spool.end - stream.offset)})"
         spoiled = len(self.replayer.spoiled)
-        text = f"{lag}, {per_s} writes/s{f', {spoiled} keys stay behind' if spoiled else ''}"
+        text = f"{lag}, {per_s} writes/s{f', {spoiled} keys not imported' if spoiled else ''}"
         if not link.trouble:
             return f"following: {text}"
         return f"no link ({link.trouble}); after a failover, start again with the new master's URL"
@@ -339,6 +339,6 @@ class Follower:
 
     def _warn(self, key: Key, reason: Reason) -> None:
         self._meter.say(
-            f"keys {reason.keys} stay behind, such as {shown(key[1])} in database {key[0]}:"
+            f"keys {reason.keys} are not imported, such as {shown(key[1])} in database {key[0]}:"
             f" {reason.advice}"
         )

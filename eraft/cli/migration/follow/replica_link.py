@@ -33,7 +33,7 @@ _SIZE: Final = re.compile(rb"\$(?:(\d+)|EOF:(.{40}))")
 _PASSING: Final = ("LOADING", "NOMASTERLINK", "BUSY", "MASTERDOWN", "max number of clients")
 REFUSED: Final = (
     "Its user needs +psync and +replconf, and hosted services often allow neither. Without them,"
-    " stop the application and copy with a plain `eraft import redis://...`"
+    " stop the application, and run `eraft import redis://...` without --follow"
 )
 
 
@@ -95,7 +95,7 @@ class ReplicaLink:
                 except admin.Refused as error:
                     if not any(it in str(error) for it in _PASSING):
                         raise CommandFailed(
-                            f"the source refuses a replica: {error}. {REFUSED}"
+                            f"the source refuses to replicate: {error}. {REFUSED}"
                         ) from None
                     self.trouble = str(error)
                 self._stopped.wait(_AGAIN_S)
@@ -132,15 +132,15 @@ class ReplicaLink:
         self._snapshots += 1
         if self._snapshots > _SNAPSHOTS:
             raise CommandFailed(
-                f"the source has broken off {_SNAPSHOTS} snapshots. Its log says why; if it names"
-                ' the output buffer: CONFIG SET client-output-buffer-limit "replica 0 0 0"'
+                f"the source has aborted {_SNAPSHOTS} snapshots. Its log says why; if it names the"
+                ' output buffer: CONFIG SET client-output-buffer-limit "replica 0 0 0"'
             )
 
     def _receive_snapshot(self, wire: _Wire, file: BinaryIO) -> None:
         line = wire.line()
         size = _SIZE.fullmatch(line)
         if size is None:
-            raise _Broken(f"the source sends no snapshot, but {line[:80]!r}")
+            raise _Broken(f"expected a snapshot, but the source sent {line[:80]!r}")
         self.trouble, self.snapshot_bytes, tail = "", 0, b""
         while not (tail == size[2] if size[2] else self.snapshot_bytes == int(size[1])):
             left_bytes = limits.MIB if size[2] else int(size[1]) - self.snapshot_bytes
@@ -163,10 +163,10 @@ class ReplicaLink:
 
 def _other_history() -> CommandFailed:
     return CommandFailed(
-        "the source cannot go on from the last write that it has sent: it was restarted, or has"
-        " failed over to a replica that was behind. The cluster may have writes that the source has"
-        " lost. To keep these, finish with --cut-over --without-source. To copy the source anew,"
-        " empty the cluster (FLUSHALL), and give this command again"
+        "the source cannot resume replication: it was restarted, or has failed over to a replica"
+        " that was behind. The cluster may have writes that the source has lost. To keep these,"
+        " finish with --cut-over --without-source. To copy the source again, empty the cluster"
+        " (FLUSHALL), and repeat this command"
     )
 
 

@@ -60,7 +60,7 @@ class FileReader(dump_format.Reader):
         self._fill(_HEAD_BYTES)
         form = dump_format.form_at(self._data, self.pos)
         if self._start + form.end > self._end:
-            raise ProtocolError("a string is cut off")
+            raise ProtocolError("a string is truncated")
         if max(form.size_bytes, form.end - form.start) > (max_bytes or self._value_bytes):
             self.pos, self.unsupported = form.end, TOO_LARGE
             return b""

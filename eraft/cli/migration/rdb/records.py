@@ -37,7 +37,7 @@ FIELDS_BYTES: Final = 256
 PREAMBLE: Final = b"\xfa\x0caof-preamble\xc0\x01"
 BASE: Final = b"\xfa\x08aof-base\xc0\x01"
 """The fields that say that commands follow: in the same file, or from Redis 7 on in others."""
-LOAD_IT: Final = "let a redis-server load it, and copy from there: eraft import redis://HOST:PORT"
+LOAD_IT: Final = "load it into a redis-server, then run: eraft import redis://HOST:PORT"
 _SYNC_MARK_BYTES: Final = 40
 _SYNC_MARK: Final = re.compile(rb"[0-9a-f]{%d}" % _SYNC_MARK_BYTES)
 """`redis-cli --rdb -` leaves the end mark of the replication protocol behind the file."""
@@ -111,9 +111,9 @@ def _magic_of(file: BinaryIO) -> bytes:
     head = file.read(FIELDS_BYTES)
     magic = head[:_HEADER_BYTES].rstrip(b"0123456789")
     if magic not in MAGIC_WORDS:
-        raise ProtocolError(f"this is no RDB file: it begins with {head[:_HEADER_BYTES]!r}")
+        raise ProtocolError(f"this is not an RDB file: it begins with {head[:_HEADER_BYTES]!r}")
     if len(head) > _HEADER_BYTES and int(head[len(magic) : _HEADER_BYTES]) < _OLDEST_VERSION:
-        raise ProtocolError(f"this file is of a Redis before 2.6: {LOAD_IT}")
+        raise ProtocolError(f"this file is from a Redis older than 2.6: {LOAD_IT}")
     return magic
 
 
@@ -126,8 +126,8 @@ def _verify(file: BinaryIO, magic: bytes, end: int) -> Layout:
     written = int.from_bytes(file.read(_CRC_BYTES), "little")  # 0 with `rdbchecksum no`
     if end <= _HEADER_BYTES or chunk[-1:] != bytes((_END,)) or written not in (crc, 0):
         raise ProtocolError(
-            "its checksum is wrong, so it is cut off or damaged: copy it again, or make a new one"
-            " with `redis-cli --rdb FILE`"
+            "its checksum is wrong, so it is truncated or damaged: copy it again, or make a new"
+            " one with `redis-cli --rdb FILE`"
         )
     return Layout(magic, range(_HEADER_BYTES, end), bool(written))
 
@@ -136,7 +136,7 @@ def read(reader: FileReader, magic: bytes) -> Iterator[Key | bytes]:
     """Yield the keys, and the code of each library of functions."""
     yield from _read(reader, magic)
     if reader.left_bytes:
-        raise ProtocolError("something follows the last record")
+        raise ProtocolError("there is unexpected data after the last record")
 
 
 def _read(reader: FileReader, magic: bytes) -> Iterator[Key | bytes]:
@@ -166,7 +166,7 @@ def _read(reader: FileReader, magic: bytes) -> Iterator[Key | bytes]:
         elif kind in _SKIPPED:
             _SKIPPED[kind](reader)
         else:
-            raise ProtocolError(f"this program does not know records of type {kind}: {LOAD_IT}")
+            raise ProtocolError(f"eraft cannot read records of type {kind}: {LOAD_IT}")
 
 
 def _elements(reader: FileReader, key: bytes, encoding: values.Encoding) -> Iterator[Element]:

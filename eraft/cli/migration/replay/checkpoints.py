@@ -68,13 +68,13 @@ class Checkpoints:
     def _refuse_keys(self, database: int) -> None:
         if self._read(database)[0]:
             raise CommandFailed(
-                f"database {database} of the cluster has a part of another import, which runs or"
-                " was given up. To begin anew, end that and empty the cluster: FLUSHALL"
+                f"database {database} of the cluster has keys of a running or abandoned import. To"
+                " start again, stop that import and empty the cluster: FLUSHALL"
             )
         if keys := self.count(database):
             raise CommandFailed(
-                f"database {database} of the cluster has {keys} keys, but the source's writes need"
-                " empty databases. Empty it (FLUSHDB), or choose one with --database N --into M"
+                f"database {database} of the cluster has {keys} keys, but this import needs empty"
+                " databases. Empty it (FLUSHDB), or choose another with --database N --into M"
             )
 
     def resume(self, tags: Iterable[bytes], run: str) -> bool:
@@ -169,9 +169,9 @@ class Checkpoints:
         key = next((it for it in args if split_key(it)), b"")
         why = (error or b"its error is lost").decode(errors="replace")
         return (
-            f"{args[0].decode()} has failed on the key {self._name_of(key)}: {why}. If a client has"
-            " written to the cluster meanwhile, stop it. Otherwise eraft cannot do what the source"
-            " did: stop the application, and copy with a plain `eraft import redis://...`"
+            f"{args[0].decode()} has failed on the key {self._name_of(key)}: {why}. If a client"
+            " has written to the cluster meanwhile, stop it. Otherwise eraft cannot replay this"
+            " command: stop the application, and run `eraft import redis://...` without --follow"
         )
 
     def _read(self, database: int) -> tuple[bytes, int]:

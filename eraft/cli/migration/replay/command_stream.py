@@ -118,4 +118,4 @@ class CommandStream:
             return int(found[1]), at + found.end()
         if line[:1] in (b"", kind) and _BEGUN_NUMBER.fullmatch(line[1:]):
             raise _Incomplete
-        raise ProtocolError(f"byte {at}: this is no part of a command: {line[:20]!r}")
+        raise ProtocolError(f"byte {at}: expected a command, but found {line[:20]!r}")

@@ -39,7 +39,7 @@ _OTHER_DATABASE: Final = Reason(
     "that came from another database", "eraft lacks MOVE and COPY DB: use DUMP and RESTORE"
 )
 _SORTED: Final = Reason(
-    "that SORT ... BY ... ALPHA has written", "eraft may order them differently: copy them anew"
+    "that SORT ... BY ... ALPHA has written", "eraft may order them differently: copy them again"
 )
 _DELETED_KEYS: Final = 4096
 _POPS: Final[dict[bytes, tuple[bytes, Callable[[int], tuple[int, int]]]]] = {
@@ -48,7 +48,7 @@ _POPS: Final[dict[bytes, tuple[bytes, Callable[[int], tuple[int, int]]]]] = {
     b"ZPOPMIN": (b"ZREMRANGEBYRANK", lambda count: (0, count - 1)),
     b"ZPOPMAX": (b"ZREMRANGEBYRANK", lambda count: (-count, -1)),
 }
-_BY_SNAPSHOT: Final = "begin anew from a later snapshot; for a file, BGREWRITEAOF makes one"
+_BY_SNAPSHOT: Final = "start again from a later snapshot; for a file, BGREWRITEAOF makes one"
 
 
 class Replayer(Destination):
@@ -91,8 +91,8 @@ class Replayer(Destination):
         if key not in self.spoiled:
             if len(self.spoiled) >= SPOILED_KEYS:
                 raise CommandFailed(
-                    f"more than {SPOILED_KEYS} keys would stay behind, such as {shown(key[1])}"
-                    f" {reason.keys}. A plain import, of the server or its dump.rdb, lists them all"
+                    f"more than {SPOILED_KEYS} keys cannot be imported, such as {shown(key[1])}"
+                    f" {reason.keys}. An import without --follow, or of a dump.rdb, lists them all"
                 )
             self.spoiled[key] = reason
             self.on_spoiled(key, reason)
@@ -144,7 +144,7 @@ class Replayer(Destination):
             self.checkpoints.request(encode(args))
         except admin.Refused as error:
             if action != b"DELETE" or str(error).startswith("NOPERM"):
-                self.left.notes.add(f"FUNCTION {escaped(action)}, which answers: {error}")
+                self.left.notes.add(f"FUNCTION {escaped(action)}, which eraft refused: {error}")
 
     def _empty(self, databases: Iterable[int]) -> None:
         for database in self.tags.keys() & databases:
@@ -273,7 +273,7 @@ class Replayer(Destination):
 def _number(args: list[bytes], index: int) -> int:
     number = parse_int(args[index]) if index < len(args) else None
     if number is None:
-        raise CommandFailed(f"the source has a {escaped(args[0])} without a number")
+        raise CommandFailed(f"the source sent {escaped(args[0])} without a valid number")
     return number
 
 
