@@ -100,7 +100,7 @@ def _recover_log(files: DiskFiles, options: LogOptions) -> tuple[WriteAheadLog |
         logger.critical("QUARANTINED: %s", error)
         return None, str(error)
     logger.info(
-        "log opened: %d groups, %.1f MiB in %d ms",
+        "opened the Raft log: %d groups, %.1f MiB in %d ms",
         len(log.groups),
         log.size_bytes / limits.MIB,
         (time.monotonic() - started_s) * 1000,
@@ -245,13 +245,13 @@ def _logged_if_unflushed() -> Iterator[None]:
     try:
         yield
     except StorageError as error:
-        logger.error("state not flushed, the next start makes it from the log: %s", error)
+        logger.error("cannot flush the data; the next start replays the Raft log: %s", error)
 
 
 def log_silent_disk() -> None:
     """Log that a stop no longer waits for `DiskWork.close`."""
     logger.critical(
-        "the node stops without its disk, which has not answered for %d s; what was acknowledged "
-        "is in the log",
+        "stopping without a final flush: the disk has not answered for %d s. All acknowledged"
+        " writes are in the Raft log",
         limits.SHUT_DOWN_S,
     )

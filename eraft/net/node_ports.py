@@ -84,9 +84,7 @@ class NodePorts:
             http = acceptor("http", self.web.accept, operator_tls, _refuse_http)
             self._acceptors["http"] = http
             scheme = "http" if certificates is None else "https"
-            logger.info(
-                "the cluster for people, and metrics, at %s://%s", scheme, node.address.http
-            )
+            logger.info("console and metrics at %s://%s", scheme, node.address.http)
         self.accepts: dict[str, Accept] = {
             name: acceptor.accept for name, acceptor in self._acceptors.items()
         }

@@ -243,7 +243,7 @@ def test_the_node_reserves_open_files_for_itself(make_node: Callable[..., Node])
 def test_a_node_with_too_few_open_files_says_so(make_node: Callable[..., Node]) -> None:
     node = make_node("n1").format()
     error = node.refused(with_files(128))
-    assert "this process may have 128 files open (ulimit -Hn)" in error
+    assert "this process may open only 128 files (ulimit -Hn)" in error
 
 
 def address(node: Node) -> tuple[str, int]:

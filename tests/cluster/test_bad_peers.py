@@ -199,7 +199,7 @@ def test_connections_without_a_handshake_are_few_and_end_soon(node: Node) -> Non
     greeted(node, PEER).close()
     for wire in wires[21:]:
         wire.send(b"\x10")
-    assert "no greeting in time" in answer(wires[-1])["error"]
+    assert "the handshake timed out" in answer(wires[-1])["error"]
     for wire in wires:
         assert len(wire.rest()) < 200
         wire.close()

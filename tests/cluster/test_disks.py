@@ -325,7 +325,7 @@ def test_sigterm_on_a_full_disk_loses_nothing(small_disk: Path, small_node: Node
             assert wire.ask("SET", f"key{n}", "x" * 1000) == b"+OK\r\n"
     filler = fill(small_disk)
     assert node.stop(signal.SIGTERM) == 0
-    assert "state not flushed" in node.text()
+    assert "cannot flush the data" in node.text()
     assert "Traceback" not in node.text()
     filler.unlink()
     node.start()
@@ -409,7 +409,7 @@ def test_the_log_is_recovered_before_the_database_opens(node: Node) -> None:
     node.stop()
     (node.path / "state" / "CURRENT").write_text("nonsense")
     error = node.refused()
-    assert 0 < error.find("log opened") < error.find("the database is damaged")
+    assert 0 < error.find("opened the Raft log") < error.find("the database is damaged")
 
 
 def test_a_node_names_its_corrupt_database(node: Node) -> None:
@@ -433,7 +433,7 @@ def test_a_sync_that_never_returns_does_not_keep_the_process_from_stopping(node:
             wire.send(command("SET", "a", "1"))
             wait_until(lambda: "waiting for the disk" in node.text(), "the disk hangs")
         node.process.send_signal(signal.SIGTERM)
-        wait_until(lambda: "the node stops without its disk" in node.text(), "the node gives up")
+        wait_until(lambda: "stopping without a final flush" in node.text(), "the node gives up")
     # Only now can the thread end that waited for the disk.
     assert node.process.wait(10) == 1
     node.start()
@@ -450,7 +450,7 @@ def test_a_stop_does_not_wait_for_a_flush_that_hangs_and_loses_nothing(node: Nod
     with bad_syncs(node.process.pid, f"delay_enter={int(2e6 * SHUT_DOWN_S)}"):
         wait_until(lambda: traced(node.process), "it is traced")
         node.process.send_signal(signal.SIGTERM)
-        node.wait_text("the node stops without its disk")
+        node.wait_text("stopping without a final flush")
     assert node.process.wait(10) == 1
     node.start().wait_serves()
     with Wire(node.client) as wire:

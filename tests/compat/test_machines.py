@@ -44,4 +44,6 @@ def test_a_directory_that_b6acc8a_formatted_is_served_with_its_settings(tmp_path
             wait_until(lambda: node.cluster("info")["cluster_state"] == "ok", "all is served")
         with RedisCluster(host="10.0.0.2", port=6379, socket_timeout=WAIT_S) as client:
             assert client.set("from", "another machine")
-        assert "INSECURE: this directory is from an eraft without passwords" in machines.logs()
+        assert (
+            "INSECURE: this directory was created by an eraft without passwords" in machines.logs()
+        )

@@ -57,4 +57,4 @@ def test_probes_are_told_what_a_machine_waits_for(machines: Machines, tmp_path: 
 def test_with_too_few_descriptors_it_ends_at_once(machines: Machines) -> None:
     limited = "prlimit --nofile=256:1024 setpriv --bounding-set=-sys_resource "
     status, text = machines.run("2", SETTINGS.format(2) + limited + "eraft up")
-    assert (status, "may have 1024 files open (ulimit -Hn)" in text) == (2, True)
+    assert (status, "may open only 1024 files (ulimit -Hn)" in text) == (2, True)

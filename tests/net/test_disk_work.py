@@ -19,7 +19,7 @@ async def test_a_first_start_logs_nothing_like_a_fault(
     async with serving(node.options()) as server:
         await open_cluster(server)
         assert {record.levelno for record in caplog.records} == {logging.INFO}
-        assert "log opened" in caplog.text
+        assert "opened the Raft log" in caplog.text
         assert "recover" not in caplog.text
 
 

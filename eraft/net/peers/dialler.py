@@ -33,7 +33,7 @@ class Dialler:
         """Connect to the first address that takes the connection; OSError if none does."""
         host, port = split_address(self._address)
         await self._resolve(host)
-        problem: OSError = TimeoutError("the host name has not been resolved in time")
+        problem: OSError = TimeoutError("resolving the host name timed out")
         for target in self._targets:
             records = None if context is None else tls_records.RecordLayer(context, host)
             try:

@@ -96,7 +96,7 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
         self._deadline = asyncio.get_running_loop().call_later(
-            limits.PEER_HANDSHAKE_S, self._refuse, Fault("no greeting in time", Code.HANDSHAKE)
+            limits.PEER_HANDSHAKE_S, self._refuse, Fault("the handshake timed out", Code.HANDSHAKE)
         )
         self._host = (transport.get_extra_info("peername") or "?")[0]
         self._receivers.unknown.add(self)
@@ -194,7 +194,7 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
     def _on_hello(self, kind: int, body: bytes) -> None:
         node = self.shell.node
         if kind != frames.HELLO:
-            raise ProtocolError(f"frame of kind {kind} before the greeting")
+            raise ProtocolError(f"frame of kind {kind} before the handshake")
         found = handshake.check(body, node.identity, node.table)
         check_certificate(self._transport.get_extra_info("peercert"), found, node)
         self._hello = found

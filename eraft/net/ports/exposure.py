@@ -22,8 +22,8 @@ def with_directory(options: NodeOptions, identity: Identity) -> NodeOptions:
         return options
     if not options.tls_cert and any(map(is_exposed, (getattr(options, it) for it in PORTS))):
         logger.warning(
-            "INSECURE: this directory is from an eraft without passwords and TLS, so other machines"
-            " are let in without TLS, and without a password as long as there is none: see"
+            "INSECURE: this directory was created by an eraft without passwords and TLS, so other"
+            " machines can connect without TLS, and without a password until you set one: see"
             " docs/operate/security.md"
         )
     return replace(options, insecure=True)
@@ -46,8 +46,8 @@ def check_exposed(options: NodeOptions) -> None:
             logger.warning("%s: anybody who reaches it can read and write everything", why)
         elif not options.tls_only:
             logger.warning(
-                "the %s address %s takes connections without TLS too: set tls_only once all nodes"
-                " have certificates",
+                "the %s address %s also accepts connections without TLS: set tls_only once all"
+                " nodes have certificates",
                 name,
                 text,
             )

@@ -100,7 +100,9 @@ class Listeners:
             try:
                 sockets += binding.bind_loopback(host, sockets[0].getsockname()[1], sockets)
             except OSError as error:
-                logger.warning("%s address %s: not at 127.0.0.1: %s", name, address, error.strerror)
+                logger.warning(
+                    "%s address %s: cannot bind 127.0.0.1: %s", name, address, error.strerror
+                )
         for sock in sockets:
             _prepare(sock)
         return sockets
@@ -119,8 +121,8 @@ class Listeners:
         certificate = "" if is_plain else self._options.tls_cert
         if certificate and is_certified(certificate, bound) and not is_certified(certificate, host):
             logger.warning(
-                "%s address %s: others are told %s, as %s does not name %s: `eraft certs` makes one"
-                " that does",
+                "%s address %s: advertising %s, because %s is not valid for %s: create a"
+                " certificate that is, with `eraft certs`",
                 *(name, address, local, certificate, host),
             )
             return local
@@ -131,7 +133,7 @@ class Listeners:
         for member in self._members:
             host = split_address(member)[0]
             if self._strict:
-                check_name(host, f"{name} address {address}: other machines have to be known")
+                check_name(host, f"{name} address {address}: cannot check the other machines")
             if not binding.is_here(host):
                 return False
         return True
@@ -192,7 +194,7 @@ class Listeners:
         try:
             accept_some(listener, accept, max_count)
         except OSError as error:
-            logger.error("no connection can be accepted: %s", error)
+            logger.error("cannot accept connections: %s", error)
             loop = asyncio.get_running_loop()
             loop.remove_reader(listener.fileno())
             loop.call_later(_RETRY_S, self._watch, listener, accept, max_count)

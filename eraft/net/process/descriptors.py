@@ -26,7 +26,7 @@ def warn_if_few(options: NodeOptions) -> None:
     needed = limits.DATABASE_FILES + limits.OWN_FILES + _segments(options)
     if soft != resource.RLIM_INFINITY and soft < needed:
         logger.warning(
-            "this process may have %d files open (ulimit -n), and the node alone may need %d",
+            "this process may open only %d files (ulimit -n), but the node may need %d",
             soft,
             needed,
         )
@@ -50,7 +50,7 @@ def raise_limit(options: NodeOptions) -> None:
 def _check(allowed: int, own: int) -> None:
     if allowed <= own:
         raise ConfigError(
-            f"this process may have {allowed} files open (ulimit -Hn), a node needs more than {own}"
+            f"this process may open only {allowed} files (ulimit -Hn); a node needs over {own}"
         )
 
 
@@ -73,8 +73,8 @@ def client_connections(options: NodeOptions) -> int:
     fitting = allowed - own
     if fitting < wanted:
         logger.warning(
-            "only %d client connections instead of %d: this process may have %d files open "
-            "(ulimit -Hn)",
+            "only %d client connections instead of %d: this process may open only %d files (ulimit"
+            " -Hn)",
             fitting,
             wanted,
             hard,

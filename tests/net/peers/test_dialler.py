@@ -78,7 +78,7 @@ def test_a_slow_name_service_is_asked_once_and_stops_nothing(
     async def main() -> None:
         dialler = Dialler(f"{NAME}:1")
         for _ in range(3):
-            with pytest.raises(TimeoutError, match="has not been resolved in time"):
+            with pytest.raises(TimeoutError, match="resolving the host name timed out"):
                 await dialler.connect(lambda _: asyncio.Protocol(), None)
         assert asked == [NAME]
         answers.set()

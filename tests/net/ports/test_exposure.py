@@ -29,7 +29,7 @@ def test_ports_that_others_reach_have_to_be_encrypted(caplog, monkeypatch, host)
         check_exposed(NodeOptions("d", **exposed, insecure=True))
         assert "anybody who reaches it can read and write" in caplog.messages[-1]
         check_exposed(NodeOptions("d", **exposed, **TLS))
-        assert "takes connections without TLS too" in caplog.messages[-1]
+        assert "also accepts connections without TLS" in caplog.messages[-1]
         check_exposed(NodeOptions("d", **exposed, **TLS, tls_only=True))
     assert len(caplog.messages) == 6
 
