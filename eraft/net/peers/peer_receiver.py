@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Iterable, Iterator
+from operator import length_hint
 from typing import cast
 
 from eraft import limits
@@ -26,6 +27,12 @@ logger = logging.getLogger("eraft.peers")
 PEER_REQUESTS = 8  # frames of one connection in a round of the event loop, without Raft's
 PEER_LASTS_S = 2.0  # before a connection replaces an earlier one of the same node
 UNKNOWN_PEER_BYTES = 1 * limits.MIB  # of an incomplete frame before the handshake
+UNKNOWN_PEER_FRAMES = 256
+"""How many frames of a node that is not in the config table may wait for a later round.
+
+A new node announces each version of the table, and a busy node may read dozens of these
+announcements before it learns of their sender.
+"""
 
 
 class PeerReceivers:
@@ -180,8 +187,9 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
         self.shell.flush()
 
     def _take_later(self, arrived: Iterator[tuple[int, bytes]], found: handshake.Hello) -> None:
-        if found.node_id not in self.shell.node.table.nodes:
-            raise ProtocolError("says too much for a node that is not registered")
+        is_known = found.node_id in self.shell.node.table.nodes
+        if not is_known and length_hint(arrived) > UNKNOWN_PEER_FRAMES:
+            raise ProtocolError("sent too many messages before it was registered")
         self._transport.pause_reading()
         asyncio.get_running_loop().call_soon(self._resume, arrived)
 

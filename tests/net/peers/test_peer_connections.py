@@ -24,6 +24,8 @@ from tests.net.serving import Stream, serving, until
 
 COUNT = 1000
 GREETING = handshake.encode(Identity("test", 2, "a", {}), 1, handshake.MAIN, 1)
+NEW_NODE = handshake.encode(Identity("test", 3, "b", {}), 1, handshake.MAIN, 1)
+ANNOUNCEMENT = frames.encode_frame(frames.LEADS, b"{}")
 
 
 @pytest.fixture
@@ -70,6 +72,26 @@ async def test_a_node_that_asks_for_much_gets_a_little_at_a_time(
     assert [body for _, body in taken] == bodies
     # The last of what has come and the first of what comes next can be in one round.
     assert max(Counter(number for number, _ in taken).values()) < 2 * PEER_REQUESTS
+
+
+async def test_the_announcements_of_a_new_node_may_pile_up(options: NodeOptions, caplog) -> None:
+    """While a cluster starts, a busy node reads them before its config table has their sender."""
+    async with serving(options) as server:
+        stream = await Stream.to(options.peer)
+        stream.writer.write(NEW_NODE + 100 * ANNOUNCEMENT)
+        await until(lambda: server.node.counters["messages_refused"] == 100)
+        stream.reset()
+    assert "node 3" not in caplog.text
+
+
+async def test_a_flood_of_an_unknown_node_ends_its_connection(options: NodeOptions, caplog) -> None:
+    async with serving(options) as server:
+        stream = await Stream.to(options.peer)
+        stream.writer.write(NEW_NODE + COUNT * ANNOUNCEMENT)
+        await stream.rest()
+        stream.reset()
+        assert server.node.counters["messages_refused"] == PEER_REQUESTS
+    assert "node 3 at 127.0.0.1: sent too many messages before it was registered" in caplog.text
 
 
 async def test_a_silent_peer_is_dialled_again(
