@@ -75,7 +75,7 @@ class Inbound:
         handler = self._handlers.get(kind)
         if handler is None:
             if kind == frames.HELLO:
-                raise ProtocolError("greets again")
+                raise ProtocolError("sent a second handshake")
             raise ProtocolError(f"unknown frame kind {kind} (frame of {1 + len(body)} bytes)")
         if node_id not in node.table.nodes and not _registers(node_id, kind, body):
             self._refuse()

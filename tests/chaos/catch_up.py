@@ -24,8 +24,8 @@ CLIENTS = 64
 LOADED_KEYS = 10_000
 SETTLE_S, BEFORE_S = 3.0, 15.0
 TIMEOUT_S = 180.0
-SNAPSHOT_BEGINS = f"group {GID}: a snapshot as of entry "
-SNAPSHOT_THERE = "has its snapshot"
+SNAPSHOT_BEGINS = f"group {GID}: receiving a snapshot as of entry "
+SNAPSHOT_THERE = "has installed its snapshot"
 
 
 @dataclass(slots=True, frozen=True)

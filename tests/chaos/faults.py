@@ -235,7 +235,7 @@ def left_behind(target: Target) -> Iterator[None]:
     fill(addresses, LEFT_BEHIND_BYTES // VALUE_BYTES, mode=target.cluster.mode)
     yield
     victim.start()
-    victim.wait_text(": a snapshot as of entry ", said)
+    victim.wait_text(": receiving a snapshot as of entry ", said)
 
 
 @contextmanager

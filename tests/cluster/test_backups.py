@@ -97,7 +97,7 @@ def test_a_backup_of_a_cluster_in_use_brings_everything_back(
         assert second >= before - 1
         assert acl(restored, "LIST") == acl(client, "LIST")
     refused = eraft("backup", "restore", tmp_path / "b", "--node", other)
-    assert "has 2003 keys: a backup is restored into an empty one" in refused.stderr
+    assert "has 2003 keys: a restore needs an empty cluster" in refused.stderr
     acl(client, "DELUSER", "app")
 
 

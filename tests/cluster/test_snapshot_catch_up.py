@@ -35,11 +35,10 @@ def test_a_node_catches_up_by_snapshot_while_clients_read_and_write(cluster: Clu
             cluster.do("restart", victim)
             for number in range(300, 400):
                 assert client.get(f"large:{number % 100}") == f"{number}{VALUE}"
+            wait_until(lambda: ": sending replica " in cluster.log(leader), "a snapshot is made")
             wait_until(
-                lambda: "gets a snapshot as of entry" in cluster.log(leader), "a snapshot is made"
-            )
-            wait_until(
-                lambda: "has its snapshot" in cluster.log(leader), "the snapshot is installed"
+                lambda: "has installed its snapshot" in cluster.log(leader),
+                "the snapshot is installed",
             )
         assert writer.failure == "" and not writer.unknown
         cluster.wait_equal()

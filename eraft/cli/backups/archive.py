@@ -119,7 +119,7 @@ def prepared(directory: Path) -> Iterator[None]:
     try:
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         if names_in(directory):
-            raise ConfigError(f"{directory} is not empty: a backup gets a directory of its own")
+            raise ConfigError(f"{directory} is not empty: give an empty or new directory")
     except OSError as error:
         raise ConfigError(f"{directory}: {error.strerror}") from error
     try:
@@ -166,7 +166,7 @@ def read(directory: Path) -> Manifest:
     try:
         text = text_files.as_utf8(path.read_bytes())
     except FileNotFoundError:
-        raise Damaged(f"{directory} has no {MANIFEST}: it is no backup, or not complete") from None
+        raise Damaged(f"{directory} has no {MANIFEST}: it is not a complete backup") from None
     except OSError as error:
         raise Damaged(f"{path}: {error.strerror}") from error
     return parse(text, str(path))
@@ -179,8 +179,8 @@ def parse(text: bytes, path: str) -> Manifest:
         version = schema.integer(form.get("format"), "format", 1, schema.U63)
         if version > FORMAT:
             raise Damaged(
-                f"{path} has format {version}, this program knows {FORMAT}: take the newer eraft"
-                f" {form.get('eraft')} that has made it"
+                f"{path} has format {version}, but this eraft supports only {FORMAT}: use eraft"
+                f" {form.get('eraft')}, which created it"
             )
         manifest = _CODEC.read(form, "manifest")
     except ProtocolError as error:
@@ -253,7 +253,7 @@ def commands(
     except OSError as error:
         raise Damaged(f"{path}: {error.strerror}") from error
     if (size_bytes, keys, digest.hexdigest()) != (part.size_bytes, part.keys, part.sha256):
-        raise Damaged(f"{path} is not as it was written: {size_bytes} bytes with {keys} keys")
+        raise Damaged(f"{path} does not match the manifest: {size_bytes} bytes with {keys} keys")
     yield last
 
 

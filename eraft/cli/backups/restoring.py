@@ -109,7 +109,7 @@ def _delete_own_users(operator: admin.Connection, *users: str) -> None:
 
 def _refuse_keys(keys: int) -> None:
     if keys:
-        raise CommandFailed(f"the cluster has {keys} keys: a backup is restored into an empty one")
+        raise CommandFailed(f"the cluster has {keys} keys: a restore needs an empty cluster")
 
 
 def _reserve(nodes: Nodes, operator: admin.Connection, user: str) -> None:
@@ -122,7 +122,7 @@ def _reserve(nodes: Nodes, operator: admin.Connection, user: str) -> None:
         if not late:
             return
         if time.monotonic() > deadline_s:
-            raise CommandFailed(f"node {late[0]['node_id']} does not learn that it is reserved")
+            raise CommandFailed(f"node {late[0]['node_id']} has not stopped serving clients")
         time.sleep(0.05)
 
 
@@ -167,7 +167,7 @@ def _count_keys(nodes: Nodes) -> int:
         # A new leader may not have applied all writes before it serves.
         if silent := [it["gid"] for it in groups if not it["serving"] or it["keys"] is None]:
             raise CommandFailed(
-                f"group {silent[0]} has no leader: whether the cluster is empty is unknown"
+                f"cannot check that the cluster is empty: group {silent[0]} has no leader"
             )
         return sum(it["keys"] for it in groups)
 

@@ -47,8 +47,8 @@ def run(options: NodeOptions, work: Work) -> int:
     with open_directory(path) as directory:
         if directory.identity.cluster_id != CLUSTER_ID:
             raise ConfigError(
-                f"{path} is of a node of cluster {directory.identity.cluster_id!r}:"
-                " run it with `eraft serve`, or give another --dir"
+                f"{path} belongs to a node of cluster {directory.identity.cluster_id!r}: run it"
+                " with `eraft serve`, or give another --dir"
             )
         return uvloop.run(_serve(Server(options, directory), work))
 

@@ -23,10 +23,10 @@ HONOURED: Final = (
 )
 
 _NEEDLESS: Final = {
-    "a cut append-only file is never loaded in part; `redis-check-aof --fix` repairs it": (
+    "eraft never loads a truncated append-only file; `redis-check-aof --fix` repairs it": (
         "aof-load-truncated"
     ),
-    "no dumps and no append-only file are written: each write is in eraft's log before its reply": (
+    "eraft writes no RDB or append-only file: it logs each write to disk before it replies": (
         "save appendonly appendfsync no-appendfsync-on-rewrite auto-aof-rewrite-* aof-* rdb-*"
         " rdbchecksum rdbcompression stop-writes-on-bgsave-error shutdown-on-sigint"
         " shutdown-on-sigterm shutdown-timeout"
@@ -37,7 +37,7 @@ _NEEDLESS: Final = {
         " active-expire-effort jemalloc-bg-thread disable-thp oom-score-adj oom-score-adj-values"
         " key-memory-histograms import-mode"
     ),
-    "eraft has encodings of its own": (
+    "eraft uses its own encodings": (
         "*-max-listpack-* *-max-ziplist-* set-max-intset-entries list-compress-depth hash-seed"
         " hll-sparse-max-bytes stream-node-max-* array-slice-size array-sparse-*"
         " sanitize-dump-payload"
@@ -53,7 +53,7 @@ _NEEDLESS: Final = {
         " max-new-connections-per-cycle max-new-tls-connections-per-cycle mptcp socket-mark-id"
         " lookahead prefetch-batch-max-size rdma-* vset-force-single-threaded-execution"
     ),
-    "eraft's own limits count: see --client-memory-bytes and --script-time-s": (
+    "eraft uses its own limits: see --client-memory-bytes and --script-time-s": (
         "client-query-buffer-limit maxmemory-clients busy-reply-threshold lua-time-limit"
     ),
     "eraft has its own log, on standard error or in logfile, and its own diagnostics": (
@@ -66,11 +66,11 @@ _NEEDLESS: Final = {
     "eraft has no DEBUG, no MODULE, and no CONFIG SET of paths": (
         "enable-debug-command enable-module-command enable-protected-configs"
     ),
-    "eraft's own behaviour counts: see docs/reference/commands.md": (
+    "eraft does not support these options: see docs/reference/commands.md": (
         "locale-collate extended-redis-compatibility stream-idmp-*"
     ),
     "there are always 16 databases": "databases",
-    "Redis's TLS port is off; eraft's is --client-tls": "tls-*",
+    "Redis's TLS settings are ignored; use --client-tls": "tls-*",
 }
 """By reason, the names and patterns of directives that are accepted without an effect."""
 
@@ -102,16 +102,16 @@ REFUSED: Final = {
         "eraft loads no modules: remove it; `eraft check-redis` tells whether your data needs one"
     ),
     "rename-command": Refusal(
-        "commands keep their names: forbid one by an ACL rule instead, as in"
-        " `user default on >PASSWORD ~* &* +@all -flushall`"
+        "eraft cannot rename commands: forbid one with an ACL rule instead, as in `user default on"
+        " >PASSWORD ~* &* +@all -flushall`"
     ),
     "tls-port": Refusal(
-        "TLS has eraft's own settings: remove it, and give --client-tls HOST:PORT, --tls-cert,"
+        "eraft has its own TLS settings: remove it, and give --client-tls HOST:PORT, --tls-cert,"
         " --tls-key and --tls-ca, with the files that `eraft certs` makes",
         (b"0",),
     ),
     "rdma-port": Refusal("eraft has no RDMA: remove it, and use TCP", (b"0",)),
-    "sentinel": Refusal("this is a sentinel's file: run eraft without it, as it needs no sentinel"),
+    "sentinel": Refusal("this is a Sentinel's file: leave it out, as eraft needs no Sentinel"),
 }
 
 _REASONS: Final = {name: why for why, names in _NEEDLESS.items() for name in names.split()}

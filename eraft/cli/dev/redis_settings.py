@@ -26,7 +26,7 @@ _LISTS: Final = (
 )
 """The directives with several values. As in Redis, these may also be in one quoted word."""
 _ONE_VALUE: Final = (
-    "takes one value: put one with blanks in quotes, and a comment on a line of its own"
+    "takes one value: quote a value that has spaces, and put comments on their own lines"
 )
 _SIZES: Final = b": write a whole number with k, kb, m, mb, g or gb, as in 256mb"
 _EVICTING: Final = (

@@ -248,7 +248,7 @@ class Authenticator:
             if "ok" in answer:
                 self.learn(Accounts.from_dict(answer["ok"]))
         except ProtocolError as error:
-            logger.error("a copy of the users: %s", error)
+            logger.error("received an invalid copy of the users: %s", error)
 
     def learn(self, accounts: Accounts) -> None:
         """Use these users from now on, if they are newer."""

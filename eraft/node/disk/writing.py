@@ -104,7 +104,7 @@ class Writing:
 
     def _end_stall(self) -> None:
         if self.stall:
-            logger.warning("the store takes rows again")
+            logger.warning("the store accepts writes again")
         self.stall, self._refused_s = "", None
 
     def _write_step(self, rows: ReplicaRows) -> None:

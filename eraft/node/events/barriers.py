@@ -98,7 +98,7 @@ class Barriers:
                 closed += not replies.closed
                 replies.abort("a group has not told its last message")
         if closed:
-            logger.warning("%d subscribers are disconnected: a group does not answer", closed)
+            logger.warning("disconnected %d subscribers: a group does not answer", closed)
 
     def _is_overdue(self, barrier: Barrier, groups: Groups) -> bool:
         is_late = self._turn.now_s >= barrier.deadline_s

@@ -177,7 +177,7 @@ class EventFetcher:
     def give_up(self, why: str) -> None:
         """Close all subscribers, as they would miss events, and follow no group any longer."""
         if closed := self._subscriptions.close_all(why):
-            logger.warning("%d subscribers are disconnected: %s", closed, why)
+            logger.warning("disconnected %d subscribers: %s", closed, why)
         self._follows_all = False
         for gid in list(self._cursors):
             self._drop(gid)
@@ -346,7 +346,7 @@ class EventFetcher:
         if cursor is None or request != cursor.request:
             return
         if upto == GAP:
-            self.give_up(f"group {gid} no longer has the messages behind its entry {after}")
+            self.give_up(f"group {gid} no longer has the messages after entry {after}")
             return
         cursor.request = Follow(gid, founder, nonce, upto)
         if after == NOW:

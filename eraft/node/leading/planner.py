@@ -70,7 +70,7 @@ class Planner:
             if answer.get("error") in (NO_METASERVER, TOO_MANY):
                 self._planned_for = None
             elif "error" in answer:  # something else changed the table at the same time
-                logger.info("no move of buckets %d-%d: %s", plan.start, plan.end, answer["error"])
+                logger.info("cannot move buckets %d-%d: %s", plan.start, plan.end, answer["error"])
 
         self._meta.request(plan, on_answer)
 
@@ -78,4 +78,4 @@ class Planner:
         if waits != self.waits:
             self.waits = waits
             if waits:
-                logger.info("buckets wait to be moved: %s", waits)
+                logger.info("bucket moves are waiting: %s", waits)

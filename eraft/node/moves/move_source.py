@@ -169,7 +169,7 @@ class Exporter:
         """Log and record, for operators, that the other group serves the buckets from now on."""
         frozen_ms = round(1000 * frozen_s)
         logger.info(
-            "move %d: buckets %d to %d are with group %d now; nobody served them for %d ms",
+            "move %d: buckets %d to %d moved to group %d; they were unavailable for %d ms",
             run.epoch,
             run.start,
             run.end,

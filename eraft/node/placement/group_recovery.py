@@ -48,7 +48,7 @@ class Recovery:
     def take_over(self, old: GroupState, own: ReplicaAddress) -> None:
         """Make `own` the only replica, with the state of an older one, which is set aside."""
         gid = old.gid
-        logger.critical("RECOVERY: group %d goes on from replica %d alone", gid, old.replica_id)
+        logger.critical("RECOVERY: group %d restarts from replica %d alone", gid, old.replica_id)
         self._start_recovery(gid)
         rows = self._host.generations.rows(old.gid, old.generation)
 
@@ -61,7 +61,7 @@ class Recovery:
 
     def bootstrap_empty(self, gid: int, own: ReplicaAddress) -> None:
         """Bootstrap an empty group in place of one that has no replica left."""
-        logger.critical("RECOVERY: nothing is left of group %d: it begins anew", gid)
+        logger.critical("RECOVERY: group %d has no replica left, and restarts empty", gid)
         self._start_recovery(gid)
         entries = entry_log.EntryLog()
         self._end_log(gid, entries)
@@ -80,7 +80,7 @@ class Recovery:
         Every node has a copy of the table and of the users. This one may also have a replica, which
         is set aside. The newer of the two states is used.
         """
-        logger.critical("RECOVERY: the metaserver goes on here, alone")
+        logger.critical("RECOVERY: the metaserver restarts on this node alone")
         self._start_recovery(METASERVER_GID)
         generations = self._host.generations
         if old is None:
@@ -141,7 +141,7 @@ class Recovery:
         state = reinstated(old, entries, initial_table, old_rows, rows)
         if state is None:
             return
-        logger.warning("group %d: replica %d takes part again", gid, old.replica_id)
+        logger.warning("group %d: replica %d is active again", gid, old.replica_id)
         self._start_recovery(gid)
 
         def begin() -> None:

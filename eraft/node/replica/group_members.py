@@ -70,7 +70,7 @@ class Members:
         known = added(payload) | {it.replica_id: it for it in self.addresses}
         self.adopt(tuple(known[it] for it in conf.members if it in known))
         self.removed = own_id in before.members and own_id not in conf.members
-        logger.info("group %d: entry %d makes it %s", raft.config.gid, index, describe(conf))
+        logger.info("group %d: members as of entry %d: %s", raft.config.gid, index, describe(conf))
         return True
 
 

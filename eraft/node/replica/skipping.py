@@ -54,7 +54,7 @@ class Skipping:
 
     def on_durable(self) -> None:
         """Called when no start will apply these entries again."""
-        logger.warning("group %d: skip_commands is done, and can be removed here", self._gid)
+        logger.warning("group %d: skip_commands is done: remove it from this node", self._gid)
 
     def report(self, index: int, term: int, logged: bytes, failed_at: list[int]) -> None:
         """Tell the operator which command has raised; see `ShardStateMachine.failed_at`."""

@@ -92,9 +92,9 @@ class Availability:
         self._find_cut_off(leaders)
         self._find_lost(missing, reach.leaders)
         if self.refuses_clients and not refused:
-            logger.warning("%s; it refuses clients", self.fault)
+            logger.warning("%s; refusing clients", self.fault)
         elif refused and not self.refuses_clients:
-            logger.info("this node takes clients again")
+            logger.info("this node accepts clients again")
 
     def _find_cut_off(self, leaders: dict[int, int]) -> None:
         now_s = self._turn.now_s

@@ -80,14 +80,14 @@ class SnapshotReceiver:
                 self._ask(incoming, again=True)
             if incoming.transfer == transfer or incoming.sink.complete:
                 return
-            self._drop(incoming, "there is a newer one")
+            self._drop(incoming, "a newer one was offered")
         generation = self._generations.new()
         sink = self._generations.sink(gid, snapshot_id, generation, replica.check_row)
         now_s = self._turn.now_s
         node_id = replica.members.node_of(offer.sender)
         self._incoming[gid] = _Incoming(replica, node_id, transfer, sink, now_s, now_s)
         logger.info(
-            "group %d: a snapshot as of entry %d comes from node %d", gid, offer.index, node_id
+            "group %d: receiving a snapshot as of entry %d from node %d", gid, offer.index, node_id
         )
         self._ask(self._incoming[gid], again=True)
 
@@ -114,7 +114,7 @@ class SnapshotReceiver:
             incoming.refusals += 1
             self._refuse(transfer.gid, error)
             if incoming.refusals >= SNAPSHOT_REFUSALS:
-                self._give_up(incoming, "too much of it is wrong")
+                self._give_up(incoming, "too many of its chunks were invalid")
             return
         if not taken:
             return
@@ -135,7 +135,7 @@ class SnapshotReceiver:
         now_s = self._turn.now_s
         for incoming in list(self._incoming.values()):
             if now_s - incoming.progress_s > SNAPSHOT_KEEP_S and not incoming.sink.complete:
-                self._give_up(incoming, "nothing more arrives")
+                self._give_up(incoming, "the transfer timed out")
             elif incoming.again:
                 self._ask(incoming, again=True)
             elif now_s - incoming.asked_s >= SNAPSHOT_RETRY_S:
@@ -189,10 +189,10 @@ class SnapshotReceiver:
         self._outbox.send_bulk(incoming.node_id, incoming.transfer.end(Reason.REFUSED))
 
     def _drop(self, incoming: _Incoming, why: str) -> None:
-        logger.info("group %d: the snapshot that comes is dropped: %s", incoming.transfer.gid, why)
+        logger.info("group %d: dropped the incoming snapshot: %s", incoming.transfer.gid, why)
         del self._incoming[incoming.transfer.gid]
         self._generations.delete(incoming.sink.generation)
 
     def _refuse(self, gid: int, why: object) -> None:
         self._counters["snapshot_chunks_refused"] += 1
-        logger.warning("group %d: refused: %s", gid, why)
+        logger.warning("group %d: refused a snapshot chunk: %s", gid, why)

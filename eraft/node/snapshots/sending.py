@@ -102,12 +102,12 @@ class SnapshotSender:
         if current is None:
             return
         if self._over(current):
-            logger.info("group %d: no longer the leader, its snapshot ends", current.transfer.gid)
+            logger.info("group %d: snapshot cancelled: no longer the leader", current.transfer.gid)
             self._end()
         elif self._turn.now_s - current.heard_s > SNAPSHOT_SILENT_S:
-            self._failed(current, "the receiver is silent")
+            self._failed(current, "the receiver does not answer")
         elif self._wanted and not self._peers[current.node_id].connected:
-            self._failed(current, "the connection is lost, and others wait")
+            self._failed(current, "the connection was lost, and other replicas are waiting")
         elif self._turn.now_s - max(current.heard_s, current.offered_s) >= SNAPSHOT_OFFER_S:
             self._offer(current)
 
@@ -169,7 +169,7 @@ class SnapshotSender:
             return
         if reason is Reason.INSTALLED:
             logger.info(
-                "group %d: replica %d has its snapshot, %.1f MiB in %.1f s",
+                "group %d: replica %d has installed its snapshot, %.1f MiB in %.1f s",
                 transfer.gid,
                 transfer.target,
                 current.sent_bytes / limits.MIB,
@@ -180,7 +180,7 @@ class SnapshotSender:
             self._turn.touch(current.replica)
             self._end()
         else:
-            self._failed(current, "the receiver does not want it")
+            self._failed(current, "the receiver refused it")
 
     def _find(self, node_id: int, transfer: Transfer) -> _Outgoing | None:
         current = self._current
@@ -220,7 +220,7 @@ class SnapshotSender:
                 replica, replica.raft.term, node_id, transfer, source, now_s, now_s, now_s
             )
             logger.info(
-                "group %d: replica %d gets a snapshot as of entry %d",
+                "group %d: sending replica %d a snapshot as of entry %d",
                 gid,
                 replica_id,
                 source.head.base_index,
@@ -242,7 +242,7 @@ class SnapshotSender:
     def _failed(self, current: _Outgoing, why: str) -> None:
         transfer = current.transfer
         logger.warning(
-            "group %d: no snapshot for replica %d: %s", transfer.gid, transfer.target, why
+            "group %d: the snapshot for replica %d failed: %s", transfer.gid, transfer.target, why
         )
         current.replica.raft.on_snapshot_failed(transfer.target)
         self._turn.touch(current.replica)

@@ -35,8 +35,8 @@ def known(table: ConfigTable) -> ConfigTable:
     """Return a version of the table; TooOld if the cluster uses what this program does not know."""
     if table.protocol > PROTOCOL:
         raise TooOld(
-            f"the cluster uses version {table.protocol} of formats and protocols, this program"
-            f" knows {PROTOCOL}: start the newer program"
+            f"the cluster uses version {table.protocol} of formats and protocols, but this eraft"
+            f" supports only {PROTOCOL}: start the newer eraft"
         )
     return table
 
@@ -188,7 +188,7 @@ class Catalog:
         self.newest = table
         self.recent.append(table)
         self._gossip.announce_soon()
-        logger.info("config table: version %d", table.version)
+        logger.info("config table updated to version %d", table.version)
 
     def _flush(self) -> None:
         """Flush the newest version, and then act on it; try again later if the store stalls.
@@ -242,7 +242,7 @@ class Catalog:
         where, seen_s = self._copy
         if self._turn.now_s - seen_s > limits.COPY_WARN_S:
             return ""
-        return f"a copy of its directory runs at {where}: stop that, or writes can be lost"
+        return f"a copy of its directory runs at {where}: stop that copy, or writes can be lost"
 
     def _notice_copy(self, table: ConfigTable) -> None:
         """Note if another process has replaced this node's registration, with the same store."""

@@ -81,13 +81,13 @@ def change(path: Path, **fields: object) -> None:
 @pytest.mark.parametrize(
     ("file", "damage", "complaint"),
     [
-        ("manifest.json", Path.unlink, "has no manifest.json: it is no backup, or not complete"),
+        ("manifest.json", Path.unlink, "has no manifest.json: it is not a complete backup"),
         ("manifest.json", cut, "manifest.json is damaged: manifest: not JSON"),
-        ("manifest.json", lambda it: change(it, format=4), "has format 4, this program knows 3"),
+        ("manifest.json", lambda it: change(it, format=4), "has format 4, but .* only 3"),
         ("manifest.json", lambda it: change(it, parts=[]), "16384 buckets are in no group"),
         ("manifest.json", lambda it: change(it, parts=[1]), "part: must be an object, not 1"),
         ("group-1.resp", cut, "group-1.resp: byte .*: this command is not complete"),
-        ("group-1.resp", flip, "group-1.resp is not as it was written"),
+        ("group-1.resp", flip, "group-1.resp does not match the manifest"),
         (
             "group-1.resp",
             lambda it: it.write_text("hello" * 9),
@@ -114,7 +114,7 @@ def test_every_bucket_is_in_one_part() -> None:
 
 def test_a_backup_needs_a_directory_of_its_own(backup: Path) -> None:
     before = sorted(backup.iterdir())
-    complaint = "is not empty: a backup gets a directory of its own"
+    complaint = "is not empty: give an empty or new directory"
     with pytest.raises(ConfigError, match=complaint), archive.prepared(backup):
         pass
     assert sorted(backup.iterdir()) == before
