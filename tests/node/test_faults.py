@@ -7,8 +7,8 @@ import pytest
 
 from eraft._impl import frames
 from eraft.cli import admin
-from eraft.cli.status import inactive, silent, status_report
-from eraft.diagnosis import advice
+from eraft.cli.status import status_report
+from eraft.diagnosis import advice, from_status, inactive
 from eraft.diagnosis.faults import Code, Fault, code_of, read_codes
 from eraft.errors import ProtocolError
 from eraft.node.monitoring import health, node_reports, node_status
@@ -105,7 +105,7 @@ def test_eraft_status_gets_codes_and_does_not_print_them(monkeypatch: pytest.Mon
     assert not any("codes" in node for node in found.values())
     inactive.mark(found)
     assert [code_of(it["inactive"]) for it in found.values() if it["inactive"]] == [Code.VERSION]
-    state = silent.states(found.values())[3]
+    state = from_status.states(found.values())[3]
     assert (state.lacks(1), state.has_lost(1)) == (True, False)
 
 

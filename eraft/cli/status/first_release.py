@@ -6,7 +6,7 @@ starts. Later releases work together, see `eraft upgrade`.
 
 from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed
-from eraft.cli.status.silent import Status
+from eraft.diagnosis.from_status import Status
 from eraft.errors import EraftError
 from eraft.metaserver.table import ConfigTable
 

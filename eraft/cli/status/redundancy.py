@@ -7,9 +7,9 @@ from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 from eraft.cli.elections import through_elections
-from eraft.cli.status import silent
-from eraft.cli.status.silent import Status
+from eraft.diagnosis import from_status
 from eraft.diagnosis.advice import listed
+from eraft.diagnosis.from_status import Status
 
 PATIENCE_S = 3.0
 """For which the nodes are asked again: they may be connecting, electing, or a moment behind."""
@@ -78,5 +78,5 @@ def alarms(node: Status) -> Iterator[str]:
         yield f"{name} IS BEHIND in {listed('group', node['behind'])}"
         yield "   stop no other node until it has caught up"
     if node.get("cut_from"):
-        yield f"{name} CANNOT CONNECT to {silent.named(node['cut_from'])}"
+        yield f"{name} CANNOT CONNECT to {from_status.named(node['cut_from'])}"
         yield "   look at the network and the firewall of the peer ports; stop no node until then"

@@ -10,7 +10,7 @@ import orjson
 
 from eraft.cli.arguments import Commands, add_command, add_json
 from eraft.cli.nodes import add_nodes, is_hosted, runnable
-from eraft.cli.status import database_status, move_status, redundancy, silent, usage_status
+from eraft.cli.status import database_status, move_status, redundancy, usage_status
 from eraft.cli.status.status_report import (
     Status,
     buckets_owned,
@@ -24,6 +24,7 @@ from eraft.cli.status.status_report import (
     trouble,
 )
 from eraft.databases import STANDALONE, parts_of
+from eraft.diagnosis import from_status
 from eraft.diagnosis.advice import (
     NEXT_STEPS,
     NodeState,
@@ -152,7 +153,7 @@ def _mixed_versions(nodes: list[Status]) -> list[str]:
         if "error" not in node:
             found.setdefault(node["version"], []).append(node["node_id"])
     in_order = sorted(found, key=lambda it: [part.zfill(9) for part in it.split(".")])
-    parts = [f"eraft {version} on {silent.named(found[version])}" for version in in_order]
+    parts = [f"eraft {version} on {from_status.named(found[version])}" for version in in_order]
     return [f"the nodes run different versions: {'; '.join(parts)}"] if len(found) > 1 else []
 
 
@@ -160,8 +161,8 @@ def alarms(report: Status) -> list[str]:
     """Return the problems that an operator has to look at."""
     nodes = report["nodes"]
     lines = [line for node in nodes for line in _alarms_of_node(node, report)]
-    states = silent.states(nodes)
-    lines += [f"!! {silent.named(ids)}: {warning}" for warning, ids in warned(states).items()]
+    states = from_status.states(nodes)
+    lines += [f"!! {from_status.named(ids)}: {warning}" for warning, ids in warned(states).items()]
     if any(node.get("reserved_for") for node in nodes):
         lines.append("!! nobody is served, as a backup is being restored")
         lines.append("   if that was interrupted: give `eraft backup restore` again")
@@ -195,7 +196,7 @@ def _vital(report: Status, kind: str) -> list[str]:
 
 def _alarms_of_node(node: Status, report: Status) -> list[str]:
     name = f"!! node {node['node_id']}"
-    lines = silent.alarm(node) if "error" in node else []
+    lines = from_status.alarm(node) if "error" in node else []
     if node.get("formatted_again"):
         lines.append(f"{name} was formatted again: replace it")
         lines.append("   it has lost its votes and its log, and the other nodes refuse it")
@@ -254,7 +255,7 @@ def _without_leader(report: Status, nodes: dict[int, NodeState]) -> list[str]:
     lines: dict[tuple[str, ...], list[str]] = {}
     for group in report["groups"]:
         if group["leader"] is None and (why := trouble(group, report["mode"])):
-            remedy = tuple(f"   {line}" for line in silent.remedy(group, nodes))
+            remedy = tuple(f"   {line}" for line in from_status.remedy(group, nodes))
             lines.setdefault(remedy, []).append(f"!! {name_of(group['gid'])} {why}")
     return [line for remedy, groups in lines.items() for line in (*groups, *remedy)]
 

@@ -12,8 +12,9 @@ from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed
 from eraft.cli.lifecycle import config_table
 from eraft.cli.nodes import named_nodes
-from eraft.cli.status import first_release, inactive, move_status, silent
+from eraft.cli.status import first_release, move_status
 from eraft.databases import CLUSTER, parts_of
+from eraft.diagnosis import from_status, inactive
 from eraft.diagnosis.advice import NodeState, buckets_to_move, shared_machines, vital
 from eraft.diagnosis.faults import read_codes
 from eraft.errors import EraftError
@@ -69,7 +70,7 @@ def gather(addresses: dict[int, str], cluster_id: str = "", *, count_keys: bool 
     for node_id in {*nodes} & {*table["removed_nodes"]}:
         nodes[node_id] |= {"removed": True, "groups": []}
     inactive.mark(nodes)
-    silent.mark(nodes, table["version"])
+    from_status.mark(nodes, table["version"])
     rows = [{"node_id": node, **_where(table, node), **nodes[node]} for node in sorted(nodes)]
     groups = group_rows(rows, table)
     to_move = buckets_to_move(table["moves"], table["wanted"])
@@ -229,7 +230,7 @@ def group_rows(nodes: list[Status], table: Status | None = None) -> list[Status]
     Without a leader the statistics are those of the replica with the highest term and
     commit index. With a config table every group in it has a row, even if no node
     reports a replica; `empty` marks groups without buckets in an open cluster, and
-    `awaits_buckets` those to which some are to move. `silent.of_group` has more.
+    `awaits_buckets` those to which some are to move. `from_status.of_group` has more.
     """
     groups = {int(gid): group for gid, group in (table["groups"] if table else {}).items()}
     nodes_of = {
@@ -249,7 +250,7 @@ def group_rows(nodes: list[Status], table: Status | None = None) -> list[Status]
     for node in nodes:
         for group in node.get("groups", ()):
             replicas.setdefault(group["gid"], []).append({"node_id": node["node_id"], **group})
-    states = silent.states(nodes)
+    states = from_status.states(nodes)
     unreached = {node["node_id"] for node in nodes if node.get("connected_to")}
     rows = []
     for gid in sorted(replicas):
@@ -274,7 +275,7 @@ def group_rows(nodes: list[Status], table: Status | None = None) -> list[Status]
                 "awaits_buckets": gid in awaiting,
                 "leaving": gid in groups and gid > 0 and not groups[gid]["weight"],
                 "replicas": reported,
-                **silent.of_group(gid, reported, hosts, unreached),
+                **from_status.of_group(gid, reported, hosts, unreached),
                 "crowded": shared_machines(node_ids, machines),
                 "vital_machines": vital(voters, machines),
                 "vital_zones": vital(voters, zones),

@@ -17,7 +17,8 @@ from eraft.cli.arguments import (
 )
 from eraft.cli.lifecycle import processes
 from eraft.cli.nodes import add_nodes, runnable
-from eraft.cli.status import silent, status_report
+from eraft.cli.status import status_report
+from eraft.diagnosis import from_status
 from eraft.diagnosis.advice import name_of
 from eraft.errors import ConfigError, EraftError
 from eraft.types import METASERVER_GID
@@ -160,7 +161,7 @@ def _check_reach(report: status_report.Status, chosen: list[int]) -> None:
     for group in report["groups"]:
         if group["gid"] in chosen and group["unreached"]:
             raise CommandFailed(
-                f"{silent.named(group['unreached'])} may have more of"
+                f"{from_status.named(group['unreached'])} may have more of"
                 f" {name_of(group['gid'])}, and runs, but cannot be reached from"
                 " here: see `eraft status`. To go on without it, name a node with --from"
             )

@@ -7,8 +7,9 @@ import pytest
 
 from eraft.cli.arguments import CommandFailed
 from eraft.cli.machines.machine_command import machine_rows
-from eraft.cli.status import move_status, redundancy, silent, status_command, status_report
+from eraft.cli.status import move_status, redundancy, status_command, status_report
 from eraft.cli.table import recover_groups
+from eraft.diagnosis import from_status
 from eraft.diagnosis.advice import buckets_to_move, duration
 from eraft.node.monitoring.usage import view
 from eraft.node.monitoring.usage.records import Database, Disk, Group, Queue, Usage
@@ -160,7 +161,7 @@ def out_of_reach(*nodes):
     """Return the nodes 1 and 2 with these groups, and a node 3 that only they can reach."""
     found = [node(it, *groups) | {"unconnected": []} for it, groups in enumerate(nodes, 1)]
     found.append(dict(DOWN))
-    silent.mark({it["node_id"]: it for it in found}, 6)
+    from_status.mark({it["node_id"]: it for it in found}, 6)
     return found
 
 

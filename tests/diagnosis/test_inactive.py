@@ -2,7 +2,7 @@
 
 import pytest
 
-from eraft.cli.status import inactive
+from eraft.diagnosis import inactive
 from eraft.diagnosis.advice import next_step
 
 

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from eraft.cli.status import silent
-from eraft.cli.status.silent import Status
+from eraft.diagnosis import from_status
 from eraft.diagnosis.faults import Code, Fault, code_of
+from eraft.diagnosis.from_status import Status
 
 JOIN_S = 10.0
 """So long after its start a node is registered, and has a connection to each node in its reach."""
@@ -45,7 +45,7 @@ def _refused(running: dict[int, Status]) -> dict[int, Fault]:
         whys = sorted({_told(why) for why in own.values()})
         others = frozenset().union(*own) - {worst}
         code = min(map(code_of, own.values()), key=[*Code].index)
-        found[worst] = Fault(f"refused by {silent.named(others)}: {'; '.join(whys)}", code)
+        found[worst] = Fault(f"refused by {from_status.named(others)}: {'; '.join(whys)}", code)
     return found
 
 
@@ -68,5 +68,5 @@ def _alone(node_id: int, running: dict[int, Status]) -> str:
         )
     others = {it for it, other in running.items() if other["uptime_s"] >= JOIN_S} - {node_id}
     if others and others <= {it["node_id"] for it in node.get("unconnected", ())}:
-        return Fault(f"no connection to {silent.named(others)}", Code.NO_CONNECTION)
+        return Fault(f"no connection to {from_status.named(others)}", Code.NO_CONNECTION)
     return ""
