@@ -1,4 +1,4 @@
-"""Diagnosis of a cluster, shared by `eraft status` and the console: causes and next steps."""
+"""The causes of a cluster's problems, and the next steps against them."""
 
 from __future__ import annotations
 
@@ -10,22 +10,23 @@ from typing import NamedTuple
 from eraft.diagnosis.faults import Code, code_of
 from eraft.types import METASERVER_GID
 
-_QUARANTINE = "docs/runbooks/quarantine.md says why, and how to get a new replica"
+BALANCE = "eraft machine balance"
+_QUARANTINE = "see docs/runbooks/quarantine.md for the cause, and how to replace the replica"
 NEXT_STEPS = {
     Code.SUSPENDED: _QUARANTINE,
-    Code.FORMATTED_AGAIN: "replace it: it has lost its votes and its log, and the others refuse it",
-    Code.BOOTSTRAP_LIST: "format it again with the list of the others, or replace it",
-    Code.TLS: "give all nodes certificates of one authority: tls_cert, tls_key and tls_ca",
+    Code.FORMATTED_AGAIN: "replace it: it has lost its votes and its log, so the others refuse it",
+    Code.BOOTSTRAP_LIST: "format it with the same --metaserver list as the others, or replace it",
+    Code.TLS: "give all nodes certificates from the same CA: tls_cert, tls_key and tls_ca",
     Code.CERTIFICATE: "give it a certificate of this cluster: eraft certs",
     Code.VERSION: "start it with a newer eraft",
     Code.HANDSHAKE: "start all nodes with the same eraft: see docs/operate/upgrades.md",
-    Code.NO_CONNECTION: "look at the network between the peer ports",
+    Code.NO_CONNECTION: "check the network and the firewall between the peer ports",
     Code.LOG_DAMAGED: "replace the node, and keep its directory until the cause is known",
     Code.QUARANTINED: _QUARANTINE,
-    Code.DISK_FULL: "free disk space there; then writes go on by themselves",
-    Code.DISK_STALLED: "look at the disk, or replace the node",
-    Code.STORE_STALLED: "free disk space there, or look at the disk; then it goes on by itself",
-    Code.OTHER: "its log says more",
+    Code.DISK_FULL: "free disk space there; writes then resume automatically",
+    Code.DISK_STALLED: "check the disk, or replace the node",
+    Code.STORE_STALLED: "free disk space there, or check the disk; the node then resumes",
+    Code.OTHER: "see its log for details",
 }
 
 
@@ -60,6 +61,21 @@ class NodeState(NamedTuple):
     """The groups whose replicas are quarantined there, each with the reason."""
     zone: str = ""
 
+    # Only `eraft status`, which asks every node, knows the rest.
+    error: str = ""
+    """The reason for which the node gave no answer."""
+    reached_by: tuple[int, ...] = ()
+    """The nodes that are connected to it, although it gave no answer."""
+    inactive: str = ""
+    """The reason for which it takes no part, although it runs."""
+    removed: bool = False
+    adoption: str = ""
+    """The command that gives it the newest config table, if it cannot get that by itself."""
+    behind: tuple[int, ...] = ()
+    """The groups in which its replica lags."""
+    cut_from: tuple[int, ...] = ()
+    """The running nodes to which it has no connection."""
+
     def lacks(self, gid: int) -> bool:
         """Whether its replica of a group takes no part now."""
         return not self.up or any(gid == it for it, _ in self.quarantined)
@@ -87,6 +103,7 @@ class Cause(Enum):
 
     LOST = "most replicas are lost for good"
     MISSING = "there is no majority"
+    OUT_OF_SIGHT = "some replicas run, and only cannot be asked"
     ELECTION = "an election is under way"
     UNKNOWN = "a majority is there, and none leads"
 
@@ -103,6 +120,8 @@ def cause(
     away = {it for it in voters if it in nodes and nodes[it].lacks(gid)} - gone
     if voters and len(voters) - len(gone) < quorum:
         return Cause.LOST, gone
+    if unseen := {it for it in voters if it in nodes and nodes[it].reached_by}:
+        return Cause.OUT_OF_SIGHT, unseen
     if voters and len(voters) - len(gone) - len(away) < quorum:
         return Cause.MISSING, away
     return Cause.ELECTION if electing else Cause.UNKNOWN, set()
@@ -120,27 +139,23 @@ def without_leader(why: Cause, node_ids: Collection[int], machines: Mapping[int,
     if why is Cause.MISSING:
         run = "it runs" if len(node_ids) == 1 else "they run"
         return Advice(
-            f"More than half of the replicas have to take part, and those on {where} do not.",
-            f"Start {where} again. If {run}, look at the network. If the disks are lost:"
+            f"A leader needs a majority of the replicas, but those on {where} are unavailable.",
+            f"Start {where} again. If {run}, check the network. If the disks are lost:"
             " see docs/runbooks/lost-majority.md",
+        )
+    if why is Cause.OUT_OF_SIGHT:
+        return Advice(
+            "Some replicas run, but cannot be reached from here.",
+            f"Ask from a machine that reaches {where}.",
         )
     if why is Cause.ELECTION:
         return Advice("An election is under way, which takes about a second.", "")
     return Advice(
-        "More than half of the replicas can be reached, but none of them leads.",
-        "Look at the logs of the nodes, their disks, and the network between them:"
+        "A majority of the replicas can be reached, but has elected no leader.",
+        "Check the logs of the nodes, their disks, and the network between them:"
         " see docs/runbooks/no-leader.md",
         "eraft status",
     )
-
-
-def warned(nodes: Mapping[int, NodeState]) -> dict[str, list[int]]:
-    """Return the ids of the nodes that give each warning."""
-    found: dict[str, list[int]] = {}
-    for node_id, node in nodes.items():
-        for warning in node.warnings:
-            found.setdefault(warning, []).append(node_id)
-    return found
 
 
 def shared_machines(node_ids: Iterable[int], machines: Mapping[int, str]) -> list[str]:
@@ -163,6 +178,16 @@ def vital(voters: Collection[int], names: Mapping[int, str]) -> list[str]:
 def has_three(names: Mapping[int, str]) -> bool:
     """Return whether there are enough machines or zones for a group to survive the loss of any."""
     return len({*names.values()} - {""}) > 2
+
+
+def is_alone(node_ids: Collection[int], machines: Mapping[int, str]) -> bool:
+    """Return whether a group has one replica, although there are three places for replicas."""
+    return len(node_ids) == 1 and len({name or it for it, name in machines.items()}) > 2
+
+
+def more_replicas(gid: int, machines: Iterable[str]) -> str:
+    """Return the command that gives a group more replicas."""
+    return BALANCE if any(machines) else f"eraft meta replicas {gid} --add NODE_ID NODE_ID"
 
 
 def count_buckets(ranges: Iterable[tuple[int, int]]) -> int:
@@ -192,7 +217,7 @@ def nodes_by_machine(node_ids: Collection[int], machines: Mapping[int, str]) -> 
     return _joined(found)
 
 
-def listed(what: str, numbers: Collection[int]) -> str:
+def listed(what: str, numbers: Collection[int] | Collection[str]) -> str:
     """Return `group 3`, `groups 3 and 4`, or `groups 3, 4, 5, 6, 7 and 17 more`."""
     ordered = sorted(numbers)
     words = [str(number) for number in ordered]

@@ -76,6 +76,22 @@ def code_of(message: str) -> Code:
     return next((code for part, code in _RELEASED_TEXTS.items() if part in message), Code.OTHER)
 
 
+def of_storage(
+    damage: str, quarantined: Iterable[tuple[int, str]], full: str, stall: str
+) -> list[Fault]:
+    """Return the faults of a node's log, replicas, disk and store, from their reasons or ""."""
+    found = [
+        ("the log is damaged: ", damage, Code.LOG_DAMAGED),
+        *(
+            (f"the replica of group {gid} is quarantined: ", why, Code.QUARANTINED)
+            for gid, why in quarantined
+        ),
+        ("no writes are taken: ", full, Code.DISK_FULL),
+        ("", stall, Code.STORE_STALLED),
+    ]
+    return [Fault(what + why, code) for what, why, code in found if why]
+
+
 def write_codes(messages: Iterable[str]) -> list[tuple[str, Code]]:
     """Return the `codes` of a status or report: pairs of a message and its code."""
     return [(it, it.code) for it in messages if isinstance(it, Fault)]

@@ -1,22 +1,27 @@
-"""The part of `eraft status` about nodes that do not answer, as the other nodes see them.
+"""The input of the diagnosis, from the nodes' replies to STATUS.
 
-A node may be down, or only out of reach from where the operator is. And only what the nodes say of
-themselves shows that a group has lost its majority for good.
+A node that gives no reply may be down, or only out of reach from where the operator is. And only
+what the nodes say of themselves shows that a group has lost its majority for good.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from typing import Any
 
-from eraft.diagnosis import advice
+from eraft.databases import STANDALONE
 from eraft.diagnosis.advice import NodeState
-from eraft.diagnosis.faults import Code, Fault
+from eraft.diagnosis.faults import Code, Fault, of_storage
+from eraft.diagnosis.problems import GroupState, State
+from eraft.types import BUCKETS, METASERVER_GID
 
 Status = dict[str, Any]
 
+SIDELINED = ("error", "quarantined", "formatted_again", "removed")
+"""The fields of a node that explain why it takes no part."""
 
-def mark(nodes: Mapping[int, Status], table_version: int) -> None:
+
+def mark_silent(nodes: Mapping[int, Status], table_version: int) -> None:
     """Add `connected_to` to each node that does not answer: which others have a connection to it.
 
     Only those are asked that have the newest config table: the others may not know the node.
@@ -31,37 +36,26 @@ def mark(nodes: Mapping[int, Status], table_version: int) -> None:
             node["connected_to"] = [it for it, lacks in informed.items() if node_id not in lacks]
 
 
-def alarm(node: Status) -> list[str]:
-    """Return what an operator has to know of a node that does not answer, and what to check."""
-    if not node.get("connected_to"):
-        return [f"!! node {node['node_id']} DOES NOT ANSWER: {node['error']}"]
-    return [
-        f"!! node {node['node_id']} CANNOT BE REACHED FROM HERE: {node['error']}",
-        f"   but {named(node['connected_to'])} can: it is not lost. Check from here its host name,"
-        " the firewall and the certificate. If these are right, its process hangs: restart it",
-    ]
+def mark_lagging(report: Status, earlier: Status) -> bool:
+    """Mark the nodes that lack connections, or what an earlier report shows as committed.
 
-
-def named(node_ids: Collection[int]) -> str:
-    """Return nodes as people name them: node 1, or nodes 1, 2."""
-    return f"node{'s' * (len(node_ids) > 1)} {', '.join(map(str, sorted(node_ids)))}"
-
-
-def states(nodes: Collection[Status]) -> dict[int, NodeState]:
-    """Return the input of the diagnosis, by node id."""
-    formatted_again = Fault("formatted again", Code.FORMATTED_AGAIN)
-    return {
-        node["node_id"]: NodeState(
-            up=not ("error" in node or node.get("formatted_again")),
-            refusal=formatted_again if node.get("formatted_again") else "",
-            warnings=tuple(node.get("warnings", ())),
-            damaged=bool(node.get("quarantined")),
-            quarantined=tuple(
-                (it["gid"], why) for it in node.get("groups", ()) if (why := it.get("quarantined"))
-            ),
-        )
-        for node in nodes
-    }
+    Return whether there are none.
+    """
+    others = (*SIDELINED, "inactive")
+    running = {it["node_id"]: it for it in report["nodes"] if not any(map(it.get, others))}
+    commits = {it["gid"]: it["commit"] for it in earlier["groups"] if it["leader"] is not None}
+    for node in report["nodes"]:
+        node["behind"], node["cut_from"] = [], []
+    for node in running.values():
+        unconnected = {it["node_id"] for it in node.get("unconnected", ())}
+        node["cut_from"] = sorted(unconnected & {*running})
+    for group in report["groups"]:
+        for replica in group["replicas"]:
+            votes = replica["replica_id"] in (group["voters"] or ())
+            lags = replica["applied"] < commits.get(group["gid"], 0)
+            if votes and lags and replica["node_id"] in running and not replica.get("quarantined"):
+                running[replica["node_id"]]["behind"].append(group["gid"])
+    return not any(node["behind"] or node["cut_from"] for node in running.values())
 
 
 def of_group(
@@ -77,23 +71,98 @@ def of_group(
     leaders = {it["leader"] for it in replicas if it["term"] == term} & unreached
     return {
         "members": sorted(members),
-        "down": sorted(it for it, node in members.items() if not node.up),
+        "down": sorted(it for it, node in members.items() if node.refusal or not node.up),
         "unreached": sorted(unreached & {*members}),
         "lost": sorted(it for it, node in members.items() if node.has_lost(gid)),
         "hidden_leader": min(leaders, default=None),
     }
 
 
-def remedy(group: Status, nodes: Mapping[int, NodeState]) -> list[str]:
-    """Return why a group has no leader, and what to do about it."""
-    cause, node_ids = advice.cause(group["gid"], group["members"], nodes)
-    if group["unreached"] and cause is not advice.Cause.LOST:
-        return [f"ask from a machine that reaches {named(group['unreached'])}"]
-    why, todo, command = advice.without_leader(cause, node_ids, {})
-    rejections = [
-        f"node {it['node_id']} {reason}"
+def is_served(groups: list[Status], *, moving: bool = False) -> bool:
+    """Return whether every group takes reads and writes and every bucket has an owner.
+
+    Only groups of shardkv have buckets, those of other state machines have none. While buckets are
+    moving, the groups have told their numbers at different times, so the sum does not count.
+    """
+    data = [group for group in groups if group["gid"] != METASERVER_GID]
+    complete = moving or sum(group["buckets"] or 0 for group in data) == BUCKETS
+    owned = complete or all(group["buckets"] is None for group in data)
+    return bool(data) and owned and all(map(works, groups))
+
+
+def works(group: Status) -> bool:
+    """Return whether a group takes reads and writes, as far as it has to and can be seen."""
+    if group["empty"] or group["hidden_leader"]:
+        return True
+    return group["leader"] is not None and group["serving"] and not group["refuses_writes"]
+
+
+def state(report: Status) -> State:
+    """Return the state of the cluster in a report of `eraft status`."""
+    nodes = report["nodes"]
+    newest = max(nodes, key=lambda it: it.get("table_version", -1))
+    return State(
+        0,
+        {it["node_id"]: node_state(it)._replace(adoption=_adoption(it, newest)) for it in nodes},
+        {it["gid"]: _group_state(it) for it in report["groups"]},
+        restoring=any(it.get("reserved_for") for it in nodes),
+        standalone=report["mode"] == STANDALONE,
+    )
+
+
+def node_state(node: Status) -> NodeState:
+    """Return the state of a node, from its status and the marks of this package."""
+    groups = node.get("groups", ())
+    quarantined = tuple((it["gid"], why) for it in groups if (why := it.get("quarantined")))
+    damage, full, stall = (
+        node.get(it) or "" for it in ("quarantined", "refuses_writes", "store_stalled")
+    )
+    faults = of_storage(damage, quarantined, full, stall)
+    refusal = ""
+    if node.get("formatted_again"):
+        refusal = Fault("its directory was formatted again", Code.FORMATTED_AGAIN)
+        faults.append(refusal)
+    return NodeState(
+        node.get("machine", ""),
+        "error" not in node,
+        refusal,
+        tuple(faults),
+        tuple(node.get("warnings", ())),
+        bool(damage),
+        quarantined,
+        node.get("zone", ""),
+        error=node.get("error", ""),
+        reached_by=tuple(node.get("connected_to", ())),
+        inactive=node.get("inactive") or "",
+        removed="removed" in node,
+        behind=tuple(node.get("behind", ())),
+        cut_from=tuple(node.get("cut_from", ())),
+    )
+
+
+def _adoption(node: Status, newest: Status) -> str:
+    """Return the command for a node that runs, but seems to reach none of the others; else ""."""
+    groups = node.get("groups", ())
+    is_leaderless = groups and all(group["leader"] is None for group in groups)
+    if is_leaderless and node["table_version"] < newest["table_version"]:
+        return f"eraft meta adopt --from {newest['admin']} --node {node['admin']}"
+    return ""
+
+
+def _group_state(group: Status) -> GroupState:
+    rejections = (
+        f"node {it['node_id']} {why}"
         for it in group["replicas"]
-        if (reason := it.get("refuses_votes"))
-    ]
-    told = rejections[:1] if cause is advice.Cause.UNKNOWN else []
-    return [why, *told, f"{todo}: {command}" if command else todo]
+        if (why := it.get("refuses_votes"))
+    )
+    is_sound = works(group)
+    return GroupState(
+        tuple(group["members"]),
+        leader=(group["hidden_leader"] or group["leader"]) is not None,
+        refuses="" if is_sound else group["refuses_writes"] or "",
+        changing=bool(group["outgoing"] or group["learners"]),
+        vote_rejection=next(rejections, ""),
+        in_use=not group["empty"],
+        awaits_buckets=group["awaits_buckets"],
+        serving=is_sound or group["serving"],
+    )

@@ -1,10 +1,10 @@
-"""The part of `eraft status` about nodes that run, but take no part in the cluster."""
+"""Nodes that run but take no part in the cluster, found in their replies to STATUS."""
 
 from __future__ import annotations
 
-from eraft.diagnosis import from_status
+from eraft.diagnosis.advice import listed
 from eraft.diagnosis.faults import Code, Fault, code_of
-from eraft.diagnosis.from_status import Status
+from eraft.diagnosis.from_status import SIDELINED, Status
 
 JOIN_S = 10.0
 """So long after its start a node is registered, and has a connection to each node in its reach."""
@@ -12,17 +12,13 @@ JOIN_S = 10.0
 
 def mark(nodes: dict[int, Status]) -> None:
     """Add to each node `inactive`: why it takes no part although it runs, None if it does."""
-    running = {node_id: node for node_id, node in nodes.items() if _may_take_part(node)}
+    running = {
+        node_id: node for node_id, node in nodes.items() if not any(map(node.get, SIDELINED))
+    }
     refused = _refused(running)
     for node_id, node in nodes.items():
         why = refused.get(node_id) or (_alone(node_id, running) if node_id in running else "")
         node["inactive"] = why or None
-
-
-def _may_take_part(node: Status) -> bool:
-    """Return whether a node runs, and nothing else is known that keeps it from its work."""
-    others = ("error", "quarantined", "formatted_again", "removed")
-    return not any(node.get(name) for name in others)
 
 
 def _refused(running: dict[int, Status]) -> dict[int, Fault]:
@@ -45,7 +41,7 @@ def _refused(running: dict[int, Status]) -> dict[int, Fault]:
         whys = sorted({_told(why) for why in own.values()})
         others = frozenset().union(*own) - {worst}
         code = min(map(code_of, own.values()), key=[*Code].index)
-        found[worst] = Fault(f"refused by {from_status.named(others)}: {'; '.join(whys)}", code)
+        found[worst] = Fault(f"refused by {listed('node', others)}: {'; '.join(whys)}", code)
     return found
 
 
@@ -68,5 +64,5 @@ def _alone(node_id: int, running: dict[int, Status]) -> str:
         )
     others = {it for it, other in running.items() if other["uptime_s"] >= JOIN_S} - {node_id}
     if others and others <= {it["node_id"] for it in node.get("unconnected", ())}:
-        return Fault(f"no connection to {from_status.named(others)}", Code.NO_CONNECTION)
+        return Fault(f"no connection to {listed('node', others)}", Code.NO_CONNECTION)
     return ""

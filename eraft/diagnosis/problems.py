@@ -1,4 +1,4 @@
-"""The console's list of a cluster's problems, each with its cause and the next step."""
+"""A cluster's problems, each with its cause and the next step, for console and `eraft status`."""
 
 from __future__ import annotations
 
@@ -55,10 +55,12 @@ class Shown(Flag):
     AFTERWARDS = auto()
     """As an event, once it is over."""
     ALWAYS = NOW | AFTERWARDS
+    ON_REQUEST = auto()
+    """Only in `eraft status`: it follows from the cluster's size, and so never ends."""
 
 
 class GroupState(NamedTuple):
-    """The state of a group, as known to the console's node."""
+    """The state of a group, as known to the observer."""
 
     voters: tuple[int, ...]
     """The nodes of its replicas, without those that join."""
@@ -73,6 +75,11 @@ class GroupState(NamedTuple):
     """Whether it lost its leader so recently that an election may still be under way."""
     vote_rejection: str = ""
     """The reason for which one of its replicas rejected a vote, if it has no leader."""
+    in_use: bool = False
+    """Whether it has to serve, although `ranges` names no buckets."""
+    awaits_buckets: bool = False
+    serving: bool = True
+    """Whether its leader, if it has one, serves already."""
 
 
 class HangingMove(NamedTuple):
@@ -86,10 +93,10 @@ class HangingMove(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class State:
-    """The state of the cluster, as known to the console's node."""
+    """The state of the cluster, as known to the observer."""
 
     node_id: int
-    """The node itself."""
+    """The observer: the console's node, or 0 for `eraft status`."""
     nodes: Mapping[int, NodeState]
     groups: Mapping[int, GroupState]
     opened: bool = True
@@ -139,13 +146,17 @@ def find(state: State) -> list[Problem]:
     found = [
         *_closed(state),
         *_unserved(state, causes),
+        *_waiting(state),
         *_refusing(state),
         *_unreachable(state, silent, told),
         *_absences(state, silent),
         *_faulty(state),
+        *_sidelined(state),
         *_warned(state),
         *_moves(state),
         *_badly_placed(state),
+        *_at_stake(state, "zone", {it: node.zone for it, node in state.nodes.items()}),
+        *_at_stake(state, "machine", _machines(state)),
     ]
     return sorted(found, key=lambda problem: [*Level].index(problem.level))
 
@@ -194,9 +205,9 @@ def _closed(state: State) -> Iterator[Problem]:
     if state.restoring:
         yield Problem(
             Level.UNSERVED,
-            "Nobody is served while a backup is being restored.",
-            todo="If the restore was interrupted, give the same `eraft backup restore` again.",
-            past="Nobody was served while a backup was being restored",
+            "No client is served while a backup is being restored.",
+            todo="If the restore was interrupted, run the same `eraft backup restore` again.",
+            past="No client was served while a backup was being restored",
             ranges=((0, BUCKETS - 1),),
             key=("restoring",),
         )
@@ -222,7 +233,8 @@ class _Leaderless:
 def _causes(state: State) -> dict[Cause, _Leaderless]:
     found: dict[Cause, _Leaderless] = {}
     for gid, group in sorted(state.groups.items()):
-        if not group.leader and (group.ranges or state.hosted or gid == METASERVER_GID):
+        is_needed = group.ranges or group.in_use or state.hosted or gid == METASERVER_GID
+        if is_needed and not group.leader:
             why, node_ids = advice.cause(gid, group.voters, state.nodes, electing=group.electing)
             groups = found.setdefault(why, _Leaderless())
             groups.gids.append(gid)
@@ -242,7 +254,7 @@ def _unserved(state: State, causes: Mapping[Cause, _Leaderless]) -> Iterator[Pro
         if METASERVER_GID in groups.gids:
             yield Problem(
                 Level.RISK,
-                "The metaserver has no leader: nothing about the cluster can be changed.",
+                "The metaserver has no leader: the cluster's configuration cannot change.",
                 *cause,
                 past="The metaserver had no leader",
                 key=("metaserver",),
@@ -251,7 +263,7 @@ def _unserved(state: State, causes: Mapping[Cause, _Leaderless]) -> Iterator[Pro
         if not data:
             continue
         if METASERVER_GID in groups.gids:
-            both = "Nor has the metaserver a leader: nothing about the cluster can be changed."
+            both = "The metaserver has no leader either: the cluster's configuration cannot change."
             cause = cause._replace(why=f"{cause.why} {both}")
         yield Problem(
             Level.UNSERVED,
@@ -265,18 +277,30 @@ def _unserved(state: State, causes: Mapping[Cause, _Leaderless]) -> Iterator[Pro
         )
 
 
+def _waiting(state: State) -> Iterator[Problem]:
+    """Yield the groups whose new leader does not serve yet, and those that hold up moves."""
+    for gid, group in sorted(state.groups.items()):
+        name = _capital(_groups([gid]))
+        if group.leader and not group.serving:
+            what = f"{name} is not served yet: its leader has just been elected."
+            yield Problem(Level.UNSERVED, what, ranges=group.ranges, key=("elected", gid))
+        elif group.awaits_buckets and not (group.leader or group.in_use):
+            what = f"{name} has no leader, so no {_parts(state)} can move to it."
+            yield Problem(Level.RISK, what, key=("awaiting", gid))
+
+
 def _refusing(state: State) -> Iterator[Problem]:
     by_cause: dict[str, list[int]] = {}
     for gid, group in sorted(state.groups.items()):
-        if group.leader and group.refuses and group.ranges:
+        if group.leader and group.refuses and (group.ranges or group.in_use):
             by_cause.setdefault(group.refuses, []).append(gid)
     for why, gids in by_cause.items():
         yield Problem(
             Level.READ_ONLY,
-            f"{listed('Group', gids)} {_verb(gids, 'takes', 'take')} no writes.",
+            f"{_capital(_groups(gids))} {_verb(gids, 'refuses', 'refuse')} writes.",
             _sentence(why),
             _sentence(advice.NEXT_STEPS[Code.DISK_FULL]),
-            past=f"{listed('Group', gids)} took no writes",
+            past=f"{_capital(_groups(gids))} refused writes",
             ranges=_ranges_of(state, gids),
             key=("refusing",),
             subjects=tuple(gids),
@@ -284,8 +308,8 @@ def _refusing(state: State) -> Iterator[Problem]:
 
 
 def _unreachable(state: State, silent: set[int], told: set[int]) -> Iterator[Problem]:
-    """Yield the nodes that do not answer, without those that are `told` already."""
-    if len(state.nodes) > 2 and len(silent) == len(state.nodes) - 1:
+    """Yield the nodes that do not answer, without those of which all is `told` already."""
+    if state.node_id and len(state.nodes) > 2 and len(silent) == len(state.nodes) - 1:
         refusals = {it: state.nodes[it].refusal for it in silent}
         first = min(silent)
         refusal = refusals[first] if all(refusals.values()) else ""
@@ -295,23 +319,25 @@ def _unreachable(state: State, silent: set[int], told: set[int]) -> Iterator[Pro
             f"Node {state.node_id}, which shows this page, reaches no other node.",
             "Either all others are down, or this one is cut off and the cluster serves without it."
             + example,
-            _sentence(refusal and advice.next_step(refusal)) or "Look at the page of another node.",
+            _sentence(refusal and advice.next_step(refusal)) or "Open the console of another node.",
             past=f"Node {state.node_id} reached no other node",
             key=CUT_OFF,
             elsewhere=not refusal,
         )
         return
-    by_step: dict[str, list[int]] = {}
-    for node_id in sorted(silent - told):
-        refusal = state.nodes[node_id].refusal
-        by_step.setdefault(refusal and advice.next_step(refusal), []).append(node_id)
-    for step, node_ids in by_step.items():
+    alike: dict[tuple[str, str], list[int]] = {}
+    for node_id in sorted(silent):
+        node = state.nodes[node_id]
+        if not node.reached_by and (node.error or node_id not in told):
+            step = node.refusal and advice.next_step(node.refusal)
+            alike.setdefault((step, node.error and f": {node.error}"), []).append(node_id)
+    for (step, error), node_ids in alike.items():
         them, they_run = _verb(node_ids, "it", "them"), _verb(node_ids, "it runs", "they run")
         yield Problem(
             Level.RISK,
-            f"{_capital(nodes_by_machine(node_ids, _machines(state)))} cannot be reached.",
+            f"{_capital(nodes_by_machine(node_ids, _machines(state)))} cannot be reached{error}.",
             _sentence(state.nodes[node_ids[0]].refusal) or _spare(state, node_ids),
-            _sentence(step) or f"Start {them} again. If {they_run}, look at the network.",
+            _sentence(step) or f"Start {them} again. If {they_run}, check the network.",
             key=(UNREACHABLE, step),
             subjects=tuple(node_ids),
             shown=Shown.NOW,
@@ -366,9 +392,48 @@ def _faulty(state: State) -> Iterator[Problem]:
             )
 
 
+def _sidelined(state: State) -> Iterator[Problem]:
+    """Yield the nodes that run, but on which the others cannot rely."""
+    for node_id, node in sorted(state.nodes.items()):
+        name = _capital(nodes_by_machine([node_id], {node_id: node.machine}))
+        for what, todo in _shortcomings(node):
+            yield Problem(Level.RISK, f"{name} {what}.", todo=todo, key=(node_id, what))
+
+
+def _shortcomings(node: NodeState) -> Iterator[tuple[str, str]]:
+    """Yield what is wrong with a running node, and the next step."""
+    if node.reached_by:
+        yield (
+            f"cannot be reached from here: {node.error}",
+            f"It is connected to {listed('node', node.reached_by)}, so it is not lost. Check its"
+            " host name, the firewall and the certificate. If these are right, restart it.",
+        )
+    if node.inactive:
+        yield f"takes no part: {node.inactive}", _sentence(advice.next_step(node.inactive))
+    if node.removed:
+        yield "was removed from the cluster", "Stop it."
+    elif node.adoption and not node.inactive:
+        yield (
+            "knows no leader, and its config table is outdated",
+            f"If all nodes that it knows were replaced: {node.adoption}",
+        )
+    if node.behind:
+        yield f"is behind in {_groups(node.behind)}", "Stop no other node until it has caught up."
+    if node.cut_from:
+        check = _sentence(advice.NEXT_STEPS[Code.NO_CONNECTION])
+        yield (
+            f"cannot connect to {listed('node', node.cut_from)}",
+            f"{check} Stop no node until they connect.",
+        )
+
+
 def _warned(state: State) -> Iterator[Problem]:
     """Yield the warnings of nodes; the same warning of several nodes is one problem."""
-    for warning, node_ids in advice.warned(dict(sorted(state.nodes.items()))).items():
+    by_warning: dict[str, list[int]] = {}
+    for node_id, node in sorted(state.nodes.items()):
+        for warning in node.warnings:
+            by_warning.setdefault(warning, []).append(node_id)
+    for warning, node_ids in by_warning.items():
         yield Problem(
             Level.RISK,
             f"{listed('Node', node_ids)}: {warning}.",
@@ -397,10 +462,10 @@ def _moves(state: State) -> Iterator[Problem]:
     if state.paused:
         yield Problem(
             Level.NOTE,
-            f"{_capital(_parts(state))} are to move, but moves are paused.",
-            todo="Let them go on",
+            f"{_capital(_parts(state))} are waiting to move, but moves are paused.",
+            todo="Resume them",
             command="eraft meta resume",
-            past=f"{_capital(_parts(state))} were to move, but moves were paused",
+            past=f"{_capital(_parts(state))} were waiting to move, but moves were paused",
             key=("paused",),
         )
 
@@ -409,33 +474,21 @@ def _badly_placed(state: State) -> Iterator[Problem]:
     """Yield the groups that a single failure could stop for good."""
     machines = _machines(state)
     stable = {gid: it for gid, it in sorted(state.groups.items()) if not it.changing}
-    crowded = [gid for gid, it in stable.items() if advice.shared_machines(it.voters, machines)]
-    alone = [gid for gid, it in stable.items() if len(it.voters) == 1 and len(state.nodes) > 2]
+    shared = {gid: advice.shared_machines(it.voters, machines) for gid, it in stable.items()}
+    crowded = [gid for gid in stable if shared[gid]]
+    alone = [gid for gid, it in stable.items() if advice.is_alone(it.voters, machines)]
     names = {*machines.values()} - {""}
-    balance = "eraft machine balance" if names else ""
     if crowded:
         name = _capital(_groups(crowded))
+        where = listed("machine", {it for gid in crowded for it in shared[gid]})
         yield Problem(
             Level.RISK,
-            f"{name} {_verb(crowded, 'has', 'have')} several replicas on one machine.",
-            "If that machine fails, they fail together.",
+            f"{name} {_verb(crowded, 'has', 'have')} several replicas on {where}.",
+            "Replicas on one machine fail together.",
             "Spread them" if len(names) > 1 else "Add machines, then spread them",
-            balance,
+            advice.BALANCE,
             past=f"{name} had several replicas on one machine",
             key=("crowded",),
-        )
-    zones = {node_id: node.zone for node_id, node in state.nodes.items()}
-    in_one_zone = [gid for gid, it in stable.items() if advice.vital(it.voters, zones)]
-    if in_one_zone and advice.has_three(zones):
-        name = _capital(_groups(in_one_zone))
-        yield Problem(
-            Level.RISK,
-            f"{name} would stop with the loss of one zone.",
-            "Half of the replicas or more are in that zone.",
-            "Spread them",
-            "eraft machine balance",
-            past=f"{name} depended on one zone",
-            key=("zone",),
         )
     if alone:
         name = _capital(_groups(alone))
@@ -443,11 +496,36 @@ def _badly_placed(state: State) -> Iterator[Problem]:
             Level.RISK,
             f"{name} {_verb(alone, 'has', 'have')} a single replica.",
             "If its node is lost, the data is lost.",
-            "Give it more",
-            balance or f"eraft meta replicas {alone[0]} --add NODE_ID NODE_ID",
+            "Add replicas",
+            advice.more_replicas(alone[0], names),
             past=f"{name} had a single replica",
             key=("alone",),
         )
+
+
+def _at_stake(state: State, kind: str, places: Mapping[int, str]) -> Iterator[Problem]:
+    """Yield the zones or machines whose loss would stop groups; `places` are by node.
+
+    That is a risk only if a third one is there to mend it.
+    """
+    stopped: dict[str, list[int]] = {}
+    for gid, group in sorted(state.groups.items()):
+        voters = group.voters
+        is_told = advice.shared_machines(voters, places) or advice.is_alone(voters, places)
+        if not (group.changing or (kind == "machine" and is_told)):
+            for name in advice.vital(voters, places):
+                stopped.setdefault(name, []).append(gid)
+    if kind == "machine":  # one that has no replicas yet is about to get its share
+        places = {it: places.get(it, "") for group in state.groups.values() for it in group.voters}
+    for name, gids in sorted(stopped.items()):
+        what = f"The loss of {kind} {name} would stop {_groups(gids)}."
+        if advice.has_three(places):
+            past = f"{_capital(_groups(gids))} depended on {kind} {name}"
+            todo = "Spread the replicas"
+            yield Problem(Level.RISK, what, "", todo, advice.BALANCE, past, key=(kind, name))
+        else:
+            why = f"To survive that, a group needs three {kind}s."
+            yield Problem(Level.NOTE, what, why, key=(kind, name, "few"), shown=Shown.ON_REQUEST)
 
 
 def _parts(state: State) -> str:
@@ -464,7 +542,7 @@ def _ranges_of(state: State, gids: Iterable[int]) -> tuple[BucketRange, ...]:
 
 
 def _groups(gids: Sequence[int]) -> str:
-    """Return the names of groups; the console never calls the metaserver group 0."""
+    """Return the names of groups, among which the metaserver is never called group 0."""
     data = [gid for gid in gids if gid != METASERVER_GID]
     if not data:
         return "the metaserver"

@@ -11,7 +11,7 @@ from eraft.diagnosis.problems import Level, Problem
 
 _NAMED: Final = 3
 """So many stuck queues have a problem of their own."""
-_NEXT_STEP: Final = "Start its workers, or see why they take nothing."
+_NEXT_STEP: Final = "Start its workers, or find out why they take no jobs."
 
 
 def headline(usage: Mapping[str, Any], standalone: bool) -> str:
@@ -36,7 +36,7 @@ def find(usage: Mapping[str, Any], standalone: bool) -> Iterator[tuple[Problem, 
         if disk["full_in_s"] is not None and 0 < disk["full_in_s"] < limits.DISK_FILLS_S:
             left = duration(disk["full_in_s"])
             what = f"The disk of node {disk['node_id']} is full in about {left}."
-            why = "It then refuses new jobs, while workers go on."
+            why = "The node then refuses new jobs, but workers can still take old ones."
             yield Problem(Level.RISK, what, why, "Add workers or disk space, or delete keys."), 0
 
 

@@ -243,7 +243,7 @@ def test_a_wiped_node_is_refused_under_its_old_id(tmp_path, local):
     assert table["nodes"]["3"]["store_id"] == store_id
     shown = eraft("status", "--dir", tmp_path, "--no-keys")
     assert shown.returncode == 1
-    assert shown.stdout.startswith("!! node 3 was formatted again: replace it\n")
+    assert shown.stdout.startswith("!! Node 3: its directory was formatted again\n   Replace it")
 
 
 def test_a_node_of_another_cluster_is_refused(node, tmp_path, local):

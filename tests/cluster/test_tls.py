@@ -223,7 +223,7 @@ def test_a_node_with_the_certificate_of_another_machine_is_refused(
 
     def shown() -> bool:
         result = eraft(*operator(certs), "status", "--node", nodes[0].admin)
-        return result.returncode == 1 and f"TAKES NO PART: refused by nodes 1, 3: {why}" in (
+        return result.returncode == 1 and f"takes no part: refused by nodes 1 and 3: {why}" in (
             result.stdout
         )
 

@@ -36,7 +36,7 @@ def test_the_offset_is_named_and_a_backup_is_the_way_back(tmp_path: Path) -> Non
         old.do("stop")
         old.do("start")
         wait_until(lambda: "s ahead of the wall clocks" in old.log("n1"), "the log names it")
-        assert "!! node 1: the clock of group 1 is 71" in old.cluster("status").stdout
+        assert "!! Node 1: the clock of group 1 is 71" in old.cluster("status").stdout
 
         in_1000_s = admin.encode("SET", "absolute", 1, "PXAT", int(time.time() + 1000) * 1000)
         file.write_bytes(BEGIN_MARK + in_1000_s + END_MARK)

@@ -46,7 +46,7 @@ def test_a_cluster_comes_back_from_one_machine(machines: Machines) -> None:
     wait_until(lambda: hint in machines.run("1", STATUS)[1], "the last node knows no leader")
     assert LOOK.lines[-1] in machines.do("1", NODE + LOOK.command)
     assert "the metaserver goes on, on node 1 alone" in machines.do("1", NODE + RECOVER)
-    assert "has a single replica: its data is lost with that node" in machines.do("1", STATUS)
+    assert "a single replica\n   If its node is lost, the data is lost." in machines.do("1", STATUS)
     for host in "23":
         machines.serve(host, UP.format(host))
     wait_until(

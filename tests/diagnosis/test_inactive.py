@@ -22,7 +22,7 @@ DOWN = {"error": "Connection refused"}
         # Only one side of a refusal may report it, and the other one may be at fault.
         (
             [node({3: "x"}), node(), node({2: "refuses this one: 'y'"})],
-            {3: "refused by nodes 1, 2: x; y"},
+            {3: "refused by nodes 1 and 2: x; y"},
         ),
         ([node({2: "x"}), node(uptime_s=1)], {2: "refused by node 1: x"}),
         ([node({2: "x"}), node(quarantined="why")], {}),
@@ -30,7 +30,7 @@ DOWN = {"error": "Connection refused"}
         # Cut off, without a refusal
         (
             [node({3: None}), node({3: None}), node({1: None, 2: None})],
-            {3: "no connection to nodes 1, 2"},
+            {3: "no connection to nodes 1 and 2"},
         ),
         ([node({2: None}), node({1: None}), node()], {}),
         ([node(), node({1: None, 3: None}, uptime_s=1), node()], {}),
@@ -50,4 +50,4 @@ def test_what_to_do_is_said():
     assert next_step("refused by node 1: its cluster uses version 2") == (
         "start it with a newer eraft"
     )
-    assert next_step("anything else") == "its log says more"
+    assert next_step("anything else") == "see its log for details"

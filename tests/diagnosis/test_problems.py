@@ -1,4 +1,4 @@
-"""The console's problems: unserved buckets, their causes, and the next steps."""
+"""A cluster's problems: unserved buckets, their causes, and the next steps."""
 
 from __future__ import annotations
 
@@ -55,9 +55,9 @@ def test_a_group_without_majority_names_its_share_and_the_nodes_to_start() -> No
     assert found.ranges == ((0, 4095),)
     text = told(state)
     assert text.startswith("25% of all keys are not served, as far as node 1 sees\nGroup 1 has")
-    assert "those on node 2 on m2 and node 3 on m3 do not." in text
+    assert "those on node 2 on m2 and node 3 on m3 are unavailable." in text
     assert "Start node 2 on m2 and node 3 on m3 again." in text
-    assert "Nor has the metaserver a leader" in text
+    assert "The metaserver has no leader either" in text
     assert "eraft recover" not in text
 
 
@@ -95,12 +95,12 @@ def test_an_election_is_told_as_what_passes_by_itself() -> None:
     assert "An election is under way" in told(state)
     assert not problems.find(state)[0].todo
     state = without_leader(HEALTHY, 1)
-    assert "none of them leads" in told(state)
+    assert "has elected no leader" in told(state)
     group = state.groups[1]._replace(
         vote_rejection="node 2 refuses node 3: the other log lacks entries"
     )
     text = told(replace(state, groups={**state.groups, 1: group}))
-    assert "none of them leads. Node 2 refuses node 3: the other log lacks entries." in text
+    assert "has elected no leader. Node 2 refuses node 3: the other log lacks entries." in text
 
 
 def test_the_headline_adds_up_what_has_different_causes() -> None:
@@ -111,7 +111,7 @@ def test_the_headline_adds_up_what_has_different_causes() -> None:
 def test_a_dead_node_says_what_the_next_failure_would_stop() -> None:
     assert told(down(HEALTHY, 3)) == (
         "Everything is served\nNode 3 on m3 cannot be reached. One more failure could stop the"
-        " metaserver and groups 1 and 2. Start it again. If it runs, look at the network. "
+        " metaserver and groups 1 and 2. Start it again. If it runs, check the network. "
     )
     refused = told(down(HEALTHY, 3, refusal="comes with a certificate of cluster 'x'"))
     assert "Give it a certificate of this cluster: eraft certs." in refused
@@ -121,14 +121,14 @@ def test_a_node_that_reaches_nobody_doubts_itself() -> None:
     state = without_leader(down(HEALTHY, 2, 3), METASERVER_GID, 1, 2)
     assert told(state).startswith("No key is served, as far as node 1 sees\n")
     assert "reaches no other node" in told(state)
-    assert "Look at the page of another node." in told(state)
+    assert "Open the console of another node." in told(state)
     refused = told(down(state, 2, 3, refusal="may not take this node's certificate"))
     assert "Give it a certificate of this cluster" in refused
 
 
 def test_the_metaserver_is_not_called_group_0() -> None:
     state = replace(HEALTHY, nodes={**HEALTHY.nodes, 3: NodeState("m2")})
-    assert "The metaserver and groups 1 and 2 have several replicas on one machine" in told(state)
+    assert "The metaserver and groups 1 and 2 have several replicas on machine m2" in told(state)
 
 
 def test_the_event_of_a_stalled_disk_has_no_duration_of_its_own() -> None:
@@ -147,8 +147,8 @@ def test_a_full_disk_is_told_once_as_what_it_means_for_clients() -> None:
         groups={**HEALTHY.groups, 2: HEALTHY.groups[2]._replace(refuses=why)},
     )
     assert told(state) == (
-        "75% of all keys can only be read\nGroup 2 takes no writes. Free disk space 1 MiB is below"
-        " 256 MiB on node 1. Free disk space there; then writes go on by themselves. "
+        "75% of all keys can only be read\nGroup 2 refuses writes. Free disk space 1 MiB is below"
+        " 256 MiB on node 1. Free disk space there; writes then resume automatically. "
     )
     assert [it.shown for it in problems.find(state) if it.node_ids] == [Shown.AFTERWARDS]
 
@@ -157,8 +157,8 @@ def test_a_full_disk_is_told_once_as_what_it_means_for_clients() -> None:
     ("change", "text"),
     [
         ({"opened": False}, "The cluster is not open yet\nNo group serves clients yet."),
-        ({"restoring": True}, "No key is served\nNobody is served while a backup is being"),
-        ({"paused": True}, "Buckets are to move, but moves are paused. "),
+        ({"restoring": True}, "No key is served\nNo client is served while a backup is being"),
+        ({"paused": True}, "Buckets are waiting to move, but moves are paused. "),
         ({"hanging": [HangingMove((0, 9), 1, 2, "group 2 is full")]}, "buckets 0-9 from group 1"),
         (
             {"hanging": [HangingMove(it, 1, 2, "no answer") for it in ((0, 4), (5, 9))]},
@@ -184,3 +184,14 @@ def test_a_hundred_failures_fit_on_a_page() -> None:
     found += shown(State(1, nodes, {}))
     assert len(found) == 2
     assert all(len(f"{it.what}{it.why}{it.todo}") < 500 for it in found)
+
+
+@pytest.mark.parametrize(("zones", "is_risk"), [("aabc", True), ("aabb", False)])
+def test_the_console_shows_the_loss_of_a_zone_only_if_that_can_be_mended(
+    zones: str, is_risk: bool
+) -> None:
+    nodes = {it: NodeState(f"m{it}", zone=zone) for it, zone in enumerate(zones, 1)}
+    state = replace(HEALTHY, nodes=nodes)
+    what = "The loss of zone a would stop the metaserver and groups 1 and 2."
+    assert [it.what for it in problems.find(state)] == [what]
+    assert bool(shown(state)) == is_risk

@@ -68,7 +68,7 @@ def test_the_name_of_a_cluster_does_not_choose_the_advice() -> None:
     nodes = opened().nodes
     identity = replace(nodes[2].identity, cluster_id="TLS-test")
     why = rejection(nodes[1], body(handshake.encode(identity, 1, handshake.MAIN, PROTOCOL)))
-    assert advice.next_step(why) == "its log says more"
+    assert advice.next_step(why) == "see its log for details"
 
 
 @pytest.mark.parametrize("text", ["new words", "long " * 1000])
@@ -105,7 +105,7 @@ def test_eraft_status_gets_codes_and_does_not_print_them(monkeypatch: pytest.Mon
     assert not any("codes" in node for node in found.values())
     inactive.mark(found)
     assert [code_of(it["inactive"]) for it in found.values() if it["inactive"]] == [Code.VERSION]
-    state = from_status.states(found.values())[3]
+    state = from_status.node_state(found[3])
     assert (state.lacks(1), state.has_lost(1)) == (True, False)
 
 

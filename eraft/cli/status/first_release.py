@@ -22,7 +22,7 @@ def table(where: str, answer_s: float) -> Status:
         found = admin.ask(where, "META", "QUERY", answer_s=answer_s)
     except EraftError as error:
         raise CommandFailed(
-            f"{where}: this node still runs the eraft that was here before, and reaches no leader"
+            f"{where}: this node still runs an earlier release of eraft, and reaches no leader"
             " of the metaserver. Start all nodes with the same eraft: docs/operate/upgrades.md"
         ) from error
     return ConfigTable.from_dict(found).to_dict()

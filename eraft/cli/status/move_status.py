@@ -7,7 +7,7 @@ from typing import Any
 from eraft import limits
 from eraft.metaserver.parts import Move
 
-TITLES = ("move", "buckets", "from", "to", "what it does", "rows", "copied", "passes")
+TITLES = ("move", "buckets", "from", "to", "phase", "rows", "copied", "passes")
 
 
 def open_moves(
@@ -38,7 +38,7 @@ def settings(table: dict[str, Any]) -> list[str]:
     if table["paused"]:
         lines.append("moves are paused; to go on: eraft meta resume")
     if table["move_bytes_per_s"]:
-        lines.append(f"each node receives at most {table['move_bytes_per_s']} bytes/s")
+        lines.append(f"moves send each node at most {table['move_bytes_per_s']} bytes/s")
     return lines
 
 
@@ -69,8 +69,8 @@ def freezes(ended: list[dict[str, Any]]) -> str:
         return ""
     times = sorted(move["frozen_ms"] for move in ended)
     return (
-        f"the last {len(times)} moves: nobody served their buckets for {times[len(times) // 2]} ms"
-        f" (median), {times[-1]} ms (longest)"
+        f"the last {len(times)} moves: their buckets were unavailable for"
+        f" {times[len(times) // 2]} ms (median), {times[-1]} ms (longest)"
     )
 
 
@@ -84,7 +84,7 @@ def waits(moves: list[dict[str, Any]]) -> str:
 def copied(moves: list[dict[str, Any]]) -> str:
     """Return how much the open moves have copied, "" if there are none."""
     size = _in_mib(sum(move["bytes"] for move in moves))
-    return f"{size} copied for the next ones" if moves else ""
+    return f"{size} copied in the moves under way" if moves else ""
 
 
 def _in_mib(size_bytes: int) -> str:

@@ -17,25 +17,16 @@ from eraft.cli.status.status_report import (
     changes_of,
     columns,
     find,
-    is_cut_off,
     leader_of,
-    more_replicas,
     size,
-    trouble,
 )
-from eraft.databases import STANDALONE, parts_of
-from eraft.diagnosis import from_status
+from eraft.databases import STANDALONE
+from eraft.diagnosis import from_status, problems, usage_problems
 from eraft.diagnosis.advice import (
-    NEXT_STEPS,
-    NodeState,
     duration,
-    has_three,
     listed,
-    name_of,
-    next_step,
-    warned,
 )
-from eraft.diagnosis.faults import Code
+from eraft.diagnosis.problems import Level, Shown
 from eraft.types import BUCKETS, METASERVER_GID
 
 TEXT = """
@@ -98,7 +89,7 @@ def run(args: argparse.Namespace) -> int:
 
 def describe(report: Status) -> list[str]:
     """Return the report as lines of text."""
-    lines = alarms(report) + usage_status.alarms(report)
+    lines = alarms(report)
     standalone = report["mode"] == STANDALONE
     hosted = any(map(is_hosted, report["nodes"]))
     opened = "open" if report["opened"] else "not open yet"
@@ -124,7 +115,7 @@ def describe(report: Status) -> list[str]:
     lines += database_status.describe(report["mode"], databases)
     if report["buckets_to_move"]:
         what = "databases" if standalone else f"{report['buckets_to_move']} buckets"
-        lines.append(f"{what} are to move to other groups")
+        lines.append(f"{what} are waiting to move to other groups")
     lines += move_status.settings(report)
     if report["moves"]:
         moves = [move_status.cells(move) for move in report["moves"]]
@@ -153,111 +144,23 @@ def _mixed_versions(nodes: list[Status]) -> list[str]:
         if "error" not in node:
             found.setdefault(node["version"], []).append(node["node_id"])
     in_order = sorted(found, key=lambda it: [part.zfill(9) for part in it.split(".")])
-    parts = [f"eraft {version} on {from_status.named(found[version])}" for version in in_order]
+    parts = [f"eraft {version} on {listed('node', found[version])}" for version in in_order]
     return [f"the nodes run different versions: {'; '.join(parts)}"] if len(found) > 1 else []
 
 
 def alarms(report: Status) -> list[str]:
-    """Return the problems that an operator has to look at."""
-    nodes = report["nodes"]
-    lines = [line for node in nodes for line in _alarms_of_node(node, report)]
-    states = from_status.states(nodes)
-    lines += [f"!! {from_status.named(ids)}: {warning}" for warning, ids in warned(states).items()]
-    if any(node.get("reserved_for") for node in nodes):
-        lines.append("!! nobody is served, as a backup is being restored")
-        lines.append("   if that was interrupted: give `eraft backup restore` again")
-    lines += _without_leader(report, states)
-    lines += [line for group in report["groups"] for line in _alarms_of_group(group, report)]
-    return lines + _vital(report, "zone") + _vital(report, "machine")
-
-
-def _vital(report: Status, kind: str) -> list[str]:
-    """Return which groups the loss of one zone or machine would stop.
-
-    It is an alarm only if a third one is there to mend that.
-    """
-    stopped: dict[str, list[int]] = {}
-    for group in report["groups"]:
-        is_told = kind == "machine" and (group["crowded"] or group["alone"])
-        for name in () if is_told else group[f"vital_{kind}s"]:
-            stopped.setdefault(name, []).append(group["gid"])
-    lines = [
-        f"the loss of {kind} {name} would stop {listed('group', gids)}"
-        for name, gids in sorted(stopped.items())
-    ]
-    unused = report.get("unused_machines", ()) if kind == "machine" else ()
-    names = {
-        it["node_id"]: it.get(kind, "") for it in report["nodes"] if it.get(kind) not in unused
-    }
-    if not lines or not has_three(names):
-        return [f"{line}; to survive that, a group needs three {kind}s" for line in lines]
-    return [*(f"!! {line}" for line in lines), "   to spread the replicas: eraft machine balance"]
-
-
-def _alarms_of_node(node: Status, report: Status) -> list[str]:
-    name = f"!! node {node['node_id']}"
-    lines = from_status.alarm(node) if "error" in node else []
-    if node.get("formatted_again"):
-        lines.append(f"{name} was formatted again: replace it")
-        lines.append("   it has lost its votes and its log, and the other nodes refuse it")
-    if node.get("quarantined"):
-        lines.append(f"{name} IS QUARANTINED: {node['quarantined']}")
-        lines.append("   it neither votes nor serves: replace it")
-    for group in node.get("groups", ()):
-        if group.get("quarantined"):
-            where = f"group {group['gid']} on node {node['node_id']}"
-            lines.append(f"!! {where} IS QUARANTINED: {group['quarantined']}")
-            lines.append("   it neither votes nor serves: see docs/runbooks/quarantine.md")
-    if node.get("inactive"):
-        lines.append(f"{name} TAKES NO PART: {node['inactive']}")
-        lines.append(f"   {next_step(node['inactive'])}")
-    if node.get("removed"):
-        lines.append(f"{name} WAS REMOVED from the cluster: stop it")
-    elif not node.get("inactive") and is_cut_off(node, report["table_version"]):
-        newest = max(report["nodes"], key=lambda it: it.get("table_version", -1))
-        lines.append(
-            f"{name} KNOWS NO LEADER and has config table {node['table_version']}, the newest is"
-            f" {report['table_version']}"
-        )
-        lines.append(
-            "   if the nodes that it knows were replaced:"
-            f" eraft meta adopt --from {newest['admin']} --node {node['admin']}"
-        )
-    if node.get("refuses_writes"):
-        lines.append(f"{name} REFUSES WRITES: {node['refuses_writes']}")
-    if node.get("store_stalled"):
-        lines.append(f"{name} IS STALLED: {node['store_stalled']}")
-        lines.append(f"   {NEXT_STEPS[Code.STORE_STALLED]}")
-    return [*lines, *redundancy.alarms(node)]
-
-
-def _alarms_of_group(group: Status, report: Status) -> list[str]:
-    """Return what is wrong with a group, except that it has no leader."""
-    name = f"!! {name_of(group['gid'])}"
+    """Return the problems as lines, the worst first."""
+    found = [(it, 0) for it in problems.find(from_status.state(report))]
+    found += usage_problems.find(usage_status.NONE | report, report["mode"] == STANDALONE)
     lines = []
-    if why := trouble(group):
-        if group["leader"] is not None:
-            lines.append(f"{name} {why}")
-    elif group["awaits_buckets"] and leader_of(group) is None:
-        parts = parts_of(report["mode"])
-        lines.append(f"{name} HAS NO LEADER: the {parts} that are to move to it wait")
-    if group["alone"]:
-        lines.append(f"{name} has a single replica: its data is lost with that node")
-        lines.append(f"   to give it more: {more_replicas(group['gid'], report)}")
-    if group["crowded"]:
-        lines.append(f"{name} has several replicas on machine {', '.join(group['crowded'])}")
-        lines.append("   to spread them: eraft machine balance")
+    for problem, age_s in found:
+        if problem.shown != Shown.AFTERWARDS:
+            mark = "" if problem.level is Level.NOTE else "!! "
+            age = f", for {duration(age_s)}" if age_s else ""
+            step = f"{problem.todo}: {problem.command}" if problem.command else problem.todo
+            lines.append(f"{mark}{problem.what.rstrip('.')}{age}")
+            lines += [f"   {it}" for it in (problem.why, step) if it]
     return lines
-
-
-def _without_leader(report: Status, nodes: dict[int, NodeState]) -> list[str]:
-    """Return the groups that have no leader, and once for all alike what to do."""
-    lines: dict[tuple[str, ...], list[str]] = {}
-    for group in report["groups"]:
-        if group["leader"] is None and (why := trouble(group, report["mode"])):
-            remedy = tuple(f"   {line}" for line in from_status.remedy(group, nodes))
-            lines.setdefault(remedy, []).append(f"!! {name_of(group['gid'])} {why}")
-    return [line for remedy, groups in lines.items() for line in (*groups, *remedy)]
 
 
 NODE_TITLES = (

@@ -15,10 +15,10 @@ from eraft.cli.nodes import named_nodes
 from eraft.cli.status import first_release, move_status
 from eraft.databases import CLUSTER, parts_of
 from eraft.diagnosis import from_status, inactive
-from eraft.diagnosis.advice import NodeState, buckets_to_move, shared_machines, vital
+from eraft.diagnosis.advice import NodeState, buckets_to_move, is_alone, shared_machines, vital
 from eraft.diagnosis.faults import read_codes
 from eraft.errors import EraftError
-from eraft.types import BUCKETS, METASERVER_GID
+from eraft.types import METASERVER_GID
 
 STATUS_S = 3.0
 COUNT_S = 60.0
@@ -70,17 +70,17 @@ def gather(addresses: dict[int, str], cluster_id: str = "", *, count_keys: bool 
     for node_id in {*nodes} & {*table["removed_nodes"]}:
         nodes[node_id] |= {"removed": True, "groups": []}
     inactive.mark(nodes)
-    from_status.mark(nodes, table["version"])
+    from_status.mark_silent(nodes, table["version"])
     rows = [{"node_id": node, **_where(table, node), **nodes[node]} for node in sorted(nodes)]
     groups = group_rows(rows, table)
     to_move = buckets_to_move(table["moves"], table["wanted"])
     return {
-        "served": is_served(groups, moving=to_move > 0)
+        "served": from_status.is_served(groups, moving=to_move > 0)
         and not any(row.get(it) for row in rows for it in NEEDS_OPERATOR),
         "table_version": table["version"],
         "opened": table["opened"],
         "mode": config_table.mode(table),
-        "metaserver": "does not answer" if trouble(groups[0]) else "answers",
+        "metaserver": "answers" if from_status.works(groups[0]) else "does not answer",
         "buckets_to_move": to_move,
         "paused": table["paused"],
         "move_bytes_per_s": table["move_bytes_per_s"],
@@ -141,36 +141,10 @@ def silent_nodes(report: Status) -> str:
     return f", and these nodes do not answer: {silent}" if silent else ""
 
 
-def is_served(groups: list[Status], *, moving: bool = False) -> bool:
-    """Return whether every group takes reads and writes and every bucket has an owner.
-
-    Only groups of shardkv have buckets, those of other state machines have none. While buckets are
-    moving, the groups have told their numbers at different times, so the sum does not count.
-    """
-    data = [group for group in groups if group["gid"] != METASERVER_GID]
-    complete = moving or buckets_owned(data) == BUCKETS
-    owned = complete or all(group["buckets"] is None for group in data)
-    return bool(data) and owned and not any(map(trouble, groups))
-
-
 def leader_of(group: Status) -> int | None:
     """Return the node that leads a group, also if it does not answer here."""
     found: int | None = group["hidden_leader"] or group["leader"]
     return found
-
-
-def trouble(group: Status, mode: str = CLUSTER) -> str:
-    """Return why a group does not take reads or writes, "" if it takes both."""
-    if group["empty"] or group["hidden_leader"]:
-        return ""
-    if group["leader"] is None:
-        unserved = f"its {parts_of(mode)} are not served"
-        return (
-            f"HAS NO LEADER: {unserved if group['gid'] else 'the config table cannot be changed'}"
-        )
-    if not group["serving"]:
-        return "IS NOT SERVED YET: its leader has just been elected"
-    return f"REFUSES WRITES: {group['refuses_writes']}" if group["refuses_writes"] else ""
 
 
 def direct(nodes: Iterable[Status]) -> dict[str, str]:
@@ -242,7 +216,6 @@ def group_rows(nodes: list[Status], table: Status | None = None) -> list[Status]
         for node_id, node in (table["nodes"] if table else {}).items()
     }
     zones = config_table.zones(table) if table else {}
-    failure_domains = {machine or node_id for node_id, machine in machines.items()}
     owners = {gid for _, _, gid in table["buckets"]} if table else set()
     awaiting = move_status.awaiting(table) if table else set()
     databases = config_table.databases(table) if table else {}
@@ -250,7 +223,7 @@ def group_rows(nodes: list[Status], table: Status | None = None) -> list[Status]
     for node in nodes:
         for group in node.get("groups", ()):
             replicas.setdefault(group["gid"], []).append({"node_id": node["node_id"], **group})
-    states = from_status.states(nodes)
+    states = {it["node_id"]: from_status.node_state(it) for it in nodes}
     unreached = {node["node_id"] for node in nodes if node.get("connected_to")}
     rows = []
     for gid in sorted(replicas):
@@ -279,7 +252,7 @@ def group_rows(nodes: list[Status], table: Status | None = None) -> list[Status]
                 "crowded": shared_machines(node_ids, machines),
                 "vital_machines": vital(voters, machines),
                 "vital_zones": vital(voters, zones),
-                "alone": len(node_ids) == 1 and len(failure_domains) > 2,
+                "alone": is_alone(node_ids, machines),
             }
         )
     return rows
@@ -295,20 +268,6 @@ GROUP_FIELDS = (
 def buckets_owned(groups: list[Status]) -> int:
     """Return how many buckets the groups own, as their leaders report it."""
     return sum(group["buckets"] or 0 for group in groups)
-
-
-def more_replicas(gid: int, report: Status) -> str:
-    """Return the command that gives a group more replicas."""
-    if any(node.get("machine") for node in report["nodes"]):
-        return "eraft machine balance"
-    return f"eraft meta replicas {gid} --add NODE_ID NODE_ID"
-
-
-def is_cut_off(node: Status, newest_version: int) -> bool:
-    """Return whether a node runs, but seems to reach none of the others."""
-    groups = node.get("groups", ())
-    is_behind = node.get("table_version", newest_version) < newest_version
-    return is_behind and bool(groups) and all(group["leader"] is None for group in groups)
 
 
 def changes_of(group: Status, mode: str = CLUSTER) -> list[str]:
@@ -328,12 +287,12 @@ def changes_of(group: Status, mode: str = CLUSTER) -> list[str]:
         )
     if group["outgoing"]:
         old, new = (" ".join(map(str, group[half])) for half in ("outgoing", "voters"))
-        lines.append(f"group {gid}: joint configuration, from replicas {old} to {new}")
+        lines.append(f"group {gid} is changing from replicas {old} to {new} (joint configuration)")
     for learner in group["progress"] or ():
         if learner["replica_id"] in (group["learners"] or ()):
             how_far = f"{learner['match_index']} of {group['last_index']} entries"
             if learner["state"] == "snapshot":
-                how_far = "receives a snapshot"
+                how_far = "it is receiving a snapshot"
             lines.append(
                 f"group {gid}: replica {learner['replica_id']} on node"
                 f" {learner['node_id']} is a learner: {how_far}"

@@ -8,11 +8,11 @@ from typing import Final
 from eraft.cli import admin
 from eraft.cli.status.status_report import STATUS_S, Status, columns, size
 from eraft.databases import STANDALONE
-from eraft.diagnosis import usage_problems
 from eraft.diagnosis.advice import duration
 from eraft.errors import EraftError
 
-_NONE: Final[Status] = {"queues": [], "more_queues": False, "databases": [], "disks": []}
+NONE: Final[Status] = {"queues": [], "more_queues": False, "databases": [], "disks": []}
+"""The usage of a cluster whose nodes tell none."""
 _HIDDEN: Final = "(you may not read it)"
 _NAME_CHARS: Final = 60
 
@@ -24,23 +24,12 @@ def ask(report: Status) -> Status:
         with suppress(EraftError):
             found: Status = admin.ask(node["asked"], "STATUS", "USAGE", answer_s=STATUS_S)
             return found
-    return _NONE
-
-
-def alarms(report: Status) -> list[str]:
-    """Return the queues that are stuck, and the disks that fill."""
-    lines = []
-    for problem, age_s in usage_problems.find(_NONE | report, report["mode"] == STANDALONE):
-        lines.append(
-            f"!! {problem.what.removesuffix('.')}" + f", for {duration(age_s)}" * bool(age_s)
-        )
-        lines += [f"   {problem.why} {problem.todo}"] if problem.why else []
-    return lines
+    return NONE
 
 
 def describe(report: Status) -> list[str]:
     """Return the tables, each behind an empty line."""
-    usage, standalone = _NONE | report, report["mode"] == STANDALONE
+    usage, standalone = NONE | report, report["mode"] == STANDALONE
     tables = [
         _databases(usage) if standalone else [],
         _queues(usage, standalone),

@@ -18,8 +18,7 @@ from eraft.cli.arguments import (
 from eraft.cli.lifecycle import processes
 from eraft.cli.nodes import add_nodes, runnable
 from eraft.cli.status import status_report
-from eraft.diagnosis import from_status
-from eraft.diagnosis.advice import name_of
+from eraft.diagnosis.advice import listed, more_replicas, name_of
 from eraft.errors import ConfigError, EraftError
 from eraft.types import METASERVER_GID
 
@@ -150,7 +149,8 @@ def _recover(
         _wait(gid, asked[source], args.timeout_s)
         print(f"{name_of(gid)} goes on, on node {source} alone", flush=True)
     if sources:
-        more = runnable(status_report.more_replicas(min(sources), report), args)
+        machines = (node["machine"] for node in report["nodes"])
+        more = runnable(more_replicas(min(sources), machines), args)
         print(
             f"each of them has a single replica now; to give it more, once there are nodes: {more}"
         )
@@ -161,7 +161,7 @@ def _check_reach(report: status_report.Status, chosen: list[int]) -> None:
     for group in report["groups"]:
         if group["gid"] in chosen and group["unreached"]:
             raise CommandFailed(
-                f"{from_status.named(group['unreached'])} may have more of"
+                f"{listed('node', group['unreached'])} may have more of"
                 f" {name_of(group['gid'])}, and runs, but cannot be reached from"
                 " here: see `eraft status`. To go on without it, name a node with --from"
             )

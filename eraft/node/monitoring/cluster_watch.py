@@ -213,7 +213,7 @@ class Watch:
             self.moving_s = now_s
         elif self.to_move and not left:
             what = "Databases" if self._node.router.standalone else f"{self.to_move} buckets"
-            moved = Problem(Level.NOTE, f"{what} were on the move")
+            moved = Problem(Level.NOTE, f"{what} were moving")
             self.events.appendleft(Event(moved, self.moving_s, now_s))
         # Moves may have ended in the versions between two seconds.
         versions = range(self._counted_version + 1, table.version)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from eraft import limits
-from eraft.diagnosis.faults import Code, Fault
+from eraft.diagnosis.faults import Code, Fault, of_storage
 from eraft.node.node import Node
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.types import METASERVER_GID
@@ -11,17 +11,8 @@ from eraft.types import METASERVER_GID
 
 def faults(node: Node) -> list[Fault]:
     """Return the faults of this node that do not pass by themselves."""
-    found = []
-    if node.quarantined:
-        found.append(Fault(f"the log is damaged: {node.quarantined}", Code.LOG_DAMAGED))
-    found += [
-        Fault(f"the replica of group {gid} is quarantined: {state.quarantined}", Code.QUARANTINED)
-        for gid, state in sorted(node.quarantines.items())
-    ]
-    if node.disk_space.full:
-        found.append(Fault(f"no writes are taken: {node.disk_space.full}", Code.DISK_FULL))
-    if node.writing.stall:
-        found.append(Fault(node.writing.stall, Code.STORE_STALLED))
+    quarantined = sorted((gid, state.quarantined) for gid, state in node.quarantines.items())
+    found = of_storage(node.quarantined, quarantined, node.disk_space.full, node.writing.stall)
     busy_s = node.journal.busy_s
     if busy_s > max(node.options.election_s, limits.DISK_BUSY_S, node.disk_speed.overdue_s):
         found.append(Fault(f"the disk has not answered for {busy_s:.1f} s", Code.DISK_STALLED))
@@ -46,8 +37,8 @@ def clock_warning(node: Node) -> str:
         return ""
     how, when = ("ahead of", "early") if offset_ms > 0 else ("behind", "late")
     return (
-        f"the clock of group {gid} is {abs(offset_ms) // 1000} s {how} the wall clocks, so absolute"
-        f" expiry times come so much too {when}: see docs/runbooks/clock-off.md"
+        f"the clock of group {gid} is {abs(offset_ms) // 1000} s {how} the wall clocks, so keys"
+        f" with an absolute expiry time expire that much too {when}: see docs/runbooks/clock-off.md"
     )
 
 
@@ -83,7 +74,7 @@ def unready_reasons(node: Node) -> list[str]:
     elif not node.table.opened:
         found.append("the cluster is not open yet: see `eraft meta open`")
     if node.authenticator.only:
-        found.append("a backup is being restored; if that was interrupted, do it again")
+        found.append("a backup is being restored; if that was interrupted, run it again")
     if node.leadership.leaving:
         found.append("this node is stopping")
     if node.availability.fault:

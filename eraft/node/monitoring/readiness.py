@@ -79,7 +79,7 @@ class Readiness:
         now_s, target = self._node.turn.now_s, self._target(gid)
         if target is None:  # leaders of earlier releases never tell
             is_new = now_s - self._leaderless_s.get(gid, now_s) < limits.LEAD_STALE_S
-            return f"the leader of group {gid} has not told yet how far it is" if is_new else ""
+            return f"the leader of group {gid} has not reported its progress yet" if is_new else ""
         applied = self._node.replicas[gid].applied
         if applied >= target.before:
             return ""

@@ -136,15 +136,18 @@ def test_the_last_of_three_nodes_reports_what_is_not_served(local):
         return result.stdout.splitlines() if result.returncode else []
 
     # Each leader notices by itself that it has lost its followers.
-    wait_until(lambda: "\n".join(shown()).count(" HAS NO LEADER") == 3, "no group is led")
+    def has_no_leader() -> bool:
+        text = "\n".join(shown())
+        return "Groups 1 and 2 have no leader" in text and "metaserver has no leader" in text
+
+    wait_until(has_no_leader, "no group is led")
     assert local.status()["metaserver"] == "does not answer"
     lines = shown()
-    assert any("!! the metaserver HAS NO LEADER" in line for line in lines)
+    assert lines[0] == "!! Groups 1 and 2 have no leader: their buckets are not served"
+    assert "The metaserver has no leader either" in lines[1]
     for name in ("n2", "n3"):
         address = local.node(name)["admin"]
-        assert f"!! node {name[1]} DOES NOT ANSWER: {address}: Connection refused" in lines
-    for gid in (1, 2):
-        assert f"!! group {gid} HAS NO LEADER: its buckets are not served" in lines
+        assert f"!! Node {name[1]} cannot be reached: {address}: Connection refused" in lines
     dead = local.node("n2")["admin"]
     assert eraft("status", "--node", dead, "--node", where).stdout.splitlines()[:1] == lines[:1]
 
@@ -163,7 +166,7 @@ def test_a_node_that_the_others_refuse_is_named_with_the_reason(local):
         def refused() -> bool:
             result = eraft("status", "--dir", local.directory)
             return result.returncode == 1 and (
-                "!! node 3 TAKES NO PART: refused by nodes 1, 2: " in result.stdout
+                "!! Node 3 takes no part: refused by nodes 1 and 2: " in result.stdout
             )
 
         wait_until(refused, "node 3 is refused")

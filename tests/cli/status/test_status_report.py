@@ -108,8 +108,9 @@ def test_without_a_leader_the_most_advanced_replica_counts():
 def test_the_report_as_text():
     lines = status_command.describe(report(node(1, group(0, "leader"), group(1, "leader")), DOWN))
     text = "\n".join(lines)
-    assert lines[:2] == [
-        "!! node 3 DOES NOT ANSWER: 127.0.0.1:9003: Connection refused",
+    assert lines[:3] == [
+        "!! Node 3 cannot be reached: 127.0.0.1:9003: Connection refused",
+        "   Start it again. If it runs, check the network.",
         "config table version 6, open",
     ]
     assert (
@@ -133,8 +134,10 @@ def test_nodes_of_different_versions_are_named_without_an_alarm():
 def test_groups_with_two_replicas_on_one_machine_are_named():
     for homes, named in (([1, 2, 3], True), ([1, 3], False)):
         known = table({1: homes}, 1)
-        lines = status_command.describe(report(node(1, group(1, "leader")), known=known))
-        assert ("!! group 1 has several replicas on machine m1" in lines) == named
+        nodes = [node(1, group(1, "leader")), node(2), node(3)]
+        nodes = [it | known["nodes"][str(it["node_id"])] for it in nodes]
+        lines = status_command.describe(report(*nodes, known=known))
+        assert ("!! Group 1 has several replicas on machine m1" in lines) == named
 
 
 def test_hosts_of_other_state_machines_have_no_buckets():
@@ -145,7 +148,7 @@ def test_hosts_of_other_state_machines_have_no_buckets():
 
 def test_a_group_without_a_leader_is_reported():
     lines = status_command.describe(report(node(1, group(1, "follower"))))
-    assert lines[0] == "!! group 1 HAS NO LEADER: its buckets are not served"
+    assert lines[0] == "!! Group 1 has no leader: its buckets are not served"
     assert any(line.startswith("1      NONE") for line in lines)
     assert lines[-1] == "0 of 16384 buckets owned"
 
@@ -154,14 +157,14 @@ def test_without_a_leader_the_report_says_which_votes_were_refused():
     veto = "refuses node 2: the other log lacks entries"
     groups = group(1, "follower", refuses_votes=veto), group(1, "pre_candidate")
     lines = status_command.describe(report(node(1, groups[0]), node(2, groups[1])))
-    assert f"   node 1 {veto}" in lines
+    assert lines[1].endswith(f"has elected no leader. Node 1 {veto}.")
 
 
 def out_of_reach(*nodes):
     """Return the nodes 1 and 2 with these groups, and a node 3 that only they can reach."""
     found = [node(it, *groups) | {"unconnected": []} for it, groups in enumerate(nodes, 1)]
     found.append(dict(DOWN))
-    from_status.mark({it["node_id"]: it for it in found}, 6)
+    from_status.mark_silent({it["node_id"]: it for it in found}, 6)
     return found
 
 
@@ -169,11 +172,11 @@ def test_a_node_that_only_others_reach_is_not_down():
     known = table({0: [1, 2, 3], 1: [1, 2, 3]}, 1)
     follows = group(1, "follower", leader=3, buckets=16384)
     found = report(*out_of_reach([group(0, "leader"), follows], [follows]), known=known)
-    assert status_report.is_served(found["groups"])
+    assert from_status.is_served(found["groups"])
     lines = status_command.describe(found)
-    assert lines[0] == "!! node 3 CANNOT BE REACHED FROM HERE: 127.0.0.1:9003: Connection refused"
-    assert "NO LEADER" not in "".join(lines)
-    assert "but nodes 1, 2 can: it is not lost" in lines[1]
+    assert lines[0] == "!! Node 3 cannot be reached from here: 127.0.0.1:9003: Connection refused"
+    assert "no leader" not in "".join(lines)
+    assert "connected to nodes 1 and 2, so it is not lost" in lines[1]
     assert any(line.startswith("1               node 3 ") for line in lines)
 
 
@@ -184,8 +187,8 @@ PASSES = "message from node 1: nonsense (until this node starts again)"
 @pytest.mark.parametrize(
     ("quarantined", "remedy"),
     [
-        ((None, GONE), "Start node 3 again. If it runs, look at the network."),
-        ((PASSES, PASSES), "Start nodes 1, 2 and 3 again. If they run, look at the network."),
+        ((None, GONE), "Start node 3 again. If it runs, check the network."),
+        ((PASSES, PASSES), "Start nodes 1, 2 and 3 again. If they run, check the network."),
         ((GONE, GONE), "See what is left, and what a recovery would lose: eraft recover all"),
     ],
 )
@@ -193,7 +196,7 @@ def test_recovery_is_advised_only_if_the_nodes_say_that_most_is_lost(quarantined
     known = table({1: [1, 2, 3]}, 1)
     nodes = [node(it, group(1, "x", quarantined=why)) for it, why in enumerate(quarantined, 1)]
     lines = status_command.describe(report(*nodes, DOWN, known=known))
-    at = lines.index("!! group 1 HAS NO LEADER: its buckets are not served")
+    at = lines.index("!! Group 1 has no leader: its buckets are not served")
     assert lines[at + 2].startswith(f"   {remedy}")
     assert ("eraft recover" in "".join(lines)) == (quarantined == (GONE, GONE))
 
@@ -211,7 +214,7 @@ def test_a_machine_that_is_down_has_the_replicas_of_the_config_table():
 def test_nothing_is_given_up_that_is_only_out_of_reach():
     known = table({1: [1, 2, 3]}, 1)
     found = report(*out_of_reach([group(1, "follower")], []), known=known)
-    assert "ask from a machine that reaches node 3" in "".join(status_command.describe(found))
+    assert "Ask from a machine that reaches node 3" in "".join(status_command.describe(found))
     with pytest.raises(CommandFailed, match="node 3 may have more of group 1, and runs, but"):
         recover_groups._check_reach(found, [1])
 
@@ -220,28 +223,44 @@ def test_quarantined_nodes_come_first():
     lines = status_command.describe(
         report(node(1, quarantined="segment 3, offset 512: bad checksum"))
     )
-    assert lines[0] == "!! node 1 IS QUARANTINED: segment 3, offset 512: bad checksum"
+    assert lines[0] == "!! Node 1: the log is damaged: segment 3, offset 512: bad checksum"
     assert any("QUARANTINED" in line and "127.0.0.1:7001" in line for line in lines[3:])
 
 
 def test_a_stalled_store_is_reported_with_its_cause():
     stalled = node(1, group(1, "leader")) | {"store_stalled": "no room to compact"}
     lines = status_command.describe(report(stalled))
-    assert lines[0] == "!! node 1 IS STALLED: no room to compact"
-    assert "free disk space" in lines[1]
+    assert lines[0] == "!! Node 1: no room to compact"
+    assert "Free disk space" in lines[1]
+
+
+@pytest.mark.parametrize(
+    ("mark", "alarm", "step"),
+    [
+        ({"removed": True}, "Node 2 was removed from the cluster", "Stop it."),
+        ({"formatted_again": True}, "Node 2: its directory was formatted again", "Replace it"),
+        ({"inactive": "not registered: x"}, "Node 2 takes no part: not registered: x", "See its"),
+        ({"refuses_writes": "full"}, "Node 2: no writes are taken: full", "Free disk space"),
+        ({"reserved_for": "me"}, "No client is served while a backup is being restored", "If the"),
+    ],
+)
+def test_a_marked_node_is_reported_with_the_next_step(mark, alarm, step):
+    what, todo = status_command.alarms(report(node(1, group(1, "leader")), node(2) | mark))
+    assert what == f"!! {alarm}"
+    assert todo.startswith(f"   {step}")
 
 
 def test_a_node_that_reaches_no_other_one_is_reported():
     lonely = node(3, group(1, "pre_candidate")) | {"table_version": 5}
     lines = status_command.describe(report(node(1, group(1, "leader")), lonely))
-    assert lines[0].startswith("!! node 3 KNOWS NO LEADER and has config table 5, the newest is 6")
-    assert "eraft meta adopt" in lines[1]
+    assert lines[0] == "!! Node 3 knows no leader, and its config table is outdated"
+    assert "eraft meta adopt --from 127.0.0.1:9001 --node 127.0.0.1:9003" in lines[1]
 
 
 def test_a_group_that_no_node_reports_is_named():
     known = table({0: [1, 3], 2: [3, 4]}, 2)
     lines = status_command.describe(report(node(1, group(0, "leader")), DOWN, known=known))
-    assert "!! group 2 HAS NO LEADER: its buckets are not served" in lines
+    assert "!! Group 2 has no leader: its buckets are not served" in lines
     assert "2               NONE    -     -       -        -      -        -     3:DOWN" in lines
 
 
@@ -256,10 +275,10 @@ def test_a_group_without_buckets_needs_no_leader():
     known = table({0: [1, 3], 1: [1], 4: [1, 3]}, 1)
     nodes = node(1, group(0, "leader"), group(1, "leader"), group(4, "follower")), DOWN
     found = report(*nodes, known=known)
-    assert status_report.is_served(found["groups"])
+    assert from_status.is_served(found["groups"])
     lines = status_command.describe(found)
     assert [line for line in lines if line.startswith("!!")] == [
-        "!! node 3 DOES NOT ANSWER: 127.0.0.1:9003: Connection refused"
+        "!! Node 3 cannot be reached: 127.0.0.1:9003: Connection refused"
     ]
     hint = "group 4 has no buckets; to give it some: eraft meta rebalance; to remove it: "
     assert f"{hint}eraft meta leave 4" in lines
@@ -272,7 +291,7 @@ def test_moves_to_a_group_without_a_leader_are_shown():
     moves = move_status.open_moves(known, nodes, {0, 1})
     found = report(*nodes, known=known) | {"moves": moves}
     lines = status_command.describe(found)
-    assert "!! group 4 HAS NO LEADER: the buckets that are to move to it wait" in lines
+    assert "!! Group 4 has no leader, so no buckets can move to it" in lines
     assert "to give it some" not in "\n".join(lines)
     assert "  waits: group 4 has no leader  " in lines[-2]
     assert "  begins  " in lines[-1]
@@ -289,7 +308,7 @@ def test_a_group_that_leaves_and_what_holds_up_moves_are_shown():
     )
     assert lines[-2:] == [
         "moves are paused; to go on: eraft meta resume",
-        "each node receives at most 5000 bytes/s",
+        "moves send each node at most 5000 bytes/s",
     ]
 
 
@@ -297,12 +316,12 @@ def test_while_buckets_move_their_number_is_no_problem():
     groups = status_report.group_rows(
         [node(1, group(0, "leader"), group(1, "leader", buckets=16128))]
     )
-    assert not status_report.is_served(groups)
-    assert status_report.is_served(groups, moving=True)
+    assert not from_status.is_served(groups)
+    assert from_status.is_served(groups, moving=True)
     moves, wanted = [[9, 0, 255, 1, 2, False]], [[300, 309, 2]]
     assert buckets_to_move(moves, wanted) == 266
     found = report(node(1, group(1, "leader"))) | {"buckets_to_move": 266}
-    assert status_command.describe(found)[-1] == "266 buckets are to move to other groups"
+    assert status_command.describe(found)[-1] == "266 buckets are waiting to move to other groups"
 
 
 def test_moves_are_shown_as_the_leaders_report_them():
@@ -343,22 +362,25 @@ def test_a_cluster_that_is_not_open_says_the_next_step(groups, step):
     ("nodes", "why"),
     [
         ([node(1, group(0, "leader"), group(1, "leader")), DOWN], ""),
-        ([node(1, group(0, "follower"), group(1, "leader"))], "the metaserver HAS NO LEADER"),
-        ([node(1, group(0, "leader"), group(1, "leader", serving=False))], "IS NOT SERVED YET"),
+        ([node(1, group(0, "follower"), group(1, "leader"))], "The metaserver has no leader"),
+        ([node(1, group(0, "leader"), group(1, "leader", serving=False))], "is not served yet"),
         ([node(1, group(0, "leader"), group(1, "leader", buckets=9))], "9 of 16384 buckets owned"),
         ([node(1, group(0, "leader"))], "config table version 6"),
-        ([node(1, group(0, "leader"), group(1, "leader", refuses_writes="full"))], "WRITES: full"),
+        (
+            [node(1, group(0, "leader"), group(1, "leader", refuses_writes="full"))],
+            "writes\n   Full.",
+        ),
     ],
 )
 def test_the_report_says_what_is_not_served(nodes, why):
     found = report(*nodes)
-    assert status_report.is_served(found["groups"]) == (not why)
+    assert from_status.is_served(found["groups"]) == (not why)
     assert why in "\n".join(status_command.describe(found))
 
 
 def test_groups_of_other_state_machines_are_served_without_buckets():
     hosted = group(1, "leader", buckets=None, keys=None)
-    assert status_report.is_served(status_report.group_rows([node(1, group(0, "leader"), hosted)]))
+    assert from_status.is_served(status_report.group_rows([node(1, group(0, "leader"), hosted)]))
 
 
 def test_without_any_answer_it_fails(cli, tmp_path):
@@ -423,14 +445,14 @@ def test_changes_of_the_members_are_shown():
     )
     lines = status_command.describe(report(node(1, leader)))
     assert lines[-6:-2] == [
-        "group 1: joint configuration, from replicas 1 2 3 to 1 2 4",
+        "group 1 is changing from replicas 1 2 3 to 1 2 4 (joint configuration)",
         "group 1: replica 5 on node 5 is a learner: 7 of 10 entries",
-        "group 1: replica 6 on node 6 is a learner: receives a snapshot",
+        "group 1: replica 6 on node 6 is a learner: it is receiving a snapshot",
         "group 1: the leader waits until the joint configuration is left",
     ]
 
 
-@pytest.mark.parametrize(("zones", "begin"), [("aabc", "!! the loss"), ("aabb", "the loss")])
+@pytest.mark.parametrize(("zones", "begin"), [("aabc", "!! The loss"), ("aabb", "The loss")])
 def test_a_zone_whose_loss_stops_a_group_is_an_alarm_if_that_can_be_mended(zones, begin):
     places = {str(n): {"machine": f"m{n}", "zone": zone} for n, zone in enumerate(zones, 1)}
     known = {**table({1: [1, 2, 3], 2: [1, 3, 4]}, 1, 2), "nodes": places}
@@ -454,8 +476,8 @@ def replicated(commit, applied, unconnected=()):
         ([(10, 9), (20, 19)], ""),
         ([(10, 10, [3])], ""),
         ([(10, 10, [1]), (10, 10)], ""),
-        ([(400, 40), (400, 50)], "!! node 2 IS BEHIND in group 1"),
-        ([(10, 10, [1, 3])] * 2, "!! node 2 CANNOT CONNECT to node 1"),
+        ([(400, 40), (400, 50)], "!! Node 2 is behind in group 1"),
+        ([(10, 10, [1, 3])] * 2, "!! Node 2 cannot connect to node 1"),
     ],
 )
 def test_a_node_that_stays_behind_or_cut_off_fails_the_status(reports, alarm, monkeypatch):
@@ -463,7 +485,9 @@ def test_a_node_that_stays_behind_or_cut_off_fails_the_status(reports, alarm, mo
     monkeypatch.setattr(redundancy, "LAG_S", 0.0)
     found = redundancy.settled((replicated(*it) for it in reports).__next__)
     assert found["served"] == (not alarm)
-    assert [*redundancy.alarms(found["nodes"][1])][:1] == ([alarm] if alarm else [])
+    assert [it for it in status_command.alarms(found) if it.startswith("!! Node 2")] == (
+        [alarm] if alarm else []
+    )
 
 
 def test_a_change_of_leaders_is_waited_for():
@@ -474,7 +498,7 @@ def test_a_change_of_leaders_is_waited_for():
 def test_a_learner_that_is_behind_does_not_fail_the_status():
     found = replicated(400, 40)
     found["groups"][0]["voters"] = [1, 3]
-    assert redundancy.mark(found, found)
+    assert from_status.mark_lagging(found, found)
 
 
 def described(mode, *queues, full_in_s=None):
@@ -488,13 +512,13 @@ def described(mode, *queues, full_in_s=None):
 
 def test_standalone_mode_has_databases_in_place_of_buckets_and_roles():
     lines = described("standalone", Queue(3, "mail", "list", 1500, 60, 0, 90), full_in_s=3600)
-    assert lines[:4] == [
+    assert lines[:6] == [
         '!! Queue "mail" in db3 has grown while nothing was taken, for 1m30s',
-        "   It has 1,500 jobs, 60 more a minute, and no worker waits for them."
-        " Start its workers, or see why they take nothing.",
+        "   It has 1,500 jobs, 60 more a minute, and no worker waits for them.",
+        "   Start its workers, or find out why they take no jobs.",
         "!! The disk of node 1 is full in about 1h00m",
-        "   It then refuses new jobs, while workers go on."
-        " Add workers or disk space, or delete keys.",
+        "   The node then refuses new jobs, but workers can still take old ones.",
+        "   Add workers or disk space, or delete keys.",
     ]
     assert lines[-10:] == [
         "database keys size clients",

@@ -111,7 +111,7 @@ def test_moves_are_counted_from_their_begin_to_their_end() -> None:
     table = cluster.world.nodes[1].table
     assert 0 < buckets_to_move(table.moves, table.wanted) < watch.to_move == 8192
     cluster.order("RESUME", ticks=100)
-    assert watch.events[0].problem.what == "8192 buckets were on the move"
+    assert watch.events[0].problem.what == "8192 buckets were moving"
 
 
 @pytest.mark.slow
