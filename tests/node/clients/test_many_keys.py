@@ -51,24 +51,24 @@ def test_a_write_of_many_keys_is_atomic_over_several_turns(
 def test_a_transaction_pauses_on_the_compiled_view_and_executes_each_command_once(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    world, spec, count = opened(nodes=1), ALL_COMMANDS[b"SETBIT"], 100
+    world, spec, keys = opened(nodes=1), ALL_COMMANDS[b"BITFIELD"], KEYS[:100]
     writer, rows, declared = world.connect(1), world.nodes[1].replicas[1].rows, spec.function
     pauses, calls = 0, []
 
-    def function(view: View, *values: Any) -> Any:
+    def function(view: View, *values: Any, **options: Any) -> Any:
         calls.append((pauses, isinstance(view, View)))
-        return declared(view, *values)
+        return declared(view, *values, **options)
 
     monkeypatch.setattr(spec, "function", function)
     monkeypatch.setattr(limits, "APPLY_WORK_BYTES", 64 * limits.COMMAND_WORK_BYTES)
-    writer.send("MULTI", *(encoded(b"SETBIT", key, b"7", b"1") for key in KEYS[:count]), "EXEC")
+    writer.send("MULTI", *(b"BITFIELD %b INCRBY u8 0 1\r\n" % key for key in keys), "EXEC")
     while b"*" not in writer.received:
         world.step()
         pauses += rows.torn
-    turns, in_python = zip(*calls[-count:], strict=True)  # a dry run may come before these
+    turns, in_python = zip(*calls[-len(keys) :], strict=True)  # a dry run may come before these
     assert len(set(turns)) > 2 and not any(in_python)
-    assert writer.received.endswith(b"*%d\r\n" % count + b":0\r\n" * count)
-    assert writer.ask(encoded(b"EXISTS", *KEYS)) == b":%d\r\n" % count
+    assert writer.received.endswith(b"*100\r\n" + b"*1\r\n:1\r\n" * 100)
+    assert writer.ask(encoded(b"MGET", *keys)) == b"*100\r\n" + b"$1\r\n\1\r\n" * 100
 
 
 @pytest.mark.parametrize(
