@@ -1,11 +1,13 @@
 """The checker of histories against brute force, and on histories whose verdict is known."""
 
+from collections.abc import Iterator
 from math import inf
 from random import Random
 from time import perf_counter
 
 import pytest
 
+from tests.linear import checker
 from tests.linear.checker import (
     BLIND,
     NOTHING,
@@ -323,8 +325,7 @@ def test_watches_against_brute_force() -> None:
     assert 25 < foiled < 400, "watches have to decide often to show anything"
 
 
-@pytest.mark.slow
-def test_long_histories_with_many_unknown_operations_are_decided_fast() -> None:
+def long_histories() -> Iterator[list[Operation]]:
     """Sixteen clients, one operation in twenty without an answer, half of these executed."""
     random = Random(3)
     for names in (("SET", "GET"), ("SET", "APPEND", "GET"), ("INCR", "GET")):
@@ -348,9 +349,28 @@ def test_long_histories_with_many_unknown_operations_are_decided_fast() -> None:
                 if random.random() < 0.5:
                     continue
             op.result, state = execute(op.name, op.value, state)
+        yield history
+
+
+@pytest.mark.slow
+@pytest.mark.timed
+def test_long_histories_with_many_unknown_operations_are_decided_fast() -> None:
+    for history in long_histories():
         started_s = perf_counter()
         assert explain(history) == ""
         assert perf_counter() - started_s < 20
+
+
+@pytest.mark.slow
+def test_long_histories_with_many_unknown_operations_are_decided_in_few_steps(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    steps, after = [], checker._Search._after
+    monkeypatch.setattr(checker._Search, "_after", lambda *args: steps.append(1) or after(*args))
+    for history in long_histories():
+        steps.clear()
+        assert explain(history) == ""
+        assert len(steps) < 2 * len(history)  # in fact 1.1 for each operation
         last = max((op for op in history if op.name == "GET"), key=lambda op: op.called)
         last.result = next(op.result for op in history if op.name == "GET" and op.result)
         assert explain(history)

@@ -4,15 +4,23 @@ import time
 from contextlib import suppress
 
 import pytest
-from lupa.lua51 import LuaRuntime
+from lupa.lua51 import LuaError, LuaRuntime
 
 from eraft import limits
 from eraft._impl import bind_lua, resp
 from eraft._pure.lua.lua_guard import Guard as PureGuard
 from eraft.scripting import Lua, Script, ScriptError, Stopped
+from tests.scripting.clock import LOOK_S, RUNTIME_S, InstructionClock
 from tests.scripting.hostile import ENDLESS
 
 NO_MEMORY = "it needs more than 16777216 bytes of memory"
+CROWDED = "for n = 1, 2 ^ 14 + 1 do t[2 ^ 52 + (n * (2 ^ 15 - 1) - 0x43300000) % 2 ^ 32] = true end"
+"""Its numbers are apart until the last one doubles the table `t`, so filling that is fast."""
+
+only_compiled = pytest.mark.skipif(
+    type(bind_lua(LuaRuntime(encoding=None))[0]) is PureGuard,
+    reason="only compiled code can refuse the memory",
+)
 
 
 def run(lua: Lua, source: str, *args: bytes) -> resp.Reply:
@@ -30,27 +38,45 @@ def reason(lua: Lua, source: str, *args: bytes) -> str:
 def test_a_script_that_does_not_end_is_stopped(source: str) -> None:
     lua = Lua()
     run(lua, "return 1")
-    start = time.thread_time()
     assert reason(lua, source)
-    assert time.thread_time() - start < 1  # in fact 0.1; some of them would take years
     assert run(lua, "return 1") == 1
 
 
+@pytest.mark.timed
+@pytest.mark.parametrize("source", ENDLESS.values(), ids=ENDLESS.keys())
+def test_a_script_that_does_not_end_is_stopped_within_a_second(source: str) -> None:
+    lua = Lua()
+    run(lua, "return 1")
+    start = time.thread_time()
+    assert reason(lua, source)
+    assert time.thread_time() - start < 1  # in fact 0.1; some of them would take years
+
+
 def test_a_script_that_is_stopped_pays_for_the_next_runtime(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    clock, counted = InstructionClock(monkeypatch), [0.0]
+    lua = Lua(counted.append)
+    run(lua, "return 1")
+    for _ in range(3):
+        start_s = clock.now_s
+        assert reason(lua, "while true do end") == "it takes more than 80 ms of CPU time"
+        assert counted[-1] == pytest.approx(clock.now_s - start_s)
+        assert counted[-1] == pytest.approx(limits.SCRIPT_TIME_S + RUNTIME_S, abs=5 * LOOK_S)
+
+
+@pytest.mark.timed
+def test_scripts_that_are_stopped_pay_for_most_of_their_real_time(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(limits, "SCRIPT_INSTRUCTIONS", 1000)
     counted = [0.0]
     lua = Lua(counted.append)
     run(lua, "return 1")
-    runs = []
+    start = time.process_time()
     for _ in range(10):
-        counted.clear()
-        start = time.process_time()
         assert reason(lua, "while true do end") == "it executes more than 1000 Lua instructions"
-        runs.append((sum(counted), time.process_time() - start))
-    runs.remove(max(runs, key=lambda it: it[1] - it[0]))  # one may pause under the sanitizers
-    assert sum(paid for paid, _ in runs) > 0.8 * sum(spent for _, spent in runs)
+    assert sum(counted) > 0.8 * (time.process_time() - start)
 
 
 def test_compiling_a_script_again_counts_for_its_run() -> None:
@@ -88,16 +114,37 @@ def test_a_script_cannot_take_all_memory(source: str) -> None:
     assert run(lua, "return #ARGV[1]", b"x" * 5 * limits.MIB) == 5 * limits.MIB
 
 
+def most_arguments(size_bytes: int) -> list[bytes]:
+    """Return strings that differ in few bytes, so that many have equal hashes in Lua."""
+    return [b"%d" % n + b"x" * size_bytes for n in range(limits.COMMAND_ARGS)]
+
+
+def test_passing_the_arguments_counts_for_a_script(monkeypatch: pytest.MonkeyPatch) -> None:
+    clock, lua = InstructionClock(monkeypatch), Lua()
+    run(lua, "return 1")
+    start_s = clock.now_s
+    assert reason(lua, "return 1", *most_arguments(1)) == "it takes more than 80 ms of CPU time"
+    assert clock.now_s - start_s < limits.SCRIPT_TIME_S + RUNTIME_S + 5 * LOOK_S
+
+
+@pytest.mark.timed
+def test_arguments_with_equal_hashes_take_less_than_a_second() -> None:
+    lua = Lua()
+    for size in range(10, 120, 10):
+        many = most_arguments(size)
+        start = time.thread_time()
+        with suppress(Stopped):
+            assert run(lua, "return #ARGV", *many) == len(many)
+        assert time.thread_time() - start < 1  # they could take a minute
+
+
 def test_what_does_not_fit_into_memory_never_comes_to_lua() -> None:
     large = b"x" * 17 * limits.MIB
     lua = Lua()
     assert reason(lua, "return 1", large) == NO_MEMORY
     for size in range(10, 120, 10):
-        many = [b"%d" % n + b"x" * size for n in range(limits.COMMAND_ARGS)]
-        start = time.thread_time()
         with suppress(Stopped):
-            assert run(lua, "return #ARGV", *many) == len(many)
-        assert time.thread_time() - start < 1  # equal hashes could take a minute
+            assert run(lua, "return #ARGV", *most_arguments(size)) == limits.COMMAND_ARGS
     script = Script.of(b"return pcall(redis.call, 'x')")
     for reply in (large, [b"x" * limits.MIB] * 17, {b"a": [large]}):
         with pytest.raises(Stopped, match=NO_MEMORY):
@@ -205,25 +252,33 @@ def test_deep_recursion_is_an_error(source: str, monkeypatch: pytest.MonkeyPatch
     assert run(lua, "return 1") == 1
 
 
-@pytest.mark.skipif(
-    type(bind_lua(LuaRuntime(encoding=None))[0]) is PureGuard,
-    reason="only compiled code can refuse the memory",
-)
-def test_a_table_does_not_grow_if_its_numbers_would_then_share_a_place(
+@only_compiled
+def test_a_table_does_not_grow_if_its_numbers_would_then_share_a_place() -> None:
+    lua = LuaRuntime(encoding=None)
+    guard, _ = bind_lua(lua)
+    guard.begin(1e9, 100)
+    with pytest.raises(LuaError):
+        lua.execute(f"t = {{}} {CROWDED}".encode())
+    guard.begin(1e9, 100)
+    assert lua.execute(b"local n = 0 for _ in pairs(t) do n = n + 1 end return n") == 2**14
+
+
+@only_compiled
+@pytest.mark.timed
+def test_a_table_whose_numbers_would_share_a_place_is_refused_at_once() -> None:
+    lua = Lua()
+    start = time.thread_time()
+    assert "10000000 hash collisions" in reason(lua, f"local t = {{}} {CROWDED}")
+    assert time.thread_time() - start < 0.1  # in fact 0.002, and otherwise 0.2
+
+
+@only_compiled
+def test_only_numbers_that_would_share_a_place_stop_a_script(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """They are apart as long as it has half the size, so filling it is fast."""
-    fill = (
-        "local t, size = {}, 2 ^ 15 - 1 for n = 1, 2 ^ 14 + 1 do "
-        "t[2 ^ 52 + (n * size - 0x43300000) % 2 ^ 32] = true end return 1"
-    )
     monkeypatch.setattr(limits, "SCRIPT_TIME_S", 10)  # so that slow machines fill them, too
-    lua, spent = Lua(), []
-    for _ in range(2):  # one may pause under the sanitizers
-        start = time.thread_time()
-        assert "10000000 hash collisions" in reason(lua, fill)
-        spent.append(time.thread_time() - start)
-    assert min(spent) < 0.1  # in fact 0.002, and otherwise 0.2
+    lua = Lua()
+    assert "10000000 hash collisions" in reason(lua, f"local t = {{}} {CROWDED}")
     for step in ("n", "n * 1024", "1.7e12 + 1000 * n", "n / 7", "n .. ''"):
         assert run(lua, f"local t = {{}} for n = 1, 30000 do t[{step}] = n end return 1") == 1
 
@@ -237,6 +292,15 @@ def test_dangerous_functions_are_not_there(name: str) -> None:
 
 
 def test_time_between_two_scripts_counts_for_neither(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(limits, "SCRIPT_TIME_S", 0.01)
+    clock, lua = InstructionClock(monkeypatch), Lua()
+    for steps in range(110):  # the guard looks at the time after every 100 instructions
+        assert run(lua, f"for n = 1, {steps} do end return 1") == 1
+        clock.now_s += 0.011
+
+
+@pytest.mark.timed
+def test_real_time_between_two_scripts_counts_for_neither(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "SCRIPT_TIME_S", 0.01)
     lua = Lua()
     for steps in range(110):  # the guard looks at the time after every 32 or 100 instructions
@@ -253,7 +317,16 @@ def test_byte_code_is_refused() -> None:
         Lua().check(Script.of(b"#!lua\n\x1bLua"[6:]))
 
 
-def test_a_long_script_is_stopped_while_it_is_compiled() -> None:
+def test_a_long_script_is_stopped_while_it_is_compiled(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(limits, "SCRIPT_COMPILE_S", 5 * LOOK_S)
+    InstructionClock(monkeypatch)
+    source = b"local a return " + b"a or " * 4000 + b"an error that the parser never reaches"
+    with pytest.raises(ScriptError, match="it takes more than 0.5 ms of CPU time"):
+        Lua().check(Script.of(source))
+
+
+@pytest.mark.timed
+def test_compiling_a_long_script_is_stopped_within_a_second() -> None:
     source = b"local a return " + b"a or " * 1_000_000 + b"a"
     start = time.thread_time()
     with pytest.raises(ScriptError, match="CPU time|control structure|memory"):

@@ -481,7 +481,65 @@ def test_a_broken_parser_costs_nothing(connection: Connection) -> None:
     assert memory_of(parse)[0] < 4 * KIB
 
 
+def cost_of(step: Callable[[], object], count: int) -> tuple[int, int]:
+    """Return the calls that so many steps make, and the sum of their peaks of memory.
+
+    Neither shows what compiled code reads, or moves within its buffer: only a clock does.
+    """
+    calls = allocated_bytes = 0
+
+    def note(_frame: object, event: str, _arg: object) -> None:
+        nonlocal calls
+        calls += event in ("call", "c_call")
+
+    with traced_memory():
+        for _ in range(count):
+            before = tracemalloc.get_traced_memory()[0]
+            tracemalloc.reset_peak()
+            sys.setprofile(note)
+            try:
+                step()
+            finally:
+                sys.setprofile(None)
+            allocated_bytes += tracemalloc.get_traced_memory()[1] - before
+    return calls, allocated_bytes
+
+
+@pytest.mark.parametrize(
+    ("head", "piece"),
+    [
+        (b"*100001\r\n", b"$1\r\nx\r\n"),
+        (b"*100001\r\n$1\r\n", b"x\r\n$1\r\n"),
+        (b"*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1048576\r\n", b"x" * 16),
+    ],
+)
+def test_a_piece_costs_the_same_however_much_has_arrived(
+    twin: Any, head: bytes, piece: bytes
+) -> None:
+    def cost_after(earlier: int) -> tuple[int, int]:
+        parser = Connection(twin.resp).parser
+        parser.feed_and_parse(head + earlier * piece, False)
+        return cost_of(lambda: parser.feed_and_parse(piece, False), 50)
+
+    (few_calls, few_bytes), (calls, allocated_bytes) = cost_after(1), cost_after(3000)
+    assert calls <= few_calls
+    assert allocated_bytes < few_bytes + 3 * 3000 * len(piece)
+
+
+def test_a_command_costs_the_same_however_many_follow_it(twin: Any) -> None:
+    def cost_before(backlog: int) -> tuple[int, int]:
+        parser = Connection(twin.resp).parser
+        parser.feed(backlog * ping)
+        return cost_of(lambda: (parser.parse(False), parser.feed(ping)), 50)
+
+    ping = b"PING\r\n"
+    (few_calls, few_bytes), (calls, allocated_bytes) = cost_before(100), cost_before(100_000)
+    assert calls <= few_calls
+    assert allocated_bytes < few_bytes + 3 * 100_000 * len(ping)
+
+
 @pytest.mark.slow
+@pytest.mark.timed
 @pytest.mark.parametrize(
     ("head", "piece", "count", "end"),
     [
@@ -504,6 +562,7 @@ def test_dripping_is_not_quadratic(
 
 
 @pytest.mark.slow
+@pytest.mark.timed
 def test_going_on_is_not_quadratic(connection: Connection) -> None:
     parser, ping = connection.parser, b"PING\r\n"
     backlog = 1_600_000

@@ -14,6 +14,7 @@ from eraft import limits
 from eraft.node.session.reply_queue import ReplyQueue
 from tests.node.clients.entries import one_entry
 from tests.node.clients.pipelines import END, pipeline, redis_says
+from tests.scripting.clock import RUNTIME_S, InstructionClock
 from tests.shardkv.commands.redis_server import Connection
 from tests.sim.conditions import Conditions
 from tests.sim.conversation import Conversation, close_on_error, encoded
@@ -291,10 +292,7 @@ def test_nobody_sees_what_a_broken_script_has_written(
 
 SLOW = b"while true do pcall(error, 'x') end"
 LARGE = b"do local t = {} " + b"local function f() " + b"t[1] = t " * 60_000 + b"end end "
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(
+with_costly_scripts = pytest.mark.parametrize(
     "sent",
     [
         encoded(b"EVAL", SLOW, b"1", b"k"),
@@ -305,18 +303,38 @@ LARGE = b"do local t = {} " + b"local function f() " + b"t[1] = t " * 60_000 + b
     ],
     ids=["slow", "large", "large and slow", "transaction", "many that are stopped"],
 )
-def test_no_scripts_hold_up_a_node(sent: bytes) -> None:
+
+
+def longest_step_s(sent: bytes, read_clock: Callable[[], float]) -> float:
+    """Return the longest time for which a node is busy while four clients send this."""
     world = opened(nodes=1)
     limit_time(world, 0.05)
     clients = [world.connect(1) for _ in range(4)]
-    times = [time.thread_time()]
-    for client in clients:
-        client.send(sent)
-        times.append(time.thread_time())
-    while not all(client.received for client in clients):
+    times = [read_clock()]
+    with world.acting(1):  # all in one round of the event loop
+        for client in clients:
+            client.client.receive(sent)
+    times.append(read_clock())
+    # MULTI and the commands behind it are answered before any script runs.
+    while not all({*client.received.split()} - {b"+OK", b"+QUEUED"} for client in clients):
         world.step()
-        times.append(time.thread_time())
-    assert max(after - before for before, after in pairwise(times)) < 0.25, "in fact 0.06"
+        times.append(read_clock())
+    return max(after - before for before, after in pairwise(times))
+
+
+@pytest.mark.slow
+@with_costly_scripts
+def test_no_scripts_hold_up_a_node(sent: bytes, monkeypatch: pytest.MonkeyPatch) -> None:
+    clock = InstructionClock(monkeypatch)
+    max_s = limits.TURN_SCRIPTS_S + limits.TRANSACTION_SCRIPTS_S + 2 * RUNTIME_S
+    assert limits.TURN_SCRIPTS_S < longest_step_s(sent, lambda: clock.now_s) < max_s
+
+
+@pytest.mark.slow
+@pytest.mark.timed
+@with_costly_scripts
+def test_no_scripts_hold_up_a_node_for_a_quarter_of_a_second(sent: bytes) -> None:
+    assert longest_step_s(sent, time.thread_time) < 0.25, "in fact 0.06"
 
 
 def test_a_turn_compiles_one_long_script(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
