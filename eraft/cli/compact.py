@@ -34,11 +34,11 @@ def run(args: argparse.Namespace) -> int:
     for node in status_report.find(args)["nodes"]:
         name = f"node {node['node_id']}"
         try:
-            with if_interrupted(f"{name} goes on by itself"):
+            with if_interrupted(f"{name} continues its compaction in the background"):
                 after = _compact(node)
-            print(f"{name}: {_size(node)} before, {_size(after)} now", flush=True)
+            print(f"{name}: compacted from {_size(node)} to {_size(after)}", flush=True)
         except EraftError as error:
-            problems.append(f"{name} is not compacted: {error}")
+            problems.append(f"{name} was not compacted: {error}")
     if problems:
         raise CommandFailed("; ".join(problems))
     return 0
@@ -49,20 +49,20 @@ def _compact(node: Status) -> Status:
     if "error" in node:
         raise CommandFailed(node["error"])
     if "compaction_steps_left" not in node["stats"]:
-        raise CommandFailed(f"eraft {node['version']} cannot be asked for that")
+        raise CommandFailed(f"eraft {node['version']} does not support this command")
     admin.ask(node["asked"], "COMPACT")
     left, until_s = 0, inf
     while time.monotonic() < until_s:
         status: Status = admin.ask(node["asked"], "STATUS")
         if status["pid"] != node["pid"]:
-            raise CommandFailed("it has started again meanwhile")
+            raise CommandFailed("it restarted during the compaction")
         before, left = left, status["stats"]["compaction_steps_left"]
         if not left:
             return status
         if left != before:
             until_s = time.monotonic() + _STEP_S
         time.sleep(_POLL_S)
-    raise CommandFailed(f"no progress for {_STEP_S:g} s, as on a full disk; it keeps trying")
+    raise CommandFailed(f"no progress for {_STEP_S:g} s; is its disk full? The node keeps trying")
 
 
 def _size(node: Status) -> str:

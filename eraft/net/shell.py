@@ -114,7 +114,9 @@ class Shell:
     def fail(self, error: BaseException) -> None:
         """Stop the node at once: it must not go on after this error."""
         if not self.ended.done():
-            logger.critical("the node stops: %s: %s", type(error).__name__, error, exc_info=error)
+            logger.critical(
+                "stopping after a fatal error: %s: %s", type(error).__name__, error, exc_info=error
+            )
             self.ended.set_result(False)
 
     # Events

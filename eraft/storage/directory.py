@@ -156,8 +156,8 @@ def format_directory(
         if is_formatted(path):
             existing = _read_identity(path)
             raise ConfigError(
-                f"{path} is already formatted for node {existing.node_id} "
-                f"of cluster {existing.cluster_id!r}: serve it"
+                f"{path} is already formatted for node {existing.node_id} of cluster"
+                f" {existing.cluster_id!r}: start it with `eraft serve`"
             )
         if names_in(path):
             raise ConfigError(
@@ -292,8 +292,8 @@ def _read_identity(path: str) -> Identity:
     version = value.get("format_version") if isinstance(value, dict) else None
     if type(version) is int and version > FORMAT_VERSION:
         raise ConfigError(
-            f"{name} has format version {version}, this program knows {FORMAT_VERSION}: "
-            "start the newer program that wrote it"
+            f"{name} has format version {version}, but this eraft supports only {FORMAT_VERSION}:"
+            " start the newer eraft that wrote it"
         )
     try:
         identity = Identity(

@@ -60,7 +60,7 @@ def test_a_directory_is_not_formatted_twice(cli, tmp_path):
         ("1=127.0.0.1:0", "node 1: '127.0.0.1:0': a port is"),
         ("1=127.0.0.1:7001,1=127.0.0.1:7002", "node 1 is listed twice"),
         ("1=127.0.0.1:7001,2=127.0.0.1:7001", "127.0.0.1:7001 is listed twice"),
-        ("1=0.0.0.0:7001", "node 1: 0.0.0.0:7001: others cannot connect to it"),
+        ("1=0.0.0.0:7001", "node 1: 0.0.0.0:7001: other hosts cannot connect to a wildcard"),
         ("1=10.0.0.1:1,2=10.0.0.2:1,3=localhost:1", "node 3: localhost:1: only this machine"),
     ],
 )

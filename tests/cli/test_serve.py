@@ -177,7 +177,7 @@ def test_a_port_in_use_is_named(node, kind):
 def test_an_address_that_others_cannot_use_is_refused(node, kind, host):
     port = getattr(node, kind).rpartition(":")[2]
     node.flags += [f"--{kind}", f"{host}:{port}", "--insecure"]
-    complaint = f"{kind} address {host}:{port}: others cannot connect to it"
+    complaint = f"{kind} address {host}:{port}: other hosts cannot connect to a wildcard"
     refused = node.refused()
     assert complaint in refused
     assert f"set advertise_{kind} to what they can reach" in refused
@@ -203,7 +203,7 @@ def test_a_newer_format_is_refused(node):
     path = node.path / "identity.json"
     identity = json.loads(path.read_text())
     path.write_text(json.dumps({**identity, "format_version": 2}))
-    assert "has format version 2, this program knows 1" in node.refused()
+    assert "has format version 2, but this eraft supports only 1" in node.refused()
 
 
 def test_a_log_of_another_node_is_refused(node, tmp_path, local):

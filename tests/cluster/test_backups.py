@@ -82,10 +82,10 @@ def test_a_backup_of_a_cluster_in_use_brings_everything_back(
     finally:
         done.set()
         thread.join()
-    assert "sound: 2003 keys" in ok("backup", "verify", tmp_path / "b")
+    assert "backup OK: 2003 keys" in ok("backup", "verify", tmp_path / "b")
 
     other = empty.node("n1")["admin"]
-    assert "2003 keys are restored" in ok("backup", "restore", tmp_path / "b", "--node", other)
+    assert "2003 keys were restored" in ok("backup", "restore", tmp_path / "b", "--node", other)
     with empty.client() as restored:
         assert restored.dbsize(target_nodes="all") == 2003 or restored.dbsize() == 2003
         assert restored.fcall("read", 1, "key8") == "8"
@@ -283,8 +283,8 @@ def test_a_backup_is_one_stream_that_is_checked_to_its_end(
     target = ("--node", empty.node("n1")["admin"])
     assert b"do not match their" in piped("verify", made.stdout.replace(b"key7", b"kex7")).stderr
     cut = piped("restore", made.stdout[: len(made.stdout) // 2], *target)
-    assert (cut.returncode, b"serves nobody" in cut.stderr) == (2, True), cut.stderr
-    assert b"30 keys are restored" in piped("restore", made.stdout, *target).stdout
+    assert (cut.returncode, b"refuses clients" in cut.stderr) == (2, True), cut.stderr
+    assert b"30 keys were restored" in piped("restore", made.stdout, *target).stdout
     with empty.client() as restored:
         assert restored.get("key7") == "value" * 10_000
         assert restored.ttl("key7") > 800

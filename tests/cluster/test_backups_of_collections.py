@@ -58,7 +58,7 @@ def test_all_types_come_back_although_replies_are_lost_and_a_leader_dies(
     pipeline, pieces = admin.Connection.pipeline, itertools.count()
     monkeypatch.setattr(admin.Connection, "pipeline", lose_replies)
     assert main(["backup", "restore", str(tmp_path / "b"), "--node", node]) == 0
-    assert f"{len(keys)} keys are restored" in capsys.readouterr().out
+    assert f"{len(keys)} keys were restored" in capsys.readouterr().out
     assert next(pieces) > 6
     cluster.repair()
     assert [contents(execute, key) for key in keys] == expected

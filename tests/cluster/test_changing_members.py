@@ -108,8 +108,8 @@ def test_nodes_are_added_and_removed(cluster: Cluster) -> None:
         assert homes(cluster, "n1") == {0: {1, 2, 3, 4}, 1: {1, 2, 3, 4}, 2: {1, 2, 3}}
         out = cluster.cluster("remove-node", "n1")
         assert out.returncode == 0, out.stderr
-        assert "group 2: the replica on node 1 moves to node 4" in out.stdout
-        assert "node 1 has left the config table" in out.stdout
+        assert "group 2: the replica on node 1 is moving to node 4" in out.stdout
+        assert "node 1 was removed from the config table" in out.stdout
         writer.wait_more()
     assert homes(cluster, "n2") == {gid: {2, 3, 4} for gid in (0, 1, 2)}
     assert cluster.names() == ["n2", "n3", "n4"]

@@ -59,13 +59,14 @@ def test_most_nodes_are_lost_and_the_rest_goes_on(cluster: Cluster) -> None:
     before = admin.ask(cluster.node("n5")["admin"], "STATUS", "TABLE")
     shown = recover(cluster, "all")
     assert shown.returncode == 1
-    assert "Nothing is changed without --accept-data-loss" in shown.stdout
-    assert "nothing is left of group 1" in shown.stdout
+    assert "Nothing was changed. To recover, add --accept-data-loss" in shown.stdout
+    assert "group 1 has no replica left" in shown.stdout
     assert admin.ask(cluster.node("n5")["admin"], "STATUS", "TABLE") == before
     assert "the metaserver has no leader either" in recover(cluster, 2).stderr
 
     done = recover(cluster, "all", "--accept-data-loss")
-    assert "the metaserver goes on, on node 4 alone\ngroup 2 goes on, on node 4" in done.stdout
+    recovered = "is recovered, with a single replica on node 4"
+    assert f"the metaserver {recovered}\ngroup 2 {recovered}" in done.stdout
     assert recover(cluster, 1, "--anew", "--accept-data-loss").returncode == 0
     wait_until(lambda: cluster.status()["served"], "all groups serve")
     assert keys(cluster) == KEYS - lost

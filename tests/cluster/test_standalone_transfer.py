@@ -101,10 +101,10 @@ def test_a_backup_is_restored_only_in_its_mode(standalone, front, cluster, tmp_p
     for name, source, other in (("s", standalone, cluster), ("c", cluster, standalone)):
         assert run(source, "backup", "create", tmp_path / name) == 0
         assert run(other, "backup", "restore", tmp_path / name) == 1
-        assert "restore it into one of --mode" in capsys.readouterr().err
+        assert "restore it into a cluster with --mode" in capsys.readouterr().err
     clear(front)
     cut = piped(standalone, stream[: stream.index(b"manifest.json")], "backup", "restore")
-    assert b"serves nobody" in cut.stderr
+    assert b"refuses clients" in cut.stderr
     assert run(standalone, "backup", "restore", tmp_path / "s") == 0
     check(front)
 

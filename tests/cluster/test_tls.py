@@ -140,7 +140,7 @@ def renew_authority(nodes: list[Secured], certs: Path, client: Any) -> None:
         for node in others:
             node.copy(certs)
         for node, since in zip(others, sizes, strict=True):
-            node.wait_text("a new certificate is in use", since)
+            node.wait_text("loaded a new certificate", since)
         for node in others:
             client.set(node.machine, "x")
 
@@ -241,7 +241,7 @@ def test_a_renewed_certificate_counts_without_a_restart(nodes: list[Secured], ce
     before = file.read_text()
     assert shown() == before
     file.write_text(before[:300])
-    node.wait_text("the last certificate stays in use: tls_cert: ")
+    node.wait_text("keeping the previous certificate: tls_cert: ")
     assert shown() == before
     other = certs / "other"
     other.mkdir()
@@ -249,13 +249,13 @@ def test_a_renewed_certificate_counts_without_a_restart(nodes: list[Secured], ce
     known = (certs / "ca.crt").read_text()
     for name in ("m1.crt", "m1.key", "ca.crt"):
         shutil.copy(other / name, certs / name)
-    node.wait_text("ca.crt: it has only new authorities: keep the old one in the file too")
+    node.wait_text("ca.crt: it has only new CAs: keep the old one in the file too")
     assert shown() == before
     (certs / "ca.crt").write_text(known)
     issuer = ca.read(certs, "test")
     assert issuer is not None
     issuer.issue("m1", ["127.0.0.1"], 30)
-    node.wait_text("a new certificate is in use")
+    node.wait_text("loaded a new certificate")
     assert shown() == file.read_text() != before
 
 
@@ -269,7 +269,7 @@ def test_a_node_says_which_of_its_files_is_wrong(nodes: list[Secured], certs: Pa
     files = {"cert": certs / "m1.crt", "key": certs / "m1.key", "ca": certs / "ca.crt"}
     for wrong, complaint in (
         ({"cert": certs / "none.crt"}, "none.crt: No such file or directory"),
-        ({"cert": certs / "half.crt"}, "half.crt: this is no certificate in PEM form"),
+        ({"cert": certs / "half.crt"}, "half.crt: this is not a PEM certificate"),
         ({"cert": certs / "old.crt", "key": certs / "old.key"}, "it has expired at "),
         ({"cert": other / "m1.crt"}, "it is for cluster 'another', this is 'test'"),
         ({"key": certs / "m2.key"}, "KEY_VALUES_MISMATCH"),
@@ -292,7 +292,7 @@ def test_a_machine_that_waits_for_others_takes_renewed_certificates_over(
         issuer = ca.read(certs, "test")
         assert issuer is not None
         issuer.issue("m1", [f"{net}.1"], 30)
-        wait_until(lambda: "a new certificate is in use" in log.read_text(), "it has looked")
+        wait_until(lambda: "loaded a new certificate" in log.read_text(), "it has looked")
     finally:
         process.terminate()
         process.wait(WAIT_S)

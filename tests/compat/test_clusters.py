@@ -108,13 +108,13 @@ def test_a_refused_restart_leaves_the_file_to_the_earlier_release(old_node, tmp_
         (tmp_path / "cluster.json").write_text(json.dumps(file))
         result = eraft("cluster", "restart", "n2", "--dir", tmp_path)
         node.kill()
-    assert "n1 still run the eraft that was here before" in result.stderr
+    assert "n1 still run an older eraft" in result.stderr
     assert json.loads((tmp_path / "cluster.json").read_text()) == file
 
 
 def test_no_node_is_started_that_the_running_ones_would_refuse(old_node):
     node = NodeEntry("n1", 1, "running", 1, "", "", old_node, "", "", [])
-    with pytest.raises(CommandFailed, match="n1 still run the eraft that was here before"):
+    with pytest.raises(CommandFailed, match="n1 still run an older eraft"):
         cluster_nodes.check_release([node])
     node.state = "stopped"
     cluster_nodes.check_release([node])

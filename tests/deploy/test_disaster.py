@@ -45,7 +45,8 @@ def test_a_cluster_comes_back_from_one_machine(machines: Machines) -> None:
     hint = f"docs/runbooks/{PAGE}"
     wait_until(lambda: hint in machines.run("1", STATUS)[1], "the last node knows no leader")
     assert LOOK.lines[-1] in machines.do("1", NODE + LOOK.command)
-    assert "the metaserver goes on, on node 1 alone" in machines.do("1", NODE + RECOVER)
+    recovered = "the metaserver is recovered, with a single replica on node 1"
+    assert recovered in machines.do("1", NODE + RECOVER)
     assert "a single replica\n   If its node is lost, the data is lost." in machines.do("1", STATUS)
     for host in "23":
         machines.serve(host, UP.format(host))
@@ -53,7 +54,7 @@ def test_a_cluster_comes_back_from_one_machine(machines: Machines) -> None:
         lambda: all(f"eraft machine replace m{host}" in machines.logs() for host in "23"),
         "the empty machines wait",
     )
-    assert "each machine has its share" in machines.do("1", NODE + REPLACE)
+    assert "the machines are balanced" in machines.do("1", NODE + REPLACE)
     await_no_alarms(lambda: machines.do("1", STATUS))
     with RedisCluster(host="10.0.0.2", port=6379, socket_timeout=WAIT_S) as client:
         assert all(client.get(f"key{number}") == b"%d" % number for number in range(KEYS))

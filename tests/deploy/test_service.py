@@ -70,10 +70,10 @@ def test_a_machine_runs_the_service(machine: systemd.Booted) -> None:
     assert "manifest.json" in machine.do("ls /var/lib/eraft-backups/*")
 
     machine.do(certs)
-    says("a new certificate is in use", 2)  # the node and `eraft up`
+    says("loaded a new certificate", 2)  # the node and `eraft up`
 
     machine.do("kill -9 $(cat /var/lib/eraft/n1/pid)")
-    says("node 1 has ended (SIGKILL)")
+    says("node 1 exited (SIGKILL)")
     says("[node 1] node 1 of cluster", 2)
     assert machine.do("systemctl show eraft -P NRestarts -P OOMPolicy").split() == ["0", "continue"]
     machine.do("systemctl stop eraft")

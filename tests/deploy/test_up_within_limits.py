@@ -77,7 +77,7 @@ def test_it_waits_for_its_address_and_starts_again_what_the_kernel_kills(
                     client.sendall(HALF_A_SET)
                 except ConnectionError:
                     break
-        killed = "node 1 has ended (SIGKILL: the kernel has killed it, as there was no memory left)"
+        killed = "node 1 exited (SIGKILL: the kernel killed it for lack of memory)"
         wait_until(lambda: killed in log.read_text(), "the log says who did it")
         wait_until(lambda: log.read_text().count("node 1 of cluster") == 2, "it serves again")
     finally:

@@ -84,7 +84,7 @@ def test_replicas_in_quarantine_count_as_lost_if_a_restart_does_not_help(
 
 
 def test_a_warning_of_all_nodes_is_told_once() -> None:
-    warning = "the cluster's authority expires in 3 days"
+    warning = "the cluster's CA expires in 3 days"
     nodes = {it: NodeState(f"m{it}", warnings=(warning,)) for it in (1, 2, 3)}
     state = replace(HEALTHY, nodes=nodes)
     assert [it.what for it in problems.find(state)] == [f"Nodes 1, 2 and 3: {warning}."]
@@ -122,7 +122,7 @@ def test_a_node_that_reaches_nobody_doubts_itself() -> None:
     assert told(state).startswith("No key is served, as far as node 1 sees\n")
     assert "reaches no other node" in told(state)
     assert "Open the console of another node." in told(state)
-    refused = told(down(state, 2, 3, refusal="may not take this node's certificate"))
+    refused = told(down(state, 2, 3, refusal="may not accept this node's certificate"))
     assert "Give it a certificate of this cluster" in refused
 
 

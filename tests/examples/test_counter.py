@@ -108,7 +108,7 @@ def test_a_clean_stop_hands_over_and_ends_with_status_zero(example):
     leader = cluster.leader()
     assert cluster.ask(leader, b"add hits 1") == b"value 1"
     assert cluster.stop(leader, signal.SIGTERM) == 0
-    assert "handing over" in cluster.log(leader)
+    assert "transferring leadership" in cluster.log(leader)
     assert "Traceback" not in cluster.log(leader)
     assert value(cluster, cluster.another_leader(leader)) == 1
 

@@ -127,7 +127,7 @@ def test_a_directory_that_is_not_empty_is_left_alone(tmp_path: Path) -> None:
 
 
 def test_a_node_is_served_and_not_formatted_again(data: Path) -> None:
-    with pytest.raises(ConfigError, match="already formatted for node 2 of cluster 'c1': serve it"):
+    with pytest.raises(ConfigError, match="already formatted for node 2 of cluster 'c1': start it"):
         formatted(data)
 
 
@@ -153,7 +153,7 @@ def rewrite(path: Path, **changes: object) -> None:
 
 def test_a_newer_format(data: Path) -> None:
     rewrite(data, format_version=2, cluster_id=None)
-    with pytest.raises(ConfigError, match=r"identity.json has format version 2.* knows 1"):
+    with pytest.raises(ConfigError, match=r"identity.json has format version 2.* only 1"):
         open_directory(str(data))
 
 

@@ -57,7 +57,7 @@ anything, and verifies standard input (-) while loading it.
 The cluster refuses other clients until the restore is complete, even if the command is
 interrupted. In that case, run the command again, and it starts from the beginning.
 """
-_UNFINISHED = "the cluster serves nobody until this command is given again and ends"
+_UNFINISHED = "the cluster refuses clients until you run this command again and it finishes"
 
 
 def add_parser(commands: Commands) -> None:
@@ -106,7 +106,7 @@ def run_create(args: argparse.Namespace) -> int:
     if to_stream and args.keep:
         raise ConfigError("--keep needs a directory")
     if to_stream and sys.stdout.isatty():
-        raise ConfigError("a backup is not for a terminal: pipe it into a program or a file")
+        raise ConfigError("cannot write a backup to a terminal: pipe it into a program or a file")
     nodes, meter = all_nodes(args), Meter("backup", bytes_per_s=args.bytes_per_s)
     began_ms = time.time_ns() // 1_000_000
     directory = Path(args.directory, retention.name(began_ms) if args.keep else "")
@@ -122,10 +122,10 @@ def run_create(args: argparse.Namespace) -> int:
     progress_line.clear()
     name, file = ("standard output", sys.stderr) if to_stream else (directory, sys.stdout)
     print(
-        f"{name}: {manifest.keys} keys of {len(manifest.parts)} groups, {meter.rate()}", file=file
+        f"{name}: {manifest.keys} keys from {len(manifest.parts)} groups, {meter.rate()}", file=file
     )
     for old in retention.prune(directory, args.keep) if args.keep else ():
-        print(f"{old} is deleted")
+        print(f"deleted the old backup {old}")
     return 0
 
 
@@ -173,7 +173,7 @@ def run_verify(args: argparse.Namespace) -> int:
     made = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(manifest.began_ms / 1000))
     has_users = "with users" if manifest.users_sha256 else "without users"
     maker = f"made by eraft {manifest.eraft or 'of an unknown version'}"
-    print(f"sound: {manifest.keys} keys of {made}, {has_users}, {maker}, {meter.rate()}")
+    print(f"backup OK: {manifest.keys} keys, {made}, {has_users}, {maker}, {meter.rate()}")
     return 0
 
 
@@ -181,10 +181,10 @@ def _open(name: str) -> archive.Reader | stream.Reader:
     if name == "-":
         return stream.Reader(sys.stdin.buffer)
     if Path(name).is_file():
-        raise Damaged(f"{name} is no directory; for a stream, give - and: < {name}")
+        raise Damaged(f"{name} is not a directory; to read a streamed backup, give: - < {name}")
     is_other = Path(name).is_dir() and not Path(name, archive.MANIFEST).exists()
     if is_other and (kept := retention.backups(Path(name))):
-        raise Damaged(f"{name} has backups, and is none itself; the newest is {kept[0]}")
+        raise Damaged(f"{name} holds several backups: name one; the newest is {kept[0]}")
     return archive.Reader(Path(name))
 
 
@@ -204,13 +204,13 @@ def run_restore(args: argparse.Namespace) -> int:
     nodes, backup = all_nodes(args), _open(args.directory)
     if backup.format > archive.format_of(nodes):
         raise CommandFailed(
-            f"the cluster cannot take format {backup.format}: upgrade all nodes, and run"
-            " `eraft upgrade finish`"
+            f"the cluster does not support backup format {backup.format}: upgrade all nodes, and"
+            " run `eraft upgrade finish`"
         )
     if backup.mode != (mode := archive.mode_of(nodes)):
         raise CommandFailed(
-            f"the backup is of {backup.mode} mode, and this cluster of {mode} mode: restore it into"
-            f" one of --mode {backup.mode}. From there `eraft export` and `eraft import` convert it"
+            f"the backup is from {backup.mode} mode, not {mode} mode: restore it into a cluster"
+            f" with --mode {backup.mode}, then convert it with `eraft export` and `eraft import`"
         )
     if isinstance(backup, archive.Reader):
         _verify(backup)
@@ -221,5 +221,5 @@ def run_restore(args: argparse.Namespace) -> int:
     except Damaged as error:
         raise Damaged(f"{error}; {_UNFINISHED}") from error
     progress_line.clear()
-    print(f"{backup.manifest.keys} keys are restored, {meter.rate()}")
+    print(f"{backup.manifest.keys} keys were restored, {meter.rate()}")
     return 0

@@ -86,16 +86,16 @@ def run(args: argparse.Namespace) -> int:
 
     machines = dict(_machine(text) for text in args.machines)
     if ca.NAME in machines:
-        raise ConfigError(f"no machine can be called {ca.NAME}: its files have that name")
+        raise ConfigError(f"no machine can be called {ca.NAME}: the CA's files have that name")
     if args.days > ca.DAYS:
         raise ConfigError(f"--days: at most {ca.DAYS}")
     issuer = ca.read(args.dir, args.cluster_id)
     again = shlex.join(["eraft", "certs", "--cluster-id", args.cluster_id, "--dir", str(args.dir)])
     if args.renew_authority or args.drop_old_authority:
         if issuer is None:
-            raise ConfigError(f"{args.dir} has no authority yet")
+            raise ConfigError(f"{args.dir} has no CA yet")
         if machines:
-            raise ConfigError("certificates are renewed by a call of their own, after this one")
+            raise ConfigError("name no machines: change the CA first, then renew the certificates")
         _change(issuer, again, drops=args.drop_old_authority)
         return 0
     machines = machines or (issuer.issued() if issuer else {})
@@ -112,21 +112,21 @@ def _issue(
     for name, hosts in machines.items():
         expires = issuer.issue(name, hosts, days)
         where = issuer.directory / name
-        print(f"{where}.crt and .key: for {', '.join(hosts)}, until {expires:%Y-%m-%d}")
+        print(f"wrote {where}.crt and .key for {', '.join(hosts)}, valid until {expires:%Y-%m-%d}")
     if issuer.expires < datetime.now(UTC) + timedelta(days=days - 1):
-        print(f"then the authority expires; to renew it:\n  {again} --renew-authority")
+        print(f"the CA expires on that day; to renew it:\n  {again} --renew-authority")
     elif issuer.old:
-        print(f"next, once all machines have theirs:\n  {again} --drop-old-authority")
+        print(f"next, once all machines have these files:\n  {again} --drop-old-authority")
 
 
 def _change(issuer: CertificateAuthority, again: str, *, drops: bool) -> None:
     if drops:
         issuer.drop_old()
-        print(f"{issuer.file}: only the new authority")
+        print(f"{issuer.file} now holds only the new CA")
         print("next: copy it to all machines and clients")
     else:
         new = issuer.renew()
-        print(f"{new.file}: the new authority, until {new.expires:%Y-%m-%d}, and the old one")
+        print(f"{new.file} now holds the old CA and a new one, valid until {new.expires:%Y-%m-%d}")
         print(f"next: copy it to all machines and clients, then renew all certificates:\n  {again}")
 
 

@@ -67,8 +67,8 @@ class Members:
         """Wait until `condition` returns "", and print each new problem that it returns."""
         if found := self._wait(condition, self._deadline_s, self.say):
             raise CommandFailed(
-                f"gave up waiting after {self._timeout_s:g} s: {found}; the groups' leaders"
-                " go on with the change, `eraft status` shows it"
+                f"gave up waiting after {self._timeout_s:g} s: {found}; the change continues in"
+                " the background, and `eraft status` shows its progress"
             )
 
     def _wait(self, condition: Callable[[], str], until_s: float, say: Say) -> str:
@@ -176,9 +176,9 @@ class Members:
         """Begin to add a replica on node `add`, and to remove that on node `remove`."""
         self.ask("REPLICAS", gid, "ADD", *filter(None, [add]), "REMOVE", *filter(None, [remove]))
         if remove is None:
-            self.say(f"group {gid}: a further replica on node {add}")
+            self.say(f"group {gid}: adding a replica on node {add}")
         else:
-            to = "is removed" if add is None else f"moves to node {add}"
+            to = "is being removed" if add is None else f"is moving to node {add}"
             self.say(f"group {gid}: the replica on node {remove} {to}")
 
     def join(self, nodes: list[int]) -> int:
@@ -220,7 +220,7 @@ class Members:
         """Remove a node from the config table, if it is still there."""
         if str(node_id) in self.table()["nodes"]:
             self.ask("FORGET", node_id)
-            self.say(f"node {node_id} has left the config table; its id is never used again")
+            self.say(f"node {node_id} was removed from the config table; its id is never reused")
 
 
 def _list(ids: set[Any]) -> str:

@@ -77,7 +77,7 @@ def start_stopped(cluster: Cluster) -> list[NodeEntry]:
     """Start all nodes that are stopped and return them."""
     for node in cluster.nodes:
         if node.state == "paused":
-            raise CommandFailed(f"{node.name} is paused; `eraft cluster resume {node.name}` first")
+            raise CommandFailed(f"{node.name} is paused: run `eraft cluster resume {node.name}`")
     stopped = [node for node in cluster.nodes if node.state == "stopped"]
     for node in stopped:
         spawn(cluster, node)
@@ -94,8 +94,8 @@ def check_release(nodes: list[NodeEntry]) -> None:
     ]
     if old:
         raise CommandFailed(
-            f"{', '.join(old)} still run the eraft that was here before, which does not talk with"
-            " this one: `eraft cluster stop`, then `eraft cluster start`"
+            f"{', '.join(old)} still run an older eraft that is incompatible with this one: run"
+            " `eraft cluster stop`, then `eraft cluster start`"
         )
 
 
@@ -103,7 +103,7 @@ def check_alive(node: NodeEntry) -> None:
     """Raise CommandFailed with the end of the node's log if its process has ended."""
     if processes.state(node.pid, node.data_dir) == "stopped":
         raise CommandFailed(
-            f"{node.name} did not stay up; the end of {node.log}:\n{processes.log_tail(node.log)}"
+            f"{node.name} failed to start; the end of {node.log}:\n{processes.log_tail(node.log)}"
         )
 
 

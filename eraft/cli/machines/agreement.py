@@ -126,7 +126,7 @@ def next_step(
         if report.name != name:
             return Wait(f"{name} is the address of a machine that calls itself {report.name}")
         if report.cluster != own.cluster:
-            return Wait(f"{name} is of cluster {report.cluster!r}, this is {own.cluster!r}")
+            return Wait(f"{name} belongs to cluster {report.cluster!r}, not {own.cluster!r}")
     if own.plan is None:
         founded = [it for it in reports.values() if it.founded]
         if founded:
@@ -140,24 +140,28 @@ def next_step(
         if report.machines != own.machines and not report.founded:
             return Wait(f"{name} has another list of machines: {_shown(report.machines)}")
         if report.mode != own.mode:
-            return Wait(f"{name} has --mode {report.mode}, this has {own.mode}: give all the same")
+            return Wait(f"{name} has --mode {report.mode}, not {own.mode}: give all the same mode")
     plans = {it.plan.cluster_id: it.plan for it in (own, *reports.values()) if it.plan}
     if len(plans) > 1:
-        return Wait(f"the machines have agreed to different clusters: {', '.join(sorted(plans))}")
+        return Wait(f"the machines are creating different clusters: {', '.join(sorted(plans))}")
     planned = {name for plan in plans.values() for name in plan.node_ids}
     if plans and (gone := sorted(planned - {*own.machines})):
-        return Wait(f"the plan of the cluster has {', '.join(gone)}: add it to the list again")
+        return Wait(f"the new cluster includes {', '.join(gone)}: add it to `machines` again")
     if own.plan is None:
         if plans:
             (plan,) = plans.values()
             if own.name in planned:
                 return Store(plan)
-            return Wait(f"the plan was made before {own.name} was listed: it joins later")
+            return Wait(f"the cluster is being created without {own.name}, which joins afterwards")
         if own.name == min(own.machines):
             return Store(_plan(own, reports, digits))
-        return Wait(f"{min(own.machines)} has not made the plan of the cluster yet")
+        return Wait(f"{min(own.machines)} has not planned the new cluster yet")
     missing = [name for name, it in reports.items() if it.plan is None and name in planned]
-    return Wait(f"the plan is not stored yet on {', '.join(missing)}") if missing else Bootstrap()
+    return (
+        Wait(f"the new cluster's plan has not reached {', '.join(missing)} yet")
+        if missing
+        else Bootstrap()
+    )
 
 
 def _join(own: Report, founded: list[Report], anew: bool) -> Step:
@@ -166,13 +170,13 @@ def _join(own: Report, founded: list[Report], anew: bool) -> Step:
     planned = {name for it in founded if it.plan for name in it.plan.node_ids}
     if own.name in (known or planned) and not anew:
         return Wait(
-            f"{own.name} belongs to a cluster, and its data_dir is empty: is that the right one?"
-            f" If the data is lost, let it begin anew: eraft machine replace {own.name}",
+            f"{own.name} belongs to a cluster, but its data_dir is empty: is that the right"
+            f" directory? If the data is lost, run: eraft machine replace {own.name}",
             is_fault=True,
         )
     informed = [it.name for it in founded if it.known]
     if not informed:
-        return Wait(f"the nodes of {founded[0].name} do not know yet which machines there are")
+        return Wait(f"the nodes of {founded[0].name} do not know the cluster's machines yet")
     return Join(informed[0])
 
 

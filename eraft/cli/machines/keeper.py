@@ -78,7 +78,7 @@ class Keeper:
             if loop.time() - started_s > _STEADY_S:
                 backoff_s = _MIN_BACKOFF_S
             why = self._why(status)
-            logger.error("node %d has ended (%s): again in %d s", node_id, why, backoff_s)
+            logger.error("node %d exited (%s): restarting it in %d s", node_id, why, backoff_s)
             try:
                 await asyncio.wait_for(self._stopping.wait(), backoff_s)
             except TimeoutError:
@@ -90,7 +90,7 @@ class Keeper:
             return f"status {status}"
         if status == -signal.SIGKILL and cgroups.oom_kills() > self._kills:
             self._kills += 1
-            return "SIGKILL: the kernel has killed it, as there was no memory left"
+            return "SIGKILL: the kernel killed it for lack of memory"
         return signal.Signals(-status).name
 
 

@@ -133,9 +133,7 @@ def _nodes_on(members: Members, machine: str) -> dict[int, dict[str, Any]]:
     found = {int(key): it for key, it in nodes.items() if it["machine"] == machine}
     if not found:
         known = ", ".join(sorted({it["machine"] for it in nodes.values()} - {""}))
-        raise CommandFailed(
-            f"no node is on machine {machine}; there are {known or 'none with a name'}"
-        )
+        raise CommandFailed(f"no node is on machine {machine}; known machines: {known or 'none'}")
     return found
 
 
@@ -227,14 +225,14 @@ def run_balance(args: argparse.Namespace) -> int:
     every = {it["machine"] for it in members.table()["nodes"].values()}
     if silent := sorted(every - {*_machines(members).values()} - {""}):
         names = ", ".join(silent)
-        print(f"each machine that answers has its share; {names} got nothing: see `eraft status`")
+        print(f"balanced the machines that answer; {names} got no replicas: see `eraft status`")
         print(
-            f"if the data is lost: eraft machine replace {silent[0]}, or remove {silent[0]} if it"
-            " does not come back"
+            f"if its data is lost: eraft machine replace {silent[0]}; if it is gone for good:"
+            f" eraft machine remove {silent[0]}"
         )
     else:
         names = ", ".join(sorted(every - {""}))
-        print("each machine has its share" + (names and f": {names}"))
+        print("the machines are balanced" + (names and f": {names}"))
     return 0
 
 
@@ -267,7 +265,7 @@ def _learn_nodes(members: Members) -> set[int]:
 def _too_few(members: Members, wanted: int) -> str:
     """Return how many nodes serve, "" if those are enough."""
     count = len(_learn_nodes(members))
-    return "" if count >= wanted else f"{count} of {wanted} nodes serve"
+    return "" if count >= wanted else f"{count} of {wanted} nodes are serving"
 
 
 def _add_groups(members: Members) -> None:
@@ -276,7 +274,7 @@ def _add_groups(members: Members) -> None:
     for _ in range(len(machine_of) - (len(members.placement()) - 1)):
         nodes = new_group(members.placement(), machine_of, zone_of=_zones(members))
         gid = members.join(nodes)
-        members.say(f"group {gid} is founded on nodes {', '.join(map(str, nodes))}")
+        members.say(f"created group {gid} on nodes {', '.join(map(str, nodes))}")
 
 
 def run_drain(args: argparse.Namespace) -> int:
@@ -302,7 +300,7 @@ def run_replace(args: argparse.Namespace) -> int:
         old = {it: node for it, node in every.items() if it not in serving}
         new = [it for it in every if it in serving]
         if not old:
-            raise CommandFailed(f"all nodes of {args.machine} serve: there is nothing to replace")
+            raise CommandFailed(f"nothing to replace: all nodes of {args.machine} are serving")
         if not new:
             _begin_anew(args.machine, old, members.table()["removed_nodes"])
             new = _wait_for_new(members, args.machine, old)
@@ -336,10 +334,10 @@ def _begin_anew(name: str, old: dict[int, dict[str, Any]], removed: list[int]) -
         )
     except ProtocolError as error:
         raise CommandFailed(
-            f"{name} cannot be told to begin anew: {error}. If its data is lost, start `eraft up`"
-            f" there with an empty directory; if it does not come back: eraft machine remove {name}"
+            f"{name} cannot start new nodes: {error}. If its data is lost, start `eraft up` there"
+            f" with an empty directory; if it does not come back: eraft machine remove {name}"
         ) from error
-    print(f"{name} begins anew", flush=True)
+    print(f"{name} is starting new nodes", flush=True)
 
 
 def _wait_for_new(members: Members, name: str, old: dict[int, dict[str, Any]]) -> list[int]:
@@ -360,4 +358,4 @@ def _wait_for_new(members: Members, name: str, old: dict[int, dict[str, Any]]) -
 
 def _resumable(operation: str, args: argparse.Namespace) -> Any:
     where = f" --node {args.node[0]}" if args.node else ""
-    return if_interrupted(f"to go on: eraft machine {operation}{where}")
+    return if_interrupted(f"to continue, run: eraft machine {operation}{where}")

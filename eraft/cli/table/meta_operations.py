@@ -229,8 +229,8 @@ def joined(gid: int, nodes: list[int]) -> list[str]:
         better = max(3, count + 1)
         replicas = "1 replica tolerates" if count == 1 else f"{count} replicas tolerate"
         lines.append(
-            f"warning: {replicas} {(count - 1) // 2} dead nodes, {better} would"
-            f" tolerate {better // 2}: eraft meta replicas {gid} --add NODE_ID"
+            f"warning: {replicas} {(count - 1) // 2} failed nodes, but {better} would tolerate"
+            f" {better // 2}; to add one: eraft meta replicas {gid} --add NODE_ID"
         )
     return lines
 
@@ -317,6 +317,6 @@ def describe(table: dict[str, Any]) -> list[str]:
         state = "is being cancelled" if cancelling else "is under way"
         lines.append(f"move {epoch}: buckets {start}-{end} from group {src} to {dst} {state}")
     for start, end, gid in table["wanted"]:
-        lines.append(f"buckets {start}-{end} are to move to group {gid}")
+        lines.append(f"buckets {start}-{end} will move to group {gid}")
     lines += database_status.describe(config_table.mode(table), config_table.databases(table))
     return lines + move_status.settings(table)

@@ -98,13 +98,13 @@ def _group(text: str) -> int | None:
     if text == "all":
         return None
     if not (text.isascii() and text.isdigit()):
-        raise argparse.ArgumentTypeError(f"{text} is neither a group's number nor all")
+        raise argparse.ArgumentTypeError(f"{text} is neither a group number nor `all`")
     return int(text)
 
 
 def run(args: argparse.Namespace) -> int:
     if args.anew and args.gid is None:
-        raise ConfigError("--anew is for one group, of which nothing is left")
+        raise ConfigError("--anew needs the number of one group that has lost all its replicas")
     report = _after_elections(args)
     chosen = _chosen(report, args.gid)
     if not chosen:
@@ -116,26 +116,26 @@ def run(args: argparse.Namespace) -> int:
         print("\n".join(_describe(report, gid, left)))
         if args.anew:
             sources[gid] = _empty_start_node(report, gid, left, args.source)
-            print(f"  it can begin anew, WITHOUT ANY DATA, on node {sources[gid]}")
+            print(f"  it can restart, WITHOUT ANY DATA, on node {sources[gid]}")
         elif left:
             sources[gid] = _source(gid, left, args.source)
-            print(f"  it can go on from node {sources[gid]}")
+            print(f"  it can be recovered from node {sources[gid]}")
         else:
-            print("  NOTHING IS LEFT of it")
+            print("  NO REPLICA IS LEFT")
     if any("error" in node for node in report["nodes"]):
         print("If nodes that are down can be started again, do that: then nothing is lost.")
     if args.accept_data_loss:
         if args.source is None:
             _check_reach(report, chosen)
         sys.stdout.flush()
-        with if_interrupted("to go on, give the command again"):
+        with if_interrupted("to continue, run the command again"):
             _recover(args, report, sources)
     else:
-        print("Nothing is changed without --accept-data-loss.")
+        print("Nothing was changed. To recover, add --accept-data-loss.")
     lost = [gid for gid in chosen if gid not in sources]
     for gid in lost:
         anew = runnable(f"eraft recover {gid}", args)
-        print(f"nothing is left of {name_of(gid)}; to let it begin without data: {anew} --anew")
+        print(f"{name_of(gid)} has no replica left; to restart it without data: {anew} --anew")
     return 1 if lost else 0
 
 
@@ -147,12 +147,12 @@ def _recover(
         accepted = "ACCEPT-TOTAL-LOSS" if args.anew else "ACCEPT-DATA-LOSS"
         admin.ask(asked[source], "RECOVER", gid, accepted)
         _wait(gid, asked[source], args.timeout_s)
-        print(f"{name_of(gid)} goes on, on node {source} alone", flush=True)
+        print(f"{name_of(gid)} is recovered, with a single replica on node {source}", flush=True)
     if sources:
         machines = (node["machine"] for node in report["nodes"])
         more = runnable(more_replicas(min(sources), machines), args)
         print(
-            f"each of them has a single replica now; to give it more, once there are nodes: {more}"
+            f"each recovered group has a single replica; to add more, once you have nodes: {more}"
         )
 
 
@@ -161,9 +161,9 @@ def _check_reach(report: status_report.Status, chosen: list[int]) -> None:
     for group in report["groups"]:
         if group["gid"] in chosen and group["unreached"]:
             raise CommandFailed(
-                f"{listed('node', group['unreached'])} may have more of"
-                f" {name_of(group['gid'])}, and runs, but cannot be reached from"
-                " here: see `eraft status`. To go on without it, name a node with --from"
+                f"{listed('node', group['unreached'])} is running and may have newer data of"
+                f" {name_of(group['gid'])}, but cannot be reached from here: see `eraft status`."
+                " To recover without it, name a node with --from"
             )
 
 
@@ -172,7 +172,7 @@ def _after_elections(args: argparse.Namespace) -> status_report.Status:
     until_s = time.monotonic() + ELECTION_S
     report = status_report.find(args)
     if not all(map(status_report.leader_of, report["groups"])):
-        print(f"waits {ELECTION_S:.0f} s, as groups may be electing leaders", file=sys.stderr)
+        print(f"waiting {ELECTION_S:.0f} s, in case groups are electing leaders", file=sys.stderr)
     while time.monotonic() < until_s and not all(map(status_report.leader_of, report["groups"])):
         time.sleep(0.5)
         report = status_report.find(args)
@@ -218,11 +218,11 @@ def _source(gid: int, left: Survivors, wanted: int | None) -> int:
     if wanted is None:
         return best
     if wanted not in left:
-        raise CommandFailed(f"node {wanted} has nothing from which {name_of(gid)} could go on")
+        raise CommandFailed(f"node {wanted} has no usable data of {name_of(gid)}")
     if left[best] > left[wanted]:
         raise CommandFailed(
-            f"node {best} has more of {name_of(gid)} than node {wanted}:"
-            " name that one, or stop it if its data is of no use"
+            f"node {best} has newer data of {name_of(gid)} than node {wanted}: name that node, or"
+            " stop it if its data is unusable"
         )
     return wanted
 
@@ -232,16 +232,16 @@ def _empty_start_node(
 ) -> int:
     """Return the node on which a group restarts empty: the one with the fewest replicas."""
     if left or gid == METASERVER_GID:
-        raise CommandFailed(f"{name_of(gid)} is not lost: recover it without --anew")
+        raise CommandFailed(f"{name_of(gid)} still has data: recover it without --anew")
     replicas = {
         node["node_id"]: len(node["groups"])
         for node in report["nodes"]
         if "groups" in node and all(it["gid"] != gid for it in node["groups"])
     }
     if wanted is not None and wanted not in replicas:
-        raise CommandFailed(f"{name_of(gid)} cannot begin anew on node {wanted}")
+        raise CommandFailed(f"{name_of(gid)} cannot be restarted on node {wanted}")
     if not replicas:
-        raise CommandFailed(f"there is no node on which {name_of(gid)} could begin anew")
+        raise CommandFailed(f"there is no node on which {name_of(gid)} could be restarted")
     return wanted or min(sorted(replicas), key=lambda node_id: replicas[node_id])
 
 
@@ -249,11 +249,11 @@ def _describe(report: status_report.Status, gid: int, left: Survivors) -> list[s
     group = next(it for it in report["groups"] if it["gid"] == gid)
     lines = [f"{name_of(gid)} has no leader"]
     for node_id in group["down"]:
-        runs = " here, but runs" if node_id in group["unreached"] else ""
+        runs = " here, but is running" if node_id in group["unreached"] else ""
         lines.append(f"  node {node_id} does not answer{runs}")
     for node_id, far in sorted(left.items()):
         if gid == METASERVER_GID:
-            lines.append(f"  node {node_id} has config table {far[0]}")
+            lines.append(f"  node {node_id} has version {far[0]} of the config table")
         else:
             suspect = "" if far[0] else ", but IS QUARANTINED"
             lines.append(

@@ -89,7 +89,7 @@ class PeerLink(NodeConnection, asyncio.Protocol):
         self, transport: asyncio.Transport, wire: wal_writer.Wire, data: list[bytes]
     ) -> None:
         if transport.get_write_buffer_size() > limits.PEER_OUTPUT_BYTES:
-            logger.warning("node %d does not keep up: reconnecting", self._node_id)
+            logger.warning("node %d reads too slowly: reconnecting", self._node_id)
             transport.abort()
         else:
             wire.hold()
@@ -176,7 +176,7 @@ class PeerLink(NodeConnection, asyncio.Protocol):
             finally:
                 deadline.cancel()
             if self._unanswered:  # a certificate is refused after the handshake
-                why = f"hangs up at {address}: it may not take this node's certificate"
+                why = f"hung up at {address}: it may not accept this node's certificate"
                 self._report(Fault(why, Code.CERTIFICATE))
 
     def _protocol(self, records: tls_records.RecordLayer | None) -> PeerLink:
@@ -186,7 +186,7 @@ class PeerLink(NodeConnection, asyncio.Protocol):
     def _expect_handshake(self, address: str) -> None:
         """Hang up if no HELLO came from that address: the node may have moved to another one."""
         if self._forget is None:
-            self._hang_up(f"does not greet at {address}")
+            self._hang_up(f"did not complete the handshake at {address}")
 
     def _report(self, why: str, *, is_refusal: bool = True) -> None:
         """Note why there is no connection, and log it once for each reason."""
@@ -231,7 +231,7 @@ class PeerLink(NodeConnection, asyncio.Protocol):
         try:
             for kind, body in self._reader.feed(data if records is None else _plain(records, data)):
                 if kind != frames.HELLO or self._forget is not None:
-                    raise ProtocolError(f"sent a frame of kind {kind} where none belongs")
+                    raise ProtocolError(f"sent an unexpected frame of kind {kind}")
                 found = handshake.check(body, node.identity, node.table)
                 check_certificate(records and records.tls.getpeercert(), found, node)
                 if found.node_id != self._node_id:

@@ -21,9 +21,9 @@ def unusable(address: str, members: Iterable[str]) -> str:
     """
     host, port = split_address(address)
     if not port:
-        return "others must be told a port"
+        return "other hosts need a fixed port"
     if is_unspecified(host):
-        return "others cannot connect to it, only listen"
+        return "other hosts cannot connect to a wildcard address"
     machines = {split_address(member)[0] for member in members}
     machines = {machine for machine in machines if machine and not is_loopback(machine)}
     if is_loopback(host) and len(machines) > 1:

@@ -25,8 +25,8 @@ class Chain(NamedTuple):
         warnings = []
         if self.ca_expires_s < now_s + limits.CA_WARN_S:
             warnings.append(
-                f"the cluster's authority {_when(self.ca_expires_s, now_s)}, and TLS with"
-                " it: see `eraft certs --renew-authority`"
+                f"the cluster's CA {_when(self.ca_expires_s, now_s)}, and TLS fails without it:"
+                " see `eraft certs --renew-authority`"
             )
         if self.expires_s < min(now_s + limits.CERTIFICATE_WARN_S, self.ca_expires_s):
             warnings.append(

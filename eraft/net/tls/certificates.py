@@ -71,9 +71,9 @@ class Certificates:
         try:
             self._load()
         except ConfigError as error:
-            logger.error("the last certificate stays in use: %s", error)
+            logger.error("keeping the previous certificate: %s", error)
         else:
-            logger.info("a new certificate is in use")
+            logger.info("loaded a new certificate")
             self._warn_at_s = 0.0
 
     def _check_expiry(self) -> None:
@@ -118,13 +118,13 @@ class Certificates:
         cluster = _named(found, NameOID.ORGANIZATION_NAME)
         if cluster != self._cluster:
             raise ConfigError(
-                f"tls_cert: {path}: it is for cluster {cluster!r}, this is {self._cluster!r}"
+                f"tls_cert: {path}: it is for cluster {cluster!r}, not {self._cluster!r}"
             )
         if found.not_valid_after_utc <= datetime.now(UTC):
             raise ConfigError(f"tls_cert: {path}: it has expired at {found.not_valid_after_utc}")
         machine = _named(found, NameOID.COMMON_NAME)
         if self._machine and machine not in (self._machine, self._owner):
-            why = f"tls_cert: {path}: it is for machine {machine!r}, this is {self._machine!r}"
+            why = f"tls_cert: {path}: it is for machine {machine!r}, not {self._machine!r}"
             if self._owner:
                 raise ConfigError(why)
             logger.warning("%s: other nodes refuse it", why)  # a single node works with any
@@ -147,8 +147,8 @@ class Certificates:
         known = longest(certificate, [*intermediates, *in_use], in_use)
         if in_use and known is None and not any(it in cas for it in in_use):
             raise ConfigError(
-                f"tls_ca: {path}: it has only new authorities: keep the old one in the file too,"
-                " until all nodes have both"
+                f"tls_ca: {path}: it has only new CAs: keep the old one in the file too, until all"
+                " nodes have both"
             )
         return chain
 
@@ -180,7 +180,7 @@ def _read(name: str, path: Path) -> list[x509.Certificate]:
     except OSError as error:
         raise ConfigError(f"{name}: {path}: {error.strerror}") from error
     except ValueError as error:
-        raise ConfigError(f"{name}: {path}: this is no certificate in PEM form") from error
+        raise ConfigError(f"{name}: {path}: this is not a PEM certificate") from error
 
 
 def _named(certificate: x509.Certificate, kind: x509.ObjectIdentifier) -> str:

@@ -183,7 +183,7 @@ class Leadership:
                 successor = next(iter(self._successors(replica, but=unfit).values()), 0)
                 if successor:
                     logger.warning(
-                        "group %d: this node should not lead, it has no link to %s",
+                        "group %d: this node gives up leadership, because it has no link to %s",
                         replica.gid,
                         ", ".join(f"node {it}" for it in sorted(self._links.broken)),
                     )
@@ -219,10 +219,10 @@ class Leadership:
         try:
             replica.raft.transfer_leadership(successor)
         except NotApplied as error:
-            logger.info("group %d: not handed over: %s", replica.gid, error)
+            logger.info("group %d: cannot transfer leadership: %s", replica.gid, error)
             return
         logger.info(
-            "group %d: handing over to replica %d on node %d",
+            "group %d: transferring leadership to replica %d on node %d",
             replica.gid,
             successor,
             replica.members.nodes[successor],

@@ -70,7 +70,7 @@ class Placement:
             entries = write_ahead_log.load(gid, applied, applied_term)
             replica = self._make(_with_conf(logged.state, rows), logged.hard_state, entries, rows)
             logger.info(
-                "group %d: replica %d restored, log to %d, applied %d",
+                "group %d: replica %d loaded, last index %d, applied index %d",
                 replica.gid,
                 replica.replica_id,
                 entries.last_index,
@@ -113,7 +113,11 @@ class Placement:
             elif group.begins_anew:
                 self.recovery.bootstrap_empty(gid, own)
             elif group.origin:
-                logger.critical("group %d: replica %d is not here any more", gid, group.origin)
+                logger.critical(
+                    "group %d: cannot recover: replica %d is missing on this node",
+                    gid,
+                    group.origin,
+                )
             elif gid != METASERVER_GID:  # `eraft init` alone bootstraps that one
                 self.bootstrap(gid, own, group.founders, group.members)
         for gid, group in changed.groups.items():

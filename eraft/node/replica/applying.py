@@ -231,7 +231,7 @@ class Applying:
         if self._rows.partial:
             if self._rows.torn and self._long_index != index:
                 self._long_index = index  # the only trace of a command that never ends
-                logger.info("group %d: entry %d takes several turns", replica.gid, index)
+                logger.info("group %d: entry %d is taking long to apply", replica.gid, index)
             self._replies = replies
             if proposal is not None:
                 self._proposals.put_back(proposal)
@@ -286,7 +286,7 @@ class Applying:
         is_own_entry = replica.leading and term == replica.raft.term
         if is_own_entry or isinstance(error, (StorageError, MemoryError)):
             raise error
-        logger.error("group %d: entry %d", replica.gid, index, exc_info=error)
+        logger.error("group %d: cannot apply entry %d", replica.gid, index, exc_info=error)
         why = f"entry {index} cannot be applied: {type(error).__name__}: {error}"
         replica.isolation.suspend(why)
 

@@ -300,5 +300,5 @@ def test_a_cluster_of_protocol_2_is_not_touched_by_a_newer_backup(
     backup = stream.Reader(io.BytesIO(file.getvalue()))
     monkeypatch.setattr(backup_command, "all_nodes", lambda _: SimpleNamespace(ask=ask))
     monkeypatch.setattr(backup_command, "_open", lambda _: backup)
-    with pytest.raises(CommandFailed, match="cannot take format 3: .*`eraft upgrade finish`"):
+    with pytest.raises(CommandFailed, match="support backup format 3: .*`eraft upgrade finish`"):
         backup_command.run_restore(Namespace(directory="-"))

@@ -186,7 +186,7 @@ def test_a_group_that_joined_by_mistake_does_no_harm_and_can_leave(local):
     made = eraft("meta", "join", 4, 2, 3, *where).stdout.splitlines()
     assert made[-2:] == [
         "group 4 has joined: replicas on nodes 2, 3; it has no buckets",
-        "warning: 2 replicas tolerate 0 dead nodes, 3 would tolerate 1:"
+        "warning: 2 replicas tolerate 0 failed nodes, but 3 would tolerate 1; to add one:"
         f" eraft meta replicas 4 {' '.join(where)} --add NODE_ID",
     ]
     local.cluster("kill", "n2")
@@ -226,9 +226,9 @@ def test_what_operators_want_of_the_buckets_is_said_and_can_be_taken_back(local,
     expected = "buckets to move: 2730 from group 1 to 6,\n  2731 from group 2 to 6"
     assert expected in meta("rebalance", "--dry-run")
     assert " from group 2 to 6" in meta("rebalance", "--by", "bytes", "--dry-run")
-    assert "are to move" not in meta("query")
+    assert "will move" not in meta("query")
     assert expected in meta("rebalance")
-    assert "buckets 5462-10922 are to move to group 6" in meta("query")
+    assert "buckets 5462-10922 will move to group 6" in meta("query")
     assert local.status()["buckets_to_move"] == 5461
     log = meta("log")
     assert log.count(expected.replace("\n ", "")) == 1
@@ -321,7 +321,7 @@ def test_a_start_that_fails_leaves_nothing_running(tmp_path):
         with socket.create_server(("127.0.0.1", base + 1)):
             result = local.start("--base-port", base, *FLAGS)
         assert result.returncode == 1
-        assert "n2 did not stay up" in result.stderr
+        assert "n2 failed to start" in result.stderr
         assert f"client address 127.0.0.1:{base + 1}: Address already in use" in result.stderr
         assert [(it["state"], it["pid"]) for it in local.file()["nodes"]] == [("stopped", None)] * 3
         assert not list(Path(tmp_path).glob("n*/pid"))
@@ -340,7 +340,7 @@ def test_another_cluster_on_the_same_ports_is_noticed(local, tmp_path):
     try:
         result = other.start("--base-port", base, *FLAGS)
         assert result.returncode == 1
-        assert "did not stay up" in result.stderr
+        assert "failed to start" in result.stderr
         assert "Address already in use" in result.stderr
         shown = eraft("status", "--dir", tmp_path)
         assert (

@@ -29,7 +29,7 @@ def test_an_interrupted_add_group_has_named_its_group(
     assert result.status == 130
     joined, warning = result.out.splitlines()
     assert joined == "group 5 has joined: replicas on nodes 4; it has no buckets"
-    assert "warning: 1 replica tolerates 0 dead nodes" in warning
+    assert "warning: 1 replica tolerates 0 failed nodes" in warning
     assert (
         f"go on moving to group 5; do not repeat add-group; to watch: eraft status --dir {tmp_path}"
         in result.err

@@ -97,7 +97,7 @@ def test_two_of_three_that_come_back_empty_bootstrap_nothing(machines: list[Mach
     for machine in (one, two):
         why = machine.step(machines, "other")
         assert isinstance(why, Wait)
-        assert "its data_dir is empty: is that the right one?" in why.why
+        assert "its data_dir is empty: is that the right directory?" in why.why
         assert f"eraft machine replace {machine.report.name}" in why.why
     three.up = False
     assert one.step(machines, "other") == Wait("m3 does not answer: it is down")
@@ -116,7 +116,7 @@ def test_a_new_machine_joins_and_a_removed_one_may_come_again(machines: list[Mac
     found_all(machines)
     new = Machine("m4", {**LIST, "m4": "10.0.0.4:6379"})
     waits = new.step([*machines, new], "")
-    assert waits == Wait("the nodes of m1 do not know yet which machines there are")
+    assert waits == Wait("the nodes of m1 do not know the cluster's machines yet")
     machines[2].report = replace(machines[2].report, known=("m1", "m3"))
     assert new.step([*machines, new], "") == Join("m3")
     machines[1].wipe()  # it is in the plan, but was removed since
@@ -127,11 +127,11 @@ def test_a_new_machine_joins_and_a_removed_one_may_come_again(machines: list[Mac
     ("changes", "complaint"),
     [
         ({"name": "m9"}, "m2 is the address of a machine that calls itself m9"),
-        ({"cluster": "test"}, "m2 is of cluster 'test', this is 'shop'"),
+        ({"cluster": "test"}, "m2 belongs to cluster 'test', not 'shop'"),
         ({"machines": {"m2": "h:1"}}, "m2 has another list of machines: m2=h:1"),
         (
             {"plan": Plan("shop:other", {"m2": (1,)}, {1: "h:1"})},
-            "the machines have agreed to different clusters: shop:mine, shop:other",
+            "the machines are creating different clusters: shop:mine, shop:other",
         ),
     ],
 )
@@ -249,6 +249,6 @@ def test_machines_make_a_plan_only_if_they_agree_on_the_mode() -> None:
     machines = first, second, third = [Machine(name) for name in LIST]
     for machine in (first, second):
         machine.report = replace(machine.report, mode="standalone")
-    assert "m3 has --mode cluster, this has standalone" in first.step(machines, "1").why
+    assert "m3 has --mode cluster, not standalone" in first.step(machines, "1").why
     third.report = replace(third.report, mode="standalone")
     assert [it.step(machines, "1").plan.mode for it in machines] == ["standalone"] * 3

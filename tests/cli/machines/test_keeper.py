@@ -13,5 +13,5 @@ def test_each_kill_for_memory_explains_one_end(monkeypatch: pytest.MonkeyPatch) 
     monkeypatch.setattr(cgroups, "oom_kills", lambda: kills)
     keeper = Keeper()
     kills += 1
-    assert "no memory left" in keeper._why(-signal.SIGKILL)
+    assert "lack of memory" in keeper._why(-signal.SIGKILL)
     assert keeper._why(-signal.SIGKILL) == "SIGKILL"

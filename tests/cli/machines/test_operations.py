@@ -75,7 +75,7 @@ def test_balance_waits_for_at_least_so_many_nodes_that_serve() -> None:
     cluster = Cluster({"m1": 2, "m2": 2, "m3": 1})
     cluster.down = {5}
     found = [machine_command._too_few(cluster, wanted) for wanted in (3, 4, 5)]
-    assert found == ["", "", "4 of 5 nodes serve"]
+    assert found == ["", "", "4 of 5 nodes are serving"]
 
 
 def test_balance_includes_a_machine_that_registers_late(run: Run, monkeypatch, capsys) -> None:
@@ -88,7 +88,7 @@ def test_balance_includes_a_machine_that_registers_late(run: Run, monkeypatch, c
     monkeypatch.setattr(machine_command, "_REGISTRATION_S", 0.3)
     run(cluster, machine_command.run_balance)
     assert any(4 in nodes for nodes in cluster.placement().values())
-    assert "each machine has its share: m1, m2, m3, m4\n" in capsys.readouterr().out
+    assert "the machines are balanced: m1, m2, m3, m4\n" in capsys.readouterr().out
 
 
 def test_balance_includes_a_registered_node_that_serves_late(run: Run, monkeypatch) -> None:

@@ -151,7 +151,7 @@ def test_listening_and_advertising_are_apart():
         ("--machines=m=127.0.0.1 --listen=6379", "give only a host"),
         ("--machines=m=127.0.0.1 --advertise-client=6380", "this is not HOST or HOST:PORT"),
         ("--machines=m=127.0.0.1 --advertise-http=http://a:80/", "this is not HOST or HOST:PORT"),
-        ("--machines=m=127.0.0.1 --advertise-client=0.0.0.0", "others cannot connect to it"),
+        ("--machines=m=127.0.0.1 --advertise-client=0.0.0.0", "to a wildcard address"),
         ("--machines=m=127.0.0.1 --advertise-http=a:65535", "further nodes use the ports"),
     ],
 )

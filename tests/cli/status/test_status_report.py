@@ -215,7 +215,7 @@ def test_nothing_is_given_up_that_is_only_out_of_reach():
     known = table({1: [1, 2, 3]}, 1)
     found = report(*out_of_reach([group(1, "follower")], []), known=known)
     assert "Ask from a machine that reaches node 3" in "".join(status_command.describe(found))
-    with pytest.raises(CommandFailed, match="node 3 may have more of group 1, and runs, but"):
+    with pytest.raises(CommandFailed, match="node 3 is running and may have newer data of group 1"):
         recover_groups._check_reach(found, [1])
 
 

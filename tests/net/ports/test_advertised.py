@@ -19,7 +19,7 @@ def test_an_address_of_a_network_is_good(address, members):
 
 @pytest.mark.parametrize("address", ["0.0.0.0:6379", "[::]:6379", "[::ffff:0.0.0.0]:6379"])
 def test_a_wildcard_is_no_address_to_connect_to(address):
-    assert "others cannot connect to it" in unusable(address, HERE)
+    assert "other hosts cannot connect to a wildcard" in unusable(address, HERE)
 
 
 @pytest.mark.parametrize("address", ["127.0.0.1:6379", "localhost:6379", "[::1]:6379"])
@@ -32,7 +32,7 @@ def test_loopback_is_good_for_a_cluster_on_one_machine(address):
 
 
 def test_a_port_is_needed():
-    assert unusable("10.0.0.1:0", HERE) == "others must be told a port"
+    assert unusable("10.0.0.1:0", HERE) == "other hosts need a fixed port"
 
 
 def test_only_ports_for_clients_and_browsers_may_be_published_at_loopback():

@@ -220,7 +220,7 @@ async def test_a_node_warns_of_the_end_of_its_certificate_and_of_its_ca(
 ) -> None:
     monkeypatch.setattr(ca, "DAYS", 20)
     ca.make(certs, "test").issue("m1", HOSTS, 5)
-    warnings = ("the cluster's authority expires on 20", "the certificate expires on 20")
+    warnings = ("the cluster's CA expires on 20", "the certificate expires on 20")
     async with serving_tls_only(certs) as server:
         stream = await Stream.to(server.listeners.advertised["http"], context(certs, ""))
         stream.writer.write(b"GET /health HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
@@ -294,7 +294,7 @@ async def test_a_node_says_that_another_one_may_not_take_its_certificate(certs: 
         listener = await asyncio.start_server(lambda *_: None, "127.0.0.1", 0, ssl=picky)
         async with listener:
             await register(server, f"127.0.0.1:{listener.sockets[0].getsockname()[1]}")
-            await until(lambda: "take this node's certificate" in server.node.peers[2].refusal)
+            await until(lambda: "accept this node's certificate" in server.node.peers[2].refusal)
 
 
 @pytest.mark.slow
@@ -322,4 +322,4 @@ def test_a_running_node_does_not_take_over_the_certificate_of_another_machine(
     for _ in range(3):
         certificates.refresh()
     assert certificates.dialling is before
-    assert "it is for machine 'm2', this is 'm1'" in caplog.text
+    assert "it is for machine 'm2', not 'm1'" in caplog.text

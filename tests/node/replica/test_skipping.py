@@ -193,4 +193,4 @@ def test_an_entry_of_several_turns_is_logged(
     monkeypatch.setattr(limits, "APPLY_WORK_BYTES", 10 * limits.ELEMENT_WORK_BYTES)
     with caplog.at_level("INFO"):
         assert ask(world, "SUNIONSTORE {k}copy {k}members") == b":100\r\n"
-    assert re.search(r"group 1: entry \d+ takes several turns", caplog.text)
+    assert re.search(r"group 1: entry \d+ is taking long to apply", caplog.text)
