@@ -10,6 +10,7 @@ from eraft.errors import LogCorrupt
 from eraft.storage.index import GroupIndex
 from eraft.storage.items import Item
 from eraft.storage.segments import Segment
+from eraft.storage.wal_tail import Row
 
 WINDOW_BYTES = 128 * limits.KIB
 
@@ -51,7 +52,7 @@ def read_entries(
     return b"".join(parts), next_index - 1
 
 
-def _read_row(segment: Segment, gid: int, row: codec.Row, last_index: int) -> entry_log.EntryLog:
+def _read_row(segment: Segment, gid: int, row: Row, last_index: int) -> entry_log.EntryLog:
     """Return the entries of one row of the index, at least up to `last_index`.
 
     Entries of an item beyond the row's last entry are superseded.

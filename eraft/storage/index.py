@@ -8,6 +8,7 @@ from operator import attrgetter
 from eraft._impl import entry_log
 from eraft._impl import wal as codec
 from eraft.errors import InvariantViolation, LogCompacted, LogCorrupt
+from eraft.storage import wal_tail
 from eraft.storage.items import (
     Item,
     checkpoint_item,
@@ -18,13 +19,14 @@ from eraft.storage.items import (
     node_item,
     tombstone_item,
 )
+from eraft.storage.wal_tail import LogEnd, Row
 from eraft.types import GroupState, HardState
 
 _first_index = attrgetter("first_index")
 _last_index = attrgetter("last_index")
 
 
-class GroupIndex(codec.LogEnd):
+class GroupIndex(LogEnd):
     """The logged state of one group, and where its entries are.
 
     Its `rows` are in the order of their entries, without gaps. Only while recovery reads the log
@@ -89,7 +91,7 @@ class GroupIndex(codec.LogEnd):
             if first_index - 1 == self.base_index:
                 keep = 0  # no earlier row has an entry left
         self.rows[keep:] = [
-            codec.Row(first_index, self.last_index, sequence, offset, item, len(entries), False)
+            Row(first_index, self.last_index, sequence, offset, item, len(entries), False)
         ]
 
     def add_copy(
@@ -115,7 +117,7 @@ class GroupIndex(codec.LogEnd):
                 f"{last_index} does not fit the log of {self.base_index + 1}..{self.last_index}"
             )
         self.rows[start:end] = [
-            codec.Row(first_index, last_index, sequence, offset, item, len(entries), True)
+            Row(first_index, last_index, sequence, offset, item, len(entries), True)
         ]
 
     def compact(self, index: int, term: int) -> None:
@@ -132,7 +134,7 @@ class GroupIndex(codec.LogEnd):
         del self.rows[: bisect_right(self.rows, index, key=_last_index)]
         self.base_index, self.base_term = index, term
 
-    def old_rows(self, sequence: int) -> list[codec.Row]:
+    def old_rows(self, sequence: int) -> list[Row]:
         """Return the rows in segments before `sequence`, in the order of their entries."""
         return [row for row in self.rows if row.sequence < sequence]
 
@@ -155,7 +157,7 @@ class GroupIndex(codec.LogEnd):
             base_term=self.base_term,
         )
 
-    def find(self, index: int) -> codec.Row:
+    def find(self, index: int) -> Row:
         """Return the row that holds the entry.
 
         Raises:
@@ -213,7 +215,7 @@ class LogIndex:
             InvariantViolation: the items contradict earlier ones.
             ProtocolError: they are malformed.
         """
-        while (at := codec.continue_logs(self.groups, items, at, sequence, offset)) < len(items):
+        while (at := wal_tail.continue_logs(self.groups, items, at, sequence, offset)) < len(items):
             self._add(items[at], sequence, offset, at)
             at += 1
         self._begun = True

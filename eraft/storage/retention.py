@@ -11,10 +11,10 @@ from collections.abc import Callable
 
 from eraft import limits
 from eraft._impl import entry_log
-from eraft._impl import wal as codec
 from eraft.storage.index import GroupIndex, LogIndex
 from eraft.storage.items import Item, compact_item, copy_item
 from eraft.storage.segments import Segment
+from eraft.storage.wal_tail import Row
 
 COMPACTION_SLICE_GROUPS = 256  # examined for each record, to free old segments
 COMPACTION_SLICE_BYTES = 256 * limits.KIB  # of entries that are read for that
@@ -143,7 +143,7 @@ class Compaction:
 
 
 def _copy(
-    group: GroupIndex, first_index: int, rows: list[codec.Row], limit_bytes: int, read: Read
+    group: GroupIndex, first_index: int, rows: list[Row], limit_bytes: int, read: Read
 ) -> tuple[Item, int]:
     """Copy adjacent rows up to the limit, at least one, and remove them from `rows`.
 
@@ -161,7 +161,7 @@ def _copy(
     return copy_item(gid, first_index, read(gid, first_index, last_index, NO_LIMIT)[0]), cost
 
 
-def _cost(row: codec.Row) -> int:
+def _cost(row: Row) -> int:
     """Return how much of `COMPACTION_SLICE_BYTES` the reading of a row takes.
 
     Even a small row has a minimum: a quiet group's entries are few, but far apart in a busy log.

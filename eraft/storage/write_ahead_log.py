@@ -15,6 +15,7 @@ from eraft import limits
 from eraft._impl import entry_log
 from eraft._impl import wal as codec
 from eraft.errors import DiskFull, InvariantViolation, LogCorrupt, ProtocolError, StorageError
+from eraft.storage import wal_tail
 from eraft.storage.entry_reader import read_entries
 from eraft.storage.index import GroupIndex
 from eraft.storage.items import Item, group_state_item
@@ -230,7 +231,7 @@ class WriteAheadLog:
         segment = self._current
         offset = segment.end
         try:
-            done = codec.continue_logs(self._index.groups, items, 0, segment.sequence, offset)
+            done = wal_tail.continue_logs(self._index.groups, items, 0, segment.sequence, offset)
             if done < len(items):
                 self._index.add(items, segment.sequence, offset, done)
         except ProtocolError as error:

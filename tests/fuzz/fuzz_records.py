@@ -11,8 +11,10 @@ from eraft._pure.log import wal as pure
 from eraft._pure.log.entry_log import encode_entry
 from tests.fuzz.inputs import Target, steps
 from tests.fuzz.oracle import invoke, same
+from tests.fuzz.twins import both
 
 _CODECS: Final = compiled, pure
+_TAILS: Final = both("eraft.storage.wal_tail")
 _SALT: Final = 0x0123_4567
 """Below 2**32, a salt is also the start value of the checksums."""
 _SEQUENCE: Final = 5
@@ -48,14 +50,14 @@ def check(data: bytes) -> None:
                 _CODECS, invoke, "encode_record", _SALT, _SEQUENCE, position, durable, items
             )
             assert same(_CODECS, invoke, "record_size", items) == len(record) == end - offset
-            same(_CODECS, _index, items, offset, errors=("ProtocolError",))
+            same(_TAILS, _index, items, offset, errors=("ProtocolError",))
         offset = max(end, offset + pure.RECORD_ALIGN_BYTES)
 
 
-def _index(wal: ModuleType, items: list[Any], offset: int) -> Any:
-    end, row = wal.LogEnd(3, b""), wal.Row(1, 3, _SEQUENCE, 0, 0, 60, False)
+def _index(wal_tail: ModuleType, items: list[Any], offset: int) -> Any:
+    end, row = wal_tail.LogEnd(3, b""), wal_tail.Row(1, 3, _SEQUENCE, 0, 0, 60, False)
     end.rows.append(row)
-    count = wal.continue_logs({1: end}, items, 0, _SEQUENCE, offset)
+    count = wal_tail.continue_logs({1: end}, items, 0, _SEQUENCE, offset)
     return count, end.last_index, end.hard_state_payload, row.last_index, row.size_bytes
 
 

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from eraft.errors import InvariantViolation
-from eraft.storage import index, write_ahead_log
+from eraft.storage import index, wal_tail, write_ahead_log
 from eraft.storage.entry_reader import read_entries
 from eraft.storage.items import (
     copy_item,
@@ -160,7 +160,7 @@ def test_of_quiet_groups_few_rows_are_read_for_one_record(
 ) -> None:
     """Their entries are few, but to find them much of the log has to be read."""
     # Each record begins a row, as if much of the log were between them.
-    monkeypatch.setattr(index.codec, "continue_logs", lambda ends, items, start, *_: start)
+    monkeypatch.setattr(wal_tail, "continue_logs", lambda ends, items, start, *_: start)
     gids = range(2, 22)
     retention = 40 * SEGMENT
     files, log = new_log(log_options(segment_size_bytes=SEGMENT, retention_bytes=retention))

@@ -191,7 +191,7 @@ def test_the_index_has_rows_by_size_not_by_entry(new_log: NewLog) -> None:
         write(log, entries_item(1, number + 1, entries(1, b"x" * 300)))
     size = log.log_bytes(1)
     assert size == 2000 * 313
-    assert len(log.groups[1].rows) <= size // codec.ROW_ENTRIES_BYTES + 2
+    assert len(log.groups[1].rows) <= size // (64 << 10) + 2
     assert len(reopened(files).groups[1].rows) == len(log.groups[1].rows)
 
 

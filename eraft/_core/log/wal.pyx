@@ -7,14 +7,9 @@ from libc.string cimport memcpy, memset
 
 from eraft._core.wire.checksum_h cimport eraft_checksum_init, eraft_crc32
 
-from eraft._core.log.wal_tail import (
-    ENTRIES, HARD_STATE, ROW_ENTRIES_BYTES, LogEnd, Row, continue_logs,
-)
-
-__all__ = ["ENTRIES", "HARD_STATE", "ROW_ENTRIES_BYTES", "LogEnd", "Row", "continue_logs"]
-"""Names of `wal_tail` that `wal` offers beside its own."""
-
 GROUP_STATE = 1
+HARD_STATE = 2
+ENTRIES = 3
 NODE = 4
 CHECKPOINT = 5
 COMPACT = 6

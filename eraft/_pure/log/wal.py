@@ -18,15 +18,6 @@ import zlib
 from collections.abc import Sequence
 from mmap import mmap
 
-from eraft._pure.log.wal_tail import (
-    ENTRIES,
-    HARD_STATE,
-    ROW_ENTRIES_BYTES,
-    LogEnd,
-    Row,
-    continue_logs,
-)
-
 __all__ = [
     "BAD_BODY",
     "BAD_HEADER",
@@ -42,13 +33,9 @@ __all__ = [
     "NODE",
     "RECORD_ALIGN_BYTES",
     "RECORD_HEADER_BYTES",
-    "ROW_ENTRIES_BYTES",
     "SALT_OFFSET",
     "TOMBSTONE",
     "VALID",
-    "LogEnd",
-    "Row",
-    "continue_logs",
     "encode_record",
     "record_size",
     "scan",
@@ -57,6 +44,10 @@ __all__ = [
 
 GROUP_STATE = 1
 """Identity and base of a replica; replaces all earlier items of its group."""
+HARD_STATE = 2
+"""Term, vote and commit index."""
+ENTRIES = 3
+"""Encoded entries that replace the group's log from the item's first index on."""
 NODE = 4
 """State of the node itself, not of a group; replaces the earlier NODE item."""
 CHECKPOINT = 5

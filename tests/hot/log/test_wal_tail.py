@@ -5,10 +5,10 @@ from typing import Any
 
 import pytest
 
-from eraft._core.log import wal_tail as compiled
-from eraft._pure.log import wal_tail as pure
+from eraft._impl import wal
 from eraft._pure.log.entry_log import encode_entry
 from eraft.errors import ProtocolError
+from tests.hot.twin import Twin
 
 ENTRY = encode_entry(1, 0, b"payload")
 HARD_STATE = bytes(range(24))
@@ -33,10 +33,10 @@ def state(end: Any) -> tuple[Any, ...]:
 def test_entries_that_continue_belong_to_the_last_row(twin: Any) -> None:
     ends = {1: group(twin.wal_tail, size_bytes=0), 2: group(twin.wal_tail)}
     items = [
-        (1, pure.HARD_STATE, 0, HARD_STATE),
-        (1, pure.ENTRIES, 11, ENTRY * 2),
-        (2, pure.ENTRIES, 11, ENTRY),
-        (1, pure.ENTRIES, 13, ENTRY),
+        (1, wal.HARD_STATE, 0, HARD_STATE),
+        (1, wal.ENTRIES, 11, ENTRY * 2),
+        (2, wal.ENTRIES, 11, ENTRY),
+        (1, wal.ENTRIES, 13, ENTRY),
     ]
     assert twin.wal_tail.continue_logs(ends, items, 0, SEGMENT, OFFSET) == 4
     row = ends[1].rows[0]
@@ -52,21 +52,22 @@ def test_entries_that_continue_belong_to_the_last_row(twin: Any) -> None:
 def test_rows_that_do_not_continue(twin: Any, changes: dict[str, int]) -> None:
     end = group(twin.wal_tail, **changes)
     before = state(end)
-    items = [(1, pure.ENTRIES, 11, ENTRY)]
+    items = [(1, wal.ENTRIES, 11, ENTRY)]
     assert twin.wal_tail.continue_logs({1: end}, items, 0, SEGMENT, OFFSET) == 0
     assert state(end) == before
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_the_twins_agree_on_random_records(seed: int) -> None:
+def test_both_implementations_agree_on_random_records(seed: int) -> None:
     rng = random.Random(seed)
+    compiled, pure = Twin("cython").wal_tail, Twin("python").wal_tail
     twins = [{gid: group(module, size_bytes=0) for gid in (1, 2)} for module in (compiled, pure)]
     for _ in range(200):
         items = [random_item(rng, twins[1]) for _ in range(rng.randrange(4))]
         found: list[object] = []
         for module, ends in zip((compiled, pure), twins, strict=True):
             try:
-                found.append(module.continue_logs(ends, items, 0, SEGMENT, OFFSET))  # type: ignore[arg-type]
+                found.append(module.continue_logs(ends, items, 0, SEGMENT, OFFSET))
             except ProtocolError as error:
                 found.append(str(error))
         assert found[0] == found[1]
@@ -76,7 +77,7 @@ def test_the_twins_agree_on_random_records(seed: int) -> None:
 def random_item(rng: random.Random, ends: dict[int, Any]) -> tuple[int, int, int, bytes]:
     gid = rng.choice((1, 1, 1, 2, 2, 3))
     if rng.random() < 0.3:
-        return gid, pure.HARD_STATE, 0, rng.randbytes(rng.choice((24, 24, 24, 23)))
-    kind = rng.choice((pure.ENTRIES,) * 9 + (1,))
+        return gid, wal.HARD_STATE, 0, rng.randbytes(rng.choice((24, 24, 24, 23)))
+    kind = rng.choice((wal.ENTRIES,) * 9 + (1,))
     first_index = (ends[gid].last_index if gid in ends else 0) + rng.choice((0, 1, 1, 1, 1, 2))
     return gid, kind, first_index, (ENTRY * rng.randrange(4))[rng.random() < 0.05 :]

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 from lupa.lua51 import LuaError, LuaRuntime
 
-from tests.hot.conftest import Twin
+from tests.hot.twin import Twin
 
 VALUES = [b"", b"a\0b", True, False, 0, -7, 2.5, 1e300, 2**40]
 

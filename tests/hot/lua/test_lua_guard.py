@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from lupa.lua51 import LuaError, LuaRuntime
 
-from tests.hot.conftest import Twin
+from tests.hot.twin import Twin
 
 LOOP = b"for n = 1, ... do end return 1"
 CATCH = b"while true do pcall(...) end"

@@ -10,7 +10,7 @@ from eraft import limits
 from eraft._impl import resp
 from eraft.scripting import runtime
 from eraft.scripting.script import Exceeded, Script
-from tests.hot.conftest import Twin
+from tests.hot.twin import Twin
 
 SHOW_UNPACKED = b"""
 local function show(value)

@@ -1,3 +1,4 @@
+# cython: nonecheck=False
 """The tail of each group's log in the write-ahead log, for `eraft.storage.index`.
 
 Nearly all items continue the log of their group, or change its hard state. They are indexed here.
@@ -6,22 +7,15 @@ Nearly all items continue the log of their group, or change its hard state. They
 from collections.abc import Mapping, Sequence
 
 from eraft import limits
-from eraft._pure.log.entry_log import check_entries
+from eraft._impl import entry_log, wal
 from eraft.errors import ProtocolError
 
-__all__ = ["ENTRIES", "HARD_STATE", "ROW_ENTRIES_BYTES", "LogEnd", "Row", "continue_logs"]
-
-
-HARD_STATE = 2
-"""Term, vote and commit index."""
-ENTRIES = 3
-"""Encoded entries that replace the group's log from the item's first index on."""
-
-ROW_ENTRIES_BYTES = 64 * limits.KIB
+_ROW_ENTRIES_BYTES = 64 * limits.KIB
 """A row covers about this much of a group's entries..."""
 _ROW_DISTANCE_BYTES = 1 * limits.MIB
 """...or this much of the log, so that a quiet group's entries are found fast in a busy log."""
 _HARD_STATE_BYTES = 24
+_HARD_STATE, _ENTRIES, _check_entries = wal.HARD_STATE, wal.ENTRIES, entry_log.check_entries
 
 
 class Row:
@@ -79,28 +73,30 @@ def continue_logs(
     Raises:
         ProtocolError: the entries or the hard state are malformed.
     """
-    for place in range(start, len(items)):
-        gid, kind, first_index, payload = items[place]
+    for at in range(start, len(items)):
+        gid, kind, first_index, payload = items[at]
         end = ends.get(gid)
         if end is None:
-            return place
-        if kind == HARD_STATE:
-            if len(payload) != _HARD_STATE_BYTES:
+            return at
+        size_bytes = len(payload)
+        if kind == _HARD_STATE:
+            if size_bytes != _HARD_STATE_BYTES:
                 raise ProtocolError(
-                    f"hard state of {len(payload)} bytes instead of {_HARD_STATE_BYTES}"
+                    f"hard state of {size_bytes} bytes instead of {_HARD_STATE_BYTES}"
                 )
             end.hard_state_payload = payload
             continue
-        if kind != ENTRIES or first_index != end.last_index + 1 or not end.rows or not payload:
-            return place
+        if kind != _ENTRIES or first_index != end.last_index + 1 or not end.rows or not size_bytes:
+            return at
         row = end.rows[-1]
         if (
             row.copied
             or row.sequence != sequence
-            or row.size_bytes >= ROW_ENTRIES_BYTES
+            or row.size_bytes >= _ROW_ENTRIES_BYTES
             or offset - row.offset >= _ROW_DISTANCE_BYTES
         ):
-            return place
-        row.last_index = end.last_index = end.last_index + check_entries(payload)
-        row.size_bytes += len(payload)
+            return at
+        count = _check_entries(payload)
+        row.last_index = end.last_index = end.last_index + count
+        row.size_bytes += size_bytes
     return len(items)
