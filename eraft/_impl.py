@@ -44,7 +44,6 @@ if TYPE_CHECKING:
     from eraft._pure.lua import fast_calls as fast_calls
     from eraft._pure.lua import lua_calls as lua_calls
     from eraft._pure.lua import lua_guard as lua_guard
-    from eraft._pure.metrics import histogram as histogram
     from eraft._pure.wire import frames as frames
     from eraft._pure.wire import hashing as hashing
     from eraft._pure.wire import raft_message as raft_message
@@ -84,7 +83,7 @@ TRACED: Final = _CHOSEN[1]
 def load_twin(name: str, impl: str) -> ModuleType:
     """Return the module of that name in `_core` or `_pure`; AttributeError if there is none."""
     package = "_core" if impl == "cython" else "_pure"
-    for folder in ("wire", "log", "client", "kv", "lua", "metrics"):
+    for folder in ("wire", "log", "client", "kv", "lua"):
         if find_spec(f"eraft._pure.{folder}.{name}"):
             return import_module(f"eraft.{package}.{folder}.{name}")
     raise AttributeError(f"neither eraft._core nor eraft._pure has a module {name!r}")

@@ -9,10 +9,8 @@ from typing import Final, NamedTuple
 from weakref import WeakSet
 
 from eraft import limits
-from eraft._impl import histogram
+from eraft.node.histogram import Histogram
 
-BOUNDS_S: Final = histogram.BOUNDS_S
-Histogram = histogram.Histogram
 READ: Final = b"read"
 WRITE: Final = b"write"
 

@@ -10,7 +10,7 @@ import pytest
 from eraft._impl import IMPL, load_twin
 from eraft._sources import PACKAGE
 
-IN_PLACE: Final = {"wal_tail": "storage"}
+IN_PLACE: Final = {"histogram": "node", "wal_tail": "storage"}
 """The packages of the modules that have one source, which is compiled or interpreted."""
 
 

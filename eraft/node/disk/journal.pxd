@@ -1,7 +1,7 @@
 cimport cython
 from libc.stdint cimport int64_t
 
-from eraft._core.metrics.histogram cimport Histogram
+from eraft.node.histogram cimport Histogram
 from eraft.node.turn cimport Turn
 from eraft.storage.write_ahead_log cimport WriteAheadLog as CWriteAheadLog
 

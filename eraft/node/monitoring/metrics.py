@@ -11,6 +11,7 @@ from prometheus_client.exposition import generate_latest
 from prometheus_client.metrics_core import Metric
 
 from eraft import IMPL, __version__, limits
+from eraft.node.histogram import BOUNDS_S, Histogram
 from eraft.node.monitoring import health, last_backup
 from eraft.node.monitoring.cluster_watch import Watch
 from eraft.node.monitoring.usage import view
@@ -18,7 +19,6 @@ from eraft.node.monitoring.usage.records import Usage
 from eraft.node.node import Node
 from eraft.node.replica.replica import Replica
 from eraft.node.shards.shard_replica import ShardReplica
-from eraft.node.timings import BOUNDS_S, Histogram
 from eraft.node.turn import Job
 from eraft.shardkv import internal_errors
 from eraft.shardkv.permissions import Permissions

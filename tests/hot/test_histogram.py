@@ -1,13 +1,15 @@
 """Histograms: both implementations put each duration into the same bucket."""
 
+from bisect import bisect_left
 from typing import Any
 
 from hypothesis import given
 from hypothesis import strategies as st
 
-from eraft._core.metrics import histogram as compiled
-from eraft._pure.metrics import histogram as pure
-from eraft._pure.metrics.histogram import BOUNDS_S
+from eraft.node.histogram import BOUNDS_S
+from tests.hot.twin import Twin
+
+COMPILED, PURE = Twin("cython"), Twin("python")
 
 
 def test_a_duration_is_in_the_first_bucket_that_is_not_too_short(twin: Any) -> None:
@@ -22,9 +24,11 @@ def test_a_duration_is_in_the_first_bucket_that_is_not_too_short(twin: Any) -> N
 
 @given(st.lists(st.tuples(st.floats(-1, 10), st.integers(0, 1000))))
 def test_both_implementations_count_alike(durations: list[tuple[float, int]]) -> None:
-    ours, theirs = compiled.Histogram(), pure.Histogram()
+    ours, theirs = COMPILED.histogram.Histogram(), PURE.histogram.Histogram()
+    counts = [0] * (len(BOUNDS_S) + 1)
     for duration_s, count in durations:
+        counts[bisect_left(BOUNDS_S, duration_s)] += count
         ours.add(duration_s, count)
         theirs.add(duration_s, count)
-    assert ours.counts == theirs.counts
+    assert ours.counts == theirs.counts == counts
     assert ours.sum_s == theirs.sum_s

@@ -1,1 +1,0 @@
-"""The latency histogram, which every command updates."""

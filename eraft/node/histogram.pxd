@@ -1,0 +1,13 @@
+cimport cython
+
+
+cdef double[15] _bounds_s
+cdef int _last
+
+
+cdef class Histogram:
+    cdef readonly long long[16] counts
+    cdef readonly double sum_s
+
+    @cython.locals(bucket=int)
+    cpdef add(self, double duration_s, long long count=*)
