@@ -24,7 +24,6 @@ if TYPE_CHECKING:
     from eraft._pure.client import pending_replies as pending_replies
     from eraft._pure.client import relayed as relayed
     from eraft._pure.client import resp as resp
-    from eraft._pure.client import shared_state as shared_state
     from eraft._pure.client import sockets as sockets
     from eraft._pure.kv import apply as apply
     from eraft._pure.kv import bulk_ops as bulk_ops

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from eraft import _sources
-from eraft._impl import load_twin
+from tests.hot.twin import Twin
 
 TWINS = re.findall(r"import (\w+) as \1", (_sources.PACKAGE / "_impl.py").read_text())
 LOADED = """
@@ -40,7 +40,7 @@ def start(package: Path, impl: str = "") -> subprocess.CompletedProcess[str]:
 
 @pytest.mark.parametrize("name", TWINS)
 def test_a_compiled_module_has_all_names_of_its_twin(name: str) -> None:
-    compiled, pure = load_twin(name, "cython"), load_twin(name, "python")
+    compiled, pure = getattr(Twin("cython"), name), getattr(Twin("python"), name)
     assert [it for it in pure.__all__ if not hasattr(compiled, it)] == []
 
 

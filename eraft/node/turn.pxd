@@ -1,6 +1,6 @@
 cimport cython
 
-cimport eraft._core.client.shared_state as shared_state
+cimport eraft._base_classes.shared_state as shared_state
 
 
 cdef class Turn(shared_state.TurnBase):

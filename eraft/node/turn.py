@@ -8,7 +8,8 @@ from math import inf
 from typing import Any, Protocol
 
 from eraft import limits
-from eraft._impl import pending_replies, shared_state
+from eraft._base_classes import shared_state
+from eraft._impl import pending_replies
 from eraft.node.timings import Timings
 from eraft.raft import RaftReplica
 from eraft.storage.replica_rows import ReplicaRows

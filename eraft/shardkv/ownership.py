@@ -12,7 +12,8 @@ from enum import IntEnum
 from typing import Final, NamedTuple
 
 from eraft import databases
-from eraft._impl import resp, shared_state
+from eraft._base_classes import shared_state
+from eraft._impl import resp
 from eraft.shardkv.errors import parse_int
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows

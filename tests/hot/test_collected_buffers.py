@@ -7,9 +7,9 @@ from types import SimpleNamespace
 import pytest
 
 from eraft._core.client.resp import CommandTable, Parser
-from eraft._core.client.sockets import Sockets
 from eraft._core.kv.key_cursor import Key
 from eraft.types import BUCKETS
+from tests.hot.twin import Twin
 
 
 def parser(buffer: bytearray) -> None:
@@ -25,7 +25,7 @@ def key(buffer: bytearray) -> None:
 
 
 def sockets(buffer: bytearray | memoryview) -> None:
-    it = Sockets(buffer)
+    it = Twin("cython").sockets.Sockets(buffer)
     it.unflushed[it] = None
 
 

@@ -2,7 +2,7 @@
 
 from libc.stdint cimport int64_t
 
-from eraft._core.client.shared_state cimport MemoryBase, SessionBase, TurnBase
+from eraft._base_classes.shared_state cimport MemoryBase, SessionBase, TurnBase
 from eraft._core.client.resp cimport Parser
 from eraft._core.client.pending_replies cimport Counts, Queue, PendingReply
 

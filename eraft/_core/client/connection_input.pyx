@@ -6,7 +6,7 @@ from cpython.bytes cimport PyBytes_FromStringAndSize
 from libc.stdint cimport int64_t
 
 from eraft import limits
-from eraft._core.client.shared_state cimport Budget, MemoryBase, ReadsBase, SessionBase, TurnBase
+from eraft._base_classes.shared_state cimport Budget, MemoryBase, ReadsBase, SessionBase, TurnBase
 from eraft._core.client.fast_reads cimport count_replies, encode
 from eraft._core.client.write_batch cimport WriteBatch
 from eraft._core.client.resp cimport (

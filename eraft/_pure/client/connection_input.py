@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Any, Generic, Literal, Protocol, Self, TypeVar
 
 from eraft import limits
+from eraft._base_classes.shared_state import Budget, MemoryBase, ReadsBase, SessionBase, TurnBase
 from eraft._pure.client import fast_reads
 from eraft._pure.client.pending_replies import Counts, PendingReply, Queue
 from eraft._pure.client.request_reader import Item
@@ -26,7 +27,6 @@ from eraft._pure.client.resp import (
     Limit,
     Parser,
 )
-from eraft._pure.client.shared_state import Budget, MemoryBase, ReadsBase, SessionBase, TurnBase
 from eraft._pure.client.write_batch import WriteBatch
 from eraft._pure.kv.key_index import KeyIndex
 from eraft._pure.kv.row_cache import RowCache

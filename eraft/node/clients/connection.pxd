@@ -2,9 +2,9 @@ cimport cython
 from libc.stdint cimport int64_t
 
 cimport eraft._core.client.connection_input as connection_input
+from eraft._base_classes.shared_state cimport Budget
 from eraft._core.client.pending_replies cimport Calls, Queue
 from eraft._core.client.resp cimport Parser
-from eraft._core.client.shared_state cimport Budget
 from eraft.node.turn cimport Turn
 
 

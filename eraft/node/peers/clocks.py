@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from typing import TypeAlias
 
-from eraft._impl import shared_state
+from eraft._base_classes import shared_state
 from eraft.node.peers.known import Peers
 
 Span: TypeAlias = tuple[int, int]

@@ -1,7 +1,7 @@
 cimport cython
 from libc.stdint cimport int64_t
 
-from eraft._core.client.shared_state cimport Budget
+from eraft._base_classes.shared_state cimport Budget
 from eraft.node.execution.write_sets cimport WriteSetRequest
 from eraft.node.relay_leader.request cimport Request
 from eraft.node.shards.script_calls cimport ScriptCalls

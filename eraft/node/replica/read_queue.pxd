@@ -1,6 +1,6 @@
 cimport cython
 
-cimport eraft._core.client.shared_state as shared_state
+cimport eraft._base_classes.shared_state as shared_state
 from eraft.node.turn cimport Turn
 from eraft.raft.rules cimport ReplicaRules
 

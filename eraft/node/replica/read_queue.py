@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Protocol
 
 from eraft import limits
-from eraft._impl import shared_state
+from eraft._base_classes import shared_state
 from eraft.errors import NotLeader
 from eraft.node.replica.backlog import ReadBacklog
 from eraft.node.replica.read_request import Read

@@ -10,7 +10,8 @@ import logging
 from collections.abc import Callable
 
 from eraft import limits
-from eraft._impl import pending_replies, shared_state
+from eraft._base_classes import shared_state
+from eraft._impl import pending_replies
 from eraft.errors import stops_node
 from eraft.node.session.session import Session
 

@@ -4,7 +4,8 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Any, Protocol
 
-from eraft._impl import resp, shared_state
+from eraft._base_classes import shared_state
+from eraft._impl import resp
 from eraft.databases import CLUSTER, STANDALONE
 from eraft.metaserver.users import DEFAULT
 from eraft.node.auth.authenticator import Account
@@ -103,7 +104,7 @@ class Session(shared_state.SessionBase):
     """Whether the client has closed its side. It may be gone, so it gets no blocking pop."""
 
     def __post_init__(self) -> None:
-        self.active_s = self.created_s
+        shared_state.SessionBase.__init__(self, self.created_s)
 
     def reset(self) -> None:
         """Restore the defaults that RESET restores."""

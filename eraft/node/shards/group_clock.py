@@ -7,7 +7,7 @@ do. They only steer it, as far as a majority of the group's nodes agrees on the 
 from __future__ import annotations
 
 from eraft import limits
-from eraft._impl import shared_state
+from eraft._base_classes import shared_state
 from eraft.node.peers.clocks import Span
 
 CLOCK_STEER_SHARE = 0.01  # by which a group's clock may run faster or slower than real time

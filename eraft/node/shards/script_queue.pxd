@@ -1,7 +1,7 @@
 cimport cython
 from libc.stdint cimport int64_t
 
-from eraft._core.client.shared_state cimport Budget
+from eraft._base_classes.shared_state cimport Budget
 from eraft._core.client.write_batch cimport WriteBatch
 from eraft.node.replica.replica cimport Replica
 from eraft.node.turn cimport Turn

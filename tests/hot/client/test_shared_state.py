@@ -11,13 +11,16 @@ def test_a_budget_is_spent_when_nothing_is_left(twin: Any) -> None:
     assert budget.spent
 
 
-def test_a_session_has_defaults_whatever_its_constructor_does(twin: Any) -> None:
+def test_a_session_keeps_its_fields_in_a_dataclass_with_slots(twin: Any) -> None:
     @dataclass(slots=True)
     class Session(twin.shared_state.SessionBase):  # type: ignore[name-defined, misc]
         name: str
 
+        def __post_init__(self) -> None:
+            twin.shared_state.SessionBase.__init__(self, 1.5)
+
     session = Session("one")
-    assert (session.name, session.active_s, session.protocol) == ("one", 0.0, 2)
+    assert (session.name, session.active_s, session.protocol) == ("one", 1.5, 2)
     session.active_s, session.protocol = 5.5, 3
     assert (session.active_s, session.protocol) == (5.5, 3)
     assert Session("two").protocol == 2

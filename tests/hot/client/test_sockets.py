@@ -86,7 +86,7 @@ class Client:
             parser,
             twin.pending_replies.Queue(self.on_output, ignore, ignore, ignore),
             SimpleNamespace(by_number=batches, shards=[]),
-            twin.shared_state.SessionBase(),
+            twin.shared_state.SessionBase(0.0),
             self.turn,
             twin.shared_state.MemoryBase(),
             self.counts,

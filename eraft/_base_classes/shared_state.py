@@ -1,3 +1,4 @@
+# cython: nonecheck=False
 """The parts of the node's objects that compiled code reads for every command.
 
 The classes with the whole state extend these, so that these fields are C fields and cost no lookup.
@@ -5,23 +6,11 @@ The classes with the whole state extend these, so that these fields are C fields
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from typing import Any, Final
-
-__all__ = [
-    "UNBOUNDED_MS",
-    "Budget",
-    "ClockBase",
-    "MemoryBase",
-    "OwnershipBase",
-    "ReadsBase",
-    "SessionBase",
-    "TurnBase",
-]
-
 
 UNBOUNDED_MS: Final = 2**63
 """A time that no clock reaches."""
+_unbounded_ms, _last_ms = UNBOUNDED_MS, UNBOUNDED_MS - 1
 
 
 class Budget:
@@ -66,16 +55,18 @@ class ClockBase:
 
     def read(self, now_s: float) -> int:
         """Return the time; it is before `UNBOUNDED_MS`, whatever a hostile member has said."""
-        return min(int(self._ms + (now_s - self._at_s) * self._rate), UNBOUNDED_MS - 1)
+        clock_ms = self._ms + (now_s - self._at_s) * self._rate
+        return int(clock_ms) if clock_ms < _unbounded_ms else _last_ms
 
 
 class SessionBase:
     """The settings of a connection that each of its commands reads."""
 
-    active_s = 0.0
-    """When something came from the client last."""
-    protocol = 2
-    """The version of RESP that it speaks."""
+    def __init__(self, now_s: float) -> None:
+        self.active_s = now_s
+        """When something came from the client last."""
+        self.protocol = 2
+        """The version of RESP that it speaks."""
 
 
 class MemoryBase:
@@ -97,12 +88,14 @@ class OwnershipBase:
 class ReadsBase:
     """The fields of a replica's read queue by which a read enters it."""
 
-    on_first: Callable[[], None]
-
     def __init__(self) -> None:
         self.collecting: list[Any] = []
-        """Reads that will share the next read index. Call `on_first` after adding the first."""
+        """Reads that will share the next read index."""
         self.ownership: OwnershipBase | None = None
         """The buckets that the group serves, None if it is not a data group."""
         self.retired = False
         """Whether other replicas have to serve new reads."""
+
+    def on_first(self) -> None:
+        """Called with the first read for the next read index."""
+        raise NotImplementedError

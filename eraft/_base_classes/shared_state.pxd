@@ -1,6 +1,9 @@
-"""The parts of the node's objects that compiled code reads for every command."""
-
+cimport cython
 from libc.stdint cimport int64_t
+
+
+cdef double _unbounded_ms
+cdef int64_t _last_ms
 
 
 cdef class Budget:
@@ -19,6 +22,7 @@ cdef class ClockBase:
     cdef public double _at_s
     cdef public double _rate
 
+    @cython.locals(clock_ms=double)
     cpdef int64_t read(self, double now_s) noexcept
 
 
