@@ -32,8 +32,9 @@ LIBRARY = {**PY, "binding": True, "auto_pickle": None}
 
 COLD_ERRORS = "eraft/_core/cold_errors.h"
 FLAGS = ["-g0", "-fno-plt", "-include", COLD_ERRORS]
-# A Python file has no inner loops in C. With -Os it is as fast, and compiles a third faster.
+# Most Python files have no inner loops in C. With -Os they are as fast, and compile a third faster.
 LEVELS = {".pyx": "2", ".py": "s"}
+MOSTLY_C = ("histogram.py", "shared_state.py", "wal_tail.py")
 # No runtime is linked: `make sanitize` preloads that of GCC, and `make fuzz` that of atheris.
 SANITIZER_FLAGS = [
     *("-O1", "-g1", "-fno-omit-frame-pointer"),
@@ -59,7 +60,7 @@ def extension(path: Path, sources: list[Path]) -> Extension:
     is_stamp = path == Path("eraft/_core/stamp.pyx")
     if is_stamp:
         macros += [("ERAFT_SOURCES", f"{SOURCES['digest']()}UL"), ("ERAFT_TRACED", str(int(TRACE)))]
-    level = os.environ.get("ERAFT_OPTIMIZE", LEVELS[path.suffix])
+    level = os.environ.get("ERAFT_OPTIMIZE", "2" if path.name in MOSTLY_C else LEVELS[path.suffix])
     return Extension(
         ".".join(path.with_suffix("").parts),
         [str(path)],
