@@ -37,6 +37,7 @@ outputs.py         the record and the frames that a turn gives the shell
 options.py         the settings of a node
 skipped_commands.py  the logged commands that an operator has set aside
 wrong_mode.py      the errors for a client that expects the other mode
-timings.py         latency histograms and the SLOWLOG
+timings.py         the node's latency histograms, and the SLOWLOG
+histogram.py       a histogram of durations
 tls_expiry.py      expiry of the node's certificates
 """
