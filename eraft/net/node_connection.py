@@ -47,7 +47,7 @@ class NodeConnection:
         if stops_node(error):
             self.shell.fail(error)
         elif not is_network_error(error):
-            logger.error("a connection ends because of an error", exc_info=error)
+            logger.error("closed a connection after an unexpected error", exc_info=error)
         self.abort()
 
 
@@ -62,7 +62,7 @@ def guarded(shell: Shell, callback: Callable[[], None]) -> None:
         if stops_node(error):
             shell.fail(error)
         elif not is_network_error(error):
-            logger.error("an error that stops nothing", exc_info=error)
+            logger.error("unexpected error; the node keeps running", exc_info=error)
 
 
 C = TypeVar("C", bound=NodeConnection)

@@ -132,8 +132,8 @@ class Compaction:
         self._begun = self._copying and bool(rows)
         if rows and self._may_copy and not self._copying:
             _logger.warning(
-                "group %d: entries %d to %d are not applied and keep old segments of the log, "
-                "%d MiB are too much to copy",
+                "group %d: unapplied entries %d to %d keep old log segments on disk, as %d MiB is"
+                " too much to copy",
                 group.state.gid,
                 released + 1,
                 group.last_index,

@@ -456,7 +456,10 @@ class WriteAheadLog:
             if segment is not None:
                 segment.file.close()
             self.segments_awaited += 1
-            _logger.warning("log segment %s is made on the spot", segment_name(sequence))
+            _logger.warning(
+                "no spare log segment is ready: writes wait while %s is created",
+                segment_name(sequence),
+            )
             needed = max(self.options.segment_size_bytes, HEADER_BYTES + size)
             try:
                 preparation = self._preparation(needed, replaces=segment is not None)

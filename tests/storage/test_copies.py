@@ -70,7 +70,7 @@ def test_what_is_too_much_to_copy_stays(
         write(log, entries_item(2, number, entry(number, 900)))
     fill(log, files, 1, 200, quiet=3)
     assert log.groups[2].first_sequence == 2
-    assert "group 2: entries 4 to 10 are not applied and keep old segments" in caplog.text
+    assert "group 2: unapplied entries 4 to 10 keep old log segments" in caplog.text
     assert log.read(2, 4, 10, 1 << 30)[1] == 10
     fill(log, files, 201, 300, quiet=10)
     assert segment_name(1) not in files.names()

@@ -262,7 +262,7 @@ class ClientMemory(shared_state.MemoryBase):
             self.on_evicted()
             count += 1
         logger.warning(
-            "connections hold %d MiB, allowed are %d: ended the %d that held most",
+            "clients use %d MiB, but client_memory_bytes allows %d: disconnected the %d largest",
             held_bytes >> 20,
             self.limit_bytes >> 20,
             count,
@@ -289,7 +289,7 @@ def _log_exception(error: Exception) -> None:
     if stops_node(error):
         raise error
     internal_errors.count(b"", error)
-    logger.error("a connection ends because of an error", exc_info=error)
+    logger.error("closed a connection after an unexpected error", exc_info=error)
 
 
 def do_nothing(*_: object) -> None:
