@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 from lupa.lua51 import LuaError, LuaRuntime
 
+from eraft._pure.lua import lua_guard as pure
 from tests.hot.twin import Twin
 
 LOOP = b"for n = 1, ... do end return 1"
@@ -44,6 +45,23 @@ def test_a_string_is_not_taken_for_a_table(twin: Twin, size_bytes: int) -> None:
     assert lua.execute(source, (b"\3\0\0\0" * 90_000)[: size_bytes - 1]) == size_bytes
 
 
+def test_a_run_has_only_the_time_of_its_thread(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The clocks of the compiled guard cannot be replaced: the timed tests cover it."""
+    lua, thread_s = LuaRuntime(encoding=None), 5.0
+    lua.execute(b"local now = 0 function os.clock() now = now + 1 return now end")  # of the process
+    monkeypatch.setattr(pure, "thread_time", lambda: thread_s)
+    guard = pure.Guard(lua)
+    for work_s in (0.0, 0.003, 0.0, 0.005):
+        guard.begin(10_000, 0.01)
+        thread_s += work_s
+        assert lua.execute(LOOP, 1000) == 1
+        assert guard.used_s() == pytest.approx(work_s)
+    thread_s += 0.006
+    with pytest.raises(LuaError, match="it takes too long"):
+        lua.execute(LOOP, 1000)
+
+
+@pytest.mark.timed
 def test_the_cpu_time_of_each_run_is_known(twin: Twin) -> None:
     guard = twin.lua_guard.Guard(LuaRuntime(encoding=None))
     for work_s in (0.0, 0.003, 0.0, 0.005):
@@ -55,6 +73,7 @@ def test_the_cpu_time_of_each_run_is_known(twin: Twin) -> None:
         assert 0 < guard.used_s() == pytest.approx(work_s, abs=0.0015)
 
 
+@pytest.mark.timed
 def test_the_time_of_other_threads_does_not_count(twin: Twin) -> None:
     def work() -> None:
         while thread_time() < 0.02:
