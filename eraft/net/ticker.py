@@ -44,6 +44,7 @@ class Ticker:
 
     def start(self) -> None:
         """Let the node tick from now on."""
+        self._shell.node.ticking.hurries = True
         self._measure()
         self._tick_at = self._loop.time()
         self._tick()

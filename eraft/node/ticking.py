@@ -34,6 +34,9 @@ class Ticking:
         self._ticks = 0
         self.left: deque[Replica] = deque()
         """The replicas that have not had the last tick yet."""
+        self.hurries = False
+        """Whether a new group has its first election at once. A real node sets this. Simulated
+        ones leave it to their timers, so that seeds differ in their leaders and split votes."""
 
     def tick(self) -> None:
         """Begin a tick of the node; it is left out if not all replicas have had the last one."""
@@ -64,6 +67,8 @@ class Ticking:
                 replica.raft.step_down("the disk does not answer")
                 host.turn.touch(replica)
             replica.election_waits = bool(speed.slow) and self._waits_for_votes(replica)
+            if self.hurries and not replica.raft.term and _campaigns_first(replica):
+                replica.raft.campaign()
             replica.tick()
 
     def _waits_for_votes(self, replica: Replica) -> bool:
@@ -84,3 +89,13 @@ class Ticking:
             raft = max(replicas, key=lambda it: it.entries.size_bytes).raft
             if raft.log.base_index < raft.applied:
                 raft.shorten()
+
+
+def _campaigns_first(replica: Replica) -> bool:
+    """Return whether this replica begins the first election of its group without a timeout.
+
+    A new group has no leader to wait for. One voter asks for pre-votes in each tick, as the others
+    may not exist yet. If it is down, their timers elect another one.
+    """
+    voters = replica.raft.conf.voters
+    return bool(voters) and voters[(replica.gid - 1) % len(voters)] == replica.replica_id
