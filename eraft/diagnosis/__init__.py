@@ -1,1 +1,5 @@
-"""The diagnosis of a cluster from the reports of its nodes. It imports nothing of a node."""
+"""The diagnosis of a cluster, without I/O, and without anything of a node or of its commands.
+
+`problems.find` lists the problems of a `State`. The console fills that state from the reports that
+nodes send each other, and `eraft status` from their replies (`from_status`).
+"""

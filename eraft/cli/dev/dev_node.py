@@ -25,7 +25,12 @@ from eraft.node.node import Node
 from eraft.node.options import NodeOptions
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.node.table.meta_client import Answer
-from eraft.storage.directory import format_directory, is_formatted, open_directory
+from eraft.storage.directory import (
+    QUICK_SEGMENT_BYTES,
+    format_directory,
+    is_formatted,
+    open_directory,
+)
 
 CLUSTER_ID: Final = "eraft-dev"
 _NODE: Final = 1
@@ -40,7 +45,7 @@ Work = Callable[[Server], Coroutine[Any, Any, None]]
 
 def run(options: NodeOptions, work: Work) -> int:
     """Serve a directory, which is formatted if it is new; return the exit status."""
-    path, size_bytes = options.data_dir, options.segment_size_bytes
+    path, size_bytes = options.data_dir, min(options.segment_size_bytes, QUICK_SEGMENT_BYTES)
     if not is_formatted(path):
         format_directory(path, CLUSTER_ID, _NODE, _METASERVER, segment_size_bytes=size_bytes)
     reuse_blocks()

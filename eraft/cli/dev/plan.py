@@ -21,7 +21,7 @@ from eraft.net.ports.exposure import check_exposed, is_exposed
 from eraft.node.options import NodeOptions
 from eraft.storage.directory import is_formatted
 
-DEV_SEGMENT_BYTES: Final = 16 * limits.MIB  # the start waits for the first segment
+DEV_SEGMENT_BYTES: Final = 16 * limits.MIB  # a first start writes a spare one
 ANY_PORT: Final = f"{HOST}:0"
 WITHOUT: Final = {
     "data_dir": "give --dir",

@@ -27,6 +27,13 @@ def sleeper(tmp_path):
         os.waitpid(pid, 0)
 
 
+def test_a_process_starts_with_huge_pages_and_so_only_once(tmp_path, monkeypatch):
+    monkeypatch.delenv("GLIBC_TUNABLES", raising=False)
+    log = tmp_path / "log"
+    os.waitpid(processes.spawn(["printenv", "GLIBC_TUNABLES"], log), 0)
+    assert log.read_text() == "glibc.malloc.hugetlb=1\n"
+
+
 def test_a_process_is_detached(sleeper):
     stat = Path(f"/proc/{sleeper}/stat").read_text().rpartition(")")[2].split()
     group, session = int(stat[2]), int(stat[3])
