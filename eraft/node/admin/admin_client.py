@@ -9,6 +9,7 @@ import orjson
 
 from eraft import limits
 from eraft._impl import resp
+from eraft.diagnosis.usage_records import Usage
 from eraft.errors import ProtocolError
 from eraft.metaserver import operations
 from eraft.metaserver.operations import SetUser
@@ -18,7 +19,6 @@ from eraft.node.auth.authenticator import BEHIND, NOT_READY, Account
 from eraft.node.commands.acl import WRONG_PASSWORD
 from eraft.node.monitoring import bucket_statistics, last_backup, node_status
 from eraft.node.monitoring.usage import view
-from eraft.node.monitoring.usage.records import Usage
 from eraft.node.node import Node
 from eraft.node.replica.proposals import NEVER
 from eraft.node.session.reply_queue import PendingReply, ReplyQueue, do_nothing

@@ -20,6 +20,7 @@ from eraft.diagnosis.problems import (
     Problem,
     State,
 )
+from eraft.diagnosis.usage_records import USAGE, Usage
 from eraft.errors import ProtocolError
 from eraft.metaserver.table import ConfigTable
 from eraft.node.monitoring import health, node_reports
@@ -27,7 +28,6 @@ from eraft.node.monitoring.cluster_history import History, NodeSecond
 from eraft.node.monitoring.node_reports import MoveProgress, Report
 from eraft.node.monitoring.readiness import Readiness
 from eraft.node.monitoring.usage.meter import UsageMeter
-from eraft.node.monitoring.usage.records import USAGE, Usage
 from eraft.node.node import Node
 from eraft.node.peers.node_load import UNKNOWN, LoadStats
 

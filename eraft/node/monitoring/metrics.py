@@ -11,11 +11,11 @@ from prometheus_client.exposition import generate_latest
 from prometheus_client.metrics_core import Metric
 
 from eraft import IMPL, __version__, limits
+from eraft.diagnosis.usage_records import Usage
 from eraft.node.histogram import BOUNDS_S, Histogram
 from eraft.node.monitoring import health, last_backup
 from eraft.node.monitoring.cluster_watch import Watch
 from eraft.node.monitoring.usage import view
-from eraft.node.monitoring.usage.records import Usage
 from eraft.node.node import Node
 from eraft.node.replica.replica import Replica
 from eraft.node.shards.shard_replica import ShardReplica

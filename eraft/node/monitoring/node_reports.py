@@ -10,9 +10,9 @@ import orjson
 
 from eraft import __version__, limits, schema
 from eraft.diagnosis.faults import Fault, read_codes, write_codes
+from eraft.diagnosis.usage_records import Usage
 from eraft.errors import ProtocolError
 from eraft.node.monitoring import health
-from eraft.node.monitoring.usage.records import Usage
 from eraft.node.node import Node
 from eraft.node.peers.node_load import LATENCIES, Latencies
 from eraft.node.table.meta_client import REPORT_ID, encode_answer

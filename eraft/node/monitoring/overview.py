@@ -14,13 +14,13 @@ from eraft.databases import BUCKET_OF, databases_in
 from eraft.diagnosis import usage_problems
 from eraft.diagnosis.advice import buckets_to_move
 from eraft.diagnosis.problems import ALL_SERVED, Level, Problem, Shown
+from eraft.diagnosis.usage_records import Usage
 from eraft.errors import ProtocolError
 from eraft.metaserver.change_texts import changes
 from eraft.metaserver.parts import Group
 from eraft.metaserver.table import ConfigTable
 from eraft.node.monitoring.cluster_watch import Event, Watch
 from eraft.node.monitoring.usage import view
-from eraft.node.monitoring.usage.records import Usage
 from eraft.node.node import Node
 from eraft.node.peers.node_load import percentile_us
 from eraft.shardkv.permissions import Permissions

@@ -11,8 +11,8 @@ from eraft.cli.status import move_status, redundancy, status_command, status_rep
 from eraft.cli.table import recover_groups
 from eraft.diagnosis import from_status
 from eraft.diagnosis.advice import buckets_to_move, duration
+from eraft.diagnosis.usage_records import Database, Disk, Group, Queue, Usage
 from eraft.node.monitoring.usage import view
-from eraft.node.monitoring.usage.records import Database, Disk, Group, Queue, Usage
 
 
 def group(gid, role, term=3, commit=10, applied=9, **more):

@@ -8,13 +8,13 @@ from prometheus_client.parser import text_string_to_metric_families
 from eraft import limits
 from eraft.cli.admin import encode
 from eraft.diagnosis import problems, usage_problems
+from eraft.diagnosis.usage_records import Database, Disk, Usage
 from eraft.node.monitoring.cluster_watch import Watch
 from eraft.node.monitoring.metrics import Exposition
 from eraft.node.monitoring.overview import Overview
 from eraft.node.monitoring.usage import view
 from eraft.node.monitoring.usage.backlog import Backlog
 from eraft.node.monitoring.usage.disk_trend import DiskTrend
-from eraft.node.monitoring.usage.records import Database, Disk, Usage
 from tests.node.monitoring.watched import Watched
 from tests.node.relay.fronts import answer, gid_of, leader_of
 from tests.sim.opening import opened

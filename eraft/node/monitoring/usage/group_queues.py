@@ -10,8 +10,8 @@ from typing import Final
 
 from eraft import databases, limits
 from eraft._impl import row_codec as codec
+from eraft.diagnosis.usage_records import Group, Queue, encode_name
 from eraft.node.monitoring.usage import conventions
-from eraft.node.monitoring.usage.records import Group, Queue, encode_name
 from eraft.node.monitoring.usage.watched_queue import WatchedQueue
 from eraft.shardkv.errors import CommandError
 from eraft.shardkv.shard_state_machine import ShardStateMachine

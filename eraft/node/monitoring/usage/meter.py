@@ -11,10 +11,10 @@ from typing import Final
 
 from eraft import limits
 from eraft.databases import BUCKET_OF
+from eraft.diagnosis.usage_records import Database, Disk, Queue, Usage
 from eraft.node.monitoring.usage import database_bytes
 from eraft.node.monitoring.usage.disk_trend import DiskTrend
 from eraft.node.monitoring.usage.group_queues import GroupQueues
-from eraft.node.monitoring.usage.records import Database, Disk, Queue, Usage
 from eraft.node.node import Node
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv.write_ranks import Rank

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from eraft import limits, quoting
-from eraft.node.monitoring.usage.records import Queue, Usage
+from eraft.diagnosis.usage_records import Queue, Usage
 from eraft.shardkv.permissions import Permissions
 
 

@@ -9,9 +9,8 @@ from eraft import limits, schema
 from eraft.databases import DATABASES
 from eraft.errors import ProtocolError
 from eraft.schema import U63, array, optional, whole
-from eraft.shardkv.types.value_types import QUEUE_TYPES
 
-_TYPES: Final = tuple(it.name.decode() for it in QUEUE_TYPES.values())
+_TYPES: Final = ("list", "zset", "stream")
 _NAME_CHARS: Final = limits.QUEUE_NAME_BYTES + len("...12345678")
 _QUEUES: Final = DATABASES * len(_TYPES) * limits.QUEUES_SHOWN + limits.QUEUES_STUCK_SHOWN
 
