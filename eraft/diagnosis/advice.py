@@ -66,15 +66,8 @@ class NodeState(NamedTuple):
     """The reason for which the node gave no answer."""
     reached_by: tuple[int, ...] = ()
     """The nodes that are connected to it, although it gave no answer."""
-    inactive: str = ""
-    """The reason for which it takes no part, although it runs."""
-    removed: bool = False
-    adoption: str = ""
-    """The command that gives it the newest config table, if it cannot get that by itself."""
-    behind: tuple[int, ...] = ()
-    """The groups in which its replica lags."""
-    cut_from: tuple[int, ...] = ()
-    """The running nodes to which it has no connection."""
+    shortcomings: tuple[tuple[str, str], ...] = ()
+    """The ways in which the others cannot rely on it although it runs, each with the next step."""
 
     def lacks(self, gid: int) -> bool:
         """Whether its replica of a group takes no part now."""
@@ -206,6 +199,14 @@ def name_of(gid: int) -> str:
     return f"group {gid}" if gid != METASERVER_GID else "the metaserver"
 
 
+def named_groups(gids: Sequence[int]) -> str:
+    """Return the names of groups, among which the metaserver is never called group 0."""
+    data = [gid for gid in gids if gid != METASERVER_GID]
+    if not data:
+        return "the metaserver"
+    return f"{'the metaserver and ' if METASERVER_GID in gids else ''}{listed('group', data)}"
+
+
 def nodes_by_machine(node_ids: Collection[int], machines: Mapping[int, str]) -> str:
     """Return the names of nodes and their machines, of which at most three are named."""
     by_machine: dict[str, list[int]] = {}
@@ -228,3 +229,13 @@ def listed(what: str, numbers: Collection[int] | Collection[str]) -> str:
 
 def _joined(words: list[str]) -> str:
     return " and ".join(filter(None, (", ".join(words[:-1]), *words[-1:])))
+
+
+def capital(text: str) -> str:
+    """Return a text with an upper-case first letter."""
+    return text[0].upper() + text[1:]
+
+
+def sentence(text: str) -> str:
+    """Return a text that another part of eraft has written, as a sentence."""
+    return f"{capital(text).rstrip('.')}." if text else ""

@@ -6,11 +6,11 @@ what the nodes say of themselves shows that a group has lost its majority for go
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from eraft.databases import STANDALONE
-from eraft.diagnosis.advice import NodeState
+from eraft.diagnosis.advice import NEXT_STEPS, NodeState, listed, named_groups, next_step, sentence
 from eraft.diagnosis.faults import Code, Fault, of_storage
 from eraft.diagnosis.problems import GroupState, State
 from eraft.types import BUCKETS, METASERVER_GID
@@ -103,7 +103,10 @@ def state(report: Status) -> State:
     newest = max(nodes, key=lambda it: it.get("table_version", -1))
     return State(
         0,
-        {it["node_id"]: node_state(it)._replace(adoption=_adoption(it, newest)) for it in nodes},
+        {
+            it["node_id"]: node_state(it)._replace(shortcomings=(*_shortcomings(it, newest),))
+            for it in nodes
+        },
         {it["gid"]: _group_state(it) for it in report["groups"]},
         restoring=any(it.get("reserved_for") for it in nodes),
         standalone=report["mode"] == STANDALONE,
@@ -133,20 +136,31 @@ def node_state(node: Status) -> NodeState:
         node.get("zone", ""),
         error=node.get("error", ""),
         reached_by=tuple(node.get("connected_to", ())),
-        inactive=node.get("inactive") or "",
-        removed="removed" in node,
-        behind=tuple(node.get("behind", ())),
-        cut_from=tuple(node.get("cut_from", ())),
     )
 
 
-def _adoption(node: Status, newest: Status) -> str:
-    """Return the command for a node that runs, but seems to reach none of the others; else ""."""
-    groups = node.get("groups", ())
-    is_leaderless = groups and all(group["leader"] is None for group in groups)
-    if is_leaderless and node["table_version"] < newest["table_version"]:
-        return f"eraft meta adopt --from {newest['admin']} --node {node['admin']}"
-    return ""
+def _shortcomings(node: Status, newest: Status) -> Iterator[tuple[str, str]]:
+    """Yield what is wrong with a running node, and the next step."""
+    if others := node.get("connected_to"):
+        yield (
+            f"cannot be reached from here: {node['error']}",
+            f"It is connected to {listed('node', others)}, so it is not lost. Check its host name,"
+            " the firewall and the certificate. If these are right, it hangs: restart it.",
+        )
+    is_leaderless = {it["leader"] for it in node.get("groups", ())} == {None}
+    if node.get("removed"):
+        yield "was removed from the cluster", "Stop it."
+    elif why := node.get("inactive"):
+        yield f"takes no part: {why}", sentence(next_step(why))
+    elif is_leaderless and node["table_version"] < newest["table_version"]:
+        adopt = f"eraft meta adopt --from {newest['admin']} --node {node['admin']}"
+        todo = f"If all nodes that it knows were replaced: {adopt}"
+        yield "knows no leader, and its config table is outdated", todo
+    if gids := node.get("behind"):
+        yield f"is behind in {named_groups(gids)}", "Stop no other node until it has caught up."
+    if others := node.get("cut_from"):
+        todo = f"{sentence(NEXT_STEPS[Code.NO_CONNECTION])} Stop no node until they connect."
+        yield f"cannot connect to {listed('node', others)}", todo
 
 
 def _group_state(group: Status) -> GroupState:

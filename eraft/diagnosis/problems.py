@@ -9,7 +9,16 @@ from typing import NamedTuple
 
 from eraft.databases import CLUSTER, DATABASES, STANDALONE, databases_in, parts_of
 from eraft.diagnosis import advice
-from eraft.diagnosis.advice import Cause, NodeState, count_buckets, listed, nodes_by_machine
+from eraft.diagnosis.advice import (
+    Cause,
+    NodeState,
+    capital,
+    count_buckets,
+    listed,
+    named_groups,
+    nodes_by_machine,
+    sentence,
+)
 from eraft.diagnosis.faults import Code, code_of
 from eraft.metaserver.bucket_ranges import coalesced
 from eraft.types import BUCKETS, METASERVER_GID
@@ -151,7 +160,6 @@ def find(state: State) -> list[Problem]:
         *_unreachable(state, silent, told),
         *_absences(state, silent),
         *_faulty(state),
-        *_sidelined(state),
         *_warned(state),
         *_moves(state),
         *_badly_placed(state),
@@ -249,7 +257,7 @@ def _unserved(state: State, causes: Mapping[Cause, _Leaderless]) -> Iterator[Pro
             (it for gid in groups.gids if (it := state.groups[gid].vote_rejection)), ""
         )
         if why is Cause.UNKNOWN and rejection:
-            cause = cause._replace(why=f"{cause.why} {_sentence(rejection)}")
+            cause = cause._replace(why=f"{cause.why} {sentence(rejection)}")
         data = [gid for gid in groups.gids if gid != METASERVER_GID]
         if METASERVER_GID in groups.gids:
             yield Problem(
@@ -280,7 +288,7 @@ def _unserved(state: State, causes: Mapping[Cause, _Leaderless]) -> Iterator[Pro
 def _waiting(state: State) -> Iterator[Problem]:
     """Yield the groups whose new leader does not serve yet, and those that hold up moves."""
     for gid, group in sorted(state.groups.items()):
-        name = _capital(_groups([gid]))
+        name = capital(named_groups([gid]))
         if group.leader and not group.serving:
             what = f"{name} is not served yet: its leader has just been elected."
             yield Problem(Level.UNSERVED, what, ranges=group.ranges, key=("elected", gid))
@@ -297,10 +305,10 @@ def _refusing(state: State) -> Iterator[Problem]:
     for why, gids in by_cause.items():
         yield Problem(
             Level.READ_ONLY,
-            f"{_capital(_groups(gids))} {_verb(gids, 'refuses', 'refuse')} writes.",
-            _sentence(why),
-            _sentence(advice.NEXT_STEPS[Code.DISK_FULL]),
-            past=f"{_capital(_groups(gids))} refused writes",
+            f"{capital(named_groups(gids))} {_verb(gids, 'refuses', 'refuse')} writes.",
+            sentence(why),
+            sentence(advice.NEXT_STEPS[Code.DISK_FULL]),
+            past=f"{capital(named_groups(gids))} refused writes",
             ranges=_ranges_of(state, gids),
             key=("refusing",),
             subjects=tuple(gids),
@@ -319,7 +327,7 @@ def _unreachable(state: State, silent: set[int], told: set[int]) -> Iterator[Pro
             f"Node {state.node_id}, which shows this page, reaches no other node.",
             "Either all others are down, or this one is cut off and the cluster serves without it."
             + example,
-            _sentence(refusal and advice.next_step(refusal)) or "Open the console of another node.",
+            sentence(refusal and advice.next_step(refusal)) or "Open the console of another node.",
             past=f"Node {state.node_id} reached no other node",
             key=CUT_OFF,
             elsewhere=not refusal,
@@ -335,9 +343,9 @@ def _unreachable(state: State, silent: set[int], told: set[int]) -> Iterator[Pro
         them, they_run = _verb(node_ids, "it", "them"), _verb(node_ids, "it runs", "they run")
         yield Problem(
             Level.RISK,
-            f"{_capital(nodes_by_machine(node_ids, _machines(state)))} cannot be reached{error}.",
-            _sentence(state.nodes[node_ids[0]].refusal) or _spare(state, node_ids),
-            _sentence(step) or f"Start {them} again. If {they_run}, check the network.",
+            f"{capital(nodes_by_machine(node_ids, _machines(state)))} cannot be reached{error}.",
+            sentence(state.nodes[node_ids[0]].refusal) or _spare(state, node_ids),
+            sentence(step) or f"Start {them} again. If {they_run}, check the network.",
             key=(UNREACHABLE, step),
             subjects=tuple(node_ids),
             shown=Shown.NOW,
@@ -348,7 +356,7 @@ def _absences(state: State, silent: set[int]) -> Iterator[Problem]:
     """Yield a problem for each node that does not answer, which lasts until that node is back."""
     machines = _machines(state)
     for node_id in sorted(silent):
-        name = _capital(nodes_by_machine([node_id], machines))
+        name = capital(nodes_by_machine([node_id], machines))
         yield Problem(
             Level.RISK,
             f"{name} cannot be reached.",
@@ -367,12 +375,15 @@ def _spare(state: State, node_ids: Sequence[int]) -> str:
         up = sum(state.nodes[it].up for it in group.voters if it in state.nodes)
         if {*group.voters} & {*node_ids} and group.leader and up == len(group.voters) // 2 + 1:
             tight.append(gid)
-    return f"One more failure could stop {_groups(tight)}." if tight else ""
+    return f"One more failure could stop {named_groups(tight)}." if tight else ""
 
 
 def _faulty(state: State) -> Iterator[Problem]:
     read_only = {it.refuses for it in state.groups.values() if it.refuses and it.leader}
     for node_id, node in sorted(state.nodes.items()):
+        name = capital(nodes_by_machine([node_id], {node_id: node.machine}))
+        for what, todo in node.shortcomings:
+            yield Problem(Level.RISK, f"{name} {what}.", todo=todo, key=(node_id, what))
         for why in node.faults:
             code = code_of(why)
             # The groups that take no writes have the same message.
@@ -380,51 +391,15 @@ def _faulty(state: State) -> Iterator[Problem]:
             # The message of a stalled disk has a time, which changes while the fault lasts.
             stalled = code is Code.DISK_STALLED
             subject = code if stalled else why.partition(":")[0]
-            name = _capital(nodes_by_machine([node_id], {node_id: node.machine}))
             yield Problem(
                 Level.RISK,
                 f"{name}: {why}.",
-                todo=_sentence(advice.next_step(why)),
+                todo=sentence(advice.next_step(why)),
                 past=f"{name}: the disk did not answer" if stalled else "",
                 key=("faulty", node_id, subject),
                 node_ids=(node_id,),
                 shown=Shown.AFTERWARDS if implied else Shown.ALWAYS,
             )
-
-
-def _sidelined(state: State) -> Iterator[Problem]:
-    """Yield the nodes that run, but on which the others cannot rely."""
-    for node_id, node in sorted(state.nodes.items()):
-        name = _capital(nodes_by_machine([node_id], {node_id: node.machine}))
-        for what, todo in _shortcomings(node):
-            yield Problem(Level.RISK, f"{name} {what}.", todo=todo, key=(node_id, what))
-
-
-def _shortcomings(node: NodeState) -> Iterator[tuple[str, str]]:
-    """Yield what is wrong with a running node, and the next step."""
-    if node.reached_by:
-        yield (
-            f"cannot be reached from here: {node.error}",
-            f"It is connected to {listed('node', node.reached_by)}, so it is not lost. Check its"
-            " host name, the firewall and the certificate. If these are right, restart it.",
-        )
-    if node.inactive:
-        yield f"takes no part: {node.inactive}", _sentence(advice.next_step(node.inactive))
-    if node.removed:
-        yield "was removed from the cluster", "Stop it."
-    elif node.adoption and not node.inactive:
-        yield (
-            "knows no leader, and its config table is outdated",
-            f"If all nodes that it knows were replaced: {node.adoption}",
-        )
-    if node.behind:
-        yield f"is behind in {_groups(node.behind)}", "Stop no other node until it has caught up."
-    if node.cut_from:
-        check = _sentence(advice.NEXT_STEPS[Code.NO_CONNECTION])
-        yield (
-            f"cannot connect to {listed('node', node.cut_from)}",
-            f"{check} Stop no node until they connect.",
-        )
 
 
 def _warned(state: State) -> Iterator[Problem]:
@@ -462,10 +437,10 @@ def _moves(state: State) -> Iterator[Problem]:
     if state.paused:
         yield Problem(
             Level.NOTE,
-            f"{_capital(_parts(state))} are waiting to move, but moves are paused.",
+            f"{capital(_parts(state))} are waiting to move, but moves are paused.",
             todo="Resume them",
             command="eraft meta resume",
-            past=f"{_capital(_parts(state))} were waiting to move, but moves were paused",
+            past=f"{capital(_parts(state))} were waiting to move, but moves were paused",
             key=("paused",),
         )
 
@@ -479,7 +454,7 @@ def _badly_placed(state: State) -> Iterator[Problem]:
     alone = [gid for gid, it in stable.items() if advice.is_alone(it.voters, machines)]
     names = {*machines.values()} - {""}
     if crowded:
-        name = _capital(_groups(crowded))
+        name = capital(named_groups(crowded))
         where = listed("machine", {it for gid in crowded for it in shared[gid]})
         yield Problem(
             Level.RISK,
@@ -491,7 +466,7 @@ def _badly_placed(state: State) -> Iterator[Problem]:
             key=("crowded",),
         )
     if alone:
-        name = _capital(_groups(alone))
+        name = capital(named_groups(alone))
         yield Problem(
             Level.RISK,
             f"{name} {_verb(alone, 'has', 'have')} a single replica.",
@@ -518,9 +493,9 @@ def _at_stake(state: State, kind: str, places: Mapping[int, str]) -> Iterator[Pr
     if kind == "machine":  # one that has no replicas yet is about to get its share
         places = {it: places.get(it, "") for group in state.groups.values() for it in group.voters}
     for name, gids in sorted(stopped.items()):
-        what = f"The loss of {kind} {name} would stop {_groups(gids)}."
+        what = f"The loss of {kind} {name} would stop {named_groups(gids)}."
         if advice.has_three(places):
-            past = f"{_capital(_groups(gids))} depended on {kind} {name}"
+            past = f"{capital(named_groups(gids))} depended on {kind} {name}"
             todo = "Spread the replicas"
             yield Problem(Level.RISK, what, "", todo, advice.BALANCE, past, key=(kind, name))
         else:
@@ -541,14 +516,6 @@ def _ranges_of(state: State, gids: Iterable[int]) -> tuple[BucketRange, ...]:
     return coalesced(it for gid in gids for it in state.groups[gid].ranges)
 
 
-def _groups(gids: Sequence[int]) -> str:
-    """Return the names of groups, among which the metaserver is never called group 0."""
-    data = [gid for gid in gids if gid != METASERVER_GID]
-    if not data:
-        return "the metaserver"
-    return f"{'the metaserver and ' if METASERVER_GID in gids else ''}{listed('group', data)}"
-
-
 def _named_ranges(ranges: Sequence[BucketRange]) -> str:
     """Return the names of up to three ranges of buckets, otherwise the number of buckets."""
     named = [str(start) if start == end else f"{start}-{end}" for start, end in ranges[:3]]
@@ -559,12 +526,3 @@ def _named_ranges(ranges: Sequence[BucketRange]) -> str:
 
 def _verb(of: Sequence[object], singular: str, plural: str) -> str:
     return singular if len(of) == 1 else plural
-
-
-def _capital(text: str) -> str:
-    return text[0].upper() + text[1:]
-
-
-def _sentence(text: str) -> str:
-    """Return a text that another part of eraft has written, as a sentence."""
-    return f"{_capital(text).rstrip('.')}." if text else ""

@@ -1,4 +1,4 @@
-"""The part of `eraft status` about nodes that run, but that the others cannot rely on."""
+"""Repeated reports, which tell a node that stays behind or cut off from a passing state."""
 
 from __future__ import annotations
 

@@ -22,10 +22,7 @@ from eraft.cli.status.status_report import (
 )
 from eraft.databases import STANDALONE
 from eraft.diagnosis import from_status, problems, usage_problems
-from eraft.diagnosis.advice import (
-    duration,
-    listed,
-)
+from eraft.diagnosis.advice import duration, listed
 from eraft.diagnosis.problems import Level, Shown
 from eraft.types import BUCKETS, METASERVER_GID
 
