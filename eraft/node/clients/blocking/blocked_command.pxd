@@ -7,10 +7,10 @@ from eraft.node.turn cimport Turn
 
 
 @cython.final
-cdef class Plan:
+cdef class BlockingCall:
     cdef readonly object spec, bucket
     cdef readonly list args, stored
-    cdef readonly bytes name, tag, call
+    cdef readonly bytes name, tag, encoded
     cdef readonly int64_t keys
     cdef readonly double timeout_s, renewal_s
     cdef readonly bint takes_elements, is_move, is_write
@@ -24,9 +24,9 @@ cdef class Blocked:
     cdef readonly int64_t keys
     cdef readonly bint takes_elements, is_move, follows_leader, is_write
     cdef readonly double deadline_s
-    cdef Plan _plan
+    cdef BlockingCall _call
     cdef Turn _turn
-    cdef object _service, _account, _call, _claim, _last_reply
+    cdef object _service, _account, _encoded, _claim, _last_reply
     cdef double _stuck_s, _end_s
     cdef bint _ended, _has_waited
 
@@ -46,13 +46,13 @@ cdef class Blocked:
     cdef _end(self)
 
 
-@cython.locals(plan=Plan)
+@cython.locals(call=BlockingCall)
 cpdef admit_or(dispatch, Connection connection, list args)
 
 
-@cython.locals(plan=Plan)
+@cython.locals(call=BlockingCall)
 cpdef execute(Connection connection, spec, list args, since_s)
 
 cdef _check_size(Py_ssize_t call_bytes)
-cdef _begin(Connection connection, Plan plan)
-cdef bint _has_room(Connection connection, Plan plan) except -1
+cdef _begin(Connection connection, BlockingCall call)
+cdef bint _has_room(Connection connection, BlockingCall call) except -1

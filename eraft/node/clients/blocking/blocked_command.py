@@ -39,7 +39,7 @@ _TOO_LONG: Final = limit_error(
 )
 
 
-class Plan:
+class BlockingCall:
     """An admitted command that takes a ticket."""
 
     def __init__(
@@ -50,7 +50,7 @@ class Plan:
         """As the client has sent them."""
         self.stored = stored
         """With the names of the stored keys."""
-        self.call = calls.encode(tag, stored)
+        self.encoded = calls.encode(tag, stored)
         self.bucket = validation.bucket_of_command(spec, stored)
         self.keys = 0
         """How many it waits for; 0 for a pop that never waits."""
@@ -61,20 +61,20 @@ class Plan:
 
 def admit_or(dispatch: Dispatch, connection: Connection, args: list[bytes]) -> None:
     """Begin the blocking command that a worker repeats, or pass a command to the dispatch."""
-    plan = connection.session.last_plan
+    call = connection.session.last_plan
     if (
-        plan is None
-        or (args != plan.args and (args[1:] != plan.args[1:] or args[0].upper() != plan.name))
-        or plan.name not in connection.allowed
-        or plan.tag != connection.parser.tag
+        call is None
+        or (args != call.args and (args[1:] != call.args[1:] or args[0].upper() != call.name))
+        or call.name not in connection.allowed
+        or call.tag != connection.parser.tag
         or not connection.may_skip_dispatch()
         or len(connection.replies)
-        or not _has_room(connection, plan)
+        or not _has_room(connection, call)
     ):
         dispatch(connection, args)
     else:
-        connection.count_fast_call(plan.name, limits.REQUEST_WORK_BYTES)
-        Blocked(connection, plan).resume()
+        connection.count_fast_call(call.name, limits.REQUEST_WORK_BYTES)
+        Blocked(connection, call).resume()
 
 
 def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
@@ -86,12 +86,12 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
     if (keys := len(request.conditions)) > limits.WAIT_KEYS:
         raise CommandError(_TOO_MANY_KEYS)
     growth_bytes = keys * _RESOLVED_ID_BYTES if request.resolve_ids else 0
-    plan = Plan(spec, args, connection.parser.tag, request.args)
-    plan.keys, plan.timeout_s = keys, request.timeout_ms / 1000 or NEVER
-    plan.renewal_s = request.renewal_ms / 1000 or NEVER
-    _check_size(len(plan.call) + growth_bytes)
-    connection.session.last_plan = plan if len(plan.call) <= calls.CACHED_CALL_BYTES else None
-    _begin(connection, plan)
+    call = BlockingCall(spec, args, connection.parser.tag, request.args)
+    call.keys, call.timeout_s = keys, request.timeout_ms / 1000 or NEVER
+    call.renewal_s = request.renewal_ms / 1000 or NEVER
+    _check_size(len(call.encoded) + growth_bytes)
+    connection.session.last_plan = call if len(call.encoded) <= calls.CACHED_CALL_BYTES else None
+    _begin(connection, call)
 
 
 def execute_pop(
@@ -99,9 +99,9 @@ def execute_pop(
 ) -> None:
     """Execute a pop that never waits. With `redeliver` as `all` it takes a ticket too."""
     if connection.service.context.redeliver is Redeliver.ALL:
-        plan = Plan(spec, args, connection.parser.tag, _stored(connection, spec, args))
-        _check_size(len(plan.call))
-        _begin(connection, plan)
+        call = BlockingCall(spec, args, connection.parser.tag, _stored(connection, spec, args))
+        _check_size(len(call.encoded))
+        _begin(connection, call)
     else:
         _execute_plainly(connection, spec, args, since_s)
 
@@ -111,17 +111,17 @@ def _check_size(call_bytes: int) -> None:
         raise CommandError(_TOO_LONG)
 
 
-def _begin(connection: Connection, plan: Plan) -> None:
+def _begin(connection: Connection, call: BlockingCall) -> None:
     if len(connection.replies):
-        connection.hold_for_replies(plan.spec, plan.args)
-    elif _has_room(connection, plan):
-        Blocked(connection, plan).resume()
+        connection.hold_for_replies(call.spec, call.args)
+    elif _has_room(connection, call):
+        Blocked(connection, call).resume()
     else:
         raise CommandError(_TOO_MANY_WAITS)
 
 
-def _has_room(connection: Connection, plan: Plan) -> bool:
-    return connection.service.blocked.keys + plan.keys <= limits.WAITED_KEYS
+def _has_room(connection: Connection, call: BlockingCall) -> bool:
+    return connection.service.blocked.keys + call.keys <= limits.WAITED_KEYS
 
 
 def _stored(connection: Connection, spec: CommandSpec, args: list[bytes]) -> list[bytes]:
@@ -152,16 +152,16 @@ class Claim(Protocol):
 class Blocked:
     """The command of a blocked connection: a `Holder` and a `BlockedCommand`."""
 
-    def __init__(self, connection: Connection, plan: Plan) -> None:
-        self._plan = plan
-        self.stored, self._call, self.bucket = plan.stored, plan.call, plan.bucket
-        self.keys, self.is_write = plan.keys, plan.is_write
-        self.takes_elements, self.is_move = plan.takes_elements, plan.is_move
+    def __init__(self, connection: Connection, call: BlockingCall) -> None:
+        self._call = call
+        self.stored, self._encoded, self.bucket = call.stored, call.encoded, call.bucket
+        self.keys, self.is_write = call.keys, call.is_write
+        self.takes_elements, self.is_move = call.takes_elements, call.is_move
         self.connection = connection
         self.client_id = connection.session.id
         self.follows_leader = connection.session.standalone
-        self._end_s = connection.turn.now_s + plan.timeout_s
-        self.deadline_s = min(self._end_s, connection.turn.now_s + plan.renewal_s)
+        self._end_s = connection.turn.now_s + call.timeout_s
+        self.deadline_s = min(self._end_s, connection.turn.now_s + call.renewal_s)
         """When it leaves its place. Before `_end_s`, it then takes a new one."""
         self._service, self._turn = connection.service, connection.turn
         self._account = connection.session.account
@@ -175,7 +175,7 @@ class Blocked:
         self._has_waited = False
         """Whether `WaitingClients` may have it."""
         self._ended = False
-        connection.block(self, plan.spec, self.stored)
+        connection.block(self, call.spec, self.stored)
         self._service.blocked.add(self.client_id, self)
 
     def resume(self) -> None:
@@ -186,9 +186,9 @@ class Blocked:
         if self._claim is None and self._may_begin():
             self._stuck_s = NEVER
             if self._service.router.protocol >= features.TICKETS:
-                self._claim = self._service.tickets.ask(self, self.bucket, self._call)
+                self._claim = self._service.tickets.ask(self, self.bucket, self._encoded)
             else:
-                self._claim = poller = self._service.polling.enter(self, self._call)
+                self._claim = poller = self._service.polling.enter(self, self._encoded)
                 poller.start()
         is_over = self._turn.now_s >= self.deadline_s or self.connection.session.input_ended
         if self._claim is not None and is_over:
@@ -240,7 +240,7 @@ class Blocked:
         account = self.connection.session.account
         if account is not self._account or not self._service.authenticator.admits(account):
             try:
-                authorize(self.connection, self._plan.spec, self._plan.args)
+                authorize(self.connection, self._call.spec, self._call.args)
             except CommandError as refusal:
                 self._give_up(self._encode(refusal.reply))
                 return False
@@ -261,7 +261,7 @@ class Blocked:
             self.connection.close("the client has hung up while it was blocked")
         elif is_early and self.deadline_s < self._end_s and not self._ended:
             self._service.blocked.remove(self.client_id)
-            self.deadline_s = min(self._end_s, self._turn.now_s + self._plan.renewal_s)
+            self.deadline_s = min(self._end_s, self._turn.now_s + self._call.renewal_s)
             self._service.blocked.add(self.client_id, self)
             self.on_gone()
             return
@@ -273,7 +273,7 @@ class Blocked:
             self._answer(self._last_reply)
             return
         if args is not None:
-            self.stored, self._call = args, calls.encode(self.connection.parser.tag, args)
+            self.stored, self._encoded = args, calls.encode(self.connection.parser.tag, args)
         self._resume_later()
 
     def on_failed(self, error: resp.ReplyError) -> None:
