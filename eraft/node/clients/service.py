@@ -7,11 +7,8 @@ from collections import Counter
 from eraft.metaserver.cluster_settings import Redeliver
 from eraft.node.clients.blocking.blocked_clients import BlockedClients
 from eraft.node.clients.blocking.polling import Polling
-from eraft.node.clients.cluster.masters import Masters
-from eraft.node.clients.cluster.open_scans import OpenScans
-from eraft.node.clients.cluster.redirects import Redirects
-from eraft.node.clients.cluster.write_batches import WriteBatches
 from eraft.node.clients.waiting_clients import WaitingClients
+from eraft.node.clients.write_batches import WriteBatches
 from eraft.node.commands.context import ServerContext, Usage
 from eraft.node.events.monitors import Monitors
 from eraft.node.events.node_events import NodeEvents
@@ -20,6 +17,9 @@ from eraft.node.events.slow_subscribers import SlowSubscribers
 from eraft.node.relay.relays import Relays
 from eraft.node.routing.availability import Availability
 from eraft.node.routing.master_choice import MasterChoice
+from eraft.node.routing.masters import Masters
+from eraft.node.routing.open_scans import OpenScans
+from eraft.node.routing.redirects import Redirects
 from eraft.node.routing.router import Router
 from eraft.node.session.connected_client import ConnectedClient
 from eraft.node.session.reply_queue import ClientMemory, ReplyQueue

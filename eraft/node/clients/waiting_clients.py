@@ -7,11 +7,11 @@ from itertools import islice
 from typing import Protocol
 
 from eraft.node.clients.cluster.deposed_requests import Deposed, take_writes
-from eraft.node.clients.cluster.redirects import Redirects
 from eraft.node.clients.cluster.rejected_writes import Rejected
 from eraft.node.clients.cluster.rerouted_reads import ReroutedReads
-from eraft.node.clients.cluster.write_batches import WriteBatches
 from eraft.node.clients.shard_reads import ShardClient
+from eraft.node.clients.write_batches import WriteBatches
+from eraft.node.routing.redirects import Redirects
 from eraft.node.routing.router import Router
 from eraft.node.session.reply_queue import PendingReply
 from eraft.node.shards.shard_replica import ShardReplica

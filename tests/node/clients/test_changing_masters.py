@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from eraft import limits
-from eraft.node.clients.cluster.open_scans import SHARED_S, OpenScans
+from eraft.node.routing.open_scans import SHARED_S, OpenScans
 from tests.node.clients.steering import begin_transfer, keys_of, transfer
 from tests.sim.conversation import Conversation
 from tests.sim.opening import opened

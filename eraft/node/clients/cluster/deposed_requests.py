@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from itertools import islice
 
 from eraft._impl import apply, hashing, pending_replies
-from eraft.node.clients.cluster.write_batches import WriteBatches
+from eraft.node.clients.write_batches import WriteBatches
 from eraft.node.replica.proposals import NOT_APPLIED, PROPOSED_S
 from eraft.node.routing.router import Hold, Moved, Router
 from eraft.node.session.reply_queue import session_of

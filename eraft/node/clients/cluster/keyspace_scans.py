@@ -2,7 +2,7 @@
 
 A read first gets the read index of each group that the node leads. Then it goes through their
 keys, a slice in each turn. If a group gets another leader meanwhile, the node reads it as a
-follower. `masters.py` sees to it that the client asks all nodes that lead.
+follower. `routing/masters.py` sees to it that the client asks all nodes that lead.
 """
 
 from __future__ import annotations
@@ -13,12 +13,12 @@ from functools import partial
 from typing import Any
 
 from eraft._impl import resp
-from eraft.node.clients.cluster import masters
 from eraft.node.clients.connection import Connection
 from eraft.node.clients.service import Service
 from eraft.node.clients.shard_reads import ReadBase
 from eraft.node.execution.reading import Deferred
 from eraft.node.replica.proposals import CLUSTER_DOWN, NOT_APPLIED, OUTCOME_UNKNOWN
+from eraft.node.routing import masters
 from eraft.node.routing.router import FROZEN, HOLD, PAUSED
 from eraft.node.session.large_reply import LargeReply
 from eraft.node.session.reply_queue import PendingReply

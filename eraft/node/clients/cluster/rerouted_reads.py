@@ -6,8 +6,8 @@ from itertools import chain
 
 from eraft import limits
 from eraft._impl import resp
-from eraft.node.clients.cluster.write_batches import WriteBatches
 from eraft.node.clients.shard_reads import CommandRead, ShardClient
+from eraft.node.clients.write_batches import WriteBatches
 from eraft.node.routing.router import Hold, Router, Serve
 from eraft.node.session.reply_queue import PendingReply
 from eraft.node.turn import Turn
