@@ -1,8 +1,7 @@
 """Command dispatch on the slow path: lookup, authorization, and the handler of each kind.
 
-The parser admits fast-path commands to their groups by itself, `script_commands.py` most scripts,
-`publish_commands.py` most messages, and `blocked_command.py` the pops that workers repeat. All
-other commands come here.
+The parser admits fast-path commands to their groups by itself, and `shortcuts.py` some others. All
+the rest come here.
 
 A handler is a function of the connection, the command, and the time when its turn came. It answers
 (`Connection.reply`), passes on a pending reply (`open_reply`), or holds the command (`hold`). A
@@ -13,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Final, Literal
+from typing import Any, Final, Literal, TypeAlias
 
 from eraft import limits
 from eraft._impl import connection_input, resp
@@ -21,9 +20,9 @@ from eraft.node.auth.authenticator import BEHIND
 from eraft.node.clients import (
     idempotent_requests,
     local_commands,
-    publish_commands,
     replay_requests,
     sentinel_port,
+    shortcuts,
     subscribe_commands,
     tracked_commands,
     transaction_commands,
@@ -32,7 +31,6 @@ from eraft.node.clients.authorization import authorize
 from eraft.node.clients.blocking import blocked_command
 from eraft.node.clients.client_states import DONE, METASERVER_ASKED
 from eraft.node.clients.cluster import key_commands, keyspace_scans, script_commands
-from eraft.node.clients.cluster.script_commands import Handler
 from eraft.node.clients.connection import Connection, Held
 from eraft.node.clients.service import Service
 from eraft.node.clients.standalone import relayed_commands
@@ -50,6 +48,9 @@ from eraft.shardkv.errors import error, is_limit_error
 from eraft.shardkv.tickets.returns import PLAIN_POPS
 from eraft.shardkv.waits import BLOCKING_COMMANDS
 
+Handler: TypeAlias = Callable[[Connection, CommandSpec, list[bytes], float], None]
+
+_LOCAL, _SENTINEL = Kind.LOCAL, Port.SENTINEL  # a global is found faster than an enum's member
 _VALIDATED_BY_HANDLER: Final = (Kind.LOCAL, Kind.SCRIPT, Kind.ONCE, Kind.PUBLISH, Kind.SUBSCRIBE)
 _ON_KEYS: Final = (Kind.READ, Kind.WRITE, Kind.KEYSPACE, Kind.SCRIPT, Kind.ONCE)
 _NEED_NEWEST_USERS = frozenset(
@@ -72,42 +73,60 @@ def connect(
 
 def _on_command(connection: Connection, args: list[bytes], since_s: float = NEVER) -> None:
     """Look up and authorize a command; then execute it, or queue it in the transaction."""
+    if _hold_before_lookup(connection, args, since_s):
+        return
+    connection.turn.answer_budget.left_bytes -= limits.REQUEST_WORK_BYTES
+    connection.session.last_command = NO_COMMAND
+    try:
+        if (spec := _look_up(connection, args, since_s)) is not None:
+            _admit(connection, spec, args)
+    except validation.CommandError as refusal:
+        if refusal.command:
+            _count_call(connection, refusal.command)
+        _refuse(connection, args, refusal.reply)
+
+
+def _hold_before_lookup(connection: Connection, args: list[bytes], since_s: float) -> bool:
+    """Hold a command whose meaning is not certain yet; return False if it may be looked up."""
     if connection.watch_pending and connection.reads:  # it may end or use the watch
         connection.hold(None, args)
-        return
-    if connection.watch_pending and connection.replies.writing >= resp.RELAYED_READS:
-        connection.hold_for_replies(None, args)
-        return
-    if connection.session.finishes_exec or (
-        connection.turn.scripts_wait and _compiles(connection, args)
+    elif (
+        (connection.watch_pending and connection.replies.writing >= resp.RELAYED_READS)
+        or connection.session.finishes_exec
+        or (connection.turn.scripts_wait and _compiles(connection, args))
     ):
         connection.hold_for_replies(None, args)
-        return
-    if connection.provisional:
+    elif connection.provisional:
         connection.hold_for_route(None, args, since_s, router.Hold(BEHIND))
         if connection.held is None:  # or the commands behind a MULTI could be executed without it
             connection.close("the newest users are not known")
-        return
-    session, turn, before_bytes = connection.session, connection.turn, connection.replies.size_bytes
-    turn.answer_budget.left_bytes -= limits.REQUEST_WORK_BYTES
-    session.last_command = NO_COMMAND
-    try:
-        if session.port is Port.SENTINEL:
-            sentinel_port.check_known(args)
-        if session.standalone and session.account and args[0].upper() in NOT_STANDALONE:
-            raise validation.CommandError(NOT_STANDALONE[args[0].upper()])
-        spec = validation.lookup(args, connection.service.router.protocol)
-        if session.barriers and not subscribe_commands.may_follow_barrier(session, spec):
-            connection.hold_for_replies(None, args)
-            return
-        if connection.output_full and not subscribe_commands.may_follow_barrier(session, spec):
-            connection.hold(None, args)
-            return
-        # Until then the mode is unknown, and so is what a key is called. Replicas may serve before.
-        is_early = not connection.service.router.table.opened and spec.kind in _ON_KEYS
-        if is_early and connection.service.router.has_buckets and not connection.is_late(since_s):
-            connection.hold_for_route(None, args, since_s, router.HOLD)
-            return
+    else:
+        return False
+    return True
+
+
+def _compiles(connection: Connection, args: list[bytes]) -> bool:
+    """Return whether queueing a command may compile a script."""
+    return connection.session.transaction is not None and args[0].upper() == b"SCRIPT"
+
+
+def _look_up(connection: Connection, args: list[bytes], since_s: float) -> CommandSpec | None:
+    """Return the declaration of a command that the client may call now, or None if it is held."""
+    session, routes = connection.session, connection.service.router
+    if session.port is _SENTINEL:
+        sentinel_port.check_known(args)
+    if session.standalone and session.account and args[0].upper() in NOT_STANDALONE:
+        raise validation.CommandError(NOT_STANDALONE[args[0].upper()])
+    spec = validation.lookup(args, routes.protocol)
+    # Until then the mode is unknown, and so is what a key is called. Replicas may serve before.
+    is_early = not routes.table.opened and spec.kind in _ON_KEYS
+    if session.barriers and not subscribe_commands.may_follow_barrier(session, spec):
+        connection.hold_for_replies(None, args)
+    elif connection.output_full and not subscribe_commands.may_follow_barrier(session, spec):
+        connection.hold(None, args)
+    elif is_early and routes.has_buckets and not connection.is_late(since_s):
+        connection.hold_for_route(None, args, since_s, router.HOLD)
+    else:
         _count_call(connection, spec.name)
         if spec.name not in connection.allowed:
             authorize(connection, spec, args)
@@ -115,32 +134,30 @@ def _on_command(connection: Connection, args: list[bytes], since_s: float = NEVE
             raise validation.CommandError(router.NOT_SERVED)
         if session.subscriptions and session.only_listens:
             subscribe_commands.check_allowed(spec)
-        if connection.service.monitors.active:
-            connection.service.monitors.on_command(session, spec, args)
-        if session.tracker is not None:
-            spec, args = tracked_commands.admit(connection, session.tracker, spec, args)
-        if session.transaction is not None:
-            if spec.name not in transactions.EXECUTED:
-                transaction_commands.queue(connection, session.transaction, spec, args)
-                return
-            if spec.name == b"WATCH":
-                connection.reply(transactions.NO_WATCH)
-                return
-        if spec.kind not in _VALIDATED_BY_HANDLER:
-            args = validation.admit(spec, args, connection.parser.tag)
-        _execute(connection, spec, args, turn.now_s)
-        if spec.kind is Kind.LOCAL:
-            reply_bytes = connection.replies.size_bytes - before_bytes
-            turn.answer_budget.left_bytes -= reply_bytes * limits.REQUEST_WORK_PER_BYTE
-    except validation.CommandError as refusal:
-        if refusal.command:
-            _count_call(connection, refusal.command)
-        _refuse(connection, args, refusal.reply)
+        return spec
+    return None
 
 
-def _compiles(connection: Connection, args: list[bytes]) -> bool:
-    """Return whether queueing a command may compile a script."""
-    return connection.session.transaction is not None and args[0].upper() == b"SCRIPT"
+def _admit(connection: Connection, spec: CommandSpec, args: list[bytes]) -> None:
+    """Show an authorized command to monitors and tracking; then queue or execute it."""
+    session, turn, before_bytes = connection.session, connection.turn, connection.replies.size_bytes
+    if connection.service.monitors.active:
+        connection.service.monitors.on_command(session, spec, args)
+    if session.tracker is not None:
+        spec, args = tracked_commands.admit(connection, session.tracker, spec, args)
+    if session.transaction is not None:
+        if spec.name not in transactions.EXECUTED:
+            transaction_commands.queue(connection, session.transaction, spec, args)
+            return
+        if spec.name == b"WATCH":
+            connection.reply(transactions.NO_WATCH)
+            return
+    if spec.kind not in _VALIDATED_BY_HANDLER:
+        args = validation.admit(spec, args, connection.parser.tag)
+    _execute(connection, spec, args, turn.now_s)
+    if spec.kind is _LOCAL:
+        reply_bytes = connection.replies.size_bytes - before_bytes
+        turn.answer_budget.left_bytes -= reply_bytes * limits.REQUEST_WORK_PER_BYTE
 
 
 def _retry(connection: Connection, held: Held) -> None:
@@ -173,7 +190,7 @@ def _execute(connection: Connection, spec: CommandSpec, args: list[bytes], since
     elif connection.turn.scripts_wait and _runs_scripts_at_once(connection, spec, args):
         connection.hold(spec, args, since_s if since_s < connection.turn.now_s else NEVER)
         connection.resume_next_turn()
-    elif spec.kind is Kind.SUBSCRIBE and connection.session.port is Port.SENTINEL:
+    elif connection.session.port is _SENTINEL and spec.kind is Kind.SUBSCRIBE:
         sentinel_port.subscribe(connection, spec, args, since_s)
     else:
         by_name, by_kind = _STANDALONE if connection.session.standalone else _CLUSTER
@@ -195,7 +212,7 @@ def _runs_scripts_at_once(connection: Connection, spec: CommandSpec, args: list[
     """Return whether a command may compile or run a script before a group has its turn."""
     if spec.kind is Kind.SCRIPT:
         scripts = connection.service.context.scripts
-        is_new = spec.name in script_commands.BRING_SCRIPTS and not scripts.has(args[1])
+        is_new = spec.name in shortcuts.BRING_SCRIPTS and not scripts.has(args[1])
         return is_new or args[2] == b"0"  # without keys, it runs to find the group
     transaction = connection.session.transaction
     return spec.group == "scripting" or (transaction is not None and bool(transaction.scripts))
@@ -293,7 +310,7 @@ _HANDLERS: Final[dict[Kind, Handler]] = {
     Kind.KEYSPACE: keyspace_scans.execute,
     Kind.SCRIPT: script_commands.execute,
     Kind.ONCE: idempotent_requests.execute,
-    Kind.PUBLISH: publish_commands.execute,
+    Kind.PUBLISH: relayed_commands.publish,
     Kind.SUBSCRIBE: subscribe_commands.execute,
 }
 _HANDLERS_BY_NAME: Final[dict[bytes, Handler]] = {
@@ -303,7 +320,7 @@ _HANDLERS_BY_NAME: Final[dict[bytes, Handler]] = {
     **dict.fromkeys(BLOCKING_COMMANDS, blocked_command.execute),
 }
 """The commands that need more than the handler of their kind."""
-_CLUSTER: Final = _HANDLERS_BY_NAME, _HANDLERS
+_CLUSTER: Final = {**_HANDLERS_BY_NAME, b"SPUBLISH": key_commands.publish}, _HANDLERS
 _STANDALONE: Final[tuple[dict[bytes, Handler], dict[Kind, Handler]]] = (
     {**_HANDLERS_BY_NAME, b"FLUSHALL": relayed_commands.flush_all},
     {
@@ -316,11 +333,7 @@ _STANDALONE: Final[tuple[dict[bytes, Handler], dict[Kind, Handler]]] = (
 )
 
 _CALLBACKS: Final = connection_input.Callbacks(
-    on_command=partial(
-        script_commands.admit_or,
-        relayed_commands.run_script,
-        partial(publish_commands.admit_or, partial(blocked_command.admit_or, _on_command)),
-    ),
+    on_command=partial(shortcuts.admit, _on_command),
     on_oversized=_on_oversized,
     on_protocol_error=_on_protocol_error,
     on_redirected=_on_redirected,

@@ -3,7 +3,7 @@ from libc.stdint cimport int64_t
 
 cimport eraft._core.client.connection_input as connection_input
 from eraft._base_classes.shared_state cimport Budget
-from eraft._core.client.pending_replies cimport Calls, Queue
+from eraft._core.client.pending_replies cimport Queue
 from eraft._core.client.resp cimport Parser
 from eraft.node.turn cimport Turn
 
@@ -26,10 +26,6 @@ cdef class Connection(connection_input.ConnectionInput):
     )
     cpdef parse_input(self)
 
-    @cython.locals(calls=Calls)
-    cpdef count_fast_call(self, name, int64_t work_bytes)
-
-    cpdef bint may_skip_dispatch(self) except -1
     cdef _pause(self)
     cpdef resume(self)
 

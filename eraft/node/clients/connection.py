@@ -11,7 +11,7 @@ from collections.abc import Callable
 from typing import Any, TypeAlias
 
 from eraft import databases, limits
-from eraft._impl import connection_input, pending_replies, resp
+from eraft._impl import connection_input, resp
 from eraft.metaserver.cluster_settings import Redeliver
 from eraft.node.auth.authenticator import Account
 from eraft.node.clients.client_states import (
@@ -297,18 +297,6 @@ class Connection(connection_input.ConnectionInput):
         )
         is_paused = type(decision) is router.Serve and service.context.pause.stops(write)
         return router.PAUSED if is_paused else decision
-
-    def may_skip_dispatch(self) -> bool:
-        """Return whether dispatch would neither queue, hold nor show an authorized command."""
-        return self.parser.fast and self.parser.queue is None and not self.watch_pending
-
-    def count_fast_call(self, name: bytes, work_bytes: int) -> None:
-        """Count a command that skips dispatch."""
-        by_name = self.parser.calls
-        calls = by_name.get(name) or by_name.setdefault(name, pending_replies.Calls())
-        calls.admitted += 1
-        self.session.last_command = name
-        self.turn.answer_budget.left_bytes -= work_bytes
 
     # Parsing
 

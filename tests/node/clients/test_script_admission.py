@@ -1,7 +1,7 @@
 """The fast path of scripts keeps the rules that the dispatch has for all commands."""
 
 from eraft import limits
-from eraft.node.clients.cluster import script_commands
+from tests.node.clients.shortcut_probe import takes_shortcut
 from tests.sim.conversation import Conversation, encoded
 from tests.sim.world import World
 
@@ -12,9 +12,9 @@ def test_a_script_behind_an_unanswered_watch_is_left_to_the_dispatch(
     world: World, client: Conversation
 ) -> None:
     client.send("WATCH k")
-    assert script_commands.find_ready(client.client, UNKNOWN) is None
+    assert not takes_shortcut(client, UNKNOWN)
     world.settle()
-    assert script_commands.find_ready(client.client, UNKNOWN) is not None
+    assert takes_shortcut(client, UNKNOWN)
 
 
 def test_a_refused_script_counts_as_work_of_the_turn(client: Conversation) -> None:

@@ -9,9 +9,10 @@ import pytest
 from eraft import limits
 from eraft._impl import hashing
 from eraft.databases import MODES
-from eraft.node.clients.cluster import script_commands
+from eraft.node.clients import shortcuts
 from eraft.shardkv.command_table.specs import COMMANDS, Kind
 from eraft.types import PROTOCOL
+from tests.node.clients.shortcut_probe import takes_shortcut
 from tests.sim.conversation import Conversation, encoded
 from tests.sim.opening import opened
 
@@ -79,19 +80,19 @@ def test_the_fast_path_answers_like_the_dispatch(
     fast = conversation(mode, fast=True)
     assert all(it in fast[-1] for it in (b":5\r\n", b"-NOSCRIPT", b"-NOPERM"))
     assert (b"-MOVED" in fast[-1]) == (mode == "cluster")
-    monkeypatch.setattr(script_commands, "COMMANDS", {})  # so that it finds none
+    monkeypatch.setattr(shortcuts, "SHORTCUTS", {})
     assert conversation(mode, fast=False) == fast
 
 
 def test_only_a_known_script_with_keys_takes_the_fast_path(client: Conversation) -> None:
     """Any other one is compiled or run at once, so it may have to wait for a turn."""
     args = [b"EVAL", READ, b"1", b"k"]
-    assert script_commands.find_ready(client.client, args) is None
+    assert not takes_shortcut(client, args)
     client.ask(encoded(*args))
-    assert script_commands.find_ready(client.client, args) is COMMANDS[b"EVAL"]
-    assert script_commands.find_ready(client.client, [b"EVAL", READ, b"0", b"k"]) is None
+    assert takes_shortcut(client, args)
+    assert not takes_shortcut(client, [b"EVAL", READ, b"0", b"k"])
     client.client.service.authenticator.behind = True
-    assert script_commands.find_ready(client.client, args) is None
+    assert not takes_shortcut(client, args)
 
 
 @pytest.mark.slow
@@ -111,9 +112,9 @@ def test_a_user_with_key_patterns_takes_the_fast_path_with_one_allowed_key(
     client: Conversation, rules: str, ready: list[bytes]
 ) -> None:
     client.ask(f"ACL SETUSER user on >p +@all {rules}", "AUTH user p")
-    find = partial(script_commands.find_ready, client.client)
-    assert [it for it in (b"EVALSHA", b"EVALSHA_RO") if find([it, b"0", b"1", b"k"])] == ready
-    assert find([b"EVALSHA_RO", b"0", b"2", b"k", b"{k}x"]) is None
+    takes = partial(takes_shortcut, client)
+    assert [it for it in (b"EVALSHA", b"EVALSHA_RO") if takes([it, b"0", b"1", b"k"])] == ready
+    assert not takes([b"EVALSHA_RO", b"0", b"2", b"k", b"{k}x"])
 
 
 def test_a_script_is_refused_before_the_cluster_uses_its_protocol(

@@ -47,12 +47,8 @@ cdef class Blocked:
 
 
 @cython.locals(call=BlockingCall)
-cpdef admit_or(dispatch, Connection connection, list args)
-
-
-@cython.locals(call=BlockingCall)
 cpdef execute(Connection connection, spec, list args, since_s)
 
 cdef _check_size(Py_ssize_t call_bytes)
 cdef _begin(Connection connection, BlockingCall call)
-cdef bint _has_room(Connection connection, BlockingCall call) except -1
+cpdef bint has_room(Connection connection, BlockingCall call) except -1

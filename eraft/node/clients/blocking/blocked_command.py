@@ -16,7 +16,6 @@ from eraft._impl import resp
 from eraft.metaserver.cluster_settings import Redeliver
 from eraft.node.clients.authorization import authorize
 from eraft.node.clients.cluster import key_commands
-from eraft.node.clients.cluster.script_commands import Dispatch
 from eraft.node.clients.connection import Connection
 from eraft.node.clients.standalone import relayed_commands
 from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, OUTCOME_UNKNOWN
@@ -59,24 +58,6 @@ class BlockingCall:
         self.is_write = spec.kind is Kind.WRITE
 
 
-def admit_or(dispatch: Dispatch, connection: Connection, args: list[bytes]) -> None:
-    """Begin the blocking command that a worker repeats, or pass a command to the dispatch."""
-    call = connection.session.last_plan
-    if (
-        call is None
-        or (args != call.args and (args[1:] != call.args[1:] or args[0].upper() != call.name))
-        or call.name not in connection.allowed
-        or call.tag != connection.parser.tag
-        or not connection.may_skip_dispatch()
-        or len(connection.replies)
-        or not _has_room(connection, call)
-    ):
-        dispatch(connection, args)
-    else:
-        connection.count_fast_call(call.name, limits.REQUEST_WORK_BYTES)
-        Blocked(connection, call).resume()
-
-
 def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
     """Block the connection until its command gets something, or times out."""
     request = BLOCKING_COMMANDS[spec.name](_stored(connection, spec, args))
@@ -114,13 +95,14 @@ def _check_size(call_bytes: int) -> None:
 def _begin(connection: Connection, call: BlockingCall) -> None:
     if len(connection.replies):
         connection.hold_for_replies(call.spec, call.args)
-    elif _has_room(connection, call):
+    elif has_room(connection, call):
         Blocked(connection, call).resume()
     else:
         raise CommandError(_TOO_MANY_WAITS)
 
 
-def _has_room(connection: Connection, call: BlockingCall) -> bool:
+def has_room(connection: Connection, call: BlockingCall) -> bool:
+    """Return whether the blocked clients of this node may wait for these keys too."""
     return connection.service.blocked.keys + call.keys <= limits.WAITED_KEYS
 
 

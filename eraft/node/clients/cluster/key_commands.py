@@ -11,6 +11,7 @@ from eraft.node.execution.write_sets import WriteSetRequest
 from eraft.node.replica.proposals import CLUSTER_DOWN
 from eraft.node.routing import router
 from eraft.node.shards.shard_replica import ShardReplica
+from eraft.shardkv import pubsub
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind
 
@@ -51,6 +52,15 @@ def execute(
         if isinstance(decision, router.Moved):
             service.redirects.add(bucket, connection.session.encrypted, decision.reply)
         connection.reply(decision.reply)
+
+
+def publish(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
+    """Write the message of SPUBLISH to the bucket of its channel, so it scales with the groups."""
+    if connection.service.router.table.opened:
+        logged = pubsub.logged(spec, args, args[1], connection.service.count_receivers)
+        execute(connection, spec, args, since_s, logged=logged)
+    else:
+        connection.hold_for_route(spec, args, since_s, router.HOLD)
 
 
 def _write(

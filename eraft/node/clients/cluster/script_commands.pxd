@@ -9,10 +9,6 @@ from eraft.node.shards.script_queue cimport QueuedRequest, ScriptQueue
 from eraft.node.turn cimport Turn
 
 
-cdef Py_ssize_t _KEYS_AT
-cdef object _SCRIPT
-
-
 cdef class ClientScript(QueuedRequest):
     cdef WriteSetRequest request
     cdef object shard
@@ -28,11 +24,6 @@ cdef class ScriptReply:
     cdef readonly object count, deadline_s, queue
     cdef readonly CPendingReply pending
     cdef bytes _reply
-
-
-cpdef admit_or(relay, dispatch, Connection connection, list args)
-cpdef find_ready(Connection connection, list args)
-cdef bint _allows_only_key(Connection connection, spec, list args) except -1
 
 
 @cython.locals(request=WriteSetRequest, keys=list)

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from functools import partial
-from typing import Any, Final, TypeAlias
+from typing import Any
 
 from eraft import limits
 from eraft._impl import apply, hashing, resp
-from eraft.fast_syntax import READ, WRITE
 from eraft.node.clients.cluster import keyless_scripts
 from eraft.node.clients.cluster.deposed_requests import Deposed
 from eraft.node.clients.connection import Connection, PendingScript
@@ -23,69 +21,8 @@ from eraft.node.shards.script_calls import ScriptCalls
 from eraft.node.shards.script_queue import Outcome, QueuedRequest
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv.command_table import validation
-from eraft.shardkv.command_table.specs import COMMANDS, CommandSpec, Kind
-from eraft.shardkv.errors import CommandError
+from eraft.shardkv.command_table.specs import CommandSpec
 from eraft.shardkv.write_set import WriteSet
-
-Dispatch: TypeAlias = Callable[[Connection, list[bytes]], None]
-Handler: TypeAlias = Callable[[Connection, CommandSpec, list[bytes], float], None]
-
-BRING_SCRIPTS: Final = frozenset((b"EVAL", b"EVAL_RO"))
-"""The commands that have the text of their script."""
-
-_SCRIPT: Final = Kind.SCRIPT
-_KEYS_AT: Final = 3
-
-
-def admit_or(relay: Handler, dispatch: Dispatch, connection: Connection, args: list[bytes]) -> None:
-    """Admit a script on the fast path, or pass the command to the dispatch of the slow path.
-
-    `relay` is the handler of scripts in standalone mode.
-    """
-    spec = find_ready(connection, args)
-    if spec is None:
-        dispatch(connection, args)
-        return
-    connection.count_fast_call(spec.name, limits.REQUEST_WORK_BYTES)
-    try:
-        (relay if connection.parser.tag else execute)(connection, spec, args, connection.turn.now_s)
-    except CommandError as refusal:
-        connection.reply(refusal.reply)
-
-
-def find_ready(connection: Connection, args: list[bytes]) -> CommandSpec | None:
-    """Return the declaration of a script command that dispatch would pass straight to its handler.
-
-    None if it may have to refuse, queue or hold the command: a script without keys runs at once,
-    and a new one is compiled at once.
-    """
-    if len(args) <= _KEYS_AT:
-        return None
-    spec = COMMANDS.get(args[0]) or COMMANDS.get(args[0].upper())
-    if spec is None or spec.kind is not _SCRIPT or args[2] == b"0":
-        return None
-    service, name = connection.service, spec.name
-    if (
-        not (name in connection.allowed or _allows_only_key(connection, spec, args))
-        or not connection.may_skip_dispatch()
-        or service.authenticator.behind
-        or spec.protocol > service.router.protocol
-        or (name in BRING_SCRIPTS and not service.context.scripts.has(args[1]))
-    ):
-        return None
-    return spec
-
-
-def _allows_only_key(connection: Connection, spec: CommandSpec, args: list[bytes]) -> bool:
-    """Return whether a script has one key, on which a user with key patterns may call it."""
-    rights = READ if "readonly" in spec.flags else READ | WRITE
-    account = connection.session.account
-    return (
-        args[2] == b"1"
-        and connection.parser.table.matches(args[_KEYS_AT], rights)
-        and account is not None
-        and spec.name in account.permissions.commands
-    )
 
 
 def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:

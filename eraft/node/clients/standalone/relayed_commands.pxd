@@ -11,6 +11,7 @@ cdef Py_ssize_t _KEYS_AT, _SHORT_KEY_BYTES
 
 cpdef execute(Connection connection, spec, list args, double since_s)
 cpdef run_script(Connection connection, spec, list args, double since_s)
+cpdef bint has_unrelayed(Connection connection) except -1
 
 
 @cython.locals(queue=RelayQueue)

@@ -18,8 +18,9 @@ from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import KINDS, LONG_READS, READS, WRITES
 from eraft.node.relay.relay_queue import PendingScripts, RelayQueue
 from eraft.node.replica.proposals import CLUSTER_DOWN
-from eraft.node.routing.router import PAUSED
+from eraft.node.routing.router import HOLD, PAUSED
 from eraft.node.session.reply_queue import PendingReply
+from eraft.shardkv import pubsub
 from eraft.shardkv.command_table import tags, validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind
 from eraft.shardkv.errors import Aborted
@@ -113,6 +114,25 @@ def run_script(
     if (queue := enter(connection, WRITES, spec, args, since_s)) is not None:
         command = [spec.name, *args[1:]]
         send_to_write_set(connection, queue, command, [command], since_s)
+
+
+def publish(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
+    """Put a message into the relay of the connection's database, which is 0 in cluster mode."""
+    service, session = connection.service, connection.session
+    if not service.router.table.opened:  # older nodes may know no relay
+        connection.hold_for_route(spec, args, since_s, HOLD)
+    elif not session.standalone and has_unrelayed(connection):
+        connection.hold_for_replies(spec, args)
+    else:
+        tag = databases.TAGS[session.database]
+        logged = pubsub.logged(spec, args, tag, service.count_receivers)
+        write(connection, spec, args, logged, since_s)
+
+
+def has_unrelayed(connection: Connection) -> bool:
+    """Return whether a cluster client has unanswered commands that a message could overtake."""
+    last = connection.replies.last_unanswered
+    return last is not None and last.name != b"PUBLISH"
 
 
 def write(

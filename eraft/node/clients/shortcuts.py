@@ -1,0 +1,141 @@
+"""Shortcuts past dispatch, for frequent commands that the parser cannot admit by itself.
+
+A shortcut takes a command only if dispatch would pass that straight to its handler. Otherwise it
+changes nothing, and returns False.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from eraft import databases, features, limits
+from eraft._impl import pending_replies
+from eraft.fast_syntax import READ, WRITE
+from eraft.node.clients.blocking import blocked_command
+from eraft.node.clients.blocking.blocked_command import Blocked
+from eraft.node.clients.cluster import script_commands
+from eraft.node.clients.connection import Connection
+from eraft.node.clients.standalone import relayed_commands
+from eraft.node.relay.relay_frames import WRITES
+from eraft.shardkv import pubsub
+from eraft.shardkv.command_table.specs import COMMANDS, CommandSpec, Kind
+from eraft.shardkv.errors import CommandError
+from eraft.shardkv.waits import BLOCKING_COMMANDS
+
+BRING_SCRIPTS: Final = frozenset((b"EVAL", b"EVAL_RO"))
+"""The commands that have the text of their script."""
+_CHANNEL: Final = pubsub.Scope.CHANNEL
+_KEYS_AT: Final = 3
+
+
+def admit(
+    dispatch: Callable[[Connection, list[bytes]], None], connection: Connection, args: list[bytes]
+) -> None:
+    """Admit a command by its shortcut, or else pass it to `dispatch`."""
+    name = args[0] if args[0] in SHORTCUTS else args[0].upper()
+    shortcut = SHORTCUTS.get(name)
+    if not (shortcut and _may_skip_dispatch(connection) and shortcut(connection, name, args)):
+        dispatch(connection, args)
+
+
+def _may_skip_dispatch(connection: Connection) -> bool:
+    """Return whether dispatch would neither queue, hold nor show an authorized command."""
+    parser = connection.parser
+    return parser.fast and parser.queue is None and not connection.watch_pending
+
+
+def _count_call(connection: Connection, name: bytes, work_bytes: int) -> None:
+    by_name = connection.parser.calls
+    calls = by_name.get(name) or by_name.setdefault(name, pending_replies.Calls())
+    calls.admitted += 1
+    connection.session.last_command = name
+    connection.turn.answer_budget.left_bytes -= work_bytes
+
+
+def _run_script(connection: Connection, name: bytes, args: list[bytes]) -> bool:
+    """Admit a cached script with keys. Any other is compiled or run at once, so it may wait."""
+    if len(args) <= _KEYS_AT or args[2] == b"0":
+        return False
+    service, spec = connection.service, COMMANDS[name]
+    if (
+        not (name in connection.allowed or _allows_only_key(connection, spec, args))
+        or service.authenticator.behind
+        or spec.protocol > service.router.protocol
+        or (name in BRING_SCRIPTS and not service.context.scripts.has(args[1]))
+    ):
+        return False
+    _count_call(connection, name, limits.REQUEST_WORK_BYTES)
+    try:
+        if connection.parser.tag:
+            relayed_commands.run_script(connection, spec, args, connection.turn.now_s)
+        else:
+            script_commands.execute(connection, spec, args, connection.turn.now_s)
+    except CommandError as refusal:
+        connection.reply(refusal.reply)
+    return True
+
+
+def _allows_only_key(connection: Connection, spec: CommandSpec, args: list[bytes]) -> bool:
+    """Return whether a script has one key, on which a user with key patterns may call it."""
+    rights = READ if "readonly" in spec.flags else READ | WRITE
+    account = connection.session.account
+    return (
+        args[2] == b"1"
+        and connection.parser.table.matches(args[_KEYS_AT], rights)
+        and account is not None
+        and spec.name in account.permissions.commands
+    )
+
+
+def _publish(connection: Connection, name: bytes, args: list[bytes]) -> bool:
+    """Put a message into the relay, if nothing makes it wait."""
+    service, tag = connection.service, connection.parser.tag
+    if (
+        len(args) != 3
+        or name not in connection.allowed
+        or len(args[1]) > limits.KEY_SIZE_BYTES
+        or args[1] in pubsub.SENTINEL_CHANNELS
+    ):
+        return False
+    if not tag and (
+        service.router.table.protocol < features.RELAY or relayed_commands.has_unrelayed(connection)
+    ):
+        return False
+    queue = service.relays.queue(connection.session.database, WRITES)
+    batch = queue.batch
+    if connection.replies.writing not in (0, queue.mark) or batch.full:
+        return False
+    _count_call(connection, name, limits.ELEMENT_WORK_BYTES)
+    receivers = b"%d" % service.count_receivers(_CHANNEL, args[1])
+    pending = connection.open_reply(connection.turn.now_s)
+    connection.replies.mark_last(queue.mark, pending)
+    batch.add([b"_PUBLISH", tag or databases.TAGS[0], args[1], args[2], receivers])
+    batch.charge(limits.RELAY_COMMAND_BYTES)
+    batch.enqueue(pending)
+    return True
+
+
+def _block_again(connection: Connection, name: bytes, args: list[bytes]) -> bool:
+    """Begin the blocking command that a worker repeats."""
+    call = connection.session.last_plan
+    if (
+        call is None
+        or (args != call.args and (name != call.name or args[1:] != call.args[1:]))
+        or name not in connection.allowed
+        or call.tag != connection.parser.tag
+        or len(connection.replies)
+        or not blocked_command.has_room(connection, call)
+    ):
+        return False
+    _count_call(connection, name, limits.REQUEST_WORK_BYTES)
+    Blocked(connection, call).resume()
+    return True
+
+
+SHORTCUTS: Final[dict[bytes, Callable[[Connection, bytes, list[bytes]], bool]]] = {
+    **{name: _run_script for name, spec in COMMANDS.items() if spec.kind is Kind.SCRIPT},
+    b"PUBLISH": _publish,
+    **dict.fromkeys(BLOCKING_COMMANDS, _block_again),
+}
+"""By the name of the command, in upper case."""
