@@ -32,6 +32,8 @@ LAYERS: tuple[tuple[str, ...], ...] = (
     ("node.leading",),
     ("node.placement",),
     ("node.moves",),
+    ("node.clients.command_handlers", "node.clients.shortcuts"),  # the tables of dispatch
+    ("node.clients.cluster",),
     ("node.clients",),
     ("node.relay_leader",),
     ("node.execution",),
@@ -277,6 +279,8 @@ def test_no_files_import_each_other_in_a_circle() -> None:
         ("raft.group", "from eraft.node import options", False),
         ("node.shards.clock", "from eraft.node.node import Node", False),
         ("node.replica.replica", "if TYPE_CHECKING:\n    from eraft.node import clients", False),
+        ("node.clients.service", "from eraft.node.clients.cluster import key_commands", False),
+        ("node.clients.standalone.x", "from ..cluster.key_commands import execute", False),
         ("raft.group", "from eraft import node", False),
         ("raft.group", "from ..shardkv.ownership import ShardStateMachine", False),
         ("raft.group", "def f():\n    import time", False),

@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 from typing import Any
 
+from eraft.node.clients.cluster.deposed_requests import take_writes
 from eraft.node.clients.cluster.rejected_writes import Rejected
 from eraft.node.node import Node
 from eraft.node.replica.proposals import Waiter
@@ -67,7 +68,7 @@ class ReplicaEvents:
 
     def on_deposed(self, gid: int) -> None:
         node = self._node
-        node.service.waiting.redirect_writes(node.router.groups[gid])
+        node.service.waiting.rejected += take_writes(node.router.groups[gid])
 
     def on_move_due(self) -> None:
         self._node.mover.woken = True

@@ -18,9 +18,7 @@ from eraft import limits
 from eraft._impl import connection_input, resp
 from eraft.node.auth.authenticator import BEHIND
 from eraft.node.clients import (
-    idempotent_requests,
     local_commands,
-    replay_requests,
     sentinel_port,
     shortcuts,
     subscribe_commands,
@@ -30,15 +28,23 @@ from eraft.node.clients import (
 from eraft.node.clients.authorization import authorize
 from eraft.node.clients.blocking import blocked_command
 from eraft.node.clients.client_states import DONE, METASERVER_ASKED
-from eraft.node.clients.cluster import key_commands, keyspace_scans, script_commands
+from eraft.node.clients.cluster import (
+    key_commands,
+    keyspace_scans,
+    rerouted_reads,
+    routed_transactions,
+    script_commands,
+)
 from eraft.node.clients.connection import Connection, Held
+from eraft.node.clients.exec_replies import ExecReply
 from eraft.node.clients.service import Service
-from eraft.node.clients.standalone import relayed_commands
+from eraft.node.clients.standalone import relayed_commands, relayed_transactions
 from eraft.node.commands import transactions
 from eraft.node.commands.context import Later
 from eraft.node.commands.error_texts import NO_REPLY
 from eraft.node.replica.proposals import NEVER
 from eraft.node.routing import router
+from eraft.node.session.reply_queue import PendingReply
 from eraft.node.session.session import Port, Session
 from eraft.node.statistics.statistics import NO_COMMAND
 from eraft.node.wrong_mode import NOT_STANDALONE
@@ -68,7 +74,7 @@ def connect(
     on_close: Callable[[str, bool], None],
 ) -> Connection:
     """Return a new connection whose commands this module dispatches."""
-    return Connection(service, session, _CALLBACKS, _retry, on_output, on_close)
+    return Connection(service, session, _CALLBACKS, _retry, _reroute, on_output, on_close)
 
 
 def _on_command(connection: Connection, args: list[bytes], since_s: float = NEVER) -> None:
@@ -179,6 +185,12 @@ def _retry(connection: Connection, held: Held) -> None:
         _refuse(connection, args, refusal.reply)
 
 
+def _reroute(connection: Connection, pending: PendingReply, commands: list[list[bytes]]) -> None:
+    """Route reads again that a replica could not serve. A direct one goes into the relay."""
+    mode = relayed_commands if connection.replies.writing == resp.DIRECT_READ else rerouted_reads
+    mode.reroute(connection, pending, commands)
+
+
 def _execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
     """Call the handler of an authorized command, unless it has to wait for users or for Lua."""
     if connection.service.authenticator.behind and _needs_newest_users(
@@ -193,8 +205,8 @@ def _execute(connection: Connection, spec: CommandSpec, args: list[bytes], since
     elif connection.session.port is _SENTINEL and spec.kind is Kind.SUBSCRIBE:
         sentinel_port.subscribe(connection, spec, args, since_s)
     else:
-        by_name, by_kind = _STANDALONE if connection.session.standalone else _CLUSTER
-        handler = by_name.get(spec.name) or by_kind[spec.kind]
+        handlers = _STANDALONE if connection.session.standalone else _CLUSTER
+        handler = handlers.get(spec.name) or handlers[spec.kind]
         handler(connection, spec, args, since_s)
 
 
@@ -267,8 +279,11 @@ def _server_command(
 ) -> None:
     """Execute a command that the node answers by itself. EXEC is one only without MULTI."""
     session = connection.session
-    if session.transaction is not None and spec.name == b"EXEC":
-        transaction_commands.execute(connection, session.transaction, spec, args, since_s)
+    if (transaction := session.transaction) is not None and spec.name == b"EXEC":
+        if transaction.deferred or transaction.origin:
+            connection.editor = ExecReply(connection, transaction)
+        mode = relayed_transactions if session.standalone else routed_transactions
+        mode.execute(connection, transaction, spec, args, since_s)
         return
     is_relaying = connection.replies.writing >= resp.RELAYED_WRITES
     if is_relaying and spec.name in _AFTER_RELAYED:
@@ -303,34 +318,42 @@ def _answer_later(connection: Connection, value: Later) -> None:
     value.begin(answer)
 
 
-_HANDLERS: Final[dict[Kind, Handler]] = {
+def _may_block(
+    connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float
+) -> None:
+    if not blocked_command.block(connection, spec, args):
+        mode = relayed_commands if connection.session.standalone else key_commands
+        mode.execute(connection, spec, args, since_s)
+
+
+_BOTH_MODES: Final[dict[Kind | bytes, Handler]] = {
     Kind.LOCAL: _server_command,
+    Kind.PUBLISH: relayed_commands.publish,
+    Kind.SUBSCRIBE: subscribe_commands.execute,
+    b"ERAFT.REPLAY": key_commands.replay,
+    **dict.fromkeys((*PLAIN_POPS, *BLOCKING_COMMANDS), _may_block),
+}
+"""The handlers by kind, and by name for the commands that need more than that of their kind."""
+_CLUSTER: Final[dict[Kind | bytes, Handler]] = {
+    **_BOTH_MODES,
     Kind.READ: key_commands.execute,
     Kind.WRITE: key_commands.execute,
     Kind.KEYSPACE: keyspace_scans.execute,
     Kind.SCRIPT: script_commands.execute,
-    Kind.ONCE: idempotent_requests.execute,
-    Kind.PUBLISH: relayed_commands.publish,
-    Kind.SUBSCRIBE: subscribe_commands.execute,
+    Kind.ONCE: routed_transactions.once,
+    b"WATCH": routed_transactions.watch,
+    b"SPUBLISH": key_commands.publish,
 }
-_HANDLERS_BY_NAME: Final[dict[bytes, Handler]] = {
-    b"WATCH": transaction_commands.watch,
-    b"ERAFT.REPLAY": replay_requests.execute,
-    **dict.fromkeys(PLAIN_POPS, blocked_command.execute_pop),
-    **dict.fromkeys(BLOCKING_COMMANDS, blocked_command.execute),
+_STANDALONE: Final[dict[Kind | bytes, Handler]] = {
+    **_BOTH_MODES,
+    Kind.READ: relayed_commands.execute,
+    Kind.WRITE: relayed_commands.execute,
+    Kind.KEYSPACE: relayed_commands.execute,
+    Kind.SCRIPT: relayed_commands.run_script,
+    Kind.ONCE: relayed_transactions.once,
+    b"WATCH": relayed_transactions.watch,
+    b"FLUSHALL": relayed_commands.flush_all,
 }
-"""The commands that need more than the handler of their kind."""
-_CLUSTER: Final = {**_HANDLERS_BY_NAME, b"SPUBLISH": key_commands.publish}, _HANDLERS
-_STANDALONE: Final[tuple[dict[bytes, Handler], dict[Kind, Handler]]] = (
-    {**_HANDLERS_BY_NAME, b"FLUSHALL": relayed_commands.flush_all},
-    {
-        **_HANDLERS,
-        Kind.READ: relayed_commands.execute,
-        Kind.WRITE: relayed_commands.execute,
-        Kind.KEYSPACE: relayed_commands.execute,
-        Kind.SCRIPT: relayed_commands.run_script,
-    },
-)
 
 _CALLBACKS: Final = connection_input.Callbacks(
     on_command=partial(shortcuts.admit, _on_command),

@@ -17,7 +17,7 @@ cdef class Connection(connection_input.ConnectionInput):
     cdef public tuple held
     cdef public frozenset allowed
     cdef public bint watch_pending, provisional, has_subscribed
-    cdef object _retry, _on_close
+    cdef object _retry, _reroute, _on_close
     cdef object __weakref__
 
     @cython.locals(

@@ -30,7 +30,6 @@ from eraft.node.clients.shard_reads import FastPathReads
 from eraft.node.execution.caller import Caller
 from eraft.node.execution.reading import KeyRead
 from eraft.node.relay import relay_frames
-from eraft.node.relay.backlog import Run
 from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, NOT_APPLIED, OUTCOME_UNKNOWN
 from eraft.node.routing import router
 from eraft.node.session.query_buffer import QueryBuffer
@@ -72,8 +71,8 @@ class PendingScript(PendingReply):
 class Connection(connection_input.ConnectionInput):
     """A client connection without its socket. `command_handlers.connect` makes one.
 
-    `retry` executes a held command. `on_output` is called when replies are ready to be sent, and
-    `on_close` when the socket has to be closed.
+    `retry` executes a held command, and `reroute` takes reads that a replica could not serve.
+    `on_output` is called when replies are ready, and `on_close` when the socket has to be closed.
     """
 
     replies: ReplyQueue
@@ -89,6 +88,7 @@ class Connection(connection_input.ConnectionInput):
         session: Session,
         callbacks: connection_input.Callbacks[Connection],
         retry: Callable[[Connection, Held], None],
+        reroute: Callable[[Connection, PendingReply, list[list[bytes]]], None],
         on_output: Callable[[], None],
         on_close: Callable[[str, bool], None],
     ) -> None:
@@ -132,6 +132,7 @@ class Connection(connection_input.ConnectionInput):
         self.editor: Any = None
         """The `Editor` for the reply to the present command, if that is not final."""
         self._retry = retry
+        self._reroute = reroute
         self._on_close = on_close
         self.sync_redirects()
         self._log_in_as_default()
@@ -585,15 +586,8 @@ class Connection(connection_input.ConnectionInput):
         self.read_later(shard, rest, rest)
 
     def reroute(self, pending: PendingReply, commands: list[list[bytes]]) -> None:
-        """Route reads again that a replica could not serve. A direct one goes into the relay."""
-        if self.replies.writing != resp.DIRECT_READ:
-            self.service.waiting.reroute(self, pending, commands)
-            return
-        turn, (args,) = self.turn, commands
-        pending.names, waited_s = args[:1], turn.now_s + turn.answer_s - pending.deadline_s
-        queue = self.service.relays.queue(self.session.database, relay_frames.READS)
-        queue.adopt([Run(pending, [relay_frames.encode_command(args)])], waited_s)
-        self.on_read_done()
+        """Route reads again that a replica was to serve, but could not."""
+        self._reroute(self, pending, commands)
 
     # The end
 

@@ -1,4 +1,4 @@
-"""The handler of ERAFT.REPLAY, with which `eraft import` applies the writes of a Redis."""
+"""Admission of ERAFT.REPLAY, with which `eraft import` applies the writes of a Redis."""
 
 from __future__ import annotations
 
@@ -8,11 +8,10 @@ from typing import Final
 from eraft import databases, limits
 from eraft._impl import resp
 from eraft.node.clients.authorization import authorize
-from eraft.node.clients.cluster import key_commands
 from eraft.node.clients.connection import Connection
 from eraft.shardkv import replay
 from eraft.shardkv.command_table import validation
-from eraft.shardkv.command_table.specs import CommandSpec, Kind
+from eraft.shardkv.command_table.specs import Kind
 from eraft.shardkv.errors import SYNTAX_ERROR, CommandError, error, to_int
 
 _COMMANDS_AT: Final = 4
@@ -24,17 +23,17 @@ _TOO_MANY: Final = error(b"ERAFT.REPLAY takes at most %d commands" % limits.REPL
 _TOO_LARGE: Final = error(b"ERAFT.REPLAY takes at most %d bytes" % limits.TRANSACTION_BYTES)
 
 
-def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
-    """Admit the commands of a request, and log them as one."""
+def admit(connection: Connection, args: list[bytes]) -> list[bytes]:
+    """Admit the commands of a request; return the one command that the log gets for them."""
     if not connection.session.stored or args[1] not in replay.CHECKPOINTS:
         raise CommandError(_NO_CHECKPOINT)
     tag = databases.TAGS[replay.CHECKPOINTS.index(args[1])]
-    commands = [_admit(connection, it, tag) for it in _split(args)]
+    commands = [_admit_write(connection, it, tag) for it in _split(args)]
     connection.turn.answer_budget.left_bytes -= len(commands) * limits.PART_WORK_BYTES
     logged = [replay.REPLAY, *args[1:_COMMANDS_AT], resp.encode(commands, 0, len(commands), 2)]
     if sum(map(len, logged)) > limits.TRANSACTION_BYTES:
         raise CommandError(_TOO_LARGE)
-    key_commands.execute(connection, spec, args, since_s, logged=logged)
+    return logged
 
 
 def _split(args: list[bytes]) -> Iterator[list[bytes]]:
@@ -51,7 +50,7 @@ def _split(args: list[bytes]) -> Iterator[list[bytes]]:
     raise CommandError(_TOO_MANY)
 
 
-def _admit(connection: Connection, args: list[bytes], tag: bytes) -> list[bytes]:
+def _admit_write(connection: Connection, args: list[bytes], tag: bytes) -> list[bytes]:
     if args[0] == replay.CLOCK:
         if len(args) != 2 or to_int(args[1]) < replay.EARLIEST_MS:
             raise CommandError(SYNTAX_ERROR)

@@ -1,4 +1,4 @@
-"""The handlers of transactions: WATCH, the commands behind MULTI, and EXEC."""
+"""The rules of WATCH, MULTI, EXEC and ERAFT.ONCE for both modes. Each mode sends the requests."""
 
 from __future__ import annotations
 
@@ -7,15 +7,10 @@ from contextlib import suppress
 from eraft import databases, limits
 from eraft._impl import resp
 from eraft.node.clients.authorization import authorize
-from eraft.node.clients.cluster import key_commands, keyless_scripts, script_commands
 from eraft.node.clients.connection import Connection
-from eraft.node.clients.exec_replies import ExecReply
-from eraft.node.clients.standalone import relayed_commands
-from eraft.node.execution.write_sets import WriteSetRequest
-from eraft.node.relay.relay_frames import READS, WRITES
 from eraft.node.routing import router
 from eraft.node.session.transaction import Transaction, not_allowed
-from eraft.shardkv import transactions
+from eraft.shardkv import idempotency
 from eraft.shardkv.command_table import tags, validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind, spec_of
 from eraft.shardkv.errors import TWO_DATABASES, error, limit_error, parse_int
@@ -33,11 +28,13 @@ _NO_MONITOR = error(b"MONITOR isn't allowed for DENY BLOCKING client")
 _FUNCTIONS_LATER = error(
     b"a transaction changes functions behind its commands on keys: call them after EXEC"
 )
+_NO_COMMAND = error(b"ERAFT.ONCE without a command is for transactions alone")
+_NO_KEYS = error(b"ERAFT.ONCE is for commands on keys and for scripts")
 _QUEUED = resp.Simple(b"QUEUED")
 _QUEUED_LINE = b"+QUEUED\r\n"
 
 
-def watch(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
+def begin_watch(connection: Connection, args: list[bytes]) -> None:
     """Begin to watch keys; no earlier WATCH is under way."""
     watched = connection.session.watched or Watched(0, {}, 0)
     tag = connection.parser.tag
@@ -48,7 +45,6 @@ def watch(connection: Connection, spec: CommandSpec, args: list[bytes], since_s:
     ):
         raise validation.CommandError(_TOO_MANY_WATCHED)
     connection.watch_pending = True
-    (relayed_commands.watch if tag else key_commands.execute)(connection, spec, args, since_s)
 
 
 def queue(
@@ -112,25 +108,10 @@ def on_queued(connection: Connection, names: list[bytes]) -> None:
     pending.fill(_QUEUED_LINE * len(names))
 
 
-def execute(
-    connection: Connection,
-    transaction: Transaction,
-    spec: CommandSpec,
-    args: list[bytes],
-    since_s: float,
-) -> None:
-    """Execute the connection's transaction, as one command."""
-    session, turn = connection.session, connection.turn
-    watched, watch_failed, tag = session.watched, session.watch_failed, connection.parser.tag
-    if transaction.deferred or transaction.origin:
-        connection.editor = ExecReply(connection, transaction)
-    relay = None
-    if tag:
-        kind = WRITES if transaction.needs_write_set or transaction.is_logged else READS
-        if (relay := relayed_commands.enter(connection, kind, spec, args, since_s)) is None:
-            if connection.held is None:
-                connection.end_transaction()
-            return
+def end(connection: Connection, transaction: Transaction) -> int | None:
+    """Leave MULTI at EXEC. Return the bucket, -1 without keys, or None if EXEC is answered."""
+    session, tag = connection.session, connection.parser.tag
+    watched, watch_failed = session.watched, session.watch_failed
     connection.end_transaction()
     try:
         if tag and watched and not all(key.startswith(tag) for key in watched.versions):
@@ -142,52 +123,31 @@ def execute(
                     authorize(connection, spec_of(part), tags.remove(spec_of(part), part, tag))
     except validation.CommandError as refusal:
         connection.reply(refusal.reply)
-        return
+        return None
     if watch_failed:
         connection.reply(resp.NO_ARRAY)
-    elif relay is not None and transaction.has_few_messages:
-        request = transaction.with_receivers(tag, watched, connection.service.count_receivers)
-        relayed_commands.send(connection, relay, request, since_s)
-    elif relay is not None and transaction.needs_write_set:
-        request = transaction.wrap(transactions.EXEC, tag, watched)
-        relayed_commands.send_to_write_set(connection, relay, request, transaction.scripts, since_s)
-    elif transaction.needs_write_set:
-        _submit_to_write_set(connection, transaction, watched, bucket, spec, args, since_s)
-    elif bucket < 0:
-        connection.reply([KEYLESS[it[0]](it, turn.wall_ms) for it in split(transaction.commands)])
-    elif relay is not None:
-        relayed_commands.send(connection, relay, transaction.request(watched), since_s)
+    elif bucket < 0 and not transaction.needs_write_set:
+        wall_ms = connection.turn.wall_ms
+        connection.reply([KEYLESS[it[0]](it, wall_ms) for it in split(transaction.commands)])
     else:
-        request = transaction.request(watched)
-        cheap = transaction.cheap and sum(map(len, request)) <= limits.CHEAP_WRITE_BYTES
-        key_commands.execute(connection, spec_of(request), request, turn.now_s, cheap)
+        return bucket
+    return None
 
 
-def _submit_to_write_set(
-    connection: Connection,
-    transaction: Transaction,
-    watched: Watched | None,
-    bucket: int,
-    spec: CommandSpec,
-    args: list[bytes],
-    since_s: float,
-) -> None:
-    """Have the leader execute a transaction on a write set. Its bucket is -1 if it names no key."""
-    command = transactions.command(transactions.EXEC, b"", transaction.commands, watched)
-    request = WriteSetRequest(connection.caller, command, transaction.once)
-
-    def keep_while_held() -> None:
-        if connection.held is not None:
-            connection.session.transaction, connection.session.watched = transaction, watched
-
-    def submit(bucket: int, since_s: float) -> None:
-        script_commands.submit(connection, request, spec, args, bucket, since_s)
-        keep_while_held()
-
-    if bucket >= 0:
-        submit(bucket, since_s)
-    else:
-        keyless_scripts.execute(
-            connection, request, spec, args, since_s, submit, is_killable=bool(transaction.scripts)
-        )
-        keep_while_held()
+def unwrap_once(
+    connection: Connection, args: list[bytes]
+) -> tuple[CommandSpec, list[bytes], idempotency.Token]:
+    """Return the declaration, the admitted command and the token of an ERAFT.ONCE."""
+    key, token, sent, tag = args[1], args[2], args[3:], connection.parser.tag
+    if not sent:
+        raise validation.CommandError(_NO_COMMAND)
+    idempotency.check_length(token)
+    inner = validation.lookup(sent, connection.service.router.protocol)
+    authorize(connection, inner, sent)
+    command = [inner.name, *sent[1:]]
+    once = idempotency.Token.of(tag or key, token, resp.encode([command], 0, 1, 2))
+    if inner.kind is Kind.SCRIPT:
+        return inner, command, once
+    if inner.kind not in (Kind.READ, Kind.WRITE) or "noscript" in inner.flags:
+        raise validation.CommandError(_NO_KEYS)
+    return inner, validation.admit(inner, sent, tag), once

@@ -6,15 +6,10 @@ from collections import deque
 from itertools import islice
 from typing import Protocol
 
-from eraft.node.clients.cluster.deposed_requests import Deposed, take_writes
-from eraft.node.clients.cluster.rejected_writes import Rejected
-from eraft.node.clients.cluster.rerouted_reads import ReroutedReads
 from eraft.node.clients.shard_reads import ShardClient
 from eraft.node.clients.write_batches import WriteBatches
 from eraft.node.routing.redirects import Redirects
 from eraft.node.routing.router import Router
-from eraft.node.session.reply_queue import PendingReply
-from eraft.node.shards.shard_replica import ShardReplica
 from eraft.node.turn import Turn
 
 HELD_RESUMED = 512  # of the connections that wait for a leader, at each tick and announcement
@@ -28,6 +23,22 @@ class Resumable(Protocol):
 
     def close_on_error(self, error: Exception) -> None:
         """Close the connection because of an error in `resume`."""
+
+
+class WaitingWrites(Protocol):
+    """Writes that a group has not executed, and that wait for a route."""
+
+    def retry(self, router: Router, batches: WriteBatches, now_s: float, /) -> bool:
+        """Route them again; return False while some are held."""
+
+
+class WaitingReads(Protocol):
+    """Reads that a replica has not served, and that wait for a route."""
+
+    client: ShardClient
+
+    def retry(self, router: Router, batches: WriteBatches, turn: Turn) -> bool:
+        """Route them again; return False while they are held."""
 
 
 class WaitingClients:
@@ -50,11 +61,11 @@ class WaitingClients:
         """Connections to resume in the next turn, and whether they have sent little."""
         self._for_batch: dict[Resumable, bool] = {}
         """Connections that wait for space in a write batch, and whether they have sent little."""
-        self._unroutable: list[ReroutedReads] = []
+        self.unroutable: list[WaitingReads] = []
         """Reads that are routed again once a tick."""
-        self.rerouted: deque[ReroutedReads] = deque()
+        self.rerouted: deque[WaitingReads] = deque()
         """Reads to route now, in this turn or the next ones."""
-        self._rejected: list[Rejected | Deposed] = []
+        self.rejected: list[WaitingWrites] = []
         """Writes that their groups have rejected, in the order of the groups' logs."""
 
     @property
@@ -90,34 +101,20 @@ class WaitingClients:
         for client, light in waiters.items():
             self.resume_later(client, light)
 
-    def reroute(
-        self, client: ShardClient, pending: PendingReply, commands: list[list[bytes]]
-    ) -> None:
-        """Route reads again that a replica was to serve, but could not."""
-        client.wait_for_reads()
-        rerouted = ReroutedReads(client, pending, commands, self._turn)
-        # Routing may keep choosing the same replica until the new leader is known,
-        # so retry only once per tick.
-        (self._unroutable if rerouted.again else self.rerouted).append(rerouted)
-
-    def on_rejected(self, rejected: Rejected | Deposed) -> None:
+    def on_rejected(self, rejected: WaitingWrites) -> None:
         """Send rejected writes to the groups that serve them now, as soon as possible."""
-        self._rejected.append(rejected)
+        self.rejected.append(rejected)
         self._turn.wake()
-
-    def redirect_writes(self, shard: ShardReplica) -> None:
-        """Redirect the writes that wait at a replica, once its group has another leader."""
-        self._rejected += take_writes(shard)
 
     def readmit(self) -> None:
         """Send rejected writes to the groups that serve them now.
 
         No client may learn of the new owners before that: its next write would overtake them.
         """
-        if self._rejected:
-            waiting, self._rejected = self._rejected, []
+        if self.rejected:
+            waiting, self.rejected = self.rejected, []
             now_s = self._turn.now_s
-            self._rejected += [
+            self.rejected += [
                 it for it in waiting if not it.retry(self._router, self._batches, now_s)
             ]
 
@@ -141,7 +138,7 @@ class WaitingClients:
         while rerouted and not budget.spent:
             item = rerouted.popleft()
             if not self._retry(item):
-                self._unroutable.append(item)
+                self.unroutable.append(item)
         return True
 
     def route_soon(self) -> None:
@@ -149,8 +146,8 @@ class WaitingClients:
         self._redirects.clear()
         self.resuming |= self._held
         self._held.clear()
-        self.rerouted += self._unroutable
-        self._unroutable.clear()
+        self.rerouted += self.unroutable
+        self.unroutable.clear()
 
     def route_again(self) -> None:
         """Resume held connections and reads, as routing may have changed.
@@ -165,10 +162,10 @@ class WaitingClients:
             for client in held:
                 del self._held[client]
             self.resuming = self._resume_each(held) | self.resuming
-        self.rerouted += self._unroutable
-        self._unroutable.clear()
+        self.rerouted += self.unroutable
+        self.unroutable.clear()
 
-    def _retry(self, item: ReroutedReads) -> bool:
+    def _retry(self, item: WaitingReads) -> bool:
         try:
             return item.retry(self._router, self._batches, self._turn)
         except Exception as error:

@@ -8,7 +8,6 @@ cdef Py_ssize_t _SPARE_TIMEOUTS
 @cython.final
 cdef class BlockedClients:
     cdef readonly int64_t keys
-    cdef readonly object numbers
     cdef readonly dict _commands
     cdef readonly list _timeouts
 

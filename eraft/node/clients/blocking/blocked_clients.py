@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from heapq import heapify, heappop, heappush
-from itertools import count
 from math import inf
 
 from eraft.node.session.session import BlockedCommand
@@ -17,8 +16,6 @@ class BlockedClients:
     def __init__(self) -> None:
         self.keys = 0
         """How many keys they wait for, each as often as it is named."""
-        self.numbers = count()
-        """For commands, in the order in which they begin to wait."""
         self._commands: dict[int, BlockedCommand] = {}
         """By the id of the client."""
         self._timeouts: list[tuple[float, int]] = []

@@ -47,8 +47,11 @@ cdef class Blocked:
 
 
 @cython.locals(call=BlockingCall)
-cpdef execute(Connection connection, spec, list args, since_s)
+cpdef bint block(Connection connection, spec, list args) except -1
+
+
+@cython.locals(call=BlockingCall)
+cdef BlockingCall _waiting_call(Connection connection, spec, list args)
 
 cdef _check_size(Py_ssize_t call_bytes)
-cdef _begin(Connection connection, BlockingCall call)
 cpdef bint has_room(Connection connection, BlockingCall call) except -1

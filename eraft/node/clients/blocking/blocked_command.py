@@ -15,9 +15,7 @@ from eraft import features, limits
 from eraft._impl import resp
 from eraft.metaserver.cluster_settings import Redeliver
 from eraft.node.clients.authorization import authorize
-from eraft.node.clients.cluster import key_commands
 from eraft.node.clients.connection import Connection
-from eraft.node.clients.standalone import relayed_commands
 from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, OUTCOME_UNKNOWN
 from eraft.node.routing import router
 from eraft.node.tickets.bucket_session import Receipt
@@ -58,12 +56,35 @@ class BlockingCall:
         self.is_write = spec.kind is Kind.WRITE
 
 
-def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
-    """Block the connection until its command gets something, or times out."""
+def block(connection: Connection, spec: CommandSpec, args: list[bytes]) -> bool:
+    """Block the connection until its command gets something; False if that takes no ticket.
+
+    A pop that never waits takes one only with `redeliver` as `all`.
+    """
+    call = None
+    if spec.name in BLOCKING_COMMANDS:
+        call = _waiting_call(connection, spec, args)
+    elif connection.service.context.redeliver is Redeliver.ALL:
+        call = BlockingCall(spec, args, connection.parser.tag, _stored(connection, spec, args))
+        _check_size(len(call.encoded))
+    if call is None:
+        return False
+    if len(connection.replies):
+        connection.hold_for_replies(spec, args)
+    elif has_room(connection, call):
+        Blocked(connection, call).resume()
+    else:
+        raise CommandError(_TOO_MANY_WAITS)
+    return True
+
+
+def _waiting_call(
+    connection: Connection, spec: CommandSpec, args: list[bytes]
+) -> BlockingCall | None:
+    """Return the call of a blocking command, or None if it does not wait with these arguments."""
     request = BLOCKING_COMMANDS[spec.name](_stored(connection, spec, args))
     if request is None:
-        _execute_plainly(connection, spec, args, since_s)
-        return
+        return None
     if (keys := len(request.conditions)) > limits.WAIT_KEYS:
         raise CommandError(_TOO_MANY_KEYS)
     growth_bytes = keys * _RESOLVED_ID_BYTES if request.resolve_ids else 0
@@ -72,33 +93,12 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
     call.renewal_s = request.renewal_ms / 1000 or NEVER
     _check_size(len(call.encoded) + growth_bytes)
     connection.session.last_plan = call if len(call.encoded) <= calls.CACHED_CALL_BYTES else None
-    _begin(connection, call)
-
-
-def execute_pop(
-    connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float
-) -> None:
-    """Execute a pop that never waits. With `redeliver` as `all` it takes a ticket too."""
-    if connection.service.context.redeliver is Redeliver.ALL:
-        call = BlockingCall(spec, args, connection.parser.tag, _stored(connection, spec, args))
-        _check_size(len(call.encoded))
-        _begin(connection, call)
-    else:
-        _execute_plainly(connection, spec, args, since_s)
+    return call
 
 
 def _check_size(call_bytes: int) -> None:
     if call_bytes > limits.TICKET_CALL_BYTES:
         raise CommandError(_TOO_LONG)
-
-
-def _begin(connection: Connection, call: BlockingCall) -> None:
-    if len(connection.replies):
-        connection.hold_for_replies(call.spec, call.args)
-    elif has_room(connection, call):
-        Blocked(connection, call).resume()
-    else:
-        raise CommandError(_TOO_MANY_WAITS)
 
 
 def has_room(connection: Connection, call: BlockingCall) -> bool:
@@ -108,13 +108,6 @@ def has_room(connection: Connection, call: BlockingCall) -> bool:
 
 def _stored(connection: Connection, spec: CommandSpec, args: list[bytes]) -> list[bytes]:
     return tags.add(spec, args, connection.parser.tag) if connection.session.standalone else args
-
-
-def _execute_plainly(
-    connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float
-) -> None:
-    handlers = relayed_commands if connection.session.standalone else key_commands
-    handlers.execute(connection, spec, args, since_s)
 
 
 class Claim(Protocol):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from eraft._impl import hashing
+from eraft.node.clients import replay_requests
 from eraft.node.clients.cluster import script_commands
 from eraft.node.clients.connection import ARGUMENT_BYTES, Connection
 from eraft.node.clients.shard_reads import CommandRead
@@ -61,6 +62,11 @@ def publish(connection: Connection, spec: CommandSpec, args: list[bytes], since_
         execute(connection, spec, args, since_s, logged=logged)
     else:
         connection.hold_for_route(spec, args, since_s, router.HOLD)
+
+
+def replay(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
+    """Write the commands of ERAFT.REPLAY to the bucket of their database."""
+    execute(connection, spec, args, since_s, logged=replay_requests.admit(connection, args))
 
 
 def _write(

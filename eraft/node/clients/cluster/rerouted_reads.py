@@ -6,6 +6,7 @@ from itertools import chain
 
 from eraft import limits
 from eraft._impl import resp
+from eraft.node.clients.connection import Connection
 from eraft.node.clients.shard_reads import CommandRead, ShardClient
 from eraft.node.clients.write_batches import WriteBatches
 from eraft.node.routing.router import Hold, Router, Serve
@@ -13,6 +14,16 @@ from eraft.node.session.reply_queue import PendingReply
 from eraft.node.turn import Turn
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import spec_of
+
+
+def reroute(connection: Connection, pending: PendingReply, commands: list[list[bytes]]) -> None:
+    """Route reads again. The later commands of their connection wait."""
+    connection.wait_for_reads()
+    reads = ReroutedReads(connection, pending, commands, connection.turn)
+    waiting = connection.service.waiting
+    # Routing may keep choosing the same replica until the new leader is known,
+    # so retry only once per tick.
+    (waiting.unroutable if isinstance(pending, _Part) else waiting.rerouted).append(reads)
 
 
 class ReroutedReads:
@@ -53,11 +64,6 @@ class ReroutedReads:
             else:
                 part.fail(decision.reply)
         return True
-
-    @property
-    def again(self) -> bool:
-        """Whether this is a single command that was rerouted before."""
-        return isinstance(self._pending, _Part)
 
     def _parts(self) -> list[_Part]:
         """Return a pending reply for each command."""

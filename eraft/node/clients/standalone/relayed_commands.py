@@ -11,10 +11,11 @@ from typing import Any, Final
 
 from eraft import databases, limits
 from eraft._impl import resp
-from eraft.node.clients.cluster.keyspace_scans import Flushes
 from eraft.node.clients.connection import Connection
+from eraft.node.clients.flushes import Flushes
 from eraft.node.execution.invocation import Invocation
 from eraft.node.relay import relay_frames
+from eraft.node.relay.backlog import Run
 from eraft.node.relay.relay_frames import KINDS, LONG_READS, READS, WRITES
 from eraft.node.relay.relay_queue import PendingScripts, RelayQueue
 from eraft.node.replica.proposals import CLUSTER_DOWN
@@ -24,7 +25,6 @@ from eraft.shardkv import pubsub
 from eraft.shardkv.command_table import tags, validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind
 from eraft.shardkv.errors import Aborted
-from eraft.shardkv.watching import Watched
 
 _ALL_QUEUES: Final = resp.RELAYED_WRITES + KINDS
 """`Queue.writing` during FLUSHALL, for which any command waits."""
@@ -43,6 +43,15 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
         kind = WRITES if spec.kind is _WRITE else READS
     if (queue := enter(connection, kind, spec, args, since_s)) is not None:
         send(connection, queue, tags.add(spec, args, connection.parser.tag), since_s)
+
+
+def reroute(connection: Connection, pending: PendingReply, commands: list[list[bytes]]) -> None:
+    """Relay a direct read that the replica of this node could not serve."""
+    turn, (args,) = connection.turn, commands
+    pending.names, waited_s = args[:1], turn.now_s + turn.answer_s - pending.deadline_s
+    queue = connection.service.relays.queue(connection.session.database, READS)
+    queue.adopt([Run(pending, [relay_frames.encode_command(args)])], waited_s)
+    connection.on_read_done()
 
 
 def flush_all(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
@@ -79,27 +88,6 @@ class _Callback(PendingReply):
 
     def fail(self, error: resp.ReplyError) -> None:
         self.resolve([error], 0)
-
-
-def watch(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
-    """Read the versions of keys that are to be watched."""
-    if (queue := enter(connection, READS, spec, args, since_s)) is not None:
-        tagged = tags.add(spec, args, connection.parser.tag)
-        send(connection, queue, tagged, since_s, _PendingWatch).connection = connection
-
-
-class _PendingWatch(PendingReply):
-    """The pending reply to WATCH, to which the leader answers with the versions."""
-
-    __slots__ = ("connection",)
-    connection: Connection
-
-    def resolve(self, replies: list[Any], start: int) -> None:
-        reply = replies[start]
-        if type(reply) is bytes and self.data is None and not self.queue.closed:
-            self.connection.on_watched(Watched.decode(reply))
-            reply = resp.OK
-        super().resolve([reply], 0)
 
 
 def run_script(
