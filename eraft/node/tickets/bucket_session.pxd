@@ -32,7 +32,8 @@ cdef class _Next:
 
 @cython.final
 cdef class BucketSession:
-    cdef object _host, _bucket, _route, _serials, _home, _start, _number, _evictions
+    cdef object _host, _bucket, _route, _serials, _start, _number, _evictions
+    cdef object _local_leadership
     cdef Turn _turn
     cdef dict _claims, _held, _confirming
     cdef int64_t _unconfirmed
@@ -55,10 +56,10 @@ cdef class BucketSession:
     cdef _take(self)
 
     cdef _want_message(self)
-    cdef _find_home(self)
+    cdef _find_local_leadership(self)
 
     @cython.locals(claim=Claim)
-    cdef _doubt(self, list claims)
+    cdef _revalidate(self, list claims)
 
     cdef _fail(self, list claims, error)
 

@@ -172,7 +172,8 @@ class BucketSession:
         self._number = self._evictions = 0
         self._sent_s = self._leased_s = -inf
         """When the last message was first sent, and when the lease began."""
-        self._home: object = None
+        self._local_leadership: object = None
+        """The group and the term in which this node serves the bucket, None if it does not."""
         """The leadership under which this node serves the bucket, None if it does not."""
 
     @property
@@ -200,7 +201,7 @@ class BucketSession:
     @property
     def needs_ticks(self) -> bool:
         """Whether it has to repeat a message, or to send heartbeats."""
-        return self.is_sending or (self.has_tickets and self._home is None)
+        return self.is_sending or (self.has_tickets and self._local_leadership is None)
 
     # From holders
 
@@ -208,7 +209,7 @@ class BucketSession:
         """Ask for a ticket."""
         if not (self.has_tickets or self.is_sending):
             self._route.forget()
-            self._home = self._find_home()
+            self._local_leadership = self._find_local_leadership()
         claim = Claim(self, holder, next(self._serials), call, self._turn.now_s)
         self._claims[claim.serial] = self._next.new[claim.serial] = claim
         self._want_message()  # also if it is cancelled: the first one ends the last start's tickets
@@ -316,20 +317,20 @@ class BucketSession:
 
     def on_ownership_changed(self) -> None:
         """Called when this node may have begun or ceased to serve the bucket."""
-        before, self._home = self._home, self._find_home()
-        if self._home == before:
+        before, self._local_leadership = self._local_leadership, self._find_local_leadership()
+        if self._local_leadership == before:
             return
         self.route_again()
         if self.has_tickets:
             self._want_message()  # its answer tells of evictions by other leaders
-        if self._home is None:
-            self._doubt([it for it in self._claims.values() if not it.holder.follows_leader])
+        if self._local_leadership is None:
+            self._revalidate([it for it in self._claims.values() if not it.holder.follows_leader])
 
-    def _find_home(self) -> object:
+    def _find_local_leadership(self) -> object:
         shard = self._host.router.leader_here(self._bucket)
         return None if shard is None else (shard.gid, shard.raft.term)
 
-    def _doubt(self, claims: list[Claim]) -> None:
+    def _revalidate(self, claims: list[Claim]) -> None:
         for claim in claims:
             claim.is_doubted, claim.is_leaving = True, False  # an earlier answer is outdated
             self.leave(claim)
@@ -394,7 +395,9 @@ class BucketSession:
         if evictions > self._evictions:
             self._evictions = evictions
             self._held.clear()
-            self._doubt([it for it in self._claims.values() if it.serial not in self._next.new])
+            self._revalidate(
+                [it for it in self._claims.values() if it.serial not in self._next.new]
+            )
 
     def _on_outcomes(self, node_id: int, evictions: int, data: bytes) -> None:
         if evictions < self._evictions:
