@@ -21,12 +21,12 @@ class LoggedBatch(Request):
     @property
     def id(self) -> bytes:
         """Its name in the log."""
-        return batches.ID.pack(self.front, self.attempt[2], self.attempt[3])
+        return batches.ID.pack(self.front, self.start, self.batch_number)
 
     @property
     def is_first(self) -> bool:
         """Whether no other attempt at this batch is known."""
-        return self.newest[4] == 1
+        return self.attempt_number == 1 and self.newest is self.attempt
 
     def command(self, commands: bytes, replies: bytes = b"") -> list[bytes]:
         """Return its command for the log."""

@@ -45,7 +45,7 @@ class ReadBatch(Request):
         self._scanner = relayed.Scanner(
             all_commands(), self.tag, self.commands, limits.RELAY_INSPECTIONS
         )
-        if self.attempt[0] >= relay_frames.LONG_READS:
+        if self.kind >= relay_frames.LONG_READS:
             for protocol, command in relay_frames.PIECES.items():
                 if self.commands.startswith(command):
                     self._protocol, self._scanner.offset = protocol, len(command)
@@ -80,8 +80,9 @@ class ReadBatch(Request):
             self._finish()
         elif deferred is Deferred.LATER:
             shard.reads.backlog.add(self, again=True)
-        elif deferred is Deferred.LONG or (shard.reserved and self.attempt[0] == READS):
-            self._on_long()  # or the clock waits for the entry of a long script
+        elif deferred is Deferred.LONG or (shard.reserved and self.kind == READS):
+            # A long script holds back the log's clock, so this moves to the queue of long reads.
+            self._on_long()
         else:
             return False
         return True
@@ -145,7 +146,7 @@ class ReadBatch(Request):
         """Called when the next command needs several turns."""
         if self._parts:
             self._finish()
-        elif self.attempt[0] == READS:
+        elif self.kind == READS:
             self.answer(Answer.TOO_LONG)
         else:
             self._is_sliced, holder = True, self.context.large_replies
@@ -195,7 +196,7 @@ class ReadBatch(Request):
         self._scanner.offset = self._first_offset  # it may have to begin anew
         state_machine, counts = shard.state_machine, self.turn.counts
         if args[0] in scan.OF_BUCKET:
-            chance, database = self.context.server.random.getrandbits(64), self.attempt[1]
+            chance, database = self.context.server.random.getrandbits(64), self.database
             return scan.execute_in_database(
                 args, state_machine, database, chance, encoder, self.now_ms
             )
@@ -223,7 +224,7 @@ class RefusedBatch(ReadBatch):
     def refuse(self, refusal: resp.ReplyError) -> None:
         """Answer its writes with this error, unless an earlier attempt may have executed them."""
         self._refusal = refusal
-        if self.attempt[4] == 1:
+        if self.attempt_number == 1:
             self.begin()
         else:
             self.answer(Answer.REFUSED, refusal)

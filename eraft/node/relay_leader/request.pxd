@@ -3,6 +3,7 @@ from eraft.node.turn cimport Turn
 
 cdef class Request:
     cdef readonly object context, shard, front, bucket
+    cdef readonly object kind, database, start, batch_number, attempt_number
     cdef readonly Turn turn
     cdef public tuple attempt, newest
     cdef readonly bytes commands, tag

@@ -36,9 +36,10 @@ class Request:
         self.front = front
         self.attempt = self.newest = attempt
         """A newer attempt at the same batch does not begin: a long script would never end."""
+        self.kind, self.database, self.start, self.batch_number, self.attempt_number = attempt
         self.commands = commands
-        self.tag = databases.TAGS[attempt[1]]
-        self.bucket = databases.BUCKET_OF[attempt[1]]
+        self.tag = databases.TAGS[self.database]
+        self.bucket = databases.BUCKET_OF[self.database]
         self.closed = False
         """Whether it is answered, or its front wants no answer any longer."""
         self.deadline_s = turn.now_s + turn.answer_s
@@ -90,7 +91,7 @@ class Request:
         self.answer(Answer.REFUSED, _FAILED)
 
     def _send(self, answer: Answer, data: bytes) -> None:
-        events_index = self.shard.ring.last_index if self.newest[0] == relay_frames.WRITES else 0
+        events_index = self.shard.ring.last_index if self.kind == relay_frames.WRITES else 0
         self.context.relays.answer(
             self.front, self.newest, answer, data, self.shard.gid, events_index
         )

@@ -50,9 +50,7 @@ class WriteSetBatch(QueuedRequest):
         super().__init__(batch, batch.bucket, now_s + batch.turn.hold_s)
         self._batch = batch
         self._commands = list(transactions.split(commands))
-        session = Session(
-            0, "relay:0", "relay:0", now_s, database=batch.attempt[1], standalone=True
-        )
+        session = Session(0, "relay:0", "relay:0", now_s, database=batch.database, standalone=True)
         self._caller = Caller(context.server, context.monitors, session, batch.front)
         self._scripts = context.server.scripts
         self._texts = {Script.sha1_of(text): text for text in texts}
