@@ -61,7 +61,7 @@ def runs_on_cursor(spec: CommandSpec) -> bool:
     """
     if spec.kind not in (Kind.READ, Kind.WRITE) or spec.key_patterns is not None:
         return False
-    if spec.fills_key or spec.name in (b"DUMP", b"RESTORE", b"ERAFT.RESTORE"):
+    if spec.fills_key or spec.needs_full_view:
         return False
     if spec.group in ("string", "bitmap", "generic"):
         return spec.first_key == spec.last_key == 1

@@ -106,6 +106,8 @@ class CommandSpec:
     most one option. Any other check keeps the command on the slow path."""
     shape: ReplyShape | None = None
     """How compiled code makes the reply to a read from the row of its key."""
+    needs_full_view: bool = False
+    """Whether it reads or replaces a whole value of any type, which the compiled view cannot."""
     sharded: bool = False
     """Whether its channels belong to buckets, as keys do."""
     protocol: int = 1

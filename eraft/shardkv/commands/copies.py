@@ -32,6 +32,7 @@ def _check_row(args: list[bytes]) -> None:
     categories="dangerous",
     use="OW update",
     check=_check_row,
+    needs_full_view=True,
     protocol=features.COPYING_WRITES,
     differs="Only eraft's restores and moves need this command, for keys that SET cannot create.",
 )

@@ -88,6 +88,7 @@ def _admit_payload(args: list[bytes]) -> None:
     "Returns a value in the form that RESTORE takes",
     tips="nondeterministic_output",
     elements=all_elements,
+    needs_full_view=True,
     differs="eraft does not compress, and uses the oldest encodings of collections. Valkey cannot"
     " restore a hash whose fields expire. Redis 7 cannot restore a stream that has a value of"
     " exactly 16,378 or 2,097,146 bytes.",
@@ -130,6 +131,7 @@ def dump(view: View, key: bytes) -> Reply:
     ),
     check=_admit_payload,
     check_protocol=_check_protocol,
+    needs_full_view=True,
     protocol=features.COPYING_WRITES,
     differs="eraft accepts dumps of any version, but no arrays or module types. It drops the ids"
     " of XADD IDMP, and ignores IDLETIME and FREQ.",
