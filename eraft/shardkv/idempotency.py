@@ -72,7 +72,7 @@ class Token(NamedTuple):
 
     def command(self, command: list[bytes], reply: bytes = b"") -> list[bytes]:
         """Return `_ONCE` with the command, and the encoded reply if that is known."""
-        return [ONCE, *self, reply, resp.encode([command], 0, 1, 2)]
+        return [ONCE, *self, reply, resp.encode_command(command)]
 
 
 def check_length(token: bytes) -> None:

@@ -80,6 +80,6 @@ def _skip(commands: bytes, paths: list[tuple[Command, ...]]) -> bytes:
         args = _SKIPPED
         if command.commands is not None and all(inner):
             args = [*command.args, _skip(command.commands, inner)]
-        parts += [commands[offset : command.start], resp.encode([args], 0, 1, 2)]
+        parts += [commands[offset : command.start], resp.encode_command(args)]
         offset = command.end
     return b"".join([*parts, commands[offset:]])

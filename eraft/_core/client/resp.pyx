@@ -29,6 +29,7 @@ from eraft._core.client.fast_commands import CommandTable
 from eraft._core.client.write_batch import WriteBatch
 from eraft._core.wire.reply import (
     NO_ARRAY, OK, NamedPairs, Pairs, Reply, ReplyError, Set, Simple, Verbatim, encode,
+    encode_command,
 )
 from eraft._pure.client.fast_commands import MISSING_KEY_REPLIES
 from eraft._pure.client.inline_commands import HTTP_REFUSAL, is_http
@@ -38,7 +39,7 @@ from eraft.types import BUCKETS
 
 __all__ = [
     "NO_ARRAY", "OK", "CommandTable", "Limit", "NamedPairs", "Pairs", "Reply", "Set", "Simple",
-    "Verbatim", "WriteBatch", "encode",
+    "Verbatim", "WriteBatch", "encode", "encode_command",
 ]
 """Names of other modules that `resp` offers beside its own."""
 
@@ -351,7 +352,7 @@ cdef class Parser:
         if command is None:
             return GENERAL
         args[0] = command.name
-        encoded = encode([args], 0, 1, 2)
+        encoded = encode_command(args)
         _logged.clear()
         _logged.limit(len(encoded), len(encoded), FAST_ARGS)
         _logged.measure(encoded, len(encoded))

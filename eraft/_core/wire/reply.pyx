@@ -235,6 +235,10 @@ cdef int _check(int protocol) except -1:
     return 0
 
 
+def encode_command(args):
+    return encode([args], 0, 1, 2)
+
+
 def encode_null(int protocol):
     _check(protocol)
     return b"_\r\n" if protocol == 3 else b"$-1\r\n"

@@ -63,6 +63,7 @@ from eraft._pure.wire.reply import (
     Simple,
     Verbatim,
     encode,
+    encode_command,
 )
 from eraft.fast_syntax import CALL_OFFSET, CALLS, FAST_ARGS, ReplyShape
 from eraft.types import BUCKETS
@@ -97,6 +98,7 @@ __all__ = [
     "Verbatim",
     "WriteBatch",
     "encode",
+    "encode_command",
 ]
 
 
@@ -389,7 +391,7 @@ class Parser(RequestReader):
             return False
         args = call.tagged(self.tag, read_command(encoded, 0)[0])
         row_keys = self._row_keys(batch, bucket, call._replace(keys=args[1:2]))
-        self._read(k, call, row_keys, encode([args], 0, 1, 2))
+        self._read(k, call, row_keys, encode_command(args))
         self._count(call)
         return True
 
@@ -620,7 +622,7 @@ class Parser(RequestReader):
             or (inspector := self.table.inspectors.get(args[0].upper())) is None
         ):
             return None
-        if len(encode([args], 0, 1, 2)) > limits.CACHED_ROW_BYTES:
+        if len(encode_command(args)) > limits.CACHED_ROW_BYTES:
             return None
         self.inspections += 1
         return inspect(inspector, args)

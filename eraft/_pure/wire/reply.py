@@ -32,6 +32,7 @@ __all__ = [
     "Simple",
     "Verbatim",
     "encode",
+    "encode_command",
     "encode_null",
 ]
 
@@ -101,6 +102,11 @@ def encode(replies: Sequence[Reply], start: int, stop: int, protocol: int) -> by
     return b"".join(
         [_OK_LINE if reply is OK else _encode(reply, protocol) for reply in replies[start:stop]]
     )
+
+
+def encode_command(args: list[bytes]) -> bytes:
+    """Return a command as a client sends it, and as the log keeps it."""
+    return _encode_list(args, 2)
 
 
 def encode_null(protocol: int) -> bytes:

@@ -145,7 +145,7 @@ def unwrap_once(
     inner = validation.lookup(sent, connection.service.router.protocol)
     authorize(connection, inner, sent)
     command = [inner.name, *sent[1:]]
-    once = idempotency.Token.of(tag or key, token, resp.encode([command], 0, 1, 2))
+    once = idempotency.Token.of(tag or key, token, resp.encode_command(command))
     if inner.kind is Kind.SCRIPT:
         return inner, command, once
     if inner.kind not in (Kind.READ, Kind.WRITE) or "noscript" in inner.flags:

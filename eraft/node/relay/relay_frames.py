@@ -32,7 +32,7 @@ KINDS: Final = LONG_READS + limits.RELAY_LONG_QUEUES
 
 AS: Final = b"_AS"
 PROBE: Final = b"_LOOK"
-PIECES: Final = {it: resp.encode([[b"_PIECES", b"%d" % it]], 0, 1, 2) for it in (2, 3)}
+PIECES: Final = {it: resp.encode_command([b"_PIECES", b"%d" % it]) for it in (2, 3)}
 """By protocol: the command with which a batch of long reads may begin. It has no reply."""
 SHA1_CHARS: Final = 40
 
@@ -72,7 +72,7 @@ _ANSWERS: Final = tuple(Answer)
 def encode_request(attempt: AttemptId, users: int, commands: bytes, scripts: list[bytes]) -> bytes:
     """Return the body of a RELAY frame."""
     body = _REQUEST.pack(*attempt, users, len(commands)) + commands
-    return body + encode_command(scripts) if scripts else body
+    return body + resp.encode_command(scripts) if scripts else body
 
 
 def decode_request(body: bytes) -> tuple[AttemptId, int, bytes, list[bytes]]:
@@ -132,13 +132,8 @@ def _check_head(body: bytes, size_bytes: int) -> None:
         raise ProtocolError(f"relay: no frame begins with {body[:size_bytes].hex()!r}")
 
 
-def encode_command(args: list[bytes]) -> bytes:
-    """Return a command as the argument of another one."""
-    return resp.encode([args], 0, 1, 2)
-
-
 def decode_command(data: bytes) -> list[bytes]:
-    """Return the argument of `encode_command`; ProtocolError if there is none."""
+    """Return the argument of `resp.encode_command`; ProtocolError if there is none."""
     try:
         args, end = apply.read_command(data, 0)
     except InvariantViolation as error:

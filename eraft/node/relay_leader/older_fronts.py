@@ -16,7 +16,7 @@ from itertools import islice
 from typing import NamedTuple
 
 from eraft import databases
-from eraft._impl import frames
+from eraft._impl import frames, resp
 from eraft.errors import ProtocolError
 from eraft.node.execution.reading import look
 from eraft.node.peers.channel import Channel
@@ -95,7 +95,7 @@ class OlderFronts:
 
     def _send(self, wait: tuple[int, bytes], name: bytes, *args: bytes) -> None:
         self._forget(wait)
-        message = relay_frames.encode_command([name, wait[1], *args])
+        message = resp.encode_command([name, wait[1], *args])
         self._channel.send(wait[0], frames.WAITS, message)
 
     def _forget(self, wait: tuple[int, bytes]) -> None:

@@ -10,7 +10,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from eraft import limits
-from eraft._impl import reply_codec
+from eraft._impl import reply_codec, resp
 from eraft.errors import InvariantViolation
 from eraft.node.execution import reading
 from eraft.node.execution.caller import Caller
@@ -185,7 +185,7 @@ def _in_batch(command: list[bytes] | None, data: WriteSet) -> bytes:
         if not data.rows.signalled:
             return command[-1]
         command = transactions.command(_EXEC, data.tag, command[-1], None)
-    return relay_frames.encode_command(command)
+    return resp.encode_command(command)
 
 
 class _Unlogged(LoneRead):

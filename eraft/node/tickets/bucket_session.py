@@ -22,7 +22,6 @@ from eraft import limits
 from eraft._impl import frames, reply_codec, resp
 from eraft.errors import ProtocolError
 from eraft.node.peers.channel import Channel
-from eraft.node.relay import relay_frames
 from eraft.node.relay.leader_route import LeaderRoute
 from eraft.node.replica.proposals import CLUSTER_DOWN, OUTCOME_UNKNOWN
 from eraft.node.routing.router import Router
@@ -266,7 +265,7 @@ class BucketSession:
             if start != (head := flight.message.head).start:
                 flight.message = flight.message._replace(head=head._replace(start=start))
             self._start = start
-            flight.body = relay_frames.encode_command(flight.message.command())
+            flight.body = resp.encode_command(flight.message.command())
         flight.leader, flight.resend_s = leader, now_s + limits.RELAY_SILENT_S
         host.channel.send(leader, frames.TICKETS, flight.body)
 

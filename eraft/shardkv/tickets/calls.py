@@ -47,7 +47,7 @@ class Call(NamedTuple):
 
 def encode(tag: bytes, args: list[bytes]) -> bytes:
     """Return the call of an admitted command."""
-    return tag + resp.encode([args], 0, 1, 2)
+    return tag + resp.encode_command(args)
 
 
 def split(call: bytes) -> tuple[bytes, list[bytes]]:

@@ -122,4 +122,4 @@ def check_row(args: Command) -> None:
 
 def encode(command: Command) -> bytes:
     """Return a command as it is sent."""
-    return resp.encode([command], 0, 1, 2)
+    return resp.encode_command(command)

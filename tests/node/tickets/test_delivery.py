@@ -3,9 +3,8 @@
 import pytest
 
 from eraft import limits
-from eraft._impl import frames
+from eraft._impl import frames, resp
 from eraft.errors import ProtocolError
-from eraft.node.relay import relay_frames
 from eraft.node.tickets import ticket_frames
 from eraft.node.tickets.ticket_frames import Notice
 from eraft.shardkv.tickets import calls
@@ -550,7 +549,7 @@ def test_a_message_that_no_front_can_have_made_ends_the_connection(world, node, 
             FRONT,
             frames.TICKETS,
             leader_of(world),
-            relay_frames.encode_command(message.command()),
+            resp.encode_command(message.command()),
         )
 
 

@@ -139,7 +139,7 @@ class Poller:
         look = attempts.Look(connection.turn, holder.bucket, self._line.request, on_seen)
         look.queue = connection.replies
         if holder.follows_leader:
-            command = [relay_frames.PROBE, relay_frames.encode_command(holder.stored)]
+            command = [relay_frames.PROBE, resp.encode_command(holder.stored)]
             polling.relays.queue(connection.session.database, READS).add(command, look)
         elif shard := polling.router.leader_here(holder.bucket):
             shard.read(look)

@@ -59,9 +59,7 @@ class Rejected:
         """Put a command into the write batch of the group that serves its bucket, full or not."""
         if refusal := shard.refusal_of(args):
             self.fill(index, refusal)
-        elif (
-            shard.batch.size_bytes + len(resp.encode([args], 0, 1, 2)) > limits.ENTRY_COMMAND_BYTES
-        ):
+        elif shard.batch.size_bytes + len(resp.encode_command(args)) > limits.ENTRY_COMMAND_BYTES:
             self.fill(index, TRY_AGAIN)
         else:  # also an expensive one: later writes would overtake it in its queue
             waiter = _RetriedWrite(self, index, self._waiter.deadline_s)

@@ -50,7 +50,7 @@ def reroute(connection: Connection, pending: PendingReply, commands: list[list[b
     turn, (args,) = connection.turn, commands
     pending.names, waited_s = args[:1], turn.now_s + turn.answer_s - pending.deadline_s
     queue = connection.service.relays.queue(connection.session.database, READS)
-    queue.adopt([Run(pending, [relay_frames.encode_command(args)])], waited_s)
+    queue.adopt([Run(pending, [resp.encode_command(args)])], waited_s)
     connection.on_read_done()
 
 
@@ -182,7 +182,7 @@ def send_to_write_set(
     since_s: float,
 ) -> None:
     """Send a command that needs a write set, and may run these scripts."""
-    known, encoded = connection.service.context.scripts, resp.encode([command], 0, 1, 2)
+    known, encoded = connection.service.context.scripts, resp.encode_command(command)
     sha1s: list[bytes] = []
     texts: list[bytes] = []
     size_bytes = len(encoded)
