@@ -19,7 +19,7 @@ from eraft.net.limited_connections import LimitedConnections
 from eraft.net.node_connection import NodeConnection, closes_on_error
 from eraft.net.shell import Shell
 from eraft.node.admin.admin_client import AdminClient
-from eraft.node.clients.connection import Connection
+from eraft.node.clients.connection import Connection, always_false
 from eraft.node.session.reply_queue import ClientMemory
 from eraft.node.session.session import Port
 
@@ -328,7 +328,7 @@ class ClientConnection(RespConnection):
         if blocked is not None and blocked.keys:  # nothing behind a blocking command is executed
             return
         client.session.input_ended = True
-        client.hung_up = bool  # or its reads would be dropped, and its writes wait for them
+        client.hung_up = always_false  # or its reads would be dropped, and its writes wait for them
         self._reset_deadline = asyncio.get_running_loop().call_later(
             limits.RESET_INPUT_S, self._drop_input
         )

@@ -62,6 +62,11 @@ Held: TypeAlias = "tuple[CommandSpec | None, list[bytes], float, Account | None]
 the user that was authorized to call it."""
 
 
+def always_false() -> bool:
+    """Stand in for a question to the socket, while the connection has none to ask."""
+    return False
+
+
 class PendingScript(PendingReply):
     """The pending reply of a script that has run, as had all earlier writes of its connection."""
 
@@ -117,9 +122,9 @@ class Connection(connection_input.ConnectionInput):
         self.caller = Caller(service.context, service.monitors, session)
         self.held: Held | None = None
         """The command that waits. Nothing behind it is parsed."""
-        self.hung_up: Callable[[], bool] = bool
+        self.hung_up: Callable[[], bool] = always_false
         """Whether the shell has seen that the client is gone; it may not have told the node yet."""
-        self.has_eof: Callable[[], bool] = bool
+        self.has_eof: Callable[[], bool] = always_false
         """Whether the client has closed its side, though the shell may not have read so far."""
         self.watch_pending = False
         """Whether a WATCH may be among the unanswered reads."""
@@ -639,5 +644,5 @@ class Connection(connection_input.ConnectionInput):
         """Called when the socket is gone. Admitted commands take effect all the same."""
         self._discard(replies=True)
         self._on_close = do_nothing
-        self.hung_up = self.has_eof = bool
+        self.hung_up = self.has_eof = always_false
         self.parser = None  # type: ignore[assignment]  # frees its buffer
