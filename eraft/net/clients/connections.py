@@ -20,6 +20,7 @@ from eraft.net.node_connection import NodeConnection, closes_on_error
 from eraft.net.shell import Shell
 from eraft.node.admin.admin_client import AdminClient
 from eraft.node.clients.connection import Connection, always_false
+from eraft.node.clients.input_parsing import buffer_input
 from eraft.node.session.reply_queue import ClientMemory
 from eraft.node.session.session import Port
 
@@ -336,7 +337,7 @@ class ClientConnection(RespConnection):
             if not client.replies.has_room(len(data)):
                 logger.warning(_DROPPED, self._addr, "because memory is scarce")
                 break
-            client.buffer_input(data)
+            buffer_input(client, data)
             self.count_memory()
 
     @closes_on_error

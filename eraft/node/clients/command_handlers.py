@@ -18,6 +18,7 @@ from eraft import limits
 from eraft._impl import connection_input, resp
 from eraft.node.auth.authenticator import BEHIND
 from eraft.node.clients import (
+    input_parsing,
     local_commands,
     sentinel_port,
     shortcuts,
@@ -361,9 +362,9 @@ _CALLBACKS: Final = connection_input.Callbacks(
     on_protocol_error=_on_protocol_error,
     on_redirected=_on_redirected,
     on_queued=transaction_commands.on_queued,
-    buffer_input=Connection.buffer_input,
+    buffer_input=input_parsing.buffer_input,
     count_unanswered=Connection.count_unanswered,
-    parse_input=Connection.parse_input,
+    parse_input=input_parsing.parse_input,
     wait_for_turn=Connection.wait_for_turn,
     resume_later=Connection.resume_later,
 )

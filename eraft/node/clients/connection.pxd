@@ -1,8 +1,6 @@
 cimport cython
-from libc.stdint cimport int64_t
 
 cimport eraft._core.client.connection_input as connection_input
-from eraft._base_classes.shared_state cimport Budget
 from eraft._core.client.pending_replies cimport Queue
 from eraft._core.client.resp cimport Parser
 from eraft.node.turn cimport Turn
@@ -20,13 +18,7 @@ cdef class Connection(connection_input.ConnectionInput):
     cdef object _retry, _reroute, _on_close
     cdef object __weakref__
 
-    @cython.locals(
-        parser=Parser, replies=Queue, budget=Budget, stop_bytes=int64_t, large=bint,
-        before_bytes=Py_ssize_t, parsed_bytes=Py_ssize_t, items=list,
-    )
-    cpdef parse_input(self)
-
-    cdef _pause(self)
+    cpdef pause(self)
     cpdef resume(self)
 
     @cython.locals(parser=Parser, replies=Queue)

@@ -1,19 +1,20 @@
-"""The client connection: its input, its pending replies, its user and its end.
+"""The client connection: its user, its held command, its pending replies and its end.
 
 A client may pipeline many commands. They take effect in the order in which they were sent;
-`client_states.py` has the rules. `command_handlers.py` executes them.
+`client_states.py` has the rules. `input_parsing.py` takes them from the input, and
+`command_handlers.py` executes them.
 """
 
 from __future__ import annotations
 
 import logging
 from collections.abc import Callable
-from typing import Any, TypeAlias
+from typing import Any, Self, TypeAlias
 
-from eraft import databases, limits
+from eraft import limits
 from eraft._impl import connection_input, resp
-from eraft.metaserver.cluster_settings import Redeliver
 from eraft.node.auth.authenticator import Account
+from eraft.node.clients import parser_setup
 from eraft.node.clients.client_states import (
     BLOCKED,
     DONE,
@@ -29,7 +30,6 @@ from eraft.node.clients.service import Service
 from eraft.node.clients.shard_reads import FastPathReads
 from eraft.node.execution.caller import Caller
 from eraft.node.execution.reading import KeyRead
-from eraft.node.relay import relay_frames
 from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, NOT_APPLIED, OUTCOME_UNKNOWN
 from eraft.node.routing import router
 from eraft.node.session.query_buffer import QueryBuffer
@@ -41,7 +41,6 @@ from eraft.shardkv.watching import Watched
 
 logger = logging.getLogger("eraft.node")
 
-CLIENT_WORK_BYTES = limits.ANSWER_WORK_BYTES // 8  # of the requests of one connection
 LIGHT_INPUT_BYTES = 4 * limits.KIB  # a waiting connection with no more is resumed first
 ARGUMENT_BYTES = 48
 """The memory of an argument besides its bytes."""
@@ -49,8 +48,6 @@ _WATCHED_KEY_BYTES = 112
 """The memory of a watched key and its version, besides the bytes of its name."""
 _ON, _SKIP = ReplyMode.ON, ReplyMode.SKIP
 _RELAYED = resp.RELAYED_WRITES
-_NO_COMMANDS = resp.CommandTable(())
-"""The fast-path commands of a client without permissions."""
 _READ_ERRORS = {
     OUTCOME_UNKNOWN: CLUSTER_DOWN,
     NOT_APPLIED: resp.ReplyError(b"TRYAGAIN The read was not executed, the leader has changed"),
@@ -98,16 +95,7 @@ class Connection(connection_input.ConnectionInput):
         on_close: Callable[[str, bool], None],
     ) -> None:
         turn, batches, memory = service.turn, service.batches, service.memory
-        parser = resp.Parser(
-            _NO_COMMANDS,
-            batches.admit,
-            batches.by_number,
-            service.value_size_bytes,
-            limits.COMMAND_SIZE_BYTES,
-            limits.COMMAND_ARGS,
-            limits.INLINE_SIZE_BYTES,
-        )
-        parser.calls = service.statistics.fast_path_calls
+        parser = parser_setup.new_parser(service)
         replies = ReplyQueue(on_output, self._abort, memory, service.statistics.count_error)
         replies.session = session
         replies.counts = turn.counts
@@ -139,7 +127,7 @@ class Connection(connection_input.ConnectionInput):
         self._retry = retry
         self._reroute = reroute
         self._on_close = on_close
-        self.sync_redirects()
+        parser_setup.follow_redirects(parser, session, service)
         self._log_in_as_default()
 
     @property
@@ -162,7 +150,7 @@ class Connection(connection_input.ConnectionInput):
         return self.awaits is None and not self.output_full and not len(self.replies)
 
     @property
-    def _awaits_reader(self) -> bool:
+    def awaits_reader(self) -> bool:
         """Whether nothing is done until the client reads.
 
         Messages can fill the output of a subscriber at any time. If its next SUBSCRIBE waited for
@@ -201,56 +189,15 @@ class Connection(connection_input.ConnectionInput):
     # The session, which the parser's fast path has to follow
 
     def sync_session(self) -> None:
-        """Let the parser admit fast-path commands to the transaction, or to their groups."""
-        parser, session = self.parser, self.session
-        needs_dispatch = self.service.monitors.active or self.service.context.pause.stops(True)
-        is_open = self.service.router.table.opened
-        parser.fast = session.allows_fast_path and is_open and not needs_dispatch
-        parser.queue = None if session.transaction is None else session.transaction.batch
-        parser.queue_bucket = -1
-        parser.admits_multi = self.service.router.logs_transactions and not session.watching
-        session.standalone = self.service.router.standalone and not session.stored
-        parser.tag = databases.TAGS[session.database] if session.standalone else b""
-        if session.standalone:
-            queue, database = self.service.relays.queue, session.database
-            writes, reads = (
-                queue(database, relay_frames.WRITES),
-                queue(database, relay_frames.READS),
-            )
-            parser.relayed = writes.batch, reads.batch
-            parser.queue_bucket = databases.BUCKET_OF[database]
-
-    def sync_redirects(self) -> None:
-        """Let the parser redirect commands, unless this node may serve them as a follower."""
-        session, redirects = self.session, self.service.redirects
-        self.parser.redirects = {} if session.readonly else redirects.of(session.encrypted)
+        """Let the parser follow the session, and the mode of the cluster."""
+        parser_setup.follow_session(self.parser, self.session, self.service)
 
     def sync_account(self) -> None:
         """Let the parser admit the commands that the connection's user may call."""
-        parser, account, authenticator = (
-            self.parser,
-            self.session.account,
-            self.service.authenticator,
+        account = self.session.account
+        self.allowed = parser_setup.follow_user(
+            self.parser, account, self.service, self.provisional
         )
-        parser.table, self.allowed = _NO_COMMANDS, frozenset()
-        if account is not None and authenticator.admits(account) and not self.provisional:
-            permissions = account.permissions
-            takes_tickets = self.service.context.redeliver is Redeliver.ALL
-            parser.table = (
-                permissions.fast_without_pops if takes_tickets else permissions.fast_commands
-            )
-            self.allowed = permissions.unrestricted
-        parser.discards = account is not None or not authenticator.accounts
-        if not parser.discards:
-            parser.limit(
-                limits.ANONYMOUS_VALUE_BYTES,
-                2 * limits.ANONYMOUS_VALUE_BYTES,
-                limits.ANONYMOUS_ARGS,
-            )
-        else:  # a client that comes before this node knows the users only has to try again
-            parser.limit(
-                self.service.value_size_bytes, limits.COMMAND_SIZE_BYTES, limits.COMMAND_ARGS
-            )
         self.sync_session()
 
     def _log_in_as_default(self) -> None:
@@ -304,100 +251,21 @@ class Connection(connection_input.ConnectionInput):
         is_paused = type(decision) is router.Serve and service.context.pause.stops(write)
         return router.PAUSED if is_paused else decision
 
-    # Parsing
+    # Pausing and resuming
 
-    def parse_input(self) -> None:
-        """Parse and admit buffered input, until it ends or the connection has to wait."""
-        parser, replies, budget = self.parser, self.replies, self.turn.answer_budget
-        stop_bytes = max(budget.left_bytes - CLIENT_WORK_BYTES, 0)
-        while self.awaits is None and not self.closed and not self._awaits_reader:
-            large = replies.size_bytes > limits.REPLY_PIECE_BYTES
-            if budget.left_bytes <= stop_bytes or (large and replies.output):
-                self.wait_for_turn()
-                return
-            if len(replies) > limits.CLIENT_PENDING_REPLIES:
-                self._pause()
-                self.service.waiting.hold(self)
-                return
-            if not len(replies) and not large:
-                parser.reserved_bytes = 0
-            if (
-                self.memory.scarce
-            ):  # no read rides, and writes that return values take the slow path
-                parser.reserved_bytes = max(parser.reserved_bytes, limits.RESERVED_REPLY_BYTES)
-            # The parser says again why it stops: the write batch may have space by now.
-            before_bytes = parser.buffered_bytes
-            items = self._parse_slowly() if self.output_full else parser.parse(self.reads > 0)
-            parsed_bytes = before_bytes - parser.buffered_bytes
-            budget.left_bytes -= parsed_bytes * limits.REQUEST_WORK_PER_BYTE
-            budget.left_bytes -= parser.inspections * limits.INSPECTION_WORK_BYTES
-            if not items and parser.stopped in (resp.NEED_DATA, resp.BROKEN):
-                if self.backlog is None:
-                    return
-                self._feed(self.backlog)
-            self.admit(items)
-            if parser.stopped == resp.READS_FIRST and replies.riding:
-                self._pause()
-                replies.on_ridden = self.resume_later
-            elif parser.stopped == resp.READS_FIRST and self.reads:
-                self._pause()
-            elif parser.stopped == resp.READS_FIRST and parser.tag and replies.writing:
-                self._pause()
-                replies.on_answered = self.resume_later
-            elif parser.stopped == resp.BATCH_FULL:
-                self._on_batch_full()
-
-    def _on_batch_full(self) -> None:
-        """Wait for space. In an outage, let the slow path do that: its wait has a deadline."""
-        if self.parser.tag and self.service.relays.is_stuck(self.session.database):
-            self.admit(self._parse_slowly())
-        else:
-            self._pause()
-            self.service.waiting.wait_for_batch(self, self.has_little_input)
-
-    def _parse_slowly(self) -> list[Any]:
-        """Parse the next command for the slow path."""
-        self.parser.fast = False
-        items = self.parser.parse(self.reads > 0)
-        self.sync_session()
-        return items
-
-    def buffer_input(self, data: bytes) -> None:
-        """Buffer the input of a client that is blocked or does not read, and input behind that."""
-        limit_bytes = self.memory.input_limit_bytes
-        if self.input_bytes + len(data) > limit_bytes:
-            self.evict(f"more than {limit_bytes} bytes were sent before earlier replies were read")
-            return
-        if self.backlog is None:
-            self.backlog = QueryBuffer()
-        self.backlog.add(data)
-        if self.has_subscribed and self.awaits is None:
-            self.resume_later()
-
-    def _feed(self, backlog: QueryBuffer) -> None:
-        """Give the parser the next piece of the backlog."""
-        piece = backlog.pop()
-        if not backlog:
-            self.backlog = None
-        if self.reads:
-            self.count_unanswered(len(piece))
-        self.parser.feed(piece)
+    def pause(self) -> None:
+        """Parse nothing more until the connection is resumed."""
+        self.awaits = PAUSED[self.awaits]
 
     def count_unanswered(self, size_bytes: int) -> None:
         """Count input that waits behind unanswered reads; above the limit, pause parsing."""
         self.unanswered_bytes += size_bytes
         if self.unanswered_bytes > limits.UNANSWERED_BYTES:
-            self._pause()
-
-    # Pausing and resuming
-
-    def _pause(self) -> None:
-        """Parse nothing more until the connection is resumed."""
-        self.awaits = PAUSED[self.awaits]
+            self.pause()
 
     def wait_for_turn(self) -> None:
         """Pause until the next turn, behind other connections."""
-        self._pause()
+        self.pause()
         self.resume_next_turn()
 
     def resume_next_turn(self) -> None:
@@ -408,9 +276,9 @@ class Connection(connection_input.ConnectionInput):
         """Have the connection resumed before this turn ends."""
         self.service.waiting.resume_later(self)
 
-    def resume(self) -> None:
+    def resume(self: Self) -> None:
         """Continue where the connection stopped: the awaited event has happened."""
-        if self._awaits_reader:
+        if self.awaits_reader:
             return
         if self.replies.writing >= _RELAYED:  # its commands may have waited for room
             self.service.relays.wake(self.session.database)
@@ -429,7 +297,7 @@ class Connection(connection_input.ConnectionInput):
             held, self.held = self.held, None
             self._retry(self, held)
         if self.input_bytes:
-            self.parse_input()
+            self._callbacks.parse_input(self)
         if self.blocked or not self.stopped:
             self.replies.resume_reading()
 
@@ -438,7 +306,7 @@ class Connection(connection_input.ConnectionInput):
     def hold(self, spec: CommandSpec | None, args: list[bytes], since_s: float = NEVER) -> None:
         """Hold a command until the connection is resumed, as it is after its last read."""
         self.held = (spec, args, since_s, self.session.account)
-        self._pause()
+        self.pause()
 
     def is_late(self, since_s: float) -> bool:
         """Return whether a command whose turn came at `since_s` may not be held any longer."""
@@ -563,15 +431,6 @@ class Connection(connection_input.ConnectionInput):
 
     # Reads that have to wait once more
 
-    def postpones(self, pending: PendingReply) -> bool:
-        """Return whether a read has to wait: for memory, or until earlier replies are sent."""
-        memory, replies = self.memory, self.replies
-        if self.output_full or (memory.scarce and not memory.admits(replies, reply=True)):
-            return True
-        if replies.size_bytes <= limits.REPLY_PIECE_BYTES:
-            return self.awaits is READS and replies.head is not pending
-        return bool(replies.output) or replies.head is not pending  # all wait for the head
-
     def wait_for_reads(self) -> None:
         """Parse nothing more until all reads are answered, so that none is overtaken."""
         self.awaits = READ_POSTPONED[self.awaits]
@@ -584,11 +443,6 @@ class Connection(connection_input.ConnectionInput):
         self.wait_for_reads()
         self.postponed.setdefault(pending, []).append((shard, read))
         self.service.waiting.hold(self)
-
-    def read_split(self, shard: ShardBase, rest: FastPathReads) -> None:
-        """Read the remaining keys of a read that was too large, as a read of their own."""
-        self.reads += 1
-        self.read_later(shard, rest, rest)
 
     def reroute(self, pending: PendingReply, commands: list[list[bytes]]) -> None:
         """Route reads again that a replica was to serve, but could not."""

@@ -4,19 +4,20 @@ from __future__ import annotations
 
 from typing import Any
 
+from eraft.node.clients import parser_setup
 from eraft.node.clients.connection import Connection
 from eraft.node.commands import dispatch
 
 
 def execute(connection: Connection, args: list[bytes]) -> Any:
     """Return the reply to a server command, NO_REPLY or a `Later`."""
-    session = connection.session
+    session, service = connection.session, connection.service
     account, was_monitor = session.account, session.monitor
-    value = dispatch.execute(connection.service.context, session, args)
-    connection.sync_session()
-    connection.sync_redirects()
+    value = dispatch.execute(service.context, session, args)
+    parser_setup.follow_session(connection.parser, session, service)
+    parser_setup.follow_redirects(connection.parser, session, service)
     if session.account is not account:
         connection.sync_account()
     if session.monitor != was_monitor:
-        connection.service.monitors.update()
+        service.monitors.update()
     return value

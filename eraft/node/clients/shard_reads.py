@@ -9,6 +9,7 @@ from typing import Any, Protocol
 from eraft import limits
 from eraft._impl import apply, connection_input, fast_reads, pending_replies, resp
 from eraft.fast_syntax import CALL_OFFSET, ReplyShape, range_of
+from eraft.node.clients.client_states import READS, State
 from eraft.node.execution import reading
 from eraft.node.execution.reading import Deferred, KeyRead
 from eraft.node.replica.proposals import CLUSTER_DOWN
@@ -31,6 +32,8 @@ class ShardClient(ReadClient, Protocol):
     """The connection that a read came from."""
 
     closed: bool
+    awaits: State
+    reads: int
     session: Session
     replies: ReplyQueue
     memory: ClientMemory
@@ -43,14 +46,8 @@ class ShardClient(ReadClient, Protocol):
     def on_read_done(self) -> None:
         """Called when a read of this connection has been answered."""
 
-    def postpones(self, pending: PendingReply) -> bool:
-        """Return whether a read has to wait: for memory, or until earlier replies have left."""
-
     def read_later(self, shard: ShardBase, read: KeyRead, pending: PendingReply) -> None:
         """Postpone a read, which asks for a new read index when this connection resumes."""
-
-    def read_split(self, shard: ShardBase, rest: FastPathReads) -> None:
-        """Read the rest of a batch that is too large to be read at once, as a read of its own."""
 
     def wait_for_reads(self) -> None:
         """Parse nothing more until all reads are answered, so that no read is overtaken."""
@@ -63,6 +60,16 @@ class ShardClient(ReadClient, Protocol):
 
     def close_on_error(self, error: Exception) -> None:
         """End this connection because of an error."""
+
+
+def _has_to_wait(client: ShardClient, pending: PendingReply) -> bool:
+    """Return whether a read has to wait: for memory, or until earlier replies are sent."""
+    memory, replies = client.memory, client.replies
+    if client.output_full or (memory.scarce and not memory.admits(replies, reply=True)):
+        return True
+    if replies.size_bytes <= limits.REPLY_PIECE_BYTES:
+        return client.awaits is READS and replies.head is not pending
+    return bool(replies.output) or replies.head is not pending  # all wait for the head
 
 
 class ReadBase:
@@ -106,7 +113,7 @@ class FastPathReads(connection_input.PendingRead):
         if state_machine.ownership.version != self.ownership:
             self._reroute_from(shard)
             return True
-        if self.client.postpones(self):
+        if _has_to_wait(self.client, self):
             self.client.read_later(shard, self, self)
             return True
         times = shard.read_times
@@ -180,7 +187,8 @@ class FastPathReads(connection_input.PendingRead):
         if prefetched:
             rest.now_ms = self.now_ms
         self.queue.add_behind(self, rest)
-        self.client.read_split(shard, rest)
+        self.client.reads += 1
+        self.client.read_later(shard, rest, rest)
 
     def answer(self, data: bytes) -> None:
         """Answer with the encoded replies."""
@@ -282,7 +290,7 @@ class CommandRead(ReadBase):
             self.reroute()
             return True
         whole = self.pending.whole
-        if self.client.postpones(whole):
+        if _has_to_wait(self.client, whole):
             self.client.read_later(shard, self, whole)
             return True
         if self.is_long:

@@ -9,7 +9,14 @@ from typing import Any
 import pytest
 
 from eraft.errors import StorageError
-from eraft.node.clients import command_handlers, connection, shard_reads
+from eraft.node.clients import (
+    command_handlers,
+    connection,
+    input_parsing,
+    parser_setup,
+    shard_reads,
+    shortcuts,
+)
 from eraft.node.clients.cluster import key_commands
 from eraft.node.session import reply_queue
 from eraft.node.session.reply_queue import ReplyQueue
@@ -20,13 +27,19 @@ from tests.sim.world import World
 
 FILES = {
     module.__file__
-    for module in (command_handlers, connection, key_commands, shard_reads, reply_queue)
+    for module in (
+        *(command_handlers, shortcuts, connection, input_parsing, parser_setup),
+        *(key_commands, shard_reads, reply_queue),
+    )
 }
 NOT_HERE = {
     *("take", "close", "on_lost", "input_bytes"),
     *("close_on_error", "abort", "_abort", "count_memory", "do_nothing"),
 }
 """What the shell calls, and what ends a connection because of an error."""
+
+OWNERS = ("self", "connection", "client", "parser")
+"""The arguments that tell for whom a function works."""
 
 COMMANDS = (
     *("SET {a}v 1", "SET {b}v 2", "SET {a}v 3", "APPEND {b}v x", "GET {a}v", "GET {b}v"),
@@ -44,10 +57,10 @@ class Victim:
         code = frame.f_code
         if self.client is None or code.co_filename not in FILES or code.co_name in NOT_HERE:
             return False
-        owner = frame.f_locals.get("self", frame.f_locals.get("connection"))
+        owner = next((frame.f_locals[it] for it in OWNERS if it in frame.f_locals), None)
         for name in ("client", "slot", "queue"):
             owner = getattr(owner, name, owner)
-        return owner is not None and owner in (self.client, self.client.replies)
+        return owner is not None and owner in (self.client, self.client.replies, self.client.parser)
 
 
 def exchange(world: World, victim: Victim, number: int, during: AbstractContextManager[Any]) -> str:

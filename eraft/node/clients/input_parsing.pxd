@@ -1,0 +1,16 @@
+cimport cython
+from libc.stdint cimport int64_t
+
+from eraft._base_classes.shared_state cimport Budget
+from eraft._core.client.pending_replies cimport Queue
+from eraft._core.client.resp cimport Parser
+from eraft.node.clients.connection cimport Connection
+
+
+@cython.locals(
+    parser=Parser, replies=Queue, budget=Budget, stop_bytes=int64_t, large=bint,
+    before_bytes=Py_ssize_t, parsed_bytes=Py_ssize_t, items=list,
+)
+cpdef parse_input(Connection connection)
+
+cpdef buffer_input(Connection connection, data)

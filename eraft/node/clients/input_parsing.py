@@ -1,0 +1,95 @@
+"""Flow control of a connection's input: when it is parsed, and where it waits until then."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from eraft import limits
+from eraft._impl import resp
+from eraft.node.clients.connection import Connection
+from eraft.node.session.query_buffer import QueryBuffer
+
+CLIENT_WORK_BYTES = limits.ANSWER_WORK_BYTES // 8  # of the requests of one connection
+
+
+def parse_input(connection: Connection) -> None:
+    """Parse and admit buffered input, until it ends or the connection has to wait."""
+    parser, replies, budget = connection.parser, connection.replies, connection.turn.answer_budget
+    stop_bytes = max(budget.left_bytes - CLIENT_WORK_BYTES, 0)
+    while connection.awaits is None and not connection.closed and not connection.awaits_reader:
+        large = replies.size_bytes > limits.REPLY_PIECE_BYTES
+        if budget.left_bytes <= stop_bytes or (large and replies.output):
+            connection.wait_for_turn()
+            return
+        if len(replies) > limits.CLIENT_PENDING_REPLIES:
+            connection.pause()
+            connection.service.waiting.hold(connection)
+            return
+        if not len(replies) and not large:
+            parser.reserved_bytes = 0
+        if connection.memory.scarce:
+            # No read rides, and writes that return values take the slow path.
+            parser.reserved_bytes = max(parser.reserved_bytes, limits.RESERVED_REPLY_BYTES)
+        # The parser says again why it stops: the write batch may have space by now.
+        before_bytes, has_reads = parser.buffered_bytes, connection.reads > 0
+        items = _parse_slowly(connection) if connection.output_full else parser.parse(has_reads)
+        parsed_bytes = before_bytes - parser.buffered_bytes
+        budget.left_bytes -= parsed_bytes * limits.REQUEST_WORK_PER_BYTE
+        budget.left_bytes -= parser.inspections * limits.INSPECTION_WORK_BYTES
+        if not items and parser.stopped in (resp.NEED_DATA, resp.BROKEN):
+            if connection.backlog is None:
+                return
+            _feed(connection, connection.backlog)
+        connection.admit(items)
+        if parser.stopped == resp.READS_FIRST and replies.riding:
+            connection.pause()
+            replies.on_ridden = connection.resume_later
+        elif parser.stopped == resp.READS_FIRST and connection.reads:
+            connection.pause()
+        elif parser.stopped == resp.READS_FIRST and parser.tag and replies.writing:
+            connection.pause()
+            replies.on_answered = connection.resume_later
+        elif parser.stopped == resp.BATCH_FULL:
+            _on_batch_full(connection)
+
+
+def _on_batch_full(connection: Connection) -> None:
+    """Wait for space. In an outage, let the slow path do that: its wait has a deadline."""
+    if connection.parser.tag and connection.service.relays.is_stuck(connection.session.database):
+        connection.admit(_parse_slowly(connection))
+    else:
+        connection.pause()
+        connection.service.waiting.wait_for_batch(connection, connection.has_little_input)
+
+
+def _parse_slowly(connection: Connection) -> list[Any]:
+    """Parse the next command for the slow path."""
+    connection.parser.fast = False
+    items = connection.parser.parse(connection.reads > 0)
+    connection.sync_session()
+    return items
+
+
+def buffer_input(connection: Connection, data: bytes) -> None:
+    """Buffer the input of a client that is blocked or does not read, and input behind that."""
+    limit_bytes = connection.memory.input_limit_bytes
+    if connection.input_bytes + len(data) > limit_bytes:
+        connection.evict(
+            f"more than {limit_bytes} bytes were sent before earlier replies were read"
+        )
+        return
+    if connection.backlog is None:
+        connection.backlog = QueryBuffer()
+    connection.backlog.add(data)
+    if connection.has_subscribed and connection.awaits is None:
+        connection.resume_later()
+
+
+def _feed(connection: Connection, backlog: QueryBuffer) -> None:
+    """Give the parser the next piece of the backlog."""
+    piece = backlog.pop()
+    if not backlog:
+        connection.backlog = None
+    if connection.reads:
+        connection.count_unanswered(len(piece))
+    connection.parser.feed(piece)
