@@ -2,7 +2,7 @@ cimport cython
 
 from eraft.node.execution.invocation cimport Invocation
 from eraft.node.shards.script_calls cimport ScriptCalls
-from eraft.node.shards.script_queue cimport QueuedRequest
+from eraft.node.shards.script_queue cimport Outcome, QueuedRequest
 from eraft.node.turn cimport Turn
 
 
@@ -21,5 +21,5 @@ cdef class WriteSetRequest:
     cpdef run(self, ScriptCalls calls)
 
     cdef _run(self, ScriptCalls calls)
-    cpdef tuple execute(self, shard, QueuedRequest script, ScriptCalls calls, data)
+    cpdef Outcome execute(self, shard, QueuedRequest script, ScriptCalls calls, data)
     cdef list _command(self, bytes writes, key, reply)

@@ -93,7 +93,7 @@ class WriteSetRequest:
                 raise Retry
             known = shard.state_machine.tokens.find(once.name, shard.clock_ms)
             if known is not None:
-                return script.encode(idempotency.answer(known, once.digest), None), None, False
+                return Outcome(script.encode(idempotency.answer(known, once.digest), None))
             data.tokens.add(once.name)
         try:
             reply = self.run(calls)
@@ -108,10 +108,10 @@ class WriteSetRequest:
             command, is_dropped = self._command(b"", calls.key, end.reply), True
             encoded = script.encode(end.reply, command)
         except CommandError as unknown:  # nothing has run, so its token stays new
-            return script.encode(unknown.reply, None), None, False
+            return Outcome(script.encode(unknown.reply, None))
         if command and shard.refusal is not None and (refusal := shard.refusal_of(command)):
-            return script.encode(refusal, None), None, True  # its token stays new
-        return encoded, command, is_dropped
+            return Outcome(script.encode(refusal, None), drops_writes=True)  # its token stays new
+        return Outcome(encoded, command, is_dropped)
 
     def _command(self, writes: bytes, key: bytes, reply: Any) -> list[bytes] | None:
         """Return the `_EXEC` or `_ONCE` for the log, if any; Aborted if no entry has room."""

@@ -5,7 +5,7 @@ from eraft._base_classes.shared_state cimport Budget
 from eraft.node.execution.write_sets cimport WriteSetRequest
 from eraft.node.relay_leader.request cimport Request
 from eraft.node.shards.script_calls cimport ScriptCalls
-from eraft.node.shards.script_queue cimport QueuedRequest
+from eraft.node.shards.script_queue cimport Outcome, QueuedRequest
 from eraft.node.turn cimport Turn
 
 
@@ -19,11 +19,12 @@ cdef class WriteSetBatch(QueuedRequest):
     cdef dict _texts
 
     cdef list _uncached(self, bytes sha1s)
-    cpdef tuple execute(self, ScriptCalls calls, data)
+    cpdef Outcome execute(self, ScriptCalls calls, data)
 
     @cython.locals(
         replies=list, writes=list, turn=Turn, budget=Budget, calls=ScriptCalls, args=list,
         request=WriteSetRequest, reply=bytes, is_dropped=bint, is_enough=bint, stop_bytes=int64_t,
+        outcome=Outcome,
     )
     cdef tuple _execute_all(self, ScriptCalls total, data)
 

@@ -84,7 +84,7 @@ class WriteSetBatch(QueuedRequest):
     def execute(self, calls: ScriptCalls, data: WriteSet) -> Outcome:
         batch = self._batch
         if batches.known_answer(batch.shard.rows, batch.bucket, batch.id) is not None:
-            return b"", batch.command(b""), False  # others would see effects that the log skips
+            return Outcome(b"", batch.command(b""))  # others would see effects that the log skips
         data.tag = batch.tag
         try:
             replies, writes, is_dropped = self._execute_all(calls, data)
@@ -93,7 +93,7 @@ class WriteSetBatch(QueuedRequest):
         kept = b"*%d\r\n%b" % (len(replies), b"".join(replies))
         # A later attempt is always logged, which shuts out the earlier ones.
         is_logged = bool(writes) or not batch.is_first
-        return kept, batch.command(writes, kept) if is_logged else None, is_dropped
+        return Outcome(kept, batch.command(writes, kept) if is_logged else None, is_dropped)
 
     def _execute_all(self, total: ScriptCalls, data: WriteSet) -> tuple[list[bytes], bytes, bool]:
         """Return the replies, the writes, and whether the write set has further ones."""
@@ -104,7 +104,7 @@ class WriteSetBatch(QueuedRequest):
         for args in self._commands:
             try:
                 request = self._prepare(args, calls, data)
-                reply, command, is_dropped = request.execute(shard, self, calls, data)
+                outcome = request.execute(shard, self, calls, data)
             except (Retry, Aborted) as end:
                 if calls is total and type(end) is TooLong:
                     raise
@@ -116,8 +116,9 @@ class WriteSetBatch(QueuedRequest):
                     total.later_writes += calls.writes.count
                     total.work_bytes += calls.work_bytes
             budget.left_bytes -= limits.PART_WORK_BYTES
+            reply, is_dropped = outcome.reply, outcome.drops_writes
             replies.append(reply)
-            writes.append(_in_batch(command, data))
+            writes.append(_in_batch(outcome.command, data))
             self.used_bytes += len(reply) + len(writes[-1])
             is_enough = self.used_bytes >= limits.RELAY_BATCH_BYTES or rows.work_bytes >= stop_bytes
             if is_dropped or is_enough or self.is_long or turn.scripts_wait or budget.spent:

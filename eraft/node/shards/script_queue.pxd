@@ -8,6 +8,13 @@ from eraft.node.turn cimport Turn
 from eraft.node.shards.script_calls cimport ScriptCalls
 
 
+@cython.final
+cdef class Outcome:
+    cdef readonly bytes reply
+    cdef public list command
+    cdef readonly bint drops_writes
+
+
 cdef class QueuedRequest:
     cdef readonly object client, bucket
     cdef readonly double deadline_s
@@ -15,7 +22,7 @@ cdef class QueuedRequest:
     cdef public bint is_long
     cdef bint dry_run_done
 
-    cpdef tuple execute(self, ScriptCalls calls, data)
+    cpdef Outcome execute(self, ScriptCalls calls, data)
     cpdef logged(self, bytes reply)
     cpdef settled(self, bytes reply)
     cpdef bytes encode(self, reply, list command)
@@ -39,12 +46,13 @@ cdef class ScriptQueue:
     )
     cpdef take(self, WriteBatch batch, index, clock_ms)
 
-    @cython.locals(calls=ScriptCalls, outcome=tuple)
+    @cython.locals(calls=ScriptCalls, outcome=Outcome)
     cdef bint _run(self, QueuedRequest script, data, WriteBatch batch, index) except -1
 
     @cython.locals(shard=Replica, reply=bytes, is_dropped=bint, writes=int64_t, work_bytes=int64_t)
     cpdef bint conclude(
-        self, QueuedRequest script, ScriptCalls calls, tuple outcome, data, WriteBatch batch, index
+        self, QueuedRequest script, ScriptCalls calls, Outcome outcome, data, WriteBatch batch,
+        index,
     ) except -1
 
     cdef bint _overtakes_replies(self, QueuedRequest script, data, index) except -1

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections import deque
 from functools import partial
-from typing import Any, Protocol, TypeAlias
+from typing import Any, Protocol
 
 from eraft import limits
 from eraft._impl import resp
@@ -25,8 +25,17 @@ from eraft.shardkv import idempotency
 from eraft.shardkv.write_set import WriteSet, new_write_set
 
 SCRIPT_WORK_BYTES = 64 * limits.KIB  # cost of a script, without that of its commands
-Outcome: TypeAlias = "tuple[bytes, list[bytes] | None, bool]"
-"""The encoded reply of a script, its command for the log, and whether its writes are dropped."""
+
+
+class Outcome:
+    """The result of a request on a write set: its encoded reply, and its command for the log."""
+
+    def __init__(
+        self, reply: bytes, command: list[bytes] | None = None, drops_writes: bool = False
+    ) -> None:
+        self.reply, self.command = reply, command
+        self.drops_writes = drops_writes
+        """Whether the write set may have writes that are not logged."""
 
 
 class Retry(Exception):
@@ -207,7 +216,7 @@ class ScriptQueue:
     ) -> bool:
         """Put the writes of a script that has run into `batch`; return as `_run` does."""
         shard, client = self._shard, script.client
-        reply, command, is_dropped = outcome
+        reply, command, is_dropped = outcome.reply, outcome.command, outcome.drops_writes
         writes = calls.writes.count + calls.later_writes
         work_bytes = calls.work_bytes + writes * limits.COMMAND_WORK_BYTES
         shard.turn.answer_budget.left_bytes -= SCRIPT_WORK_BYTES + work_bytes + len(reply)

@@ -5,7 +5,7 @@ from eraft.node.clients.connection cimport Connection
 from eraft.node.execution.invocation cimport Invocation
 from eraft.node.execution.write_sets cimport WriteSetRequest
 from eraft.node.shards.script_calls cimport ScriptCalls
-from eraft.node.shards.script_queue cimport QueuedRequest, ScriptQueue
+from eraft.node.shards.script_queue cimport Outcome, QueuedRequest, ScriptQueue
 from eraft.node.turn cimport Turn
 
 
@@ -13,7 +13,9 @@ cdef class ClientScript(QueuedRequest):
     cdef WriteSetRequest request
     cdef object shard
 
-    cpdef tuple execute(self, ScriptCalls calls, data)
+    @cython.locals(outcome=Outcome)
+    cpdef Outcome execute(self, ScriptCalls calls, data)
+
     cpdef bytes encode(self, reply, list command)
     cpdef logged(self, bytes reply)
     cpdef settled(self, bytes reply)

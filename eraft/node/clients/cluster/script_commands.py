@@ -103,10 +103,11 @@ class ClientScript(QueuedRequest):
         return reading.row_keys(self.shard, [[name.upper(), *rest]])
 
     def execute(self, calls: ScriptCalls, data: WriteSet) -> Outcome:
-        reply, command, is_dropped = self.request.execute(self.shard, self, calls, data)
+        outcome = self.request.execute(self.shard, self, calls, data)
+        command = outcome.command
         if command and calls.writes.count == 1 and self.request.once is None and not calls.origin:
-            command = apply.read_command(command[-1], 0)[0]  # one write needs no `_EXEC`
-        return reply, command, is_dropped
+            outcome.command = apply.read_command(command[-1], 0)[0]  # one write needs no `_EXEC`
+        return outcome
 
     def encode(self, reply: Any, command: list[bytes] | None) -> bytes:
         return resp.encode([reply], 0, 1, self.client.session.protocol)
