@@ -118,7 +118,7 @@ def _publish(connection: Connection, name: bytes, args: list[bytes]) -> bool:
 
 def _block_again(connection: Connection, name: bytes, args: list[bytes]) -> bool:
     """Begin the blocking command that a worker repeats."""
-    call = connection.session.last_plan
+    call = connection.session.last_call
     if (
         call is None
         or (args != call.args and (name != call.name or args[1:] != call.args[1:]))

@@ -76,8 +76,8 @@ class Session(shared_state.SessionBase):
     stored: bool = False
     """Whether the client has asked for the stored keys, as in cluster mode."""
     last_command: bytes = b""
-    last_plan: Any = None
-    """That of its last blocking command, which a worker repeats; its class lies above."""
+    last_call: Any = None
+    """Its last `BlockingCall`, which a worker repeats; that class lies above."""
     reply_mode: ReplyMode = ReplyMode.ON
     closing: bool = False
     encrypted: bool = False

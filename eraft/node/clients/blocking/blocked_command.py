@@ -92,7 +92,7 @@ def _waiting_call(
     call.keys, call.timeout_s = keys, request.timeout_ms / 1000 or NEVER
     call.renewal_s = request.renewal_ms / 1000 or NEVER
     _check_size(len(call.encoded) + growth_bytes)
-    connection.session.last_plan = call if len(call.encoded) <= calls.CACHED_CALL_BYTES else None
+    connection.session.last_call = call if len(call.encoded) <= calls.CACHED_CALL_BYTES else None
     return call
 
 
