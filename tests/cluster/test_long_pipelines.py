@@ -74,7 +74,7 @@ def test_what_a_client_sends_before_it_reads_has_a_limit(make_node: Any) -> None
                 answered += 1
         assert 0 < answered < 120
         replies.disconnect()
-    node.wait_text("is disconnected: more than 33554432 bytes were sent")
+    node.wait_text(" MiB: more than 33554432 bytes were sent")
 
 
 def test_many_reads(opened: Node) -> None:

@@ -27,7 +27,7 @@ from eraft.node.session.session import Port
 logger = logging.getLogger("eraft.net")
 
 FULL_BUFFERS = 4  # received between two turns, and one more from a few connections
-_DROPPED = "client %s is gone, and its last commands are dropped %s"
+_DROPPED = "client %s has disconnected, and its last commands are dropped %s"
 
 
 class RespConnection(NodeConnection, sockets.Endpoint, asyncio.BufferedProtocol):

@@ -488,7 +488,7 @@ class Connection(connection_input.ConnectionInput):
         """Close the connection because of its memory, by default with an error as last reply."""
         memory = self.memory
         addr, held_mib = self.session.addr, memory.held_by(self.replies) / limits.MIB
-        logger.warning("client %s holds %.1f MiB, and is disconnected: %s", addr, held_mib, why)
+        logger.warning("disconnected client %s, which used %.1f MiB: %s", addr, held_mib, why)
         memory.on_evicted()
         if not at_once:
             self.reply(resp.ReplyError(f"ERR {why}".encode()))
