@@ -64,6 +64,7 @@ LAYERS: tuple[tuple[str, ...], ...] = (
     ("_sources",),
     ("_core",),
     ("_pure",),
+    ("_base_classes",),
     ("schema",),
     ("databases",),
     ("quoting",),
