@@ -32,6 +32,7 @@ TUNABLES = {"GLIBC_TUNABLES": "glibc.malloc.hugetlb=1"}
 READ_AT_START = ("PYTHON", "LD_", "LC_", "LANG", "TZ", "MALLOC_", "GLIBC_", "ERAFT_IMPL")
 """Prefixes of the variables that take effect before `main`."""
 PRELOADED = ("cli", "net", "node", "scripting", "shardkv")
+RLIMITS = (resource.RLIMIT_NOFILE, resource.RLIMIT_FSIZE)
 COMMAND_LINE_BYTES = 4096
 REQUEST_BYTES = 128 * 1024
 PR_SET_CHILD_SUBREAPER = 36
@@ -48,6 +49,7 @@ class Request(NamedTuple):
     environment: dict[str, str]
     directory: str
     new_session: bool
+    rlimits: dict[int, tuple[int, int]]
 
 
 def inherited(environment: Mapping[str, str]) -> object:
@@ -57,7 +59,6 @@ def inherited(environment: Mapping[str, str]) -> object:
     return (
         {name: it for name, it in variables.items() if name.startswith(READ_AT_START)},
         [it for it in status if it.startswith(("Umask", "Uid", "Cpus_allowed:", "Seccomp:"))],
-        [resource.getrlimit(it) for it in (resource.RLIMIT_NOFILE, resource.RLIMIT_FSIZE)],
         os.readlink("/proc/thread-self/ns/net"),
     )
 
@@ -131,7 +132,8 @@ def _fork_or_execute(process: subprocess.Popen[Any], *positional: Any) -> None:
         _execute_child(process, *positional)
         return
     directory = os.path.abspath(given["cwd"] or ".")
-    request = Request(words, environment, directory, given["start_new_session"])
+    rlimits = {it: resource.getrlimit(it) for it in RLIMITS}
+    request = Request(words, environment, directory, given["start_new_session"], rlimits)
     ends = (given["p2cread"], given["c2pwrite"], given["errwrite"])
     process.pid = _forks.fork(request, [own if it == -1 else it for own, it in enumerate(ends)])
     process._child_created = True
@@ -171,6 +173,8 @@ def become(request: Request, streams: list[int]) -> None:
     for number in GROUP_SIGNALS:
         signal.signal(number, signal.SIG_DFL)
     signal.signal(signal.SIGINT, signal.default_int_handler)
+    for kind, values in request.rlimits.items():
+        resource.setrlimit(kind, values)
     os.chdir(request.directory)
     os.environ.clear()
     os.environ.update({**TUNABLES, **request.environment})
