@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from tests.sim import standalone
 from tests.sim.moving import MovingSimulation
-from tests.sim.run import Simulation
+from tests.sim.run import STRIKES_LEAST, Simulation
 from tests.sim.with_types import MovingTypesSimulation, TypesSimulation
 
 
@@ -51,7 +51,10 @@ def prepare() -> None:
 def attempt(seed: int, mode: Mode) -> str:
     """Run a seed. Return why it failed, or ""."""
     try:
-        mode.simulation(seed).run()
+        simulation = mode.simulation(seed)
+        outcome = simulation.run()
+        assert outcome.strikes >= STRIKES_LEAST, "too few faults to show anything"
+        assert outcome.operations >= simulation.profile.operations, "too few operations"
         return ""
     except Exception as error:
         return f"{type(error).__name__}: {error}"

@@ -1,6 +1,6 @@
 """Whole clusters under random faults, all of which come from the seed.
 
-ERAFT_SEEDS sets how many seeds are run, ERAFT_SEED the first one; `make sim` uses all cores.
+These are seeds under special conditions. `make sim` runs the ordinary ones of each kind.
 """
 
 from __future__ import annotations
@@ -22,47 +22,17 @@ from tests.sim.moving import simulate_moves
 from tests.sim.run import (
     LEASES_EVERY,
     OPENS_EVERY,
-    OPERATIONS_LEAST,
     SLOW_DISKS_EVERY,
-    STRIKES_LEAST,
     Profile,
     simulate,
 )
 from tests.storage.pausing import PausingScan
 
-FIRST_SEED = int(os.environ.get("ERAFT_SEED", "1"))
-SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("ERAFT_SEEDS", "4")))
 DIGESTS = f"""
 from tests.sim.moving import simulate_moves
 from tests.sim.run import simulate
 print([simulate(seed).digest for seed in (1, 2, {OPENS_EVERY})], simulate_moves(1).digest)
 """
-
-
-@pytest.mark.parametrize("seed", SEEDS)
-def test_random_faults(seed: int) -> None:
-    outcome = simulate(seed)
-    assert outcome.strikes >= STRIKES_LEAST, "too few faults to show anything"
-    assert outcome.operations >= OPERATIONS_LEAST, "too few operations to show anything"
-
-
-@pytest.mark.parametrize("seed", SEEDS)
-def test_random_faults_while_buckets_move(seed: int) -> None:
-    outcome = simulate_moves(seed)
-    assert outcome.strikes >= STRIKES_LEAST, "too few faults to show anything"
-    assert outcome.operations >= OPERATIONS_LEAST, "too few operations to show anything"
-
-
-@pytest.mark.parametrize("moves", [False, True])
-def test_random_faults_while_clients_use_collections(moves: bool) -> None:
-    outcome = Mode(moves, types=True).simulation(FIRST_SEED).run()
-    assert outcome.strikes >= STRIKES_LEAST, "too few faults to show anything"
-
-
-@pytest.mark.parametrize(("moves", "types"), [(False, False), (True, False), (True, True)])
-def test_random_faults_in_standalone_mode(moves: bool, types: bool) -> None:
-    outcome = Mode(moves, types, standalone=True).simulation(FIRST_SEED).run()
-    assert outcome.strikes >= STRIKES_LEAST, "too few faults to show anything"
 
 
 def test_random_faults_while_tiny_memory_budgets_change() -> None:
