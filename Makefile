@@ -10,16 +10,19 @@ SANITIZED := build/sanitized
 SOURCES := $(shell find eraft -name '*.pyx' -o -name '*.pxd' -o -name '*.h')
 SOURCES += $(wildcard $(SOURCES:.pxd=.py)) setup.py
 
-.PHONY: help build demo check test test-clients test-containers release-check sim soak mutations spec chaos sanitized sanitize fuzz coverage profile bench bench-redis bench-peers bench-memory bench-move bench-scale lint format docs dist clean
+.PHONY: help build demo check test test-ci test-system test-timed test-clients test-containers release-check generate sim soak mutations spec chaos sanitized sanitize fuzz coverage profile bench bench-redis bench-peers bench-memory bench-move bench-scale lint format docs dist clean
 
 help:
 	@echo "make build        make .venv with eraft, its compiled modules and the development tools"
 	@echo "make demo         start a cluster of 3 processes, kill and restart nodes, check every step"
 	@echo "make check        run ruff and the quick tests, which start no processes; under a minute"
-	@echo "make test         run the whole test suite (ARGS='-k name' for a part, ARGS='-n 0' for one process)"
+	@echo "make test         run the main test suite; about 10 minutes (ARGS='-k name' for a part, '-n 0' for one process)"
+	@echo "make test-ci      run the longer tests that CI adds"
+	@echo "make test-system  run the longest tests, and those with deployments, browsers and small disks"
+	@echo "make test-timed   run the tests that read a real clock; needs an idle machine"
 	@echo "make test-clients run the tests that download client libraries and packages, with npm, go and pip"
 	@echo "make test-containers build the image, and run the Compose file and the Helm chart with it; needs root"
-	@echo "make release-check run the checks that CI leaves out; long, needs root (STEPS='clients lowest')"
+	@echo "make release-check run the checks that CI leaves out; long, needs root (STEPS='clients lowest', RESUME=1)"
 	@echo "make chaos        test real processes under real faults, and measure; long, needs root (ARGS='run --seconds 60')"
 	@echo "make sim          simulate SEEDS=1000 clusters with random faults, on all cores (FIRST=1)"
 	@echo "make soak         simulate new seeds for MINUTES=60, and keep those that fail"
@@ -37,6 +40,7 @@ help:
 	@echo "make bench-scale  measure what operations cost at one and at ten times the size (ARGS=--quick for less)"
 	@echo "make lint         run ruff, mypy and cython-lint"
 	@echo "make format       fix and format the code with ruff"
+	@echo "make generate     write the generated pages of the manual, and the records of unreleased names and entries"
 	@echo "make docs         build the manual as a site in build/site/html, and check its links"
 	@echo "make dist         make an sdist, and from that a manylinux wheel, in dist/"
 	@echo "make clean        remove everything that was built, .venv too"
@@ -66,23 +70,31 @@ demo: build
 check: build
 	$(PY) -m ruff check .
 	$(PY) -m ruff format --check .
-	$(PY) -m pytest -q -n 2 --dist loadfile -m "not slow" $(ARGS)
+	$(PY) -m pytest -q -n 2 --dist loadfile --suite main -m "not slow" $(ARGS)
 
 # Tests of whole processes mostly wait for elections, so more workers than cores pay off.
 SPREAD := -n 3 --dist loadgroup --no-loadscope-reorder
 
-# `make test test-clients` is one run of pytest, which takes less time than two.
-test: build
-	$(PY) -m pytest $(SPREAD) $(if $(filter test-clients,$(MAKECMDGOALS)),--downloads) $(ARGS)
+# Each target runs one suite of tests/selection.py. Goals such as `make test test-ci` share one run.
+SUITE_test := main
+SUITE_test-ci := ci
+SUITE_test-system := system
+SUITE_test-clients := downloads
+GOALS = $(foreach goal,$(MAKECMDGOALS),$(if $(SUITE_$(goal)),$(goal)))
+PYTEST = $(PY) -m pytest --times build/test-times/$@.tsv
 
-test-clients: build
-	$(if $(filter test,$(MAKECMDGOALS)),@:,$(PY) -m pytest $(SPREAD) --downloads -m downloads $(ARGS))
+test test-ci test-system test-clients: build
+	$(if $(filter $@,$(firstword $(GOALS) $@)),$(PYTEST) $(SPREAD) \
+		$(foreach goal,$(or $(GOALS),$@),--suite $(SUITE_$(goal))) $(ARGS),@:)
+
+test-timed: build
+	$(PYTEST) --suite timed $(ARGS)
 
 test-containers: build
-	$(PY) -m pytest --containers tests/containers $(ARGS)
+	$(PYTEST) --suite containers $(ARGS)
 
 release-check:
-	ci/release_check.sh $(STEPS)
+	ci/release_check.sh $(if $(RESUME),--resume) $(STEPS)
 
 chaos: build
 	$(PY) -m tests.chaos $(or $(ARGS),all)
@@ -173,6 +185,9 @@ lint: build
 format: build
 	$(PY) -m ruff check --fix .
 	$(PY) -m ruff format .
+
+generate: build
+	$(PY) -m tests.generate
 
 # The generator has an environment of its own, so that its dependencies cannot clash with eraft's.
 $(STAMPS)/site: $(STAMPS)/tools ci/site/requirements.txt

@@ -2,12 +2,15 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-# Run a command, and print how long it took.  Usage: step NAME COMMAND...
+times=""
+
+# Run a command, print how long it took, and add that to $times.  Usage: step NAME COMMAND...
 step() {
     local began=$SECONDS
     printf '\n== %s\n' "$1"
     "${@:2}"
     printf '== %s took %d s, %d s in all\n' "$1" $((SECONDS - began)) "$SECONDS"
+    times+=$(printf '%5d s  %s' $((SECONDS - began)) "$1")$'\n'
 }
 
 fail() { echo "$0: $*" >&2 && exit 1; }
@@ -32,7 +35,7 @@ trap clean_up EXIT
 # whose processes often wait.  Usage: begin NAME COMMAND...
 begin() {
     set -m # gives it a process group of its own
-    nice -n 19 "${@:2}" </dev/null >"$work/$1.log" 2>&1 &
+    (renice -n 19 -p $BASHPID >/dev/null && "${@:2}") </dev/null >"$work/$1.log" 2>&1 &
     jobs[$1]=$!
     set +m
 }
@@ -46,42 +49,25 @@ finish() {
     [ "$status" = 0 ] || fail "$1 has failed"
 }
 
-# Print the Debian packages of all commands and files that are missing.
+# Commands, each with the Debian package that has it.
+BUILD_TOOLS="cc:gcc make:make $PYTHON:python3"
+TEST_TOOLS="redis-server:redis-server redis-benchmark:redis-tools sidekiq:ruby-sidekiq curl:curl
+    ip:iproute2 nft:nftables strace:strace nsenter:util-linux mkfs.ext4:e2fsprogs"
+RELEASE_TOOLS="systemd-nspawn:systemd-container mkfs.btrfs:btrfs-progs spin:spin
+    prometheus:prometheus promtool:prometheus prometheus-redis-exporter:prometheus-redis-exporter
+    chromium:chromium buildah:buildah debootstrap:debootstrap bwrap:bubblewrap"
+
+# Print the Debian packages of these tools, and of Python's parts, that are missing.
 missing() {
-    local command package
-    while read -r command package; do
-        command -v "$command" >/dev/null || echo "$package"
-    done <<END
-cc gcc
-make make
-$PYTHON python3
-redis-server redis-server
-redis-benchmark redis-tools
-sidekiq ruby-sidekiq
-curl curl
-ip iproute2
-nft nftables
-strace strace
-nsenter util-linux
-systemd-nspawn systemd-container
-mkfs.ext4 e2fsprogs
-mkfs.btrfs btrfs-progs
-spin spin
-prometheus prometheus
-promtool prometheus
-prometheus-redis-exporter prometheus-redis-exporter
-chromium chromium
-buildah buildah
-debootstrap debootstrap
-bwrap bubblewrap
-END
+    local tool
+    for tool in $*; do command -v "${tool%:*}" >/dev/null || echo "${tool#*:}"; done
     "$PYTHON" -c 'import ensurepip' 2>/dev/null || echo python3-venv
     "$PYTHON" -c 'import os, sysconfig; os.stat(sysconfig.get_path("include") + "/Python.h")' \
         2>/dev/null || echo python3-dev
 }
 
 install_tools() {
-    mapfile -t packages < <(missing | sort -u)
+    mapfile -t packages < <(missing "$@" | sort -u)
     if [ "${#packages[@]}" -gt 0 ]; then
         echo "missing: ${packages[*]}"
         command -v apt-get >/dev/null || fail "install them: there is no apt-get here"
@@ -94,5 +80,4 @@ install_tools() {
         done
     fi
     "$PYTHON" --version
-    redis-server --version
 }

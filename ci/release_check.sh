@@ -1,18 +1,25 @@
 #!/usr/bin/env bash
 # The checks of a release that take too long for every change; ci/run.sh has the others.
-# Usage: ci/release_check.sh [STEP...], all steps by default. docs/internals/testing.md describes them.
+# Usage: ci/release_check.sh [--resume] [STEP...], all steps by default: see docs/internals/testing.md.
 source "$(dirname "$0")/common.sh"
+source ci/steps.sh
+results=build/release-check
 
 # Go's own installer puts it here. Without it, the tests of go-redis are skipped.
 PATH=$PATH:/usr/local/go/bin
 
-steps=(clients servers lowest newest containers moves drain spec mutations sanitize fuzz)
+steps=(system timed clients servers lowest newest containers moves drain spec mutations sanitize fuzz)
+
+check_system() { make test-system; }
+
+check_timed() { make test-timed; }
 
 check_clients() { make test-clients; }
 
 check_servers() {
     ci/newer_servers.sh "$work/servers"
-    ERAFT_NEWER_SERVERS=$work/servers make test ARGS="tests/shardkv/commands tests/shardkv/test_notifications.py tests/docs"
+    ERAFT_NEWER_SERVERS=$work/servers make test test-ci test-system \
+        ARGS="tests/shardkv/commands tests/shardkv/test_notifications.py tests/docs"
 }
 
 check_lowest() { ci/lowest.sh; }
@@ -45,10 +52,12 @@ check_sanitize() { make sanitize; }
 
 check_fuzz() { make fuzz MINUTES=10; }
 
+options=()
+[ "${1:-}" != --resume ] || { options=(--resume) && shift; }
 [ $# -gt 0 ] || set -- "${steps[@]}"
 for name; do
     declare -F "check_$name" >/dev/null || fail "there is no step '$name', only: ${steps[*]}"
 done
-step "tools from Debian" install_tools
+step "tools from Debian" install_tools "$BUILD_TOOLS" "$TEST_TOOLS" "$RELEASE_TOOLS"
 step build make build
-for name; do step "$name" "check_$name"; done
+run_steps "${options[@]}" "$@"

@@ -3,14 +3,19 @@
 # README have it. ci/release_check.sh has all others.
 source "$(dirname "$0")/common.sh"
 
-step "tools from Debian" install_tools
+step "compiler from Debian" install_tools "$BUILD_TOOLS"
 make clean # a fresh clone has nothing of an earlier build
+begin tools install_tools "$TEST_TOOLS"
 step build make build
-step manual make docs
+step "tools from Debian" finish tools
 begin lint make lint
+begin manual make docs
 begin simulation make sim SEEDS=90
-step tests make test
+step "make test" make test
+step "make test-ci" make test-ci
 step "real faults" make chaos ARGS="run --seconds 45"
 step demo make demo
 step "the rest of the linters" finish lint
+step "the rest of the manual" finish manual
 step "the rest of the simulation" finish simulation
+printf '\n%s' "$times"

@@ -16,10 +16,12 @@ from eraft.cli.local_cluster.free_ports import PORTS_VARIABLE, port_range
 from tests import forking, guard
 from tests.sim.internal_errors import raise_internal_errors
 
-pytest_plugins = ["tests.client_sockets", "tests.selection"]
+pytest_plugins = ["tests.client_sockets", "tests.selection", "tests.times"]
 
 LONGEST = ("cluster", "clients", "sim", "fuzz", "deploy")
 """These directories come first, so that no worker is left alone with one at the end."""
+SHARED_CLUSTERS = {"shared", "shared_standalone"}
+"""The fixtures with a cluster for all tests of a directory."""
 RUN_PORTS = "ERAFT_TEST_PORTS"
 MEMORY_BYTES = (4000 if "ASAN_OPTIONS" in os.environ else 400) * 1024 * 1024
 """ASan keeps freed memory in quarantine, so a collection would follow every test."""
@@ -90,11 +92,16 @@ def pytest_report_header() -> str:
     return f"eraft {eraft.__version__}, implementation: {eraft.IMPL}"
 
 
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """One worker of pytest-xdist takes all tests of a directory: they share clusters."""
+def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
     items.sort(key=lambda item: item.path.parent.name not in LONGEST)
     for item in items:
-        item.add_marker(pytest.mark.xdist_group(item.path.parent.name))
+        item.add_marker(pytest.mark.xdist_group(_group(item)))
+
+
+def _group(item: pytest.Function) -> str:
+    """Return the tests that one worker of pytest-xdist takes: those of a cluster, or of a file."""
+    clusters = sorted(SHARED_CLUSTERS.intersection(item.fixturenames))
+    return f"{item.path.parent.name}.{clusters[0]}" if clusters else item.nodeid.partition("::")[0]
 
 
 def pytest_collection_finish() -> None:

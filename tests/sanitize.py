@@ -84,9 +84,10 @@ def main() -> int:
     variables["UBSAN_OPTIONS"] = f"{log_path}:abort_on_error=1"
     simulate = ["tests.sim", "--seed", options.seed, "--seeds", options.seeds, "--jobs", "1"]
     modes = ([], ["--moves"], ["--types"], ["--types", "--moves"], ["--standalone"])
+    suite = ["pytest", "-q", "-m", "not timed", *(tests or TESTS)]  # sanitizers slow down code
     failed = [
         " ".join(step)
-        for step in (["pytest", "-q", *(tests or TESTS)], *(simulate + mode for mode in modes))
+        for step in (suite, *(simulate + mode for mode in modes))
         if subprocess.call([sys.executable, "-m", *step], cwd=ROOT, env=variables)
     ]
     for report in sorted(REPORTS.iterdir()):

@@ -1,126 +1,81 @@
-"""The markers `slow` and `downloads`, which decide the make targets that run a test.
+"""The suites of tests, and the markers that put each test into one of them.
 
-`make check` leaves out `slow` tests: those that start processes, or take more than a fifth of a
-second with all their cases. `make test` leaves out only `downloads`, which `make test-clients`
-runs, and the tests that need the container image, which `make test-containers` runs.
-A test that starts a process or an installer without its marker fails.
+| suite      | tier                 | its tests                                             |
+| main       | `make test`          | have none of the markers below                        |
+| ci         | CI                   | need more than a second of CPU time                   |
+| system     | `make release-check` | take long, or set up disks, browsers or deployments   |
+| timed      | `make release-check` | assert on a real clock, so they run alone             |
+| downloads  | `make release-check` | install packages                                      |
+| containers | `make release-check` | build the image                                       |
+
+Of several such markers, the last one in this table counts. `make check` runs the main suite without
+the `slow` tests: those that start processes, or take more than a fifth of a second with all their
+cases. A test that starts a process or an installer without its marker fails.
 """
 
 import os
+import re
 import subprocess
 from collections import Counter
-from collections.abc import Generator
-from functools import cache
+from collections.abc import Generator, Iterable
 from pathlib import Path
 
 import pytest
 
-TESTS = Path(__file__).parent
-SLOW_PATHS = (
-    "**/test_differential_*.py",
-    "chaos",
-    "cli/backups/test_broken_connections.py",
-    "cli/migration/test_redis_import.py",
-    "cli/lifecycle/test_processes.py",
-    "cli/local_cluster/test_cluster_command.py",
-    "cli/machines/test_operations.py",
-    "cli/test_dependencies.py",
-    "cli/test_serve.py",
-    "clients",
-    "cluster",
-    "compat/test_clusters.py",
-    "compat/test_directories.py",
-    "compat/test_machines.py",
-    "compat/test_manual_upgrade.py",
-    "compat/test_programs.py",
-    "compat/test_surface.py",
-    "containers",
-    "deploy",
-    "docs/test_learn.py",
-    "examples",
-    "fuzz",
-    "host",
-    "hot/client/test_resp_redis.py",
-    "hot/test_collected_buffers.py",
-    "learn/test_exercises.py",
-    "learn/test_export.py",
-    "learn/test_learn_command.py",
-    "learn/test_page.py",
-    "learn/test_shard_world.py",
-    "metaserver/test_bucket_ranges.py",
-    "net/clients",
-    "net/http",
-    "net/peers/test_peer_connections.py",
-    "net/ports/test_wrong_protocol.py",
-    "net/test_containment.py",
-    "net/test_disk_work.py",
-    "net/test_linger.py",
-    "net/test_turns.py",
-    "node/clients/test_errors_end_connections.py",
-    "node/clients/test_limits.py",
-    "node/clients/test_limits_together.py",
-    "node/clients/test_reads_in_order.py",
-    "node/commands/test_acl.py",
-    "node/commands/test_declarations.py",
-    "node/commands/test_against_redis.py",
-    "node/leading/test_replacing_members.py",
-    "node/moves",
-    "node/snapshots/test_snapshot_transfer.py",
-    "raft/test_fast_path.py",
-    "raft/test_random.py",
-    "scripting/test_functions_redis.py",
-    "scripting/test_patterns.py",
-    "scripting/test_safety.py",
-    "scripting/test_scripts_redis.py",
-    "shardkv/command_table/test_specs.py",
-    "shardkv/commands/test_lcs.py",
-    "shardkv/commands/test_redis.py",
-    "shardkv/moves/test_bucket_transfer_random.py",
-    "shardkv/test_fast_calls.py",
-    "shardkv/test_fast_writes.py",
-    "sim/test_*_scenarios.py",
-    "sim/test_left_open.py",
-    "sim/test_lost_groups.py",
-    "sim/test_metaserver_recovery.py",
-    "sim/test_recovery_races.py",
-    "sim/test_seeds.py",
-    "storage/test_disk_use.py",
-    "storage/test_full_disk.py",
-    "storage/test_lives.py",
-    "test_bench_tools.py",
-    "test_build_stamp.py",
-    "test_guard.py",
-    "test_trace_command.py",
-)
-"""Folders and files of which most tests are slow. `make check` does not even import them."""
-SLOW = {path for pattern in SLOW_PATHS for path in TESTS.glob(pattern)}
+MAIN = "main"
+SUITES = (MAIN, "ci", "system", "timed", "downloads", "containers")
+ON_REQUEST = {
+    "downloads": "installs packages: `make test-clients` runs it",
+    "containers": "builds the image: `make test-containers` runs it",
+}
+"""The suites that only `--suite` runs, with the reason for the skip of their tests."""
 SLOW_FIXTURES = {"redis", "redis_port", "standalone_port"}
 """Fixtures with a process that several tests share, and that only the first of them starts."""
 INSTALLERS = (" npm ci ", " npm install ", " go mod ", " go build ", " pip install ")
+_MODULE_MARKERS = re.compile(r"^pytestmark = (?:\[\n.*?^\]|[^\n]*)", re.MULTILINE | re.DOTALL)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--downloads", action="store_true", help="run tests that install packages")
-    parser.addoption("--containers", action="store_true", help="run tests that need the image")
+    parser.addoption("--suite", action="append", choices=SUITES, help="run only these suites")
 
 
-@cache
-def in_slow_path(path: Path) -> bool:
-    return not SLOW.isdisjoint([path, *path.parents])
+def pytest_configure(config: pytest.Config) -> None:
+    for marker in ("slow", *SUITES[1:]):
+        config.addinivalue_line("markers", f"{marker}: see tests/selection.py")
+
+
+def suite_of(markers: Iterable[str]) -> str:
+    return max({MAIN, *markers}.intersection(SUITES), key=SUITES.index)
+
+
+def _suite_of_test(item: pytest.Item) -> str:
+    return suite_of(it.name for it in item.iter_markers())
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    return (config.getoption("markexpr") == "not slow" and in_slow_path(collection_path)) or None
+    """Save the import of a file whose `pytestmark` rules out all of its tests."""
+    if not collection_path.match("test_*.py"):
+        return None
+    declared = "".join(_MODULE_MARKERS.findall(collection_path.read_text()))
+    markers = re.findall(r"\bmark\.(\w+)", declared)
+    possible = SUITES[SUITES.index(suite_of(markers)) :]
+    is_ruled_out = {*possible}.isdisjoint(config.getoption("suite") or SUITES)
+    is_too_slow = "slow" in markers and config.getoption("markexpr") == "not slow"
+    return is_ruled_out or is_too_slow or None
 
 
 def pytest_itemcollected(item: pytest.Function) -> None:
-    downloads = item.get_closest_marker("downloads")
-    if downloads or SLOW_FIXTURES.intersection(item.fixturenames) or in_slow_path(item.path):
+    suite = _suite_of_test(item)
+    if suite != MAIN or SLOW_FIXTURES.intersection(item.fixturenames):
         item.add_marker("slow")
-    if downloads and not item.config.getoption("downloads"):
-        item.add_marker(pytest.mark.skip("installs packages: `make test-clients` runs it"))
-    if "image" in item.fixturenames and not item.config.getoption("containers"):
-        item.add_marker(pytest.mark.skip("builds the image: `make test-containers` runs it"))
+    if suite in ON_REQUEST and not item.config.getoption("suite"):
+        item.add_marker(pytest.mark.skip(ON_REQUEST[suite]))
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    suites = config.getoption("suite") or SUITES
+    config.hook.pytest_deselected(items=[it for it in items if _suite_of_test(it) not in suites])
+    items[:] = [it for it in items if _suite_of_test(it) in suites]
 
 
 def check_markers(item: pytest.Item) -> Generator[None, None, None]:

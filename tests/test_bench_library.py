@@ -5,6 +5,8 @@ import pytest
 from bench import library
 from tests.clients.library import Missing, install_packages
 
+pytestmark = pytest.mark.system
+
 
 @pytest.mark.downloads
 def test_the_page_has_the_rows_that_the_command_prints():

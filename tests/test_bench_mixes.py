@@ -26,7 +26,7 @@ from eraft.cli.arguments import CommandFailed
 from eraft.cli.credentials import Credentials
 from eraft.errors import ConfigError
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.system
 
 REPLIES = {b"GET": b"$5\r\n-a\r\nb\r\n", b"EXEC": b"*2\r\n$1\r\nx\r\n+OK\r\n"}
 

@@ -15,7 +15,7 @@ from bench.standalone import Standalone
 from eraft._impl import IMPL, TRACED
 from eraft.cli.benchmark.jobs import JOBS
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.system
 
 
 @pytest.fixture(scope="module")

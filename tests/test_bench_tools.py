@@ -36,6 +36,8 @@ from eraft._core import stamp
 from eraft.cli.arguments import CommandFailed
 from eraft.errors import ConfigError
 
+pytestmark = pytest.mark.system
+
 
 class NamedSystem:
     """A system that is only a name; the tests give its measurements."""

@@ -13,6 +13,9 @@ import pytest
 from eraft import _sources
 from tests.hot.twin import Twin
 
+pytestmark = pytest.mark.slow
+
+
 TWINS = re.findall(r"import (\w+) as \1", (_sources.PACKAGE / "_impl.py").read_text())
 LOADED = """
 import sys, eraft, eraft.net.server

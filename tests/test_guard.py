@@ -11,6 +11,9 @@ import pytest
 from eraft.cli.lifecycle import processes
 from tests.cli.local import WAIT_S
 
+pytestmark = pytest.mark.slow
+
+
 ROOT = Path(__file__).resolve().parents[1]
 HANGS = """
 import signal

@@ -9,6 +9,9 @@ import pytest
 
 from tests.trace_command import WRITE_NOTES
 
+pytestmark = pytest.mark.slow
+
+
 SCRIPT = "EVAL return(redis.call('INCR',KEYS[1])) 1 key"
 
 

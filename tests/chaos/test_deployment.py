@@ -14,6 +14,9 @@ from tests.chaos.privileges import real
 from tests.cli.local import WAIT_S, wait_until
 from tests.docs.pages import blocks
 
+pytestmark = pytest.mark.system
+
+
 PREPARE, SERVE, OPEN, STATUS, _ = blocks("reference/nodes.md")
 MACHINES = ("1", "2", "3")
 

@@ -28,6 +28,8 @@ from tests.chaos.privileges import real
 from tests.chaos.queues import Delivery, Ledger, MovingQueue, Outage
 from tests.linear.checker import Operation
 
+pytestmark = pytest.mark.system
+
 
 @pytest.fixture
 def disk(tmp_path: Path) -> Iterator[Disk]:

@@ -10,6 +10,8 @@ from eraft.cli.demo.demo_command import Demo
 from eraft.cli.demo.demo_writer import Writer
 from eraft.types import BUCKETS
 
+pytestmark = [pytest.mark.usefixtures("real_starts"), pytest.mark.system]
+
 
 def test_keys_are_different_and_of_the_group():
     from eraft._impl import hashing
@@ -28,7 +30,6 @@ def test_a_failed_check_ends_the_demo(tmp_path, capsys):
         shown._check(False, "water is dry")
 
 
-@pytest.mark.slow
 def test_the_output_of_a_command_is_shown_while_it_runs(tmp_path, monkeypatch):
     seen = tmp_path / "seen"
     command = tmp_path / "command"

@@ -10,6 +10,9 @@ import pytest
 import eraft
 from tests.cli.local import WAIT_S
 
+pytestmark = [pytest.mark.usefixtures("real_starts"), pytest.mark.slow]
+
+
 SERVE = ("-m", "eraft", "serve", "--data-dir", "none")
 HOST = """
 import asyncio

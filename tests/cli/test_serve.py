@@ -27,6 +27,8 @@ from tests.cli.local import (
     wait_until,
 )
 
+pytestmark = [pytest.mark.usefixtures("real_starts"), pytest.mark.slow]
+
 
 class Node:
     """A single node with a directory and ports of its own."""

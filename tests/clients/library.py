@@ -124,10 +124,7 @@ def cached(name: str, install: Callable[[Path, Path], None], variant: str = "") 
     If there is none, `install(source, place)` fills a temporary directory, which is renamed when
     it is complete. So an interrupted installation is never taken for a finished one.
     """
-    source = HERE / name
-    files = [path.read_bytes() for path in sorted(source.glob("*")) if path.is_file()]
-    digest = hashlib.sha256(b"".join(files) + variant.encode()).hexdigest()[:12]
-    entry = CACHE / f"{name}-{digest}"
+    entry = cache_entry(name, variant)
     CACHE.mkdir(parents=True, exist_ok=True)
     with (CACHE / "lock").open("w") as lock:  # tests run in several processes
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -136,9 +133,15 @@ def cached(name: str, install: Callable[[Path, Path], None], variant: str = "") 
                 shutil.rmtree(leftover, ignore_errors=True)
             # A new name each time: the installer of a killed run may still write to the old one.
             place = Path(tempfile.mkdtemp(".partial", dir=CACHE))
-            install(source, place)
+            install(HERE / name, place)
             place.rename(entry)
     return entry
+
+
+def cache_entry(name: str, variant: str = "") -> Path:
+    files = [path.read_bytes() for path in sorted((HERE / name).glob("*")) if path.is_file()]
+    digest = hashlib.sha256(b"".join(files) + variant.encode()).hexdigest()[:12]
+    return CACHE / f"{name}-{digest}"
 
 
 def require(tool: str) -> None:

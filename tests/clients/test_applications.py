@@ -15,7 +15,7 @@ import pytest
 from eraft.cli import admin
 from tests.cli.local import WAIT_S, wait_until
 from tests.clients.application import APPLICATIONS, LARGE_RESULTS, Application, busy
-from tests.clients.library import Missing, install_packages
+from tests.clients.library import Missing, cache_entry, install_packages
 from tests.cluster.nodes import Cluster, running
 from tests.compat.entries import RELEASES
 
@@ -30,7 +30,16 @@ EXAMPLE = Path(__file__).parents[2] / "examples" / "celery_failover.py"
 EXAMPLES = [EXAMPLE, *sorted(RELEASES.glob(f"*-examples/{EXAMPLE.name}"))]
 """The example of this tree, and of each release that has it."""
 
-pytestmark = pytest.mark.downloads
+HAS_PACKAGES = cache_entry("python_libraries", sys.implementation.cache_tag).exists()
+IS_INSTALLED = {
+    "sidekiq": True,  # it comes from Debian, or its test is skipped
+    "celery": HAS_PACKAGES,
+    "rq": HAS_PACKAGES,
+    "bullmq": cache_entry("node_applications").exists(),
+}
+"""`make test` kills a leader under each of these job queues that needs no download."""
+
+pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(scope="module")
@@ -103,7 +112,13 @@ def pause_until_asked(cluster: Cluster, name: str) -> None:
     wait_until(is_asked, "a command is under way")
 
 
-@pytest.mark.parametrize("name", APPLICATIONS)
+@pytest.mark.parametrize(
+    "name",
+    [
+        pytest.param(it, marks=() if IS_INSTALLED.get(it) else pytest.mark.downloads)
+        for it in APPLICATIONS
+    ],
+)
 def test_each_job_runs_once_without_an_error_while_leaders_die(
     cluster: Cluster, tmp_path: Path, name: str
 ) -> None:
@@ -121,6 +136,7 @@ def test_each_job_runs_once_without_an_error_while_leaders_die(
     assert not app.complaints()
 
 
+@pytest.mark.downloads
 def test_celery_has_large_results_and_chords(cluster: Cluster, tmp_path: Path) -> None:
     own = min({*cluster.names()} - {leader(cluster)})
     with application(LARGE_RESULTS, tmp_path, cluster, [own]) as app:
@@ -128,6 +144,7 @@ def test_celery_has_large_results_and_chords(cluster: Cluster, tmp_path: Path) -
     assert not app.complaints()
 
 
+@pytest.mark.downloads
 def test_socket_io_on_three_nodes_gets_each_broadcast_once_while_leaders_change(
     cluster: Cluster, tmp_path: Path
 ) -> None:
@@ -143,6 +160,7 @@ def test_socket_io_on_three_nodes_gets_each_broadcast_once_while_leaders_change(
     assert not app.complaints()
 
 
+@pytest.mark.downloads
 @pytest.mark.parametrize("name", WITH_SENTINEL)
 def test_sentinels_lead_to_a_living_node(cluster: Cluster, tmp_path: Path, name: str) -> None:
     """The node dies between two batches: a reply on its way dies with it, as it does with Redis."""
@@ -161,6 +179,7 @@ def test_sentinels_lead_to_a_living_node(cluster: Cluster, tmp_path: Path, name:
     assert app.runs() == list(range(app.done))
 
 
+@pytest.mark.downloads
 @pytest.mark.usefixtures("packages")
 @pytest.mark.parametrize("example", EXAMPLES, ids=lambda path: path.parent.name)
 def test_the_example_kills_the_leader_and_gets_all_results(cluster: Cluster, example: Path) -> None:

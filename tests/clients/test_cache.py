@@ -10,6 +10,9 @@ import pytest
 
 from tests.cli.local import WAIT_S
 
+pytestmark = pytest.mark.slow
+
+
 ROOT = Path(__file__).parents[2]
 INSTALLER = """#!/bin/sh
 # Stands in for npm, go and pip: writes the first half, runs $INTERRUPTION, writes the second half.

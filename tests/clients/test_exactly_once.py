@@ -21,6 +21,9 @@ from tests.cli.local import wait_until
 from tests.clients.breaking_proxy import Proxies
 from tests.cluster.nodes import Cluster
 
+pytestmark = pytest.mark.slow
+
+
 THREADS = 4
 KEYS = [f"counter{n}" for n in range(6)]
 CALLS = 40

@@ -15,6 +15,9 @@ from eraft.types import split_address
 from tests.clients.breaking_proxy import Proxies
 from tests.cluster.nodes import Cluster, Node
 
+pytestmark = pytest.mark.slow
+
+
 CHANCE = 0.05
 
 

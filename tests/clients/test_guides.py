@@ -23,6 +23,9 @@ from tests.clients.guide import GUIDES, PRODUCTION, Guide
 from tests.clients.library import Missing, build_node, install_jars, install_packages, require
 from tests.cluster.nodes import Cluster, running
 
+pytestmark = pytest.mark.slow
+
+
 PASSWORD = "a/secret@with:signs"
 ADMIN_PASSWORD = "not for applications"
 DOWNLOADING = [

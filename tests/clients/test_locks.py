@@ -17,6 +17,9 @@ from tests.cli.local import wait_until
 from tests.cluster.nodes import Cluster
 from tests.docs.pages import blocks
 
+pytestmark = pytest.mark.slow
+
+
 THREADS = 4
 ROUNDS = 25
 """How often the lock is taken before and after a leader dies."""

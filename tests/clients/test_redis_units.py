@@ -20,6 +20,9 @@ from eraft.databases import MODES, STANDALONE
 from tests.clients import redis_units
 from tests.cluster.nodes import running, standalone_follower
 
+pytestmark = pytest.mark.slow
+
+
 NEWER_UNITS = ("type/hash-field-expire",)
 """Those of Redis 7.4."""
 

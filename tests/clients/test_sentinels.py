@@ -25,6 +25,9 @@ from tests.cli.local import wait_until
 from tests.clients.library import Library, Missing, build
 from tests.cluster.nodes import Cluster, running
 
+pytestmark = pytest.mark.slow
+
+
 COMMANDS = 20
 
 

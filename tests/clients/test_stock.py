@@ -14,6 +14,9 @@ from tests.clients.load import StockLoad, explain_stock
 from tests.cluster.nodes import Cluster
 from tests.linear.checker import Operation
 
+pytestmark = pytest.mark.slow
+
+
 COMMANDS = 100
 
 

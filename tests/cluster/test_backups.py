@@ -26,6 +26,9 @@ from tests.cli.local import ERAFT, WAIT_S, eraft, wait_until
 from tests.cluster.nodes import Cluster, running
 from tests.shardkv.commands.redis_server import SERVER, redis_server
 
+pytestmark = pytest.mark.slow
+
+
 LIBRARY = """#!lua name=reading
 redis.register_function('read', function(keys) return redis.call('get', keys[1]) end)
 """

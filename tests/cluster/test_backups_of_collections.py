@@ -14,6 +14,9 @@ from tests.cluster.nodes import Cluster
 from tests.shardkv.types import samples
 from tests.shardkv.types.samples import contents
 
+pytestmark = pytest.mark.slow
+
+
 JOBS = [b"%06d" % number * 10 for number in range(20_000)]
 
 

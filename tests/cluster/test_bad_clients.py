@@ -20,6 +20,9 @@ from tests.cli.local import SEGMENT_SIZE_BYTES, WAIT_S, wait_until
 from tests.cluster.nodes import Cluster, Node, Wire, command
 from tests.shardkv.commands.redis_server import SERVER, redis_server
 
+pytestmark = pytest.mark.slow
+
+
 MIB = limits.MIB
 PING = command("PING")
 PROTOCOL_ERRORS = {

@@ -26,6 +26,9 @@ from eraft.types import PROTOCOL, Message, MessageKind, NodeAddress
 from tests.cli.local import WAIT_S, wait_until
 from tests.cluster.nodes import Cluster, Node, Wire, command
 
+pytestmark = pytest.mark.slow
+
+
 PEER = Identity("test", 2, secrets.token_hex(16), {1: "127.0.0.1:1"})
 NEWER = PROTOCOL + 1
 

@@ -18,6 +18,8 @@ from tests.cluster.damage import durable_byte, flipped
 from tests.cluster.nodes import Cluster, running
 from tests.cluster.writing import ClusterWriter
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[Cluster]:

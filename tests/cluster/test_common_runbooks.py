@@ -16,6 +16,9 @@ from tests.cluster.nodes import FLAGS, Cluster
 from tests.docs.pages import blocks
 from tests.docs.runbooks import Example, examples
 
+pytestmark = pytest.mark.slow
+
+
 IMPATIENT = [str(Path(__file__).parent / "impatient"), *filter(None, [os.getenv("PYTHONPATH")])]
 VARYING = re.compile(r".*\d.*|-|[cp]ython|([KM]i)?B(/s)?,?")
 """The words that differ from run to run: numbers, addresses, absent values and units."""

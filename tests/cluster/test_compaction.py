@@ -2,9 +2,13 @@
 
 import os
 
+import pytest
+
 from eraft.cli import admin
 from tests.cli.local import eraft, wait_until
 from tests.cluster.nodes import Node, Wire
+
+pytestmark = pytest.mark.slow
 
 
 def test_the_disk_space_of_deleted_keys_comes_back(node: Node) -> None:

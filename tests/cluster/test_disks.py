@@ -23,6 +23,9 @@ from tests.cli.local import WAIT_S, eraft, wait_until
 from tests.cluster.damage import bad_syncs, durable_byte, flipped, tear, used_bytes
 from tests.cluster.nodes import Cluster, Node, Wire, command, segments
 
+pytestmark = pytest.mark.system
+
+
 MIB = limits.MIB
 SHUT_DOWN_S = 0.5
 IMPATIENT = (

@@ -14,6 +14,8 @@ from tests.cli.local import WAIT_S, wait_until
 from tests.cluster.nodes import Cluster, Wire, command
 from tests.cluster.writing import ClusterWriter
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def writer(cluster: Cluster) -> Iterator[ClusterWriter]:

@@ -21,7 +21,10 @@ from tests.cluster import migration
 from tests.cluster.migration import SERVERS, Following, application, assert_equal, call, source
 from tests.cluster.nodes import Cluster, running
 
-pytestmark = pytest.mark.skipif("7.0" not in SERVERS, reason="redis-server is not installed")
+pytestmark = [
+    pytest.mark.system,
+    pytest.mark.skipif("7.0" not in SERVERS, reason="redis-server is not installed"),
+]
 
 
 class Moving:

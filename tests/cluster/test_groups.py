@@ -10,6 +10,8 @@ import pytest
 from eraft.types import BUCKETS
 from tests.cluster.nodes import Cluster, running
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:

@@ -9,7 +9,11 @@ import pytest
 import eraft
 from tests.cluster.nodes import Cluster
 
-pytestmark = pytest.mark.usefixtures("compiled")
+pytestmark = [
+    pytest.mark.usefixtures("real_starts"),
+    pytest.mark.slow,
+    pytest.mark.usefixtures("compiled"),
+]
 
 MIXED = {"n1": "python", "n2": "cython", "n3": "python"}
 OTHER = {"python": "cython", "cython": "python"}

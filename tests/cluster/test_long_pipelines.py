@@ -18,6 +18,9 @@ from redis.retry import Retry
 from eraft import limits
 from tests.cluster.nodes import Node
 
+pytestmark = pytest.mark.slow
+
+
 FULL = os.environ.get("ERAFT_PIPELINES") == "full"
 # Smaller ones would fit into the buffers of the sockets.
 GETS, KEY = (300_000, "a") if FULL else (40_000, "a" * 250)

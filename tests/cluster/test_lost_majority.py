@@ -15,6 +15,9 @@ from eraft.storage.replica_rows import RocksStore
 from tests.cli.local import eraft, wait_until
 from tests.cluster.nodes import Cluster, Node, running
 
+pytestmark = pytest.mark.slow
+
+
 LOST = ("n1", "n2", "n3")
 KEYS = 300
 

@@ -10,6 +10,8 @@ from eraft.cli import admin
 from tests.cli.local import eraft, wait_until
 from tests.cluster.nodes import Cluster, Node, running
 
+pytestmark = pytest.mark.slow
+
 
 def moved(cluster: Cluster, name: str, make_node: Callable[..., Node]) -> Node:
     node = make_node(name)

@@ -6,6 +6,8 @@ import pytest
 
 from tests.cluster import nodes
 
+pytestmark = pytest.mark.slow
+
 
 def test_nodes_that_have_not_started_share_no_port(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch

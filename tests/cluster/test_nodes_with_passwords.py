@@ -2,8 +2,13 @@
 
 from pathlib import Path
 
+import pytest
+
 from tests.cli.local import eraft
 from tests.cluster.nodes import Cluster
+
+pytestmark = pytest.mark.slow
+
 
 SAVED = "a long password\r\n".encode("utf-8-sig")
 

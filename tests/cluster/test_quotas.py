@@ -17,6 +17,9 @@ from tests.chaos.disks import Subvolume
 from tests.cli.local import wait_until
 from tests.cluster.nodes import Node, Wire
 
+pytestmark = pytest.mark.system
+
+
 LEFT = """
 import os, sys
 from eraft.storage.free_space import FileSystem

@@ -14,6 +14,9 @@ from eraft.cli.local_cluster.free_ports import choose_base_port
 from tests.cli.local import WAIT_S, wait_until
 from tests.cluster.nodes import Cluster
 
+pytestmark = pytest.mark.system
+
+
 EXPORTER = shutil.which("prometheus-redis-exporter")
 NOT_ZERO = [
     "up",
@@ -63,7 +66,6 @@ def scrape(url: str) -> dict[str, float]:
     return {}
 
 
-@pytest.mark.slow
 @pytest.mark.skipif(EXPORTER is None, reason="prometheus-redis-exporter is not installed")
 def test_the_dashboard_has_all_its_series(url: str) -> None:
     with redis.Redis.from_url(url) as client, exporter(url) as metrics:
@@ -78,7 +80,6 @@ def test_the_dashboard_has_all_its_series(url: str) -> None:
     assert series.keys() >= set(PRESENT)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("protocol", [2, 3])
 def test_redis_py_reads_the_reports_on_memory_and_latency(url: str, protocol: int) -> None:
     with redis.Redis.from_url(url, protocol=protocol) as client:

@@ -11,6 +11,9 @@ from tests.cli.local import wait_until
 from tests.cluster.nodes import Cluster, running
 from tests.cluster.writing import ClusterWriter
 
+pytestmark = pytest.mark.slow
+
+
 VALUE = "v" * 50_000
 RETENTION_BYTES = 1024 * 1024
 TAIL_BYTES = 256 * 1024

@@ -1,9 +1,12 @@
 """The commands of operators on a cluster in standalone mode."""
 
+import pytest
 from redis import Redis
 
 from tests.cli.local import eraft
 from tests.cluster.nodes import Cluster
+
+pytestmark = pytest.mark.slow
 
 
 def test_the_mode_is_final(standalone: Cluster) -> None:

@@ -15,6 +15,9 @@ from tests.cli.migration.make_dumps import LIBRARY
 from tests.cluster.nodes import Cluster
 from tests.shardkv.commands.redis_server import SERVER, redis_server
 
+pytestmark = pytest.mark.slow
+
+
 JOBS = [b"%04d" % number * 250 for number in range(600)]
 
 

@@ -11,6 +11,9 @@ import eraft.node.node  # noqa: F401  declares all commands
 from eraft.shardkv.command_table.specs import COMMANDS
 from tests.cluster.nodes import Cluster, Wire, command
 
+pytestmark = pytest.mark.slow
+
+
 HOUR_MS = 3_600_000
 
 

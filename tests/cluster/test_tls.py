@@ -17,6 +17,9 @@ from eraft.cli.certificates import ca
 from tests.cli.local import ERAFT, WAIT_S, eraft, wait_until
 from tests.cluster.nodes import Node, Wire
 
+pytestmark = pytest.mark.slow
+
+
 NODES = (1, 2, 3)
 
 

@@ -9,6 +9,9 @@ import redis
 from tests.cli.local import WAIT_S
 from tests.cluster.nodes import Cluster
 
+pytestmark = pytest.mark.slow
+
+
 CLI = shutil.which("redis-cli")
 BENCHMARK = shutil.which("redis-benchmark")
 needs_cli = pytest.mark.skipif(CLI is None, reason="redis-cli is not installed")

@@ -5,10 +5,15 @@ import subprocess
 import time
 from pathlib import Path
 
+import pytest
+
 from eraft.cli import admin
 from eraft.cli.backups.command_reader import BEGIN_MARK, END_MARK
 from tests.cli.local import eraft, wait_until
 from tests.cluster.nodes import running
+
+pytestmark = pytest.mark.slow
+
 
 AHEAD = """
 #define _GNU_SOURCE

@@ -16,6 +16,9 @@ from tests.cli.local import SEGMENT_SIZE_BYTES, Local, eraft
 
 from .entries import RELEASES
 
+pytestmark = pytest.mark.slow
+
+
 ANSWERS = json.loads((RELEASES / "b6acc8a-admin.json").read_text())
 
 

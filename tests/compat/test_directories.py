@@ -18,6 +18,9 @@ from .store import (
     READS,
 )
 
+pytestmark = pytest.mark.slow
+
+
 WITH_TICKETS = [
     "a67341e8 killed",
     "a67341e8 stopped",

@@ -10,6 +10,9 @@ from tests.chaos.machines import connected
 from tests.chaos.privileges import real
 from tests.cli.local import WAIT_S, wait_until
 
+pytestmark = pytest.mark.slow
+
+
 MACHINES = ("1", "2", "3")
 PREPARE = """\
 cat > /etc/eraft.toml <<END

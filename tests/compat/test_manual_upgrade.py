@@ -24,6 +24,8 @@ from tests.docs.pages import blocks, script
 
 from .workers import BACKLOG, BlockedWorkers, Workers
 
+pytestmark = pytest.mark.slow
+
 
 class Release(NamedTuple):
     commit: str

@@ -13,6 +13,9 @@ from tests.examples.cluster import IDS, Example
 
 from .entries import RELEASES
 
+pytestmark = pytest.mark.slow
+
+
 COMMITS = [path.name.partition("-")[0] for path in sorted(RELEASES.glob("*-examples"))]
 
 

@@ -3,7 +3,12 @@
 import sys
 from collections.abc import Iterable
 
+import pytest
+
 from .surface import NEXT, names, released, surface
+
+pytestmark = pytest.mark.slow
+
 
 UPDATE = "then run: make generate"
 

@@ -19,6 +19,9 @@ from tests.containers.runtime import Container, Mount, Runtime, Spec
 from tests.containers.tools import need
 from tests.deploy.manual import HELM_INSTALL, SECRETS
 
+pytestmark = pytest.mark.slow
+
+
 CHART = ROOT / "deploy/chart"
 UPGRADE = "helm upgrade eraft deploy/chart --reuse-values --wait --set "
 CLAIM = """kubectl create -f - <<END
@@ -40,6 +43,7 @@ def helm(*words: str) -> subprocess.CompletedProcess[str]:
         "tls.secretName=a,password.secretName=b,serviceMonitor.enabled=true,backup.claimName=c",
     ],
 )
+@pytest.mark.containers
 def test_it_passes_the_linter(values: str) -> None:
     done = helm("lint", "--strict", "--set", values)
     assert done.returncode == 0, done.stdout
@@ -55,11 +59,13 @@ def test_it_passes_the_linter(values: str) -> None:
         ("insecure=true,backup.restore=a", "backup.restore needs backup.claimName"),
     ],
 )
+@pytest.mark.containers
 def test_unsafe_and_misspelt_values_are_refused(values: str, error: str) -> None:
     done = helm("template", "--set", values)
     assert (done.returncode, error in done.stderr) == (1, True), done.stderr
 
 
+@pytest.mark.containers
 def test_large_numbers_stay_as_they_are_written(tmp_path: Path) -> None:
     values = tmp_path / "values.yaml"
     values.write_text("image: {tag: 20260101}\nsettings: {cache_bytes: 67108864}")
@@ -68,6 +74,7 @@ def test_large_numbers_stay_as_they_are_written(tmp_path: Path) -> None:
     assert '"67108864"' in text
 
 
+@pytest.mark.containers
 def test_the_pods_get_the_mode() -> None:
     text = helm("template", "--set", "insecure=true,mode=standalone").stdout
     assert '{name: ERAFT_MODE, value: "standalone"}' in text
@@ -116,6 +123,7 @@ def wait_until_sound(kubelet: Kubelet) -> None:
 
 
 @pytest.mark.parametrize("mode", ["standalone", "cluster"])
+@pytest.mark.containers
 def test_no_write_is_lost_in_the_life_of_a_release(kubelet: Kubelet, mode: str) -> None:
     install = HELM_INSTALL.replace("mode=standalone", f"mode={mode}").rstrip()
     plane, pods = kubelet.plane, kubelet.pods

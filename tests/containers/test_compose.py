@@ -22,6 +22,9 @@ from tests.containers.image import ROOT
 from tests.containers.runtime import Container, Mount, Runtime, Spec
 from tests.containers.tools import need
 
+pytestmark = pytest.mark.slow
+
+
 KEYS = {f"key{number}": b"%d" % number for number in range(100)}
 
 
@@ -110,6 +113,7 @@ def stored(port: int) -> dict[str, bytes]:
         return {key: client.get(key) for key in KEYS}
 
 
+@pytest.mark.containers
 def test_a_client_on_the_host_uses_it_through_a_crash_and_a_restore(project: Project) -> None:
     first = project.start("m1")
     wait_until(lambda: b"m2 does not answer" in first.run("eraft", "ready").stdout, "m1 says why")
@@ -135,6 +139,7 @@ def test_a_client_on_the_host_uses_it_through_a_crash_and_a_restore(project: Pro
     assert "3 nodes" in second.do("eraft", "bench", "--ops", "set", "--requests", "300")
 
 
+@pytest.mark.containers
 def test_the_monitoring_profile_mounts_valid_files_and_scrapes_every_machine(
     tmp_path: Path,
 ) -> None:

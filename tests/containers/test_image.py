@@ -10,7 +10,10 @@ import eraft
 from tests.cli.local import wait_until
 from tests.containers.runtime import Mount, Runtime, Spec
 
+pytestmark = pytest.mark.slow
 
+
+@pytest.mark.containers
 def test_it_has_compiled_modules_and_no_compiler(runtime: Runtime) -> None:
     script = "eraft --version; id -u; ! command -v cc gcc ld pip; ! touch /opt/eraft/file"
     container = runtime.start(Spec("look", runtime.new_host(), ["sh", "-ec", script]))
@@ -18,6 +21,7 @@ def test_it_has_compiled_modules_and_no_compiler(runtime: Runtime) -> None:
     assert container.output().splitlines()[:2] == [f"eraft {eraft.__version__} (cython)", "10001"]
 
 
+@pytest.mark.containers
 def test_one_container_serves_and_is_healthy(runtime: Runtime, tmp_path: Path) -> None:
     volume, host = tmp_path / "volume", runtime.new_host()
     volume.mkdir()
@@ -37,6 +41,7 @@ def test_one_container_serves_and_is_healthy(runtime: Runtime, tmp_path: Path) -
 
 
 @pytest.mark.parametrize("program", [["redis-server"], []])
+@pytest.mark.containers
 def test_it_takes_the_command_of_a_redis(
     runtime: Runtime, tmp_path: Path, program: list[str]
 ) -> None:

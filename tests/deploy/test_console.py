@@ -12,6 +12,9 @@ from tests.cli.local import eraft, wait_until
 from tests.cluster.nodes import Cluster, running
 from tests.deploy.browser import CHROMIUM, Browser
 
+pytestmark = pytest.mark.system
+
+
 WIDTHS = (390, 1024, 1400, 2500)
 
 

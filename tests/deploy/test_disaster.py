@@ -14,6 +14,9 @@ from tests.cli.local import WAIT_S, await_no_alarms, wait_until
 from tests.docs.pages import blocks
 from tests.docs.runbooks import RUNBOOKS, examples
 
+pytestmark = pytest.mark.system
+
+
 PAGE = "lost-majority.md"
 (LOOK,) = examples(PAGE)
 RECOVER, REPLACE, *_ = blocks(RUNBOOKS / PAGE)

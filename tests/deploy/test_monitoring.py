@@ -29,9 +29,10 @@ PANELS = {
     for panel in BOARD["panels"]
     for target in panel["targets"]
 }
-pytestmark = pytest.mark.skipif(
-    shutil.which("prometheus") is None, reason="prometheus is not installed"
-)
+pytestmark = [
+    pytest.mark.system,
+    pytest.mark.skipif(shutil.which("prometheus") is None, reason="prometheus is not installed"),
+]
 
 
 def promtool(*words: object) -> str:

@@ -14,6 +14,9 @@ from tests.chaos.privileges import real
 from tests.cli.local import wait_until
 from tests.clients.library import LIBRARIES, Library, Missing, build
 
+pytestmark = pytest.mark.system
+
+
 HOSTS = ("1", "2", "3")
 LIST = ",".join(f"m{host}=shop{host}.example" for host in HOSTS)
 CERTS = f"eraft certs --cluster-id shop --dir /etc/eraft {LIST.replace(',', ' ')}"

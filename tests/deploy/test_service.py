@@ -15,6 +15,9 @@ from tests.cli.local import WAIT_S, wait_until
 from tests.deploy import systemd
 from tests.deploy.manual import BACKUP_LOGIN, CERTS, SERVICE, SETTINGS
 
+pytestmark = pytest.mark.system
+
+
 UNIT = Path(__file__).parents[2] / "deploy/eraft.service"
 
 LIST = "m1=10.0.0.1,m2=10.0.0.2,m3=10.0.0.3"

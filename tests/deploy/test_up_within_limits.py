@@ -17,6 +17,9 @@ from tests.chaos.namespaces import Network, run
 from tests.chaos.privileges import real
 from tests.cli.local import ERAFT, WAIT_S, wait_until
 
+pytestmark = pytest.mark.system
+
+
 LIMIT_BYTES = 240 * limits.MIB
 LIMITS = {"memory.max", "memory.limit_in_bytes"}
 HALF_A_SET = b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$8000000\r\n" + bytes(7_000_000)

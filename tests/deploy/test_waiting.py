@@ -12,7 +12,11 @@ from tests.chaos.machines import Machines, connected
 from tests.chaos.privileges import real
 from tests.cli.local import wait_until
 
-pytestmark = [real, pytest.mark.skipif(not shutil.which("curl"), reason="curl is not installed")]
+pytestmark = [
+    pytest.mark.system,
+    real,
+    pytest.mark.skipif(not shutil.which("curl"), reason="curl is not installed"),
+]
 
 SETTINGS = (
     "env ERAFT_MACHINE=m{} ERAFT_MACHINES=m1=one,m2=10.0.0.2 ERAFT_DATA_DIR=/var/lib/eraft"

@@ -30,6 +30,7 @@ from tests.deploy.manual import (
 from tests.docs.pages import blocks
 
 pytestmark = [
+    pytest.mark.system,
     real,
     pytest.mark.skipif(shutil.which("redis-cli") is None, reason="redis-cli is not installed"),
     pytest.mark.skipif(shutil.which("curl") is None, reason="curl is not installed"),

@@ -2,8 +2,13 @@
 
 import doctest
 
+import pytest
+
 from tests.cli.local import eraft
 from tests.docs.pages import DOCS, blocks
+
+pytestmark = pytest.mark.slow
+
 
 PAGE = (DOCS / "library/lessons.md").read_text()
 SCENE, SESSION = blocks("library/lessons.md", "python")

@@ -7,8 +7,12 @@ import subprocess
 import sys
 import threading
 
+import pytest
+
 from tests.cli.local import WAIT_S, wait_until
 from tests.examples.cluster import EXAMPLES, IDS, wait_equal
+
+pytestmark = pytest.mark.slow
 
 
 class Adder:

@@ -4,8 +4,12 @@ from __future__ import annotations
 
 import json
 
+import pytest
+
 from tests.cli.local import wait_until
 from tests.examples.cluster import IDS
+
+pytestmark = pytest.mark.slow
 
 
 def ask(cluster, node_id, **request):

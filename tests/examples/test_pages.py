@@ -10,6 +10,9 @@ import pytest
 from tests.clients.library import Missing, install_packages
 from tests.examples.pages import follow, install_examples, page
 
+pytestmark = pytest.mark.slow
+
+
 WITH_MEMBER, BY_HAND = page("members.md").split("## Set up a cluster by hand")
 needs_curl = pytest.mark.skipif(not shutil.which("curl"), reason="curl is not installed")
 

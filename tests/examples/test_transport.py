@@ -5,8 +5,12 @@ from __future__ import annotations
 import subprocess
 import sys
 
+import pytest
+
 from tests.cli.local import WAIT_S
 from tests.examples.cluster import EXAMPLES
+
+pytestmark = pytest.mark.slow
 
 
 def test_a_stopped_leader_restarts_from_its_disk_with_all_entries():

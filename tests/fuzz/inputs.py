@@ -31,7 +31,7 @@ class Target:
     """Feeds an input to both twins. Raises if they differ, or if one fails in an undeclared way."""
     seeds: Sequence[bytes]
     mutations: int = 2000
-    """How many mutations of the seeds `make test` checks."""
+    """How many mutations of the seeds `make test-system` checks."""
 
     @cached_property
     def _tokens_by_class(self) -> dict[str, list[bytes]]:

@@ -6,6 +6,8 @@ import pytest
 
 from tests.fuzz.targets import NAMES, load
 
+pytestmark = pytest.mark.system
+
 
 @pytest.mark.parametrize("name", NAMES)
 def test_the_twins_agree_on_seeds_and_their_mutations(name: str) -> None:

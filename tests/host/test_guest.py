@@ -23,6 +23,9 @@ from tests.cli.local import WAIT_S
 from tests.host.members import GID, Total, free_peers, member
 from tests.net.serving import until
 
+pytestmark = pytest.mark.slow
+
+
 SIGNALS = (signal.SIGTERM, signal.SIGINT)
 
 

@@ -16,6 +16,9 @@ from eraft.node.replica import proposals
 from tests.cli.local import SEGMENT_SIZE_BYTES, WAIT_S
 from tests.cluster.nodes import Node
 
+pytestmark = pytest.mark.slow
+
+
 GID = 1
 
 

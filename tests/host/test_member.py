@@ -14,6 +14,9 @@ from tests.cli.local import ERAFT, WAIT_S
 from tests.host.members import GID, Total, free_peers, member
 from tests.net.serving import certificate_of
 
+pytestmark = pytest.mark.slow
+
+
 STEADY = {"balance_interval_s": 3600.0, "retry_s": WAIT_S}
 
 

@@ -11,6 +11,8 @@ from tests.cli.local import SEGMENT_SIZE_BYTES, WAIT_S
 from tests.host.members import GID, Total, free_peers, member
 from tests.net.serving import until
 
+pytestmark = pytest.mark.slow
+
 
 async def test_an_emptied_member_stops_and_names_the_remedy(tmp_path, caplog):
     peers = free_peers(2)

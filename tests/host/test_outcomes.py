@@ -10,6 +10,8 @@ from tests.cli.local import WAIT_S
 from tests.host.members import GID, free_peers, member
 from tests.net.serving import until
 
+pytestmark = pytest.mark.slow
+
 
 async def test_a_proposal_whose_outcome_is_unknown_is_not_sent_again(tmp_path, monkeypatch):
     peers, lost = free_peers(2), []

@@ -11,6 +11,8 @@ from eraft._core.kv.key_cursor import Key
 from eraft.types import BUCKETS
 from tests.hot.twin import Twin
 
+pytestmark = pytest.mark.slow
+
 
 def parser(buffer: bytearray) -> None:
     it = Parser(CommandTable(()), buffer, [], 99, 99, 9, 99)

@@ -8,6 +8,9 @@ from eraft.learn import LESSONS
 from tests.cli.local import wait_until
 from tests.learn.reader import Reader, click, fields, press, visit
 
+pytestmark = pytest.mark.slow
+
+
 EXERCISES = {}
 
 

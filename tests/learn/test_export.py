@@ -10,6 +10,9 @@ from eraft.learn import LESSONS
 from tests.cli.local import eraft, wait_until
 from tests.learn.reader import click, fields, now, press, visit
 
+pytestmark = pytest.mark.slow
+
+
 TEXT = "</script><!-- <b>[a|b]</b> {} & /* recorded */ é"
 OWN = f"""
 from eraft.learn import lesson

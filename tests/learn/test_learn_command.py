@@ -17,6 +17,9 @@ from eraft.learn import LESSONS, find
 from tests.cli.local import ERAFT, WAIT_S, eraft
 from tests.learn.pages import served
 
+pytestmark = pytest.mark.slow
+
+
 OWN = """
 from eraft.learn import World, lesson
 

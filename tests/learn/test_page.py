@@ -18,6 +18,9 @@ from tests.learn.reader import (
     visit,
 )
 
+pytestmark = pytest.mark.system
+
+
 CODE_IS_WHOLE = """((pre) =>
   pre.scrollWidth <= pre.clientWidth && pre.scrollHeight <= pre.clientHeight
   && pre.querySelector("mark").textContent.includes(run.code.line))($("code").lastChild)"""

@@ -6,6 +6,9 @@ import pytest
 
 from eraft.learn import LESSONS, ShardWorld, play
 
+pytestmark = pytest.mark.slow
+
+
 SERVED = ("owned", "exporting")
 
 

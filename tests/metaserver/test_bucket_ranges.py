@@ -1,5 +1,6 @@
 """Ranges of buckets: every function agrees with lists that have the gid of each bucket."""
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -15,6 +16,9 @@ from eraft.metaserver.bucket_ranges import (
 )
 from eraft.metaserver.parts import UNOWNED, BucketRange
 from eraft.types import BUCKETS
+
+pytestmark = pytest.mark.slow
+
 
 PART = 30
 """Only so many buckets at either end are owned in these tests, so that ranges often touch."""

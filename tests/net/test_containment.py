@@ -10,6 +10,7 @@ from pathlib import Path
 from types import FrameType
 from typing import Any
 
+import pytest
 import uvloop
 
 from eraft import limits
@@ -22,6 +23,9 @@ from tests.cli.local import SEGMENT_SIZE_BYTES, WAIT_S
 from tests.cluster.nodes import Node, command
 from tests.injection import Place, injected, recorded
 from tests.net.serving import Stream, open_cluster, serving, until
+
+pytestmark = pytest.mark.slow
+
 
 OF_CLIENTS = (connections, admin_connection)
 OF_PEERS = (peer_link, peer_receiver)

@@ -11,6 +11,8 @@ from eraft.storage.rocks import RocksStore
 from tests.cluster.nodes import Node
 from tests.net.serving import open_cluster, serving, until
 
+pytestmark = pytest.mark.slow
+
 
 async def test_a_first_start_logs_nothing_like_a_fault(
     node: Node, caplog: pytest.LogCaptureFixture
@@ -62,7 +64,6 @@ async def test_there_is_one_compaction_at_a_time(
     assert begun == [True]
 
 
-@pytest.mark.slow
 async def test_rows_that_are_only_in_memory_take_room(
     node: Node, monkeypatch: pytest.MonkeyPatch
 ) -> None:

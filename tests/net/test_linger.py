@@ -1,7 +1,11 @@
 """Entries that wait for more commands are made in time, although nothing else happens."""
 
+import pytest
+
 from tests.cluster.nodes import Node
 from tests.net.serving import serving, until
+
+pytestmark = pytest.mark.slow
 
 
 async def test_each_wait_for_more_commands_ends(node: Node) -> None:

@@ -11,6 +11,8 @@ from eraft._impl import wal_writer
 from tests.cluster.nodes import Node
 from tests.net.serving import Stream, open_cluster, serving, until
 
+pytestmark = pytest.mark.slow
+
 
 async def test_answers_that_the_log_writer_cannot_send_leave_through_their_link(
     node: Node, monkeypatch: pytest.MonkeyPatch

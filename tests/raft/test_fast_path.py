@@ -10,6 +10,9 @@ from eraft.raft import Ready, fast_path
 from eraft.types import ConfState, HardState, MessageKind
 from tests.raft.solo import Solo
 
+pytestmark = pytest.mark.slow
+
+
 FIELDS = (
     *("replica_id", "match", "next", "probing", "window", "in_flight", "bytes_in_flight"),
     *("waiting_since", "fetching", "snapshotting", "snapshot_index", "active"),

@@ -16,6 +16,9 @@ from eraft.types import ConfState
 from tests.raft.host import Host
 from tests.raft.network import Faults, Network
 
+pytestmark = pytest.mark.slow
+
+
 SEEDS = int(os.environ.get("ERAFT_RAFT_SEEDS", "200"))
 ONE = os.environ.get("ERAFT_RAFT_SEED")
 CHUNKS = 10

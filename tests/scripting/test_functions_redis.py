@@ -9,6 +9,9 @@ from eraft.scripting import Library, Lua, ScriptError, Stopped
 from tests.scripting.real_redis import reply_of, sent
 from tests.shardkv.commands.redis_server import Connection
 
+pytestmark = pytest.mark.slow
+
+
 F = "redis.register_function('f', function(keys, args) return {keys, args} end)"
 
 FIRST_LINES = """

@@ -11,6 +11,9 @@ from lupa.lua51 import LuaError, LuaRuntime
 from eraft import limits
 from eraft.scripting import Lua, Script
 
+pytestmark = pytest.mark.slow
+
+
 ITEMS = ["a", "b", ".", "%a", "%d", "%%", "[ab]", "[^a]", "[%d-]", "[]a]", "%w", "-", "%.", "%s"]
 OTHERS = ["(", ")", "()", "%1", "%2", "%bab", "%f[a]", "%f[^b]", "^", "$", "[a", "%", "%f"]
 PATTERNS = st.lists(

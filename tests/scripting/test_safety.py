@@ -13,6 +13,9 @@ from eraft.scripting import Lua, Script, ScriptError, Stopped
 from tests.scripting.clock import LOOK_S, RUNTIME_S, InstructionClock
 from tests.scripting.hostile import ENDLESS
 
+pytestmark = pytest.mark.slow
+
+
 NO_MEMORY = "it needs more than 16777216 bytes of memory"
 CROWDED = "for n = 1, 2 ^ 14 + 1 do t[2 ^ 52 + (n * (2 ^ 15 - 1) - 0x43300000) % 2 ^ 32] = true end"
 """Its numbers are apart until the last one doubles the table `t`, so filling that is fast."""

@@ -12,6 +12,9 @@ from tests.scripting.real_redis import reply_of, sent
 from tests.shardkv.commands.frames import Frame
 from tests.shardkv.commands.redis_server import Connection
 
+pytestmark = pytest.mark.slow
+
+
 VALUES = r"""
 return 1
 return 'a'

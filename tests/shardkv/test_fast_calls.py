@@ -15,6 +15,9 @@ from tests.shardkv.group import START_MS, Group, encode
 from tests.shardkv.random_writes import KEYS, draw
 from tests.shardkv.types.trees import make_tiny
 
+pytestmark = pytest.mark.slow
+
+
 READS = (b"get", b"EXISTS", b"TTL", b"pttl", b"STRLEN", b"GETRANGE")
 
 
@@ -53,7 +56,6 @@ def test_both_ways_do_the_same(seed: int) -> None:
         assert len(replies) == fast.writes.count
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("type_name", random_types.TYPES)
 def test_both_ways_do_the_same_for_each_type(type_name: str, monkeypatch) -> None:
     make_tiny(monkeypatch)

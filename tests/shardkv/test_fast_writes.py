@@ -19,6 +19,8 @@ from tests.shardkv import random_commands
 from tests.shardkv.group import START_MS, Group, encode
 from tests.shardkv.random_writes import KEYS, draw
 
+pytestmark = pytest.mark.slow
+
 
 class Side:
     """A group whose commands are applied in one of the two ways."""

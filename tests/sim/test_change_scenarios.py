@@ -11,6 +11,9 @@ from eraft.storage.write_ahead_log import WriteAheadLog
 from tests.sim.opening import reopened
 from tests.sim.scenario import GID, reliable
 
+pytestmark = pytest.mark.slow
+
+
 NEW = 4
 """The node that has no replica at first."""
 

@@ -19,6 +19,9 @@ from tests.sim.opening import opened
 from tests.sim.scenario import SMALL_LOG, SMALL_LOG_LIMIT_BYTES, Scenario, reliable, unreliable
 from tests.sim.table_versions import versions
 
+pytestmark = pytest.mark.slow
+
+
 ROUNDS = 3
 ROUND_S = 4.0
 

@@ -17,6 +17,9 @@ from tests.sim.conversation import Conversation
 from tests.sim.scenario import GID, SMALL_LOG, Scenario, reliable
 from tests.sim.world import World
 
+pytestmark = pytest.mark.slow
+
+
 NOT_EXECUTED = (b"MOVED", b"CLUSTERDOWN", b"TRYAGAIN")
 UNKNOWN = b"TIMEOUT outcome unknown"
 

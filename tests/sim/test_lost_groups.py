@@ -15,6 +15,8 @@ from tests.sim.portable_random import PortableRandom
 from tests.sim.shards import KEYS, Shards
 from tests.sim.world import World
 
+pytestmark = pytest.mark.slow
+
 
 def test_a_group_goes_on_from_one_replica_and_gets_others() -> None:
     shards = Shards()

@@ -7,6 +7,9 @@ import pytest
 from tests.sim.opening import opened
 from tests.sim.world import World
 
+pytestmark = pytest.mark.slow
+
+
 CHANGES = {"table": "META RATE 7", "users": "META SETUSER ann resetpass >new"}
 """What only one of the two has; before that, the rate is 5 and the password is old."""
 ENDS = ("10.0.0.9:9", "10.0.0.1:1")

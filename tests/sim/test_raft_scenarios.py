@@ -14,6 +14,9 @@ from eraft.raft.kinds import COMMANDS
 from eraft.types import MessageKind
 from tests.sim.scenario import GID, Scenario, reliable, reordering, unreliable
 
+pytestmark = pytest.mark.slow
+
+
 ELECTION_S = limits.ELECTION_TICKS * limits.TICK_S
 REQUESTS = (MessageKind.PRE_VOTE, MessageKind.VOTE, MessageKind.APPEND, MessageKind.HEARTBEAT)
 

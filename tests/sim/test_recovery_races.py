@@ -15,6 +15,8 @@ from tests.sim.lost_groups import ask, check_buckets, recover
 from tests.sim.scenario import SMALL_LOG, reliable
 from tests.sim.shards import Shards
 
+pytestmark = pytest.mark.slow
+
 
 def hold_log(shards: Shards, slow: int) -> set[int]:
     """Let no record of a node become durable while the returned set has the node."""

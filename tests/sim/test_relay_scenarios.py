@@ -3,6 +3,8 @@
 from collections.abc import Callable
 from functools import partial
 
+import pytest
+
 from eraft._impl import frames
 from tests.node.relay.fronts import (
     FRONT,
@@ -16,6 +18,9 @@ from tests.node.relay.fronts import (
     standalone,
 )
 from tests.sim.world import World
+
+pytestmark = pytest.mark.slow
+
 
 IF_FLAG = "EVAL \"return redis.call('GET', 'flag') and redis.call('INCR', 'n')\" 0"
 

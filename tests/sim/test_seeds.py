@@ -28,6 +28,9 @@ from tests.sim.run import (
 )
 from tests.storage.pausing import PausingScan
 
+pytestmark = pytest.mark.slow
+
+
 DIGESTS = f"""
 from tests.sim.moving import simulate_moves
 from tests.sim.run import simulate

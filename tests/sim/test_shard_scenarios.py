@@ -16,6 +16,9 @@ from tests.sim.scenario import SMALL_LOG, reliable, unreliable
 from tests.sim.shards import KEYS, Shards
 from tests.sim.table_versions import versions
 
+pytestmark = pytest.mark.slow
+
+
 VALUE_BYTES = 1000
 
 

@@ -14,6 +14,9 @@ from eraft.storage import rows as layout
 from tests.sim.conditions import Conditions
 from tests.sim.scenario import SMALL_LOG, SMALL_LOG_LIMIT_BYTES, Scenario, reliable, unreliable
 
+pytestmark = pytest.mark.slow
+
+
 ROUNDS = 10
 
 

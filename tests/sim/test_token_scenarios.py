@@ -18,6 +18,9 @@ from tests.sim.moving import SMALL_MOVES
 from tests.sim.scenario import SMALL_LOG, reliable, unreliable
 from tests.sim.shards import Shards
 
+pytestmark = pytest.mark.slow
+
+
 MARK_BYTES = 4
 
 

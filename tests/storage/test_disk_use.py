@@ -22,6 +22,9 @@ from eraft.storage.rows import DATA, generation_range, prefix
 from eraft.storage.snapshots import delete_generation
 from tests.cli.local import wait_until
 
+pytestmark = pytest.mark.slow
+
+
 BUFFER = 256 * limits.KIB
 ROW = 1000
 FIXED = rocks_bounds.OVERHEAD_BUFFERS * BUFFER

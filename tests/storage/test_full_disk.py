@@ -15,6 +15,9 @@ from eraft import limits
 from eraft.errors import StoreStalled
 from eraft.storage.rocks import RocksStore
 
+pytestmark = pytest.mark.slow
+
+
 WAIT_S = 180.0
 
 

@@ -27,6 +27,9 @@ from eraft.types import ConfState, GroupState, HardState
 from tests.sim.memory_files import MemoryFiles
 from tests.storage.conftest import STORE_ID
 
+pytestmark = pytest.mark.slow
+
+
 GIDS = (1, 2, 3)
 CONF = ConfState((1, 2, 3))
 SEEDS_A_TEST = 25

@@ -24,6 +24,9 @@ from eraft.cli.main import main
 from tests.cli.local import wait_until
 from tests.cluster.nodes import Cluster, Node, command, running
 
+pytestmark = pytest.mark.slow
+
+
 KEYS = {b"key%d" % n: b"%d" % n * (1 + 4000 * (n % 50 == 0)) for n in range(2000)}
 BREAKS = 6
 ATTEMPTS = BREAKS + 1

@@ -11,6 +11,9 @@ import pytest
 from eraft.cli.lifecycle import processes
 from tests.cli.local import WAIT_S
 
+pytestmark = pytest.mark.slow
+
+
 SLEEPER = "import sys, time; print('up', flush=True); time.sleep(600)"
 
 

@@ -13,6 +13,9 @@ from eraft.cli.lifecycle import processes
 from eraft.cli.local_cluster.free_ports import choose_base_port
 from tests.cli.local import SEGMENT_SIZE_BYTES, WAIT_S, Local, answers, eraft, read_pid, wait_until
 
+pytestmark = pytest.mark.slow
+
+
 FLAGS = ("--segment-size-bytes", SEGMENT_SIZE_BYTES)
 ANSWER_S = 20.0
 """After this a client asks another node: some tests stop nodes."""

@@ -13,6 +13,9 @@ from eraft.cli.lifecycle import move_progress, replica_placement
 from eraft.cli.machines import machine_command
 from tests.cli.machines.fake_cluster import Cluster
 
+pytestmark = pytest.mark.slow
+
+
 Run = Callable[..., None]
 
 

@@ -16,7 +16,10 @@ from tests.shardkv.commands.redis_server import SERVER, Connection, redis_server
 NOWHERE = b"127.0.0.99"
 """An address of this machine at which nothing listens."""
 
-pytestmark = pytest.mark.skipif(SERVER is None, reason="redis-server is not installed")
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(SERVER is None, reason="redis-server is not installed"),
+]
 
 
 @pytest.fixture(scope="module")

@@ -1,5 +1,6 @@
 """Rows become the same replies as the commands' functions give, in compiled and in pure code."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -13,6 +14,9 @@ from eraft.fast_syntax import ReplyShape, range_shape
 from eraft.shardkv.shard_state_machine import ClockBehind, ShardStateMachine
 from eraft.storage.replica_rows import MemoryStore, ReplicaRows
 from tests.hot.differential import thorough
+
+pytestmark = pytest.mark.slow
+
 
 KEYS = [b"a", b"b", b"c", b"d"]
 SINGLE = {

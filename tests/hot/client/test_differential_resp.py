@@ -2,6 +2,7 @@
 
 from typing import Any
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -12,6 +13,9 @@ from eraft._pure.client import inline_commands as pure_inline
 from eraft._pure.client import resp as pure
 from tests.hot.differential import agree, outcome, thorough
 from tests.hot.parsing import PLAIN_COMMANDS, PREFIXES, Connection, command
+
+pytestmark = pytest.mark.slow
+
 
 LARGE_ROW = row_codec.data_key(PREFIXES[1], b"a")
 LIMITS: dict[str, Any] = {

@@ -15,6 +15,9 @@ from eraft._pure.wire.hashing import bucket_of
 from eraft.types import BUCKETS
 from tests.hot.parsing import PLAIN_COMMANDS, PREFIXES, Connection, command
 
+pytestmark = pytest.mark.slow
+
+
 TWINS = ((compiled, compiled_replies), (pure, pure_replies))
 GET, SET = command(b"GET", b"a"), command(b"SET", b"a", b"v")
 REQUESTS = [

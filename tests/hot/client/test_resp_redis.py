@@ -14,6 +14,9 @@ from tests.hot import parsing
 from tests.hot.parsing import LINE_BYTES, VALUE_BYTES
 from tests.shardkv.commands.redis_server import SERVER, Connection, redis_server
 
+pytestmark = pytest.mark.slow
+
+
 RECEIVED_AT_ONCE_BYTES = 16 * 1024
 
 PING = b"*1\r\n$4\r\nPING\r\n"

@@ -1,5 +1,6 @@
 """Compiled and pure code read the same commands from an entry, also from a damaged one."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -7,6 +8,9 @@ from eraft._core.kv import apply as compiled
 from eraft._pure.kv import apply as pure
 from tests.hot.differential import agree, thorough
 from tests.hot.parsing import command
+
+pytestmark = pytest.mark.slow
+
 
 commands = st.lists(st.binary(max_size=40), min_size=1, max_size=5).map(lambda args: command(*args))
 

@@ -1,11 +1,15 @@
 """Compiled and pure code make the same keys, rows and digests."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from eraft._core.kv import row_codec as compiled
 from eraft._pure.kv import row_codec as pure
 from tests.hot.differential import agree, outcome, thorough
+
+pytestmark = pytest.mark.slow
+
 
 keys = st.one_of(st.sampled_from([b"a", b"b", b"{a}", b"{}", b""]), st.binary(max_size=40))
 numbers = st.one_of(

@@ -1,11 +1,15 @@
 """Compiled and pure commit index agree."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from eraft._core.log import commit as compiled
 from eraft._pure.log import commit as pure
 from tests.hot.differential import agree, outcome, thorough
+
+pytestmark = pytest.mark.slow
+
 
 ids = st.one_of(st.integers(1, 8), st.sampled_from([-1, 0, 2**63, 2**64 - 1, 2**64]))
 indexes = st.one_of(st.integers(0, 9), st.sampled_from([-(2**70), -1, 2**63 - 1, 2**63, 2**70]))

@@ -3,12 +3,16 @@
 import struct
 from typing import Any
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from eraft._core.log import entry_log as compiled
 from eraft._pure.log import entry_log as pure
 from tests.hot.differential import agree, outcome, thorough
+
+pytestmark = pytest.mark.slow
+
 
 header = struct.Struct("<IBQ")
 terms = st.one_of(st.integers(1, 4), st.sampled_from([-1, 0, 2**63, 2**64 - 1, 2**64]))

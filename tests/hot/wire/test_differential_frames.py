@@ -4,6 +4,7 @@ import struct
 from typing import Any
 from zlib import crc32
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -11,6 +12,9 @@ from eraft._core.wire import frames as compiled
 from eraft._pure.wire import frames as pure
 from eraft.types import Message
 from tests.hot.differential import agree, outcome, thorough
+
+pytestmark = pytest.mark.slow
+
 
 u64 = st.one_of(st.integers(0, 300), st.integers(0, 2**64 - 1), st.sampled_from([-1, 2**64]))
 wire_u64 = st.integers(0, 2**64 - 1)

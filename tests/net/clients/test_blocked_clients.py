@@ -12,8 +12,9 @@ from eraft.types import split_address
 from tests.cluster.nodes import command
 from tests.net.serving import Stream, serving_tls, until
 
+pytestmark = pytest.mark.slow
 
-@pytest.mark.slow
+
 async def test_clients_that_hang_up_get_no_element_and_are_freed(
     tmp_path: Path, no_collector: None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -71,7 +72,6 @@ async def test_a_read_that_need_not_wait_is_answered_before_the_end_of_its_input
         assert reply.startswith(b"*1\r\n")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("reads", [True, False])
 async def test_an_element_stays_in_its_ticket_until_the_kernel_has_all_of_it(
     tmp_path: Path, reads: bool

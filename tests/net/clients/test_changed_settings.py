@@ -4,7 +4,12 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from tests.net.serving import Stream, serving_tls
+
+pytestmark = pytest.mark.slow
+
 
 REFUSED = b"-ERR max number of clients reached\r\n"
 

@@ -1,7 +1,11 @@
 """Clients that send no more, and still read."""
 
+import pytest
+
 from tests.cluster.nodes import Node
 from tests.net.serving import Stream, serving
+
+pytestmark = pytest.mark.slow
 
 
 async def test_a_connection_stays_while_replies_leave(node: Node) -> None:

@@ -10,8 +10,9 @@ from eraft.cli.backups.meter import Meter
 from eraft.cli.nodes import Nodes
 from tests.net.serving import Stream, serving_tls
 
+pytestmark = pytest.mark.slow
 
-@pytest.mark.slow
+
 @pytest.mark.parametrize("cause", ["connection", "full disk"])
 async def test_a_copy_that_breaks_off_begins_again(capsys, tmp_path: Path, cause: str) -> None:
     async def break_off() -> None:

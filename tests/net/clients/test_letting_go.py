@@ -13,6 +13,9 @@ from eraft.shardkv import scan
 from tests.cluster.nodes import Node, command
 from tests.net.serving import Stream, open_cluster, serving, until
 
+pytestmark = pytest.mark.slow
+
+
 LARGE_BYTES = 30 * limits.MIB
 """More than the sockets hold."""
 

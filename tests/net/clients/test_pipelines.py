@@ -11,6 +11,9 @@ from eraft import limits
 from tests.cluster.nodes import command
 from tests.net.serving import Stream, serving_tls, until
 
+pytestmark = pytest.mark.slow
+
+
 VALUE = b"v" * 100_000
 REPLY = b"$%d\r\n%b\r\n" % (len(VALUE), VALUE)
 TIMES = 150

@@ -8,6 +8,8 @@ import pytest
 from tests.cluster.nodes import command
 from tests.net.serving import Stream, serving_tls, until
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize("tls", [False, True], ids=["plain", "tls"])
 async def test_the_node_waits_each_time_that_a_client_does_not_read(

@@ -20,6 +20,8 @@ from eraft.net.server import Server
 from tests.cluster.nodes import command
 from tests.net.serving import Stream, serving_tls, trusting, until
 
+pytestmark = pytest.mark.slow
+
 
 async def test_every_reply_comes_whole(tmp_path: Path) -> None:
     async with serving_tls(tmp_path) as server:
@@ -184,7 +186,6 @@ async def test_clients_without_tls_are_told_so(tmp_path: Path) -> None:
         stream.writer.close()
 
 
-@pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("openssl"), reason="needs openssl")
 async def test_a_client_may_ask_for_small_records_and_for_new_keys(tmp_path: Path) -> None:
     """Python's `ssl` can do neither. For s_client, a line with K asks for new keys."""

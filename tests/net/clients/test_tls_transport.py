@@ -7,9 +7,13 @@ from contextlib import closing
 from pathlib import Path
 from types import SimpleNamespace
 
+import pytest
+
 from eraft._impl import sockets, tls_records
 from eraft.net.clients.tls_transport import Handshakes, TlsTransport
 from tests.hot.tls_pair import decrypted, tls_pair
+
+pytestmark = pytest.mark.slow
 
 
 async def test_a_tls_message_repeats_no_reply_that_waits(tmp_path: Path) -> None:

@@ -18,6 +18,9 @@ from tests.cli.local import WAIT_S
 from tests.cluster.nodes import Node, command
 from tests.net.serving import Stream, open_cluster, serving, until
 
+pytestmark = pytest.mark.slow
+
+
 SENDERS = 3 * FULL_BUFFERS
 APPENDS = 40
 UNFINISHED = command("ECHO", bytes(16 * limits.RECEIVE_BUFFER_BYTES))[:-1]

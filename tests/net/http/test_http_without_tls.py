@@ -2,9 +2,13 @@
 
 from pathlib import Path
 
+import pytest
+
 from eraft.cli.certificates import ca
 from tests.cluster.nodes import Node
 from tests.net.serving import Stream, certificate_of, serving
+
+pytestmark = pytest.mark.slow
 
 
 async def test_a_browser_gets_the_right_scheme(node: Node, tmp_path: Path) -> None:

@@ -23,6 +23,9 @@ from tests.cli.local import WAIT_S
 from tests.cluster.nodes import Node
 from tests.net.serving import Stream, open_cluster, serving, until
 
+pytestmark = pytest.mark.slow
+
+
 METRICS = Path(__file__).parents[3] / "docs/reference/metrics.md"
 GET = b"GET %b HTTP/1.1\r\nHost: x\r\n\r\n"
 

@@ -22,6 +22,9 @@ from tests.cli.local import WAIT_S
 from tests.cluster.nodes import Node
 from tests.net.serving import Stream, serving, until
 
+pytestmark = pytest.mark.slow
+
+
 COUNT = 1000
 GREETING = handshake.encode(Identity("test", 2, "a", {}), 1, handshake.MAIN, 1)
 NEW_NODE = handshake.encode(Identity("test", 3, "b", {}), 1, handshake.MAIN, 1)

@@ -12,6 +12,9 @@ from eraft.cli.certificates import ca
 from tests.cluster.nodes import Node, command
 from tests.net.serving import Stream, certificate_of, serving
 
+pytestmark = pytest.mark.slow
+
+
 HTTP = b"GET / HTTP/1.1\r\nHost: a\r\n\r\n"
 TLS = bytes.fromhex("16030100c8010000c40303") + bytes(200)
 REDIS = command("PING")

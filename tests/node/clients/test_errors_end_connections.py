@@ -25,6 +25,9 @@ from tests.sim import conversation
 from tests.sim.opening import opened
 from tests.sim.world import World
 
+pytestmark = pytest.mark.slow
+
+
 FILES = {
     module.__file__
     for module in (

@@ -11,6 +11,9 @@ from tests.sim.conversation import Conversation, encoded
 from tests.sim.opening import opened
 from tests.sim.world import World
 
+pytestmark = pytest.mark.slow
+
+
 OK = b"+OK\r\n"
 
 

@@ -10,6 +10,9 @@ import pytest
 
 from eraft import IMPL
 
+pytestmark = pytest.mark.system
+
+
 REACHED = (
     "a transaction has at most N bytes",
     "a transaction has at most N commands",

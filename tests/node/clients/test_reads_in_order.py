@@ -14,6 +14,9 @@ from tests.sim.opening import reopened
 from tests.sim.portable_random import PortableRandom
 from tests.sim.world import TICK_US, World
 
+pytestmark = pytest.mark.slow
+
+
 KEYS = ("{t}0", "{t}1", "{t}2")
 EXPIRED = "{t}expired"
 """To read this key, a leader often has to write first: the log's clock is behind."""

@@ -14,6 +14,9 @@ from eraft.shardkv.permissions import Permissions
 from tests.node.commands.conftest import RealRedis
 from tests.node.commands.local_node import LocalNode
 
+pytestmark = pytest.mark.slow
+
+
 RULES = [
     "",
     "+@all ~*",

@@ -12,6 +12,9 @@ from tests.node.commands.decoding import decoded
 from tests.node.commands.local_node import LocalNode
 from tests.shardkv.redis_version import flags_as_in_eraft, is_as_in_redis
 
+pytestmark = pytest.mark.slow
+
+
 SAME = """
 PING | PING x | PING a b | ECHO a | ECHO | SELECT 0 | SELECT 00 | SELECT 1 | SELECT a | SELECT -1
 SELECT 0 0

@@ -13,6 +13,9 @@ from tests.node.commands.decoding import decoded
 from tests.node.commands.local_node import LocalNode
 from tests.shardkv.random_commands import is_in_random_types
 
+pytestmark = pytest.mark.slow
+
+
 IMPORT_THE_REST = """
 import sys
 from importlib import import_module

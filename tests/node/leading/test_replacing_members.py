@@ -21,6 +21,9 @@ from tests.sim.conditions import Conditions
 from tests.sim.conversation import Conversation
 from tests.sim.world import World
 
+pytestmark = pytest.mark.slow
+
+
 TICKS = 1200
 
 

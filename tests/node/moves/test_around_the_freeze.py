@@ -4,6 +4,8 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager
 from unittest.mock import patch
 
+import pytest
+
 from eraft._impl import hashing
 from eraft.metaserver.operations import Cancel, Move
 from eraft.node.moves.move_target import Importer
@@ -11,6 +13,9 @@ from eraft.shardkv.ownership import State
 from tests.sim.conditions import Conditions
 from tests.sim.conversation import encoded
 from tests.sim.opening import opened
+
+pytestmark = pytest.mark.slow
+
 
 BUCKET = hashing.bucket_of(b"k")
 RANGES = ((BUCKET, BUCKET),)

@@ -9,6 +9,9 @@ from eraft._impl import frames
 from eraft.errors import ProtocolError
 from eraft.node.moves.move_frames import Chunk, MoveOutcome, Page, PageHead, Pull
 
+pytestmark = pytest.mark.slow
+
+
 NUMBERS = st.integers(0, 2**62 - 1)
 CURSORS = st.binary(max_size=80)
 PULLS = st.builds(

@@ -14,6 +14,9 @@ from tests.sim.conversation import encoded
 from tests.sim.opening import opened
 from tests.sim.world import World
 
+pytestmark = pytest.mark.slow
+
+
 KEY = "counter"
 BUCKET = hashing.bucket_of(KEY.encode())
 

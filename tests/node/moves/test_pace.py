@@ -4,6 +4,9 @@ import pytest
 
 from eraft.node.moves.move_source import MOVE_COMMAND_S, MOVE_REST_S, Pace
 
+pytestmark = pytest.mark.slow
+
+
 MANY = 1_000_000
 
 

@@ -6,12 +6,17 @@ from contextlib import contextmanager
 from types import FrameType
 from typing import Any, NamedTuple
 
+import pytest
+
 import eraft
 from eraft import limits
 from eraft.metaserver.operations import Move
 from tests.sim.conditions import Conditions
 from tests.sim.opening import opened
 from tests.sim.world import World
+
+pytestmark = pytest.mark.slow
+
 
 SOURCE = eraft.__path__[0]
 FEW, MANY = 16, 80

@@ -10,6 +10,9 @@ from eraft.node.moves.move_target import MOVE_COMMIT_S, Step, check_rows, may_fr
 from eraft.shardkv.moves.bucket_transfer import Import
 from eraft.shardkv.ownership import Run, State
 
+pytestmark = pytest.mark.slow
+
+
 MOVE = Move(epoch=9, start=0, end=99, src=1, dst=2)
 
 

@@ -24,6 +24,9 @@ from tests.sim.conversation import encoded
 from tests.sim.opening import opened
 from tests.sim.world import World
 
+pytestmark = pytest.mark.slow
+
+
 SEGMENT_BYTES = Conditions().segment_bytes
 VALUE = b"v" * 20_000
 KEYS = 40

@@ -8,6 +8,9 @@ from eraft.shardkv.command_table.specs import COMMANDS, CommandSpec, Kind
 from tests.shardkv.commands.redis_server import Connection
 from tests.shardkv.redis_version import flags_as_in_eraft, is_as_in_redis, redis_has
 
+pytestmark = pytest.mark.slow
+
+
 EVERY = list(COMMANDS.values()) + [
     subcommand for spec in COMMANDS.values() for subcommand in spec.subcommands
 ]

@@ -9,6 +9,9 @@ from tests.shardkv.commands.comparison import compare
 from tests.shardkv.commands.redis_server import Connection
 from tests.shardkv.group import Group
 
+pytestmark = pytest.mark.slow
+
+
 OPTIONS = (
     *([], [b"LEN"], [b"IDX", b"WITHMATCHLEN"]),
     *([b"IDX", b"MINMATCHLEN", b"2"], [b"IDX", b"MINMATCHLEN", b"-2"]),

@@ -10,6 +10,8 @@ from tests.shardkv.commands.redis_server import Connection
 from tests.shardkv.group import Group
 from tests.shardkv.random_commands import command, number
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize("seed", range(40))
 def test_random_commands(redis: Connection, seed: int, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -18,6 +18,9 @@ from tests.hot.parsing import command
 from tests.shardkv.group import WHOLE_SPACE
 from tests.shardkv.replicated import Replicated
 
+pytestmark = pytest.mark.slow
+
+
 KEYS = sorted((b"k%d" % number for number in range(6)), key=hashing.bucket_of)
 PLACES = [hashing.bucket_of(key) for key in KEYS]
 ENDS = [place - 1 for place in PLACES[1:]] + [BUCKETS - 1]
