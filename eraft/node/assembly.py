@@ -279,7 +279,7 @@ def _on_users(node: Node) -> None:
     for client in list(node.service.clients.values()):
         client.on_users_changed()
     node.events.subscriptions.on_users_changed()
-    node.service.sentinel_events.subscriptions.on_users_changed()
+    node.events.sentinel_subscriptions.on_users_changed()
     for shard in node.router.groups.values():
         shard.sync_notifier()
     node.service.waiting.route_soon()  # some may have waited for them

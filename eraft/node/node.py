@@ -220,7 +220,7 @@ class Node:
         self.older_fronts.tick()
         self.relays.tick()
         self.events.tick(self._misses_messages)
-        self.service.tracking.tick()
+        self.service.tick_tracking()
         self.service.monitors.tick()
         self.generations.tick()
         self.sending.tick()
@@ -325,8 +325,8 @@ class Node:
         """Forget a client connection that is gone."""
         client.on_lost()
         self.events.subscriptions.end(client)
-        self.service.sentinel_events.subscriptions.end(client)
-        self.service.tracking.table.end(client.session)
+        self.events.sentinel_subscriptions.end(client)
+        self.service.tracking.end(client.session)
         self.service.clients.pop(client.session.id, None)
         self.service.tickets.graces.end(client.session.id)
         if client.session.monitor:

@@ -418,7 +418,7 @@ class Connection(connection_input.ConnectionInput):
         if (tracker := session.tracker) is not None:
             keys, tracker.reading, tracker.has_read = tracker.reading, [], bool(tracker.reading)
             if keys:
-                self.service.tracking.table.remember(session.id, keys)
+                self.service.tracking.remember(session.id, keys)
         return pending
 
     def reply(self, value: Any) -> None:

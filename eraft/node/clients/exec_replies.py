@@ -119,7 +119,7 @@ class ExecReply:
         if tracker and any(spec.name in _BEGIN_CACHING for _, spec, _ in transaction.deferred):
             tracked_commands.end_opting(connection, tracker)
             if keys := tracked_commands.keys_read_by(transaction, connection.parser.tag):
-                connection.service.tracking.table.send(connection.session.id, [keys])
+                connection.service.tracking.send(connection.session.id, [keys])
 
     def _finish(self, data: bytes) -> None:
         connection, pending = self._connection, self._pending

@@ -35,7 +35,7 @@ def subscribe(
         connection.hold_for_replies(spec, args)
         return
     context, own = connection.service.context, connection.session.subscriptions
-    subscriptions = connection.service.sentinel_events.subscriptions
+    subscriptions = connection.service.events.sentinel_subscriptions
     scope, names = spec.function(args)
     is_leaving = spec.name in pubsub.UNSUBSCRIBING
     if len(names) + (0 if is_leaving else sum(map(len, own))) > limits.SENTINEL_SUBSCRIPTIONS:

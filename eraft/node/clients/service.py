@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 
+from eraft._impl import frames
 from eraft.metaserver.cluster_settings import Redeliver
 from eraft.node.clients.blocking.blocked_clients import BlockedClients
 from eraft.node.clients.blocking.polling import Polling
@@ -12,8 +13,8 @@ from eraft.node.clients.write_batches import WriteBatches
 from eraft.node.commands.context import ServerContext, Usage
 from eraft.node.events.monitors import Monitors
 from eraft.node.events.node_events import NodeEvents
-from eraft.node.events.sentinel_events import SentinelEvents
 from eraft.node.events.slow_subscribers import SlowSubscribers
+from eraft.node.peers.channel import Channel
 from eraft.node.relay.relays import Relays
 from eraft.node.routing.availability import Availability
 from eraft.node.routing.master_choice import MasterChoice
@@ -27,7 +28,8 @@ from eraft.node.shards.shard_base import ShardHost
 from eraft.node.statistics.statistics import Statistics
 from eraft.node.tickets.front import Front
 from eraft.node.tickets.ticket_server import TicketServer
-from eraft.node.tracking.node_tracking import NodeTracking
+from eraft.node.tracking.change_feed import ChangeFeed
+from eraft.node.tracking.change_source import ChangeSource
 from eraft.node.tracking.tracking_table import TrackingTable
 from eraft.shardkv import scan
 
@@ -67,8 +69,7 @@ class Service:
         self.masters = Masters(router, self.clients)
         self.scans = OpenScans()
         slow = SlowSubscribers(turn, self.memory, lambda: self.context.settings.subscriber_limits)
-        tracked = TrackingTable(self.clients, slow, lambda: self.context.settings.tracked_keys)
-        self.tracking = NodeTracking(turn, router, random, relays.channel, tracked)
+        self._init_tracking(relays.channel, slow)
         self.context: ServerContext = ServerContext(
             turn,
             router,
@@ -85,6 +86,7 @@ class Service:
             memory=self.memory,
             statistics=self.statistics,
             tracking=self.tracking,
+            change_feed=self._change_feed,
             count_blocked=lambda: self.waiting.held + self.count_waits(),
             count_keys=self._count_keys,
         )
@@ -94,10 +96,9 @@ class Service:
             turn, router, random, host.peers, relays.channel, subscriber_counts, slow
         )
         self.events.fetcher.on_begun = self.waiting.route_soon
-        self.sentinel_events = SentinelEvents(turn, slow)
         self.context.master.announcers += (
             self.events.delivery.announce,
-            self.sentinel_events.delivery.announce,
+            self.events.sentinel_delivery.announce,
         )
         self.monitors = Monitors(turn, router, relays.channel, self.clients, slow)
         self.count_receivers = subscriber_counts.receivers
@@ -105,6 +106,16 @@ class Service:
         relays.is_stalled = self.is_stalled
         relays.on_batch_drained = self.waiting.on_batch_drained
         self._init_blocking(availability)
+
+    def _init_tracking(self, channel: Channel, slow: SlowSubscribers) -> None:
+        """Make the parts of tracking. They reach this node's own replicas by frames too."""
+        turn, router, sender = self.turn, self.router, channel.sender
+        table = TrackingTable(self.clients, slow, lambda: self.context.settings.tracked_keys)
+        self.tracking = table
+        self._change_feed = ChangeFeed(turn, router, table, sender(frames.TRACK))
+        self._change_source = ChangeSource(turn, router, self.random, sender(frames.CHANGES))
+        channel.handlers[frames.TRACK] = self._change_source.on_track
+        channel.handlers[frames.CHANGES] = self._change_feed.on_changes
 
     def _init_blocking(self, availability: Availability) -> None:
         turn, router, relays, context = self.turn, self.router, self.relays, self.context
@@ -128,6 +139,12 @@ class Service:
         self.tickets.tick()
         self.ticket_server.tick()
         self.polling.tick()
+
+    def tick_tracking(self) -> None:
+        """Let one tick pass for client-side caching."""
+        self._change_source.tick()
+        self._change_feed.tick()
+        self.tracking.evict()
 
     def is_stalled(self, replies: ReplyQueue) -> bool:
         """Return whether a connection has no room for further replies."""

@@ -68,7 +68,7 @@ def _quit(_context: ServerContext, session: Session, _args: Args) -> Any:
 @_connection.local("RESET", "6.2.0", "Clears the connection's state", **_ALWAYS)
 def _reset(context: ServerContext, session: Session, _args: Args) -> Any:
     session.reset()
-    context.tracking.table.end(session)
+    context.tracking.end(session)
     session.account = context.authenticator.enter(session.addr, session.laddr)
     return resp.Simple(b"RESET")
 

@@ -28,7 +28,8 @@ from eraft.node.session.reply_queue import ClientMemory
 from eraft.node.session.session import Session
 from eraft.node.statistics.command_times import CommandTimes
 from eraft.node.statistics.statistics import Statistics
-from eraft.node.tracking.node_tracking import NodeTracking
+from eraft.node.tracking.change_feed import ChangeFeed
+from eraft.node.tracking.tracking_table import TrackingTable
 from eraft.node.turn import Turn
 
 _REDELIVER: Final = CLUSTER_SETTINGS[b"redeliver"]
@@ -97,7 +98,8 @@ class ServerContext:
     """By id, oldest first."""
     memory: ClientMemory
     statistics: Statistics
-    tracking: NodeTracking
+    tracking: TrackingTable
+    change_feed: ChangeFeed
     count_blocked: Callable[[], int]
     """Returns how many connections wait for elements, a leader or the end of a pause."""
     count_keys: Callable[[], tuple[int, int]]

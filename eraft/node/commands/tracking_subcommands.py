@@ -38,7 +38,7 @@ _TOO_MANY: Final = error(
 )
 def _tracking(context: ServerContext, session: Session, args: Args) -> Any:
     redirect, prefixes, flags = _read_options(context, args[3:])
-    table, feed = context.tracking.table, context.tracking.feed
+    table, feed = context.tracking, context.change_feed
     if args[2].upper() == b"OFF":
         table.end(session)
         return resp.OK
@@ -99,7 +99,7 @@ def _check_mode(old: Tracker | None, prefixes: list[bytes], flags: set[bytes]) -
 
 def _add_prefixes(context: ServerContext, old: tuple[bytes, ...], new: list[bytes]) -> list[bytes]:
     """Return all prefixes of a client in their order; CommandError if two of them overlap."""
-    known = context.tracking.table.prefixes
+    known = context.tracking.prefixes
     if (
         len(old) + len(new) > limits.CLIENT_PREFIXES
         or max(map(len, new), default=0) > limits.PREFIX_BYTES

@@ -12,7 +12,7 @@ from eraft.node.events.event_fetcher import EventFetcher
 from eraft.node.events.event_source import EventSource
 from eraft.node.events.keyspace_channels import KeyspaceChannels
 from eraft.node.events.slow_subscribers import SlowSubscribers
-from eraft.node.events.subscriber_counts import SubscriberCounts
+from eraft.node.events.subscriber_counts import NodeCounts, SubscriberCounts
 from eraft.node.events.subscriptions import Subscriptions
 from eraft.node.peers.channel import Channel
 from eraft.node.peers.known import Peers
@@ -41,6 +41,9 @@ class NodeEvents:
         )
         self.subscriptions = Subscriptions(turn, subscriber_counts.own, self.exchange.on_changed)
         self.delivery = Delivery(turn, self.subscriptions, slow)
+        self.sentinel_subscriptions = Subscriptions(turn, NodeCounts(), lambda *_: None)
+        """Of the sentinel port. They get no message of a log, and no other node counts them."""
+        self.sentinel_delivery = Delivery(turn, self.sentinel_subscriptions, slow)
         send_follow = sender(frames.FOLLOW)
         self.fetcher = EventFetcher(
             turn, router, random, self.subscriptions, self.delivery, send_follow

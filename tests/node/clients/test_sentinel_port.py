@@ -90,7 +90,7 @@ def test_subscriptions_are_limited_and_end_with_their_connection(
     assert b"at most 2 subscriptions" in sentinel.ask("PSUBSCRIBE c")
     sentinel.hang_up()
     world.settle()
-    assert not world.nodes[1].service.sentinel_events.subscriptions.size_bytes
+    assert not world.nodes[1].service.events.sentinel_subscriptions.size_bytes
 
 
 def test_a_user_who_loses_a_channel_loses_the_connection() -> None:

@@ -29,7 +29,7 @@ def write(world, *commands, node_id=FRONT):
 
 
 def table_of(world):
-    return world.nodes[FRONT].service.tracking.table
+    return world.nodes[FRONT].service.tracking
 
 
 @pytest.fixture
