@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from array import array
 from collections.abc import Iterable, Iterator, Sequence
+from functools import lru_cache
 from typing import Final, NamedTuple
 
 from eraft import limits
@@ -17,7 +18,7 @@ from eraft.metaserver.users import RuleError, User
 from eraft.shardkv import pubsub
 from eraft.shardkv.command_table import redis_names
 from eraft.shardkv.command_table.fast_commands import fast_path_commands
-from eraft.shardkv.command_table.inspection import inspectors
+from eraft.shardkv.command_table.inspection import CACHED_TABLES, inspectors
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, CATEGORIES, CommandSpec, KeyUse
 from eraft.shardkv.command_table.validation import keys_with_use
 from eraft.shardkv.errors import CommandError
@@ -75,6 +76,19 @@ class _KeyRule(NamedTuple):
         return self.rights == READ | WRITE and self.rest == b"*"
 
 
+@lru_cache(CACHED_TABLES)
+def table_of(
+    names: frozenset[bytes],
+    allowed: frozenset[bytes],
+    prefixes: tuple[bytes, ...],
+    patterns: tuple[KeyPattern, ...],
+    protocol: int,
+) -> resp.CommandTable:
+    """Return the parser's table of the commands `names`. Users with the same rules share it."""
+    fast = [it for it in fast_path_commands(protocol) if it.name in names]
+    return resp.CommandTable(fast, prefixes, allowed, patterns, inspectors(names, protocol))
+
+
 class Permissions:
     """The commands and keys that one user may use."""
 
@@ -97,16 +111,11 @@ class Permissions:
         rules = [] if self.every_key else self._keys
         self._prefixes = prefixes = tuple(rule.prefix for rule in rules if rule.is_prefix)
         patterns = tuple(_fast_patterns(rules))
-
-        def table_of(names: frozenset[bytes]) -> resp.CommandTable:
-            fast = [it for it in fast_path_commands(protocol) if it.name in names]
-            inspected = inspectors(names, protocol)
-            return resp.CommandTable(fast, prefixes, self.commands, patterns, inspected)
-
         names = self.commands if self.every_key or prefixes or patterns else frozenset()
-        self.fast_commands = table_of(names)
+        rest = self.commands, prefixes, patterns, protocol
+        self.fast_commands = table_of(names, *rest)
         """The commands that the parser of the user's connections admits by itself."""
-        self.fast_without_pops = table_of(names - PLAIN_POPS)
+        self.fast_without_pops = table_of(names - PLAIN_POPS, *rest)
         """The same while all pops take tickets."""
         self.operates = all(
             spec.name in self.commands

@@ -6,6 +6,7 @@ from eraft import limits
 from eraft.shardkv.command_table.fast_commands import fast_path_commands
 from eraft.shardkv.command_table.inspection import inspectors
 from eraft.shardkv.command_table.specs import COMMANDS
+from eraft.shardkv.permissions import table_of
 from tests.sim import world as simulated
 from tests.sim.opening import opened
 
@@ -48,7 +49,7 @@ def test_a_newer_write_takes_the_fast_path_once_the_upgrade_is_finished(
     monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest
 ) -> None:
     monkeypatch.setattr(COMMANDS[b"SETNX"], "protocol", 2)
-    for cached in (fast_path_commands, inspectors):
+    for cached in (fast_path_commands, inspectors, table_of):
         cached.cache_clear()
         request.addfinalizer(cached.cache_clear)
     with monkeypatch.context() as older:

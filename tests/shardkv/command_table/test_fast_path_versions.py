@@ -10,7 +10,7 @@ from eraft.metaserver.users import User
 from eraft.shardkv.command_table.fast_commands import fast_path_commands
 from eraft.shardkv.command_table.inspection import inspectors
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, COMMANDS, CommandGroup
-from eraft.shardkv.permissions import Permissions
+from eraft.shardkv.permissions import Permissions, table_of
 from eraft.types import BUCKETS
 from tests.hot.parsing import Connection, command
 
@@ -25,11 +25,13 @@ def declare() -> Iterator[Callable[..., None]]:
         CommandGroup("hash").write(line, "2.0.0", "", protocol=2, **facts)(print)
         fast_path_commands.cache_clear()
         inspectors.cache_clear()
+        table_of.cache_clear()
 
     yield declare
     del ALL_COMMANDS[b"NEW"], COMMANDS[b"NEW"]
     fast_path_commands.cache_clear()
     inspectors.cache_clear()
+    table_of.cache_clear()
 
 
 def path_of(protocol: int, *args: bytes) -> str:
