@@ -162,8 +162,9 @@ class FaultyFiles(MemoryFiles):
         """Return other files with the same content, all of it durable."""
         files = FaultyFiles()
         for name in self.names():
-            files.create(name).pwrite(self.open(name).pread(1 << 30, 0), 0)
-            files.open(name).sync()
+            file = files.create(name)
+            file._content.data = self._contents[name].data.copy()
+            file.sync()
         files._unsynced_names.clear()
         return files
 

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 from functools import cache
+from typing import Any
 
-from eraft import databases
+from eraft import databases, limits
 from eraft._impl import hashing
+from eraft.types import PROTOCOL
+from tests.sim import world as simulated
 from tests.sim.clients import Histories
 from tests.sim.conditions import Conditions
 from tests.sim.disk import Disk
@@ -15,7 +19,9 @@ from tests.sim.world import World
 ALL = 1000
 """More replicas than there are nodes: one on every node."""
 OPENED_AGO_MS = 60_000
-"""How long ago, by the wall clocks, the disks were made that `reopened` copies."""
+"""How long ago, by the wall clocks, the disks were made that are copied."""
+_LIMITS = dict(vars(limits))
+"""The limits before any test has patched them."""
 
 
 def homes_of(gid: int, nodes: int, replicas: int, members: int) -> list[int]:
@@ -29,7 +35,7 @@ def homes_of(gid: int, nodes: int, replicas: int, members: int) -> list[int]:
     return sorted((gid - 1 + place) % nodes + 1 for place in range(min(replicas, nodes)))
 
 
-def opened(
+def bootstrapped(
     groups: int = 1,
     nodes: int = 3,
     seed: int = 1,
@@ -39,7 +45,10 @@ def opened(
     members: int = 0,
     mode: str = "cluster",
 ) -> World:
-    """Return a cluster whose groups 1..n own all buckets, with the nodes that `homes_of` says."""
+    """Return a cluster that is opened by commands, from empty disks.
+
+    Its groups 1..n own all buckets, and have the nodes that `homes_of` says.
+    """
     world = World(nodes, seed, members, conditions=conditions)
     world.standalone = mode == databases.STANDALONE
     world.wall_offset_ms = dict.fromkeys(world.ids, -ago_ms)
@@ -77,7 +86,7 @@ def disks_of_opened(
     Their segments are small, so that segments of the size that a test wants begin soon.
     """
     conditions = Conditions(segment_bytes=8 * 1024)
-    world = opened(
+    world = bootstrapped(
         groups,
         nodes,
         conditions=conditions,
@@ -101,22 +110,68 @@ def reopened(
     members: int = 0,
     mode: str = "cluster",
 ) -> World:
-    """Do the same as `opened` in less time: copy the disks, and tell replicas to stand at once."""
+    """Return a copy of an open cluster under these conditions, as soon as it has random leaders."""
     disks = {
         node_id: disk.copy(conditions)
         for node_id, disk in disks_of_opened(groups, nodes, replicas, members, mode).items()
     }
     world = World(nodes, seed, members, replace(conditions, dial_us=(0, 0)), disks)
     world.standalone = mode == databases.STANDALONE
+    _elect(world, groups, lambda _, homes: world.rng.choice(homes))
+    return world
+
+
+def _elect(world: World, groups: int, choose: Callable[[int, list[int]], int]) -> None:
+    """Tell one replica of each group to stand at once. `choose` gets the group and its nodes."""
     world.run_for(0)
     for gid in range(groups + 1):
         homes = [node_id for node_id in world.ids if gid in world.nodes[node_id].replicas]
-        node_id = world.rng.choice(homes)
-        with world.acting(node_id) as node:
+        with world.acting(choose(gid, homes)) as node:
             node.replicas[gid].raft.campaign()
             node.turn.touch(node.replicas[gid])
     world.until(lambda: all(world.ready(gid) for gid in range(groups + 1)))
+
+
+def opened(
+    groups: int = 1,
+    nodes: int = 3,
+    seed: int = 1,
+    conditions: Conditions | None = None,
+    replicas: int = ALL,
+    members: int = 0,
+    mode: str = "cluster",
+) -> World:
+    """Return the cluster of `bootstrapped` with its leaders, and with all entries applied.
+
+    It is a copy of a stopped one, so the leaders are in their second term. Another seed, other
+    conditions, an older protocol or patched limits could make other disks, and get no copy.
+    """
+    is_patched = simulated.PROTOCOL != PROTOCOL or vars(limits) != _LIMITS
+    if seed != 1 or conditions is not None or is_patched:
+        return bootstrapped(groups, nodes, seed, conditions, 0, replicas, members, mode)
+    disks, leaders = _original(groups, nodes, replicas=replicas, members=members, mode=mode)
+    usual = Conditions()
+    world = World(nodes, seed, members, usual, {at: it.copy(usual) for at, it in disks.items()})
+    world.standalone = mode == databases.STANDALONE
+    _elect(world, groups, lambda gid, _: leaders[gid])
+    world.until(lambda: _all_applied(world))
     return world
+
+
+@cache
+def _original(groups: int, nodes: int, **shape: Any) -> tuple[dict[int, Disk], list[int]]:
+    """Return the disks that `opened` copies, and the leader of each group."""
+    leader_of = bootstrapped(groups, nodes, **shape).leader
+    # With the seed of the copy, its nodes would repeat the request ids that are on the disks.
+    world = bootstrapped(groups, nodes, seed=2, ago_ms=OPENED_AGO_MS, **shape)
+    for node_id in world.ids:
+        world.stop(node_id)
+    return world.disks, [leader_of(gid) for gid in range(groups + 1)]
+
+
+def _all_applied(world: World) -> bool:
+    rafts = (it.raft for node in world.nodes.values() for it in node.replicas.values())
+    return all(raft.applied == raft.log.last_index for raft in rafts)
 
 
 def histories_of(

@@ -23,7 +23,7 @@ from tests.sim.cluster_clients import Client
 from tests.sim.conditions import Conditions, conditions_of
 from tests.sim.faults import Nemesis
 from tests.sim.lease_faults import LeaseFaults, enable_leases
-from tests.sim.opening import ALL, histories_of, opened, reopened
+from tests.sim.opening import ALL, bootstrapped, histories_of, reopened
 from tests.sim.operator import Operator
 from tests.sim.pipelining_clients import PipeliningClients
 from tests.sim.portable_random import PortableRandom
@@ -195,7 +195,7 @@ class Simulation:
 
     def _open(self, conditions: Conditions) -> World:
         """Return an open cluster, mostly a copy of one, as opening takes time."""
-        open_one = opened if self.seed % OPENS_EVERY == 0 else reopened
+        open_one = bootstrapped if self.seed % OPENS_EVERY == 0 else reopened
         size = self.profile
         return open_one(
             size.groups, size.nodes, self.seed, conditions, replicas=size.replicas, mode=self.mode

@@ -12,7 +12,7 @@ from tests.node.relay.fronts import OK, answer, deliver, intercept, release, rep
 from tests.node.tickets.workers import JOB, NULL, pass_time, worker
 from tests.sim.conditions import Conditions
 from tests.sim.conversation import encoded
-from tests.sim.opening import OPENED_AGO_MS, opened
+from tests.sim.opening import OPENED_AGO_MS, bootstrapped
 from tests.sim.world import World
 
 pytestmark = pytest.mark.slow
@@ -24,7 +24,7 @@ only_standalone = pytest.mark.parametrize("world", ["standalone"], indirect=True
 def old_disks(mode):
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("tests.sim.world.PROTOCOL", 3)
-        world = opened(mode=mode, ago_ms=OPENED_AGO_MS)
+        world = bootstrapped(mode=mode, ago_ms=OPENED_AGO_MS)
         world.tick(10)
     for node_id in world.ids:
         world.stop(node_id)
