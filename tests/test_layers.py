@@ -261,6 +261,13 @@ def test_the_leader_executes_commands_without_a_connection() -> None:
     assert not [name for name in reached if name.startswith("node.clients")]
 
 
+def test_only_the_diagnosis_knows_the_next_steps_against_faults() -> None:
+    """`eraft status` and the console only render its list of problems."""
+    uses = re.compile(r"advice(\.| import (\([^)]*|.*))\b(NEXT_STEPS|next_step|without_leader)\b")
+    users = {layer_of(dotted(path)) for path in modules() if uses.search(path.read_text())}
+    assert users == {"diagnosis"}
+
+
 def test_the_state_machines_are_pure_python() -> None:
     own = [path for path in modules() if layer_of(dotted(path)) in ("shardkv", "metaserver")]
     assert {path.suffix for path in own} == {".py"}
@@ -283,6 +290,9 @@ def test_no_files_import_each_other_in_a_circle() -> None:
         ("node.clients.service", "from eraft.node.clients.cluster import key_commands", False),
         ("node.clients.standalone.x", "from ..cluster.key_commands import execute", False),
         ("raft.group", "from eraft import node", False),
+        ("diagnosis.problems", "from eraft.node.options import NodeOptions", False),
+        ("diagnosis.problems", "from eraft.shardkv.types.value_types import LIST", False),
+        ("diagnosis.problems", "from eraft.shardkv.command_table import specs", False),
         ("raft.group", "from ..shardkv.ownership import ShardStateMachine", False),
         ("raft.group", "def f():\n    import time", False),
         ("raft.group", "from random import random", False),
