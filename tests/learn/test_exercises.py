@@ -205,6 +205,7 @@ WITH_SEVERAL_CLICKS = (
 )
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(
     ("name", "pace"),
     [*((it, "patient") for it in LESSONS), *((it, "hasty") for it in WITH_SEVERAL_CLICKS)],
@@ -220,12 +221,14 @@ def test_an_exercise_shows_what_its_answer_says(browser, address, name, pace):
     assert browser.ask("$('logs').scrollWidth <= $('logs').clientWidth"), "no log is cut off"
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("moment_ms", [0, 260])
 def test_the_first_exercise_needs_no_set_up(browser, address, moment_ms):
     visit(browser, address, f"lesson=first-write&t={moment_ms}")
     EXERCISES["first-write"][1](Reader(browser, patient=False))
 
 
+@pytest.mark.system
 def test_time_goes_on_after_a_click_and_stops_when_nothing_more_happens(browser, address):
     visit(browser, address, "lesson=first-write")
     browser.call("Emulation.setEmulatedMedia", features=[])
@@ -236,6 +239,7 @@ def test_time_goes_on_after_a_click_and_stops_when_nothing_more_happens(browser,
     assert browser.ask("now < run.until")
 
 
+@pytest.mark.system
 def test_clicks_that_do_not_wait_for_the_server_still_let_time_pass(browser, address):
     visit(browser, address, "lesson=first-write")
     reader = Reader(browser, patient=True)

@@ -49,6 +49,7 @@ def test_each_lesson_has_a_page(pages):
     assert {it.stem for it in pages.iterdir()} == {*LESSONS, "own", "index"}
 
 
+@pytest.mark.system
 def test_a_reader_goes_from_the_index_through_a_lesson_to_the_next_and_back(browser, prefix):
     with browser.navigating():
         browser.open(f"{prefix}/index.html")
@@ -74,6 +75,7 @@ def test_a_reader_goes_from_the_index_through_a_lesson_to_the_next_and_back(brow
     assert browser.ask("location.href") == f"{prefix}/index.html"
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("name", ["timeout", "buckets"])
 def test_a_page_offers_nothing_that_needs_a_server_and_says_how_to_get_it(browser, pages, name):
     visit(browser, (pages / f"{name}.html").as_uri(), "t=99999&do=5-stop-1")
@@ -85,6 +87,7 @@ def test_a_page_offers_nothing_that_needs_a_server_and_says_how_to_get_it(browse
     wait_until(lambda: now(browser) == "This is the end of the recording.", "the end")
 
 
+@pytest.mark.system
 def test_the_text_of_a_lesson_stays_text(browser, pages):
     visit(browser, (pages / "own.html").as_uri(), "")
     parts = "[$('question'), $('text'), $('exercise'), $('answer').lastChild, $('now')]"
