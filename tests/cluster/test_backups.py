@@ -323,7 +323,7 @@ def test_an_import_brings_functions_and_names_the_databases_that_it_leaves(
                 result = eraft("import", f"redis://127.0.0.1:{port}", "--node", node)
                 assert result.returncode == 1
                 assert "1 keys in database 3" in result.stderr
-                assert "1 libraries" in result.stdout
+                assert "function libraries loaded: 1" in result.stdout
                 source.function_flush()
             for end in ("/3", "?db=3"):
                 assert "1 keys" in ok("import", f"redis://127.0.0.1:{port}{end}", "--node", node)

@@ -59,7 +59,8 @@ def lacking(cluster: Cluster, example: Example) -> list[str]:
     """Run an example. Return the lines of the page that the command has not printed."""
 
     def fixed_words(line: str) -> list[str]:
-        return [word for word in line.split() if not VARYING.fullmatch(word)]
+        words = re.sub(r" on m\d", "", line).split()  # a local cluster has no machines
+        return [word for word in words if not VARYING.fullmatch(word)]
 
     printed = [fixed_words(line) for line in ("", *run(cluster, example.command).splitlines())]
     return [line for line in example.lines if fixed_words(line) not in printed]

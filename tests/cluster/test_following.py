@@ -266,7 +266,7 @@ def test_a_follower_that_brings_a_password_does_not_lock_the_cut_over_out(tmp_pa
         with Following(tmp_path, f":secret@{redis}", "--users", *flags) as following:
             following.wait_for("caught up")
             done = eraft("import", f"redis://:secret@{redis}", "--cut-over", *flags)
-    assert done.stdout.splitlines()[1:] == ["1 users were imported"], done.stderr
+    assert done.stdout.splitlines()[1:] == ["users imported: 1"], done.stderr
 
 
 def test_a_source_is_not_asked_for_snapshots_without_end(moving, redis) -> None:
@@ -299,7 +299,7 @@ def test_users_are_offered_and_brought(moving, redis) -> None:
     assert "add --users to import them" in moving.run(f"redis://{redis}")[1]
     status, said = moving.run(f"redis://{redis}", "--users")
     try:
-        assert (status, "1 users were imported" in said, 'the user "picky"' in said) == (
+        assert (status, "users imported: 1" in said, 'the user "picky"' in said) == (
             1,
             True,
             True,

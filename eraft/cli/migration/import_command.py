@@ -142,9 +142,9 @@ def run(args: argparse.Namespace) -> int:
         progress_line.clear()
         print(f"{destination.keys} keys were {outcome}", flush=True)
         if destination.libraries:
-            print(f"{destination.libraries} function libraries were loaded", flush=True)
+            print(f"function libraries loaded: {destination.libraries}", flush=True)
         if brought is not None:
-            print(f"{brought} users were imported")
+            print(f"users imported: {brought}")
         elif server and not args.without_source and (args.cut_over or not args.follow):
             _offer_users(server)
         check_complete(destination)
