@@ -23,14 +23,14 @@ cdef class Callbacks:
 cdef class PendingRead(PendingReply):
     cdef public ConnectionInput client
     cdef public list keys
-    cdef public int64_t form
+    cdef public int64_t shape
     cdef public int64_t ownership
     cdef public bint after_writes
     cdef public int64_t barrier
     cdef public int64_t now_ms
 
     cdef int _begin(
-        self, ConnectionInput client, list keys, int64_t form, int64_t ownership, double deadline_s
+        self, ConnectionInput client, list keys, int64_t shape, int64_t ownership, double deadline_s
     ) except -1
 
 

@@ -51,22 +51,22 @@ cdef class Callbacks:
 
 cdef class PendingRead(PendingReply):
     def __init__(
-        self, ConnectionInput client not None, list keys not None, int64_t form, int64_t ownership,
+        self, ConnectionInput client not None, list keys not None, int64_t shape, int64_t ownership,
         double deadline_s,
     ):
-        self._begin(client, keys, form, ownership, deadline_s)
+        self._begin(client, keys, shape, ownership, deadline_s)
 
     cdef int _begin(
-        self, ConnectionInput client, list keys, int64_t form, int64_t ownership, double deadline_s
+        self, ConnectionInput client, list keys, int64_t shape, int64_t ownership, double deadline_s
     ) except -1:
         self.queue = client.replies
-        self.count = count_replies(form, len(keys))
+        self.count = count_replies(shape, len(keys))
         self.protocol = client.session.protocol
         self.deadline_s = deadline_s
         self.name = b""
         self.client = client
         self.keys = keys
-        self.form = form
+        self.shape = shape
         self.ownership = ownership
         return 0
 
@@ -224,7 +224,7 @@ cdef class _Serving(RowFinder):
         if rows is None:
             return None
         return encode(
-            rows, 0, len(rows), pending.form, self.clock_ms, pending.now_ms or self.now_ms,
+            rows, 0, len(rows), pending.shape, self.clock_ms, pending.now_ms or self.now_ms,
             pending.protocol, pending.client.counts,
         )
 
@@ -274,7 +274,7 @@ cdef class _Serving(RowFinder):
             or queue.size_bytes > self.piece_bytes or queue.first() is not pending
         ):
             return False
-        data = self.call(pending) if pending.form == _call else self.look_up(pending)
+        data = self.call(pending) if pending.shape == _call else self.look_up(pending)
         if not data:
             return False
         self.left_bytes -= self.work_bytes

@@ -8,7 +8,7 @@ from libc.string cimport memcmp, memcpy
 from eraft._core.wire.checksum_h cimport eraft_bucket, eraft_checksum_init
 from eraft._core.client.request_scanner cimport Measure, read_number
 from eraft._core.client.write_batch cimport WriteBatch, row_key
-from eraft._core.wire.resp_h cimport eraft_range_form
+from eraft._core.wire.resp_h cimport eraft_range_shape
 
 from eraft import limits
 from eraft._pure.client.fast_commands import MISSING_KEY_REPLIES, checked, rights_of
@@ -234,7 +234,7 @@ cdef bint _read_range(Measure measure, const unsigned char *data, Call *call) no
     cdef int64_t start = 0, end = 0
     read_number(data + measure.offsets[2], measure.sizes[2], &start)
     read_number(data + measure.offsets[3], measure.sizes[3], &end)
-    call.shape = eraft_range_form(_range, start, end)
+    call.shape = eraft_range_shape(_range, start, end)
     return -_range_limit <= start < _range_limit and -_range_limit <= end < _range_limit
 
 

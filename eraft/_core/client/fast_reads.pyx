@@ -152,7 +152,7 @@ cpdef bytes encode(
     if not 0 <= start <= stop <= len(rows):
         raise ValueError(f"rows {start} to {stop} of {len(rows)}")
     if not VALUE <= kind <= COUNT:
-        raise ValueError(f"no form {kind}")
+        raise ValueError(f"no shape {kind}")
     for i in range(start, stop):
         outcome = _find(rows[i], clock_ms, now_ms, any_type, &found)
         if outcome == BEHIND:

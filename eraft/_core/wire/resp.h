@@ -74,20 +74,20 @@ static inline unsigned char *eraft_write_bulk(
     return place + length + 2;
 }
 
-/* As eraft.types.range_form and range_of; `form` is that of all GETRANGEs. */
-static inline int64_t eraft_range_form(int form, int64_t start, int64_t end)
+/* As eraft.fast_syntax.range_shape and range_of; `shape` is that of all GETRANGEs. */
+static inline int64_t eraft_range_shape(int shape, int64_t start, int64_t end)
 {
-    return (int64_t)((uint64_t)end << 32 | ((uint64_t)start & 0xFFFFFF) << 8 | (uint64_t)form);
+    return (int64_t)((uint64_t)end << 32 | ((uint64_t)start & 0xFFFFFF) << 8 | (uint64_t)shape);
 }
 
-static inline int64_t eraft_range_start(int64_t form)
+static inline int64_t eraft_range_start(int64_t shape)
 {
-    return ((form >> 8 & 0xFFFFFF) ^ 0x800000) - 0x800000;
+    return ((shape >> 8 & 0xFFFFFF) ^ 0x800000) - 0x800000;
 }
 
-static inline int64_t eraft_range_end(int64_t form)
+static inline int64_t eraft_range_end(int64_t shape)
 {
-    return form >> 32;
+    return shape >> 32;
 }
 
 #endif

@@ -19,6 +19,6 @@ cdef extern from "resp.h" nogil:
     unsigned char *eraft_write_bulk(
         unsigned char *place, const void *data, size_t length
     ) noexcept
-    int64_t eraft_range_form(int form, int64_t start, int64_t end) noexcept
-    int64_t eraft_range_start(int64_t form) noexcept
-    int64_t eraft_range_end(int64_t form) noexcept
+    int64_t eraft_range_shape(int shape, int64_t start, int64_t end) noexcept
+    int64_t eraft_range_start(int64_t shape) noexcept
+    int64_t eraft_range_end(int64_t shape) noexcept

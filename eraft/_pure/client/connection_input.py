@@ -113,16 +113,16 @@ class PendingRead(PendingReply):
     they were admitted.
     """
 
-    __slots__ = ("after_writes", "barrier", "client", "form", "keys", "now_ms", "ownership")
+    __slots__ = ("after_writes", "barrier", "client", "keys", "now_ms", "ownership", "shape")
 
     def __init__(
-        self, client: Reader, keys: list[bytes], form: int, ownership: int, deadline_s: float
+        self, client: Reader, keys: list[bytes], shape: int, ownership: int, deadline_s: float
     ) -> None:
-        count = fast_reads.count_replies(form, len(keys))
+        count = fast_reads.count_replies(shape, len(keys))
         super().__init__(client.replies, count, client.session.protocol, deadline_s)
         self.client = client
         self.keys = keys
-        self.form = form
+        self.shape = shape
         self.ownership = ownership
         self.after_writes = False
         """Whether writes that the group has admitted before have to be applied first."""
@@ -344,7 +344,7 @@ def _answer(
     client, queue, keys = pending.client, pending.queue, pending.keys
     work_bytes = len(keys) * limits.COMMAND_WORK_BYTES
     if (
-        pending.form == ReplyShape.CALL  # only compiled code has handlers for them
+        pending.shape == ReplyShape.CALL  # only compiled code has handlers for them
         or work_bytes > limits.LARGE_READ_BYTES
         or client.reads_large
         or client.output_full
@@ -371,7 +371,7 @@ def _answer(
         rows.append(row)
     now_ms = pending.now_ms or now_ms
     data = fast_reads.encode(
-        rows, 0, len(rows), pending.form, clock_ms, now_ms, pending.protocol, client.counts
+        rows, 0, len(rows), pending.shape, clock_ms, now_ms, pending.protocol, client.counts
     )
     if not data:
         return False

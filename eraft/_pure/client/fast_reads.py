@@ -107,7 +107,7 @@ def _reply(shape: int, value: bytes | None, expiry_ms: int, now_ms: int) -> Repl
             return (expiry_ms + 500) // 1000
         case ReplyShape.PEXPIRETIME:
             return expiry_ms
-    raise ValueError(f"no form {shape}")
+    raise ValueError(f"no shape {shape}")
 
 
 def _part(value: bytes, start: int, end: int) -> bytes:

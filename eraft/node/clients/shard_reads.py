@@ -129,10 +129,10 @@ class FastPathReads(connection_input.PendingRead):
         size_bytes = served = 0
         data: bytes | None = b""
         while served < len(keys) and size_bytes <= piece_bytes and times.slow == was_slow:
-            if self.form == ReplyShape.CALL:
+            if self.shape == ReplyShape.CALL:
                 count, data = 1, self._call(shard, keys[served])
             else:
-                found = _find(rows, keys[served : served + ROWS_PER_FETCH], self.form)
+                found = _find(rows, keys[served : served + ROWS_PER_FETCH], self.shape)
                 count = len(found)
                 data = b"" if count < min_rows else self._encode(shard, found)
             if not data:
@@ -154,7 +154,7 @@ class FastPathReads(connection_input.PendingRead):
     def _encode(self, shard: ShardBase, rows: list[bytes | None]) -> bytes | None:
         clock_ms, counts = shard.state_machine.clock_ms, shard.turn.counts
         return fast_reads.encode(
-            rows, 0, len(rows), self.form, clock_ms, self.now_ms, self.protocol, counts
+            rows, 0, len(rows), self.shape, clock_ms, self.now_ms, self.protocol, counts
         )
 
     def _call(self, shard: ShardBase, call: bytes) -> bytes | None:
@@ -173,7 +173,7 @@ class FastPathReads(connection_input.PendingRead):
 
     def _reroute_from(self, shard: ShardBase) -> None:
         """Route the reads again. Of calls only the first: it may be long, and the others wait."""
-        if self.form == ReplyShape.CALL and len(self.keys) > 1:
+        if self.shape == ReplyShape.CALL and len(self.keys) > 1:
             self._split(shard, 1, prefetched=False)
             del self.keys[1:]
         self.reroute()
@@ -182,7 +182,9 @@ class FastPathReads(connection_input.PendingRead):
         """Answer only the first `served` keys; the others become the next pending reply."""
         self.count = served
         deadline_s = shard.turn.now_s + shard.turn.answer_s
-        rest = FastPathReads(self.client, self.keys[served:], self.form, self.ownership, deadline_s)
+        rest = FastPathReads(
+            self.client, self.keys[served:], self.shape, self.ownership, deadline_s
+        )
         rest.protocol = self.protocol  # the client may have changed its own since
         if prefetched:
             rest.now_ms = self.now_ms
@@ -213,7 +215,7 @@ class FastPathReads(connection_input.PendingRead):
         self.client.reroute(self, self.commands())
 
     def row_keys(self, shard: ShardBase) -> list[bytes]:
-        is_call = self.form == ReplyShape.CALL
+        is_call = self.shape == ReplyShape.CALL
         return reading.row_keys(shard, self.commands()) if is_call else self.keys
 
     def for_slowlog(self) -> tuple[list[bytes], Session]:
@@ -221,13 +223,13 @@ class FastPathReads(connection_input.PendingRead):
 
     def commands(self) -> list[list[bytes]]:
         """Return commands that have these replies."""
-        if self.form == ReplyShape.CALL:
+        if self.shape == ReplyShape.CALL:
             return [apply.read_command(call, CALL_OFFSET)[0] for call in self.keys]
-        name = _COMMANDS[ReplyShape(self.form & 0xFF)]
+        name = _COMMANDS[ReplyShape(self.shape & 0xFF)]
         keys = [row_key[NAME_OFFSET:] for row_key in self.keys]
         if self.count < len(keys):
             return [[name, *keys]]
-        ends = [b"%d" % end for end in range_of(self.form)] if name == b"GETRANGE" else []
+        ends = [b"%d" % end for end in range_of(self.shape)] if name == b"GETRANGE" else []
         return [[name, key, *ends] for key in keys]
 
 
@@ -246,18 +248,18 @@ _COMMANDS = {
 }
 
 
-def _find(rows: ReplicaRows, keys: list[bytes], form: int) -> list[bytes | None]:
+def _find(rows: ReplicaRows, keys: list[bytes], shape: int) -> list[bytes | None]:
     """Return the first rows, and of large ones only the header where the reply needs no more.
 
     Of a large row that has to show its size there is nothing.
     """
-    if form & 0xFF in (ReplyShape.VALUE, ReplyShape.VALUES, ReplyShape.RANGE):
+    if shape & 0xFF in (ReplyShape.VALUE, ReplyShape.VALUES, ReplyShape.RANGE):
         return rows.get_many(keys)
     found: list[bytes | None] = []
     stop_bytes = rows.work_bytes + limits.ROWS_FETCHED_BYTES
     for key in keys:
         head = rows.head(key)
-        if form == ReplyShape.LENGTH and head is not None and len(head[0]) < head[1]:
+        if shape == ReplyShape.LENGTH and head is not None and len(head[0]) < head[1]:
             break
         found.append(None if head is None else head[0])
         if rows.work_bytes > stop_bytes:

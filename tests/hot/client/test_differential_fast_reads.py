@@ -43,8 +43,8 @@ ends = st.one_of(
 )
 reads = st.one_of(
     st.sampled_from(
-        [([[name, key] for key in KEYS], form) for name, form in SINGLE.items()]
-        + [([[name, *KEYS]], form) for name, form in JOINED.items()]
+        [([[name, key] for key in KEYS], shape) for name, shape in SINGLE.items()]
+        + [([[name, *KEYS]], shape) for name, shape in JOINED.items()]
     ),
     st.builds(
         lambda start, end: (
@@ -71,7 +71,7 @@ def test_replies(
         (data_key(stored.data_prefix, key), row) for key, row in zip(KEYS, found, strict=True)
     )
     state_machine = ShardStateMachine(stored)
-    commands, form = read
+    commands, shape = read
     expected: bytes | None
     counts = pending_replies.Counts()
     try:
@@ -80,8 +80,8 @@ def test_replies(
         hits_misses = counts.hits, counts.misses
     except ClockBehind:
         expected, hits_misses = None, (0, 0)
-    for forms, counts in ((compiled, pending_replies.Counts()), (pure, pure_slots.Counts())):
-        data = forms.encode(found, 0, len(found), form, clock_ms, now_ms, protocol, counts)
+    for twin, counts in ((compiled, pending_replies.Counts()), (pure, pure_slots.Counts())):
+        data = twin.encode(found, 0, len(found), shape, clock_ms, now_ms, protocol, counts)
         assert data == expected
         assert (counts.hits, counts.misses) == hits_misses
-        assert forms.count_replies(form, len(KEYS)) == len(commands)
+        assert twin.count_replies(shape, len(KEYS)) == len(commands)

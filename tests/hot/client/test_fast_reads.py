@@ -1,4 +1,4 @@
-"""Rows become replies to fast-path reads; `test_differential_forms.py` has all forms."""
+"""Rows become replies to fast-path reads; `test_differential_fast_reads.py` has all shapes."""
 
 from typing import Any
 
@@ -54,15 +54,15 @@ def test_deadlines(
 
 def test_values_that_are_no_strings_are_left_to_the_functions(twin: Any) -> None:
     rows, counts = [row(1, 0, b"v"), b"\1" + row(1, 0, b"v")[1:]], twin.pending_replies.Counts()
-    for form in ("VALUE", "VALUES", "RANGE", "LENGTH", "TYPE"):
-        assert twin.fast_reads.encode(rows, 0, 2, ReplyShape[form], 0, 0, 2, counts) == b""
+    for shape in ("VALUE", "VALUES", "RANGE", "LENGTH", "TYPE"):
+        assert twin.fast_reads.encode(rows, 0, 2, ReplyShape[shape], 0, 0, 2, counts) == b""
     assert (counts.hits, counts.misses) == (0, 0)
 
 
 def test_existence_and_expiry_are_the_same_for_all_types(twin: Any) -> None:
     rows, counts = [b"\x0a" + row(1, 9000, b"root")[1:], None], twin.pending_replies.Counts()
-    for form, replies in (("EXISTS", b":1\r\n:0\r\n"), ("TTL", b":9\r\n:-2\r\n")):
-        assert twin.fast_reads.encode(rows, 0, 2, ReplyShape[form], 0, 0, 2, counts) == replies
+    for shape, replies in (("EXISTS", b":1\r\n:0\r\n"), ("TTL", b":9\r\n:-2\r\n")):
+        assert twin.fast_reads.encode(rows, 0, 2, ReplyShape[shape], 0, 0, 2, counts) == replies
 
 
 def test_refuses_what_makes_no_sense(twin: Any) -> None:
