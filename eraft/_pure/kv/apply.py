@@ -64,6 +64,9 @@ class Rows(Protocol):
     data_prefix: bytes
     key_index: KeyIndex
     has_pages: bool
+    importing: bool
+    changed: list[bytes | int] | None
+    """The keys that have changed, None unless clients track keys."""
 
     @property
     def work_bytes(self) -> int:
@@ -140,6 +143,8 @@ def apply_fast_path(
             break
         rows.put(row_key, header + payload[start:end])
         rows.key_index.put(row_key, 0)
+        if rows.changed is not None and not rows.importing:
+            rows.changed.append(row_key)
         if replies is not None:
             replies.append(OK)
         work_bytes -= end - start

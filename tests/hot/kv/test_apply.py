@@ -319,3 +319,14 @@ def test_refuses_senseless_arguments(rows: ReplicaRows) -> None:
     for offset in (-1, 9):
         with pytest.raises(ValueError, match=f"offset {offset} is outside"):
             applied(rows, b"", offset=offset)
+
+
+@pytest.mark.parametrize("importing", [False, True])
+def test_a_set_is_recorded_for_tracking_unless_a_move_brings_it(twin: Any, importing: bool) -> None:
+    rows = ReplicaRows(MemoryStore(), 1)
+    rows.load_keys(1)
+    rows.changed, rows.importing = [], importing
+    entry = Entry(STAMP + command(b"SET", b"k", b"v"))
+    twin.apply.apply_fast_path(rows, entry, 0, None, limits.MIB)
+    assert entry.offset == len(entry.payload)
+    assert rows.changed == ([] if importing else [codec.data_key(rows.data_prefix, b"k")])
