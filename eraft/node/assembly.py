@@ -6,7 +6,6 @@ from collections.abc import Callable
 from functools import partial
 from random import Random
 
-from eraft._impl import entry_log
 from eraft.errors import LogCorrupt
 from eraft.metaserver.initial_table import bootstrap_table
 from eraft.metaserver.table import ConfigTable
@@ -44,6 +43,7 @@ from eraft.node.relay_leader.context import LeaderContext
 from eraft.node.relay_leader.older_fronts import OlderFronts
 from eraft.node.replica.disk_space import DiskSpace
 from eraft.node.replica.replica import Replica
+from eraft.node.replica.replica_host import StoredReplica
 from eraft.node.replica_events import ReplicaEvents
 from eraft.node.routing.availability import Availability
 from eraft.node.routing.master_choice import MasterChoice
@@ -63,7 +63,7 @@ from eraft.storage.replica_rows import ReplicaRows, StateStore
 from eraft.storage.rows import NODE_GENERATION
 from eraft.storage.state_machine import StateMachineFactory
 from eraft.storage.write_ahead_log import WriteAheadLog
-from eraft.types import METASERVER_GID, GroupState, HardState, NodeAddress
+from eraft.types import METASERVER_GID, NodeAddress
 
 
 def assemble(
@@ -238,23 +238,15 @@ def _restore_replicas(node: Node) -> None:
         _quarantine_all(node, str(error))
 
 
-def _make_replica(
-    node: Node,
-    initial_table: ConfigTable,
-    state: GroupState,
-    hard_state: HardState,
-    entries: entry_log.EntryLog,
-    rows: ReplicaRows,
-) -> Replica:
+def _make_replica(node: Node, initial_table: ConfigTable, stored: StoredReplica) -> Replica:
     """Make a replica of the kind that its group needs."""
-    common = (node, state, hard_state, entries, rows)
-    if state.gid == METASERVER_GID:
-        return MetaReplica(*common, node.catalog, initial_table, node.authenticator)
+    if stored.state.gid == METASERVER_GID:
+        return MetaReplica(node, stored, node.catalog, initial_table, node.authenticator)
     if node.state_machine is not None:
-        return HostedReplica(*common, node.state_machine)
-    shard = ShardReplica(*common)
+        return HostedReplica(node, stored, node.state_machine)
+    shard = ShardReplica(node, stored)
     node.service.batches.open(shard)
-    node.router.groups[state.gid] = shard
+    node.router.groups[shard.gid] = shard
     return shard
 
 

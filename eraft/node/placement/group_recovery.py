@@ -14,7 +14,7 @@ from eraft.metaserver.users import Accounts
 from eraft.metaserver.version_chain import VersionChain
 from eraft.node.disk.flushing import Flushing
 from eraft.node.placement.reinstate import reinstated
-from eraft.node.replica.replica_host import ReplicaHost
+from eraft.node.replica.replica_host import ReplicaHost, StoredReplica
 from eraft.raft.kinds import CHECK, COMMANDS, CONF_CHANGE, NOOP
 from eraft.shardkv.moves import bucket_recovery, bucket_transfer
 from eraft.storage.items import entries_item, group_state_item, hard_state_item
@@ -24,7 +24,7 @@ from eraft.types import METASERVER_GID, ConfState, GroupState, HardState, Replic
 
 logger = logging.getLogger("eraft.recovery")
 
-Begin = Callable[[GroupState, HardState, entry_log.EntryLog, ReplicaRows], None]
+Begin = Callable[[StoredReplica], None]
 
 _STARTS = 1000
 """Two nodes may bootstrap the metaserver again in the same millisecond."""
@@ -147,7 +147,7 @@ class Recovery:
         def begin() -> None:
             applied, applied_term, _ = rows.applied()
             left = host.journal.log.load(gid, applied, applied_term)
-            self._begin(state, state.hard_state, left, rows)
+            self._begin(StoredReplica(state, state.hard_state, left, rows))
             host.generations.delete(old.generation)
 
         self._log_replica(state, rows, entries, begin)
@@ -216,7 +216,7 @@ class Recovery:
         state = GroupState(gid, own.replica_id, rows.generation, conf, (own,), hard_state, *base)
 
         def begin() -> None:
-            self._begin(state, hard_state, entries, rows)
+            self._begin(StoredReplica(state, hard_state, entries, rows))
             on_bootstrapped()
 
         self._log_replica(state, rows, entries, begin)

@@ -13,15 +13,13 @@ from eraft.metaserver.users import Accounts
 from eraft.node.disk.flushing import Flushing
 from eraft.node.placement.group_recovery import Recovery
 from eraft.node.replica.replica import Replica
-from eraft.node.replica.replica_host import ReplicaHost
+from eraft.node.replica.replica_host import ReplicaHost, StoredReplica
 from eraft.node.replica.skipping import warn_of_other_groups
 from eraft.storage.items import group_state_item, tombstone_item
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.types import METASERVER_GID, ConfState, GroupState, HardState, ReplicaAddress
 
 logger = logging.getLogger("eraft.groups")
-
-MakeReplica = Callable[[GroupState, HardState, entry_log.EntryLog, ReplicaRows], Replica]
 
 
 class Placement:
@@ -33,7 +31,7 @@ class Placement:
         store_id: str,
         replicas: dict[int, Replica],
         quarantines: dict[int, GroupState],
-        make: MakeReplica,
+        make: Callable[[StoredReplica], Replica],
         flushing: Flushing,
         initial_table: ConfigTable,
     ) -> None:
@@ -68,7 +66,8 @@ class Placement:
             rows = host.generations.rows(gid, logged.state.generation)
             applied, applied_term, _ = rows.applied()
             entries = write_ahead_log.load(gid, applied, applied_term)
-            replica = self._make(_with_conf(logged.state, rows), logged.hard_state, entries, rows)
+            state = _with_conf(logged.state, rows)
+            replica = self._make(StoredReplica(state, logged.hard_state, entries, rows))
             logger.info(
                 "group %d: replica %d loaded, last index %d, applied index %d",
                 replica.gid,
@@ -154,17 +153,11 @@ class Placement:
             self._quarantines.get(METASERVER_GID), table, accounts, on_done
         )
 
-    def _begin(
-        self,
-        state: GroupState,
-        hard_state: HardState,
-        entries: entry_log.EntryLog,
-        rows: ReplicaRows,
-    ) -> None:
+    def _begin(self, stored: StoredReplica) -> None:
         """Make the only replica of a recovered group, which the log knows by now."""
-        self._make(state, hard_state, entries, rows)
+        replica = self._make(stored)
         # The table may want something else by now.
-        groups = {gid: it for gid, it in self._followed.groups.items() if gid != state.gid}
+        groups = {gid: it for gid, it in self._followed.groups.items() if gid != replica.gid}
         self._followed = replace(self._followed, groups=groups)
         self.follow(self._host.table)
 
@@ -232,18 +225,12 @@ class Placement:
         state = GroupState(gid, own.replica_id, generations.new(), conf, members)
         self._host.journal.persist(group_state_item(state))
         rows = generations.rows(gid, state.generation)
-        self._make(state, HardState(), entry_log.EntryLog(), rows)
+        self._make(StoredReplica(state, HardState(), entry_log.EntryLog(), rows))
         logger.info("group %d: replica %d created", gid, own.replica_id)
 
-    def _make(
-        self,
-        state: GroupState,
-        hard_state: HardState,
-        entries: entry_log.EntryLog,
-        rows: ReplicaRows,
-    ) -> Replica:
-        replica = self._make_kind(state, hard_state, entries, rows)
-        self._replicas[state.gid] = replica
+    def _make(self, stored: StoredReplica) -> Replica:
+        replica = self._make_kind(stored)
+        self._replicas[replica.gid] = replica
         self._host.turn.touch(replica)
         return replica
 

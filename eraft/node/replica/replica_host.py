@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from random import Random
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
-from eraft._impl import resp
+from eraft._impl import entry_log, resp
 from eraft.metaserver.table import ConfigTable
 from eraft.node.disk.flushing import Flushing
 from eraft.node.disk.generations import Generations
@@ -17,8 +17,18 @@ from eraft.node.peers.outbox import Outbox
 from eraft.node.turn import Turn
 from eraft.raft import Leasing, SnapshotOffer
 from eraft.shardkv.write_ranks import Rank
+from eraft.storage.replica_rows import ReplicaRows
 from eraft.storage.state_machine import StateMachineFactory
-from eraft.types import GroupState
+from eraft.types import GroupState, HardState
+
+
+class StoredReplica(NamedTuple):
+    """What the log and the state store have of a replica, and what the node makes it from."""
+
+    state: GroupState
+    hard_state: HardState
+    entries: entry_log.EntryLog
+    rows: ReplicaRows
 
 
 class ReplicaListener(Protocol):

@@ -5,18 +5,15 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, cast
 
-from eraft._impl import entry_log
 from eraft.errors import InvariantViolation, NotApplied, NotLeader, Overloaded, stops_node
 from eraft.node.replica.proposals import OUTCOME_UNKNOWN, OneReply, Proposal
 from eraft.node.replica.read_request import LoneRead
 from eraft.node.replica.replica import Replica
-from eraft.node.replica.replica_host import ReplicaHost
+from eraft.node.replica.replica_host import ReplicaHost, StoredReplica
 from eraft.raft import fast_path
 from eraft.shardkv.write_ranks import Rank
 from eraft.storage import hosted_rows
-from eraft.storage.replica_rows import ReplicaRows
 from eraft.storage.state_machine import StateMachineFactory
-from eraft.types import GroupState, HardState
 
 OnReply = Callable[[Any], None]
 OnError = Callable[[Exception], None]
@@ -41,15 +38,9 @@ class HostedReplica(Replica):
     """Proposes each payload as an entry of its own, which has one reply."""
 
     def __init__(
-        self,
-        host: ReplicaHost,
-        state: GroupState,
-        hard_state: HardState,
-        entries: entry_log.EntryLog,
-        rows: ReplicaRows,
-        factory: StateMachineFactory,
+        self, host: ReplicaHost, stored: StoredReplica, factory: StateMachineFactory
     ) -> None:
-        super().__init__(host, state, hard_state, entries, rows, factory(state.gid, rows))
+        super().__init__(host, *stored, factory(stored.state.gid, stored.rows))
         self._factory = factory
         self._awaited: dict[int, int] = {}
         """By node: its last forwarded entry that is applied here, until it has been told so."""

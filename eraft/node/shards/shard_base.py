@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any, Protocol
 
 from eraft import limits
-from eraft._impl import entry_log, resp
+from eraft._impl import resp
 from eraft.node.auth.authenticator import Authenticator
 from eraft.node.disk.prefetching import Prefetching
 from eraft.node.peers.clocks import Span, agreed_by
@@ -16,7 +16,7 @@ from eraft.node.prefetches import Prefetch, cold_keys
 from eraft.node.replica.disk_space import DiskSpace, Refusal
 from eraft.node.replica.proposals import Waiter
 from eraft.node.replica.replica import Replica
-from eraft.node.replica.replica_host import ReplicaHost, ReplicaListener
+from eraft.node.replica.replica_host import ReplicaHost, ReplicaListener, StoredReplica
 from eraft.node.shards.bucket_loads import Loads
 from eraft.node.shards.event_ring import EventRing
 from eraft.node.shards.group_clock import GroupClock
@@ -29,7 +29,6 @@ from eraft.shardkv.row_checks import check_row
 from eraft.shardkv.shard_state_machine import ShardStateMachine
 from eraft.shardkv.write_ranks import Rank
 from eraft.storage.replica_rows import ReplicaRows
-from eraft.types import GroupState, HardState
 
 KEYS_LOADED_WORK_BYTES = 3 * limits.MIB  # of loading limits.KEYS_LOADED keys
 TICK = (b"_TICK",)
@@ -79,15 +78,9 @@ class ShardBase(Replica):
     state_machine: ShardStateMachine
     loads: Loads
 
-    def __init__(
-        self,
-        host: ShardHost,
-        state: GroupState,
-        hard_state: HardState,
-        entries: entry_log.EntryLog,
-        rows: ReplicaRows,
-    ) -> None:
-        super().__init__(host, state, hard_state, entries, rows, ShardStateMachine(rows))
+    def __init__(self, host: ShardHost, stored: StoredReplica) -> None:
+        rows = stored.rows
+        super().__init__(host, *stored, ShardStateMachine(rows))
         self.reads.ownership = self.state_machine.ownership
         self.batch = self._new_batch()
         self._clock = GroupClock(self.turn.now_s)

@@ -5,10 +5,11 @@ from __future__ import annotations
 from typing import Any
 
 from eraft import databases, features, limits
-from eraft._impl import apply, connection_input, entry_log
+from eraft._impl import apply, connection_input
 from eraft.node.peers.clocks import UNKNOWN
 from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, NOT_APPLIED, Proposal
 from eraft.node.replica.read_request import Read
+from eraft.node.replica.replica_host import StoredReplica
 from eraft.node.session import slow_commands
 from eraft.node.session.reply_queue import session_of
 from eraft.node.shards.bucket_loads import Loads
@@ -20,8 +21,7 @@ from eraft.raft.quorum import VoteResult, vote_result
 from eraft.shardkv import transactions
 from eraft.shardkv.changed_keys import EVERYTHING
 from eraft.shardkv.shard_state_machine import NotOwned
-from eraft.storage.replica_rows import ReplicaRows
-from eraft.types import GroupState, HardState, Message
+from eraft.types import Message
 
 
 class ShardReplica(ShardBase):
@@ -29,15 +29,8 @@ class ShardReplica(ShardBase):
 
     proposing: Proposing
 
-    def __init__(
-        self,
-        host: ShardHost,
-        state: GroupState,
-        hard_state: HardState,
-        entries: entry_log.EntryLog,
-        rows: ReplicaRows,
-    ) -> None:
-        super().__init__(host, state, hard_state, entries, rows)
+    def __init__(self, host: ShardHost, stored: StoredReplica) -> None:
+        super().__init__(host, stored)
         self.proposing = Proposing(self, self._clock)
         self.expensive, self.scripts = self.proposing.expensive, self.proposing.scripts
         self.refusal_of = self.expensive.refusal_of

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Any
 
-from eraft._impl import entry_log
 from eraft.errors import NotLeader, ProtocolError, stops_node
 from eraft.metaserver import modes, operations, requests, version_chain
 from eraft.metaserver.membership import Reply
@@ -17,13 +16,12 @@ from eraft.node.auth.authenticator import Authenticator
 from eraft.node.replica.proposals import OneReply
 from eraft.node.replica.read_request import LoneRead
 from eraft.node.replica.replica import Replica
-from eraft.node.replica.replica_host import ReplicaHost
+from eraft.node.replica.replica_host import ReplicaHost, StoredReplica
 from eraft.node.table.catalog import Catalog
 from eraft.node.table.meta_client import OnAnswer
 from eraft.node.turn import Turn
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows
-from eraft.types import GroupState, HardState
 
 RETRY = {"retry": True}
 
@@ -42,16 +40,13 @@ class MetaReplica(Replica):
     def __init__(
         self,
         host: ReplicaHost,
-        state: GroupState,
-        hard_state: HardState,
-        entries: entry_log.EntryLog,
-        rows: ReplicaRows,
+        stored: StoredReplica,
         catalog: Catalog,
         bootstrap: ConfigTable,
         authenticator: Authenticator,
     ) -> None:
         state_machine = MetaStateMachine(bootstrap, catalog.table)
-        super().__init__(host, state, hard_state, entries, rows, state_machine)
+        super().__init__(host, *stored, state_machine)
         self._catalog = catalog
         self._bootstrap = bootstrap
         self._authenticator = authenticator
