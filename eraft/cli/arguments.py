@@ -11,6 +11,7 @@ from math import inf
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 from eraft.cli import output
+from eraft.cli.files import text_files
 from eraft.databases import MODES
 from eraft.errors import EraftError
 
@@ -115,6 +116,13 @@ def add_command(
     if run is not None:
         parser.set_defaults(run=run)
     return parser
+
+
+def add_path(
+    parser: argparse._ActionsContainer, name: str, metavar: str, summary: str, **options: Any
+) -> None:
+    """Add an argument that names a file or a directory; ~ and $NAME count as in a shell."""
+    parser.add_argument(name, type=text_files.path, metavar=metavar, help=summary, **options)
 
 
 def add_json(parser: argparse.ArgumentParser) -> None:

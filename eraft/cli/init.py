@@ -6,8 +6,7 @@ import argparse
 
 from eraft import limits
 from eraft.cli import address
-from eraft.cli.arguments import Commands, add_command, add_json, positive
-from eraft.cli.files import text_files
+from eraft.cli.arguments import Commands, add_command, add_json, add_path, positive
 from eraft.errors import ConfigError
 from eraft.net.ports.advertised import unusable
 from eraft.storage.directory import format_directory
@@ -34,13 +33,7 @@ def add_parser(commands: Commands) -> None:
     parser = add_command(
         commands, "init", run, "format the data directory of a new node", TEXT, EXAMPLES
     )
-    parser.add_argument(
-        "--data-dir",
-        type=text_files.path,
-        required=True,
-        metavar="DIR",
-        help="the directory to format",
-    )
+    add_path(parser, "--data-dir", "DIR", "the directory to format", required=True)
     parser.add_argument(
         "--cluster-id", required=True, metavar="C", help="the cluster's name, the same on all nodes"
     )

@@ -13,8 +13,7 @@ from typing import Any, Final
 import orjson
 
 from eraft._impl import entry_log
-from eraft.cli.arguments import CommandFailed, Commands, add_command, add_json
-from eraft.cli.files import text_files
+from eraft.cli.arguments import CommandFailed, Commands, add_command, add_json, add_path
 from eraft.errors import ConfigError, InvariantViolation
 from eraft.raft.kinds import COMMANDS
 from eraft.shardkv import batches, idempotency, logged_commands, transactions
@@ -62,13 +61,7 @@ def add_parser(commands: Commands) -> None:
     show = add_command(
         inner, "show", run, "list the log entries that the node has not applied yet", TEXT, EXAMPLES
     )
-    show.add_argument(
-        "--data-dir",
-        type=text_files.path,
-        required=True,
-        metavar="DIR",
-        help="the node's data directory",
-    )
+    add_path(show, "--data-dir", "DIR", "the node's data directory", required=True)
     show.add_argument(
         "selection",
         nargs="?",

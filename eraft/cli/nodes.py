@@ -10,8 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from eraft.cli import address, admin, credentials, environment
-from eraft.cli.arguments import CommandFailed
-from eraft.cli.files import text_files
+from eraft.cli.arguments import CommandFailed, add_path
 from eraft.cli.local_cluster import cluster_file
 from eraft.types import METASERVER_GID
 
@@ -67,12 +66,7 @@ def add_nodes(parser: argparse.ArgumentParser) -> argparse._MutuallyExclusiveGro
         help="the admin address of any node; repeat it in case one is down"
         " (default: the comma-separated list in ERAFT_NODE)",
     )
-    where.add_argument(
-        "--dir",
-        type=text_files.path,
-        metavar="DIR",
-        help="the directory of a local cluster, instead of --node",
-    )
+    add_path(where, "--dir", "DIR", "the directory of a local cluster, instead of --node")
     credentials.add_flags(parser, again=True)
     return where
 

@@ -6,8 +6,7 @@ import argparse
 import logging
 
 from eraft.cli import imports, logs, node_settings
-from eraft.cli.arguments import Commands, add_command
-from eraft.cli.files import text_files
+from eraft.cli.arguments import Commands, add_command, add_path
 from eraft.cli.lifecycle import processes
 from eraft.cli.machines import capacity
 
@@ -31,12 +30,7 @@ EXAMPLES = """
 
 def add_parser(commands: Commands) -> None:
     parser = add_command(commands, "serve", run, "run one node of a cluster", TEXT, EXAMPLES)
-    parser.add_argument(
-        "--config",
-        type=text_files.path,
-        metavar="FILE.toml",
-        help="read settings from this file; flags override them",
-    )
+    add_path(parser, "--config", "FILE.toml", "read settings from this file; flags override them")
     node_settings.add_flags(parser)
 
 

@@ -21,13 +21,12 @@ import uvloop
 from eraft import limits
 from eraft._impl import hashing
 from eraft.cli import address, admin, credentials, progress_line
-from eraft.cli.arguments import CommandFailed, Commands, add_command, positive, seconds
+from eraft.cli.arguments import CommandFailed, Commands, add_command, add_path, positive, seconds
 from eraft.cli.benchmark import jobs, operations, own_clusters, reports
 from eraft.cli.benchmark.jobs import JOBS, Job, JobEncoder
 from eraft.cli.benchmark.load_generator import LoadGenerator, Outcome, StandaloneTopology, Topology
 from eraft.cli.benchmark.operations import OPERATIONS, Encoder, Operation
 from eraft.cli.benchmark.reports import Report
-from eraft.cli.files import text_files
 from eraft.cli.files.replacing import replace_file
 from eraft.cli.nodes import add_nodes
 from eraft.cli.status import redundancy, status_report
@@ -181,18 +180,8 @@ def add_parser(commands: Commands) -> None:
         metavar="N",
         help="the size of each value (default 64; 1000 if --ops has a YCSB workload)",
     )
-    parser.add_argument(
-        "--json",
-        type=text_files.path,
-        metavar="FILE",
-        help="also write the results to this file, as JSON",
-    )
-    parser.add_argument(
-        "--chart",
-        type=text_files.path,
-        metavar="FILE",
-        help="draw the results as an SVG chart in this file",
-    )
+    add_path(parser, "--json", "FILE", "also write the results to this file, as JSON")
+    add_path(parser, "--chart", "FILE", "draw the results as an SVG chart in this file")
     parser.add_argument(
         "--impl",
         choices=("cython", "python"),

@@ -20,9 +20,8 @@ from typing import Any
 
 from eraft._impl import hashing
 from eraft.cli import admin
-from eraft.cli.arguments import CommandFailed, Commands, add_command
+from eraft.cli.arguments import CommandFailed, Commands, add_command, add_path
 from eraft.cli.demo.demo_writer import Writer, stock_client
-from eraft.cli.files import text_files
 from eraft.cli.lifecycle import processes
 from eraft.cli.local_cluster import cluster_file, cluster_nodes
 from eraft.cli.local_cluster.cluster_file import NodeEntry
@@ -54,11 +53,8 @@ def add_parser(commands: Commands) -> None:
     parser = add_command(
         commands, "demo", run, "watch a cluster survive failures without losing writes", TEXT
     )
-    parser.add_argument(
-        "--dir",
-        type=text_files.path,
-        metavar="DIR",
-        help="an empty or new directory on a real disk (default: ./demo-...)",
+    add_path(
+        parser, "--dir", "DIR", "an empty or new directory on a real disk (default: ./demo-...)"
     )
     parser.add_argument(
         "--keep", action="store_true", help="leave the nodes running and keep the directory"

@@ -8,9 +8,16 @@ from typing import Final
 
 from eraft import IMPL, __version__
 from eraft.cli import imports, node_settings
-from eraft.cli.arguments import Commands, add_command, add_json, interruptible, positive, whole
+from eraft.cli.arguments import (
+    Commands,
+    add_command,
+    add_json,
+    add_path,
+    interruptible,
+    positive,
+    whole,
+)
 from eraft.cli.dev import command_line, image, plan, process_setup
-from eraft.cli.files import text_files
 from eraft.cli.machines.up_settings import PORT
 from eraft.errors import ConfigError
 from eraft.node.options import SETTINGS
@@ -70,12 +77,12 @@ def _add_flags(parser: argparse.ArgumentParser, port_zero: str, *, as_redis: boo
     parser.usage = "%(prog)s [redis.conf | -] [--DIRECTIVE VALUE ...] [options]"
     parser.set_defaults(as_redis=as_redis, split_words=partial(command_line.split, own=_OWN_FLAGS))
     add = parser.add_argument
-    add(
+    add_path(
+        parser,
         "file",
+        "redis.conf",
+        "a Redis configuration file, or - for standard input",
         nargs="?",
-        type=text_files.path,
-        metavar="redis.conf",
-        help="a Redis configuration file, or - for standard input",
     )
     add(
         "--port",
@@ -83,7 +90,7 @@ def _add_flags(parser: argparse.ArgumentParser, port_zero: str, *, as_redis: boo
         metavar="P",
         help=f"the client port; {port_zero} (default {PORT})",
     )
-    add("--dir", type=text_files.path, metavar="DIR", help="keep the data in this directory")
+    add_path(parser, "--dir", "DIR", "keep the data in this directory")
     add_json(parser)
     add("-v", "--version", action="version", version=f"eraft {__version__} ({IMPL})")
     add(
@@ -92,12 +99,7 @@ def _add_flags(parser: argparse.ArgumentParser, port_zero: str, *, as_redis: boo
         metavar="PID",
         help="exit when the parent process, which has this PID, ends",
     )
-    add(
-        "--config",
-        type=text_files.path,
-        metavar="FILE.toml",
-        help="read eraft's own settings from this file",
-    )
+    add_path(parser, "--config", "FILE.toml", "read eraft's own settings from this file")
     node_settings.add_flags(parser, without=tuple(plan.WITHOUT))
 
 

@@ -11,8 +11,7 @@ import signal
 from pathlib import Path
 
 from eraft.cli import credentials, node_settings
-from eraft.cli.arguments import Commands, add_command, add_mode, positive, seconds
-from eraft.cli.files import text_files
+from eraft.cli.arguments import Commands, add_command, add_mode, add_path, positive, seconds
 from eraft.cli.local_cluster import (
     cluster_file,
     cluster_groups,
@@ -126,13 +125,7 @@ def add_parser(commands: Commands) -> None:
         operations.append(operation)
     operations += [*cluster_members.add_parsers(inner), *cluster_groups.add_parsers(inner)]
     for operation in operations:
-        operation.add_argument(
-            "--dir",
-            type=text_files.path,
-            required=True,
-            metavar="DIR",
-            help="the cluster's directory",
-        )
+        add_path(operation, "--dir", "DIR", "the cluster's directory", required=True)
         credentials.add_flags(operation, again=True, tls=False)  # here --tls-* are the nodes' files
 
 

@@ -13,8 +13,7 @@ from typing import Any, Final
 
 from eraft import limits, schema
 from eraft.cli import address, credentials, environment, node_settings
-from eraft.cli.arguments import Commands, add_command
-from eraft.cli.files import text_files
+from eraft.cli.arguments import Commands, add_command, add_path
 from eraft.cli.machines import capacity, record
 from eraft.cli.machines.up_settings import Settings, parse_machines, with_port
 from eraft.databases import MODES
@@ -123,12 +122,12 @@ def add_parser(commands: Commands) -> None:
 
 def add_config(parser: argparse.ArgumentParser) -> None:
     """Add the flag for the file with the settings of a machine."""
-    parser.add_argument(
+    add_path(
+        parser,
         "--config",
-        type=text_files.path,
+        "FILE.toml",
+        "read settings from this file; flags and environment variables override them",
         default=environment.text("config") or None,
-        metavar="FILE.toml",
-        help="read settings from this file; flags and environment variables override them",
     )
 
 
