@@ -31,6 +31,16 @@ class Cancelled(CommandFailed):
 
 
 @contextlib.contextmanager
+def restated(caught: type[Exception], raised: type[EraftError], context: str) -> Iterator[None]:
+    """Raise one kind of error for another, with the text `context: reason`."""
+    try:
+        yield
+    except caught as error:
+        reason = error.strerror if isinstance(error, OSError) else error
+        raise raised(f"{context}: {reason}") from error
+
+
+@contextlib.contextmanager
 def if_interrupted(hint: str) -> Iterator[None]:
     """After Ctrl-C, print a hint: which work continues, or how to resume the command."""
     try:

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from eraft.cli import environment
+from eraft.cli.arguments import restated
 from eraft.cli.files import password_files, text_files
 from eraft.errors import ConfigError
 from eraft.metaserver.users import DEFAULT
@@ -120,10 +121,8 @@ def context(ca_file: str, cert: str, key: str) -> ssl.SSLContext | None:
     given = [file for file in (ca_file, cert, key) if file]
     marked = ""
     for file in given:
-        try:
+        with restated(OSError, ConfigError, file):
             data = Path(file).read_bytes()
-        except OSError as error:
-            raise ConfigError(f"{file}: {error.strerror}") from error
         if text_files.as_utf8(data) != data:
             marked = f"; save {file} as plain text, without a byte order mark"
     try:

@@ -18,6 +18,7 @@ from typing import Annotated, Final
 import orjson
 
 from eraft import __version__, features, schema
+from eraft.cli.arguments import restated
 from eraft.cli.backups import collection_pieces, command_reader
 from eraft.cli.backups.command_reader import Command, Damaged
 from eraft.cli.files import text_files
@@ -116,12 +117,10 @@ _CODEC: Final = schema.Codec(Manifest)
 def prepared(directory: Path) -> Iterator[None]:
     """Make the directory of a new backup, which must be missing or empty. An error empties it."""
     is_new = not directory.exists()
-    try:
+    with restated(OSError, ConfigError, str(directory)):
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         if names_in(directory):
             raise ConfigError(f"{directory} is not empty: give an empty or new directory")
-    except OSError as error:
-        raise ConfigError(f"{directory}: {error.strerror}") from error
     try:
         yield
     except BaseException:
@@ -174,7 +173,7 @@ def read(directory: Path) -> Manifest:
 
 def parse(text: bytes, path: str) -> Manifest:
     """Return the manifest in the contents of a file."""
-    try:
+    with restated(ProtocolError, Damaged, f"{path} is damaged"):
         form = schema.mapping(schema.document(text, "manifest"), "manifest")
         version = schema.integer(form.get("format"), "format", 1, schema.U63)
         if version > FORMAT:
@@ -183,8 +182,6 @@ def parse(text: bytes, path: str) -> Manifest:
                 f" {form.get('eraft')}, which created it"
             )
         manifest = _CODEC.read(form, "manifest")
-    except ProtocolError as error:
-        raise Damaged(f"{path} is damaged: {error}") from error
     check_buckets({part.gid: part.buckets for part in manifest.parts})
     return manifest
 
@@ -213,16 +210,12 @@ def parse_users(load: Callable[[], bytes], manifest: Manifest, path: str) -> Acc
     """Return the users in the file that `load` reads, None if the manifest names none."""
     if not manifest.users_sha256:
         return None
-    try:
+    with restated(OSError, Damaged, path):
         body = load()
-    except OSError as error:
-        raise Damaged(f"{path}: {error.strerror}") from error
     if hashlib.sha256(body).hexdigest() != manifest.users_sha256:
         raise Damaged(f"{path} has changed since the backup was made")
-    try:
+    with restated(ProtocolError, Damaged, f"{path} is damaged"):
         return Accounts.from_json(body)
-    except ProtocolError as error:
-        raise Damaged(f"{path} is damaged: {error}") from error
 
 
 def commands(
@@ -243,15 +236,12 @@ def commands(
         size_bytes += len(data)
         on_read(len(data))
 
-    try:
-        with path.open("rb") as file:
-            batches = command_reader.commands(file, str(path), count)
-            for found in filter(None, collection_pieces.assembled(batches, str(path))):
-                keys += collection_pieces.count_keys(found)
-                yield last
-                last = found
-    except OSError as error:
-        raise Damaged(f"{path}: {error.strerror}") from error
+    with restated(OSError, Damaged, str(path)), path.open("rb") as file:
+        batches = command_reader.commands(file, str(path), count)
+        for found in filter(None, collection_pieces.assembled(batches, str(path))):
+            keys += collection_pieces.count_keys(found)
+            yield last
+            last = found
     if (size_bytes, keys, digest.hexdigest()) != (part.size_bytes, part.keys, part.sha256):
         raise Damaged(f"{path} does not match the manifest: {size_bytes} bytes with {keys} keys")
     yield last

@@ -21,7 +21,15 @@ import uvloop
 from eraft import limits
 from eraft._impl import hashing
 from eraft.cli import address, admin, credentials, progress_line
-from eraft.cli.arguments import CommandFailed, Commands, add_command, add_path, positive, seconds
+from eraft.cli.arguments import (
+    CommandFailed,
+    Commands,
+    add_command,
+    add_path,
+    positive,
+    restated,
+    seconds,
+)
 from eraft.cli.benchmark import jobs, operations, own_clusters, reports
 from eraft.cli.benchmark.jobs import JOBS, Job, JobEncoder
 from eraft.cli.benchmark.load_generator import LoadGenerator, Outcome, StandaloneTopology, Topology
@@ -350,10 +358,8 @@ def cpu_s(pids: Sequence[int]) -> float:
     """Return the user and system time that the processes have used so far."""
     used_s = 0.0
     for pid in pids:
-        try:
+        with restated(OSError, CommandFailed, f"process {pid} of a node is gone"):
             used_s += stat_cpu_s(Path(f"/proc/{pid}/stat").read_text())
-        except OSError as error:
-            raise CommandFailed(f"process {pid} of a node is gone: {error.strerror}") from error
     return used_s
 
 

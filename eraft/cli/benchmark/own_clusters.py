@@ -12,7 +12,7 @@ from pathlib import Path
 
 from eraft import _impl
 from eraft.cli import credentials
-from eraft.cli.arguments import interruptible
+from eraft.cli.arguments import interruptible, restated
 from eraft.cli.local_cluster import cluster_file, cluster_nodes, cluster_start
 from eraft.cli.status import status_report
 from eraft.errors import ConfigError
@@ -42,13 +42,9 @@ def check() -> None:
 def running(impl: str) -> Iterator[status_report.Status]:
     """Yield the status of a new cluster of this implementation, and remove it afterwards."""
     with interruptible():
-        try:
+        with restated(OSError, ConfigError, "the clusters need a directory below the current one"):
             # Not in /tmp, which may be memory, where a sync costs nothing.
             directory = Path(tempfile.mkdtemp(prefix="eraft-bench-", dir=Path.cwd()))
-        except OSError as error:
-            raise ConfigError(
-                f"the clusters need a directory below the current one: {error.strerror}"
-            ) from error
         try:
             flags = cluster_start.StartFlags(None, None, None, None, {})
             with _inherited(impl):

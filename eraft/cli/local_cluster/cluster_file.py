@@ -14,7 +14,7 @@ from typing import Any
 import orjson
 
 from eraft.cli import credentials, node_settings
-from eraft.cli.arguments import CommandFailed
+from eraft.cli.arguments import CommandFailed, restated
 from eraft.cli.files import text_files
 from eraft.cli.files.replacing import replace_file
 from eraft.cli.lifecycle import config_table, processes
@@ -118,10 +118,8 @@ def exists(directory: Path) -> bool:
 @contextlib.contextmanager
 def locked(directory: Path, name: str = LOCK) -> Iterator[None]:
     """Hold a lock of the cluster. Other commands wait for LOCK, but not for MEMBERS_LOCK."""
-    try:
+    with restated(OSError, ConfigError, str(directory)):
         descriptor = os.open(directory / name, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
-    except OSError as error:
-        raise ConfigError(f"{directory}: {error.strerror}") from error
     try:
         try:
             fcntl.flock(descriptor, fcntl.LOCK_EX | (fcntl.LOCK_NB if name == MEMBERS_LOCK else 0))

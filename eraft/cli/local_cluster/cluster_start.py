@@ -12,7 +12,7 @@ from typing import Any
 from eraft import limits
 from eraft._impl import hashing
 from eraft.cli import admin, credentials, node_settings
-from eraft.cli.arguments import CommandFailed
+from eraft.cli.arguments import CommandFailed, restated
 from eraft.cli.lifecycle import bootstrap, processes
 from eraft.cli.lifecycle.config_table import Table, databases, unregistered
 from eraft.cli.lifecycle.replica_placement import in_turn, wanted_replicas
@@ -62,10 +62,8 @@ def start(directory: Path, flags: StartFlags, timeout_s: float) -> Cluster:
         CommandFailed: a node does not come up, the nodes refuse the login, or the cluster does
             not serve in time. The nodes that this call has started are stopped again.
     """
-    try:
+    with restated(OSError, ConfigError, f"--dir {directory}"):
         directory.mkdir(parents=True, exist_ok=True)
-    except OSError as error:
-        raise ConfigError(f"--dir {directory}: {error.strerror}") from error
     if not cluster_file.exists(directory) and not (directory / cluster_file.LOCK).exists():
         check_empty(directory)  # before the lock file is made
     with cluster_file.locked(directory):

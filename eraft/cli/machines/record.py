@@ -9,6 +9,7 @@ from typing import Annotated
 import orjson
 
 from eraft import schema
+from eraft.cli.arguments import restated
 from eraft.cli.files.replacing import replace_file
 from eraft.cli.machines.agreement import PLAN, Name, Plan
 from eraft.errors import ConfigError, ProtocolError
@@ -48,10 +49,8 @@ def read(directory: Path) -> Record | None:
         return None
     except OSError as error:
         raise ConfigError(f"{path}: {error.strerror}") from error
-    try:
+    with restated(ProtocolError, ConfigError, f"{path} is damaged"):
         return _RECORD.read(schema.document(text, "record"), "record")
-    except ProtocolError as error:
-        raise ConfigError(f"{path} is damaged: {error}") from error
 
 
 def write(directory: Path, record: Record) -> None:

@@ -19,6 +19,7 @@ from eraft.cli.arguments import (
     add_command,
     if_interrupted,
     interruptible,
+    restated,
     whole,
 )
 from eraft.cli.backups import restoring
@@ -169,17 +170,13 @@ def _check_flags(args: argparse.Namespace, server: Server | None, only: int | No
 
 
 def _report_file(path: str) -> ReportFile:
-    try:
+    with restated(OSError, ConfigError, f"--report {path}"):
         return ReportFile(path)
-    except OSError as error:
-        raise ConfigError(f"--report {path}: {error.strerror}") from None
 
 
 def _users_of(server: Server) -> Accounts:
-    try:
+    with restated(admin.Refused, CommandFailed, "--users: the source refuses ACL LIST"):
         return users.read(server)
-    except admin.Refused as error:
-        raise CommandFailed(f"--users: the source refuses ACL LIST: {error}") from None
 
 
 def _offer_users(server: Server) -> None:

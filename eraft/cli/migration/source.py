@@ -12,7 +12,7 @@ from urllib.parse import parse_qsl, unquote, urlsplit
 
 from eraft import limits
 from eraft.cli import address, admin
-from eraft.cli.arguments import CommandFailed
+from eraft.cli.arguments import CommandFailed, restated
 from eraft.cli.credentials import Credentials
 from eraft.errors import ConfigError
 
@@ -34,10 +34,8 @@ class Server(NamedTuple):
 
     def connect(self) -> admin.Connection:
         """Return a new connection, which reads no more of a string than shows it too large."""
-        try:
+        with restated(admin.Refused, admin.Refused, f"{self.where} refuses the URL's credentials"):
             connection = admin.Connection(self.where, answer_s=ANSWER_S, login=self.login)
-        except admin.Refused as error:
-            raise admin.Refused(f"{self.where} refuses the URL's credentials: {error}") from None
         connection.kept_bytes = limits.LARGEST_VALUE_BYTES + 1
         return connection
 
@@ -159,10 +157,8 @@ def scan(connection: admin.Connection) -> Iterator[list[bytes]]:
 
 def select(connection: admin.Connection, database: int) -> None:
     """Select a database that the source has."""
-    try:
+    with restated(admin.Refused, CommandFailed, f"{connection.where} refuses database {database}"):
         connection.call("SELECT", database)
-    except admin.Refused as error:
-        raise CommandFailed(f"{connection.where} refuses database {database}: {error}") from error
 
 
 def ask_all(connection: admin.Connection, commands: list[tuple[Any, ...]]) -> list[Any]:

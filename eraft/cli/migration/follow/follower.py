@@ -11,7 +11,7 @@ from typing import Final
 
 from eraft import limits
 from eraft.cli import admin
-from eraft.cli.arguments import CommandFailed
+from eraft.cli.arguments import CommandFailed, restated
 from eraft.cli.backups.meter import Meter
 from eraft.cli.migration.follow.cut_over import CutOver
 from eraft.cli.migration.follow.replica_link import BacklogLost, ReplicaLink
@@ -299,11 +299,9 @@ class Follower:
             )
 
     def _apply(self, stream: CommandStream, end: int) -> None:
-        try:
+        with restated(ProtocolError, CommandFailed, f"the source's writes in {self._spool.path}"):
             for write in stream.read(end):
                 self.replayer.apply(write)
-        except ProtocolError as error:
-            raise CommandFailed(f"the source's writes in {self._spool.path}: {error}") from None
         self.replayer.checkpoints.flush()
 
     def _reach(self, link: ReplicaLink, stream: CommandStream, info: Info) -> bool:

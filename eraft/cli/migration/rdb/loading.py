@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import BinaryIO
 
+from eraft.cli.arguments import restated
 from eraft.cli.backups.command_reader import Damaged
 from eraft.cli.backups.meter import Meter
 from eraft.cli.migration.destination import Destination
@@ -29,10 +30,8 @@ def load(file: BinaryIO, name: str, destination: Destination) -> Meter:
 
 def verify(file: BinaryIO, name: str) -> records.Layout:
     """Check the header and the checksum; Damaged if one is wrong."""
-    try:
+    with restated(ProtocolError, Damaged, name):
         return records.verify(file)
-    except ProtocolError as error:
-        raise Damaged(f"{name}: {error}") from None
 
 
 def load_records(

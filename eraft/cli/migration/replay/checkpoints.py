@@ -17,7 +17,7 @@ from typing import Final
 
 from eraft import limits
 from eraft.cli import admin
-from eraft.cli.arguments import CommandFailed
+from eraft.cli.arguments import CommandFailed, restated
 from eraft.cli.backups.command_reader import Command
 from eraft.cli.backups.command_sender import CommandSender
 from eraft.databases import TAGS, split_key
@@ -187,8 +187,6 @@ class Checkpoints:
             parts += (admin.bulk(words), rest)
             count += 1 + int(words)
         head = admin.encode("ERAFT.REPLAY", key, expected, wanted, more=count)
-        try:
+        with restated(admin.Refused, CommandFailed, "the cluster refuses ERAFT.REPLAY"):
             value, keys, error = self.request(b"".join((head, *parts)), key)
-        except admin.Refused as refusal:
-            raise CommandFailed(f"the cluster refuses ERAFT.REPLAY: {refusal}") from None
         return value, keys, error
