@@ -6,17 +6,16 @@ but some pass a TRYAGAIN on to the application.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from itertools import islice
 
-from eraft._impl import apply, hashing, pending_replies
+from eraft._impl import hashing, pending_replies
 from eraft.node.clients.write_batches import WriteBatches
 from eraft.node.replica.proposals import NOT_APPLIED, PROPOSED_S
 from eraft.node.routing.router import Hold, Moved, Router
 from eraft.node.session.reply_queue import session_of
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.node.turn import Turn
-from eraft.shardkv import pubsub
+from eraft.shardkv import pubsub, transactions
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import spec_of
 
@@ -51,7 +50,7 @@ class Deposed:
 def take_writes(shard: ShardReplica) -> list[Deposed]:
     """Take the writes of cluster clients that wait for an entry; refuse the rest of the batch."""
     taken = []
-    commands = _commands_in(shard.batch.commands)
+    commands = transactions.split(shard.batch.commands)
     for waiter in shard.batch.take_waiters():
         own = [*islice(commands, waiter.count)]
         if isinstance(waiter, pending_replies.PendingReply):
@@ -67,13 +66,6 @@ def take_writes(shard: ShardReplica) -> list[Deposed]:
         else:
             expensive.append(write)
     return taken
-
-
-def _commands_in(commands: bytes) -> Iterator[list[bytes]]:
-    offset = 0
-    while offset < len(commands):
-        args, offset = apply.read_command(commands, offset)
-        yield args
 
 
 def _bucket_of(args: list[bytes]) -> int:
