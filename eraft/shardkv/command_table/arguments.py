@@ -171,3 +171,9 @@ def scan_options(args: list[bytes], flag: bytes | None = None) -> tuple[Pattern,
         else:
             count = scan_count(value)
     return Pattern(pattern), count, has_flag
+
+
+RANDOM_ELEMENTS: Final = {"tips": "nondeterministic_output", "raw": True, "elements": counted_at(2)}
+"""The facts that HRANDFIELD, SRANDMEMBER and ZRANDMEMBER are declared with."""
+SCANNED_ELEMENTS: Final = {**RANDOM_ELEMENTS, "elements": scanned_elements}
+"""Those of HSCAN, SSCAN and ZSCAN."""

@@ -7,13 +7,13 @@ from eraft import features, limits
 from eraft._impl import resp
 from eraft.fast_syntax import ReplyShape
 from eraft.shardkv.command_table.arguments import (
+    RANDOM_ELEMENTS,
+    SCANNED_ELEMENTS,
     all_elements,
-    counted_at,
     one_element,
     random_count,
     scan_cursor,
     scan_options,
-    scanned_elements,
 )
 from eraft.shardkv.command_table.grammar import to_float
 from eraft.shardkv.command_table.specs import CollectionCommands
@@ -112,12 +112,7 @@ def hvals(view: View, key: bytes) -> Reply:
 
 
 @hash_.read(
-    "HRANDFIELD key [count:int [WITHVALUES]]",
-    "6.2.0",
-    "Returns random fields",
-    tips="nondeterministic_output",
-    raw=True,
-    elements=counted_at(2),
+    "HRANDFIELD key [count:int [WITHVALUES]]", "6.2.0", "Returns random fields", **RANDOM_ELEMENTS
 )
 def hrandfield(view: View, key: bytes, args: list[bytes]) -> Reply:
     count, with_values = random_count(args, b"WITHVALUES") if len(args) > 2 else (1, False)
@@ -132,9 +127,7 @@ def hrandfield(view: View, key: bytes, args: list[bytes]) -> Reply:
     "HSCAN key cursor:int [MATCH pattern:pattern] [COUNT count:int] [NOVALUES]",
     "2.8.0",
     "Walks over the fields, a few at each call",
-    tips="nondeterministic_output",
-    raw=True,
-    elements=scanned_elements,
+    **SCANNED_ELEMENTS,
 )
 def hscan(view: View, key: bytes, args: list[bytes]) -> Reply:
     cursor = scan_cursor(args[2])

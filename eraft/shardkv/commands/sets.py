@@ -8,6 +8,8 @@ from eraft import features, limits
 from eraft._impl import resp
 from eraft.fast_syntax import ReplyShape
 from eraft.shardkv.command_table.arguments import (
+    RANDOM_ELEMENTS,
+    SCANNED_ELEMENTS,
     all_elements,
     counted_at,
     counted_keys,
@@ -16,7 +18,6 @@ from eraft.shardkv.command_table.arguments import (
     random_count,
     scan_cursor,
     scan_options,
-    scanned_elements,
 )
 from eraft.shardkv.command_table.specs import CollectionCommands
 from eraft.shardkv.errors import SYNTAX_ERROR, parse_int
@@ -94,14 +95,7 @@ def smembers(view: View, key: bytes) -> Reply:
     return _as_reply(view, Set.open(view, key))
 
 
-@set_.read(
-    "SRANDMEMBER key [count:int]",
-    "1.0.0",
-    "Returns random members",
-    tips="nondeterministic_output",
-    raw=True,
-    elements=counted_at(2),
-)
+@set_.read("SRANDMEMBER key [count:int]", "1.0.0", "Returns random members", **RANDOM_ELEMENTS)
 def srandmember(view: View, key: bytes, args: list[bytes]) -> Reply:
     if len(args) > 3:
         return SYNTAX_ERROR
@@ -123,9 +117,7 @@ def _is_small(found: Set) -> bool:
     "SSCAN key cursor:int [MATCH pattern:pattern] [COUNT count:int]",
     "2.8.0",
     "Walks over the members, a few at each call",
-    tips="nondeterministic_output",
-    raw=True,
-    elements=scanned_elements,
+    **SCANNED_ELEMENTS,
 )
 def sscan(view: View, key: bytes, args: list[bytes]) -> Reply:
     cursor = scan_cursor(args[2])

@@ -10,6 +10,8 @@ from eraft import limits
 from eraft._impl import resp
 from eraft.fast_syntax import ReplyShape
 from eraft.shardkv.command_table.arguments import (
+    RANDOM_ELEMENTS,
+    SCANNED_ELEMENTS,
     Pop,
     counted_at,
     counted_by_option,
@@ -19,7 +21,6 @@ from eraft.shardkv.command_table.arguments import (
     random_count,
     scan_cursor,
     scan_options,
-    scanned_elements,
 )
 from eraft.shardkv.command_table.specs import CollectionCommands
 from eraft.shardkv.errors import NOT_A_FLOAT, SYNTAX_ERROR, CommandError, error, wrong_arity
@@ -133,12 +134,7 @@ def zrevrank(view: View, key: bytes, args: list[bytes]) -> resp.Reply:
 
 
 @sorted_set.read(
-    "ZRANDMEMBER key [count:int [WITHSCORES]]",
-    "6.2.0",
-    "Returns random members",
-    tips="nondeterministic_output",
-    raw=True,
-    elements=counted_at(2),
+    "ZRANDMEMBER key [count:int [WITHSCORES]]", "6.2.0", "Returns random members", **RANDOM_ELEMENTS
 )
 def zrandmember(view: View, key: bytes, args: list[bytes]) -> Reply:
     count, with_scores = random_count(args, b"WITHSCORES") if len(args) > 2 else (1, False)
@@ -154,9 +150,7 @@ def zrandmember(view: View, key: bytes, args: list[bytes]) -> Reply:
     "ZSCAN key cursor:int [MATCH pattern:pattern] [COUNT count:int]",
     "2.8.0",
     "Walks over the members, a few at each call",
-    tips="nondeterministic_output",
-    raw=True,
-    elements=scanned_elements,
+    **SCANNED_ELEMENTS,
 )
 def zscan(view: View, key: bytes, args: list[bytes]) -> Reply:
     cursor = scan_cursor(args[2])
