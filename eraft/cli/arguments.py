@@ -135,6 +135,17 @@ def add_path(
     parser.add_argument(name, type=text_files.path, metavar=metavar, help=summary, **options)
 
 
+def add_count(parser: argparse._ActionsContainer, flag: str, summary: str, **options: Any) -> None:
+    """Add a flag that takes a positive whole number, which its help calls N."""
+    parser.add_argument(flag, type=positive, metavar="N", help=summary, **options)
+
+
+def add_timeout(parser: argparse.ArgumentParser, default_s: float) -> None:
+    """Add the flag that limits how long a command waits."""
+    summary = f"the timeout in seconds (default {default_s:g})"
+    parser.add_argument("--timeout-s", type=seconds, default=default_s, metavar="S", help=summary)
+
+
 def add_json(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--json", action="store_true", help="print the result as JSON")
 

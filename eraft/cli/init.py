@@ -6,7 +6,13 @@ import argparse
 
 from eraft import limits
 from eraft.cli import address
-from eraft.cli.arguments import Commands, add_command, add_json, add_path, positive
+from eraft.cli.arguments import (
+    Commands,
+    add_command,
+    add_count,
+    add_json,
+    add_path,
+)
 from eraft.errors import ConfigError
 from eraft.net.ports.advertised import unusable
 from eraft.storage.directory import format_directory
@@ -37,25 +43,18 @@ def add_parser(commands: Commands) -> None:
     parser.add_argument(
         "--cluster-id", required=True, metavar="C", help="the cluster's name, the same on all nodes"
     )
-    parser.add_argument(
-        "--node-id",
-        required=True,
-        type=positive,
-        metavar="N",
-        help="the node's id, unique in the cluster",
-    )
+    add_count(parser, "--node-id", "the node's id, unique in the cluster", required=True)
     parser.add_argument(
         "--metaserver",
         required=True,
         metavar="ID=HOST:PEERPORT,...",
         help="the members of the metaserver, with their peer addresses",
     )
-    parser.add_argument(
+    add_count(
+        parser,
         "--segment-size-bytes",
-        type=positive,
+        "the size of the log's first segment (default %(default)s)",
         default=limits.SEGMENT_SIZE_BYTES,
-        metavar="N",
-        help="the size of the log's first segment (default %(default)s)",
     )
     add_json(parser)
 

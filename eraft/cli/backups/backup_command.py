@@ -16,9 +16,9 @@ from eraft.cli.arguments import (
     CommandFailed,
     Commands,
     add_command,
+    add_count,
     if_interrupted,
     interruptible,
-    positive,
 )
 from eraft.cli.backups import archive, group_copies, restoring, retention, stream
 from eraft.cli.backups.archive import Manifest, Part
@@ -84,18 +84,11 @@ def add_parser(commands: Commands) -> None:
             metavar="DIR",
             help="the backup's directory, or - to stream it",
         )
-    create.add_argument(
-        "--bytes-per-s",
-        type=positive,
-        default=0,
-        metavar="N",
-        help="read at most N bytes per second",
-    )
-    create.add_argument(
+    add_count(create, "--bytes-per-s", "read at most N bytes per second", default=0)
+    add_count(
+        create,
         "--keep",
-        type=positive,
-        metavar="N",
-        help="write to a timestamped subdirectory of DIR, then delete all but the newest N backups",
+        "write to a timestamped subdirectory of DIR, then delete all but the newest N backups",
     )
     for operation in (create, restore):
         add_nodes(operation)

@@ -11,7 +11,13 @@ from pathlib import Path
 from typing import BinaryIO
 
 from eraft.cli import output, progress_line
-from eraft.cli.arguments import CommandFailed, Commands, add_command, interruptible, positive
+from eraft.cli.arguments import (
+    CommandFailed,
+    Commands,
+    add_command,
+    add_count,
+    interruptible,
+)
 from eraft.cli.backups import archive, command_reader, group_copies
 from eraft.cli.backups.meter import Meter
 from eraft.cli.backups.rdb_writer import DIALECTS, RdbWriter
@@ -59,13 +65,7 @@ def add_parser(commands: Commands) -> None:
         help="the server that will load the RDB file"
         f" (default {_OLDEST}, which cannot expire hash fields)",
     )
-    parser.add_argument(
-        "--bytes-per-s",
-        type=positive,
-        default=0,
-        metavar="N",
-        help="read at most N bytes per second",
-    )
+    add_count(parser, "--bytes-per-s", "read at most N bytes per second", default=0)
     parser.add_argument("--without-functions", action="store_true", help="export only the keys")
     add_nodes(parser)
 

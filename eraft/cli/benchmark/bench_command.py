@@ -25,8 +25,8 @@ from eraft.cli.arguments import (
     CommandFailed,
     Commands,
     add_command,
+    add_count,
     add_path,
-    positive,
     restated,
     seconds,
 )
@@ -131,17 +131,9 @@ def add_parser(commands: Commands) -> None:
     add_nodes(parser).add_argument(
         "--compare", action="store_true", help="compare compiled nodes with pure-Python nodes"
     )
-    parser.add_argument(
-        "--clients",
-        type=positive,
-        metavar="N",
-        help="the number of concurrent clients (default 64)",
-    )
-    parser.add_argument(
-        "--pipeline",
-        type=positive,
-        metavar="N",
-        help="the number of commands per pipeline (default 1; 16 with --compare)",
+    add_count(parser, "--clients", "the number of concurrent clients (default 64)")
+    add_count(
+        parser, "--pipeline", "the number of commands per pipeline (default 1; 16 with --compare)"
     )
     parser.add_argument(
         "--ops",
@@ -151,9 +143,7 @@ def add_parser(commands: Commands) -> None:
         " (default set,get; --compare adds 1:10)",
     )
     length = parser.add_mutually_exclusive_group()
-    length.add_argument(
-        "--requests", type=positive, metavar="N", help="run each operation for N commands"
-    )
+    add_count(length, "--requests", "run each operation for N commands")
     length.add_argument(
         "--seconds",
         type=seconds,
@@ -166,15 +156,12 @@ def add_parser(commands: Commands) -> None:
         metavar="S",
         help="run each operation for S seconds before measuring (default 1; 0 with --requests)",
     )
-    parser.add_argument(
+    add_count(
+        parser,
         "--rate",
-        type=positive,
-        metavar="N",
-        help="send N operations per second over all clients (default: as many as possible)",
+        "send N operations per second over all clients (default: as many as possible)",
     )
-    parser.add_argument(
-        "--keys", type=positive, metavar="N", help="the number of keys (default 10000)"
-    )
+    add_count(parser, "--keys", "the number of keys (default 10000)")
     parser.add_argument(
         "--zipf",
         type=up_to(operations.MAX_ZIPF),
@@ -182,11 +169,10 @@ def add_parser(commands: Commands) -> None:
         help=f"the skew of the key distribution, from 0 (uniform) to {operations.MAX_ZIPF}"
         " (default 0; 0.99 for YCSB)",
     )
-    parser.add_argument(
+    add_count(
+        parser,
         "--value-bytes",
-        type=positive,
-        metavar="N",
-        help="the size of each value (default 64; 1000 if --ops has a YCSB workload)",
+        "the size of each value (default 64; 1000 if --ops has a YCSB workload)",
     )
     add_path(parser, "--json", "FILE", "also write the results to this file, as JSON")
     add_path(parser, "--chart", "FILE", "draw the results as an SVG chart in this file")

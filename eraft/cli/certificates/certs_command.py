@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING
 
 from eraft import limits
-from eraft.cli.arguments import Commands, add_command, positive
+from eraft.cli.arguments import Commands, add_command, add_count
 from eraft.cli.files import text_files
 from eraft.errors import ConfigError
 
@@ -57,12 +57,8 @@ def add_parser(commands: Commands) -> None:
         metavar="DIR",
         help="the directory for the certificates and keys",
     )
-    parser.add_argument(
-        "--days",
-        type=positive,
-        default=365,
-        metavar="N",
-        help="how many days the certificates are valid (default 365)",
+    add_count(
+        parser, "--days", "how many days the certificates are valid (default 365)", default=365
     )
     step = parser.add_mutually_exclusive_group()
     step.add_argument(

@@ -11,7 +11,15 @@ import signal
 from pathlib import Path
 
 from eraft.cli import credentials, node_settings
-from eraft.cli.arguments import Commands, add_command, add_mode, add_path, positive, seconds
+from eraft.cli.arguments import (
+    Commands,
+    add_command,
+    add_count,
+    add_mode,
+    add_path,
+    add_timeout,
+    positive,
+)
 from eraft.cli.local_cluster import (
     cluster_file,
     cluster_groups,
@@ -70,18 +78,9 @@ def add_parser(commands: Commands) -> None:
         START_TEXT,
     )
     add_mode(start)
-    start.add_argument(
-        "--nodes", type=positive, metavar="N", help="the number of nodes (default 3)"
-    )
-    start.add_argument(
-        "--groups", type=positive, metavar="N", help="the number of groups, or shards (default 2)"
-    )
-    start.add_argument(
-        "--replicas",
-        type=positive,
-        metavar="N",
-        help="the number of replicas per group (default 3)",
-    )
+    add_count(start, "--nodes", "the number of nodes (default 3)")
+    add_count(start, "--groups", "the number of groups, or shards (default 2)")
+    add_count(start, "--replicas", "the number of replicas per group (default 3)")
     start.add_argument(
         "--base-port",
         type=positive,
@@ -94,13 +93,7 @@ def add_parser(commands: Commands) -> None:
         action="store_true",
         help="open a sentinel port and a replica port on each node, for Sentinel clients",
     )
-    start.add_argument(
-        "--timeout-s",
-        type=seconds,
-        default=60.0,
-        metavar="S",
-        help="the timeout in seconds (default 60)",
-    )
+    add_timeout(start, 60.0)
     node_settings.add_flags(start, without=("data_dir", "peers_at", *node_settings.ADDRESSES))
     stop = add_command(inner, "stop", run_stop, "stop all nodes cleanly (SIGTERM)")
     shown = add_command(

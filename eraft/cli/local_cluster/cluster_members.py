@@ -21,8 +21,8 @@ from eraft.cli.arguments import (
     Commands,
     add_command,
     add_json,
+    add_timeout,
     if_interrupted,
-    seconds,
 )
 from eraft.cli.lifecycle import config_table
 from eraft.cli.lifecycle.member_changes import NEW_NODE, Members
@@ -89,13 +89,7 @@ def add_parsers(inner: Commands) -> list[argparse.ArgumentParser]:
             "name", metavar="NODE", help="the node's name, such as n1, or its id"
         )
     for operation in (add, remove, replace):
-        operation.add_argument(
-            "--timeout-s",
-            type=seconds,
-            default=600.0,
-            metavar="S",
-            help="the timeout in seconds (default 600)",
-        )
+        add_timeout(operation, 600.0)
         add_json(operation)
     return [add, remove, replace]
 

@@ -17,10 +17,10 @@ from eraft.cli.arguments import (
     CommandFailed,
     Commands,
     add_command,
+    add_count,
     add_json,
+    add_timeout,
     if_interrupted,
-    positive,
-    seconds,
 )
 from eraft.cli.lifecycle import config_table, move_progress, processes
 from eraft.cli.lifecycle.member_changes import Members, Target
@@ -99,20 +99,9 @@ def add_parser(commands: Commands) -> None:
         if name in ("drain", "replace", "remove"):
             operation.add_argument("machine", metavar="NAME", help="the machine's name")
         if name == "balance":
-            operation.add_argument(
-                "--wait-for",
-                type=positive,
-                metavar="N",
-                help="wait until N nodes are serving before balancing",
-            )
+            add_count(operation, "--wait-for", "wait until N nodes are serving before balancing")
         if name != "list":
-            operation.add_argument(
-                "--timeout-s",
-                type=seconds,
-                default=3600.0,
-                metavar="S",
-                help="the timeout in seconds (default 3600)",
-            )
+            add_timeout(operation, 3600.0)
         else:
             add_json(operation)
         add_nodes(operation)

@@ -11,7 +11,14 @@ from typing import Any
 import orjson
 
 from eraft.cli import admin
-from eraft.cli.arguments import CommandFailed, Commands, add_command, add_json, positive
+from eraft.cli.arguments import (
+    CommandFailed,
+    Commands,
+    add_command,
+    add_count,
+    add_json,
+    positive,
+)
 from eraft.cli.lifecycle import config_table
 from eraft.cli.lifecycle.member_changes import Members
 from eraft.cli.nodes import Nodes, add_nodes, named_nodes, runnable
@@ -94,12 +101,7 @@ def add_parser(commands: Commands) -> None:
         metavar="NODE_ID",
         help="the nodes that each get a replica",
     )
-    join.add_argument(
-        "--weight",
-        type=positive,
-        metavar="N",
-        help="the group's relative share of the buckets (default 1)",
-    )
+    add_count(join, "--weight", "the group's relative share of the buckets (default 1)")
     replicas = add_command(
         inner, "replicas", run_replicas, "add and remove replicas of a group", REPLICAS_TEXT
     )
