@@ -274,7 +274,7 @@ def test_a_node_says_which_of_its_files_is_wrong(nodes: list[Secured], certs: Pa
         ({"cert": certs / "none.crt"}, "none.crt: No such file or directory"),
         ({"cert": certs / "half.crt"}, "half.crt: this is not a PEM certificate"),
         ({"cert": certs / "old.crt", "key": certs / "old.key"}, "it has expired at "),
-        ({"cert": other / "m1.crt"}, "it is for cluster 'another', this is 'test'"),
+        ({"cert": other / "m1.crt"}, "it is for cluster 'another', not 'test'"),
         ({"key": certs / "m2.key"}, "KEY_VALUES_MISMATCH"),
         ({"ca": certs / "m1.key"}, "tls_ca: "),
     ):

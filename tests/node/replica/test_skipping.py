@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from eraft import limits
+from eraft import IMPL, limits
 from eraft.errors import ConfigError
 from eraft.node import skipped_commands
 from eraft.shardkv.command_table.specs import ALL_COMMANDS
@@ -160,6 +160,7 @@ def test_another_entry_at_the_same_index_is_executed(world: World) -> None:
     assert_recovered(world, 7)
 
 
+@pytest.mark.skipif(IMPL == "python", reason="it is about compiled handlers")
 def test_the_entry_is_named_if_a_compiled_handler_raises_within_a_run(
     world: World, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
