@@ -63,7 +63,8 @@ _TAIL_BYTES = 512
 class RocksScan:
     """The rows of a range as they were when the scan was made.
 
-    It pins files and memory of the database until it is exhausted or closed.
+    It pins files and memory of the database until it is exhausted or closed. An iterator of the
+    database sees one moment for as long as it lives (those of rocksdict's own snapshots do not).
     """
 
     def __init__(self, rows: RdictIter, options: ReadOptions, path: str) -> None:
@@ -86,38 +87,12 @@ class RocksScan:
             rows.status()
         except Exception as error:
             raise StorageError(f"{self._path}: cannot scan: {error}") from error
-        self._on_exhausted()
-        raise StopIteration
-
-    def _on_exhausted(self) -> None:
         self.close()
+        raise StopIteration
 
     def close(self) -> None:
         """Release what is pinned; the scan is exhausted afterwards."""
         self._rows = None
-
-
-class RocksSnapshot(RocksScan):
-    """A scan that can seek to any key, also after its end, until it is closed.
-
-    Until then the database keeps the disk space of all its rows.
-
-    An iterator of the database sees one moment for as long as it lives (those of rocksdict's own
-    snapshots do not).
-    """
-
-    def __init__(self, rows: RdictIter, options: ReadOptions, start: bytes, path: str) -> None:
-        super().__init__(rows, options, path)
-        self._start = start
-
-    def seek(self, key: bytes) -> None:
-        """Continue with the first row at or after the key."""
-        if self._rows is None:
-            raise StorageError(f"{self._path}: the snapshot is closed")
-        self._rows.seek(max(key, self._start))
-
-    def _on_exhausted(self) -> None:
-        """Keep the iterator: `seek` may follow."""
 
 
 class RocksStore:
@@ -235,15 +210,16 @@ class RocksStore:
 
         To `verify` the checksum of a large row takes twice as long as to read it.
         """
-        scan = RocksScan(*self._iterator(start, end, verify), self.path)
+        options = scan_options(verify)
+        options.set_iterate_upper_bound(max(start, end))
+        try:
+            rows = self._database.iter(options)
+            rows.seek(start)
+        except Exception as error:
+            raise StorageError(f"{self.path}: cannot scan: {error}") from error
+        scan = RocksScan(rows, options, self.path)
         self._scans.add(scan)
         return scan
-
-    def snapshot(self, start: bytes, end: bytes) -> RocksSnapshot:
-        """Return the rows with start <= key < end as of now, to be read in any order."""
-        snapshot = RocksSnapshot(*self._iterator(start, end), start, self.path)
-        self._scans.add(snapshot)
-        return snapshot
 
     def frozen(self) -> FrozenStore:
         """Return all rows as of now, to be read one by one."""
@@ -262,23 +238,11 @@ class RocksStore:
         return frozen
 
     def sliced_scan(self, start: bytes, end: bytes, *, verify: bool = True) -> SlicedScan:
-        """Return the rows of `snapshot`, with chances to pause if `read_times` has a clock."""
+        """Return the rows of `scan`, with chances to pause if `read_times` has a clock."""
         options, clock = scan_options(verify), self.read_times.clock
         scan = SlicedScan(self._database.iter, options, (start, end), clock, self.path)
         self._scans.add(scan)
         return scan
-
-    def _iterator(
-        self, start: bytes, end: bytes, verify: bool = True
-    ) -> tuple[RdictIter, ReadOptions]:
-        options = scan_options(verify)
-        options.set_iterate_upper_bound(max(start, end))
-        try:
-            rows = self._database.iter(options)
-            rows.seek(start)
-        except Exception as error:
-            raise StorageError(f"{self.path}: cannot scan: {error}") from error
-        return rows, options
 
     def write(
         self,

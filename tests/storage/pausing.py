@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from eraft.storage.memory_store import MemoryScan, MemoryStore
 from eraft.storage.sliced_scan import Step
+
+
+def rows_of(scan: Iterable[Step]) -> list[Step]:
+    """Return the rest of a sliced scan, without its pauses."""
+    return [step for step in scan if step[1] is not None]
 
 
 class PausingScan:

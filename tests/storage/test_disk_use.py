@@ -165,7 +165,7 @@ def test_a_snapshot_keeps_what_it_sees_and_no_more(tmp_path: Path) -> None:
     rows = Overwriter(store, 1, live)
     with watched(tmp_path) as sizes:
         rows.write(40 * limits.MIB)
-        snapshot = store.snapshot(*generation_range(1))
+        snapshot = store.sliced_scan(*generation_range(1))
         seen = size(tmp_path, "*.sst")
         rows.write(40 * limits.MIB)
         snapshot.close()

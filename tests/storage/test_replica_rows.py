@@ -16,6 +16,7 @@ from eraft.storage import rows as layout
 from eraft.storage.cache import head_of
 from eraft.storage.replica_rows import MemoryStore, ReplicaRows, RocksStore, StateStore
 from eraft.storage.rocks_options import BLOB_BYTES
+from tests.storage.pausing import rows_of
 
 
 def everything(store: StateStore) -> dict[bytes, bytes]:
@@ -160,15 +161,15 @@ def test_the_double_does_what_rocksdb_does(lives: list[list[tuple]]) -> None:
                     rocks.flush()
                     memory.flush()
                 elif name == "snapshot":
-                    snapshots.append([it.snapshot(first, second) for it in (rocks, memory)])
+                    snapshots.append([it.sliced_scan(first, second) for it in (rocks, memory)])
                 else:
                     assert list(rocks.scan(first, second)) == list(memory.scan(first, second))
             for ours, theirs in snapshots:
-                assert list(ours) == list(theirs)
+                assert rows_of(ours) == rows_of(theirs)
                 for key in (b"", b"\x10", b"\x50", b"\x90\x01", b"\xf0"):
                     ours.seek(key)
                     theirs.seek(key)
-                    assert list(ours) == list(theirs)
+                    assert rows_of(ours) == rows_of(theirs)
             assert everything(rocks) == everything(memory)
             wanted = [bytes((key,)) for key in range(256)]
             assert rocks.get_many(wanted) == memory.get_many(wanted)

@@ -37,6 +37,7 @@ from eraft.storage.snapshots import (
 from eraft.storage.write_ahead_log import WriteAheadLog
 from eraft.types import ConfState, GroupState, HardState, ReplicaAddress
 from tests.storage.conftest import NewLog, log_options, write
+from tests.storage.pausing import rows_of
 
 MEMBERS = (ReplicaAddress(1, 1, "a"), ReplicaAddress(4, 2, "b"))
 STATE = GroupState(1, 4, 3, ConfState((1, 4)), MEMBERS, HardState(9, 4, 70))
@@ -114,21 +115,21 @@ def test_what_arrives_is_what_was_there(store: StateStore) -> None:
 
 def test_a_snapshot_of_a_store_is_of_one_moment(store: StateStore) -> None:
     store.write(dict.fromkeys((b"a", b"b", b"c", b"d", b"z"), b"1"))
-    snapshot = store.snapshot(b"b", b"z")
+    snapshot = store.sliced_scan(b"b", b"z")
     store.write({b"b": b"later", b"c": None, b"c\0": b"later"})
     store.flush()
     store.write({b"d": b"even later"})
     expected = [(b"b", b"1"), (b"c", b"1"), (b"d", b"1")]
-    assert list(snapshot) == expected
-    assert list(snapshot) == []
+    assert rows_of(snapshot) == expected
+    assert rows_of(snapshot) == []
     for key, first in ((b"", 0), (b"b", 0), (b"b\0", 1), (b"d", 2), (b"e", 3), (b"zz", 3)):
         snapshot.seek(key)
-        assert list(snapshot) == expected[first:]
+        assert rows_of(snapshot) == expected[first:]
     snapshot.seek(b"c")
-    assert next(iter(snapshot)) == expected[1]
+    assert next(step for step in snapshot if step[1] is not None) == expected[1]
     snapshot.close()
     snapshot.close()
-    assert list(snapshot) == []
+    assert rows_of(snapshot) == []
     with pytest.raises(StorageError, match="closed"):
         snapshot.seek(b"b")
     assert store.get(b"b") == b"later"
@@ -137,9 +138,9 @@ def test_a_snapshot_of_a_store_is_of_one_moment(store: StateStore) -> None:
 def test_snapshots_do_not_keep_the_database_open(tmp_path: Path) -> None:
     store = RocksStore(str(tmp_path / "db"))
     store.write({b"a": b"1"})
-    snapshot = store.snapshot(b"a", b"b")
+    snapshot = store.sliced_scan(b"a", b"b")
     store.close()
-    assert list(snapshot) == []
+    assert rows_of(snapshot) == []
     RocksStore(str(tmp_path / "db")).close()
 
 
