@@ -174,7 +174,6 @@ def _group_state(group: Status) -> GroupState:
         tuple(group["members"]),
         leader=(group["hidden_leader"] or group["leader"]) is not None,
         refuses="" if is_sound else group["refuses_writes"] or "",
-        changing=bool(group["outgoing"] or group["learners"]),
         vote_rejection=next(rejections, ""),
         in_use=not group["empty"],
         awaits_buckets=group["awaits_buckets"],

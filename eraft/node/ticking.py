@@ -35,8 +35,8 @@ class Ticking:
         self.left: deque[Replica] = deque()
         """The replicas that have not had the last tick yet."""
         self.hurries = False
-        """Whether a new group has its first election at once. A real node sets this. Simulated
-        ones leave it to their timers, so that seeds differ in their leaders and split votes."""
+        """Whether a new group has its first election at once. A real node sets this. Most
+        seeds of the simulator leave it to the timers, to vary the leaders and to split votes."""
 
     def tick(self) -> None:
         """Begin a tick of the node; it is left out if not all replicas have had the last one."""

@@ -3,14 +3,12 @@
 import pytest
 
 from eraft import limits
+from tests.sim.conditions import Conditions
 from tests.sim.world import World
 
 
 def hurried(seed: int = 1) -> World:
-    world = World(seed=seed)
-    for node in world.nodes.values():
-        node.ticking.hurries = True
-    return world
+    return World(seed=seed, conditions=Conditions(hurries=True))
 
 
 def joined(world: World, gid: int) -> None:

@@ -26,6 +26,8 @@ class Conditions:
     disk_us: Span = (0, 0)
     measures_disks: bool = False
     """Whether nodes find out which disks are slow. Otherwise they are as earlier releases."""
+    hurries: bool = False
+    """Whether new groups have their first election at once, as on real nodes."""
     flush_us: Span = (0, 0)
     read_us: Span = (0, 0)
     """How long a prefetch takes. If it takes time, nodes find their reads slow now and then."""

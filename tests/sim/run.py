@@ -57,6 +57,8 @@ SLOW_READS_EVERY = 5
 """In one seed in so many the rows are not in the page cache, and have to be prefetched."""
 SLOW_DISKS_EVERY = 7
 """In one seed in so many nodes measure their disks, and these are slow now and then."""
+HURRIES_EVERY = 8
+"""In the other seeds the first elections wait for timeouts, and so have any winner."""
 LEASES_EVERY = 13
 """In one seed in so many leaders read by their leases, and faults aim at those."""
 READ_US = (100, 30_000)
@@ -121,6 +123,7 @@ class Simulation:
         self.rng = PortableRandom(seed)
         conditions = conditions_of(self.rng)
         self._choose_ways(conditions)
+        conditions.hurries = seed % HURRIES_EVERY == 0
         start = replace(conditions, drop=0.0, duplicate=0.0, late=0.0, spike_chance=0.0)
         self.world = self._open(start)
         has_leases = seed % LEASES_EVERY == LEASES_EVERY - 1

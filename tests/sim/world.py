@@ -186,6 +186,7 @@ class World(Timeline):
         for replica in node.replicas.values():
             replica.raft.config.append_limit_bytes = self.conditions.append_bytes
             replica.raft.config.bytes_in_flight = self.conditions.flight_bytes
+        node.ticking.hurries = self.conditions.hurries
         node.sending.chunk_bytes = self.conditions.chunk_bytes
         node.sending.window_bytes = 4 * self.conditions.chunk_bytes
         self.nodes[node_id] = node

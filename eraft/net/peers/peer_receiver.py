@@ -202,7 +202,7 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
     def _on_hello(self, kind: int, body: bytes) -> None:
         node = self.shell.node
         if kind != frames.HELLO:
-            raise ProtocolError(f"frame of kind {kind} before the handshake")
+            raise ProtocolError(Fault(f"frame of kind {kind} before the handshake", Code.HANDSHAKE))
         found = handshake.check(body, node.identity, node.table)
         check_certificate(self._transport.get_extra_info("peercert"), found, node)
         self._hello = found

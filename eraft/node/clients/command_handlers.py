@@ -83,10 +83,16 @@ def _on_command(connection: Connection, args: list[bytes], since_s: float = NEVE
     if _hold_before_lookup(connection, args, since_s):
         return
     connection.turn.answer_budget.left_bytes -= limits.REQUEST_WORK_BYTES
-    connection.session.last_command = NO_COMMAND
+    session = connection.session
+    session.last_command = NO_COMMAND
     try:
-        if (spec := _look_up(connection, args, since_s)) is not None:
-            _admit(connection, spec, args)
+        if (spec := _look_up(connection, args, since_s)) is None:
+            return
+        if connection.service.monitors.active:
+            connection.service.monitors.on_command(session, spec, args)
+        if session.tracker is not None:  # it may become an EXEC, whose refusal ends its transaction
+            spec, args = tracked_commands.admit(connection, session.tracker, spec, args)
+        _admit(connection, spec, args)
     except validation.CommandError as refusal:
         if refusal.command:
             _count_call(connection, refusal.command)
@@ -146,12 +152,8 @@ def _look_up(connection: Connection, args: list[bytes], since_s: float) -> Comma
 
 
 def _admit(connection: Connection, spec: CommandSpec, args: list[bytes]) -> None:
-    """Show an authorized command to monitors and tracking; then queue or execute it."""
+    """Queue an authorized command in the transaction, or execute it."""
     session, turn, before_bytes = connection.session, connection.turn, connection.replies.size_bytes
-    if connection.service.monitors.active:
-        connection.service.monitors.on_command(session, spec, args)
-    if session.tracker is not None:
-        spec, args = tracked_commands.admit(connection, session.tracker, spec, args)
     if session.transaction is not None:
         if spec.name not in transactions.EXECUTED:
             transaction_commands.queue(connection, session.transaction, spec, args)

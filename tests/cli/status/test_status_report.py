@@ -131,10 +131,11 @@ def test_nodes_of_different_versions_are_named_without_an_alarm():
     ]
 
 
-def test_groups_with_two_replicas_on_one_machine_are_named():
+@pytest.mark.parametrize("learners", [[], [9]])
+def test_groups_with_two_replicas_on_one_machine_are_named(learners):
     for homes, named in (([1, 2, 3], True), ([1, 3], False)):
         known = table({1: homes}, 1)
-        nodes = [node(1, group(1, "leader")), node(2), node(3)]
+        nodes = [node(1, group(1, "leader", learners=learners)), node(2), node(3)]
         nodes = [it | known["nodes"][str(it["node_id"])] for it in nodes]
         lines = status_command.describe(report(*nodes, known=known))
         assert ("!! Group 1 has several replicas on machine m1" in lines) == named
