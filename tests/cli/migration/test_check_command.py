@@ -48,5 +48,6 @@ def test_a_redis_cluster_needs_cluster_mode_and_what_is_refused_is_unknown(cli, 
     with redis_server(tmp_path) as redis:
         redis.execute(b"ACL", b"SETUSER", b"default", b"-config")
         result = cli("check-redis", f"redis://127.0.0.1:{redis.port}")
-    assert "--mode cluster" in result.out and "--follow" not in result.out
+    assert "--mode cluster" in result.out
+    assert result.out.count("--follow") == result.out.count("--follow will not work") == 1
     assert "not read: CONFIG GET" in result.out
