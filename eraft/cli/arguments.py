@@ -128,6 +128,19 @@ def add_command(
     return parser
 
 
+def add_operations(
+    commands: Commands, name: str, summary: str, text: str = "", examples: str = ""
+) -> Commands:
+    """Add a subcommand that only groups operations, which `add_command` adds to the result."""
+    parser = add_command(commands, name, None, summary, text, examples)
+    return parser.add_subparsers(title="operations", metavar="OPERATION", required=True)
+
+
+def add_switch(parser: argparse._ActionsContainer, flag: str, summary: str) -> None:
+    """Add a flag that takes no value."""
+    parser.add_argument(flag, action="store_true", help=summary)
+
+
 def add_path(
     parser: argparse._ActionsContainer, name: str, metavar: str, summary: str, **options: Any
 ) -> None:
@@ -147,7 +160,7 @@ def add_timeout(parser: argparse.ArgumentParser, default_s: float) -> None:
 
 
 def add_json(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--json", action="store_true", help="print the result as JSON")
+    add_switch(parser, "--json", "print the result as JSON")
 
 
 def add_mode(parser: argparse.ArgumentParser) -> None:

@@ -13,6 +13,7 @@ from typing import Final
 from eraft.cli import environment
 from eraft.cli.arguments import restated
 from eraft.cli.files import password_files, text_files
+from eraft.cli.node_settings import flag
 from eraft.errors import ConfigError
 from eraft.metaserver.users import DEFAULT
 
@@ -80,7 +81,7 @@ def add_flags(parser: argparse.ArgumentParser, *, again: bool = False, tls: bool
             continue
         default = argparse.SUPPRESS if again else environment.text(name)
         group.add_argument(
-            _flag(name),
+            flag(name),
             dest=f"my_{name}",
             type=str if name == "user" else text_files.path,
             default=default,
@@ -89,13 +90,9 @@ def add_flags(parser: argparse.ArgumentParser, *, again: bool = False, tls: bool
         )
 
 
-def _flag(name: str) -> str:
-    return "--" + name.replace("_", "-")
-
-
 def word_after_flags(words: Sequence[str]) -> str:
     """Return the first word of a command line after these flags and their values, "" if none."""
-    while words and words[0].partition("=")[0] in map(_flag, _FLAGS):
+    while words and words[0].partition("=")[0] in map(flag, _FLAGS):
         words = words[1 if "=" in words[0] else 2 :]
     return words[0] if words else ""
 

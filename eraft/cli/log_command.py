@@ -13,7 +13,14 @@ from typing import Any, Final
 import orjson
 
 from eraft._impl import entry_log
-from eraft.cli.arguments import CommandFailed, Commands, add_command, add_json, add_path
+from eraft.cli.arguments import (
+    CommandFailed,
+    Commands,
+    add_command,
+    add_json,
+    add_operations,
+    add_path,
+)
 from eraft.errors import ConfigError, InvariantViolation
 from eraft.raft.kinds import COMMANDS
 from eraft.shardkv import batches, idempotency, logged_commands, transactions
@@ -54,10 +61,9 @@ Shown = dict[str, Any]
 
 
 def add_parser(commands: Commands) -> None:
-    parser = add_command(
-        commands, "log", None, "inspect the Raft log of a stopped node", examples=EXAMPLES
+    inner = add_operations(
+        commands, "log", "inspect the Raft log of a stopped node", examples=EXAMPLES
     )
-    inner = parser.add_subparsers(title="operations", metavar="OPERATION", required=True)
     show = add_command(
         inner, "show", run, "list the log entries that the node has not applied yet", TEXT, EXAMPLES
     )

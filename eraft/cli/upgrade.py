@@ -6,7 +6,7 @@ import argparse
 
 from eraft import features
 from eraft.cli import admin
-from eraft.cli.arguments import CommandFailed, Commands, add_command
+from eraft.cli.arguments import CommandFailed, Commands, add_command, add_operations
 from eraft.cli.nodes import add_nodes, named_nodes
 from eraft.cli.status import status_report
 
@@ -27,10 +27,9 @@ For job queues, let it be delivered again in that case:
 
 
 def add_parser(commands: Commands) -> None:
-    parser = add_command(
-        commands, "upgrade", None, "check and finish a rolling upgrade", TEXT, EXAMPLES
+    inner = add_operations(
+        commands, "upgrade", "check and finish a rolling upgrade", TEXT, EXAMPLES
     )
-    inner = parser.add_subparsers(title="operations", metavar="OPERATION", required=True)
     for name, run, summary in (
         ("status", run_status, "show which version each node runs"),
         (

@@ -17,6 +17,8 @@ from eraft.cli.arguments import (
     Commands,
     add_command,
     add_count,
+    add_operations,
+    add_switch,
     if_interrupted,
     interruptible,
 )
@@ -61,16 +63,9 @@ _UNFINISHED = "the cluster refuses clients until you run this command again and 
 
 
 def add_parser(commands: Commands) -> None:
-    parser = add_command(
-        commands, "backup", None, "create, verify and restore backups", TEXT, EXAMPLES
-    )
-    inner = parser.add_subparsers(title="operations", metavar="OPERATION", required=True)
+    inner = add_operations(commands, "backup", "create, verify and restore backups", TEXT, EXAMPLES)
     create = add_command(inner, "create", run_create, "create a backup", CREATE_TEXT)
-    create.add_argument(
-        "--without-users",
-        action="store_true",
-        help="back up only the keys, without users and functions",
-    )
+    add_switch(create, "--without-users", "back up only the keys, without users and functions")
     verify = add_command(
         inner, "verify", run_verify, "check that a backup is complete and undamaged"
     )

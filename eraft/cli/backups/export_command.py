@@ -16,6 +16,7 @@ from eraft.cli.arguments import (
     Commands,
     add_command,
     add_count,
+    add_switch,
     interruptible,
 )
 from eraft.cli.backups import archive, command_reader, group_copies
@@ -57,7 +58,7 @@ def add_parser(commands: Commands) -> None:
         metavar="FILE",
         help="the file to write, or - for standard output",
     )
-    parser.add_argument("--rdb", action="store_true", help="write an RDB file instead of commands")
+    add_switch(parser, "--rdb", "write an RDB file instead of commands")
     parser.add_argument(
         "--for",
         dest="dialect",
@@ -66,7 +67,7 @@ def add_parser(commands: Commands) -> None:
         f" (default {_OLDEST}, which cannot expire hash fields)",
     )
     add_count(parser, "--bytes-per-s", "read at most N bytes per second", default=0)
-    parser.add_argument("--without-functions", action="store_true", help="export only the keys")
+    add_switch(parser, "--without-functions", "export only the keys")
     add_nodes(parser)
 
 

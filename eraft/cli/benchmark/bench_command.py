@@ -27,6 +27,7 @@ from eraft.cli.arguments import (
     add_command,
     add_count,
     add_path,
+    add_switch,
     restated,
     seconds,
 )
@@ -128,9 +129,7 @@ def add_parser(commands: Commands) -> None:
     parser = add_command(
         commands, "bench", run, "measure the throughput and latency of a cluster", TEXT, EXAMPLES
     )
-    add_nodes(parser).add_argument(
-        "--compare", action="store_true", help="compare compiled nodes with pure-Python nodes"
-    )
+    add_switch(add_nodes(parser), "--compare", "compare compiled nodes with pure-Python nodes")
     add_count(parser, "--clients", "the number of concurrent clients (default 64)")
     add_count(
         parser, "--pipeline", "the number of commands per pipeline (default 1; 16 with --compare)"

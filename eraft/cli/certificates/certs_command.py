@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING
 
 from eraft import limits
-from eraft.cli.arguments import Commands, add_command, add_count
+from eraft.cli.arguments import Commands, add_command, add_count, add_switch
 from eraft.cli.files import text_files
 from eraft.errors import ConfigError
 
@@ -61,14 +61,8 @@ def add_parser(commands: Commands) -> None:
         parser, "--days", "how many days the certificates are valid (default 365)", default=365
     )
     step = parser.add_mutually_exclusive_group()
-    step.add_argument(
-        "--renew-authority",
-        action="store_true",
-        help="create a new CA, and keep trusting the old one",
-    )
-    step.add_argument(
-        "--drop-old-authority", action="store_true", help="remove the old CA from ca.crt"
-    )
+    add_switch(step, "--renew-authority", "create a new CA, and keep trusting the old one")
+    add_switch(step, "--drop-old-authority", "remove the old CA from ca.crt")
     parser.add_argument(
         "machines",
         nargs="*",

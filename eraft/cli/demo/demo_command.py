@@ -20,7 +20,7 @@ from typing import Any
 
 from eraft._impl import hashing
 from eraft.cli import admin
-from eraft.cli.arguments import CommandFailed, Commands, add_command, add_path
+from eraft.cli.arguments import CommandFailed, Commands, add_command, add_path, add_switch
 from eraft.cli.demo.demo_writer import Writer, stock_client
 from eraft.cli.lifecycle import processes
 from eraft.cli.local_cluster import cluster_file, cluster_nodes
@@ -56,9 +56,7 @@ def add_parser(commands: Commands) -> None:
     add_path(
         parser, "--dir", "DIR", "an empty or new directory on a real disk (default: ./demo-...)"
     )
-    parser.add_argument(
-        "--keep", action="store_true", help="leave the nodes running and keep the directory"
-    )
+    add_switch(parser, "--keep", "leave the nodes running and keep the directory")
 
 
 def run(args: argparse.Namespace) -> int:

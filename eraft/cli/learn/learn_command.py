@@ -8,7 +8,7 @@ import webbrowser
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from eraft.cli.arguments import CommandFailed, Commands, add_command, interruptible
+from eraft.cli.arguments import CommandFailed, Commands, add_command, add_switch, interruptible
 from eraft.errors import ConfigError
 
 if TYPE_CHECKING:
@@ -36,20 +36,14 @@ def add_parser(commands: Commands) -> None:
     parser.add_argument(
         "lesson", nargs="?", metavar="LESSON", help="a lesson's name or number, or your own FILE.py"
     )
-    parser.add_argument("--list", action="store_true", help="print the names of all lessons")
-    parser.add_argument(
-        "--text",
-        action="store_true",
-        help="print the lesson in the terminal instead of opening a browser",
-    )
+    add_switch(parser, "--list", "print the names of all lessons")
+    add_switch(parser, "--text", "print the lesson in the terminal instead of opening a browser")
     parser.add_argument(
         "--export",
         metavar="DIR",
         help="write all lessons as static pages, starting at DIR/index.html",
     )
-    parser.add_argument(
-        "--no-browser", action="store_true", help="print the URL without opening a browser"
-    )
+    add_switch(parser, "--no-browser", "print the URL without opening a browser")
     parser.add_argument(
         "--port",
         type=int,

@@ -16,7 +16,9 @@ from eraft.cli.arguments import (
     add_command,
     add_count,
     add_mode,
+    add_operations,
     add_path,
+    add_switch,
     add_timeout,
     positive,
 )
@@ -65,10 +67,9 @@ port for TLS clients:
 
 
 def add_parser(commands: Commands) -> None:
-    parser = add_command(
-        commands, "cluster", None, "run a test cluster on this machine", TEXT, EXAMPLES
+    inner = add_operations(
+        commands, "cluster", "run a test cluster on this machine", TEXT, EXAMPLES
     )
-    inner = parser.add_subparsers(title="operations", metavar="OPERATION", required=True)
 
     start = add_command(
         inner,
@@ -88,14 +89,14 @@ def add_parser(commands: Commands) -> None:
         help="use P, P+1, ... as client ports, followed by the peer, admin, HTTP and TLS ports"
         " (default: free ports)",
     )
-    start.add_argument(
+    add_switch(
+        start,
         "--sentinel-ports",
-        action="store_true",
-        help="open a sentinel port and a replica port on each node, for Sentinel clients",
+        "open a sentinel port and a replica port on each node, for Sentinel clients",
     )
     add_timeout(start, 60.0)
     node_settings.add_flags(start, without=("data_dir", "peers_at", *node_settings.ADDRESSES))
-    stop = add_command(inner, "stop", run_stop, "stop all nodes cleanly (SIGTERM)")
+    add_command(inner, "stop", run_stop, "stop all nodes cleanly (SIGTERM)")
     shown = add_command(
         inner,
         "status",
@@ -104,7 +105,6 @@ def add_parser(commands: Commands) -> None:
     )
     shown.set_defaults(node=None)
     status_command.add_output(shown)
-    operations = [start, stop, shown]
     for name, run, summary in (
         ("kill", run_kill, "kill a node (SIGKILL), and wait until its process is gone"),
         ("restart", run_restart, "restart a node, and wait until it answers clients"),
@@ -115,9 +115,9 @@ def add_parser(commands: Commands) -> None:
         operation.add_argument(
             "name", metavar="NODE", help="the node's name, such as n1, or its id"
         )
-        operations.append(operation)
-    operations += [*cluster_members.add_parsers(inner), *cluster_groups.add_parsers(inner)]
-    for operation in operations:
+    cluster_members.add_parsers(inner)
+    cluster_groups.add_parsers(inner)
+    for operation in inner.choices.values():
         add_path(operation, "--dir", "DIR", "the cluster's directory", required=True)
         credentials.add_flags(operation, again=True, tls=False)  # here --tls-* are the nodes' files
 

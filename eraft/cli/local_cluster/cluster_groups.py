@@ -43,7 +43,7 @@ If you interrupt the command, the buckets keep moving, and `eraft status` shows 
 """
 
 
-def add_parsers(inner: Commands) -> list[argparse.ArgumentParser]:
+def add_parsers(inner: Commands) -> None:
     """Add the operations that add and remove groups."""
     add = add_command(
         inner,
@@ -70,7 +70,6 @@ def add_parsers(inner: Commands) -> list[argparse.ArgumentParser]:
     remove.add_argument("gid", type=positive, metavar="GID", help="the group's id")
     for operation in (add, remove):
         add_json(operation)
-    return [add, remove]
 
 
 def run_add(args: argparse.Namespace) -> int:

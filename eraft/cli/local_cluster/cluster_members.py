@@ -57,7 +57,7 @@ It refuses if a group has no quorum without the old node, or is already changing
 """
 
 
-def add_parsers(inner: Commands) -> list[argparse.ArgumentParser]:
+def add_parsers(inner: Commands) -> None:
     """Add the operations that add, remove and replace nodes."""
     add = add_command(inner, "add-node", run_add, "add a node", ADD_TEXT)
     add.add_argument(
@@ -91,7 +91,6 @@ def add_parsers(inner: Commands) -> list[argparse.ArgumentParser]:
     for operation in (add, remove, replace):
         add_timeout(operation, 600.0)
         add_json(operation)
-    return [add, remove, replace]
 
 
 def run_add(args: argparse.Namespace) -> int:

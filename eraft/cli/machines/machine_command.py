@@ -19,6 +19,7 @@ from eraft.cli.arguments import (
     add_command,
     add_count,
     add_json,
+    add_operations,
     add_timeout,
     if_interrupted,
 )
@@ -79,15 +80,9 @@ those replicas so that each group stays spread over the zones.
 
 
 def add_parser(commands: Commands) -> None:
-    parser = add_command(
-        commands,
-        "machine",
-        None,
-        "list, balance, drain, replace and remove machines",
-        TEXT,
-        EXAMPLES,
+    inner = add_operations(
+        commands, "machine", "list, balance, drain, replace and remove machines", TEXT, EXAMPLES
     )
-    inner = parser.add_subparsers(title="operations", metavar="OPERATION", required=True)
     for name, run, summary, text in (
         ("list", run_list, "list the machines with their nodes and replicas", ""),
         ("balance", run_balance, "spread the data evenly over the machines", BALANCE_TEXT),

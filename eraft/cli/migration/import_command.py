@@ -17,6 +17,7 @@ from eraft.cli.arguments import (
     CommandFailed,
     Commands,
     add_command,
+    add_switch,
     if_interrupted,
     interruptible,
     restated,
@@ -88,24 +89,14 @@ def add_parser(commands: Commands) -> None:
         metavar="N",
         help="import --database into this database (default: the same number)",
     )
-    add(
-        "--follow",
-        action="store_true",
-        help="copy the data, then replay new writes until the cut-over",
-    )
-    add(
+    add_switch(parser, "--follow", "copy the data, then replay new writes until the cut-over")
+    add_switch(
+        parser,
         "--cut-over",
-        action="store_true",
-        help="finish a --follow import, after you have stopped the source's writers",
+        "finish a --follow import, after you have stopped the source's writers",
     )
-    add(
-        "--without-source",
-        action="store_true",
-        help="with --cut-over, finish even though the source is lost",
-    )
-    add(
-        "--users", action="store_true", help="also import the users and their passwords, at the end"
-    )
+    add_switch(parser, "--without-source", "with --cut-over, finish even though the source is lost")
+    add_switch(parser, "--users", "also import the users and their passwords, at the end")
     add(
         "--spool",
         type=text_files.local,

@@ -17,6 +17,8 @@ from eraft.cli.arguments import (
     add_command,
     add_count,
     add_json,
+    add_operations,
+    add_switch,
     positive,
 )
 from eraft.cli.lifecycle import config_table
@@ -87,10 +89,9 @@ cluster by itself.
 
 
 def add_parser(commands: Commands) -> None:
-    parser = add_command(
-        commands, "meta", None, "show and change the groups, replicas and buckets", TEXT, EXAMPLES
+    inner = add_operations(
+        commands, "meta", "show and change the groups, replicas and buckets", TEXT, EXAMPLES
     )
-    inner = parser.add_subparsers(title="operations", metavar="OPERATION", required=True)
 
     join = add_command(inner, "join", run_join, "add a group with replicas on the given nodes")
     join.add_argument("gid", type=positive, metavar="GID", help="the new group's id")
@@ -152,9 +153,7 @@ def add_parser(commands: Commands) -> None:
         metavar="VERSION",
         help="the last version to list (default: the newest)",
     )
-    log.add_argument(
-        "--all", action="store_true", help="list all versions, starting with the first"
-    )
+    add_switch(log, "--all", "list all versions, starting with the first")
     adopt = add_command(
         inner,
         "adopt",

@@ -14,6 +14,7 @@ from eraft.cli.arguments import (
     CommandFailed,
     Commands,
     add_command,
+    add_switch,
     if_interrupted,
     positive,
     whole,
@@ -90,9 +91,7 @@ def add_parsers(inner: Commands) -> None:
         help="balance the number of buckets (default), the size of their keys and values, or"
         " their commands in the last minutes",
     )
-    rebalance.add_argument(
-        "--dry-run", action="store_true", help="show what would move, and change nothing"
-    )
+    add_switch(rebalance, "--dry-run", "show what would move, and change nothing")
     cancel = add_command(inner, "cancel", run_cancel, "cancel moves of buckets", CANCEL_TEXT)
     for parser, count in ((move, "+"), (cancel, "*")):
         parser.add_argument(
@@ -103,7 +102,7 @@ def add_parsers(inner: Commands) -> None:
             help="a bucket (8192), a range (0-4095) or a database (db3)",
         )
     for parser in (leave, move, rebalance, cancel):
-        parser.add_argument("--wait", action="store_true", help="wait until the moves have ended")
+        add_switch(parser, "--wait", "wait until the moves have ended")
     add_command(
         inner, "pause", sends("PAUSE"), "stop starting new moves; moves in progress continue"
     )

@@ -11,6 +11,7 @@ from eraft.cli.arguments import (
     CommandFailed,
     Commands,
     add_command,
+    add_switch,
     if_interrupted,
     positive,
     seconds,
@@ -74,15 +75,13 @@ def add_parser(commands: Commands) -> None:
         metavar="NODE",
         help="recover from the node with this id (default: the node with the newest data)",
     )
-    parser.add_argument(
-        "--anew",
-        action="store_true",
-        help="restart a group without any data, if none of its replicas has survived",
+    add_switch(
+        parser, "--anew", "restart a group without any data, if none of its replicas has survived"
     )
-    parser.add_argument(
+    add_switch(
+        parser,
         "--accept-data-loss",
-        action="store_true",
-        help="carry out the recovery; without this flag, the command only shows a preview",
+        "carry out the recovery; without this flag, the command only shows a preview",
     )
     parser.add_argument(
         "--timeout-s",
