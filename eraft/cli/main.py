@@ -145,12 +145,9 @@ def _run(argv: Sequence[str]) -> int:
         return _run_command(argv)
     except BrokenPipeError:
         return 1  # the reader has closed the pipe, as in `eraft meta query | head -1`
-    except ConfigError as error:
-        print(f"eraft: {error}", file=sys.stderr)
-        return 2
     except (EraftError, OSError) as error:
         print(f"eraft: {error}", file=sys.stderr)
-        return 1
+        return 2 if isinstance(error, ConfigError) else 1
     except KeyboardInterrupt as interrupt:
         print("; ".join(["eraft: interrupted", *interrupt.args]), file=sys.stderr)
         return INTERRUPTED

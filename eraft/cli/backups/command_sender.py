@@ -40,8 +40,12 @@ class _KeyRefused(CommandFailed):
     """A command that the cluster has not applied."""
 
     def __init__(self, name: str, why: str) -> None:
-        super().__init__(_refusal(name, why))
         self.why = why
+        if why.startswith(admin.UNREADABLE):  # newer nodes name the setting
+            why += "; see `value_size_bytes`"
+        elif why.startswith(f"unknown command '{pieces.FILL.decode()}'"):  # newer nodes say why
+            why = NO_COLLECTIONS
+        super().__init__(f"the cluster refuses the key {name}: {why}")
 
 
 class CommandSender:
@@ -260,11 +264,3 @@ class CommandSender:
                 else:
                     on_reply(reply)
         return failed, why
-
-
-def _refusal(name: str, why: str) -> str:
-    is_of_old_node = why.startswith(admin.UNREADABLE)  # newer ones name the setting
-    hint = "; see `value_size_bytes`" if is_of_old_node else ""
-    if why.startswith(f"unknown command '{pieces.FILL.decode()}'"):  # newer nodes say why
-        why = NO_COLLECTIONS
-    return f"the cluster refuses the key {name}: {why}{hint}"

@@ -373,24 +373,19 @@ class Starter:
     def _read_at_each_node(self, table: Table) -> None:
         """Let every node relay a GET to every group that has a database."""
         for node in self._cluster.nodes:
-            try:
-                with _as_client(node) as connection:
-                    for first, *_ in databases(table).values():
-                        connection.call("SELECT", first)
-                        connection.call("GET", "eraft-start")
-            except EraftError as error:
-                raise CommandFailed(f"{node.name} does not answer a read: {error}") from error
+            failing = restated(EraftError, CommandFailed, f"{node.name} does not answer a read")
+            with failing, _as_client(node) as connection:
+                for first, *_ in databases(table).values():
+                    connection.call("SELECT", first)
+                    connection.call("GET", "eraft-start")
 
     def _read_from_each(self, table: dict[str, Any], leaders: dict[int, NodeEntry]) -> None:
         """Send a GET to the leader of every group with buckets: a linearizable read."""
         first_buckets = {gid: start for start, _, gid in table["buckets"]}
         for gid, bucket in first_buckets.items():
-            node = leaders[gid]
-            try:
-                with _as_client(node) as connection:
-                    connection.call("GET", key_in(bucket))
-            except EraftError as error:
-                raise CommandFailed(f"group {gid} does not answer a read: {error}") from error
+            failing = restated(EraftError, CommandFailed, f"group {gid} does not answer a read")
+            with failing, _as_client(leaders[gid]) as connection:
+                connection.call("GET", key_in(bucket))
 
     def _check_views(self, table: dict[str, Any], leaders: dict[int, NodeEntry]) -> None:
         """Check that every node names the leaders: some clients keep the first answer."""

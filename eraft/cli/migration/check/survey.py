@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 
 from eraft import limits
 from eraft.cli import admin
-from eraft.cli.arguments import CommandFailed
+from eraft.cli.arguments import CommandFailed, restated
 from eraft.cli.migration import source
 from eraft.cli.migration.destination import fits
 from eraft.cli.migration.redis_collections import SOURCES, as_dict
@@ -90,12 +90,10 @@ class _Reader:
     def read_facts(self, server: Server) -> dict[int, int]:
         """Add what the server tells of itself; return its keys by database."""
         survey, call = self._survey, self._connection.call
-        try:
+        with restated(
+            admin.Refused, CommandFailed, "the source refuses INFO, which the check needs"
+        ):
             info = Info.read(call("INFO", "all"))
-        except admin.Refused as error:
-            raise CommandFailed(
-                f"the source refuses INFO, which the check needs: {error}"
-            ) from None
         sizes = {it: keys for it, keys in info.sizes.items() if server.database in (None, it)}
         survey.infos.append(info)
         survey.sizes.update(sizes)
