@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import os
 import time
+from logging.handlers import WatchedFileHandler
 from typing import Final
 
 import orjson
@@ -73,6 +74,15 @@ class JournalFormatter(logging.Formatter):
         """Prefix each line with its priority, which the journal strips."""
         priority = f"<{_PRIORITIES.get(record.levelno, 6)}>"
         return priority + self._lines.format(record).replace("\n", f"\n{priority}")
+
+
+def start(log_format: str, level: int = logging.INFO, file: str = "") -> None:
+    """Log to a file, which logrotate may replace, or for "" to standard error."""
+    handler = WatchedFileHandler(file, encoding="utf-8") if file else logging.StreamHandler()
+    handler.setFormatter(formatter(log_format))
+    logger = logging.getLogger("eraft")
+    logger.addHandler(handler)
+    logger.setLevel(level)
 
 
 def formatter(log_format: str) -> logging.Formatter:

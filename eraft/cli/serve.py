@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import logging
 
 from eraft.cli import imports, logs, node_settings
 from eraft.cli.arguments import Commands, add_command, add_path
@@ -34,15 +33,6 @@ def add_parser(commands: Commands) -> None:
     node_settings.add_flags(parser)
 
 
-def start_logging(log_format: str, level: int = logging.INFO) -> None:
-    """Log to standard error."""
-    handler = logging.StreamHandler()
-    handler.setFormatter(logs.formatter(log_format))
-    logger = logging.getLogger("eraft")
-    logger.addHandler(handler)
-    logger.setLevel(level)
-
-
 def run(args: argparse.Namespace) -> int:
     from eraft.net.process import dependencies
 
@@ -50,7 +40,7 @@ def run(args: argparse.Namespace) -> int:
     processes.ask_for_huge_pages()  # may run the command again, and then does not return
     dependencies.check()
     options = capacity.with_shares(options)
-    start_logging(options.log_format)
+    logs.start(options.log_format)
     with imports.uncollected(freeze=True):
         from eraft.net import server
 

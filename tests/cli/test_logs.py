@@ -60,8 +60,8 @@ def test_a_name_that_is_not_utf_8_can_be_logged_as_json():
 def test_the_journal_learns_the_priority_of_each_line(tmp_path, log_format):
     program = (
         "import logging\n"
-        "from eraft.cli import serve\n"
-        f"serve.start_logging({log_format!r})\n"
+        "from eraft.cli import logs\n"
+        f"logs.start({log_format!r})\n"
         "logger = logging.getLogger('eraft.node')\n"
         "logger.info('starts')\n"
         "logger.warning('low')\n"

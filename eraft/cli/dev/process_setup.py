@@ -9,7 +9,6 @@ import socket
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from logging.handlers import WatchedFileHandler
 from pathlib import Path
 from typing import Final
 
@@ -31,17 +30,13 @@ def say(text: str) -> None:
 
 
 def start_logging(file: str, level: str, log_format: str) -> None:
-    """Log to a file, which logrotate may replace, or for "" to standard error."""
+    """Log as `logfile` and `loglevel` say."""
     try:
-        handler = WatchedFileHandler(file, encoding="utf-8") if file else logging.StreamHandler()
+        logs.start(log_format, LOG_LEVELS[level], file)
     except OSError as error:
         raise ConfigError(
             f'logfile {file}: {error.strerror}: give another one, or --logfile "" for none'
         ) from error
-    handler.setFormatter(logs.formatter(log_format))
-    logger = logging.getLogger("eraft")
-    logger.addHandler(handler)
-    logger.setLevel(LOG_LEVELS[level])
 
 
 @contextmanager

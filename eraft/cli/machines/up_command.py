@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from eraft import limits, schema
-from eraft.cli import address, credentials, environment, node_settings
+from eraft.cli import address, credentials, environment, logs, node_settings
 from eraft.cli.arguments import Commands, add_command, add_path
 from eraft.cli.machines import capacity, record
 from eraft.cli.machines.up_settings import Settings, parse_machines, with_port
@@ -135,22 +135,17 @@ def run(args: argparse.Namespace) -> int:
     import asyncio
 
     from eraft.cli.machines.supervisor import Supervisor
-    from eraft.cli.serve import start_logging
     from eraft.net.process import dependencies, descriptors
 
     dependencies.check()
     values = read(args)
     settings = settings_of(values)
     options = NodeOptions("", **settings.node_settings)
-    start_logging(options.log_format)
+    logs.start(options.log_format)
     descriptors.raise_limit(options)
     for remark in (*remarks(args, values), *_listens_elsewhere(settings)):
         logger.warning("%s", remark)
-
-    async def supervise() -> int:
-        return await Supervisor(settings).run()
-
-    return asyncio.run(supervise())
+    return asyncio.run(Supervisor(settings).run())
 
 
 def read(args: argparse.Namespace) -> dict[str, Any]:
