@@ -31,11 +31,8 @@ _HEADER_BYTES: Final = 48
 """An upper bound on the length of `_HEAD` and `_NEXT` matches."""
 _SHOWN_BYTES: Final = 20
 
-_BEGIN: Final = b"eraft export begins"
-_END: Final = b"eraft export ends"
-_MARK_FORM: Final = b"*2\r\n$4\r\nECHO\r\n$%d\r\n%b\r\n"
-BEGIN_MARK: Final = _MARK_FORM % (len(_BEGIN), _BEGIN)
-END_MARK: Final = _MARK_FORM % (len(_END), _END)
+BEGIN_MARK: Final = row_commands.encode([b"ECHO", b"eraft export begins"])
+END_MARK: Final = row_commands.encode([b"ECHO", b"eraft export ends"])
 
 _LINE_ENDS: Final = (
     "git or an editor has changed its line endings, which corrupts the values: use the original,"

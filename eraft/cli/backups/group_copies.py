@@ -158,7 +158,11 @@ def _copy_part(nodes: Nodes, directory: Path, gid: int, meter: Meter) -> Part:
     path = directory / f"group-{gid}.resp"
     for attempt in range(_RETRIES):
         try:
-            return _write_part(nodes, path, gid, meter)
+            with open(path, "wb", opener=private) as file:
+                part = copy_part(nodes, gid, file.write, meter)
+                file.flush()
+                os.fsync(file.fileno())
+                return part
         except OSError as error:
             raise CommandFailed(f"{path}: {error.strerror}; the backup is not complete") from error
         except _Interrupted as error:
@@ -167,14 +171,6 @@ def _copy_part(nodes: Nodes, directory: Path, gid: int, meter: Meter) -> Part:
             meter.say(f"restarting the copy of group {gid}: {error}")
             meter.wait(_RETRY_S * 3**attempt)  # for a compaction, if the disk is full
     raise AssertionError("the last attempt returns or raises")
-
-
-def _write_part(nodes: Nodes, path: Path, gid: int, meter: Meter) -> Part:
-    with open(path, "wb", opener=private) as file:
-        part = copy_part(nodes, gid, file.write, meter)
-        file.flush()
-        os.fsync(file.fileno())
-        return part
 
 
 def copy_part(nodes: Nodes, gid: int, write: Write, meter: Meter) -> Part:

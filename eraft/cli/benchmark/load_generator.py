@@ -18,6 +18,7 @@ import time
 from array import array
 from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass, field
 from itertools import cycle, islice
 from math import inf
@@ -102,10 +103,8 @@ class Topology:
         if now_s - self._asked_s < REFRESH_EVERY_S:
             return
         self._asked_s = now_s
-        try:
+        with suppress(EraftError):
             await asyncio.to_thread(self.learn)
-        except EraftError:
-            return
 
     def moved(self, words: list[bytes]) -> bool:
         """Note the new owner that a MOVED reply names; return False if the reply is malformed."""

@@ -9,7 +9,6 @@ import secrets
 import shutil
 import signal
 import socket
-import ssl
 from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
@@ -261,9 +260,7 @@ class Supervisor:
 
     async def _ask(self, name: str) -> Report | str:
         try:
-            request = {"ask": "report", "zone": True}
-            where = self._settings.supervisor(name)
-            return REPORT.read(await port.ask(where, request, self._dialling()), "report")
+            return REPORT.read(await self._request(name, ask="report", zone=True), "report")
         except ProtocolError as error:
             return str(error)
 
@@ -273,10 +270,8 @@ class Supervisor:
         if 0 < self._passed_over <= MACHINE_JOIN_STEPS:
             self._wait(Wait(f"a machine listed before {by} does not answer"))
             return False
-        request = {"ask": "join", "nodes": self._settings.nodes}
         try:
-            found = await port.ask(self._settings.supervisor(by), request, self._dialling())
-            plan = PLAN.read(found, by)
+            plan = PLAN.read(await self._request(by, ask="join", nodes=self._settings.nodes), by)
         except ProtocolError as error:
             self._wait(Wait(f"cannot join through {by} yet: {error}"))
             return False
@@ -285,8 +280,9 @@ class Supervisor:
         await self._remember(Record(self._name, own, True))
         return True
 
-    def _dialling(self) -> ssl.SSLContext | None:
-        return None if self._certificates is None else self._certificates.dialling
+    async def _request(self, machine: str, **request: object) -> Any:
+        context = None if self._certificates is None else self._certificates.dialling
+        return await port.ask(self._settings.supervisor(machine), request, context)
 
     async def _remember(self, known: Record) -> None:
         await asyncio.to_thread(record.write, self._settings.data_dir, known)

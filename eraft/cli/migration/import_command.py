@@ -206,11 +206,9 @@ def _bring(
     ahead_ms = source.clock_ahead_ms(lambda: cluster.sender.request(admin.encode("TIME")))
     meter = redis_import.copy(server, destination, ahead_ms)
     outcome = f"copied, {meter.rate()}; writes during the copy may be missing"
-    if accounts is None:
-        return _Result(destination, outcome)
-    return _Result(
-        destination, outcome, users.bring(accounts, cluster.nodes, destination.left.notes)
-    )
+    notes = destination.left.notes
+    brought = None if accounts is None else users.bring(accounts, cluster.nodes, notes)
+    return _Result(destination, outcome, brought)
 
 
 def _follow(

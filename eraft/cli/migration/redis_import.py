@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import suppress
+from functools import partial
 from typing import Any, Final
 
 from eraft import limits
@@ -81,6 +82,7 @@ class _Copier:
         self, connection: admin.Connection, destination: Destination, ahead_ms: int
     ) -> None:
         self._connection = connection
+        self._ask_all = partial(source.ask_all, connection)
         self._destination = destination
         self._info = Info.read(_ask(connection, destination.left, "INFO", "keyspace"))
         counts = (
@@ -138,9 +140,6 @@ class _Copier:
             if expiry_ms is not None:
                 self._read_collection(cutter, first, expiry_ms)
         self._destination.flush()
-
-    def _ask_all(self, commands: list[tuple[Any, ...]]) -> list[Any]:
-        return source.ask_all(self._connection, commands)
 
     def _read_strings(self, names: list[bytes]) -> list[bytes]:
         """Return the keys that have other types, or are too large for one command."""

@@ -88,19 +88,16 @@ class Master(NamedTuple):
 
 def masters(server: Server) -> list[Master]:
     """Return all masters of a Redis Cluster, or the standalone Redis."""
+    where = server.where
     with server.connect() as connection:
-        return _masters(connection, server.where)
-
-
-def _masters(connection: admin.Connection, where: str) -> list[Master]:
-    try:
-        slots: Any = connection.call("CLUSTER", "SLOTS")
-    except admin.Refused as error:
-        if str(error).startswith("NOAUTH"):
-            raise CommandFailed(
-                f"the source requires a password: give it as redis://[USER]:PASSWORD@{where}"
-            ) from error
-        return [Master("", (where,))]  # standalone
+        try:
+            slots: Any = connection.call("CLUSTER", "SLOTS")
+        except admin.Refused as error:
+            if str(error).startswith("NOAUTH"):
+                raise CommandFailed(
+                    f"the source requires a password: give it as redis://[USER]:PASSWORD@{where}"
+                ) from error
+            return [Master("", (where,))]  # standalone
     asked = where.rpartition(":")[0]
     found = []
     for _first, _last, (endpoint, port, name, *more), *_replicas in slots:

@@ -184,9 +184,7 @@ def ask_all(
             return {"admin": where, "error": f"{where}: another node answers there: {who}"}
         return {**answer, "asked": where}
 
-    if not addresses:
-        return {}
-    with ThreadPoolExecutor(min(32, len(addresses))) as pool:
+    with ThreadPoolExecutor(32) as pool:  # it starts only the threads that it needs
         return dict(zip(addresses, pool.map(ask, addresses, addresses.values()), strict=True))
 
 

@@ -72,7 +72,7 @@ class Replayer(Destination):
         self._is_partial = False
         """Whether more of the write follows, so that its checkpoint has to stay before its end."""
         self._others: dict[bytes, Callable[[list[bytes]], None]] = {
-            b"SELECT": self._select,
+            b"SELECT": lambda args: self.select(_number(args, 1)),
             b"FUNCTION": self._function,
             b"FLUSHALL": lambda _: self._empty(self.tags),
             b"FLUSHDB": lambda _: self._empty([self.database]),
@@ -127,9 +127,6 @@ class Replayer(Destination):
         target, stored = TAGS.index(tag), tags.add(validation.lookup(args), args, tag)
         offset = max(self._end, self.checkpoints.offsets[target])
         self.checkpoints.add(target, [encode(stored)], offset)
-
-    def _select(self, args: list[bytes]) -> None:
-        self.select(_number(args, 1))
 
     def _function(self, args: list[bytes]) -> None:
         """Change the libraries in a way that can be repeated."""
