@@ -5,11 +5,11 @@ from __future__ import annotations
 import argparse
 import shlex
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from eraft import limits
-from eraft.cli.arguments import Commands, add_command, add_count, add_switch
-from eraft.cli.files import text_files
+from eraft.cli.arguments import Commands, add_command, add_count, add_path, add_switch
 from eraft.errors import ConfigError
 
 if TYPE_CHECKING:
@@ -50,13 +50,7 @@ def add_parser(commands: Commands) -> None:
         metavar="C",
         help="the cluster's name, as given to `eraft up` or `eraft init`",
     )
-    parser.add_argument(
-        "--dir",
-        required=True,
-        type=text_files.directory,
-        metavar="DIR",
-        help="the directory for the certificates and keys",
-    )
+    add_path(parser, "--dir", "DIR", "the directory for the certificates and keys", required=True)
     add_count(
         parser, "--days", "how many days the certificates are valid (default 365)", default=365
     )
@@ -79,20 +73,23 @@ def run(args: argparse.Namespace) -> int:
         raise ConfigError(f"no machine can be called {ca.NAME}: the CA's files have that name")
     if args.days > ca.DAYS:
         raise ConfigError(f"--days: at most {ca.DAYS}")
-    issuer = ca.read(args.dir, args.cluster_id)
-    again = shlex.join(["eraft", "certs", "--cluster-id", args.cluster_id, "--dir", str(args.dir)])
+    directory = Path(args.dir)
+    issuer = ca.read(directory, args.cluster_id)
+    again = shlex.join(["eraft", "certs", "--cluster-id", args.cluster_id, "--dir", str(directory)])
     if args.renew_authority or args.drop_old_authority:
         if issuer is None:
-            raise ConfigError(f"{args.dir} has no CA yet")
+            raise ConfigError(f"{directory} has no CA yet")
         if machines:
             raise ConfigError("name no machines: change the CA first, then renew the certificates")
         _change(issuer, again, drops=args.drop_old_authority)
         return 0
     machines = machines or (issuer.issued() if issuer else {})
     if not machines:
-        raise ConfigError(f"{args.dir} has no certificates yet: give NAME=ADDRESS for each machine")
-    args.dir.mkdir(mode=0o700, parents=True, exist_ok=True)
-    _issue(issuer or ca.make(args.dir, args.cluster_id), machines, args.days, again)
+        raise ConfigError(
+            f"{directory} has no certificates yet: give NAME=ADDRESS for each machine"
+        )
+    directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+    _issue(issuer or ca.make(directory, args.cluster_id), machines, args.days, again)
     return 0
 
 

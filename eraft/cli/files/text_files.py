@@ -63,11 +63,6 @@ def local(text: str) -> str:
     return path(text)
 
 
-def directory(text: str) -> Path:
-    """Return the directory that a flag means."""
-    return Path(path(text))
-
-
 def path_beside(text: str, file: str) -> str:
     """Return the path that a setting in a file means, wherever the program was started.
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from typing import NamedTuple
 
 from eraft.cli.elections import through_elections
 from eraft.diagnosis import from_status
@@ -16,11 +15,6 @@ LAG_S = 1.0
 """A replica is not behind if it has applied what was committed so long before."""
 
 
-class _Look(NamedTuple):
-    report: Status
-    is_settled: bool
-
-
 def settled(gather: Callable[[], Status]) -> Status:
     """Return a report whose nodes have `behind` (gids) and `cut_from` (node ids).
 
@@ -29,18 +23,20 @@ def settled(gather: Callable[[], Status]) -> Status:
     """
     history: list[tuple[float, Status]] = []
 
-    def look() -> _Look:
+    def look() -> Status:
         asked_s, report = time.monotonic(), gather()
         old = [it for answered_s, it in history if asked_s - answered_s >= LAG_S]
         history.append((time.monotonic(), report))
         is_sound = from_status.mark_lagging(report, old[-1] if old else history[0][1])
-        is_settled = is_sound and not any(map(_is_electing, report["groups"]))
-        return _Look(report | {"served": report["served"] and is_sound}, is_settled)
+        return report | {"served": report["served"] and is_sound}
 
     first = look()  # fails at once if no node answers
-    if first.is_settled:
-        return first.report
-    return through_elections(look, lambda it: it.is_settled, PATIENCE_S).report
+    return first if _is_settled(first) else through_elections(look, _is_settled, PATIENCE_S)
+
+
+def _is_settled(report: Status) -> bool:
+    lags = any(node["behind"] or node["cut_from"] for node in report["nodes"])
+    return not (lags or any(map(_is_electing, report["groups"])))
 
 
 def _is_electing(group: Status) -> bool:

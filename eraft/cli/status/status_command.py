@@ -10,12 +10,13 @@ import orjson
 
 from eraft.cli.arguments import Commands, add_command, add_json
 from eraft.cli.nodes import add_nodes, is_hosted, runnable
-from eraft.cli.status import database_status, move_status, redundancy, usage_status
+from eraft.cli.status import move_status, redundancy, usage_status
 from eraft.cli.status.status_report import (
     Status,
     buckets_owned,
     changes_of,
     columns,
+    describe_databases,
     find,
     leader_of,
     size,
@@ -109,7 +110,7 @@ def describe(report: Status) -> list[str]:
     if with_buckets:
         lines += [""] if standalone else ["", f"{owned} of {BUCKETS} buckets owned"]
     databases = {group["gid"]: group["databases"] for group in report["groups"]}
-    lines += database_status.describe(report["mode"], databases)
+    lines += describe_databases(report["mode"], databases)
     if report["buckets_to_move"]:
         what = "databases" if standalone else f"{report['buckets_to_move']} buckets"
         lines.append(f"{what} are waiting to move to other groups")

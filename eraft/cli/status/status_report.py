@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
@@ -13,7 +13,7 @@ from eraft.cli.arguments import CommandFailed
 from eraft.cli.lifecycle import config_table
 from eraft.cli.nodes import named_nodes
 from eraft.cli.status import first_release, move_status
-from eraft.databases import CLUSTER, parts_of
+from eraft.databases import CLUSTER, STANDALONE, parts_of
 from eraft.diagnosis import from_status, inactive
 from eraft.diagnosis.advice import NodeState, buckets_to_move, is_alone, shared_machines, vital
 from eraft.diagnosis.faults import read_codes
@@ -298,6 +298,17 @@ def changes_of(group: Status, mode: str = CLUSTER) -> list[str]:
     if group["change"]:
         lines.append(f"group {gid}: the leader {group['change']}")
     return lines
+
+
+def describe_databases(mode: str, databases: Mapping[int, Sequence[int]]) -> list[str]:
+    """Return the mode and the databases of each group; nothing in cluster mode."""
+    if mode != STANDALONE:
+        return []
+    return ["standalone mode: clients may use any node for any database"] + [
+        f"group {gid} has {' '.join(f'db{it}' for it in own)}"
+        for gid, own in sorted(databases.items())
+        if own
+    ]
 
 
 def columns(titles: tuple[str, ...], rows: Sequence[tuple[str, ...]]) -> list[str]:

@@ -24,7 +24,8 @@ from eraft.cli.arguments import (
 from eraft.cli.lifecycle import config_table
 from eraft.cli.lifecycle.member_changes import Members
 from eraft.cli.nodes import Nodes, add_nodes, named_nodes, runnable
-from eraft.cli.status import database_status, move_status
+from eraft.cli.status import move_status
+from eraft.cli.status.status_report import describe_databases
 from eraft.cli.table import move_operations
 from eraft.cli.table.meta_request import ask, change, sends, show
 from eraft.databases import MODES
@@ -319,5 +320,5 @@ def describe(table: dict[str, Any]) -> list[str]:
         lines.append(f"move {epoch}: buckets {start}-{end} from group {src} to {dst} {state}")
     for start, end, gid in table["wanted"]:
         lines.append(f"buckets {start}-{end} will move to group {gid}")
-    lines += database_status.describe(config_table.mode(table), config_table.databases(table))
+    lines += describe_databases(config_table.mode(table), config_table.databases(table))
     return lines + move_status.settings(table)

@@ -50,9 +50,8 @@ def show(args: argparse.Namespace, name: str, answer: Any) -> int:
     if args.json:
         print(orjson.dumps(answer).decode())
         return 0
-    version = answer.get("version") if isinstance(answer, dict) else answer
-    print(f"{name}: config table version {version}")
-    note = answer.get("note") if isinstance(answer, dict) else None
-    if note:
+    fields = answer if isinstance(answer, dict) else {"version": answer}
+    print(f"{name}: config table version {fields.get('version')}")
+    if note := fields.get("note"):
         print(runnable(note, args))
     return 0
