@@ -116,7 +116,7 @@ class ServerContext:
         self.moved: Sequence[Mapping[str, int]] = ()
         """The last moves of buckets from groups led here."""
         self.count_tickets: Callable[[], TicketCounts] = TicketCounts
-        self.refuses_writes: Callable[[], object] = bool
+        self.refuses_writes: Callable[[], object] = lambda: False
         """Returns whether this node takes no writes, as its disk has no space for them."""
         self.describe_links: Callable[[], Sequence[Link]] = list
         """Set by the shell, which has the sockets."""

@@ -63,7 +63,7 @@ class CountsExchange:
     ) -> None:
         self.version = turn.wall_ms << 20
         """Rises with each change of this node's counts. No ack of an earlier start has it."""
-        self.on_ack: Callable[[], object] = bool
+        self.on_ack: Callable[[], object] = do_nothing
         self._turn = turn
         self._router = router
         self._peers = peers

@@ -125,9 +125,9 @@ class EventFetcher:
             events.FROZEN: self._on_frozen,
         }
         """By kind of event."""
-        self.on_begun: Callable[[], object] = bool
+        self.on_begun: Callable[[], object] = do_nothing
         """Called when a group is followed from now on."""
-        self.on_passed: Callable[[], object] = bool
+        self.on_passed: Callable[[], object] = do_nothing
         """Called when a barrier may have been passed."""
         self._turn = turn
         self._router = router

@@ -25,7 +25,7 @@ class EventRing:
         self.base_index = rows.applied()[0]
         """No event of a later entry is missing."""
         self.size_bytes = 0
-        self.on_added: Callable[[], object] = bool
+        self.on_added: Callable[[], object] = lambda: None
         """Called when there are new events."""
         self._new = rows.events
         self._collected_index = 0

@@ -88,7 +88,7 @@ class ShardBase(Replica):
         """The writes for which the disks are too full, None if there is room for all."""
         self.read_times = rows.store.read_times
         self.long_reads = LongReads(self.turn)
-        self.on_keys_changed: Callable[[], object] = bool
+        self.on_keys_changed: Callable[[], object] = lambda: None
         """Called when `rows.changed` has items, before any reply to their commands."""
         self.ring = EventRing(rows)
         self._notify_flags = ""
