@@ -9,12 +9,12 @@ from typing import Any
 from eraft import limits
 from eraft._impl import resp, tree
 from eraft._impl import row_codec as codec
-from eraft.errors import ProtocolError, StoreStalled, stops_node
+from eraft.errors import ProtocolError, StoreStalled
 from eraft.node.node import Node
-from eraft.node.replica.read_request import LoneRead
+from eraft.node.replica.read_request import AnsweredRead
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.node.table.meta_client import OnAnswer
-from eraft.node.turn import Job, Turn
+from eraft.node.turn import Job
 from eraft.shardkv.errors import error
 from eraft.shardkv.types import row_commands
 from eraft.shardkv.types.elements import FORMS
@@ -27,6 +27,8 @@ COPY_SLICE_ROWS = 128  # or elements, that a turn reads
 _BUCKET = slice(layout.PREFIX_BYTES, layout.PREFIX_BYTES + 2)
 _SHOWN_BYTES = 60
 _DAMAGED = b"the key %b has lost elements, as its group was recovered while it moved: delete it"
+_DEPOSED = {"error": "this node leads the group no longer"}
+_LATE = {"error": "the group did not confirm the read in time"}
 _RELEASED = resp.ReplyError(
     b"TRYAGAIN the disk is nearly full, and clients need the space that this copy has kept: "
     b"let the workers drain more first, or stop them for the time of the copy"
@@ -141,13 +143,16 @@ class Copying:
             answer({"error": f"this node does not lead group {gid}"})
             return
 
-        def take(served: ShardReplica) -> dict[str, Any]:
+        def take() -> dict[str, Any]:
             self.close()
-            self._copy = Copy(served)
+            try:
+                self._copy = Copy(shard)
+            except StoreStalled as stall:
+                return {"error": f"try again: {stall}"}
             self._node.pins.add(self._copy.close)
             return {"ok": self._copy.head}
 
-        shard.read(_Beginning(self._node.turn, take, answer))
+        shard.read(AnsweredRead(self._node.turn, take, answer, rerouted=_DEPOSED, expired=_LATE))
 
     def read_next(self, on_data: Callable[[bytes | int], None]) -> None:
         """Call `on_data` with the next commands; ProtocolError if no copy was begun."""
@@ -161,34 +166,3 @@ class Copying:
             self._node.pins.discard(self._copy.close)
             self._copy.close()
             self._copy = None
-
-
-class _Beginning(LoneRead):
-    """The linearizable read that takes the copy, once its read index is applied."""
-
-    __slots__ = ("_answer", "_take")
-
-    def __init__(
-        self, turn: Turn, take: Callable[[ShardReplica], dict[str, Any]], answer: OnAnswer
-    ) -> None:
-        super().__init__(turn)
-        self._take = take
-        self._answer = answer
-
-    def serve(self, replica: ShardReplica) -> bool:
-        try:
-            self._answer(self._take(replica))
-        except StoreStalled as error:
-            self._answer({"error": f"try again: {error}"})
-        return True
-
-    def reroute(self) -> None:
-        self._answer({"error": "this node leads the group no longer"})
-
-    def expire(self) -> None:
-        self._answer({"error": "the group did not confirm the read in time"})
-
-    def close_on_error(self, error: Exception) -> None:
-        if stops_node(error):
-            raise error
-        self._answer({"error": f"{type(error).__name__}: {error}"})

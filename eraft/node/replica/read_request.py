@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any, Protocol
 
+from eraft.errors import stops_node
 from eraft.node.turn import Turn
 
 
@@ -67,3 +69,39 @@ class LoneRead:
     def client(self) -> ReadClient:
         """The read itself."""
         return self
+
+
+class AnsweredRead(LoneRead):
+    """A read of an operator or a node, which ends in one JSON answer whatever happens to it."""
+
+    __slots__ = ("_expired", "_on_answer", "_read", "_rerouted")
+
+    def __init__(
+        self,
+        turn: Turn,
+        read: Callable[[], dict[str, Any]],
+        on_answer: Callable[[dict[str, Any]], None],
+        *,
+        rerouted: dict[str, Any],
+        expired: dict[str, Any],
+    ) -> None:
+        super().__init__(turn)
+        self._read = read
+        self._on_answer = on_answer
+        self._rerouted = rerouted
+        self._expired = expired
+
+    def serve(self, _replica: object) -> bool:
+        self._on_answer(self._read())
+        return True
+
+    def reroute(self) -> None:
+        self._on_answer(self._rerouted)
+
+    def expire(self) -> None:
+        self._on_answer(self._expired)
+
+    def close_on_error(self, error: Exception) -> None:
+        if stops_node(error):
+            raise error
+        self._on_answer({"error": f"{type(error).__name__}: {error}"})

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
-from eraft.errors import NotLeader, ProtocolError, stops_node
+from eraft.errors import NotLeader, ProtocolError
 from eraft.metaserver import modes, operations, requests, version_chain
 from eraft.metaserver.membership import Reply
 from eraft.metaserver.meta_state_machine import USERS, MetaStateMachine
@@ -14,12 +15,11 @@ from eraft.metaserver.table import ConfigTable
 from eraft.metaserver.users import Accounts
 from eraft.node.auth.authenticator import Authenticator
 from eraft.node.replica.proposals import OneReply
-from eraft.node.replica.read_request import LoneRead
+from eraft.node.replica.read_request import AnsweredRead
 from eraft.node.replica.replica import Replica
 from eraft.node.replica.replica_host import ReplicaHost, StoredReplica
 from eraft.node.table.catalog import Catalog
 from eraft.node.table.meta_client import OnAnswer
-from eraft.node.turn import Turn
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows
 
@@ -67,7 +67,8 @@ class MetaReplica(Replica):
         if not self.serving or not self.proposes or self.saturated:
             on_answer(RETRY)
         elif isinstance(operation, Reading):
-            self.read(TableRead(operation, on_answer, self.turn))
+            read = partial(self._query, operation)
+            self.read(AnsweredRead(self.turn, read, on_answer, rerouted=RETRY, expired=RETRY))
         elif (seen := requests.RequestLog(self.rows).find(request_id, operation)) is not None:
             on_answer(answer(seen))  # sent again, and perhaps by one that no answer reaches
         elif why := self._refusal(operation):
@@ -81,6 +82,9 @@ class MetaReplica(Replica):
             except NotLeader:
                 on_answer(RETRY)
         self.turn.touch(self)
+
+    def _query(self, query: Reading) -> dict[str, Any]:
+        return answer(self.state_machine.query(self.rows, query))
 
     def _refusal(self, operation: Operation) -> str:
         """Return why an operation must not reach the log, "" if it may."""
@@ -125,29 +129,3 @@ class MetaReplica(Replica):
         if table is not self._table:
             self._table = table
             self._newer.append(table)
-
-
-class TableRead(LoneRead):
-    """A linearizable read of one version of the config table."""
-
-    __slots__ = ("_on_answer", "_query")
-
-    def __init__(self, query: Reading, on_answer: OnAnswer, turn: Turn) -> None:
-        super().__init__(turn)
-        self._query = query
-        self._on_answer = on_answer
-
-    def serve(self, replica: MetaReplica) -> bool:
-        self._on_answer(answer(replica.state_machine.query(replica.rows, self._query)))
-        return True
-
-    def reroute(self) -> None:
-        self._on_answer(RETRY)
-
-    def expire(self) -> None:
-        self._on_answer(RETRY)
-
-    def close_on_error(self, error: Exception) -> None:
-        if stops_node(error):
-            raise error
-        self._on_answer({"error": f"{type(error).__name__}: {error}"})
