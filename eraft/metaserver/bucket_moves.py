@@ -8,7 +8,6 @@ the owner that a bucket is to have in the end (`ConfigTable.wanted_owners`).
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import replace
-from typing import Any
 
 from eraft import limits
 from eraft.databases import BUCKET_OF, STANDALONE, buckets_within
@@ -16,7 +15,7 @@ from eraft.errors import InvariantViolation
 from eraft.metaserver import operations
 from eraft.metaserver.balance import rebalanced, vacated
 from eraft.metaserver.bucket_ranges import covers, overlaid
-from eraft.metaserver.membership import Outcome
+from eraft.metaserver.membership import Outcome, next_version
 from eraft.metaserver.operation_kinds import Change
 from eraft.metaserver.parts import UNOWNED, BucketRange, Move, Ranges
 from eraft.metaserver.table import ConfigTable
@@ -39,12 +38,12 @@ def outcome(table: ConfigTable, asked: Change, time_ms: int = 0) -> Outcome:
         case operations.Cancel():
             return _cancel(table, asked)
         case operations.Pause() | operations.Resume():
-            return _changed(table, paused=isinstance(asked, operations.Pause))
+            return next_version(table, paused=isinstance(asked, operations.Pause))
         case operations.Hold():
             until_ms = time_ms + asked.seconds * 1000 if asked.seconds else 0
-            return _changed(table, held_until_ms=until_ms)
+            return next_version(table, held_until_ms=until_ms)
         case operations.Rate():
-            return _changed(table, move_bytes_per_s=asked.bytes_per_s)
+            return next_version(table, move_bytes_per_s=asked.bytes_per_s)
         case operations.Plan():
             return _plan(table, asked)
         case operations.Done():
@@ -86,13 +85,6 @@ def _note(table: ConfigTable) -> str:
     return f"{moves}\nmoves are paused; to go on: eraft meta resume" if waits else moves
 
 
-def _changed(table: ConfigTable, note: str = "", **fields: Any) -> Outcome:
-    """Return the next version with these fields, or the same table if it has them already."""
-    changed = replace(table, **fields)
-    changed = table if changed == table else replace(changed, version=table.version + 1)
-    return changed, {"version": changed.version, **({"note": note} if note else {})}
-
-
 def _weights(table: ConfigTable) -> dict[int, int]:
     """Return the weights of the groups that are to have buckets."""
     return {
@@ -116,7 +108,7 @@ def _leave(table: ConfigTable, gid: int) -> Outcome:
     have lost its majority and then could not report that it is empty.
     """
     if gid in table.removed_groups:
-        return _changed(table, f"group {gid} has left already")
+        return next_version(table, f"group {gid} has left already")
     if gid not in table.groups:
         return table, f"there is no group {gid}"
     if not table.opened:
@@ -137,7 +129,7 @@ def _leave(table: ConfigTable, gid: int) -> Outcome:
     if _idle(leaving, gid):
         return _removed(leaving, gid)
     note = f"group {gid} is removed once its buckets have moved\n{_note(leaving)}"
-    return _changed(table, note, groups=leaving.groups, wanted=leaving.wanted)
+    return next_version(table, note, groups=leaving.groups, wanted=leaving.wanted)
 
 
 def _move(table: ConfigTable, asked: operations.Move) -> Outcome:
@@ -156,30 +148,25 @@ def _move(table: ConfigTable, asked: operations.Move) -> Outcome:
         for start, end in asked.ranges
         for owner in (*owners[start : end + 1], *wanted[start : end + 1])
     ):
-        return _changed(table, f"group {dst} has these buckets already")
+        return next_version(table, f"group {dst} has these buckets already")
     for start, end in asked.ranges:
         wanted[start : end + 1] = [dst] * (end - start + 1)
     changed = table.with_wanted_owners(wanted)
-    return _changed(table, _note(changed), wanted=changed.wanted)
+    return next_version(table, _note(changed), wanted=changed.wanted)
 
 
 def _rebalance(table: ConfigTable, asked: operations.Rebalance) -> Outcome:
     if not table.opened:
         return table, "the cluster is not open yet: no group has buckets"
-    if table.mode == STANDALONE:
-        return _vacate_leaving(table)
-    wanted = rebalanced(table.owners_after_moves(), _weights(table), asked.loads)
+    wanted, weights, advice = table.owners_after_moves(), _weights(table), ""
+    if table.mode == STANDALONE:  # a share of the buckets says nothing about the load there
+        advice = f"\n{ON_REQUEST}"
+        for gid in sorted({*wanted} - {*weights}):
+            wanted = vacated(wanted, gid, weights)
+    else:
+        wanted = rebalanced(wanted, weights, asked.loads)
     changed = table.with_wanted_owners(wanted)
-    return _changed(table, _note(changed), wanted=changed.wanted)
-
-
-def _vacate_leaving(table: ConfigTable) -> Outcome:
-    """Rebalance in standalone mode, where a share of the buckets says nothing about the load."""
-    wanted, weights = table.owners_after_moves(), _weights(table)
-    for gid in sorted({*wanted} - {*weights}):
-        wanted = vacated(wanted, gid, weights)
-    changed = table.with_wanted_owners(wanted)
-    return _changed(table, f"{_note(changed)}\n{ON_REQUEST}", wanted=changed.wanted)
+    return next_version(table, _note(changed) + advice, wanted=changed.wanted)
 
 
 def _weight(table: ConfigTable, asked: operations.Weight) -> Outcome:
@@ -187,7 +174,9 @@ def _weight(table: ConfigTable, asked: operations.Weight) -> Outcome:
         return table, f"there is no group {asked.gid}"
     changed = _with_weight(table, asked.gid, asked.weight)
     note = "no buckets move until `eraft meta rebalance`"
-    return _changed(table, ON_REQUEST if table.mode == STANDALONE else note, groups=changed.groups)
+    return next_version(
+        table, ON_REQUEST if table.mode == STANDALONE else note, groups=changed.groups
+    )
 
 
 def _cancel(table: ConfigTable, asked: operations.Cancel) -> Outcome:
@@ -210,7 +199,7 @@ def _cancel(table: ConfigTable, asked: operations.Cancel) -> Outcome:
         f"to keep it: eraft meta weight {gid} 1"
         for gid in sorted({*wanted} - {UNOWNED, *_weights(table)})
     ]
-    return _changed(table, "\n".join(notes), moves=moves, wanted=changed.wanted)
+    return next_version(table, "\n".join(notes), moves=moves, wanted=changed.wanted)
 
 
 def _overlapping(table: ConfigTable, ranges: Ranges) -> list[Move]:
@@ -255,37 +244,37 @@ def _plan(table: ConfigTable, asked: operations.Plan) -> Outcome:
         return table, f"{where} are not to move to group {asked.dst}"
     move = Move(table.version + 1, asked.start, asked.end, asked.src, asked.dst)
     wanted = overlaid(table.wanted, (span._replace(gid=UNOWNED),))
-    return _changed(table, moves=(*table.moves, move), wanted=wanted)
+    return next_version(table, moves=(*table.moves, move), wanted=wanted)
 
 
 def _done(table: ConfigTable, epoch: int) -> Outcome:
     """Close a move whose buckets have arrived, also if it was to be cancelled."""
     move = table.open_move(epoch)
     if move is None:
-        return _changed(table)
+        return next_version(table)
     buckets = overlaid(table.buckets, (BucketRange(move.start, move.end, move.dst),))
     moves = _without(table.moves, epoch)
     if not move.cancelling:  # the wanted owners stay the same
-        return _changed(table, buckets=buckets, moves=moves)
+        return next_version(table, buckets=buckets, moves=moves)
     wanted, weights = table.wanted_owners(), _weights(table)
     if move.dst in weights or move.src not in weights:
         # The cancellation came too late. The buckets move back only if their new group leaves.
         span = slice(move.start, move.end + 1)
         wanted[span] = [move.dst if gid == move.src else gid for gid in wanted[span]]
     changed = replace(table, buckets=buckets, moves=moves).with_wanted_owners(wanted)
-    return _changed(table, buckets=buckets, moves=moves, wanted=changed.wanted)
+    return next_version(table, buckets=buckets, moves=moves, wanted=changed.wanted)
 
 
 def _cancelled(table: ConfigTable, epoch: int) -> Outcome:
     move = table.open_move(epoch)
     if move is not None and not move.cancelling:
         return table, f"move {epoch} is not being cancelled"
-    return _changed(table, moves=_without(table.moves, epoch))
+    return next_version(table, moves=_without(table.moves, epoch))
 
 
 def _emptied(table: ConfigTable, gid: int) -> Outcome:
     if gid not in table.groups:
-        return _changed(table)
+        return next_version(table)
     if table.groups[gid].weight:
         return table, f"group {gid} is not leaving"
     if not _idle(table, gid):
@@ -307,4 +296,4 @@ def _removed(table: ConfigTable, gid: int) -> Outcome:
     """Return the next version without the group; its gid is never used again."""
     groups = {key: group for key, group in table.groups.items() if key != gid}
     removed = tuple(sorted((*table.removed_groups, gid)))
-    return _changed(table, f"group {gid} is removed", groups=groups, removed_groups=removed)
+    return next_version(table, f"group {gid} is removed", groups=groups, removed_groups=removed)

@@ -20,6 +20,13 @@ Outcome: TypeAlias = tuple[ConfigTable, Reply]
 """The table after a request, the same object if it changes nothing, and the reply."""
 
 
+def next_version(table: ConfigTable, note: str = "", **fields: Any) -> Outcome:
+    """Return the next version with these fields, or the same table if it has them already."""
+    changed = replace(table, **fields)
+    changed = table if changed == table else replace(changed, version=table.version + 1)
+    return changed, {"version": changed.version, **({"note": note} if note else {})}
+
+
 def change(table: ConfigTable, wanted: Replicas) -> Outcome:
     """Give a group other replicas. While it is changing, no further voter can leave."""
     gid = wanted.gid
@@ -38,18 +45,14 @@ def change(table: ConfigTable, wanted: Replicas) -> Outcome:
     kept = tuple(replica for replica in group.replicas if replica not in dropped)
     dropped_ids = {replica.replica_id for replica in dropped}
     joining = tuple(replica_id for replica_id in group.joining if replica_id not in dropped_ids)
+    group = replace(
+        group, replicas=kept + new, joining=joining + new_ids, leaving=group.leaving + dropped
+    )
     changed = replace(
-        _with_group(
-            table,
-            gid,
-            replace(
-                group,
-                replicas=kept + new,
-                joining=joining + new_ids,
-                leaving=group.leaving + dropped,
-            ),
-        ),
+        table,
+        version=table.version + 1,
         next_replica_id=table.next_replica_id + len(new),
+        groups={**table.groups, gid: group},
     )
     return changed, {
         "version": changed.version,
@@ -110,8 +113,7 @@ def settle(table: ConfigTable, report: Settle) -> Outcome:
         return table, {"version": table.version}
     if settled.founders[0] not in settled.joining:
         settled = replace(settled, origin=0)
-    changed = _with_group(table, report.gid, settled)
-    return changed, {"version": changed.version}
+    return next_version(table, groups={**table.groups, report.gid: settled})
 
 
 def forget(table: ConfigTable, wanted: Forget) -> Outcome:
@@ -131,15 +133,6 @@ def forget(table: ConfigTable, wanted: Forget) -> Outcome:
         return table, f"node {node_id} still has replicas of group {groups}"
     if len(table.removed_nodes) >= limits.TABLE_REMOVED_NODES:
         return table, f"no more than {limits.TABLE_REMOVED_NODES} nodes can be removed"
-    changed = replace(
-        table,
-        version=table.version + 1,
-        nodes={key: node for key, node in table.nodes.items() if key != node_id},
-        removed_nodes=tuple(sorted((*table.removed_nodes, node_id))),
-    )
-    return changed, {"version": changed.version}
-
-
-def _with_group(table: ConfigTable, gid: int, group: Group) -> ConfigTable:
-    """Return the next version of the table, with this group changed."""
-    return replace(table, version=table.version + 1, groups={**table.groups, gid: group})
+    nodes = {key: node for key, node in table.nodes.items() if key != node_id}
+    removed = tuple(sorted((*table.removed_nodes, node_id)))
+    return next_version(table, nodes=nodes, removed_nodes=removed)

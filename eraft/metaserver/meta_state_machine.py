@@ -13,7 +13,7 @@ from eraft.metaserver.balance import first_assignment
 from eraft.metaserver.change_texts import changes
 from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS
 from eraft.metaserver.formats import Format
-from eraft.metaserver.membership import Outcome, Reply
+from eraft.metaserver.membership import Outcome, Reply, next_version
 from eraft.metaserver.operation_kinds import AccountsChange, Change, Reading
 from eraft.metaserver.parts import Group
 from eraft.metaserver.requests import RequestLog
@@ -202,13 +202,8 @@ def _register(table: ConfigTable, wanted: operations.Register) -> Outcome:
     groups = table.groups
     if known is not None and known.store_id == "":
         groups = {gid: _bound(group, node_id, store_id) for gid, group in groups.items()}
-    changed = replace(
-        table,
-        version=table.version + 1,
-        groups=groups,
-        nodes=dict(sorted({**table.nodes, node_id: node}.items())),
-    )
-    return changed, {"version": changed.version}
+    nodes = dict(sorted({**table.nodes, node_id: node}.items()))
+    return next_version(table, groups=groups, nodes=nodes)
 
 
 def _bound(group: Group, node_id: int, store_id: str) -> Group:
@@ -263,10 +258,7 @@ def _upgrade(table: ConfigTable, protocol: int) -> Outcome:
     old = [str(node_id) for node_id, node in table.nodes.items() if node.protocol < protocol]
     if old:
         return table, f"these nodes do not know version {protocol} yet: {', '.join(old)}"
-    if protocol == table.protocol:
-        return table, {"version": table.version}
-    changed = replace(table, version=table.version + 1, protocol=protocol)
-    return changed, {"version": changed.version}
+    return next_version(table, protocol=protocol)
 
 
 def _open(table: ConfigTable) -> Outcome:

@@ -1,9 +1,7 @@
 """The choice of a cluster's mode, which is final once the cluster is open."""
 
-from dataclasses import replace
-
 from eraft import features
-from eraft.metaserver.membership import Outcome
+from eraft.metaserver.membership import Outcome, next_version
 from eraft.metaserver.table import ConfigTable
 
 
@@ -11,9 +9,7 @@ def choose(table: ConfigTable, mode: str) -> Outcome:
     """Return the table with this mode."""
     if why := refusal(table):
         return table, why
-    if mode != table.mode:
-        table = replace(table, version=table.version + 1, mode=mode)
-    return table, {"version": table.version}
+    return next_version(table, mode=mode)
 
 
 def refusal(table: ConfigTable) -> str:
