@@ -49,13 +49,7 @@ def expanded(ranges: Sequence[BucketRange], first: int = 0, last: int = _LAST) -
 
 def coalesced(spans: Iterable[tuple[int, int]]) -> Ranges:
     """Return ranges without owners in order, with neighbours merged."""
-    found: list[tuple[int, int]] = []
-    for start, end in sorted(spans):
-        if found and found[-1][1] + 1 == start:
-            found[-1] = found[-1][0], end
-        else:
-            found.append((start, end))
-    return tuple(found)
+    return tuple(it[:2] for it in joined(BucketRange(*span, UNOWNED) for span in sorted(spans)))
 
 
 def ranges_of(owners: Iterable[int]) -> Iterable[BucketRange]:

@@ -6,6 +6,7 @@ code, and so knows their functions. Texts of clients are bytes; here, each byte 
 """
 
 from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Annotated, Final
 
@@ -16,11 +17,8 @@ from eraft.errors import ProtocolError
 def read_text(value: object, where: str) -> str:
     """Return a JSON string of one byte for each character."""
     if isinstance(value, str):
-        try:
+        with suppress(UnicodeEncodeError):
             value.encode("latin-1")
-        except UnicodeEncodeError:
-            pass
-        else:
             return value
     raise ProtocolError(f"{where}: must be a string of bytes, not {schema.short(value)}")
 

@@ -5,7 +5,7 @@ JSON form is validated completely: any table that `from_json` returns follows th
 states.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 
 from eraft import limits, schema
@@ -90,7 +90,7 @@ class ConfigTable(TableFields):
 
     def with_owners(self, owners: Sequence[int]) -> "ConfigTable":
         """Return a copy of the table with these owners, one gid (or UNOWNED) per bucket."""
-        return replace(self, buckets=_merged(owners))
+        return replace(self, buckets=tuple(it for it in ranges_of(owners) if it.gid != UNOWNED))
 
     def owners(self) -> list[int]:
         """Return the owner of every bucket, UNOWNED included."""
@@ -250,7 +250,3 @@ def _check_moves(table: ConfigTable) -> None:
         if not table.owns(move.src, move.start, move.end):
             raise ProtocolError(f"{where}: group {move.src} does not own its buckets")
         last_moving = move.end
-
-
-def _merged(owners: Iterable[int]) -> tuple[BucketRange, ...]:
-    return tuple(item for item in ranges_of(owners) if item.gid != UNOWNED)

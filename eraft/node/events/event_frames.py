@@ -14,6 +14,7 @@ import struct
 from collections.abc import Iterable
 from typing import Final, NamedTuple, TypeAlias
 
+from eraft import schema
 from eraft.errors import InvariantViolation, ProtocolError
 from eraft.shardkv.events import Event
 from eraft.shardkv.pubsub import Scope, max_name_bytes
@@ -56,9 +57,7 @@ def encode_follow(request: Follow) -> bytes:
 
 def decode_follow(body: bytes) -> Follow:
     """Return the request in a FOLLOW frame; ProtocolError if it is malformed."""
-    if len(body) != _FOLLOW.size:
-        raise ProtocolError(f"FOLLOW body of {len(body)} bytes instead of {_FOLLOW.size}")
-    return Follow(*_FOLLOW.unpack(body))
+    return Follow(*schema.unpack(_FOLLOW, body, "FOLLOW body"))
 
 
 def encode_events(request: Follow, upto: int, events: bytes) -> bytes:

@@ -228,7 +228,7 @@ class Exporter:
 
     def _export(self, pull: Pull, table: ConfigTable) -> bool:
         """Propose to begin the move; return whether there is none, so that the pull is dropped."""
-        move = next((it for it in table.moves if it.epoch == pull.epoch), None)
+        move = table.open_move(pull.epoch)
         if move is None:
             return self._router.closed(pull.epoch)
         if move.cancelling or move.src != self._shard.gid:
