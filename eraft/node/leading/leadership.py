@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import logging
 from collections import Counter
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
 
 from eraft import limits
 from eraft.errors import NotApplied
@@ -158,36 +158,34 @@ class Leadership:
             self._transfer(self._replicas[gid], successors[gid][node_id])
 
     def _transfer_all(self) -> None:
-        for replica in self._replicas.values():
-            if replica.leading and not replica.raft.transferee:
-                successor = next(iter(self._successors(replica).values()), 0)
-                if successor:
-                    self._tried.setdefault(replica.gid, set()).add(successor)
-                    self._transfer(replica, successor)
+        for replica, successor in self._handovers():
+            self._tried.setdefault(replica.gid, set()).add(successor)
+            self._transfer(replica, successor)
 
     def _transfer_to_better_disks(self) -> None:
         speed = self._disk_speed
         no_better = {it for it in self._peers if not speed.is_better(it, speed.own_s)}
-        for replica in self._replicas.values():
-            is_free = replica.leading and not replica.raft.transferee
-            if is_free and speed.most_are_better(replica.members.voter_nodes, speed.own_s):
-                successor = next(iter(self._successors(replica, but=no_better).values()), 0)
-                if successor:
-                    self._transfer(replica, successor)
+        for replica, successor in self._handovers(but=no_better):
+            if speed.most_are_better(replica.members.voter_nodes, speed.own_s):
+                self._transfer(replica, successor)
 
     def _transfer_to_better_links(self) -> None:
         """Transfer to nodes with fewer broken links. One with a slow disk would hand back."""
         unfit = (self._peers.keys() - self._links.better) | self._disk_speed.slow
+        for replica, successor in self._handovers(but=unfit):
+            logger.warning(
+                "group %d: this node gives up leadership, because it has no link to %s",
+                replica.gid,
+                ", ".join(f"node {it}" for it in sorted(self._links.broken)),
+            )
+            self._transfer(replica, successor)
+
+    def _handovers(self, but: Collection[int] = ()) -> Iterator[tuple[Replica, int]]:
+        """Yield the leaders here that could begin a transfer now, each with its best successor."""
         for replica in self._replicas.values():
-            if replica.leading and not replica.raft.transferee:
-                successor = next(iter(self._successors(replica, but=unfit).values()), 0)
-                if successor:
-                    logger.warning(
-                        "group %d: this node gives up leadership, because it has no link to %s",
-                        replica.gid,
-                        ", ".join(f"node {it}" for it in sorted(self._links.broken)),
-                    )
-                    self._transfer(replica, successor)
+            is_free = replica.leading and not replica.raft.transferee
+            if is_free and (successors := self._successors(replica, but)):
+                yield replica, next(iter(successors.values()))
 
     def _candidates(self, replica: Replica) -> list[PeerStatus]:
         """Return the voters that could lead instead, now or soon."""
