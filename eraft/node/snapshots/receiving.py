@@ -166,23 +166,19 @@ class SnapshotReceiver:
         if self._incoming.get(transfer.gid) is not incoming:
             return
         del self._incoming[transfer.gid]
+
+        def installed() -> None:
+            self._outbox.send_bulk(incoming.node_id, transfer.end(Reason.INSTALLED))
+
         try:
-            switched = incoming.replica.install(
-                incoming.sink, lambda: self._on_installed(transfer, incoming.node_id)
-            )
+            if incoming.replica.install(incoming.sink, installed):
+                return  # `installed` is called when the switch is durable
         except ProtocolError as error:
             self._refuse(transfer.gid, error)
             self._outbox.send_bulk(incoming.node_id, transfer.end(Reason.REFUSED))
-            switched = False
         else:
-            if not switched:  # the replica has come as far by itself
-                self._on_installed(transfer, incoming.node_id)
-        if not switched:
-            self._generations.delete(incoming.sink.generation)
-
-    def _on_installed(self, transfer: Transfer, node_id: int) -> None:
-        """Called when the switch to a snapshot is durable."""
-        self._outbox.send_bulk(node_id, transfer.end(Reason.INSTALLED))
+            installed()  # the replica has come as far by itself
+        self._generations.delete(incoming.sink.generation)
 
     def _give_up(self, incoming: _Incoming, why: str) -> None:
         self._drop(incoming, why)

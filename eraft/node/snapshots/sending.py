@@ -40,7 +40,6 @@ class _Outgoing:
     requested: bool = False
     in_flight: deque[tuple[int, int]] = field(default_factory=deque)
     """Number and size of the chunks that the receiver has not acknowledged."""
-    in_flight_bytes: int = 0
     sent_bytes: int = 0
 
 
@@ -128,7 +127,7 @@ class SnapshotSender:
             current is None
             or not current.requested
             or current.source.finished
-            or current.in_flight_bytes >= self.window_bytes
+            or sum(size for _, size in current.in_flight) >= self.window_bytes
             or self._over(current)
             or not self._rate.allows(self._turn.now_s)
         ):
@@ -140,7 +139,6 @@ class SnapshotSender:
             self._rate.spend(len(chunk))
             current.sent_bytes += len(chunk)
             current.in_flight.append((number, len(chunk)))
-            current.in_flight_bytes += len(chunk)
             frame = current.transfer.encode(frames.SNAPSHOT_CHUNK, chunk)
             self._outbox.send_bulk(current.node_id, frame)
         return not current.source.finished
@@ -156,11 +154,8 @@ class SnapshotSender:
             current.requested = True
             current.source.resume(cursor)
             current.in_flight.clear()
-            current.in_flight_bytes = 0
-            return
-        in_flight = current.in_flight
-        while in_flight and in_flight[0][0] < cursor.number:
-            current.in_flight_bytes -= in_flight.popleft()[1]
+        while current.in_flight and current.in_flight[0][0] < cursor.number:
+            current.in_flight.popleft()
 
     def on_end(self, node_id: int, transfer: Transfer, reason: Reason) -> None:
         """Called when the receiver has ended the transfer."""
