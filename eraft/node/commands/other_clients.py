@@ -5,7 +5,7 @@ In standalone mode they reach the clients of the other nodes too: see `client_br
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator
+from collections.abc import Callable
 from typing import Any, Final, TypeAlias
 
 from eraft import features, limits
@@ -50,10 +50,17 @@ def _count_elsewhere(context: ServerContext, args: Args, reply_to: Callable[[int
 
 def execute_for_peer(context: ServerContext, args: Args) -> Slices:
     """Return the work on a command that another node has sent; ProtocolError if it is unknown."""
-    execute = _FOR_PEERS.get(args[1].upper()) if len(args) > 1 else None
-    if execute is None:
+    name = args[1].upper() if len(args) > 1 else b""
+    if name not in (b"LIST", b"KILL", b"UNBLOCK"):
         raise ProtocolError("a frame about clients has an unknown command")
-    return execute(context, args)
+    return _list_for_peer(context, args) if name == b"LIST" else _count_for_peer(context, args)
+
+
+def _count_for_peer(context: ServerContext, args: Args) -> Slices:
+    """Kill or unblock in one slice. The sender has checked the command, but with its own users."""
+    yield from ()
+    count = (_kill_here if args[1].upper() == b"KILL" else _unblock_here)(context, args)
+    return count if isinstance(count, int) else 0
 
 
 # CLIENT LIST
@@ -253,23 +260,3 @@ def _kill_test(context: ServerContext, option: bytes, value: bytes) -> _Test | r
     if option == b"LADDR":
         return lambda other: other.laddr.encode() == value
     return SYNTAX_ERROR
-
-
-def _counting(
-    execute: Callable[[ServerContext, Args], int | resp.ReplyError],
-) -> Callable[[ServerContext, Args], Slices]:
-    """Return a command as work of one slice. The sender has checked it, but with its own users."""
-
-    def slices(context: ServerContext, args: Args) -> Generator[None, None, int]:
-        yield from ()
-        count = execute(context, args)
-        return count if isinstance(count, int) else 0
-
-    return slices
-
-
-_FOR_PEERS: Final = {
-    b"LIST": _list_for_peer,
-    b"KILL": _counting(_kill_here),
-    b"UNBLOCK": _counting(_unblock_here),
-}
