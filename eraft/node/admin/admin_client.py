@@ -22,6 +22,7 @@ from eraft.node.monitoring.usage import view
 from eraft.node.node import Node
 from eraft.node.replica.proposals import NEVER
 from eraft.node.session.reply_queue import PendingReply, ReplyQueue, do_nothing
+from eraft.node.turn import Job
 from eraft.shardkv.permissions import check_command_rules
 from eraft.types import BUCKETS
 
@@ -160,7 +161,7 @@ class AdminClient:
         elif name == b"STATUS" and len(args) == 1:
             succeed(node_status.of_node(node, {}))
         elif part == b"KEYS":
-            node_status.with_keys(node, succeed, self._gone)
+            node.turn.start(Job(node_status.with_keys(node), succeed, self._gone))
         elif part in _MEASURES:
             bucket_statistics.measure(node, _MEASURES[part], succeed, self._gone)
         elif part == b"USAGE":

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Generator, Mapping
 from typing import Any
 
 from eraft import IMPL, __version__
@@ -13,35 +13,18 @@ from eraft.node.node import Node
 from eraft.node.replica.replica import Replica
 from eraft.node.routing.cluster_view import ClusterView
 from eraft.node.shards.shard_replica import ShardReplica
-from eraft.node.turn import Job
 from eraft.raft import Role, Status
 from eraft.shardkv import scan
 from eraft.types import METASERVER_GID, GroupState, is_loopback, is_unspecified, split_address
 
 
-def with_keys(
-    node: Node, on_done: Callable[[dict[str, Any]], None], gone: Callable[[], bool]
-) -> None:
-    """Count the keys of every group, a slice a turn, then call `on_done` with the status.
-
-    The count ends early once `gone` says that the operator has left.
-    """
-    shards = [item for item in node.replicas.values() if isinstance(item, ShardReplica)]
-    keys: dict[int, int] = {}
-
-    def count_next() -> None:
-        if len(keys) == len(shards):
-            on_done(of_node(node, keys))
-            return
-        shard = shards[len(keys)]
-
-        def counted(count: int) -> None:
-            keys[shard.gid] = count
-            count_next()
-
-        node.turn.start(Job(scan.count_all([shard.state_machine]), counted, gone))
-
-    count_next()
+def with_keys(node: Node) -> Generator[None, None, dict[str, Any]]:
+    """Count the keys of every group, a slice a turn, then return the status."""
+    keys = {}
+    for shard in [it for it in node.replicas.values() if isinstance(it, ShardReplica)]:
+        keys[shard.gid] = yield from scan.count_all([shard.state_machine])
+        yield
+    return of_node(node, keys)
 
 
 def of_node(node: Node, keys: Mapping[int, int]) -> dict[str, Any]:
