@@ -17,7 +17,7 @@ from eraft.node.admin.copy_command import Copying
 from eraft.node.admin.recover_command import recover
 from eraft.node.auth.authenticator import BEHIND, NOT_READY, Account
 from eraft.node.commands.acl import WRONG_PASSWORD
-from eraft.node.monitoring import bucket_statistics, last_backup, node_status
+from eraft.node.monitoring import node_status
 from eraft.node.monitoring.usage import view
 from eraft.node.node import Node
 from eraft.node.replica.proposals import NEVER
@@ -163,7 +163,7 @@ class AdminClient:
         elif part == b"KEYS":
             node.turn.start(Job(node_status.with_keys(node), succeed, self._gone))
         elif part in _MEASURES:
-            bucket_statistics.measure(node, _MEASURES[part], succeed, self._gone)
+            node_status.measure_buckets(node, _MEASURES[part], succeed, self._gone)
         elif part == b"USAGE":
             account = self._account()
             succeed(view.of_cluster(self._usages(), account.permissions if account else None))
@@ -177,7 +177,7 @@ class AdminClient:
             except ProtocolError as error:
                 answer({"error": str(error)})
         elif name == b"BACKED-UP" and len(args) == 2 and args[1].isdigit() and len(args[1]) < 16:
-            last_backup.note(node.catalog, int(args[1]))
+            node.catalog.note_backup(int(args[1]))
             succeed(None)
         elif name == b"COMPACT" and len(args) == 1:
             node.writing.write_all()

@@ -13,7 +13,7 @@ from prometheus_client.metrics_core import Metric
 from eraft import IMPL, __version__, limits
 from eraft.diagnosis.usage_records import Usage
 from eraft.node.histogram import BOUNDS_S, Histogram
-from eraft.node.monitoring import health, last_backup
+from eraft.node.monitoring import health
 from eraft.node.monitoring.cluster_watch import Watch
 from eraft.node.monitoring.usage import view
 from eraft.node.node import Node
@@ -288,7 +288,7 @@ def _cluster(node: Node, watch: Watch) -> Iterator[_Family]:
     yield _Family(
         "last_backup_seconds",
         "When the last complete backup began, in Unix time. 0 if none is known.",
-        last_backup.read(node.catalog) / 1000,
+        node.catalog.last_backup_ms / 1000,
     )
     others = [node_id for node_id in node.table.nodes if node_id != node.node_id]
     connected = sum(node.peers[node_id].connected for node_id in others)

@@ -29,6 +29,7 @@ logger = logging.getLogger("eraft.table")
 TABLE_KEPT_S = 0.1  # after which each node has logged a version that only moves buckets
 TABLE_KEPT_BYTES_PER_S = 1 * limits.MIB
 REGISTER_AGAIN_S = 5.0  # after a refusal, which also takes an entry in the metaserver's log
+_BACKUP_ROW = b"backup"
 
 
 def known(table: ConfigTable) -> ConfigTable:
@@ -175,6 +176,16 @@ class Catalog:
         self._flushed = None
         self._members_durable = False
         self._flush()
+
+    @property
+    def last_backup_ms(self) -> int:
+        """When the last complete backup began, in Unix ms; 0 if none is known."""
+        return int(self.rows.meta(_BACKUP_ROW) or 0)
+
+    def note_backup(self, began_ms: int) -> None:
+        """Keep the time that `eraft backup create` tells each node, also over restarts."""
+        self.rows.set_meta(_BACKUP_ROW, b"%d" % began_ms)
+        self.flush_soon()
 
     # Known and active versions
 

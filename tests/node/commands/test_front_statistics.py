@@ -7,7 +7,7 @@ import pytest
 
 from eraft._impl import pending_replies
 from eraft.node.peers.gossip import KeyspaceCounts
-from eraft.node.statistics.keyspace_statistics import KeyspaceStatistics
+from eraft.node.statistics.statistics import KeyspaceStatistics
 from tests.node.relay.fronts import FRONT, answer, leader_of, standalone
 from tests.sim.commands import parse
 from tests.sim.conversation import Conversation, encoded

@@ -14,7 +14,7 @@ from eraft.node.monitoring.metrics import Exposition
 from eraft.node.monitoring.overview import Overview
 from eraft.node.monitoring.usage import view
 from eraft.node.monitoring.usage.backlog import Backlog
-from eraft.node.monitoring.usage.disk_trend import DiskTrend
+from eraft.node.monitoring.usage.meter import DiskTrend
 from tests.node.monitoring.watched import Watched
 from tests.node.relay.fronts import answer, gid_of, leader_of
 from tests.sim.opening import opened

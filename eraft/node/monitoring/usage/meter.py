@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import Counter, defaultdict, deque
 from collections.abc import Iterator
 from heapq import nlargest, nsmallest
 from itertools import islice
@@ -13,7 +13,6 @@ from eraft import limits
 from eraft.databases import BUCKET_OF
 from eraft.diagnosis.usage_records import Database, Disk, Queue, Usage
 from eraft.node.monitoring.usage import database_bytes
-from eraft.node.monitoring.usage.disk_trend import DiskTrend
 from eraft.node.monitoring.usage.group_queues import GroupQueues
 from eraft.node.node import Node
 from eraft.node.shards.shard_replica import ShardReplica
@@ -22,7 +21,35 @@ from eraft.shardkv.write_ranks import Rank
 _FIRST_PROBES: Final = 4
 """In each sample while a database has no estimate, and one from then on: among many deleted rows,
 a probe takes milliseconds."""
+_DISK_SAMPLE_S: Final = 10.0
+_DISK_SAMPLES: Final = 360
+_DISK_MIN_SAMPLES: Final = 30
+_FAR_S: Final = 365 * 86400
 _database_of: Final = attrgetter("session.database")
+
+
+class DiskTrend:
+    """The room on a disk in the last hour, and the time until it is full."""
+
+    def __init__(self) -> None:
+        self.full_in_s: int | None = None
+        """None in the first five minutes, and unless the room ends within a year."""
+        self._samples: deque[tuple[float, int]] = deque(maxlen=_DISK_SAMPLES)
+
+    def note(self, now_s: float, room_bytes: int) -> None:
+        """Add the present room."""
+        if self._samples and now_s - self._samples[-1][0] < _DISK_SAMPLE_S:
+            return
+        self._samples.append((now_s, room_bytes))
+        if len(self._samples) < _DISK_MIN_SAMPLES:
+            return
+        # Compactions give room back in steps, so the best moments of three periods are compared.
+        rooms, third = [it for _, it in self._samples], len(self._samples) // 3
+        first, middle, last = max(rooms[:third]), max(rooms[third:-third]), max(rooms[-third:])
+        lost_bytes = min(first - middle, middle - last)
+        period_s = (now_s - self._samples[0][0]) / 3
+        left_s = max(room_bytes, 0) * period_s / lost_bytes if lost_bytes > 0 else _FAR_S
+        self.full_in_s = int(left_s) if left_s < _FAR_S else None
 
 
 class UsageMeter:
