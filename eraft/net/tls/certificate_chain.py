@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from datetime import UTC, datetime
-from typing import NamedTuple
 
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature
@@ -13,34 +12,27 @@ from eraft import limits
 from eraft.node.tls_expiry import Expiry
 
 
-class Chain(NamedTuple):
-    """The expiry times of a certificate and its issuers."""
-
-    expires_s: float
-    """The earliest of them, in Unix time."""
-    ca_expires_s: float
-
-    def expiry(self, now_s: float) -> Expiry:
-        """Return these dates, with warnings if they are near."""
-        warnings = []
-        if self.ca_expires_s < now_s + limits.CA_WARN_S:
-            warnings.append(
-                f"the cluster's CA {_when(self.ca_expires_s, now_s)}, and TLS fails without it:"
-                " see `eraft certs --renew-authority`"
-            )
-        if self.expires_s < min(now_s + limits.CERTIFICATE_WARN_S, self.ca_expires_s):
-            warnings.append(
-                f"the certificate {_when(self.expires_s, now_s)}, after which others refuse it:"
-                " `eraft certs` makes a new one"
-            )
-        return Expiry(*self, tuple(warnings))
+def with_warnings(chain: Expiry, now_s: float) -> Expiry:
+    """Return the dates of a chain, with warnings if they are near."""
+    warnings = []
+    if chain.ca_expires_s < now_s + limits.CA_WARN_S:
+        warnings.append(
+            f"the cluster's CA {_when(chain.ca_expires_s, now_s)}, and TLS fails without it:"
+            " see `eraft certs --renew-authority`"
+        )
+    if chain.certificate_s < min(now_s + limits.CERTIFICATE_WARN_S, chain.ca_expires_s):
+        warnings.append(
+            f"the certificate {_when(chain.certificate_s, now_s)}, after which others refuse it:"
+            " `eraft certs` makes a new one"
+        )
+    return chain._replace(warnings=tuple(warnings))
 
 
 def longest(
     certificate: x509.Certificate,
     known: Collection[x509.Certificate],
     cas: Collection[x509.Certificate],
-) -> Chain | None:
+) -> Expiry | None:
     """Return the chain that expires last, None if no CA has signed the certificate.
 
     `known` are the certificates that may be in the chain, CAs included.
@@ -50,11 +42,11 @@ def longest(
     issuers = [it for it in others if has_signed(it, certificate)]
     found = [it for issuer in issuers if (it := longest(issuer, others, cas))]
     if certificate in cas and (not found or has_signed(certificate, certificate)):
-        return Chain(expires_s, expires_s)
+        return Expiry(expires_s, expires_s)
     if not found:
         return None
     best = max(found)
-    return Chain(min(expires_s, best.expires_s), best.ca_expires_s)
+    return Expiry(min(expires_s, best.certificate_s), best.ca_expires_s)
 
 
 def _when(end_s: float, now_s: float) -> str:

@@ -13,7 +13,7 @@ from cryptography import x509
 from cryptography.x509.oid import NameOID
 
 from eraft.errors import ConfigError
-from eraft.net.tls.certificate_chain import Chain, longest
+from eraft.net.tls.certificate_chain import longest, with_warnings
 from eraft.node.options import NodeOptions
 from eraft.node.tls_expiry import Expiry
 from eraft.types import cluster_name
@@ -45,7 +45,7 @@ class Certificates:
         """A newer state, which may be one of several files that are being replaced."""
         self._cas: list[x509.Certificate] = []
         """The trusted CAs."""
-        self._chain: Chain
+        self._chain: Expiry
         """The chain of the certificate in use."""
         self.expiry = Expiry()
         """When the certificate expires, with warnings; `refresh` updates it."""
@@ -79,7 +79,7 @@ class Certificates:
     def _check_expiry(self) -> None:
         """Update `expiry`, and log its warnings once a day."""
         now_s = time.time()
-        self.expiry = self._chain.expiry(now_s)
+        self.expiry = with_warnings(self._chain, now_s)
         if now_s >= self._warn_at_s:
             self._warn_at_s = now_s + EXPIRY_AGAIN_S
             for warning in self.expiry.warnings:
@@ -105,9 +105,8 @@ class Certificates:
         needed = ssl.CERT_REQUIRED if self._needs_client_certs else ssl.CERT_NONE
         clients = self._context(ssl.PROTOCOL_TLS_SERVER, needed)
         dialling = self._context(ssl.PROTOCOL_TLS_CLIENT, ssl.CERT_REQUIRED)
-        self.peers, self.operators, self.clients, self.dialling = (
-            *(peers, operators, clients, dialling),
-        )
+        self.peers, self.operators = peers, operators
+        self.clients, self.dialling = clients, dialling
         self._owner = _named(certificate, NameOID.COMMON_NAME)
         self._cas = cas
         self._chain = chain
@@ -134,7 +133,7 @@ class Certificates:
         certificate: x509.Certificate,
         intermediates: list[x509.Certificate],
         cas: list[x509.Certificate],
-    ) -> Chain:
+    ) -> Expiry:
         """Return the chain of a certificate; ConfigError if none of the CAs has signed it.
 
         A file with only new CAs is refused too: other nodes may still have older certificates.

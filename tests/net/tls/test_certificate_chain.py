@@ -9,7 +9,8 @@ import pytest
 from cryptography import x509
 
 from eraft.cli.certificates import ca
-from eraft.net.tls.certificate_chain import Chain, longest
+from eraft.net.tls.certificate_chain import longest
+from eraft.node.tls_expiry import Expiry
 
 
 @pytest.fixture
@@ -23,9 +24,9 @@ def read(file: Path) -> list[x509.Certificate]:
     return x509.load_pem_x509_certificates(file.read_bytes())
 
 
-def days(chain: Chain | None) -> list[int]:
+def days(chain: Expiry | None) -> list[int]:
     assert chain is not None
-    return [round((end_s - datetime.now(UTC).timestamp()) / 86400) for end_s in chain]
+    return [round((end_s - datetime.now(UTC).timestamp()) / 86400) for end_s in chain[:2]]
 
 
 def test_the_earliest_end_counts(made: ca.CertificateAuthority, tmp_path: Path) -> None:
