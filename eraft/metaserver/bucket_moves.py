@@ -22,6 +22,7 @@ from eraft.metaserver.table import ConfigTable
 from eraft.types import METASERVER_GID
 
 ON_REQUEST = "a database moves only if its group leaves, or on request: eraft meta move GID dbN"
+_NO_MOVES = "no buckets move until `eraft meta rebalance`"
 
 
 def outcome(table: ConfigTable, asked: Change, time_ms: int = 0) -> Outcome:
@@ -173,10 +174,8 @@ def _weight(table: ConfigTable, asked: operations.Weight) -> Outcome:
     if asked.gid not in table.groups:
         return table, f"there is no group {asked.gid}"
     changed = _with_weight(table, asked.gid, asked.weight)
-    note = "no buckets move until `eraft meta rebalance`"
-    return next_version(
-        table, ON_REQUEST if table.mode == STANDALONE else note, groups=changed.groups
-    )
+    note = ON_REQUEST if table.mode == STANDALONE else _NO_MOVES
+    return next_version(table, note, groups=changed.groups)
 
 
 def _cancel(table: ConfigTable, asked: operations.Cancel) -> Outcome:

@@ -23,7 +23,7 @@ def recover(
     if why:
         on_answer({"error": f"node {node.node_id} cannot recover {name_of(gid)}: {why}"})
     elif gid != METASERVER_GID:
-        replica_id = 0 if anew else _replica_id(node, gid)
+        replica_id = 0 if anew else (node.quarantines.get(gid) or node.replicas[gid]).replica_id
         node.meta.request(Recover(gid, node.node_id, replica_id), on_answer, gone)
     else:
         node.placement.recover_metaserver(
@@ -31,11 +31,6 @@ def recover(
             node.authenticator.copy,
             lambda version: on_answer({"ok": {"version": version}}),
         )
-
-
-def _replica_id(node: Node, gid: int) -> int:
-    found = node.quarantines.get(gid) or node.replicas[gid]
-    return found.replica_id
 
 
 def _refusal(node: Node, gid: int, *, anew: bool) -> str:

@@ -203,9 +203,6 @@ class EventFetcher:
         self._arrived.pop(gid, None)
         self._blocked.pop(gid, None)
 
-    def _is_removed(self, gid: int) -> bool:
-        return gid in self._router.table.removed_groups
-
     def on_table(self) -> None:
         """Called with a new config table: groups may have joined, left, or been recovered."""
         for gid, cursor in list(self._cursors.items()):
@@ -428,7 +425,8 @@ class EventFetcher:
         source = self._cursors.get(gid)
         if source is not None and (epoch in source.frozen or source.delivered >= index):
             return False
-        if self._follows_all and self._is_removed(gid) and not (source and source.events):
+        is_removed = gid in self._router.table.removed_groups
+        if self._follows_all and is_removed and not (source and source.events):
             self.give_up(f"group {gid} has left before its last messages were fetched")
         return self._follows_all
 

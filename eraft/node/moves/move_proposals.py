@@ -55,8 +55,7 @@ class MoveProposals:
         now_s = self._shard.turn.now_s
         last = self._last.get(epoch)
         words = (name, epoch, *numbers)
-        repeated = last is not None and last.words == words
-        if repeated and last is not None and now_s < last.at_s + limits.MOVE_TELL_AGAIN_S:
+        if last and last.words == words and now_s < last.at_s + limits.MOVE_TELL_AGAIN_S:
             return
         if self.under_way(epoch) or not self.possible:
             return
@@ -114,8 +113,7 @@ class Reports:
         now_s = self._turn.now_s
         if now_s < self._again_s.get(operation, 0.0):
             return
-        for old in [it for it, again_s in self._again_s.items() if again_s <= now_s]:
-            del self._again_s[old]
+        self._again_s = {it: again_s for it, again_s in self._again_s.items() if again_s > now_s}
         self._again_s[operation] = NEVER
 
         def on_answer(answer: dict[str, Any]) -> None:

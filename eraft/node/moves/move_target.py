@@ -166,10 +166,8 @@ class Importer:
         gid, ownership = self._shard.gid, self._shard.state_machine.ownership
         moves = [move for move in table.moves if move.dst == gid]
         epochs = {move.epoch for move in moves}
-        for old in self._asked.keys() - epochs:
-            del self._asked[old]
-        for old in self._ahead.keys() - epochs:
-            del self._ahead[old]
+        self._asked = {epoch: it for epoch, it in self._asked.items() if epoch in epochs}
+        self._ahead = {epoch: it for epoch, it in self._ahead.items() if epoch in epochs}
         self.waits.clear()
         self.budget_bytes = limits.MOVE_PAGE_BYTES
         for move in moves:
