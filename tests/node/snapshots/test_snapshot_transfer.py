@@ -311,7 +311,7 @@ def resealed(data: bytes, offset: int, new: bytes) -> bytes:
             lambda transfer, data: (transfer, resealed(data, 8, (7).to_bytes(8, "little"))),
         ),
         ("expected chunk 2", lambda transfer, data: (transfer, resealed(data, 16, b"\x05"))),
-        ("of only 3 bytes", lambda transfer, data: (transfer, data[:3])),
+        ("of 3 bytes instead of", lambda transfer, data: (transfer, data[:3])),
         ("unexpected kind", lambda transfer, data: (transfer, resealed(data, 24, b"\x09"))),
     ],
 )
