@@ -23,8 +23,10 @@ LONGEST = ("cluster", "clients", "sim", "fuzz", "deploy")
 SHARED_CLUSTERS = {"shared", "shared_standalone"}
 """The fixtures with a cluster for all tests of a directory."""
 RUN_PORTS = "ERAFT_TEST_PORTS"
-MEMORY_BYTES = (4000 if "ASAN_OPTIONS" in os.environ else 400) * 1024 * 1024
-"""ASan keeps freed memory in quarantine, so a collection would follow every test."""
+GROWTH_BYTES = 200 * 1024 * 1024
+"""A collection takes a tenth of a second, so it has to be much rarer than tests."""
+
+_collected_at_bytes = 0
 
 
 def pytest_configure() -> None:
@@ -111,15 +113,20 @@ def pytest_collection_finish() -> None:
 
 
 def pytest_runtest_logfinish() -> None:
-    """Free memory after a test if the process has much.
+    """Free memory after a test if the process has grown.
 
     A simulated cluster is a reference cycle of few but large objects, which Python collects late.
     And malloc keeps freed memory until `malloc_trim` gives it back.
     """
-    pages = int(Path("/proc/self/statm").read_text().split()[1])
-    if pages * os.sysconf("SC_PAGE_SIZE") > MEMORY_BYTES:
+    global _collected_at_bytes
+    if _resident_bytes() > _collected_at_bytes + GROWTH_BYTES:
         gc.collect()
         ctypes.CDLL(None).malloc_trim(0)
+        _collected_at_bytes = _resident_bytes()
+
+
+def _resident_bytes() -> int:
+    return int(Path("/proc/self/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE")
 
 
 @pytest.fixture
