@@ -47,12 +47,14 @@ def test_a_compiled_module_has_all_names_of_its_twin(name: str) -> None:
     assert [it for it in pure.__all__ if not hasattr(compiled, it)] == []
 
 
+@pytest.mark.ci
 def test_modules_that_are_compiled_in_place_are_interpreted_on_request(package: Path) -> None:
     in_place = sum(path.suffix == ".py" for path in _sources.sources())
     assert start(package).stdout == f"cython {in_place}\n"
     assert start(package, "python").stdout == "python 0\n"
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("suffix", sorted({path.suffix for path in _sources.sources()}))
 def test_compiled_modules_are_refused_after_any_change_of_a_source(
     package: Path, suffix: str
@@ -64,6 +66,7 @@ def test_compiled_modules_are_refused_after_any_change_of_a_source(
     assert start(package, "python").stdout == "python 0\n"
 
 
+@pytest.mark.system
 def test_an_install_without_cython_sources_runs_both_implementations(package: Path) -> None:
     expected = start(package).stdout
     for suffix in ("pyx", "pxd", "h"):
@@ -96,6 +99,7 @@ def test_a_source_that_is_replaced_by_an_older_file_is_built_again(tmp_path: Pat
     assert (changed.stat().st_mtime > 1, same.stat().st_mtime) == (True, 1)
 
 
+@pytest.mark.system
 def test_only_compiled_modules_that_cannot_be_loaded_cause_a_warning(package: Path) -> None:
     for stamp in package.glob("_core/stamp.*.so"):
         stamp.unlink()

@@ -11,7 +11,7 @@ import pytest
 from eraft.cli.lifecycle import processes
 from tests.cli.local import WAIT_S
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.ci
 
 
 ROOT = Path(__file__).resolve().parents[1]

@@ -226,6 +226,7 @@ def test_every_layer_is_known() -> None:
     assert tops <= PACKAGES, f"not in LAYERS: {sorted(tops - PACKAGES)}"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", modules(), ids=lambda path: str(path.relative_to(PACKAGE)))
 def test_imports_point_downwards(path: Path) -> None:
     assert not violations(dotted(path), path.read_text(), cython=path.suffix != ".py")
@@ -252,6 +253,7 @@ def imported(path: Path, known: set[str]) -> set[str]:
     return found & known - {name.removesuffix(".__init__")}
 
 
+@pytest.mark.slow
 def test_the_leader_executes_commands_without_a_connection() -> None:
     files = {dotted(path): path for path in modules() if path.suffix == ".py"}
     reached = [name for name in files if name.startswith(("node.execution", "node.relay_leader"))]
@@ -273,6 +275,7 @@ def test_the_state_machines_are_pure_python() -> None:
     assert {path.suffix for path in own} == {".py"}
 
 
+@pytest.mark.slow
 def test_no_files_import_each_other_in_a_circle() -> None:
     files = {
         dotted(path).removesuffix(".__init__"): path for path in modules() if path.suffix == ".py"
@@ -312,6 +315,7 @@ def test_forbidden_imports_are_found(name: str, source: str, cython: bool) -> No
     assert violations(name, source, cython)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "source", "cython"),
     [

@@ -9,7 +9,7 @@ import pytest
 
 from tests.trace_command import WRITE_NOTES
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.ci
 
 
 SCRIPT = "EVAL return(redis.call('INCR',KEYS[1])) 1 key"
@@ -105,6 +105,7 @@ def test_a_push_of_a_second_client_wakes_a_waiting_pop() -> None:
     assert reply == r"reply: b'*2\r\n$5\r\nqueue\r\n$3\r\njob\r\n'"
 
 
+@pytest.mark.system
 def test_a_command_that_never_ends_is_shown_as_far_as_it_got() -> None:
     *calls, remark, reply = traced("--wait-s 0.2 PING , BRPOP queue 0")
     assert "ReplicaState.propose" in functions(calls)

@@ -1,6 +1,10 @@
 """Tests of `eraft.types`: plain data that several layers share."""
 
+import pytest
+
 from eraft.types import split_address
+
+pytestmark = pytest.mark.system
 
 
 def test_split_address() -> None:

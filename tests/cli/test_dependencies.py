@@ -68,6 +68,7 @@ def test_a_build_of_lupa_without_lua_5_1_is_named(tmp_path: Path) -> None:
     assert "this build of lupa lacks lupa.lua51" in run(tmp_path, *SERVE).stderr
 
 
+@pytest.mark.ci
 def test_a_node_in_a_program_checks_its_dependencies(tmp_path: Path) -> None:
     link_packages(tmp_path, without="cryptography")
     assert "ConfigError: cryptography is not installed" in run(tmp_path, "-c", HOST).stderr

@@ -18,6 +18,7 @@ def toml(tmp_path):
     return write
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SETTINGS)
 def test_a_setting_has_a_known_kind_and_a_number_has_bounds(name):
     setting = SETTINGS[name]
@@ -75,6 +76,7 @@ def test_a_whole_number_is_accepted_for_a_float(toml):
     assert type(options.tick_s) is float
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "complaint"),
     [

@@ -83,6 +83,7 @@ def ask(operation, *words):
     return json.loads(result.stdout)
 
 
+@pytest.mark.ci
 def test_sigterm_stops_a_node_cleanly(node):
     began_s = time.monotonic()
     process = node.start()
@@ -99,6 +100,7 @@ def test_sigterm_stops_a_node_cleanly(node):
         assert time.monotonic() - began_s > limits.SLOW_DISK_S, f"too early: {warning}"
 
 
+@pytest.mark.ci
 def test_settings_can_come_from_a_file(node):
     toml = node.path.with_suffix(".toml")
     toml.write_text(
@@ -110,6 +112,7 @@ def test_settings_can_come_from_a_file(node):
     assert answers(node.client)
 
 
+@pytest.mark.system
 def test_a_single_node_becomes_a_cluster_step_by_step(node):
     node.start()
     where = ("--node", node.admin)
@@ -131,6 +134,7 @@ def test_a_single_node_becomes_a_cluster_step_by_step(node):
     assert "stays empty" in late.stdout
 
 
+@pytest.mark.ci
 def test_join_waits_for_a_node_that_is_just_starting(node, monkeypatch):
     monkeypatch.setattr(meta_operations, "START_S", WAIT_S)
     with ThreadPoolExecutor(1) as pool:
@@ -139,6 +143,7 @@ def test_join_waits_for_a_node_that_is_just_starting(node, monkeypatch):
         assert joining.result() == 0
 
 
+@pytest.mark.system
 def test_replicas_waits_for_a_node_that_is_just_starting(node, tmp_path, local, monkeypatch):
     monkeypatch.setattr(meta_operations, "START_S", WAIT_S)
     node.start()
@@ -151,6 +156,7 @@ def test_replicas_waits_for_a_node_that_is_just_starting(node, tmp_path, local, 
         assert adding.result() == 0
 
 
+@pytest.mark.system
 def test_a_refusal_by_the_metaserver_is_status_1(node):
     node.start()
     wait_until(lambda: eraft("meta", "query", "--node", node.admin).returncode == 0, "a leader")
@@ -166,6 +172,7 @@ def test_a_refusal_by_the_metaserver_is_status_1(node):
         assert complaint in result.stderr
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("kind", ["client", "peer", "admin"])
 def test_a_port_in_use_is_named(node, kind):
     address = getattr(node, kind)
@@ -174,6 +181,7 @@ def test_a_port_in_use_is_named(node, kind):
     node.start()  # and is no problem when it is free again
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("host", ["0.0.0.0", "[::]"])
 @pytest.mark.parametrize("kind", ["client", "peer", "admin"])
 def test_an_address_that_others_cannot_use_is_refused(node, kind, host):
@@ -187,6 +195,7 @@ def test_an_address_that_others_cannot_use_is_refused(node, kind, host):
     node.start()
 
 
+@pytest.mark.system
 def test_a_directory_in_use_is_named(node):
     process = node.start()
     other = Node(node.path, node.local)
@@ -194,6 +203,7 @@ def test_a_directory_in_use_is_named(node):
     assert answers(node.client)
 
 
+@pytest.mark.system
 def test_an_unformatted_directory_is_refused(tmp_path, local):
     node = Node(tmp_path / "n1", local)
     assert f"{node.path} is not a directory" in node.refused()
@@ -201,6 +211,7 @@ def test_an_unformatted_directory_is_refused(tmp_path, local):
     assert f"{node.path} is not formatted" in node.refused()
 
 
+@pytest.mark.ci
 def test_a_newer_format_is_refused(node):
     path = node.path / "identity.json"
     identity = json.loads(path.read_text())
@@ -208,6 +219,7 @@ def test_a_newer_format_is_refused(node):
     assert "has format version 2, but this eraft supports only 1" in node.refused()
 
 
+@pytest.mark.system
 def test_a_log_of_another_node_is_refused(node, tmp_path, local):
     other = Node(tmp_path / "n2", local)
     assert eraft(*other.init).returncode == 0
@@ -216,6 +228,7 @@ def test_a_log_of_another_node_is_refused(node, tmp_path, local):
     assert str(node.path / "log") in node.refused() or "store" in node.refused()
 
 
+@pytest.mark.system
 def test_a_wiped_node_is_refused_under_its_old_id(tmp_path, local):
     """A node that has lost its votes could vote twice in a term under its old id."""
     assert local.start("--segment-size-bytes", SEGMENT_SIZE_BYTES).returncode == 0
@@ -248,6 +261,7 @@ def test_a_wiped_node_is_refused_under_its_old_id(tmp_path, local):
     assert shown.stdout.startswith("!! Node 3: its directory was formatted again\n   Replace it")
 
 
+@pytest.mark.system
 def test_a_node_of_another_cluster_is_refused(node, tmp_path, local):
     node.start()
     stranger = Node(tmp_path / "n2", local, 2, f"1={node.peer},2=127.0.0.1:1", cluster_id="other")

@@ -94,7 +94,7 @@ def test_output_that_cannot_be_written_is_status_1(words, buffered, full):
     assert result.stderr == b"eraft: standard output: No space left on device\n"
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @BUFFERED
 @pytest.mark.parametrize(
     "words", [["fly"], ["meta", "rate", "10MB"], ["status", "--dir", "/none"]], ids=" ".join

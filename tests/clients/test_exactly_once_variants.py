@@ -56,6 +56,7 @@ async def check_counting(client: Any, proxies: Proxies) -> None:
     assert await client.get("tasks") is None
 
 
+@pytest.mark.system
 def test_tasks_count_once_in_cluster_mode(cluster: Cluster) -> None:
     addresses = [node["client"] for node in cluster.file()["nodes"]]
 
@@ -71,6 +72,7 @@ def test_tasks_count_once_in_cluster_mode(cluster: Cluster) -> None:
         asyncio.run(run(proxies))
 
 
+@pytest.mark.ci
 def test_tasks_count_once_in_standalone_mode(node: Node) -> None:
     async def run(proxies: Proxies) -> None:
         async with for_asyncio.ExactlyOnceRedis.from_url(url_of(node, proxies)) as client:
@@ -95,6 +97,7 @@ def test_writes_and_reads_outlive_connections_in_standalone_mode(node: Node, pro
             assert client.mget("a", "b") == [b"%d" % count] * 2
 
 
+@pytest.mark.ci
 def test_errors_reach_the_application_in_standalone_mode(node: Node) -> None:
     with Proxies([node.client]) as proxies:
         with ExactlyOnceRedis(*split_address(node.client)) as client:

@@ -23,7 +23,7 @@ from tests.clients.guide import GUIDES, PRODUCTION, Guide
 from tests.clients.library import Missing, build_node, install_jars, install_packages, require
 from tests.cluster.nodes import Cluster, running
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.ci
 
 
 PASSWORD = "a/secret@with:signs"
@@ -187,6 +187,7 @@ def test_the_first_example_works_on_one_node(name: str, eraft_url: str, tmp_path
         guide.check()
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("name", [*DOWNLOADING, "locks"])
 def test_the_production_example_works_before_and_after_the_master_dies(
     name: str, secured: Cluster, tmp_path: Path

@@ -64,6 +64,7 @@ def test_a_lock_has_one_holder(cluster: Cluster) -> None:
         other.release()
 
 
+@pytest.mark.system
 def test_a_lock_has_one_holder_while_a_leader_dies(cluster: Cluster, client: Any) -> None:
     """The threads count with two commands. So one increment is lost if two have the lock."""
     stopping = threading.Event()

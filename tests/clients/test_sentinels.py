@@ -25,7 +25,7 @@ from tests.cli.local import wait_until
 from tests.clients.library import Library, Missing, build
 from tests.cluster.nodes import Cluster, running
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.ci
 
 
 COMMANDS = 20
@@ -119,6 +119,7 @@ def test_a_node_that_is_cut_off_refuses_connections_until_it_is_back(cluster: Cl
         assert client.ping()
 
 
+@pytest.mark.system
 def test_a_client_with_tls_and_a_password_finds_another_node(tmp_path: Path) -> None:
     ca.make(tmp_path, "shop").issue("local", ["127.0.0.1"], 30)
     flags = ("--nodes", 3, "--groups", 1, "--mode", "standalone", "--tls-ca", tmp_path / "ca.crt")

@@ -55,6 +55,7 @@ def test_a_library_passes_on_values_and_errors(name: str, cluster: Cluster, tmp_
     assert log.read_text() == ""
 
 
+@pytest.mark.ci
 def test_no_error_reaches_an_application(name: str, cluster: Cluster, tmp_path: Path) -> None:
     with StockLoad(addresses(cluster), tmp_path / "log", names=(name,)) as load:
         wait_until(
@@ -66,6 +67,7 @@ def test_no_error_reaches_an_application(name: str, cluster: Cluster, tmp_path: 
     assert not any(map(explain_stock, load.histories().values()))
 
 
+@pytest.mark.ci
 def test_no_error_reaches_an_application_while_buckets_move(
     name: str, cluster: Cluster, tmp_path: Path
 ) -> None:

@@ -51,6 +51,7 @@ def empty(tmp_path: Path) -> Any:
         yield cluster
 
 
+@pytest.mark.ci
 def test_a_backup_of_a_cluster_in_use_brings_everything_back(
     cluster: Cluster, empty: Cluster, tmp_path: Path
 ) -> None:
@@ -104,6 +105,7 @@ def test_a_backup_of_a_cluster_in_use_brings_everything_back(
     acl(client, "DELUSER", "app")
 
 
+@pytest.mark.system
 def test_a_cluster_serves_nobody_until_its_backup_is_restored(
     cluster: Cluster, empty: Cluster, tmp_path: Path
 ) -> None:
@@ -138,6 +140,7 @@ def reserve(address: str, user: str) -> bytes:
         return sock.recv(1)
 
 
+@pytest.mark.system
 @pytest.mark.skipif(SERVER is None, reason="redis-server is not installed")
 def test_keys_go_to_redis_and_come_back(cluster: Cluster, tmp_path: Path) -> None:
     node = cluster.node("n1")["admin"]
@@ -179,6 +182,7 @@ def exported(cluster: Cluster, tmp_path: Path) -> Path:
     return tmp_path / "all.resp"
 
 
+@pytest.mark.system
 def test_an_exported_file_can_be_loaded_again_and_again(cluster: Cluster, exported: Path) -> None:
     node = cluster.node("n1")["admin"]
     assert exported.stat().st_mode & 0o077 == 0, "others can read what the cluster protects"
@@ -199,6 +203,7 @@ def test_an_exported_file_can_be_loaded_again_and_again(cluster: Cluster, export
         assert client.strlen("huge") == 17_000_000
 
 
+@pytest.mark.system
 def test_an_export_that_fails_leaves_the_old_file(cluster: Cluster, exported: Path) -> None:
     before = exported.read_bytes()
     with cluster.client() as client:
@@ -226,6 +231,7 @@ def test_an_export_whose_reader_has_seen_enough_ends_silently(cluster: Cluster) 
         assert process.wait() == 1
 
 
+@pytest.mark.ci
 def test_a_backup_waits_for_buckets_on_their_way(cluster: Cluster) -> None:
     node = cluster.node("n1")["admin"]
     nodes = Nodes({1: node})
@@ -270,6 +276,7 @@ def test_an_export_that_is_empty_or_cut_between_commands_is_no_success(
         assert (result.returncode, message in result.stderr) == (status, True), result.stderr
 
 
+@pytest.mark.ci
 def test_a_backup_is_one_stream_that_is_checked_to_its_end(
     cluster: Cluster, empty: Cluster
 ) -> None:
@@ -293,6 +300,7 @@ def test_a_backup_is_one_stream_that_is_checked_to_its_end(
         assert restored.ttl("key7") > 800
 
 
+@pytest.mark.ci
 def test_only_the_newest_backups_are_kept(cluster: Cluster, tmp_path: Path) -> None:
     unfinished = tmp_path / "20000101T000000.000Z"
     unfinished.mkdir()
@@ -334,6 +342,7 @@ def test_an_import_brings_functions_and_names_the_databases_that_it_leaves(
         client.execute_command("FUNCTION DELETE", "lefting", target_nodes=client.get_random_node())
 
 
+@pytest.mark.system
 def test_a_copy_waits_for_the_election_of_a_leader(cluster: Cluster) -> None:
     nodes = Nodes({node["id"]: node["admin"] for node in cluster.file()["nodes"]})
     for read in (leaders, lambda nodes: copy_group(nodes, 1, len, Meter("copy"))):

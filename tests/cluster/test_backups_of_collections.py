@@ -14,7 +14,7 @@ from tests.cluster.nodes import Cluster
 from tests.shardkv.types import samples
 from tests.shardkv.types.samples import contents
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.system
 
 
 JOBS = [b"%06d" % number * 10 for number in range(20_000)]

@@ -160,6 +160,7 @@ def test_a_key_over_the_limit_is_refused(node: Node) -> None:
         assert wire.ask("DEL", key) == b":1\r\n"
 
 
+@pytest.mark.ci
 def test_commands_with_too_many_arguments_or_bytes_are_refused(node: Node) -> None:
     value = b"x" * limits.VALUE_SIZE_BYTES
     pairs = [word for n in range(5) for word in (f"{{a}}{n}", value)]
@@ -181,6 +182,7 @@ def test_an_incomplete_value_takes_only_the_memory_of_what_has_arrived(node: Nod
         wire.close()
 
 
+@pytest.mark.system
 def test_ten_thousand_connections_with_incomplete_commands(node: Node) -> None:
     allowed = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
     count = min(10_000, allowed - 500)
@@ -227,6 +229,7 @@ def with_files(count: int) -> list[str]:
     return ["sh", "-c", f'ulimit -n {count}; exec "$@"', "sh"]
 
 
+@pytest.mark.ci
 def test_the_node_reserves_open_files_for_itself(make_node: Callable[..., Node]) -> None:
     room = 60
     node = make_node("n1")
@@ -243,6 +246,7 @@ def test_the_node_reserves_open_files_for_itself(make_node: Callable[..., Node])
         wire.close()
 
 
+@pytest.mark.ci
 def test_a_node_with_too_few_open_files_says_so(make_node: Callable[..., Node]) -> None:
     node = make_node("n1").format()
     error = node.refused(with_files(128))
@@ -267,6 +271,7 @@ def send_until_blocked(wire: Wire, data: bytes, limit_bytes: int) -> int:
     return sent
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     "words",
     [
@@ -320,6 +325,7 @@ def test_replies_to_a_closed_connection_stop_no_node(cluster: Cluster) -> None:
     )
 
 
+@pytest.mark.system
 def test_closed_connections_do_not_keep_others_out(node: Node) -> None:
     """The node does not execute requests of connections that ended before it accepted them."""
     with Wire(node.client) as other:
@@ -332,6 +338,7 @@ def test_closed_connections_do_not_keep_others_out(node: Node) -> None:
         assert later.ask("PING") == b"+PONG\r\n"
 
 
+@pytest.mark.system
 def test_connections_take_limited_memory_and_give_it_back(
     make_node: Callable[..., Node],
 ) -> None:

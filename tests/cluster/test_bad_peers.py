@@ -315,6 +315,7 @@ def test_operators_can_always_connect(node: Node) -> None:
             wire.close()
 
 
+@pytest.mark.ci
 def test_an_operator_who_never_reads_takes_little_memory(node: Node) -> None:
     before = node.rss_bytes()
     with Wire(node.admin) as silent:
@@ -370,6 +371,7 @@ def silent_strangers(ports: Sequence[str], count: int) -> Iterator[None]:
             thread.join()
 
 
+@pytest.mark.system
 def test_a_node_restarts_and_reconnects_despite_many_silent_strangers(cluster: Cluster) -> None:
     nodes = cluster.file()["nodes"]
     ports = [node[port] for node in nodes for port in ("peer", "admin")]
@@ -381,6 +383,7 @@ def test_a_node_restarts_and_reconnects_despite_many_silent_strangers(cluster: C
         cluster.wait_equal()
 
 
+@pytest.mark.ci
 def test_busy_connections_do_not_keep_others_out(node: Node) -> None:
     """Neither strangers that have greeted nor operators that always wait for replies do."""
     with contextlib.ExitStack() as stack:

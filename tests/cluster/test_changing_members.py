@@ -18,7 +18,7 @@ from tests.cluster.damage import durable_byte, flipped
 from tests.cluster.nodes import Cluster, running
 from tests.cluster.writing import ClusterWriter
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.ci
 
 
 @pytest.fixture
@@ -64,6 +64,7 @@ def test_a_killed_and_wiped_node_is_replaced_under_load(cluster: Cluster) -> Non
     cluster.do("restart", asked)
 
 
+@pytest.mark.system
 def test_a_quarantined_node_is_replaced_by_one_command(cluster: Cluster) -> None:
     with ClusterWriter(cluster) as writer:
         cluster.do("kill", "n2")
@@ -79,6 +80,7 @@ def test_a_quarantined_node_is_replaced_by_one_command(cluster: Cluster) -> None
     writer.check()
 
 
+@pytest.mark.system
 def test_an_interrupted_replacement_goes_on_with_the_same_new_node(cluster: Cluster) -> None:
     # The pipe is full and never read, so the command stops at its first line of output.
     reader, writer = os.pipe()
@@ -102,6 +104,7 @@ def test_an_interrupted_replacement_goes_on_with_the_same_new_node(cluster: Clus
     assert homes(cluster, "n1") == {gid: {1, 3, 4} for gid in (0, 1, 2)}
 
 
+@pytest.mark.system
 def test_nodes_are_added_and_removed(cluster: Cluster) -> None:
     first = cluster.node("n1")
     with ClusterWriter(cluster) as writer:
@@ -122,6 +125,7 @@ def test_nodes_are_added_and_removed(cluster: Cluster) -> None:
     wait_until(lambda: refusal in log.read_text(), f"the removed node logs {refusal!r}")
 
 
+@pytest.mark.system
 def test_impossible_changes_are_refused(shared: Cluster) -> None:
     cluster = shared  # which has the same shape, and stays as it is
     cluster.repair()

@@ -16,7 +16,7 @@ from tests.cluster.nodes import FLAGS, Cluster
 from tests.docs.pages import blocks
 from tests.docs.runbooks import Example, examples
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.ci
 
 
 IMPATIENT = [str(Path(__file__).parent / "impatient"), *filter(None, [os.getenv("PYTHONPATH")])]
@@ -66,6 +66,7 @@ def lacking(cluster: Cluster, example: Example) -> list[str]:
     return [line for line in example.lines if fixed_words(line) not in printed]
 
 
+@pytest.mark.system
 def test_a_node_is_down_and_comes_back(cluster: Cluster) -> None:
     down, over = examples("node-down.md")
     cluster.do("kill", "n2")
@@ -77,6 +78,7 @@ def test_a_node_is_down_and_comes_back(cluster: Cluster) -> None:
     assert not lacking(cluster, over)
 
 
+@pytest.mark.system
 @pytest.mark.skipif(shutil.which("redis-cli") is None, reason="redis-cli is not installed")
 def test_a_stuck_queue_is_named_until_a_job_is_taken(cluster: Cluster) -> None:
     stuck, *looks, over = examples("queue-stuck.md")

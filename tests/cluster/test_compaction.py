@@ -8,7 +8,7 @@ from eraft.cli import admin
 from tests.cli.local import eraft, wait_until
 from tests.cluster.nodes import Node, Wire
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.system
 
 
 def test_the_disk_space_of_deleted_keys_comes_back(node: Node) -> None:

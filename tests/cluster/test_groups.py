@@ -10,7 +10,7 @@ import pytest
 from eraft.types import BUCKETS
 from tests.cluster.nodes import Cluster, running
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.system
 
 
 @pytest.fixture(scope="module")

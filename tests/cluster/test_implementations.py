@@ -10,8 +10,8 @@ import eraft
 from tests.cluster.nodes import Cluster
 
 pytestmark = [
+    pytest.mark.ci,
     pytest.mark.usefixtures("real_starts"),
-    pytest.mark.slow,
     pytest.mark.usefixtures("compiled"),
 ]
 

@@ -80,6 +80,7 @@ def test_what_a_client_sends_before_it_reads_has_a_limit(make_node: Any) -> None
     node.wait_text(" MiB: more than 33554432 bytes were sent")
 
 
+@pytest.mark.ci
 def test_many_reads(opened: Node) -> None:
     with connect(opened) as client, client.pipeline(transaction=False) as pipeline:
         value = os.urandom(1024)
@@ -94,6 +95,7 @@ def test_writes_and_reads_in_turn(opened: Node, times: int, size_bytes: int) -> 
     write_and_read(opened, f"{{a}}{size_bytes}", times, size_bytes)
 
 
+@pytest.mark.system
 def test_many_clients_at_once_take_limited_memory(make_node: Any) -> None:
     memory_bytes = (128 if FULL else 64) * limits.MIB  # a client may send half of it
     node = make_node("n1", "--client-memory-bytes", memory_bytes).format().start()

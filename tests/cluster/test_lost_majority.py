@@ -50,6 +50,7 @@ def keys(cluster: Cluster) -> int:
         return sum(client.get(f"key{number}") == str(number) for number in range(KEYS))
 
 
+@pytest.mark.system
 def test_most_nodes_are_lost_and_the_rest_goes_on(cluster: Cluster) -> None:
     with cluster.client() as client:
         for number in range(KEYS):
@@ -89,6 +90,7 @@ def replicas(cluster: Cluster, name: str) -> set[int]:
     return {*cluster.groups(name)}
 
 
+@pytest.mark.system
 def test_a_group_goes_on_although_no_two_replicas_agree(tmp_path: Path) -> None:
     with running(tmp_path / "c", "--nodes", 3, "--groups", 1, "--check-ticks", 10) as cluster:
         with cluster.client() as client:

@@ -10,7 +10,7 @@ from eraft.cli import admin
 from tests.cli.local import eraft, wait_until
 from tests.cluster.nodes import Cluster, Node, running
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.ci
 
 
 def moved(cluster: Cluster, name: str, make_node: Callable[..., Node]) -> Node:
@@ -19,6 +19,7 @@ def moved(cluster: Cluster, name: str, make_node: Callable[..., Node]) -> Node:
     return node
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("names", [("n1", "n2"), ("n1", "n2", "n3")], ids=["most", "all"])
 def test_a_cluster_comes_back_at_new_addresses(
     tmp_path: Path, make_node: Callable[..., Node], names: tuple[str, ...]

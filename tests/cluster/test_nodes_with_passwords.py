@@ -7,7 +7,7 @@ import pytest
 from tests.cli.local import eraft
 from tests.cluster.nodes import Cluster
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.ci
 
 
 SAVED = "a long password\r\n".encode("utf-8-sig")

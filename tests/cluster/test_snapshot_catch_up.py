@@ -11,7 +11,7 @@ from tests.cli.local import wait_until
 from tests.cluster.nodes import Cluster, running
 from tests.cluster.writing import ClusterWriter
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.system
 
 
 VALUE = "v" * 50_000

@@ -9,6 +9,7 @@ from tests.cluster.nodes import Cluster
 pytestmark = pytest.mark.slow
 
 
+@pytest.mark.ci
 def test_the_mode_is_final(standalone: Cluster) -> None:
     result = standalone.start("--mode", "cluster")
     assert (result.returncode, "was made with standalone" in result.stderr) == (2, True)
@@ -16,6 +17,7 @@ def test_the_mode_is_final(standalone: Cluster) -> None:
     assert (result.returncode, "`eraft export`" in result.stderr) == (1, True)
 
 
+@pytest.mark.ci
 def test_a_database_moves_by_its_name(standalone: Cluster) -> None:
     target = 3 - standalone.group_of(13)
     with Redis.from_url(standalone.url(database=13)) as client:

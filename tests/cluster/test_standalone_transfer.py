@@ -63,6 +63,7 @@ def front(standalone: Cluster) -> Iterator[str]:
     clear(where)
 
 
+@pytest.mark.ci
 @pytest.mark.skipif(SERVER is None, reason="redis-server is not installed")
 def test_all_databases_come_from_redis_and_go_back(standalone, front, tmp_path: Path) -> None:
     flags = ("--repl-diskless-sync-delay", "0")
@@ -80,6 +81,7 @@ def test_all_databases_come_from_redis_and_go_back(standalone, front, tmp_path: 
         check(source)
 
 
+@pytest.mark.system
 def test_keys_go_from_one_mode_to_the_other(standalone, front, cluster, tmp_path, capsys) -> None:
     fill(front)
     file = tmp_path / "all"
@@ -98,6 +100,7 @@ def test_keys_go_from_one_mode_to_the_other(standalone, front, cluster, tmp_path
     check(front)
 
 
+@pytest.mark.system
 def test_a_backup_is_restored_only_in_its_mode(standalone, front, cluster, tmp_path, capsys):
     fill(front)
     stream = piped(standalone, b"", "backup", "create").stdout
@@ -146,6 +149,7 @@ def test_imported_hyperloglogs_count_at_once(standalone, front, tmp_path) -> Non
                 assert ours.pfcount("sparse", "dense") == count
 
 
+@pytest.mark.ci
 def test_a_restore_turns_notifications_on_again(standalone, front, tmp_path) -> None:
     name = "notify-keyspace-events"
     with Redis.from_url(f"redis://{front}") as client:

@@ -137,6 +137,7 @@ def test_an_expired_key_never_comes_back(client):
     assert client.get("soon") is None
 
 
+@pytest.mark.ci
 def test_keys_expire_without_being_read(cluster: Cluster, client):
     for n in range(100):
         client.set(f"soon{n}", "x", px=30)
@@ -148,6 +149,7 @@ def test_keys_expire_without_being_read(cluster: Cluster, client):
     assert client.dbsize(target_nodes="primaries") == 1
 
 
+@pytest.mark.system
 def test_the_whole_key_space(client):
     expected = {f"key{n}" for n in range(1000)}
     pipeline = client.pipeline(transaction=False)

@@ -14,7 +14,7 @@ from eraft.cli.main import main
 from tests.cli.local import WAIT_S, wait_until
 from tests.cluster.nodes import FLAGS, Cluster, command
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.system
 
 BUG = {"PYTHONPATH": str(Path(__file__).parent / "with_bug")}
 HOSTILE = b'\x1b[2J"\n'

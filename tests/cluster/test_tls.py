@@ -100,6 +100,7 @@ def with_tls(certs: Path, port: int, **options: Any) -> Any:
     return RedisCluster(host="127.0.0.1", port=port, decode_responses=True, ssl=True, **options)
 
 
+@pytest.mark.system
 def test_a_cluster_changes_to_tls_node_by_node_and_renews_its_authority(
     nodes: list[Secured], certs: Path
 ) -> None:
@@ -194,6 +195,7 @@ def answer(address: str, context: ssl.SSLContext) -> bytes:
             return b""
 
 
+@pytest.mark.ci
 def test_who_has_no_certificate_of_the_cluster_stays_outside(
     nodes: list[Secured], certs: Path, tmp_path: Path
 ) -> None:
@@ -212,6 +214,7 @@ def test_who_has_no_certificate_of_the_cluster_stays_outside(
     nodes[0].wait_text("peer port: no TLS with 127.0.0.1: ")
 
 
+@pytest.mark.system
 def test_a_node_with_the_certificate_of_another_machine_is_refused(
     nodes: list[Secured], certs: Path
 ) -> None:
@@ -262,6 +265,7 @@ def test_a_renewed_certificate_counts_without_a_restart(nodes: list[Secured], ce
     assert shown() == file.read_text() != before
 
 
+@pytest.mark.ci
 def test_a_node_says_which_of_its_files_is_wrong(nodes: list[Secured], certs: Path) -> None:
     node = nodes[0]
     other = certs / "other"

@@ -31,6 +31,7 @@ def port(cluster: Cluster, name="n1"):
     return cluster.node(name)["client"].rpartition(":")[2]
 
 
+@pytest.mark.ci
 @needs_cli
 @pytest.mark.parametrize("protocol", ["-2", "-3"])
 def test_redis_cli_follows_the_cluster(cluster: Cluster, protocol):
@@ -84,6 +85,7 @@ def test_redis_cli_gets_the_errors_of_redis(cluster: Cluster):
     ]
 
 
+@pytest.mark.ci
 @needs_benchmark
 def test_redis_benchmark_loads_the_cluster(cluster: Cluster):
     masters = {cluster.wait_for_leader(gid) for gid in (1, 2)}

@@ -13,7 +13,7 @@ from eraft.types import PROTOCOL
 from tests.cli.local import ERAFT, eraft, wait_until
 from tests.cluster.nodes import Node
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.system
 
 
 NEXT = [sys.executable, "-P", str(Path(__file__).with_name("next_version.py"))]

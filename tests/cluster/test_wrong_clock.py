@@ -12,7 +12,7 @@ from eraft.cli.backups.command_reader import BEGIN_MARK, END_MARK
 from tests.cli.local import eraft, wait_until
 from tests.cluster.nodes import running
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.system
 
 
 AHEAD = """

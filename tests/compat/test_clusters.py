@@ -22,6 +22,7 @@ pytestmark = pytest.mark.slow
 ANSWERS = json.loads((RELEASES / "b6acc8a-admin.json").read_text())
 
 
+@pytest.mark.ci
 def test_the_running_program_starts_the_nodes_of_an_earlier_release(tmp_path):
     local = Local(tmp_path)
     try:
@@ -76,6 +77,7 @@ def old_node():
         thread.join()
 
 
+@pytest.mark.ci
 def test_the_status_of_nodes_that_still_run_an_earlier_release(old_node):
     result = eraft("status", "--node", old_node, "--json")
     assert result.returncode == 0, result.stderr
@@ -84,6 +86,7 @@ def test_the_status_of_nodes_that_still_run_an_earlier_release(old_node):
     assert "16384 of 16384 buckets owned" in eraft("status", "--node", old_node).stdout
 
 
+@pytest.mark.ci
 def test_commands_that_an_earlier_release_does_not_know_say_so(old_node):
     for operation in ("status", "finish"):
         result = eraft("upgrade", operation, "--node", old_node)

@@ -74,6 +74,7 @@ def test_everything_is_there_and_can_be_changed(cluster: StoredCluster) -> None:
     check_replicas(cluster)
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("cluster", WITH_COLLECTIONS, indirect=True)
 def test_queues_and_sweeps_go_on_across_the_end_of_the_upgrade(
     cluster: StoredCluster, request: pytest.FixtureRequest
@@ -123,6 +124,7 @@ def test_users_come_in_with_their_passwords(cluster: StoredCluster) -> None:
     assert b"NOPERM" in cluster.call(b"GET", b"late:0", auth=(b"bob", b"builder"))
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("cluster", WITH_FUNCTIONS, indirect=True)
 def test_tokens_functions_and_key_rules_still_count(cluster: StoredCluster) -> None:
     cluster.settle()

@@ -44,6 +44,7 @@ def test_a_replica_that_misread_the_log_gets_the_right_state(own: int) -> None:
     assert rebuilt(own, None).digest == RIGHT  # as no digest had a majority
 
 
+@pytest.mark.slow
 def test_a_replica_that_misread_some_entries_in_between_gets_the_right_state() -> None:
     """040397c was killed before the store had the rows of the others."""
     entries, machine, rows = logged(ENTRIES), MetaStateMachine(BOOTSTRAP_TABLE), new_rows()

@@ -2,12 +2,17 @@
 
 from pathlib import Path
 
+import pytest
+
 from eraft.storage.hosted_rows import DATA_PREFIX
 from tests.sim.conditions import Conditions
 from tests.sim.world import World
 
 from .directories import disk_of, unpacked
 from .store_program import GID, IDS, Ledger
+
+pytestmark = pytest.mark.slow
+
 
 COUNTS = {b"early": b"1", b"both": b"2", b"late": b"1"}
 EXPECTED = COUNTS | {DATA_PREFIX + name: count for name, count in COUNTS.items()}

@@ -30,6 +30,7 @@ def test_a_program_with_its_own_transport_runs(commit):
     assert result.stdout.splitlines()[-1] == "replica 3 has one two three four"
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("commit", COMMITS)
 @pytest.mark.parametrize(
     ("name", "line", "answer"),

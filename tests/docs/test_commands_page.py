@@ -7,8 +7,9 @@ from eraft.shardkv.command_table.missing_commands import WAY_OUT
 from eraft.shardkv.command_table.specs import ALL_COMMANDS
 from tests.shardkv.commands.redis_server import program_of, redis_server
 
+pytestmark = pytest.mark.slow
 
-@pytest.mark.slow
+
 @pytest.mark.parametrize("version", ["7.0", "7.4", "valkey"])
 def test_each_command_of_a_real_server_is_present_or_missing(tmp_path, version: str) -> None:
     if (program := program_of(version)) is None:

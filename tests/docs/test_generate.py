@@ -11,6 +11,7 @@ from eraft.cli.main import build_parser
 from tests.docs import generated_pages
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", generated_pages.PARTS)
 def test_a_generated_page_is_current(name: str) -> None:
     assert (generated_pages.REFERENCE / name).read_text() == generated_pages.page(name), (

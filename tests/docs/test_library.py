@@ -70,6 +70,7 @@ def public():
                         yield f"{module.__name__}.{name}.{member}", value
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "it"), list(public()), ids=lambda it: it if type(it) is str else ""
 )

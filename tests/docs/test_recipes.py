@@ -16,7 +16,7 @@ from tests.docs.pages import DOCS, blocks, script
 from tests.shardkv.commands.redis_server import SERVER, redis_server
 
 pytestmark = [
-    pytest.mark.slow,
+    pytest.mark.system,
     pytest.mark.skipif(SERVER is None, reason="redis-server is not installed"),
 ]
 

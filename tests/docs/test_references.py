@@ -18,6 +18,7 @@ SOURCE_SUFFIXES = {".py", ".pyx", ".js", ".html", ".yml", ".yaml", ".json", ".se
 each_page = pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
 
 
+@pytest.mark.slow
 @each_page
 def test_a_page_names_files_that_exist(page: Path) -> None:
     named = set(re.findall(r"`([\w/]+\.pyx?)`", page.read_text()))

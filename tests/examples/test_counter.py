@@ -12,7 +12,7 @@ import pytest
 from tests.cli.local import WAIT_S, wait_until
 from tests.examples.cluster import EXAMPLES, IDS, wait_equal
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.system
 
 
 class Adder:

@@ -9,7 +9,7 @@ import pytest
 from tests.cli.local import wait_until
 from tests.examples.cluster import IDS
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.system
 
 
 def ask(cluster, node_id, **request):

@@ -10,7 +10,7 @@ import pytest
 from tests.clients.library import Missing, install_packages
 from tests.examples.pages import follow, install_examples, page
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.system
 
 
 WITH_MEMBER, BY_HAND = page("members.md").split("## Set up a cluster by hand")

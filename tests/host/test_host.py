@@ -110,6 +110,7 @@ async def test_impossible_requests_are_refused(options):
         assert not host._waiting
 
 
+@pytest.mark.ci
 async def test_the_largest_payload_is_accepted(options, monkeypatch):
     monkeypatch.setattr(proposals, "PROPOSED_S", WAIT_S)  # a busy disk needs long for it
 

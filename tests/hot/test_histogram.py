@@ -3,6 +3,7 @@
 from bisect import bisect_left
 from typing import Any
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -22,6 +23,7 @@ def test_a_duration_is_in_the_first_bucket_that_is_not_too_short(twin: Any) -> N
     assert round(found.sum_s - 1e9, 3) == round(sum(BOUNDS_S) + 5.1 + 0.015, 3)
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(st.floats(-1, 10), st.integers(0, 1000))))
 def test_both_implementations_count_alike(durations: list[tuple[float, int]]) -> None:
     ours, theirs = COMPILED.histogram.Histogram(), PURE.histogram.Histogram()

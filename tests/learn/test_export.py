@@ -45,6 +45,7 @@ def prefix(request, pages):
         server.shutdown()
 
 
+@pytest.mark.ci
 def test_each_lesson_has_a_page(pages):
     assert {it.stem for it in pages.iterdir()} == {*LESSONS, "own", "index"}
 
@@ -97,6 +98,7 @@ def test_the_text_of_a_lesson_stays_text(browser, pages):
     assert browser.ask("[...document.links].at(-1).textContent") == TEXT
 
 
+@pytest.mark.ci
 def test_an_export_replaces_its_own_pages_and_keeps_other_files(pages, tmp_path):
     (tmp_path / "index.html").write_bytes((pages / "index.html").read_bytes())
     (tmp_path / "notes.txt").write_text("mine")

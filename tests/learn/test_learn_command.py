@@ -165,6 +165,7 @@ def test_a_deciding_line_that_the_code_lacks_is_told_at_once(tmp_path):
     assert eraft("learn", "--text", path).stderr == f"eraft: {path}: {why}\n"
 
 
+@pytest.mark.ci
 def test_a_loop_in_an_own_file_that_never_ends_is_told(tmp_path):
     path = tmp_path / "own.py"
     path.write_text(OWN.replace("world.write(1)", "while True: pass"))
@@ -174,6 +175,7 @@ def test_a_loop_in_an_own_file_that_never_ends_is_told(tmp_path):
     assert result.stderr.startswith(f"eraft: {path}, line 6: TimeoutError: still running after 1 s")
 
 
+@pytest.mark.ci
 def test_a_scene_that_waits_for_ever_has_an_end(tmp_path):
     path = tmp_path / "own.py"
     path.write_text(OWN.replace("write(1)", "until_leader(other_than=world.until_leader())"))
@@ -214,6 +216,7 @@ def test_a_connection_that_stays_does_not_keep_the_port():
         assert again == address
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_a_signal_ends_it(number):
     command = [*ERAFT, "learn", "--no-browser"]
@@ -264,6 +267,7 @@ def test_a_link_that_is_too_long_says_so(address):
     )
 
 
+@pytest.mark.ci
 def test_a_name_that_points_here_from_elsewhere_is_refused(address):
     status, body = get(address, host="example.com")
     assert status == 403

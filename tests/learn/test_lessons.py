@@ -272,6 +272,7 @@ def test_members_a_leader_that_hears_only_one_majority_stops_leading():
     assert "Node 1 has heard from no quorum for a while." in text_of("split-brain")
 
 
+@pytest.mark.slow
 def test_members_the_same_split_does_no_harm_with_joint_consensus():
     assert not any(disagreements("members", seed) for seed in range(1, 4))
     run, old, new = moments("members"), (1, 2, 3), (1, 2, 3, 4, 5)

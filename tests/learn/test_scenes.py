@@ -262,6 +262,7 @@ def test_two_groups_keep_their_logs_and_voters():
             call(1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "link",
     [

@@ -24,6 +24,7 @@ def operations(*rows: tuple[str, bytes, float, float, object]) -> list[Operation
     return [Operation(*row) for row in rows]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("linearizable", "history"),
     [
@@ -361,7 +362,7 @@ def test_long_histories_with_many_unknown_operations_are_decided_fast() -> None:
         assert perf_counter() - started_s < 20
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_long_histories_with_many_unknown_operations_are_decided_in_few_steps(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -383,6 +384,7 @@ def test_a_write_that_shows_only_by_its_lapse_is_found_without_trying_all_other_
     assert explain(history, limit=1000) == ""
 
 
+@pytest.mark.slow
 def test_one_wrong_step_before_many_unknown_writes_is_taken_back() -> None:
     def declared(text: str, *times: float, result: object = None) -> Operation:
         return Operation("ANY", b"", *times, result=result, args=tuple(text.encode().split()))

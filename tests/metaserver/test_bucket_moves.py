@@ -278,7 +278,7 @@ _gids = st.integers(1, 3)
 _some = st.sampled_from([((0, 99),), ((50, 300), (8000, 8300)), ((0, 16383),)])
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @settings(max_examples=40, deadline=None)
 @given(
     st.lists(

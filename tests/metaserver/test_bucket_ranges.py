@@ -47,6 +47,7 @@ def made(changes: list[BucketRange]) -> list[int]:
     return owners
 
 
+@pytest.mark.ci
 @settings(deadline=None)
 @given(_ranges, _ranges)
 def test_changes_give_buckets_to_other_groups(before: list, changes: list) -> None:

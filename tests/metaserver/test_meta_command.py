@@ -31,6 +31,7 @@ from eraft.metaserver.operations import (
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("line", "operation"),
     [
@@ -68,6 +69,7 @@ def test_commands(line: str, operation: Operation) -> None:
     assert parse(line.encode().split()) == operation
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("line", "complaint"),
     [
@@ -135,6 +137,7 @@ def test_a_thousand_moves_are_one_command() -> None:
         parse([b"MOVE", b"2", *words, b"9000"])
 
 
+@pytest.mark.slow
 @given(
     st.lists(
         st.sampled_from(

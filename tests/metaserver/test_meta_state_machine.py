@@ -184,7 +184,7 @@ def test_a_count_of_requests_that_cannot_be_is_refused() -> None:
             check_row(key, row)
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @settings(max_examples=60, deadline=None)
 @given(requests(), st.data())
 def test_replay_and_retries_give_identical_rows(
@@ -235,6 +235,7 @@ def test_no_more_nodes_and_groups_than_the_limits(
     assert meta.table.version == 5
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "operation",
     [
@@ -269,6 +270,7 @@ def test_a_request_survives_its_json(operation: Operation) -> None:
 GOOD = orjson.loads(encode("id", Join(1, (1, 2, 3))))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("change", "complaint"),
     [
@@ -320,6 +322,7 @@ def test_a_follower_answers_nobody(rows: ReplicaRows) -> None:
     assert state_machine.table(rows) == replace(state_machine.table(rows))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", Change.__subclasses__())
 def test_each_change_is_carried_out(kind: type[Change]) -> None:
     """Otherwise it would stop all nodes. Here its fields are missing."""

@@ -96,14 +96,14 @@ def tables(draw: st.DrawFn, version: int = 0) -> ConfigTable:
     return table.with_wanted_owners(wanted)
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @settings(deadline=None)
 @given(tables())
 def test_json_gives_the_same_table(table: ConfigTable) -> None:
     assert ConfigTable.from_json(table.to_json()) == table
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @settings(deadline=None)
 @given(tables())
 def test_owner_agrees_with_the_ranges(table: ConfigTable) -> None:
@@ -119,7 +119,7 @@ def test_owner_agrees_with_the_ranges(table: ConfigTable) -> None:
             assert [item for item in table.buckets if item.gid == gid] == [*table.ranges(gid)]
 
 
-@pytest.mark.slow
+@pytest.mark.system
 @settings(deadline=None)
 @given(tables(4), tables(5))
 def test_a_difference_makes_the_next_version(old: ConfigTable, new: ConfigTable) -> None:
@@ -221,6 +221,7 @@ def _set(form: Any, path: str, value: Any) -> None:
         form[last] = value
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("path", "value", "complaint"),
     [
@@ -339,6 +340,7 @@ def test_a_missing_field_is_named(name: str) -> None:
         ConfigTable.from_dict(form)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "body",
     [
@@ -369,7 +371,7 @@ _json = st.recursive(
 )
 
 
-@pytest.mark.slow
+@pytest.mark.system
 @settings(max_examples=300, deadline=None)
 @given(st.data())
 def test_random_damage_is_refused_or_harmless(data: st.DataObject) -> None:

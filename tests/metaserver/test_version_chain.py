@@ -66,7 +66,7 @@ def filled(rows: ReplicaRows, tables: list[ConfigTable]) -> VersionChain:
     return chain
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_every_version_is_readable() -> None:
     rows = new_rows()
     chain = filled(rows, HISTORY)
@@ -125,7 +125,7 @@ def test_versions_follow_each_other(rows: ReplicaRows) -> None:
     assert content(rows) == stored
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @settings(max_examples=15, deadline=None)
 @given(st.integers(0, len(HISTORY) - 1), st.integers(0, len(HISTORY) - 1))
 def test_an_update_brings_a_node_to_the_newest_version(newest: int, since: int) -> None:
@@ -184,6 +184,7 @@ def test_an_update_from_the_future_is_refused(rows: ReplicaRows) -> None:
         follow(HISTORY[3], update)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("body", "complaint"),
     [

@@ -24,7 +24,7 @@ from tests.cluster.nodes import Node, command
 from tests.injection import Place, injected, recorded
 from tests.net.serving import Stream, open_cluster, serving, until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.system
 
 
 OF_CLIENTS = (connections, admin_connection)

@@ -91,6 +91,7 @@ def test_the_code_is_guessed_for_reports_of_earlier_releases() -> None:
     assert code_of(node_reports.decode(form, "report").ailments[0]) is Code.DISK_FULL
 
 
+@pytest.mark.slow
 def test_eraft_status_gets_codes_and_does_not_print_them(monkeypatch: pytest.MonkeyPatch) -> None:
     nodes = opened().nodes
     nodes[1].peers[2].connected = False

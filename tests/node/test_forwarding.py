@@ -14,6 +14,8 @@ from eraft.errors import NotApplied, NotLeader, OutcomeUnknown, Overloaded, Prot
 from tests.node.hosted_groups import GID, Answers, add, bootstrapped, followers, read, replica
 from tests.sim.world import World
 
+pytestmark = pytest.mark.slow
+
 
 def forward(world: World, node_id: int, amount: int = 1, padding: bytes = b"") -> Answers:
     answers = Answers()
@@ -138,6 +140,7 @@ def test_malformed_frames_are_refused(world, kind, body):
         world.inbounds[1].take(2, kind, body)
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("seed", range(5))
 def test_outcomes_are_true_through_crashes_and_partitions(world, seed):
     """Each proposal adds a digit of its own, so the total says how often each was applied."""

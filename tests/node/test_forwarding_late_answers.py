@@ -1,9 +1,13 @@
 """Forwarded proposals whose answer from the leader comes late, or never."""
 
+import pytest
+
 from eraft import limits
 from eraft._impl import frames
 from eraft.errors import NotApplied, OutcomeUnknown
 from tests.node.hosted_groups import GID, Answers, bootstrapped, followers, replica
+
+pytestmark = pytest.mark.slow
 
 
 def settled():

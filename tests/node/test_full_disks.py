@@ -127,6 +127,7 @@ def test_below_a_mark_its_rank_and_the_lower_ones_are_refused(mode: str, short: 
     assert answer(world, client, "LPUSH {q}added a") == replies(1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", MODES)
 def test_a_pipeline_gets_errors_only_for_its_refused_commands(mode: str) -> None:
     world, client = with_jobs(mode)
@@ -154,6 +155,7 @@ def test_a_refused_request_leaves_its_token_unused(mode: str, push: bytes) -> No
     assert answer(world, client, request, request) == replies(1, 1)
 
 
+@pytest.mark.slow
 def test_no_other_front_sees_a_refused_push_behind_a_script_that_only_reads() -> None:
     world, producer = with_jobs("standalone")
     leader = world.leader(1)
@@ -177,7 +179,7 @@ def test_only_moves_of_elements_differ_from_the_denyoom_flag_of_redis() -> None:
     assert growing ^ flagged == {b"LMOVE", b"BLMOVE", b"RPOPLPUSH", b"BRPOPLPUSH"}
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @pytest.mark.parametrize("mode", MODES)
 def test_copies_of_large_elements_leave_the_reserve_alone(mode: str) -> None:
     world, client = with_jobs(mode)
@@ -192,7 +194,7 @@ def test_copies_of_large_elements_leave_the_reserve_alone(mode: str) -> None:
     world.until(lambda: job in answer(world, client, "RPOP {q}large"))
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @pytest.mark.parametrize("mode", MODES)
 def test_the_writes_of_a_transaction_need_room_together_on_a_quorum(mode: str) -> None:
     world, client = with_jobs(mode)
@@ -208,6 +210,7 @@ def test_the_writes_of_a_transaction_need_room_together_on_a_quorum(mode: str) -
     assert answer(world, client, *pops).count(job) == 2
 
 
+@pytest.mark.slow
 def test_a_node_that_owes_more_than_is_free_takes_no_large_write() -> None:
     world = opened(nodes=1)
     client = world.connect(1)
@@ -219,6 +222,7 @@ def test_a_node_that_owes_more_than_is_free_takes_no_large_write() -> None:
     assert node.replicas[1].rows.budget_bytes == limits.MIN_BUDGET_BYTES
 
 
+@pytest.mark.slow
 def test_large_pushes_that_wait_for_an_entry_are_refused_once_the_disks_are_full() -> None:
     world, worker = with_jobs("cluster")
     leader, job = world.leader(1), bytes(limits.EXPENSIVE_WRITE_BYTES // 2 + 1)
@@ -272,6 +276,7 @@ def test_writes_resume_a_little_above_their_mark_and_compactions_stop_none() -> 
     assert space.full
 
 
+@pytest.mark.slow
 def test_a_short_disk_is_a_warning_and_keeps_its_node_ready_for_workers() -> None:
     world, _ = with_jobs("standalone")
     measure(world, mark(world, Rank.EXCHANGE) - 1)
@@ -280,6 +285,7 @@ def test_a_short_disk_is_a_warning_and_keeps_its_node_ready_for_workers() -> Non
         assert "pops and deletions go on" in health.warnings(node)[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", MODES)
 def test_keys_expire_on_short_disks(mode: str) -> None:
     world, client = with_jobs(mode)
@@ -289,6 +295,7 @@ def test_keys_expire_on_short_disks(mode: str) -> None:
     assert answer(world, world.connect(world.leader(1)), "DBSIZE") == replies(0)
 
 
+@pytest.mark.slow
 def test_the_log_gives_way_though_nobody_writes_and_is_intact_after_a_crash() -> None:
     segment_bytes = 16 * limits.KIB
     world = opened(nodes=1, conditions=Conditions(segment_bytes=segment_bytes))

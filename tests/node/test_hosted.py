@@ -36,6 +36,7 @@ def test_a_node_that_does_not_lead_names_the_leader() -> None:
         assert refused.value.leader == f"10.0.0.{leader}:6379"
 
 
+@pytest.mark.slow
 def test_what_may_still_be_committed_is_unknown() -> None:
     world = bootstrapped()
     leader = world.leader(GID)
@@ -82,6 +83,7 @@ def test_a_leader_without_a_quorum_takes_a_bounded_amount(size_bytes: int, most:
             add(world, leader, padding=bytes(size_bytes))
 
 
+@pytest.mark.slow
 def test_after_a_snapshot_the_machine_is_another_one() -> None:
     world = bootstrapped(Conditions(retention_bytes=2 * SEGMENT_BYTES, tail_bytes=SEGMENT_BYTES))
     victim = followers(world)[0]
@@ -102,6 +104,7 @@ def test_after_a_snapshot_the_machine_is_another_one() -> None:
     assert read(world, victim) == count
 
 
+@pytest.mark.slow
 def test_a_replica_is_replaced_and_the_new_one_has_everything() -> None:
     world = bootstrapped(nodes=4)
     adds = [add(world, world.leader(GID)) for _ in range(10)]
@@ -126,6 +129,7 @@ def test_a_group_that_was_not_bootstrapped_does_not_exist() -> None:
     assert refused.value.leader == ""
 
 
+@pytest.mark.slow
 def test_a_replica_whose_rows_without_prefix_differ_is_quarantined() -> None:
     world = bootstrapped()
     victim = followers(world)[0]
@@ -134,6 +138,7 @@ def test_a_replica_whose_rows_without_prefix_differ_is_quarantined() -> None:
         world.tick(1200)
 
 
+@pytest.mark.slow
 def test_a_start_keeps_the_rows_that_an_earlier_release_stored_without_prefix() -> None:
     world = bootstrapped()
     for node_id in world.ids:
@@ -145,6 +150,7 @@ def test_a_start_keeps_the_rows_that_an_earlier_release_stored_without_prefix() 
     assert [read(world, node_id) for node_id in world.ids] == [100] * 3
 
 
+@pytest.mark.slow
 def test_an_earlier_release_s_replica_with_a_snapshot_of_this_one_is_quarantined() -> None:
     world = bootstrapped()
     world.checks.turned = lambda *_: None  # it forbids any quarantine
@@ -163,6 +169,7 @@ def test_an_earlier_release_s_replica_with_a_snapshot_of_this_one_is_quarantined
     assert read(world, followers(world)[1]) == 1
 
 
+@pytest.mark.slow
 def test_a_node_is_ready_once_it_votes_in_a_group_although_nothing_is_opened() -> None:
     world = bootstrapped(nodes=4)
     world.until(lambda: not health.unready_reasons(world.nodes[1]))

@@ -251,7 +251,7 @@ def test_a_claim_to_lead_in_a_term_that_never_was_misroutes_for_a_moment_only() 
         world.until(lambda: asked.leader_of(gid) == leader, ticks=45)
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_the_log_does_not_grow_with_a_replica_that_was_taken_out() -> None:
     """Also one of which nothing was flushed since the start."""
     small = Conditions(segment_bytes=16 * 1024, retention_bytes=64 * 1024)
@@ -351,7 +351,7 @@ def made(world: World, form: dict[str, Any]) -> Message | None:
     )
 
 
-@pytest.mark.slow
+@pytest.mark.system
 @settings(max_examples=30, deadline=None, suppress_health_check=list(HealthCheck))
 @given(st.lists(messages(), min_size=1, max_size=25))
 def test_whatever_a_member_says_nobody_stops_and_nothing_is_lost(forms: list[Any]) -> None:
@@ -411,7 +411,7 @@ def changed(body: bytes, draw: st.DrawFn) -> bytes:
 SAFE_KINDS = (frames.RAFT, frames.LEADS, frames.DIGEST, frames.META_REQUEST, frames.META_REPLY)
 
 
-@pytest.mark.slow
+@pytest.mark.system
 @settings(max_examples=15, deadline=None, suppress_health_check=list(HealthCheck))
 @given(st.data())
 def test_changed_frames_stop_nobody(data: st.DataObject) -> None:

@@ -24,6 +24,7 @@ def test_the_chosen_twin_has_every_frame_kind() -> None:
     assert {name: getattr(chosen, name) for name in KINDS} == KINDS
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("sender", [1, 99])
 @pytest.mark.parametrize("kind", [0, max(KINDS.values()) + 1, 255])
 def test_an_unknown_kind_is_refused_also_from_an_unregistered_node(sender: int, kind: int) -> None:

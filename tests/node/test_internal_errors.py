@@ -38,6 +38,7 @@ def connect(world: World) -> Conversation:
     return world.connect(world.leader(1))
 
 
+@pytest.mark.slow
 def test_in_the_check_of_arguments_it_is_the_reply(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -9,6 +9,8 @@ from tests.sim.conversation import encoded
 from tests.sim.opening import opened
 from tests.sim.world import TICK_US
 
+pytestmark = pytest.mark.slow
+
 
 def pass_time(world, seconds):
     world.tick(round(seconds * 1e6 / TICK_US))
@@ -42,6 +44,7 @@ def test_writes_wait_for_stores_that_stall(world, where, monkeypatch):
     world.until(lambda: client.received == OK * 3)
 
 
+@pytest.mark.ci
 def test_a_write_waits_for_slow_disks_but_not_for_ever(world):
     client = world.connect(world.leader(1))
     assert client.ask("SET k 1") == OK
@@ -75,6 +78,7 @@ def test_a_leader_that_is_cut_off_keeps_its_deadlines(phase):
     assert client.received.startswith(b"-TIMEOUT")
 
 
+@pytest.mark.ci
 def test_the_tickets_of_a_dead_front_are_evicted_meanwhile():
     world = workers.standalone()
     workers.worker(world)

@@ -10,6 +10,9 @@ from tests.node.clients.steering import lead
 from tests.sim.opening import opened
 from tests.sim.world import World
 
+pytestmark = pytest.mark.slow
+
+
 VALUE = b"v" * limits.MIB
 OK = b"+OK\r\n"
 
@@ -18,7 +21,7 @@ def set_command(key: bytes, value: bytes) -> bytes:
     return b"*3\r\n$3\r\nSET\r\n$%d\r\n%b\r\n$%d\r\n%b\r\n" % (len(key), key, len(value), value)
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_followers_whose_disks_stall_do_not_fill_the_leader_s_memory() -> None:
     """They answer heartbeats, so it goes on to lead, and its clients give up and try again."""
     world = opened()
@@ -37,7 +40,7 @@ def test_followers_whose_disks_stall_do_not_fill_the_leader_s_memory() -> None:
     assert_serves(world)
 
 
-@pytest.mark.slow
+@pytest.mark.system
 @pytest.mark.parametrize(("where", "tails"), [("leader", 2), ("follower", 1)])
 def test_a_store_that_stalls_is_asked_once_a_tick_and_slows_down_the_apply(
     where: str, tails: int, monkeypatch: pytest.MonkeyPatch

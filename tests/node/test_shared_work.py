@@ -56,7 +56,7 @@ def load(clients: int) -> tuple[int, int]:
     return replies, sum(log.last_index for log in logs) - before
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_groups_in_step_make_fewer_entries_for_as_many_writes(monkeypatch) -> None:
     monkeypatch.setattr("eraft.node.shards.pacing.SHARE_WINDOW_S", 0.005)
     replies, entries = load(30)
@@ -66,6 +66,7 @@ def test_groups_in_step_make_fewer_entries_for_as_many_writes(monkeypatch) -> No
     assert replies / entries > 1.1 * replies_alone / entries_alone
 
 
+@pytest.mark.slow
 def test_scripts_run_while_other_groups_keep_the_log_writer_busy(monkeypatch) -> None:
     world = opened(len(GROUPS), conditions=Conditions(fast_path=1.0))
     monkeypatch.setattr("tests.sim.world.HAND_OVER_SHARE", 1.0)  # as the shell does

@@ -187,6 +187,7 @@ def test_persist_1(seed: int) -> None:
     check_equal(net)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_persist_2(seed: int) -> None:
     """Crashes and cuts rotate, so each time another three of five replicas have to agree."""
@@ -350,6 +351,7 @@ def test_unreliable_agree() -> None:
         assert len(net.oracle.executed) >= 200
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("faults", [Faults(), UNRELIABLE], ids=["reliable", "unreliable"])
 def test_churn(faults: Faults) -> None:
     """Random cuts, crashes and starts. Every final log has all committed entries."""

@@ -14,6 +14,7 @@ def roles(net: Network) -> list[Role | None]:
     return [host.role for host in net.hosts.values()]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [1, 2, 3, 5, 7])
 def test_initial_election(size: int) -> None:
     net = Network(size, seed=size)
@@ -79,6 +80,7 @@ def test_a_stalled_disk_behind_live_heartbeats() -> None:
     net.agree(3)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(5))
 def test_elections_end_on_a_bad_network(seed: int) -> None:
     net = Network(5, seed, Faults(drop=0.1, delay=(0.0, 0.5), late=0.1))

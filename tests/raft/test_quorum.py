@@ -39,7 +39,7 @@ def slow_votes(
     return VoteResult.WON if ends == {True} else VoteResult.LOST
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_50000_random_configurations() -> None:
     rng = Random(1)
     ids = range(1, 10)
@@ -57,6 +57,7 @@ def test_50000_random_configurations() -> None:
     assert min(seen.values()) > 3_000
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("voters", "outgoing"),
     [

@@ -229,6 +229,7 @@ def test_stepping_down_keeps_term_and_vote() -> None:
     assert not solo.take().role_changes
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "fields", [{"sender": 4}, {"sender": 1}, {"sender": 0}, {"to": 2}, {"gid": 8}]
 )

@@ -64,6 +64,7 @@ def test_items_move_as_in_lua(item: str, size: int) -> None:
     assert run(source) == LuaRuntime(encoding=None).execute(source.encode())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("pattern", ["[^,]+", "(.-),", "(.-)%s*$", "(a+)(,?)", "%s*$", ",,"])
 def test_a_long_text_matches_as_in_lua(pattern: str) -> None:
     """The runs have every distance from the ends of the windows."""

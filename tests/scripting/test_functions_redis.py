@@ -108,6 +108,7 @@ def test_a_library_works_as_in_redis(redis: Connection, source: str) -> None:
         assert sent(lua.run_function(library, b"f", [b"k"], [b"a"], call)) == sent(expected)
 
 
+@pytest.mark.ci
 def test_a_library_is_there_again_after_a_script_was_stopped() -> None:
     lua = Lua()
     library = Library.of(

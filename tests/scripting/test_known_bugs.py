@@ -82,6 +82,7 @@ def test_the_input_of_a_known_bug_has_its_result(lua: Lua, source: str, result: 
     assert run(lua, source) == result
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("source", STOPPED.values(), ids=STOPPED)
 def test_the_input_of_a_known_bug_is_stopped(lua: Lua, source: str) -> None:
     with pytest.raises(Stopped):

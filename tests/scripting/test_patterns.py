@@ -11,7 +11,7 @@ from lupa.lua51 import LuaError, LuaRuntime
 from eraft import limits
 from eraft.scripting import Lua, Script
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.ci
 
 
 ITEMS = ["a", "b", ".", "%a", "%d", "%%", "[ab]", "[^a]", "[%d-]", "[]a]", "%w", "-", "%.", "%s"]

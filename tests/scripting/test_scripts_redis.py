@@ -481,6 +481,7 @@ def test_a_client_of_resp3_gets_the_types_of_redis(redis: Connection, lua: Lua, 
     assert Frame.read(BytesIO(resp.encode([reply], 0, 1, 3))) == expected
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("count", [2, 1000])
 def test_a_map_reaches_a_script_as_names_and_values(lua: Lua, count: int) -> None:
     fields = {b"f%d" % number: b"v%d" % number for number in range(count)}

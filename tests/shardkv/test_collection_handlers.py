@@ -105,7 +105,7 @@ def draw(rng: random.Random, now_ms: int) -> list[bytes]:
     return [name, key, *(other if it.is_key else text(rng) for it in arguments)]
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @pytest.mark.parametrize("tiny", [False, True])
 def test_handlers_make_the_same_replies_and_rows(
     tiny: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -33,7 +33,7 @@ def replay(seed: int, *, impl: str, hash_seed: int) -> str:
     return result
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @pytest.mark.parametrize("seed", [1, 2])
 def test_both_implementations_and_any_hash_seed(seed: int) -> None:
     expected = replay(seed, impl="python", hash_seed=0)
@@ -42,7 +42,7 @@ def test_both_implementations_and_any_hash_seed(seed: int) -> None:
     assert replay(seed, impl="cython", hash_seed=7) == expected
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_seeds_differ() -> None:
     assert replay(1, impl="python", hash_seed=0) != replay(3, impl="python", hash_seed=0)
 

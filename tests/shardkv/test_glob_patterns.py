@@ -58,6 +58,7 @@ def naive(pattern: bytes, key: bytes) -> bool:
     return pattern[:1] in (b"?", key[:1]) and naive(pattern[1:], key[1:])
 
 
+@pytest.mark.slow
 @given(
     st.lists(st.sampled_from([b"a", b"b", b"?", b"*"]), max_size=8).map(b"".join),
     st.lists(st.sampled_from([b"a", b"b", b"c"]), min_size=1, max_size=10).map(b"".join),
@@ -67,6 +68,7 @@ def test_a_star_matches_whatever_it_can(pattern: bytes, key: bytes) -> None:
     assert finish(Pattern(pattern).select([key])) == [key] * naive(pattern, key)
 
 
+@pytest.mark.slow
 @given(st.binary(max_size=30), st.binary(max_size=30))
 def test_no_pattern_fails(pattern: bytes, key: bytes) -> None:
     assert Pattern(pattern).matches(key) in (True, False)

@@ -211,6 +211,7 @@ def _random_request(rng: random.Random) -> list[bytes]:
     return commands[0] if rng.random() < 0.7 else exec_of(b"k", *commands[:3])
 
 
+@pytest.mark.slow
 def test_replies_that_are_too_large_together_are_so_on_all_replicas() -> None:
     """A replica that does not answer has no other replies that take space."""
     group = Replicated(WHOLE_SPACE)

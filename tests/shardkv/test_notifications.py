@@ -90,7 +90,7 @@ def compare(
     redis.execute(b"CONFIG", b"SET", b"notify-keyspace-events", b"")
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_each_write_notifies_as_in_redis(compare) -> None:
     rng, names, writes = random.Random(1), set(), set()
     commands = [it.encode().split() for it in RARE.strip().replace("\n", "|").split("|")]
@@ -152,6 +152,7 @@ def test_notifications_change_neither_replies_nor_rows_nor_the_digest() -> None:
     assert not off.rows.events
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("flags", ["EAn", "Ex"])
 @pytest.mark.parametrize("index", ["filled", "empty"])
 @pytest.mark.parametrize(

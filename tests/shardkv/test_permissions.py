@@ -76,7 +76,7 @@ def test_the_parser_admits_nothing_that_is_too_much_work_for_the_slow_path() -> 
     assert not parser_admits(permissions, args)
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_the_parser_admits_only_what_the_rules_allow() -> None:
     rng, admitted = random.Random(1), 0
     everybody = allowed_by("~*")

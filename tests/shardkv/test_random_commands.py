@@ -9,6 +9,8 @@ from eraft.shardkv.command_table.specs import ALL_COMMANDS, Kind
 from tests.shardkv.random_commands import command, is_in_random_types
 from tests.shardkv.random_types import generated
 
+pytestmark = pytest.mark.slow
+
 
 def test_every_command_and_option_comes_in_a_form_that_is_admitted() -> None:
     """If one does not, its kind of argument needs a text in `random_commands.VALUES`."""
@@ -33,7 +35,7 @@ def test_every_command_and_option_comes_in_a_form_that_is_admitted() -> None:
     assert declared - seen == set()
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_every_command_on_collections_comes_from_the_module_of_its_type() -> None:
     declared = {
         name

@@ -30,7 +30,7 @@ def run(steps):
         pauses += 1
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @settings(derandomize=True, max_examples=150, deadline=None)
 @given(containers(st.recursive(SCALARS | st.binary(max_size=80), containers, max_leaves=8)))
 @pytest.mark.parametrize("protocol", [2, 3])

@@ -280,6 +280,7 @@ def test_keys_that_were_flushed_before_they_were_read_do_not_count(
     assert group.execute("DBSIZE") == 0
 
 
+@pytest.mark.slow
 def test_the_reply_to_keys_is_bounded(group: Group) -> None:
     size_bytes = limits.KEY_SIZE_BYTES
     count = limits.REPLY_SIZE_BYTES // size_bytes

@@ -44,6 +44,7 @@ def test_what_a_script_reads_from_the_store_has_a_limit(monkeypatch: pytest.Monk
         calls([b"GET", KEY])
 
 
+@pytest.mark.slow
 def test_what_a_script_writes_fits_into_an_entry() -> None:
     """Also if the last write alone is beyond what an entry has left."""
     value = bytes(limits.LARGEST_VALUE_BYTES)

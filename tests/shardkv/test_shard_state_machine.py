@@ -183,6 +183,7 @@ def test_flushing_reaches_what_is_written_already(group: Group) -> None:
     assert group.execute("DBSIZE") == 0
 
 
+@pytest.mark.slow
 def test_the_largest_value(group: Group) -> None:
     limit = limits.VALUE_SIZE_BYTES
     too_large = resp.ReplyError(b"ERR string exceeds maximum allowed size (proto-max-bulk-len)")

@@ -67,6 +67,7 @@ def draw_command(rng, front):
     return front.message(*rng.choices(lines(WAITS), k=rng.randrange(4)), **lists)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
 def test_handlers_make_the_same_replies_and_rows(seed, monkeypatch):
     monkeypatch.setattr(pure, "OK", resp.OK)

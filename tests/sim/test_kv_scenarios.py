@@ -112,6 +112,7 @@ def generic(
     return scenario
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(
     ("clients", "faults"),
     [
@@ -137,6 +138,7 @@ def test_clients_on_one_key(clients: int, faults: str) -> None:
     generic(clients=clients, **dict.fromkeys(faults.split(), True))
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("compacting", [False, True])
 def test_many_clients_many_nodes_any_key_all_trouble(compacting: bool) -> None:
     generic(
@@ -151,6 +153,7 @@ def test_many_clients_many_nodes_any_key_all_trouble(compacting: bool) -> None:
     )
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("compacting", [False, True])
 def test_a_thousand_appends_take_less_than_33_ms_each(compacting: bool) -> None:
     conditions = reliable(**(SMALL_LOG if compacting else {}))
@@ -180,6 +183,7 @@ def test_one_key_over_an_unreliable_network() -> None:
     appends_in_order(scenario, scenario.key)
 
 
+@pytest.mark.ci
 def test_one_partition() -> None:
     """The majority goes on. The minority executes nothing until the partition ends."""
     scenario = Scenario(nodes=5, clients=3)
@@ -205,6 +209,7 @@ def test_one_partition() -> None:
 # Old configurations
 
 
+@pytest.mark.ci
 def test_old_configurations_stay_as_they_were_whoever_is_down() -> None:
     world = opened(groups=4, conditions=Conditions())
     newest = world.nodes[1].table.version

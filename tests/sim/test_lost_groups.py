@@ -18,6 +18,7 @@ from tests.sim.world import World
 pytestmark = pytest.mark.slow
 
 
+@pytest.mark.ci
 def test_a_group_goes_on_from_one_replica_and_gets_others() -> None:
     shards = Shards()
     shards.append_all()
@@ -38,6 +39,7 @@ def test_a_group_goes_on_from_one_replica_and_gets_others() -> None:
     shards.check_values()
 
 
+@pytest.mark.ci
 def test_the_metaserver_goes_on_from_any_node_and_issues_nothing_twice() -> None:
     shards = Shards(2)
     world = shards.world
@@ -60,6 +62,7 @@ def test_the_metaserver_goes_on_from_any_node_and_issues_nothing_twice() -> None
     shards.check_values()
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("seed", range(8))
 def test_groups_lose_most_nodes_while_buckets_move(
     seed: int, monkeypatch: pytest.MonkeyPatch
@@ -114,6 +117,7 @@ def owners_of(table: ConfigTable, bucket: int) -> set[int]:
     return {table.owner(bucket), *(move.dst for move in moves)}
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("chosen", [3, 4])
 def test_the_metaserver_knows_the_last_moves_after_a_restart_of_all_nodes(chosen: int) -> None:
     """Node 3 has its log, node 4 only a copy of the table."""
@@ -132,6 +136,7 @@ def test_the_metaserver_knows_the_last_moves_after_a_restart_of_all_nodes(chosen
     shards.check_values()
 
 
+@pytest.mark.ci
 def test_other_replicas_that_come_back_do_not_lead_while_a_group_is_recovered() -> None:
     """They would be a majority of the old members, and what they take would be lost."""
     shards = Shards()
@@ -151,6 +156,7 @@ def test_other_replicas_that_come_back_do_not_lead_while_a_group_is_recovered() 
     shards.check_values()
 
 
+@pytest.mark.ci
 def test_another_node_is_chosen_when_the_first_one_fails() -> None:
     shards = Shards()
     world = shards.world

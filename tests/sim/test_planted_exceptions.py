@@ -33,6 +33,7 @@ def count(client: Conversation) -> int:
     return int(client.ask(b"INCRBY %b 0\r\n" % COUNTER)[1:])
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("mode", MODES)
 def test_before_the_first_change_it_is_a_reply_and_the_replicas_stay_equal(mode: str) -> None:
     world = planted.cluster(mode)

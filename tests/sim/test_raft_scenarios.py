@@ -63,6 +63,7 @@ def test_reelection() -> None:
     scenario.agree()
 
 
+@pytest.mark.ci
 def test_many_elections() -> None:
     scenario = Scenario(nodes=7)
     for _ in range(10):
@@ -238,6 +239,7 @@ def test_all_restart_then_each_leader_then_each_follower() -> None:
     scenario.agree()
 
 
+@pytest.mark.ci
 def test_more_restarts_in_turn() -> None:
     scenario = Scenario(nodes=5)
     for _ in range(4):
@@ -274,6 +276,7 @@ def test_a_cut_off_leader_and_a_crashed_follower() -> None:
 # Figure 8 of the Raft paper
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("network", [reliable, unreliable, reordering])
 def test_figure_8(network: object) -> None:
     """Leaders fail at random moments, often with entries that only they have; few nodes are up."""
@@ -318,6 +321,7 @@ def test_concurrent_commands_over_an_unreliable_network() -> None:
     assert sum(client.executed for client in scenario.clients) > 100
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("network", [reliable, unreliable])
 def test_churn(network: object) -> None:
     """Every acknowledged write is there in the end."""

@@ -15,7 +15,7 @@ from tests.sim.lost_groups import ask, check_buckets, recover
 from tests.sim.scenario import SMALL_LOG, reliable
 from tests.sim.shards import Shards
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.ci
 
 
 def hold_log(shards: Shards, slow: int) -> set[int]:
@@ -47,6 +47,7 @@ def until_under_way(shards: Shards, node_id: int, gid: int) -> None:
     until_moment(shards, lambda: gid in shards.world.nodes[node_id].placement.recovery.under_way)
 
 
+@pytest.mark.system
 def test_a_quarantined_replica_does_not_serve_what_its_group_has_given_away() -> None:
     shards = Shards()
     shards.append_all()
@@ -83,6 +84,7 @@ def test_members_that_were_joining_when_they_were_lost_get_no_vote() -> None:
     shards.append_all()
 
 
+@pytest.mark.system
 def test_the_metaserver_goes_on_with_users_newer_than_any_others() -> None:
     shards = Shards(2)
     world = shards.world
@@ -103,6 +105,7 @@ def test_the_metaserver_goes_on_with_users_newer_than_any_others() -> None:
         assert node.authenticator.revision > LOST
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("crash_us", [0, 1000, 6000, 15_000, 30_000])
 def test_a_member_of_the_metaserver_crashes_while_that_goes_on_from_it(crash_us: int) -> None:
     shards = Shards()
@@ -127,6 +130,7 @@ def test_a_member_of_the_metaserver_crashes_while_that_goes_on_from_it(crash_us:
     shards.check_values()
 
 
+@pytest.mark.system
 def test_a_recovery_that_is_asked_for_twice_ends() -> None:
     shards = Shards()
     shards.append_all()
@@ -141,6 +145,7 @@ def test_a_recovery_that_is_asked_for_twice_ends() -> None:
     assert not group.changing
 
 
+@pytest.mark.system
 def test_the_metaserver_that_goes_on_from_two_nodes_is_one_in_the_end() -> None:
     """The first node hangs, and the operator chooses another one."""
     shards = Shards(2)
@@ -163,6 +168,7 @@ def test_the_metaserver_that_goes_on_from_two_nodes_is_one_in_the_end() -> None:
     assert [*leaders] == [other], leaders
 
 
+@pytest.mark.system
 def test_buckets_that_a_group_had_and_has_lost_go_back_to_their_source() -> None:
     """The metaserver is down, so the moves stay open after the source has released the buckets."""
     shards = Shards()
@@ -213,6 +219,7 @@ def test_a_new_replica_is_durable_as_soon_as_it_exists(gid: int) -> None:
     shards.check_values()
 
 
+@pytest.mark.system
 def test_moves_from_a_group_that_has_lost_entries_do_not_wait_for_new_ones() -> None:
     shards = Shards()
     world = shards.world
@@ -238,6 +245,7 @@ def test_moves_from_a_group_that_has_lost_entries_do_not_wait_for_new_ones() -> 
     check_buckets(shards)
 
 
+@pytest.mark.system
 def test_a_founder_whose_record_comes_too_late_serves_nothing() -> None:
     shards = Shards()
     world = shards.world
@@ -258,6 +266,7 @@ def test_a_founder_whose_record_comes_too_late_serves_nothing() -> None:
     assert 1 not in world.nodes[slow].replicas
 
 
+@pytest.mark.system
 def test_the_metaservers_old_state_stays_until_the_log_names_the_new_one() -> None:
     shards = Shards(conditions=reliable(**SMALL_LOG))
     world = shards.world

@@ -28,7 +28,7 @@ from tests.sim.run import (
 )
 from tests.storage.pausing import PausingScan
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.ci
 
 
 DIGESTS = f"""
@@ -38,6 +38,7 @@ print([simulate(seed).digest for seed in (1, 2, {OPENS_EVERY})], simulate_moves(
 """
 
 
+@pytest.mark.system
 def test_random_faults_while_tiny_memory_budgets_change() -> None:
     def count_refusals(seed: int) -> int:
         simulation = Mode(moves=True, types=True).simulation(seed)
@@ -47,14 +48,17 @@ def test_random_faults_while_tiny_memory_budgets_change() -> None:
     assert any(map(count_refusals, (6, 16, 20))), "no command has met a budget"
 
 
+@pytest.mark.system
 def test_a_long_script_reads_pages_that_reach_the_store_meanwhile() -> None:
     Mode(moves=True, types=True).simulation(71031).run()
 
 
+@pytest.mark.system
 def test_workers_are_not_idle_while_a_push_is_on_its_way() -> None:
     Mode(moves=False, types=True).simulation(70159).run()
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("seed", [1, 2])
 def test_clients_wait_for_room_in_entries(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """An entry is full after one command, so clients and their pipelines wait in line."""
@@ -62,15 +66,18 @@ def test_clients_wait_for_room_in_entries(seed: int, monkeypatch: pytest.MonkeyP
     simulate(seed)
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("mode", [Mode(), Mode(moves=True, types=True, standalone=True)])
 def test_lease_reads(mode: Mode) -> None:
     mode.simulation(LEASES_EVERY - 1).run()
 
 
+@pytest.mark.system
 def test_slow_disks() -> None:
     simulate(SLOW_DISKS_EVERY)
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("run", [simulate, simulate_moves])
 def test_scans_may_pause_anywhere(run, monkeypatch: pytest.MonkeyPatch) -> None:
     """As those of RocksDB do among tombstones."""
@@ -79,6 +86,7 @@ def test_scans_may_pause_anywhere(run, monkeypatch: pytest.MonkeyPatch) -> None:
     run(1)
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("seed", [1, 2])
 def test_more_nodes_and_groups(seed: int) -> None:
     simulate(seed, Profile(nodes=5, groups=2, ticks=300))

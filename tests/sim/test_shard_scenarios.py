@@ -16,7 +16,7 @@ from tests.sim.scenario import SMALL_LOG, reliable, unreliable
 from tests.sim.shards import KEYS, Shards
 from tests.sim.table_versions import versions
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.ci
 
 
 VALUE_BYTES = 1000
@@ -38,6 +38,7 @@ def balanced(shards: Shards) -> bool:
 # The shard controller
 
 
+@pytest.mark.system
 def test_buckets_are_spread_evenly_after_each_join_and_leave() -> None:
     shards = Shards()
     for places in ((2,), (3,)):
@@ -54,6 +55,7 @@ def test_buckets_are_spread_evenly_after_each_join_and_leave() -> None:
         assert balanced(shards)
 
 
+@pytest.mark.system
 def test_a_moved_bucket_stays_where_it_was_moved() -> None:
     shards = Shards(2)
     before = shards.world.table
@@ -89,6 +91,7 @@ def test_groups_that_stay_keep_their_buckets_when_another_one_joins() -> None:
     assert len(moved) == BUCKETS // 3
 
 
+@pytest.mark.system
 def test_groups_that_stay_keep_their_buckets_when_another_one_leaves() -> None:
     shards = Shards(3)
     before = shards.world.table.owners()
@@ -99,6 +102,7 @@ def test_groups_that_stay_keep_their_buckets_when_another_one_leaves() -> None:
     assert balanced(shards)
 
 
+@pytest.mark.system
 def test_several_groups_join_and_leave_at_once() -> None:
     shards = Shards()
     shards.join(2, 3)
@@ -142,6 +146,7 @@ def test_values_survive_join_and_leave_and_the_end_of_the_old_group() -> None:
     shards.check_values()
 
 
+@pytest.mark.system
 def test_values_survive_moves_and_a_restart_of_all_groups_from_snapshots() -> None:
     shards = Shards(conditions=reliable(**SMALL_LOG))
     shards.append_all()
@@ -170,6 +175,7 @@ def test_buckets_are_served_again_soon_while_clients_write() -> None:
     shards.check_values()
 
 
+@pytest.mark.system
 def test_servers_that_miss_configurations_catch_up() -> None:
     shards = Shards()
     shards.append_all()
@@ -194,6 +200,7 @@ def test_servers_that_miss_configurations_catch_up() -> None:
     shards.check_values()
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("lossy", [False, True])
 def test_clients_append_while_groups_join_and_leave_and_restart(lossy: bool) -> None:
     shards = Shards(clients=KEYS)
@@ -220,6 +227,7 @@ def test_clients_append_while_groups_join_and_leave_and_restart(lossy: bool) -> 
     shards.check_values()
 
 
+@pytest.mark.system
 def test_restarting_groups_get_buckets_from_several_groups() -> None:
     shards = Shards(3, clients=KEYS)
     shards.append_all()
@@ -241,6 +249,7 @@ def test_restarting_groups_get_buckets_from_several_groups() -> None:
     shards.check_values()
 
 
+@pytest.mark.system
 def test_random_operations_over_an_unreliable_network() -> None:
     shards = Shards(clients=7, conditions=unreliable())
     shards.append_all()
@@ -261,6 +270,7 @@ def test_random_operations_over_an_unreliable_network() -> None:
 # Challenges: moved buckets are deleted, and what does not move is served
 
 
+@pytest.mark.system
 def test_moved_buckets_are_deleted() -> None:
     """The stores of all groups together have each value once for each replica of one group."""
     shards = Shards()

@@ -31,6 +31,7 @@ def state_bytes(scenario: Scenario, node_id: int) -> int:
 # Raft
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("network", [reliable, unreliable])
 def test_logs_are_compacted_while_all_nodes_are_up(network: Callable[..., Conditions]) -> None:
     scenario = Scenario(conditions=reliable(**SMALL_LOG))
@@ -42,6 +43,7 @@ def test_logs_are_compacted_while_all_nodes_are_up(network: Callable[..., Condit
     scenario.check_outcome()
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("network", [reliable, unreliable])
 @pytest.mark.parametrize("crash", [False, True])
 def test_a_follower_that_was_away_goes_on_from_a_snapshot(
@@ -65,6 +67,7 @@ def test_a_follower_that_was_away_goes_on_from_a_snapshot(
     scenario.check_outcome()
 
 
+@pytest.mark.ci
 def test_all_crash_again_and_again() -> None:
     scenario = Scenario(conditions=reliable(**SMALL_LOG))
     for _ in range(ROUNDS):
@@ -115,6 +118,7 @@ def test_a_member_without_which_there_is_no_majority_gets_a_snapshot_first() -> 
     scenario.check_outcome()
 
 
+@pytest.mark.ci
 def test_overwritten_values_make_neither_logs_nor_snapshots_grow() -> None:
     scenario = Scenario(conditions=reliable(**SMALL_LOG))
     sizes_bytes = []

@@ -18,7 +18,7 @@ from tests.sim.moving import SMALL_MOVES
 from tests.sim.scenario import SMALL_LOG, reliable, unreliable
 from tests.sim.shards import Shards
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.ci
 
 
 MARK_BYTES = 4
@@ -121,6 +121,7 @@ class Requests:
                 assert self.replies(key, mark) == {place * MARK_BYTES}
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("lossy", [False, True])
 def test_requests_take_effect_once_whatever_happens_to_their_group(
     lossy: bool, monkeypatch: pytest.MonkeyPatch

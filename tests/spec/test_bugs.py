@@ -4,6 +4,9 @@ import pytest
 
 from tests.spec.__main__ import Bug, specs
 
+pytestmark = pytest.mark.slow
+
+
 BUGS = [pytest.param(it.model, bug, id=bug.what) for it in specs().values() for bug in it.bugs]
 
 

@@ -23,6 +23,7 @@ from tests.storage.conftest import NewLog, group_state, log_options, prepare, wr
 from tests.storage.small_log import OPTIONS, RETAINED, SEGMENT, entry, fill, reopened
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("released", [0, 2, 5])
 def test_a_quiet_group_does_not_pin_segments(new_log: NewLog, released: int) -> None:
     files, log = new_log(log_options(**OPTIONS))
@@ -153,7 +154,7 @@ def test_a_group_that_goes_while_it_is_copied_does_not_stop_the_others(
     assert log.segments <= 40 + 4
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @pytest.mark.parametrize("released", [0, 30])
 def test_of_quiet_groups_few_rows_are_read_for_one_record(
     new_log: NewLog, monkeypatch: pytest.MonkeyPatch, released: int
@@ -192,6 +193,7 @@ def test_of_quiet_groups_few_rows_are_read_for_one_record(
         assert records < 1000
 
 
+@pytest.mark.slow
 def test_of_many_groups_few_are_looked_at_for_one_record(
     new_log: NewLog, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -22,7 +22,7 @@ from eraft.storage.rows import DATA, generation_range, prefix
 from eraft.storage.snapshots import delete_generation
 from tests.cli.local import wait_until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.ci
 
 
 BUFFER = 256 * limits.KIB
@@ -159,6 +159,7 @@ def test_overwrites_take_bounded_space_while_much_is_to_be_compacted(
     assert max(sizes) < bound
 
 
+@pytest.mark.system
 def test_a_snapshot_keeps_what_it_sees_and_no_more(tmp_path: Path) -> None:
     live = 32 * BUFFER
     store = RocksStore(str(tmp_path), BUFFER)

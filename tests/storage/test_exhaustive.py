@@ -119,7 +119,7 @@ def test_the_log_has_everything_in_it(built: Built) -> None:
     assert recovered(built.image) == built.states[log.position]
 
 
-@pytest.mark.slow
+@pytest.mark.system
 def test_every_bit_flipped(built: Built) -> None:
     final = built.requests[-1]
     whole, before = built.states[final.position], built.states[final.position - 1]
@@ -144,7 +144,7 @@ def test_every_bit_flipped(built: Built) -> None:
     assert outcomes["harmless"] < outcomes["refused"] / 20  # padding
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_zeros_from_any_byte_on(built: Built) -> None:
     """As if the disk had lost the end of a segment.
 
@@ -177,7 +177,7 @@ def test_a_file_cut_at_any_byte_is_refused(built: Built) -> None:
             assert recovered(built.image | {name: data[:end]}) is None
 
 
-@pytest.mark.slow
+@pytest.mark.system
 def test_every_record_torn_at_any_byte(built: Built) -> None:
     """A crash while a record is written: the log comes back without the record, or with it."""
     for request, image in zip(built.requests, built.before, strict=True):

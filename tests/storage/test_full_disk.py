@@ -15,7 +15,7 @@ from eraft import limits
 from eraft.errors import StoreStalled
 from eraft.storage.rocks import RocksStore
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.ci
 
 
 WAIT_S = 180.0

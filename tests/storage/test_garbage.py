@@ -58,6 +58,7 @@ def test_four_fifths_come_back(
     store.close()
 
 
+@pytest.mark.slow
 def test_few_deletions_count_only_on_a_full_disk_or_by_request(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setattr(limits, "GARBAGE_BYTES", 1)
     store, keys = filled(tmp_path, 1200, 1024)
@@ -88,6 +89,7 @@ def test_overwritten_rows_come_back_once_writes_are_refused(
     store.close()
 
 
+@pytest.mark.slow
 def test_a_few_large_rows_among_many_small_ones_count_by_their_size(tmp_path: Path) -> None:
     store, _ = filled(tmp_path, 1200, 10)
     large = [b"large %d" % number for number in range(10)]
@@ -111,7 +113,7 @@ def test_deleted_small_rows_do_not_rewrite_the_large_ones(tmp_path: Path) -> Non
     store.close()
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_with_little_room_blobs_are_copied_in_several_passes(tmp_path: Path) -> None:
     store, keys = filled(tmp_path, 480, 64 * limits.KIB)
     store.garbage.count_large_rows(None)

@@ -19,6 +19,7 @@ BEGINNINGS = (
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(20))
 def test_replicas_in_different_generations_are_the_same_map(seed):
     rng, store, model = Random(seed), MemoryStore(), {}

@@ -27,7 +27,7 @@ from eraft.types import ConfState, GroupState, HardState
 from tests.sim.memory_files import MemoryFiles
 from tests.storage.conftest import STORE_ID
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.ci
 
 
 GIDS = (1, 2, 3)

@@ -117,6 +117,7 @@ def test_a_crash_between_any_two_steps_of_recycling(new_log: NewLog, changes: in
         assert len(files.names()) == again.segments
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("changes", range(8))
 def test_a_directory_that_cannot_be_synced_leaves_nothing_behind(
     new_log: NewLog, changes: int

@@ -195,7 +195,7 @@ def test_the_index_has_rows_by_size_not_by_entry(new_log: NewLog) -> None:
     assert len(reopened(files).groups[1].rows) == len(log.groups[1].rows)
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_a_quiet_group_in_a_busy_log_is_found_without_reading_all_of_it(new_log: NewLog) -> None:
     _, log = new_log(log_options(segment_size_bytes=64 * 1024 * 1024))
     for number in range(40):

@@ -143,6 +143,7 @@ def keys_of(cluster: Cluster) -> dict[bytes, bytes]:
     return found
 
 
+@pytest.mark.ci
 def test_a_backup_comes_back_whole(
     full: Node, empty: Cluster, run: Callable[..., None], tmp_path: Path
 ) -> None:
@@ -235,6 +236,7 @@ def test_a_part_that_cannot_be_removed_is_named(
     assert 'the key "q" may be left incomplete' in capsys.readouterr().err
 
 
+@pytest.mark.ci
 def test_a_key_whose_first_piece_is_refused_keeps_its_value(empty: Cluster, tmp_path: Path) -> None:
     path, where = tmp_path / "wrong", empty.node("n1")["admin"]
     path.write_bytes(

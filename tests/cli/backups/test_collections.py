@@ -215,6 +215,7 @@ def test_an_export_behind_a_cut_one_does_not_complete_its_collection() -> None:
         next(assembled)
 
 
+@pytest.mark.slow
 def test_an_export_can_be_imported_again_and_again(source: Group) -> None:
     target, data = Target(), exported(source)
     target.execute("SET", "list:large", "another type")
@@ -240,7 +241,7 @@ def test_commands_that_no_export_has_are_refused(lines: list[str], complaint: st
         read(b"".join(admin.encode(*line.split()) for line in lines))
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_redis_loads_an_export_again_and_again(source: Group, redis: Connection) -> None:
     for args in [*row_commands.split(exported(source))] * 2:
         assert not isinstance(reply := redis.execute(*args), ErrorReply), (args[:2], reply)
@@ -289,6 +290,7 @@ def test_a_key_that_vanishes_during_its_import_leaves_no_part(
     assert target.execute("DBSIZE") == 0
 
 
+@pytest.mark.ci
 def test_a_cluster_of_protocol_2_is_not_touched_by_a_newer_backup(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -15,12 +15,14 @@ from eraft.metaserver.users import Accounts
 from eraft.node.table.meta_client import NO_METASERVER
 from tests.net.serving import serving_tls
 
+pytestmark = pytest.mark.slow
+
+
 HOLD = ("META", "HOLD", group_copies.HOLD_S)
 RELEASE = ("META", "HOLD", 0)
 USERS = ("META", "USERS")
 
 
-@pytest.mark.slow
 def test_a_silent_metaserver_spoils_no_copy(answering, monkeypatch, capsys, tmp_path: Path) -> None:
     silent = answering(b"-ERR the metaserver did not answer in time\r\n")
     refused: list[object] = []
@@ -66,7 +68,6 @@ def test_a_silent_metaserver_spoils_no_copy(answering, monkeypatch, capsys, tmp_
     uvloop.run(serve())
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("takes_effect", [False, True])
 def test_a_restore_repeats_each_change_of_users(answering, monkeypatch, tmp_path, takes_effect):
     silent = answering(f"-ERR {NO_METASERVER}\r\n".encode())

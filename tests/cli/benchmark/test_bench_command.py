@@ -64,7 +64,7 @@ def local(tmp_path_factory):
         local.end()
 
 
-@pytest.mark.slow
+@pytest.mark.system
 @measures
 def test_a_run_reports_every_operation(local, tmp_path):
     path = tmp_path / "figures.json"
@@ -97,7 +97,7 @@ def test_a_run_reports_every_operation(local, tmp_path):
     assert "values of 1000 bytes, zipf 0.99 for YCSB" in result.stdout
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @measures
 def test_a_run_of_some_seconds_ends(local):
     where = local.node("n2")["admin"]
@@ -167,6 +167,7 @@ def test_replies_that_no_operation_gets(reply):
         reply_end(reply, 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("answer", "errors"),
     [
@@ -199,7 +200,7 @@ def test_a_refused_command_is_tried_again(answering: Callable[[bytes], str], mon
     assert outcome.errors.total() == 1
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_a_run_keeps_to_its_rate(local):
     topology = Topology([local.node("n1")["client"]])
     topology.learn()
@@ -217,6 +218,7 @@ def test_commands_for_an_unreachable_node_are_given_up(monkeypatch):
         Topology(["127.0.0.1:1"]).learn()
 
 
+@pytest.mark.slow
 def test_percentiles_are_those_of_the_sorted_latencies():
     chance = random.Random(3)
     seen = [chance.expovariate(100) for _ in range(5000)] + [2.5, 3600.0]

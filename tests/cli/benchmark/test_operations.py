@@ -11,6 +11,7 @@ from eraft.cli import admin
 from eraft.cli.benchmark.operations import Encoder, key_numbers, named
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "gets", "sets", "pairs"),
     [
@@ -38,6 +39,7 @@ def test_keys_have_different_values():
     assert len({data[-12:] for _, data, _ in commands}) == 100
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("zipf", [0, 0.5, 0.99])
 @pytest.mark.parametrize("keys", [1, 10])
 def test_keys_are_as_popular_as_zipf_says(keys, zipf):

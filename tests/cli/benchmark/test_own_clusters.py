@@ -10,7 +10,7 @@ from eraft.cli.benchmark import own_clusters
 from eraft.cli.lifecycle import processes
 
 
-@pytest.mark.slow
+@pytest.mark.system
 def test_an_interrupted_cluster_is_removed(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     before = dict(os.environ)

@@ -69,6 +69,7 @@ def test_the_directory_of_another_node_is_left_alone(tmp_path: Path) -> None:
     assert (result.returncode, "run it with `eraft serve`" in result.stderr) == (2, True)
 
 
+@pytest.mark.ci
 def test_the_server_ends_with_a_pytest_that_is_killed(tmp_path: Path) -> None:
     (tmp_path / "test_user.py").write_text(KILLED_TEST)
     result = subprocess.run(
@@ -84,6 +85,7 @@ def test_the_server_ends_with_a_pytest_that_is_killed(tmp_path: Path) -> None:
     assert not is_open(int((tmp_path / "url").read_text().rpartition(":")[2]))
 
 
+@pytest.mark.ci
 def test_each_test_of_a_user_gets_empty_databases(
     tmp_path: Path, pytestconfig: pytest.Config
 ) -> None:

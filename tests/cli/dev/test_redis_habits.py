@@ -22,6 +22,7 @@ DEBIAN = "/etc/redis/redis.conf"
 needs_redis = pytest.mark.skipif(SERVER is None, reason="needs redis-server")
 
 
+@pytest.mark.ci
 def test_a_password_guards_every_port_and_stays_with_the_data(tmp_path: Path) -> None:
     flags = ("dev", "--port", 0, "--dir", "data")
     bob = ("--user", "bob", "on", ">b", "~*", "+get")
@@ -41,6 +42,7 @@ def test_a_password_guards_every_port_and_stays_with_the_data(tmp_path: Path) ->
         assert Redis.from_url(node.url, password="new").acl_users() == ["default"]
 
 
+@pytest.mark.ci
 def test_the_status_has_the_queues_but_no_name_that_its_user_may_not_read(tmp_path: Path) -> None:
     rules = ("--user", "default", "on", "nopass", "%W~*", "~web:*", "+@all")
     with serving(tmp_path, "dev", "--port", 0, *rules) as node, Redis.from_url(node.url) as client:
@@ -98,6 +100,7 @@ def test_the_file_of_debian_starts_a_daemon(tmp_path: Path) -> None:
     wait_until(lambda: not pid_file.exists(), "the daemon has ended")
 
 
+@pytest.mark.ci
 def test_systemd_and_the_health_check_learn_that_it_serves(tmp_path: Path) -> None:
     variables = {"ERAFT_IMAGE": "1", "ERAFT_DATA_DIR": str(tmp_path)}
     flags = ("--bind", "127.0.0.1", "--port", choose_base_port(1), "--supervised", "systemd")
@@ -110,6 +113,7 @@ def test_systemd_and_the_health_check_learn_that_it_serves(tmp_path: Path) -> No
     assert eraft("ready", **variables).returncode != 0
 
 
+@pytest.mark.ci
 @needs_redis
 @pytest.mark.parametrize("appendonly", ["yes", "no"])
 def test_the_data_of_a_redis_is_loaded_once(tmp_path: Path, appendonly: str) -> None:
@@ -133,6 +137,7 @@ def test_an_append_only_file_is_not_left_aside_for_good(tmp_path: Path) -> None:
     assert not any(tmp_path.glob("eraft-data*"))
 
 
+@pytest.mark.ci
 @needs_redis
 def test_data_that_cannot_be_loaded_in_full_prevents_the_start(tmp_path: Path) -> None:
     with redis_server(tmp_path, cluster=False, flags=["--databases", "32"]) as redis:

@@ -28,6 +28,7 @@ def write(tmp_path):
     return write
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le"])
 @pytest.mark.parametrize("end", ["", "\n", "\r\n", "\nand notes\n"])
 def test_the_first_line_is_the_password_however_it_is_saved(write, encoding, end):

@@ -59,7 +59,7 @@ def test_new_clusters_can_have_a_group_for_each_machine(counts: list[int]) -> No
     check(groups, machine_of)
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @settings(deadline=None)
 @given(machines, machines)
 def test_more_machines_take_their_share(counts: list[int], more: list[int]) -> None:
@@ -88,7 +88,7 @@ def test_replicas_leave_for_another_machine_if_there_is_one() -> None:
     assert replica_placement.successor(groups, 1, 5, {1: "a", 3: "b"}) is None
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @settings(deadline=None)
 @given(machines, machines)
 def test_small_clusters_that_grow_get_all_their_replicas(
@@ -125,7 +125,7 @@ def check_zones(groups: dict[int, list[int]], zone_of: dict[int, str]) -> None:
         assert not vital(nodes, zone_of), f"group {gid} is in {[zone_of[it] for it in nodes]}"
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @settings(deadline=None)
 @given(zones, st.booleans())
 def test_a_new_cluster_survives_the_loss_of_any_zone(zones, per_node: bool) -> None:
@@ -137,7 +137,7 @@ def test_a_new_cluster_survives_the_loss_of_any_zone(zones, per_node: bool) -> N
     check(groups, machine_of)
 
 
-@pytest.mark.slow
+@pytest.mark.system
 @settings(deadline=None)
 @given(zones)
 def test_balancing_repairs_a_cluster_that_was_placed_without_zones(zones) -> None:

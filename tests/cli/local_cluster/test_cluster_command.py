@@ -48,6 +48,7 @@ def client(local):
         yield client
 
 
+@pytest.mark.ci
 def test_start_returns_when_the_cluster_serves(local, client):
     report = local.status()
     assert report["opened"]
@@ -90,6 +91,7 @@ def test_other_flags_are_refused(local):
     assert local.file() == before
 
 
+@pytest.mark.ci
 def test_a_killed_node_is_gone_when_kill_returns(local):
     pid = local.node("n2")["pid"]
     result = local.cluster("kill", "n2")
@@ -101,6 +103,7 @@ def test_a_killed_node_is_gone_when_kill_returns(local):
     assert "DOWN" in local.cluster("status").stdout
 
 
+@pytest.mark.ci
 def test_writes_go_on_without_a_node_and_it_catches_up(local, client):
     victim = local.status()["groups"][1]["leader"]
     local.cluster("kill", f"n{victim}")
@@ -126,6 +129,7 @@ def test_writes_go_on_without_a_node_and_it_catches_up(local, client):
     assert [client.get(f"without{n}") for n in range(50)] == [str(n) for n in range(50)]
 
 
+@pytest.mark.ci
 def test_the_last_of_three_nodes_reports_what_is_not_served(local):
     assert eraft("status", "--dir", local.directory, "--no-keys").returncode == 0
     assert local.status()["metaserver"] == "answers"
@@ -155,6 +159,7 @@ def test_the_last_of_three_nodes_reports_what_is_not_served(local):
     assert eraft("status", "--node", dead, "--node", where).stdout.splitlines()[:1] == lines[:1]
 
 
+@pytest.mark.system
 def test_a_node_that_the_others_refuse_is_named_with_the_reason(local):
     identity = Path(local.node("n3")["data_dir"], "identity.json")
     before = identity.read_text()
@@ -184,6 +189,7 @@ def test_a_node_that_the_others_refuse_is_named_with_the_reason(local):
     wait_until(lambda: local.status()["served"], "node 3 takes part again")
 
 
+@pytest.mark.system
 def test_a_group_that_joined_by_mistake_does_no_harm_and_can_leave(local):
     where = ("--node", local.node("n1")["admin"])
     made = eraft("meta", "join", 4, 2, 3, *where).stdout.splitlines()
@@ -215,6 +221,7 @@ def test_a_group_that_joined_by_mistake_does_no_harm_and_can_leave(local):
     wait_until(lambda: replicas() == 0, "group 5 is gone from all nodes")
 
 
+@pytest.mark.system
 def test_what_operators_want_of_the_buckets_is_said_and_can_be_taken_back(local, client):
     where = ("--node", local.node("n1")["admin"])
 
@@ -252,6 +259,7 @@ def test_restart_of_a_running_node_stops_it_first(local):
     assert answers(local.node("n1")["client"])
 
 
+@pytest.mark.ci
 def test_a_paused_node_is_paused_until_it_is_resumed(local):
     pid = local.node("n3")["pid"]
     assert local.cluster("pause", "n3").returncode == 0
@@ -276,6 +284,7 @@ def test_an_impossible_operation_says_why(local):
     assert "n2 is stopped" in result.stderr
 
 
+@pytest.mark.ci
 def test_the_command_runs_from_any_directory(local, tmp_path):
     local.cluster("kill", "n2")
     node = local.node("n2")
@@ -289,6 +298,7 @@ def test_the_command_runs_from_any_directory(local, tmp_path):
     assert read_pid(node["data_dir"]) is None
 
 
+@pytest.mark.ci
 def test_stop_and_start_keep_what_was_written(local, client):
     client.set("kept", "yes")
     pids = [node["pid"] for node in local.file()["nodes"]]
@@ -305,6 +315,7 @@ def test_stop_and_start_keep_what_was_written(local, client):
     assert client.get("kept") == "yes"
 
 
+@pytest.mark.ci
 @pytest.mark.usefixtures("compiled")
 @pytest.mark.parametrize("impl", ["python", "cython"])
 def test_a_directory_serves_either_implementation(local, client, impl):
@@ -317,6 +328,7 @@ def test_a_directory_serves_either_implementation(local, client, impl):
     assert (client.get("before"), client.get("after")) == (impl, impl)
 
 
+@pytest.mark.ci
 def test_a_start_that_fails_leaves_nothing_running(tmp_path):
     local = Local(tmp_path)
     base = choose_base_port(3)
@@ -355,6 +367,7 @@ def test_another_cluster_on_the_same_ports_is_noticed(local, tmp_path):
     assert local.file() == before
 
 
+@pytest.mark.ci
 def test_a_cluster_can_have_a_single_node(tmp_path):
     local = Local(tmp_path)
     try:

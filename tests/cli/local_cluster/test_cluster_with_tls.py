@@ -12,7 +12,7 @@ from eraft.errors import ConfigError
 from tests.cli.local import SEGMENT_SIZE_BYTES, Local
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_a_new_cluster_has_the_name_of_its_certificate_and_serves_with_tls(tmp_path: Path) -> None:
     ca.make(tmp_path, "shop").issue("local", ["127.0.0.1"], 30)
     files = os.path.relpath(tmp_path, "/")

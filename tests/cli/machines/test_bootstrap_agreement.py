@@ -146,6 +146,7 @@ def test_what_does_not_fit_is_named(
     assert next_step(one.report, answers, "") == Wait(complaint)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(200))
 def test_there_is_one_cluster_whatever_happens(seed: int) -> None:
     """Machines step in any order, go down, and lose their disks, but never all at once.

@@ -122,6 +122,7 @@ def test_the_password_of_an_operator_does_not_become_that_of_a_new_cluster(
     assert ("password_file" in up_command.read(build_parser().parse_args(["up"]))) == is_set
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("host", ["m2", "m2.example.org"])
 def test_a_machine_is_called_as_its_host(monkeypatch, host):
     monkeypatch.setattr(socket, "gethostname", lambda: host)

@@ -44,6 +44,7 @@ def test_all_that_will_not_work_is_named(cli, tmp_path) -> None:
     assert "+psync" in report["cannot_follow"] and report["disk_bytes"] > 3 * 17 * 2**20
 
 
+@pytest.mark.ci
 def test_a_redis_cluster_needs_cluster_mode_and_what_is_refused_is_unknown(cli, tmp_path) -> None:
     with redis_server(tmp_path) as redis:
         redis.execute(b"ACL", b"SETUSER", b"default", b"-config")

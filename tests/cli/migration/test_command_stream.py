@@ -43,6 +43,7 @@ def test_damage_is_no_mere_end(wrong: bytes) -> None:
         list(stream_of(DATA + wrong).read(len(DATA + wrong)))
 
 
+@pytest.mark.slow
 def test_a_large_transaction_is_not_kept_in_memory(monkeypatch) -> None:
     monkeypatch.setattr(command_stream, "_WINDOW_BYTES", 1000)
     data = encode("MULTI") + encode("SET", "a", "v" * 500) * 2000 + encode("EXEC")

@@ -56,6 +56,7 @@ def test_no_other_node_is_taken_for_the_one_that_is_meant(source):
         sources.connect(master, Credentials())
 
 
+@pytest.mark.ci
 def test_a_node_that_cannot_be_reached_is_named(source):
     configure(source, "cluster-preferred-endpoint-type", b"ip")
     configure(source, "cluster-announce-ip", NOWHERE)

@@ -165,6 +165,7 @@ def test_a_server_s_expiry_times_stay_as_they_are(server: Connection) -> None:
             assert [target.execute("PEXPIRETIME", it) for it in (name, name + b"s")] == [wanted] * 2
 
 
+@pytest.mark.ci
 def test_the_report_lists_each_key_that_stays_behind(server: Connection, tmp_path) -> None:
     server.execute(b"RPUSH", b"huge\n\xff", b"a", bytes(limits.ADMIN_REPLY_BYTES + 1))
     server.execute(b"XGROUP", b"CREATE", "größe".encode(), b"g" * 241, b"$", b"MKSTREAM")

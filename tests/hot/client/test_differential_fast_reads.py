@@ -15,7 +15,7 @@ from eraft.shardkv.shard_state_machine import ClockBehind, ShardStateMachine
 from eraft.storage.replica_rows import MemoryStore, ReplicaRows
 from tests.hot.differential import thorough
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.ci
 
 
 KEYS = [b"a", b"b", b"c", b"d"]

@@ -143,6 +143,7 @@ def act(connection: Connection, step: tuple[Any, ...]) -> Any:
     return state(connection)
 
 
+@pytest.mark.ci
 @thorough
 @given(streams(), st.data())
 def test_any_stream(pieces: list[bytes], data: st.DataObject) -> None:
@@ -156,6 +157,7 @@ def test_any_stream(pieces: list[bytes], data: st.DataObject) -> None:
         assert act(ours, step) == act(theirs, step), step
 
 
+@pytest.mark.ci
 @thorough
 @given(st.lists(plain, max_size=20), st.integers(1, 40))
 def test_fast_path_commands_in_equal_pieces(parts: list[bytes], size: int) -> None:
@@ -211,6 +213,7 @@ def built(resp: Any, value: Any) -> Any:
     return value
 
 
+@pytest.mark.ci
 @thorough
 @given(st.lists(values, max_size=6), st.integers(-1, 7), st.integers(-1, 7), st.integers(1, 4))
 def test_replies(replies: list[Any], start: int, stop: int, protocol: int) -> None:

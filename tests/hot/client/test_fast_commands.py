@@ -16,6 +16,9 @@ from eraft.shardkv.command_table.specs import COMMANDS, Kind
 from tests.hot.differential import thorough
 from tests.hot.parsing import BUCKETS, PREFIXES, Connection, command
 
+pytestmark = pytest.mark.slow
+
+
 PLAIN_COMMANDS = fast_path_commands()
 KEY = b"k"  # of an odd bucket, so of batch 2
 NX = FastOption(b"NX", 1)
@@ -227,7 +230,6 @@ def calls(draw: st.DrawFn) -> list[bytes]:
     return args
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("resp", [compiled, pure], ids=["cython", "python"])
 @thorough
 @given(calls())

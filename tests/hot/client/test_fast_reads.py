@@ -25,6 +25,7 @@ def test_values(twin: Any) -> None:
                 assert (counts.hits, counts.misses) == (stop - start - misses, misses)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("expiry_ms", "clock_ms", "now_ms", "expected"),
     [

@@ -57,6 +57,7 @@ def is_fast(connection, line):
     return admitted(connection, line.encode().split()) is not None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("tag", [b"", TAG])
 def test_every_command_is_admitted_as_on_the_slow_path(twin, tag):
     rng, counts = Random(1), Counter()
@@ -80,6 +81,7 @@ def test_every_command_is_admitted_as_on_the_slow_path(twin, tag):
     assert never == {*ESTIMATED.split(), *WAITING.split()}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("line", "fast"),
     [
@@ -111,6 +113,7 @@ def test_only_calls_with_a_small_bound_are_admitted(twin, line, fast):
     assert is_fast(connect(twin.resp), line) == fast
 
 
+@pytest.mark.slow
 def test_no_number_makes_a_write_reserve_less_than_one_value(twin):
     rng, table = Random(2), twin.resp.CommandTable((), inspectors=inspectors())
     for spec in specs(Kind.WRITE):
@@ -158,6 +161,7 @@ def test_a_relayed_batch_has_no_more_elements_than_the_leader_takes(twin):
     assert count == limits.RELAY_RESERVED_BYTES // VALUE_BYTES // 4 - 2  # their bytes count too
 
 
+@pytest.mark.slow
 def test_a_relayed_batch_has_no_more_inspections_than_the_leader_makes(twin):
     connection, destroy = connect(twin.resp, TAG), command(b"XGROUP", b"DESTROY", b"k", b"g")
     for _ in range(limits.RELAY_INSPECTIONS + 1):
@@ -197,6 +201,7 @@ def skip_cheap(twin, *lines, max_values=6, inspections=9):
     return scanner.skip_cheap(batch, max_values), scanner.count
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "stop",
     [

@@ -42,6 +42,7 @@ def test_a_token(connection: Connection) -> None:
     assert connection.calls == {b"ERAFT.ONCE": (1, 0, 0)}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "commands",
     [
@@ -60,6 +61,7 @@ def test_other_transactions_are_handed_out(connection: Connection, commands: lis
     assert connection.parse(MULTI + b"".join(commands) + EXEC) == [("COMMAND", [b"MULTI"], 0)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "args",
     [
@@ -133,6 +135,7 @@ def test_a_write_that_returns_a_value_is_not_composed_with_a_token(connection: C
         assert connection.parse(data)[-1][0] == kind
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", ["slow", "watching", "moved", "queueing"])
 def test_nothing_is_composed_otherwise(connection: Connection, case: str) -> None:
     connection.parser.fast = case != "slow"

@@ -19,6 +19,7 @@ def items_of(twin, data: bytes, step: int, discards: bool = True) -> list[tuple]
     return items
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("step", [1, 2, 7, 10_000])
 @pytest.mark.parametrize(
     ("args", "name", "limit"),
@@ -45,6 +46,7 @@ def test_a_command_at_all_limits_is_taken(twin):
     assert items_of(twin, command(*args), 1) == [(twin.resp.COMMAND, args, 0)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("step", [1, 10_000])
 @pytest.mark.parametrize(
     "data",

@@ -148,6 +148,7 @@ def test_a_batch_that_waits_for_a_size(twin: Any, owner: Owner) -> None:
     assert called == [10, 21, 24, 1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [63, 64, 65, 200])
 def test_many_replies_can_leave_at_once(owner: Owner, count: int) -> None:
     slots = [owner.queue.open(1, PLAIN, 1.0) for _ in range(count + 2)]

@@ -25,6 +25,7 @@ def scan(twin, commands: bytes, max_values: int) -> tuple[int, int, int]:
     return scanner.skip_cheap(batch, max_values), scanner.count, scanner.offset
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", STOPS)
 def test_only_cheap_commands_are_passed_over(twin, name):
     assert scan(twin, CHEAP + STOPS[name], 9) == (1, 2, len(CHEAP))

@@ -175,6 +175,7 @@ def test_a_full_batch_stops_its_writes(twin: Any) -> None:
 # What is not admitted
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "args",
     [
@@ -242,6 +243,7 @@ def test_a_write_that_is_not_light_is_handed_out(connection: Connection) -> None
 # Forms
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "data",
     [
@@ -336,6 +338,7 @@ def test_limits_of_a_command(twin: Any) -> None:
     assert connection.parse(command(*fits, b"w" * (260 - size - 1)))[0][0] == "COMMAND"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("data", "what"),
     [
@@ -429,6 +432,7 @@ def test_an_announcement_costs_nothing(connection: Connection) -> None:
     assert most < 4 * KIB
 
 
+@pytest.mark.slow
 def test_half_a_command_costs_what_has_arrived(connection: Connection) -> None:
     head = b"*3\r\n$3\r\nSET\r\n$1\r\na\r\n$%d\r\n" % VALUE_BYTES
     piece = bytes(4096)
@@ -445,6 +449,7 @@ def test_half_a_command_costs_what_has_arrived(connection: Connection) -> None:
     assert most <= 3 * arrived
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rest", [b"", b"*3\r\n$3\r\nSE"])
 def test_what_is_parsed_costs_nothing(connection: Connection, rest: bytes) -> None:
     data = command(b"SET", b"a", bytes(VALUE_BYTES)) + 1000 * command(b"PING") + rest
@@ -460,6 +465,7 @@ def test_what_is_parsed_costs_nothing(connection: Connection, rest: bytes) -> No
     assert left < 16 * KIB
 
 
+@pytest.mark.slow
 def test_a_parser_that_holds_nothing_has_no_buffer(twin: Any) -> None:
     data = command(b"PING", bytes(3000))
 
@@ -472,6 +478,7 @@ def test_a_parser_that_holds_nothing_has_no_buffer(twin: Any) -> None:
     assert memory_of(lambda: parse(connection))[0] < KIB
 
 
+@pytest.mark.slow
 def test_a_broken_parser_costs_nothing(connection: Connection) -> None:
     def parse() -> None:
         connection.parse(b"*2\r\n$900000\r\n" + bytes(800_000))

@@ -186,6 +186,7 @@ def test_reading_may_pause_behind_a_held_command_only_with_input_or_scarce_memor
     assert asked == (bool(behind) or scarce or not client.client_input.awaits)
 
 
+@pytest.mark.slow
 def test_replies_leave_and_what_does_not_fit_is_kept(server: Server) -> None:
     quick, slow = server.clients
     for client, size_bytes in ((quick, 10), (slow, 64 << 20)):

@@ -56,6 +56,7 @@ def test_read_command(twin: Any) -> None:
     assert offset == len(payload)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("data", "place"),
     [
@@ -111,6 +112,7 @@ def applied(rows: ReplicaRows, commands: bytes, **entry: Any) -> list[Any]:
     return replies
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "reply"),
     [
@@ -145,6 +147,7 @@ def test_fast_path_writes_have_compiled_handlers(
     assert applied(rows, command(*text.split())) == [reply]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "text",
     [

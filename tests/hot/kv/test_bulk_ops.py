@@ -22,6 +22,7 @@ def test_bits_are_counted(twin: Any) -> None:
         assert twin.bulk_ops.count_bits(data[-size:] if size else b"") == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("operation", OPERATIONS)
 def test_bits_are_combined(twin: Any, operation: bytes) -> None:
     values = [bytes(range(start, start + size)) for start, size in ((3, 9), (20, 20), (90, 0))]
@@ -43,6 +44,7 @@ def test_checksums_are_those_of_redis(twin: Any) -> None:
     assert twin.bulk_ops.crc64(b"23456789", twin.bulk_ops.crc64(b"1")) == 0xE9C6D914C4B8D9CA
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("data", "expected"),
     [

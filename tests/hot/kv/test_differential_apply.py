@@ -9,7 +9,7 @@ from eraft._pure.kv import apply as pure
 from tests.hot.differential import agree, thorough
 from tests.hot.parsing import command
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.ci
 
 
 commands = st.lists(st.binary(max_size=40), min_size=1, max_size=5).map(lambda args: command(*args))

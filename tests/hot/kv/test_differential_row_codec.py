@@ -28,6 +28,7 @@ shared = st.sampled_from([b"", bytes(8), bytes(15), bytes(16), b"x" * 16])
 row_keys = st.builds(bytes.__add__, shared, st.binary(max_size=3))
 
 
+@pytest.mark.ci
 @thorough
 @given(st.dictionaries(row_keys, st.none() | st.binary(max_size=3)))
 def test_sorted_rows(rows: dict[bytes, bytes | None]) -> None:
@@ -36,6 +37,7 @@ def test_sorted_rows(rows: dict[bytes, bytes | None]) -> None:
     assert compiled.sorted_rows(rows) == pure.sorted_rows(rows) == expected
 
 
+@pytest.mark.ci
 @thorough
 @given(st.dictionaries(row_keys, st.none()), row_keys, row_keys)
 def test_sorted_rows_of_a_range(rows: dict[bytes, bytes | None], start: bytes, end: bytes) -> None:

@@ -8,6 +8,8 @@ import pytest
 from eraft.errors import InvariantViolation
 from tests.hot.row_bytes import FOO, PREFIX, digested, row, row_key
 
+pytestmark = pytest.mark.slow
+
 
 def test_the_sizes_of_the_headers(twin: Any) -> None:
     assert twin.row_codec.ROW_HEADER_BYTES == 17

@@ -10,6 +10,9 @@ from eraft._core.kv import ticket_index as compiled
 from eraft._pure.kv import ticket_index as pure
 from eraft.storage.replica_rows import MemoryStore, ReplicaRows
 
+pytestmark = pytest.mark.slow
+
+
 KEYS = [b"a", b"b", b"c"]
 
 

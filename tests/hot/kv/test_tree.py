@@ -205,6 +205,7 @@ def test_a_sound_page_that_is_too_large_is_refused(twin: Any) -> None:
         twin.check_page(encode_page(0, items))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("twin", TWINS)
 def test_a_tree_is_collected_with_the_view_that_counts_its_work(twin: Any) -> None:
     """Blocked clients and backups drop their views with open trees."""

@@ -22,6 +22,7 @@ def slow_committed(match: dict[int, int], voters: Sequence[int], outgoing: Seque
     return min(slow_quorum([match[replica] for replica in half]) for half in (voters, outgoing))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("indexes", "expected"),
     [

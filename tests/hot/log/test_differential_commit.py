@@ -27,6 +27,7 @@ def test_quorum_index(batch: list[int]) -> None:
     agree(compiled.quorum_index, pure.quorum_index, batch)
 
 
+@pytest.mark.ci
 @thorough
 @given(st.lists(ids, max_size=7), st.lists(ids, max_size=4), st.lists(calls, max_size=30))
 def test_match_table(

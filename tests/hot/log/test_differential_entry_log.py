@@ -57,6 +57,7 @@ def run(log: Any, call: tuple[Any, ...]) -> Any:
     return result, log.base_index, log.base_term, log.last_index, log.last_term, log.size_bytes
 
 
+@pytest.mark.ci
 @thorough
 @given(st.sampled_from([(0, 0), (3, 2)]), st.lists(calls, max_size=40))
 def test_any_sequence_of_calls(base: tuple[int, int], script: list[tuple[Any, ...]]) -> None:
@@ -65,6 +66,7 @@ def test_any_sequence_of_calls(base: tuple[int, int], script: list[tuple[Any, ..
         assert run(ours, call) == run(theirs, call), call
 
 
+@pytest.mark.ci
 @thorough
 @given(blobs(), st.binary(max_size=30))
 def test_check_entries(blob: bytes, noise: bytes) -> None:

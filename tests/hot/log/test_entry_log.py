@@ -191,6 +191,7 @@ MALFORMED = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("message", "blob"), MALFORMED.items())
 def test_malformed_entries_change_nothing(twin: Any, message: str, blob: bytes) -> None:
     log = twin.entry_log.EntryLog()

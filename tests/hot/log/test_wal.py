@@ -89,6 +89,7 @@ def test_a_flipped_bit_anywhere_in_a_large_record(twin: Any) -> None:
         record[place] ^= 1 << place % 8
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("length", [0, 16, 17, 18, 40])
 @pytest.mark.parametrize("count", [0, 1, 2, 2**32 - 1])
 def test_items_that_do_not_fill_the_body(twin: Any, length: int, count: int) -> None:
@@ -101,6 +102,7 @@ def test_items_that_do_not_fill_the_body(twin: Any, length: int, count: int) -> 
     assert status == (twin.wal.VALID if fits else twin.wal.BAD_ITEMS)
 
 
+@pytest.mark.slow
 @given(u64, u64, u64, u64, items_lists)
 def test_the_twins_make_the_same_bytes(
     salt: int, sequence: int, position: int, durable: int, items: list[Any]

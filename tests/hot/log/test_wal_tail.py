@@ -10,6 +10,9 @@ from eraft._pure.log.entry_log import encode_entry
 from eraft.errors import ProtocolError
 from tests.hot.twin import Twin
 
+pytestmark = pytest.mark.slow
+
+
 ENTRY = encode_entry(1, 0, b"payload")
 HARD_STATE = bytes(range(24))
 SEGMENT = 3

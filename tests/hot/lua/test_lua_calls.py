@@ -15,6 +15,7 @@ def lua() -> LuaRuntime:
     return LuaRuntime(encoding=None, unpack_returned_tuples=True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("values", [[], [None], *([it] for it in VALUES), VALUES, VALUES * 40])
 def test_values_stay_the_same(twin: Twin, lua: LuaRuntime, values: list[Any]) -> None:
     calls, taken = twin.lua_calls.Calls(lua), []

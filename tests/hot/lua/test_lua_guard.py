@@ -14,6 +14,7 @@ LOOP = b"for n = 1, ... do end return 1"
 CATCH = b"while true do pcall(...) end"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("source", "argument", "seconds", "reason"),
     [

@@ -100,7 +100,7 @@ def expression(rng, depth=0):
     return "{" + ",".join(items + rng.sample(FIELDS, rng.random() < 0.2)) + "}"
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_whole_and_damaged_messages_are_unpacked_alike(same_reply):
     rng = Random(1)
     for _ in range(1000):
@@ -110,18 +110,21 @@ def test_whole_and_damaged_messages_are_unpacked_alike(same_reply):
             same_reply(SHOW_UNPACKED, it)
 
 
+@pytest.mark.slow
 def test_random_replies_are_the_same(same_reply):
     rng = Random(1)
     for _ in range(500):
         same_reply(f"return {expression(rng)}".encode())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("depth", [7, 8, 9, 60])
 def test_deep_values_stay_whole(same_reply, depth):
     reply = same_reply(b"return cmsgpack.unpack(ARGV[1])", b"\x91" * depth + b"\5")
     assert reply == b"*1\r\n" * depth + b":5\r\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [*range(124, 130), 4093, 4094])
 def test_long_values_stay_whole(same_reply, count):
     reply = same_reply(b"return cmsgpack.unpack(ARGV[1])", struct.pack(f">BH{count}x", 0xDC, count))

@@ -62,18 +62,21 @@ def streams(draw: st.DrawFn) -> list[bytes]:
     ]
 
 
+@pytest.mark.ci
 @thorough
 @given(u64, st.lists(messages, max_size=5))
 def test_encode_messages(version: int, batch: list[Message]) -> None:
     agree(compiled.encode_messages, pure.encode_messages, version, batch)
 
 
+@pytest.mark.ci
 @thorough
 @given(u64, messages)
 def test_encode_head(version: int, message: Message) -> None:
     agree(compiled.encode_head, pure.encode_head, version, message)
 
 
+@pytest.mark.ci
 @thorough
 @given(bodies(), st.binary(max_size=100))
 def test_decode_messages(body: bytes, noise: bytes) -> None:

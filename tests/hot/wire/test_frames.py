@@ -45,6 +45,7 @@ def raft_body(version: int, messages: list[Message]) -> bytes:
     return struct.pack("<QI", version, len(messages)) + b"".join(map(body_of, messages))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [*range(9), 255])
 @pytest.mark.parametrize("size", [0, 1, 15, 16, 100, 8190, 8191, 8192, 100_000])
 def test_encode_frame(twin: Any, kind: int, size: int) -> None:
@@ -146,6 +147,7 @@ MALFORMED = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("message", "body"), MALFORMED.items())
 def test_malformed_messages(twin: Any, message: str, body: bytes) -> None:
     with pytest.raises(ProtocolError, match=f"^{message}$"):

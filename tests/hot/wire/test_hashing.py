@@ -4,6 +4,9 @@ from typing import Any
 
 import pytest
 
+pytestmark = pytest.mark.slow
+
+
 # From redis-server 7.0.15, CLUSTER KEYSLOT.
 REDIS_SLOTS = {
     b"": 0,

@@ -23,6 +23,7 @@ def encoded(resp: Any, value: Any, protocol: int) -> bytes:
     return data
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("value", "resp2", "resp3"),
     [

@@ -10,6 +10,9 @@ from hypothesis import strategies as st
 from eraft._pure.wire import reply_codec as pure
 from eraft.errors import ProtocolError
 
+pytestmark = pytest.mark.slow
+
+
 LINE = st.binary(max_size=20).map(lambda text: text.translate(None, b"\r\n"))
 
 
@@ -33,7 +36,6 @@ def replies_of(resp):
     )
 
 
-@pytest.mark.slow
 @given(data=st.data())
 def test_a_cached_reply_is_the_same_to_clients_of_both_protocols(twin, data) -> None:
     reply = data.draw(replies_of(twin.resp))
@@ -46,7 +48,6 @@ def test_a_cached_reply_is_the_same_to_clients_of_both_protocols(twin, data) -> 
     assert pure.encode(pure.decode(kept)) == kept
 
 
-@pytest.mark.slow
 @given(parts=st.lists(st.sampled_from([*b"* % & $ = : - _ 0 1 2 99".split(), b"\r\n"])))
 def test_other_bytes_are_malformed_or_a_reply(twin, parts: list[bytes]) -> None:
     with suppress(ProtocolError):

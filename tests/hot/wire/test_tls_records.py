@@ -17,6 +17,7 @@ def pair(twin: Any, tmp_path: Path, request: pytest.FixtureRequest) -> tuple[Any
     return tls_pair(twin.tls_records, tmp_path, request.param)
 
 
+@pytest.mark.slow
 def test_a_complete_record_never_stays_behind(pair: tuple[Any, Any]) -> None:
     chance = random.Random(1)
     for sender, receiver in (pair, pair[::-1]) * 20:

@@ -72,6 +72,7 @@ async def test_a_read_that_need_not_wait_is_answered_before_the_end_of_its_input
         assert reply.startswith(b"*1\r\n")
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("reads", [True, False])
 async def test_an_element_stays_in_its_ticket_until_the_kernel_has_all_of_it(
     tmp_path: Path, reads: bool

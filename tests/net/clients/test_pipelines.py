@@ -33,6 +33,7 @@ async def write_and_read(stream: Stream, name: str, ends: bool = False) -> None:
         assert await stream.reader.readexactly(len(reply)) == reply
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("tls", [False, True], ids=["plain", "tls"])
 async def test_a_pipeline_may_be_written_before_its_replies_are_read(
     tmp_path: Path, tls: bool
@@ -44,6 +45,7 @@ async def test_a_pipeline_may_be_written_before_its_replies_are_read(
         stream.writer.close()
 
 
+@pytest.mark.ci
 async def test_what_was_sent_before_the_end_is_answered(tmp_path: Path) -> None:
     async with serving_tls(tmp_path) as server:
         stream = await Stream.to(server.options.client)
@@ -52,6 +54,7 @@ async def test_what_was_sent_before_the_end_is_answered(tmp_path: Path) -> None:
         stream.writer.close()
 
 
+@pytest.mark.system
 async def test_clients_that_need_more_memory_than_there_is_end_one_after_the_other(
     tmp_path: Path,
 ) -> None:
@@ -74,6 +77,7 @@ async def test_clients_that_need_more_memory_than_there_is_end_one_after_the_oth
             stream.writer.close()
 
 
+@pytest.mark.ci
 async def test_silent_clients_do_not_keep_memory_from_others(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -75,6 +75,7 @@ async def take_count(server: Server) -> int:
     return count
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("mode", ["cluster", "standalone"])
 async def test_a_pipeline_is_executed_up_to_a_blocking_command(
     tmp_path: Path, mode: str, no_collector: None

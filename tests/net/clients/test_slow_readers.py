@@ -8,7 +8,7 @@ import pytest
 from tests.cluster.nodes import command
 from tests.net.serving import Stream, serving_tls, until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.system
 
 
 @pytest.mark.parametrize("tls", [False, True], ids=["plain", "tls"])

@@ -23,6 +23,7 @@ from tests.net.serving import Stream, serving_tls, trusting, until
 pytestmark = pytest.mark.slow
 
 
+@pytest.mark.system
 async def test_every_reply_comes_whole(tmp_path: Path) -> None:
     async with serving_tls(tmp_path) as server:
         await asyncio.gather(*(talk(server, seed) for seed in range(8)))
@@ -81,6 +82,7 @@ async def test_commands_that_come_with_the_end_are_executed(tmp_path: Path) -> N
         stream.writer.close()
 
 
+@pytest.mark.ci
 async def test_clients_that_reset_their_connections_are_forgotten(tmp_path: Path) -> None:
     async with serving_tls(tmp_path) as server:  # which waits until there are no clients
         context = trusting(server)
@@ -141,6 +143,7 @@ async def test_a_client_without_a_certificate_is_told_so(tmp_path: Path) -> None
         stream.writer.close()
 
 
+@pytest.mark.system
 async def test_replies_wait_for_a_client_that_does_not_read(tmp_path: Path) -> None:
     async with serving_tls(tmp_path) as server:
         stream = await Stream.with_tls(server)

@@ -58,6 +58,7 @@ async def test_between_turns_only_a_few_busy_senders_are_read_from(
     assert max(again) < 2 * FULL_BUFFERS
 
 
+@pytest.mark.system
 async def test_a_pipeline_is_answered_to_its_end_although_nothing_more_is_sent(node: Node) -> None:
     """Also if the client takes its replies late."""
     async with serving(node.options()) as server:
@@ -98,6 +99,7 @@ async def test_a_connection_that_is_paused_does_not_read_on_in_its_turn(node: No
         stream.writer.close()
 
 
+@pytest.mark.ci
 async def test_the_values_that_many_clients_append_to_are_not_all_read_in_one_turn(
     node: Node, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -89,6 +89,7 @@ def test_a_slow_name_service_is_asked_once_and_stops_nothing(
     asyncio.run(main())
 
 
+@pytest.mark.slow
 async def test_a_connection_that_ends_at_once_closes_its_descriptor_only_once() -> None:
     """A link aborts if the process has no descriptor left for its wire."""
     loop = asyncio.get_running_loop()
@@ -110,6 +111,7 @@ async def test_a_connection_that_ends_at_once_closes_its_descriptor_only_once() 
     os.close(fd)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("answer", "error"), [(b"", ConnectionResetError), (b"-ERR no TLS\r\n", ssl.SSLError)]
 )

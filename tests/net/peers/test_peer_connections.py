@@ -48,6 +48,7 @@ def options(tmp_path: Path, other: socket.socket) -> NodeOptions:
     return node.options()
 
 
+@pytest.mark.ci
 async def test_a_node_that_asks_for_much_gets_a_little_at_a_time(
     options: NodeOptions, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -203,6 +203,7 @@ async def status(where: str, with_context: ssl.SSLContext, user: bytes = b"") ->
     return line.split()[1]
 
 
+@pytest.mark.slow
 async def test_a_machine_answers_only_machines_of_its_cluster(certs: Path) -> None:
     options = Node(certs / "n1").options(**certificate_of(certs))
     certificates = Certificates(options, "test")

@@ -50,6 +50,7 @@ def test_keys_are_not_counted_for_clients_that_are_gone(
     assert not node.turn.jobs
 
 
+@pytest.mark.slow
 def test_operators_that_are_gone_leave_the_metaserver_to_others() -> None:
     world = opened()
     world.network.block(1, 2)

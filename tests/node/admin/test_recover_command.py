@@ -1,8 +1,12 @@
 """RECOVER refuses a group that may still elect a leader: entries would be lost for nothing."""
 
+import pytest
+
 from eraft import limits
 from tests.sim.conditions import Conditions
 from tests.sim.opening import opened
+
+pytestmark = pytest.mark.slow
 
 
 def test_a_group_may_elect_a_leader_for_longer_if_elections_are_slow() -> None:

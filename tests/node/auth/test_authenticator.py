@@ -128,6 +128,7 @@ def test_fast_path_writes_of_limited_users_take_the_fast_path(world: World) -> N
         assert statistics.counters["plain_writes"] - before == plain, key
 
 
+@pytest.mark.slow
 def test_users_survive_a_restart_without_the_metaserver(world: World) -> None:
     ask(world, world.connect(1), "ACL SETUSER default >secret")
     world.until(lambda: all(node.authenticator.revision == 1 for node in world.nodes.values()))
@@ -239,7 +240,7 @@ def test_a_command_that_waits_needs_the_permissions_of_its_turn(world: World, co
 LIBRARY = b"#!lua name=l\nredis.register_function('f', function() return '%b' end)"
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_a_node_gets_newer_users_and_functions_without_the_metaserver() -> None:
     world = opened(nodes=6, replicas=3, members=3)
     admin = world.connect(4)
@@ -254,6 +255,7 @@ def test_a_node_gets_newer_users_and_functions_without_the_metaserver() -> None:
     assert ask(world, world.connect(6), "FCALL f 0") == [b"$3", b"new"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("alone", [False, True])
 def test_a_node_that_starts_listens_for_changes_before_it_lets_anybody_in(
     world: World, alone: bool
@@ -302,6 +304,7 @@ def test_a_node_that_knows_it_is_behind_uses_no_old_function_or_password(
     )
 
 
+@pytest.mark.slow
 def test_hearing_of_newer_users_again_does_not_keep_an_old_password_valid(world: World) -> None:
     ask(world, world.connect(1), "ACL SETUSER x on >p")
     node = world.nodes[1]
@@ -312,6 +315,7 @@ def test_hearing_of_newer_users_again_does_not_keep_an_old_password_valid(world:
     assert node.authenticator.authenticate(b"x", b"p", ("a:1", "b:1")) is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("heals", [True, False])
 def test_a_new_connection_waits_for_the_newest_default_user(world: World, heals: bool) -> None:
     behind = world.others(world.leader(0))[0]
@@ -332,6 +336,7 @@ def test_a_revision_that_the_metaserver_does_not_have_is_forgotten(world: World)
     assert ask(world, world.connect(1), "PING") == [b"+PONG"]
 
 
+@pytest.mark.slow
 def test_a_change_without_an_answer_has_an_unknown_outcome(world: World) -> None:
     world.isolate(1)
     client = world.connect(1)

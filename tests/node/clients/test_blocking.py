@@ -109,7 +109,7 @@ XREAD BLOCK 1 STREAMS k $ | XREAD BLOCK -1 STREAMS k $ | XREAD BLOCK 0 STREAMS k
 """
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @pytest.mark.parametrize("protocol", [2, 3])
 def test_replies_are_those_of_redis(
     world: World, client: Conversation, redis: Connection, protocol: int
@@ -135,6 +135,7 @@ def test_elements_go_to_the_oldest_waiters_in_the_entry_of_their_push(
     assert last_index(world) == first_index + 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "behind", ["DEL k", "LPOP k", "EVAL \"return redis.call('DEL', 'k')\" 1 k"]
 )
@@ -291,6 +292,7 @@ def test_a_timeout_does_not_end_a_command_while_its_pop_is_under_way(world: Worl
     assert waiter.received == popped("k", "a")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("timeout", ["0", "0.05"])
 def test_a_leader_that_is_cut_off_answers_no_null_and_keeps_nobody_waiting(
     world: World, timeout: str
@@ -378,6 +380,7 @@ def test_a_pop_that_ends_with_an_error_has_no_effect(world: World) -> None:
     assert world.connect(world.leader(1)).ask("LLEN k") == b":1\r\n"
 
 
+@pytest.mark.slow
 def test_waiters_follow_their_bucket_to_another_group_on_their_node() -> None:
     world, node_id = led_by_one()
     (key,) = keys_of(world, 1, 1)

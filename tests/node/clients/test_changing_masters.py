@@ -85,6 +85,7 @@ def test_a_scan_keeps_a_group_whose_leader_moves(monkeypatch: pytest.MonkeyPatch
     assert sorted([*found, *scan]) == keys_in(world)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["FLUSHALL", "SCAN 0", "KEYS *", "DBSIZE", "RANDOMKEY"])
 def test_only_older_connections_of_redis_py_are_refused_and_only_once(command: str) -> None:
     world = filled(1, 2)
@@ -95,6 +96,7 @@ def test_only_older_connections_of_redis_py_are_refused_and_only_once(command: s
         assert client.ask(command)[:1] in b"+*:$"
 
 
+@pytest.mark.slow
 def test_between_two_masters_only_the_one_that_has_lost_a_group_refuses() -> None:
     world = filled(1, 2)
     winner, loser = named(world, 1), named(world, 2)
@@ -102,6 +104,7 @@ def test_between_two_masters_only_the_one_that_has_lost_a_group_refuses() -> Non
     assert (winner.ask("DBSIZE"), loser.ask("DBSIZE")) == (b":12\r\n", CHANGED)
 
 
+@pytest.mark.slow
 def test_a_flush_waits_for_the_end_of_a_transfer() -> None:
     world = filled(1, 1)
     client = named(world, 1)
@@ -114,6 +117,7 @@ def test_a_flush_waits_for_the_end_of_a_transfer() -> None:
     assert client.ask("DBSIZE") == b":6\r\n"
 
 
+@pytest.mark.slow
 def test_no_node_leaves_out_a_group_that_has_no_leader() -> None:
     world = filled(1, 2)
     world.isolate(1)
@@ -124,6 +128,7 @@ def test_no_node_leaves_out_a_group_that_has_no_leader() -> None:
     assert client.received == DOWN
 
 
+@pytest.mark.slow
 def test_a_read_that_loses_its_leader_is_served_by_the_follower() -> None:
     world = filled(1, 1)
     client = world.connect(1)

@@ -55,7 +55,7 @@ COMMANDS = (
 )
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @pytest.mark.parametrize("seed", (1, 4, 6))
 def test_random_pipelines_keep_the_rules(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     for name, value in SMALL.items():

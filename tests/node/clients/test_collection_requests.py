@@ -17,6 +17,9 @@ from tests.sim import world as simulated
 from tests.sim.conversation import Conversation, encoded
 from tests.sim.opening import opened
 
+pytestmark = pytest.mark.slow
+
+
 EACH_KIND_OF_REPLY = """
 HSET {k}h f 1 | HGETALL {k}h | HRANDFIELD {k}h -2 WITHVALUES | HGET {k}h no | HINCRBYFLOAT {k}h f .5
 RPUSH {k}l a b c | LMOVE {k}l {k}m LEFT RIGHT | LMPOP 2 {k}no {k}l LEFT COUNT 5 | LPOP {k}l 1
@@ -102,7 +105,7 @@ def on_all_keys(keys: list[bytes]) -> list[tuple[bytes, ...]]:
     )
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @pytest.mark.parametrize(
     "rules",
     [

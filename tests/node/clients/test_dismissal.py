@@ -4,6 +4,8 @@ import pytest
 
 from tests.sim.opening import opened
 
+pytestmark = pytest.mark.slow
+
 
 def test_a_node_that_is_cut_off_closes_idle_and_blocked_connections() -> None:
     world = opened(mode="standalone")
@@ -28,7 +30,6 @@ def test_cluster_mode_closes_nothing() -> None:
     assert not client.closed
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("line", ["INCR n", "EVAL \"return redis.call('INCR', 'n')\" 0"])
 def test_a_node_that_stops_first_answers_what_it_has_taken(line: str) -> None:
     world = opened(mode="standalone")

@@ -81,6 +81,7 @@ def exchange(world: World, victim: Victim, number: int, during: AbstractContextM
     return second.closed
 
 
+@pytest.mark.ci
 def test_an_error_at_any_line_ends_one_connection(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ReplyQueue, "close_on_error", conversation.close_on_error)
     world, victim = opened(2, 1), Victim()

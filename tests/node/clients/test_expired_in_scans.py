@@ -5,6 +5,9 @@ import pytest
 from eraft.databases import MODES
 from tests.sim.opening import opened
 
+pytestmark = pytest.mark.slow
+
+
 NO_KEYS = b"*0\r\n"
 
 

@@ -5,6 +5,7 @@ import pytest
 from tests.sim.conversation import Conversation, encoded
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rule", ["~{k}own*", "~*own"])
 def test_each_key_of_a_command_needs_a_rule(client: Conversation, rule: str) -> None:
     client.ask(f"ACL SETUSER u on >p +@all {rule}", "AUTH u p")

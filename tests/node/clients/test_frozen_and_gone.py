@@ -17,6 +17,7 @@ def hints(world: World, node_id: int) -> int:
     return len(list(rows.scan(*layout.kind_range(rows.generation, layout.EXPIRY))))
 
 
+@pytest.mark.slow
 def test_their_deadlines_are_deleted_on_every_node_also_after_a_restart(
     world: World, client: Conversation, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -43,6 +43,7 @@ def test_rejected_writes_that_do_not_fit_into_the_entry_together_are_refused(
     assert client.ask().startswith(b"+OK\r\n+OK\r\n-TRYAGAIN")
 
 
+@pytest.mark.slow
 def test_an_expensive_write_does_not_share_an_entry_that_rejected_writes_have_overfilled(
     world: World, client: Conversation
 ) -> None:
@@ -57,6 +58,7 @@ def test_an_expensive_write_does_not_share_an_entry_that_rejected_writes_have_ov
     assert replica.applied == index + 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fill", "copy"),
     [

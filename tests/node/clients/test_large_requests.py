@@ -19,6 +19,9 @@ from tests.sim.conversation import Conversation, encoded
 from tests.sim.opening import opened
 from tests.sim.world import World
 
+pytestmark = pytest.mark.slow
+
+
 MEMBERS = [b"%04d" % it for it in range(2000)]
 ENDLESS = encoded(b"EVAL", b"redis.call('set', KEYS[1], 'new') while true do end", b"1", b"{k}")
 KILLED = b"Script killed by user with SCRIPT KILL; nothing was executed\r\n"
@@ -81,7 +84,7 @@ def short_slices(monkeypatch):
 # Values
 
 
-@pytest.mark.slow
+@pytest.mark.system
 def test_a_transaction_stores_and_publishes_the_largest_value(cluster):
     value = bytes(limits.LARGEST_VALUE_BYTES)
     store, publish = encoded(b"SETEX", b"{k}", b"60", value), encoded(b"PUBLISH", b"c", value)
@@ -89,7 +92,6 @@ def test_a_transaction_stores_and_publishes_the_largest_value(cluster):
     assert cluster.ask("STRLEN {k}") == replies(len(value))
 
 
-@pytest.mark.slow
 def test_a_larger_value_is_refused_and_its_connection_stays(cluster):
     cluster.world.nodes[cluster.node_id].service.value_size_bytes = 1024
     large = encoded(b"SET", b"{k}", bytes(1025))
@@ -100,7 +102,6 @@ def test_a_larger_value_is_refused_and_its_connection_stays(cluster):
     assert got.endswith(replies(b"1"))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("watch", [b"WATCH", b"watch"])
 def test_a_discarded_watch_fails_its_transaction(cluster, watch):
     cluster.world.nodes[cluster.node_id].service.value_size_bytes = 1024
@@ -108,7 +109,7 @@ def test_a_discarded_watch_fails_its_transaction(cluster, watch):
     assert cluster.ask(pipeline).endswith(b"+QUEUED\r\n*-1\r\n")
 
 
-@pytest.mark.slow
+@pytest.mark.system
 def test_a_large_command_behind_a_large_script_gets_an_entry_of_its_own():
     cluster = cluster_of("cluster")
     body = b"local m = ARGV[1]:rep(1024) for i = 1, 30 do redis.call('publish', 'a', m) end"
@@ -129,7 +130,7 @@ def test_a_request_has_to_fit_a_frame_with_its_scripts(cluster, monkeypatch):
     assert got.startswith(b":1\r\n-ERR the request and its scripts exceed")
 
 
-@pytest.mark.slow
+@pytest.mark.system
 def test_the_largest_row_moves():
     world, half = standalone(), bytes(limits.LARGEST_VALUE_BYTES - 20)
     client = world.connect(FRONT)
@@ -141,7 +142,6 @@ def test_the_largest_row_moves():
 # Backlogs
 
 
-@pytest.mark.slow
 def test_a_script_logs_only_the_keys_that_it_has_deleted(cluster):
     body = b"""return {redis.call('del', '{k}a', '{k}b', '{k}c', '{k}a'),
         redis.call('unlink', '{k}d'), redis.call('del', unpack(ARGV))}"""
@@ -155,7 +155,6 @@ def test_a_script_logs_only_the_keys_that_it_has_deleted(cluster):
     assert cluster.ask("EXISTS {k}a {k}c {k}7") == replies(0)
 
 
-@pytest.mark.slow
 def test_each_write_gives_a_script_more_time(cluster, short_slices, monkeypatch):
     node = cluster.world.nodes[cluster.world.leader(1)]
     node.options = replace(node.options, script_time_s=0.05)
@@ -170,7 +169,6 @@ def test_each_write_gives_a_script_more_time(cluster, short_slices, monkeypatch)
 # Replies
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("protocol", [2, 3])
 def test_a_reply_beyond_the_fixed_limit_comes_in_slices(cluster, small_pieces, protocol):
     cluster.fill()
@@ -186,7 +184,7 @@ def test_a_reply_beyond_the_fixed_limit_comes_in_slices(cluster, small_pieces, p
     assert cluster.held_bytes() == [0, 0, 0]
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_transactions_mget_and_keys_have_such_replies(cluster, small_pieces):
     cluster.fill()
     keys = [b"{k}%d" % it + 3000 * b"x" for it in range(4)]
@@ -198,7 +196,6 @@ def test_transactions_mget_and_keys_have_such_replies(cluster, small_pieces):
     assert sorted(cluster.ask("KEYS *x").split()[2::2]) == keys
 
 
-@pytest.mark.slow
 def test_a_reply_beyond_the_memory_of_clients_is_refused(cluster, small_pieces):
     cluster.fill()
     cluster.world.nodes[cluster.world.leader(1)].service.memory.limit_bytes = 60_000
@@ -207,7 +204,6 @@ def test_a_reply_beyond_the_memory_of_clients_is_refused(cluster, small_pieces):
     assert cluster.held_bytes() == [0, 0, 0]
 
 
-@pytest.mark.slow
 def test_no_message_comes_within_the_reply_to_a_blocking_read(cluster, small_pieces):
     cluster.ask(*(encoded(b"XADD", b"{k}", b"%d-1" % it, b"f", b"v") for it in range(1, 200)))
     world, reader = cluster.world, cluster.connect()
@@ -220,13 +216,11 @@ def test_no_message_comes_within_the_reply_to_a_blocking_read(cluster, small_pie
     assert expected in reader.received
 
 
-@pytest.mark.slow
 def test_a_muted_reply_sends_no_piece(cluster, small_pieces):
     cluster.fill()
     assert cluster.ask("CLIENT REPLY SKIP", "LRANGE {k}l 0 -1", "LLEN {k}l") == replies(2000)
 
 
-@pytest.mark.slow
 @RELAYED
 @pytest.mark.parametrize("fault", ["lost", "doubled", "crash", "gone"])
 def test_a_fault_between_two_pieces_leaves_no_trace(cluster, small_pieces, fault):
@@ -249,7 +243,6 @@ def test_a_fault_between_two_pieces_leaves_no_trace(cluster, small_pieces, fault
     world.until(lambda: not any(cluster.held_bytes()), ticks=10)
 
 
-@pytest.mark.slow
 @RELAYED
 def test_a_leader_keeps_the_pieces_while_a_slow_front_asks(cluster, small_pieces, monkeypatch):
     cluster.fill()
@@ -258,7 +251,6 @@ def test_a_leader_keeps_the_pieces_while_a_slow_front_asks(cluster, small_pieces
     assert cluster.ask("LRANGE {k}l 0 -1") == replies(MEMBERS)
 
 
-@pytest.mark.slow
 @RELAYED
 def test_a_leader_drops_the_pieces_for_a_front_that_has_died(cluster, small_pieces):
     cluster.fill()
@@ -288,7 +280,6 @@ def test_before_the_upgrade_a_front_asks_for_nothing_new(small_pieces, monkeypat
 # Waiting for others
 
 
-@pytest.mark.slow
 def test_long_reads_hold_up_no_other_connection(cluster, small_pieces, monkeypatch):
     cluster.fill()
     monkeypatch.setattr(limits, "READ_WORK_BYTES", 64 * limits.KIB)
@@ -303,7 +294,6 @@ def test_long_reads_hold_up_no_other_connection(cluster, small_pieces, monkeypat
     cluster.world.until(lambda: all(it.received == expected for it in readers), ticks=2000)
 
 
-@pytest.mark.slow
 def test_the_long_read_of_a_client_that_has_gone_ends(cluster, small_pieces, monkeypatch):
     cluster.fill()
     monkeypatch.setattr(limits, "READ_WORK_BYTES", 4 * limits.KIB)
@@ -325,7 +315,6 @@ def begin_endless(cluster: Cluster) -> Conversation:
     return client
 
 
-@pytest.mark.slow
 def test_the_script_of_a_client_that_has_gone_ends(cluster, short_slices):
     client, other = begin_endless(cluster), cluster.connect()
     other.send("APPEND {k} other")
@@ -340,7 +329,6 @@ def test_the_script_of_a_front_that_has_died_ends(cluster, short_slices):
     cluster.world.until(lambda: not cluster.shard.reserved, ticks=10)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("kill", ["SCRIPT KILL", "FUNCTION KILL"])
 def test_a_killed_script_has_no_effect(cluster, short_slices, kill):
     client = begin_endless(cluster)
@@ -349,7 +337,6 @@ def test_a_killed_script_has_no_effect(cluster, short_slices, kill):
     assert cluster.ask("GET {k}", kill).startswith(b"$-1\r\n-NOTBUSY")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("form", [b"%b", b"MULTI\r\n%bEXEC\r\n"])
 @pytest.mark.parametrize("ticks", [0, 1])
 def test_script_kill_stops_keyless_scripts_that_wait_for_a_dry_run(short_slices, form, ticks):
@@ -363,7 +350,6 @@ def test_script_kill_stops_keyless_scripts_that_wait_for_a_dry_run(short_slices,
     assert b"-NOTBUSY" in answer(cluster.world, clients[-1], "SCRIPT KILL")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("cluster", ["cluster", "standalone"], indirect=True)
 @pytest.mark.parametrize("call", [b"FCALL spin 1 k a", b"FCALL spin 0"])
 def test_function_stats_shows_the_function_that_runs(cluster, short_slices, call):

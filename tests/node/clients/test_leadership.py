@@ -18,6 +18,7 @@ CLIENT_TIMEOUT_S = 5.0
 UNKNOWN = b"-TIMEOUT outcome unknown\r\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("gid", [METASERVER_GID, 1])
 def test_all_nodes_hear_at_once_who_leads_now(world: World, gid: int) -> None:
     world.crash(world.leader(gid))
@@ -41,6 +42,7 @@ def test_commands_are_held_for_as_long_as_an_election_takes(election_ticks: int)
     assert reader.received.startswith((OK + b"$", OK + b"-MOVED"))
 
 
+@pytest.mark.slow
 def test_no_election_takes_longer_than_clients_wait() -> None:
     world = opened(conditions=Conditions(election_ticks=100))
     world.crash(world.leader(1))
@@ -88,6 +90,7 @@ def test_a_read_does_not_wait_for_the_writes_of_others(world: World) -> None:
     assert writer.received == OK + b"$1\r\n1\r\n"
 
 
+@pytest.mark.slow
 def test_a_read_behind_a_write_that_was_overwritten_holds_up_no_later_read(world: World) -> None:
     leader = world.leader(1)
     followers = world.others(leader)
@@ -147,6 +150,7 @@ def test_a_flush_that_one_of_two_groups_refused_has_an_unknown_outcome() -> None
     assert client.received == UNKNOWN
 
 
+@pytest.mark.slow
 def test_a_deposed_leader_does_not_claim_the_term_of_its_successor(world: World) -> None:
     leader = world.leader(1)
     node = world.nodes[leader]

@@ -17,6 +17,7 @@ pytestmark = pytest.mark.slow
 OK = b"+OK\r\n"
 
 
+@pytest.mark.system
 def test_the_expiry_of_many_long_keys_fits_into_entries(world: World, client: Conversation) -> None:
     count = limits.ENTRY_SIZE_BYTES // limits.KEY_SIZE_BYTES + 10
     for number in range(count):
@@ -34,6 +35,7 @@ LARGE = bytes(limits.VALUE_SIZE_BYTES)
 LARGE_REPLY = b"$%d\r\n%b\r\n" % (len(LARGE), LARGE)
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("asked", [b"GET a\r\n", b"GET a\r\nPING\r\n", b"MGET a\r\n"])
 def test_large_replies_come_in_pieces_that_the_client_takes(
     world: World, client: Conversation, asked: bytes
@@ -60,6 +62,7 @@ def test_large_replies_come_in_pieces_that_the_client_takes(
     assert not client.closed
 
 
+@pytest.mark.ci
 def test_large_replies_before_the_end_of_a_connection_are_all_given(
     world: World, client: Conversation
 ) -> None:
@@ -84,6 +87,7 @@ def test_what_a_client_sends_before_it_reads_is_bounded(world: World, client: Co
 GETEX = encoded(b"GETEX", b"a")
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("write", [GETEX, encoded(b"_EXEC", b"a", b"", GETEX)])
 def test_what_the_writes_of_one_entry_answer_is_bounded(
     world: World, client: Conversation, write: bytes
@@ -102,6 +106,7 @@ def test_what_the_writes_of_one_entry_answer_is_bounded(
     assert values[-1].startswith(b"EXECUTED ")
 
 
+@pytest.mark.system
 def test_what_a_transaction_reads_is_bounded(client: Conversation) -> None:
     client.ask(encoded(b"SET", b"{k}a", LARGE))
     client.client.memory.limit_bytes = 2 * (5 * len(LARGE) + limits.MIB)
@@ -206,6 +211,7 @@ def test_nothing_is_read_for_a_client_that_does_not_read_its_replies(client: Con
     assert client.client.reads == 1
 
 
+@pytest.mark.ci
 def test_long_pipelines_of_many_clients_are_parsed_in_several_turns() -> None:
     world = opened(nodes=1)
     clients = [world.connect(1).client for _ in range(20)]

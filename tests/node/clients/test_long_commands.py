@@ -33,6 +33,7 @@ def test_reads_of_collections_share_a_pipeline_with_others(
     assert filled.ask("HLEN {k}h", "HLEN {k}s", "HKEYS {k}h") == replies(1, WRONG_TYPE, [b"f"])
 
 
+@pytest.mark.slow
 def test_a_read_with_an_earlier_read_index_sees_no_part_of_a_transaction(
     world: World, filled: Conversation
 ) -> None:
@@ -66,6 +67,7 @@ def test_nobody_times_out_behind_a_command_that_takes_longer_than_the_deadline(
     assert (reader.received, writer.received) == (replies(b"2"), replies(resp.OK, 300))
 
 
+@pytest.mark.slow
 def test_the_leader_sweeps_the_pages_of_deleted_keys(world: World, filled: Conversation) -> None:
     def pages() -> list[int]:
         found = [node.replicas[1].rows for node in world.nodes.values()]
@@ -76,6 +78,7 @@ def test_the_leader_sweeps_the_pages_of_deleted_keys(world: World, filled: Conve
     world.until(lambda: pages() == [1, 1, 1])
 
 
+@pytest.mark.slow
 def test_pops_of_large_elements_wait_for_room_instead_of_losing_them(
     world: World, client: Conversation, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -92,6 +95,7 @@ def test_pops_of_large_elements_wait_for_room_instead_of_losing_them(
     assert shard.applied - before >= 10
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("first", ["RPUSH {k}jobs last", "RENAME {k}old {k}jobs"])
 def test_a_transaction_that_cannot_return_a_list_does_not_delete_it(
     client: Conversation, monkeypatch: pytest.MonkeyPatch, first: str
@@ -105,7 +109,7 @@ def test_a_transaction_that_cannot_return_a_list_does_not_delete_it(
     assert client.ask(f"LLEN {key}") == replies(300)
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_few_copies_of_a_collection_share_an_entry(world: World, client: Conversation) -> None:
     """Their rows stay in memory until its end."""
     client.ask(encoded(b"RPUSH", b"{k}list", *[bytes(10_000)] * 30))
@@ -140,6 +144,7 @@ def test_a_scan_ends_if_its_rows_stay_torn(world: World, filled: Conversation) -
     assert scanning.received.startswith(b"-CLUSTERDOWN")
 
 
+@pytest.mark.slow
 def test_a_push_in_a_transaction_hides_no_large_element(client: Conversation) -> None:
     client.ask(encoded(b"RPUSH", b"k", bytes(limits.MIB)))
     replies = client.ask("MULTI", "RPUSH k x", *["LRANGE k 0 -1"] * 40, "EXEC")

@@ -65,6 +65,7 @@ def test_a_long_script_takes_effect_once(world: World, client: Conversation) -> 
     )
 
 
+@pytest.mark.slow
 def test_reads_go_on_and_see_nothing_of_it(world: World, client: Conversation) -> None:
     answer(world, client, "SET k old")
     begin(world, ENDLESS)
@@ -73,7 +74,7 @@ def test_reads_go_on_and_see_nothing_of_it(world: World, client: Conversation) -
     assert shard_of(world).reserved
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_those_who_wait_behind_it_meet_no_deadline(world: World) -> None:
     shard, leader = shard_of(world), world.leader(1)
     sent = ["INCR a", "SETRANGE b 1000000 x", script("return redis.call('incr', 'c')", b"c")]
@@ -90,6 +91,7 @@ def test_those_who_wait_behind_it_meet_no_deadline(world: World) -> None:
     assert answer(world, others[0], "EXISTS k") == b":0\r\n"
 
 
+@pytest.mark.slow
 def test_its_entry_has_its_index_its_time_and_nothing_else(
     world: World, client: Conversation
 ) -> None:
@@ -104,12 +106,14 @@ def test_its_entry_has_its_index_its_time_and_nothing_else(
     assert answer(world, client, b"SISMEMBER k %b\r\n" % long.received.split()[1]) == b":0\r\n"
 
 
+@pytest.mark.slow
 def test_the_members_stay_meanwhile(world: World) -> None:
     begin(world, ENDLESS)
     with world.acting(world.leader(1)), pytest.raises(ConfChangeRefused, match="long script"):
         change_members(shard_of(world), [], [], print)
 
 
+@pytest.mark.slow
 def test_it_runs_again_if_another_entry_takes_its_index(world: World) -> None:
     long = begin(world, f"local n = redis.call('incr', 'k') {BUSY} return n")
     with world.acting(world.leader(1)):
@@ -117,6 +121,7 @@ def test_it_runs_again_if_another_entry_takes_its_index(world: World) -> None:
     assert answer(world, long) == b":2\r\n"
 
 
+@pytest.mark.slow
 def test_it_leaves_nothing_if_its_node_stops_leading(world: World) -> None:
     threads, old = threading.active_count(), world.leader(1)
     long = begin(world, ENDLESS)
@@ -128,6 +133,7 @@ def test_it_leaves_nothing_if_its_node_stops_leading(world: World) -> None:
     assert answer(world, world.connect(world.leader(1)), "EXISTS k") == b":0\r\n"
 
 
+@pytest.mark.slow
 def test_it_ends_without_effect_after_its_time(world: World, client: Conversation) -> None:
     node = world.nodes[world.leader(1)]
     node.options = replace(node.options, script_time_s=0.002)
@@ -176,6 +182,7 @@ def test_a_script_that_names_no_key_may_be_long(end: str) -> None:
     assert replies.endswith(b"+QUEUED\r\n*1\r\n:1\r\n+PONG\r\n")
 
 
+@pytest.mark.slow
 def test_one_that_names_no_key_is_refused_without_a_leader(world: World) -> None:
     client = world.connect(world.leader(1))
     world.isolate(client.node_id)
@@ -215,7 +222,7 @@ def test_it_has_more_room(monkeypatch: pytest.MonkeyPatch, limit: str, body: str
     assert client.ask("RPUSH k a b c", script(body, b"k")) == b":3\r\n:3\r\n"
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_a_short_script_that_names_no_key_is_refused_without_a_leader() -> None:
     world = reopened(1, 3, 1, Conditions())
     client = world.connect(world.leader(1))

@@ -13,6 +13,7 @@ from tests.sim.opening import opened
 NOT_YET = b" needs the upgrade of the cluster to be finished: `eraft upgrade finish`\r\n"
 
 
+@pytest.mark.slow
 def test_setbit_is_refused_until_the_cluster_uses_version_2(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -11,6 +11,9 @@ from tests.sim.conversation import Conversation
 from tests.sim.opening import opened
 from tests.sim.world import World
 
+pytestmark = pytest.mark.slow
+
+
 OK = b"+OK\r\n"
 
 
@@ -77,7 +80,6 @@ def clients(monkeypatch: pytest.MonkeyPatch) -> tuple[World, Conversation, Conve
     return world, other, client
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("steps", range(4))
 def test_a_read_that_waits_for_a_large_reply_to_leave_is_not_overtaken(
     clients: tuple[World, Conversation, Conversation], steps: int
@@ -165,7 +167,6 @@ def test_reads_behind_one_write_are_served_in_their_order_however_little_a_turn_
     assert found[0] < found[-1]  # otherwise their order would not show
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("steps", range(2, 6))
 def test_a_read_that_waits_for_its_write_is_not_overtaken_by_others_that_wait_for_time(
     world: World, steps: int, monkeypatch: pytest.MonkeyPatch

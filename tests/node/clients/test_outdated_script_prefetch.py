@@ -6,6 +6,8 @@ from eraft import limits
 from tests.node.disk.cold_store import KEYS, cold
 from tests.sim.conversation import encoded
 
+pytestmark = pytest.mark.slow
+
 
 def test_the_rows_of_a_script_that_has_run_are_not_wanted(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "PREFETCH_THREADS", 0)

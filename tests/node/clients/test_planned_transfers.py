@@ -11,6 +11,7 @@ from tests.sim.world import World
 QUEUED = b"+OK\r\n+QUEUED\r\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("commands", "before", "redirected"),
     [
@@ -45,6 +46,7 @@ def test_each_write_is_redirected_with_its_own_slot(world: World, client: Conver
     assert slots == [hashing.bucket_of(b"a"), hashing.bucket_of(b"b")]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size_bytes", [1, 2 * limits.KIB])
 def test_a_script_that_has_only_read_is_redirected(
     world: World, client: Conversation, size_bytes: int

@@ -24,7 +24,7 @@ def stored(world: World) -> int:
     return int(world.nodes[world.leader(1)].replicas[1].rows.key_index.count(ALL, 0))
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_expired_keys_do_not_pile_up(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "EXPIRE_BATCH", 10)
     monkeypatch.setattr("eraft.node.shards.proposing.EXPIRE_AT_ONCE", 10)

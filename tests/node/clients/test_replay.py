@@ -6,6 +6,9 @@ from eraft.cli.admin import encode
 from eraft.shardkv.replay import CHECKPOINTS
 from tests.node.relay.fronts import OK, answer, leader_of, move, replies, shard_of, standalone
 
+pytestmark = pytest.mark.slow
+
+
 LONG_AGO = 1000
 
 

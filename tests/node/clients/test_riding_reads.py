@@ -247,6 +247,7 @@ def test_a_transaction_with_a_read_is_answered_at_once(world: World, client: Con
     assert world.nodes[world.leader(1)].service.statistics.fast_path_calls[b"EXEC"].admitted == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", [2, 3])
 def test_a_pipeline_does_what_its_commands_do_one_by_one(protocol: int) -> None:
     """That is: the replies, the keys, and the statistics."""

@@ -72,7 +72,7 @@ def conversation(mode: str, fast: bool) -> list[bytes]:
     return [*replies, client.received]
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @pytest.mark.parametrize("mode", MODES)
 def test_the_fast_path_answers_like_the_dispatch(
     mode: str, monkeypatch: pytest.MonkeyPatch

@@ -12,6 +12,9 @@ from tests.shardkv.commands.redis_server import Connection, ErrorReply
 from tests.sim.conversation import encoded
 from tests.sim.opening import opened
 
+pytestmark = pytest.mark.slow
+
+
 CALL = b"return redis.pcall(unpack(ARGV))"
 NO = re.compile(b"not allowed|cluster support disabled")
 SUBSCRIBING = {b"%b%bSUBSCRIBE" % (kind, un) for kind in (b"", b"P", b"S") for un in (b"", b"UN")}
@@ -47,14 +50,13 @@ CONVERSATIONS = {
 }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("protocol", [2, 3])
 @pytest.mark.parametrize("name", CONVERSATIONS)
 def test_server_commands_are_answered_as_by_redis(real, name: str, protocol: int) -> None:
     compare(real, CONVERSATIONS[name], protocol)
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_each_command_is_allowed_where_redis_allows_it(real) -> None:
     mode, port = real
     world = opened(nodes=1, mode=mode)

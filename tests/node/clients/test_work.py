@@ -38,6 +38,7 @@ def test_a_light_write_waits_for_one_expensive_write_at_most(world: World) -> No
     assert [client.received for client in heavy] == [OK] * 10
 
 
+@pytest.mark.slow
 def test_short_commands_that_copy_a_large_value_go_into_entries_of_their_own(
     world: World, client: Conversation
 ) -> None:
@@ -89,6 +90,7 @@ def test_what_follows_an_expensive_write_takes_effect_after_it(client: Conversat
     assert replies == OK + b":%d\r\n" % (len(LARGE) + 1) + OK + b":2\r\n$1\r\n2\r\n"
 
 
+@pytest.mark.slow
 def test_an_expensive_write_does_not_wait_for_an_entry_that_another_leader_has_overwritten(
     world: World, client: Conversation
 ) -> None:
@@ -104,6 +106,7 @@ def test_an_expensive_write_does_not_wait_for_an_entry_that_another_leader_has_o
     assert client.ask(encoded(b"SET", b"k", LARGE)) == OK
 
 
+@pytest.mark.slow
 def test_expensive_writes_are_refused_when_nobody_can_take_them(world: World) -> None:
     leader = world.leader(1)
     clients = [world.connect(leader) for _ in range(3)]
@@ -117,6 +120,7 @@ def test_expensive_writes_are_refused_when_nobody_can_take_them(world: World) ->
     assert sum(it.startswith(b"-TIMEOUT") for it in refused) <= 1  # others were never proposed
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("short_overload")
 def test_what_follows_an_expensive_write_that_waited_in_vain_is_answered(world: World) -> None:
     """Its leader goes on to lead, but nothing is committed."""
@@ -245,7 +249,7 @@ def test_a_command_waits_for_one_round_of_those_whose_long_pipelines_fill_the_tu
     assert client.received == b"+PONG\r\n"
 
 
-@pytest.mark.slow
+@pytest.mark.system
 def test_a_client_that_sends_little_does_not_wait_for_others_that_send_much(world: World) -> None:
     leader = world.leader(1)
     others = [world.connect(leader) for _ in range(100)]

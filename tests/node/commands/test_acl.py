@@ -75,6 +75,7 @@ def ask_both(redis: RealRedis, node: LocalNode, line: bytes) -> tuple[bytes, byt
     return resp.encode([ours], 0, 1, 2), redis.ask(line.split())
 
 
+@pytest.mark.system
 def test_rules_may_name_what_they_may_in_redis(redis: RealRedis) -> None:
     node = LocalNode()
     listed = redis.ask([b"COMMAND", b"LIST"]) + redis.ask([b"ACL", b"CAT"]).replace(b"\n", b"\n@")

@@ -108,6 +108,7 @@ INFO cluster | INFO nosuch | RESET | RESET x
 """
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("protocol", [2, 3])
 def test_replies_are_those_of_redis(redis: RealRedis, protocol: int) -> None:
     node = LocalNode()
@@ -155,6 +156,7 @@ def test_commands_are_described_as_by_redis(redis: RealRedis) -> None:
         assert comparable(decoded(ours)[0]) == comparable(decoded(redis.ask(ask))[0])
 
 
+@pytest.mark.ci
 def test_clients_are_described_with_the_fields_of_redis(redis: RealRedis) -> None:
     def fields(reply: bytes) -> list[bytes]:
         return [field.partition(b"=")[0] for field in reply.split(b"\r\n")[1].split()]

@@ -3,6 +3,8 @@
 import re
 from collections import Counter
 
+import pytest
+
 from eraft import limits
 from eraft._impl import pending_replies
 from eraft.node.statistics.statistics import Statistics
@@ -121,6 +123,7 @@ def test_rates_are_those_of_the_time_since_the_last_look() -> None:
     assert statistics.rates.input_bytes == 200
 
 
+@pytest.mark.slow
 def test_monitoring_finds_what_it_asks_for() -> None:
     """Datadog's check fails without these settings, and the others are asked for by many."""
     world = opened()

@@ -13,7 +13,7 @@ from tests.node.commands.decoding import decoded
 from tests.node.commands.local_node import LocalNode
 from tests.shardkv.random_commands import is_in_random_types
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.ci
 
 
 IMPORT_THE_REST = """

@@ -13,6 +13,8 @@ from tests.sim.commands import parse
 from tests.sim.conversation import Conversation, encoded
 from tests.sim.world import TICK_US, World
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def world() -> World:
@@ -41,7 +43,7 @@ def delay(world: World, client: Conversation, *commands: str | bytes) -> None:
     answer(world, client)
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_all_nodes_count_the_keys_of_all_until_their_own_reset(world: World) -> None:
     client, leader = world.connect(FRONT), leader_of(world)
     for command in ("SET k 1", "SET short 1 PX 10", "GET k", "GET k", "GET none"):
@@ -74,7 +76,6 @@ def test_no_counts_are_announced_before_an_upgrade_is_finished(world: World) -> 
     assert [it.counts for it in told] == [(0, 0, 0), None]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("leads", [False, True])
 def test_commands_have_the_time_that_their_clients_waited(world: World, leads: bool) -> None:
     client = world.connect(leader_of(world) if leads else FRONT)

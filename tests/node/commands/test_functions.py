@@ -106,6 +106,7 @@ def ask(world: World, client: Conversation, *args: str) -> bytes:
     return client.received[before:]
 
 
+@pytest.mark.ci
 def test_replies_are_those_of_redis(redis: RealRedis) -> None:
     world = reopened(1, 2, seed=2, conditions=Conditions())
     client = world.connect(world.leader(1))
@@ -193,6 +194,7 @@ def test_all_nodes_have_a_library_whatever_happens() -> None:
     assert ask(world, leader, "FCALL", "F", "1", "key") == b"$1\r\nf\r\n"
 
 
+@pytest.mark.slow
 def test_libraries_are_refused_that_are_too_large() -> None:
     world = opened()
     large = "\n--" + "x" * (limits.LIBRARIES_SIZE_BYTES - 1000)
@@ -208,6 +210,7 @@ def test_libraries_are_refused_that_are_too_large() -> None:
     assert b" bytes, at most 65536" in ask(world, client, "ACL", "SETUSER", "ann", *rules)
 
 
+@pytest.mark.slow
 def test_clients_send_changes_to_every_node() -> None:
     world = opened()
     for node_id in world.ids:
@@ -241,6 +244,7 @@ def test_a_function_can_be_missing_in_a_transaction() -> None:
     ]
 
 
+@pytest.mark.ci
 def test_functions_are_refused_until_an_upgrade_is_finished(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -71,6 +71,7 @@ def test_a_node_lists_in_slices_and_up_to_a_limit(
     assert len(names(answer(world, world.connect(2), "CLIENT LIST"))) <= 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("selector", ["ID {id}", "ADDR far:1", "far:1"])
 def test_a_listed_client_can_be_killed(world: World, selector: str) -> None:
     far, other, client = named(world, 1, "far"), named(world, 1, "other"), world.connect(2)
@@ -105,6 +106,7 @@ def test_the_list_is_local_in_cluster_mode() -> None:
     assert names(named(world, 2, "b").ask("CLIENT LIST")) == [b"b"]
 
 
+@pytest.mark.slow
 def test_the_list_is_local_before_an_upgrade_is_finished(world: World) -> None:
     named(world, 1, "a")
     router = world.nodes[2].router

@@ -32,6 +32,7 @@ def test_wait_counts_the_replicas_that_certainly_have_a_write(nodes: int, certai
     assert client.ask("SET k 1", "WAIT 9 0", "WAIT 0 0") == b"+OK\r\n" + b":%d\r\n" % certain * 2
 
 
+@pytest.mark.ci
 def test_errors_of_wait_are_those_of_redis(redis: RealRedis) -> None:
     node = LocalNode(leads=True)
     session = node.connect()
@@ -40,6 +41,7 @@ def test_errors_of_wait_are_those_of_redis(redis: RealRedis) -> None:
         assert resp.encode([node.execute(session, args)], 0, 1, 2) == redis.ask(args)
 
 
+@pytest.mark.ci
 def test_a_replica_refuses_wait() -> None:
     node = LocalNode()
     assert node.execute(node.connect(), "WAIT 0 0").startswith(b"ERR WAIT cannot be used with")

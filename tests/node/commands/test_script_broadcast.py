@@ -23,6 +23,7 @@ def client(world: World) -> Conversation:
     return world.connect(world.others(world.leader(1))[0])
 
 
+@pytest.mark.slow
 def test_the_leader_runs_a_script_that_another_node_has_loaded(
     world: World, client: Conversation
 ) -> None:
@@ -38,6 +39,7 @@ def test_nothing_is_sent_before_an_upgrade_is_finished() -> None:
     assert [len(it.service.context.scripts.cache) for it in world.nodes.values()] == [1, 0, 0]
 
 
+@pytest.mark.slow
 def test_all_nodes_have_loaded_or_flushed_before_the_reply(
     world: World, client: Conversation
 ) -> None:
@@ -71,6 +73,7 @@ def test_a_copy_stays_until_all_its_senders_have_flushed() -> None:
         assert len(world.nodes[3].service.context.scripts.cache) == left
 
 
+@pytest.mark.slow
 def test_a_node_may_flush_a_copy_before_its_sender_does() -> None:
     world = opened()
     world.connect(1).ask("SCRIPT LOAD return")
@@ -86,6 +89,7 @@ def test_a_node_of_a_cluster_keeps_its_own_scripts_longest(monkeypatch: pytest.M
     assert sha1 in world.nodes[1].service.context.scripts.cache
 
 
+@pytest.mark.slow
 def test_a_silent_node_only_delays_script_load(world: World, client: Conversation) -> None:
     world.network.block(client.node_id, world.others(client.node_id, world.leader(1))[0])
     assert client.ask("SCRIPT LOAD return") == b""
@@ -99,6 +103,7 @@ def test_a_malformed_frame_about_scripts_is_refused(world: World) -> None:
             Inbound(world.nodes[1]).take(2, frames.SCRIPTS, body)
 
 
+@pytest.mark.slow
 def test_a_node_that_is_down_does_not_delay_script_load(world: World, client: Conversation) -> None:
     [down] = world.others(client.node_id, world.leader(1))
     availability = world.nodes[client.node_id].service.context.availability

@@ -74,6 +74,7 @@ def test_a_client_without_tls_is_not_told_of_a_node_that_requires_it() -> None:
     assert [it[b"port"] for it in described(client, "SENTINEL SENTINELS jobs")] == [b"6379"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("old_is_plain", [True, False])
 def test_a_switch_names_only_nodes_with_the_port_of_the_subscriber(old_is_plain: bool) -> None:
     world = opened(mode="standalone")

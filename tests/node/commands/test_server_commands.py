@@ -193,6 +193,7 @@ def sessions(node: LocalNode, session: Session) -> list[Session]:
     return [session, *(node.connect(addr) for addr in ("a:1", "b:1", "b:1"))]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("line", "killed", "closing"),
     [

@@ -50,6 +50,7 @@ def test_every_node_is_a_master_without_replicas(world: World) -> None:
         assert b" db=7 " in client.ask("SELECT 7", "CLIENT INFO")
 
 
+@pytest.mark.slow
 def test_info_has_the_keys_of_all_databases(world: World, client: Conversation) -> None:
     client.ask("MSET a 1 b 2", "SELECT 4", "SET c 3 EX 100")
     lines = [b"db0:keys=2,expires=0,avg_ttl=0", b"db4:keys=1,expires=1,avg_ttl=0"]
@@ -104,6 +105,7 @@ def test_the_log_says_once_what_to_do_about_a_client_of_the_other_mode(
     assert caplog.text.count(advice) == 1
 
 
+@pytest.mark.slow
 def test_a_transaction_may_ask_about_the_server(client: Conversation) -> None:
     client.ask("HELLO 3")
     lines = ("INFO cluster", "CONFIG GET databases", "CLIENT ID", "WAIT x 0", "SCRIPT LOAD return")

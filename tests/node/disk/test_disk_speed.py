@@ -48,6 +48,7 @@ def test_an_election_ends_on_slow_disks(seed: int, sync_us: int) -> None:
     scenario.until(lambda: scenario.leader not in (0, old), 40 * sync_us / 1e6)
 
 
+@pytest.mark.slow
 def test_a_leader_with_the_only_slow_disk_hands_over() -> None:
     scenario = cluster()
     slow = scenario.leader
@@ -79,7 +80,7 @@ def test_a_slow_leader_does_not_step_down_for_a_node_that_is_down() -> None:
     assert (scenario.leader, scenario.term) == before
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_balancing_gives_no_group_to_a_slow_disk() -> None:
     world, leader = led_by_one()
     world.conditions.measures_disks = True

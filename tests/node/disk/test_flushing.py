@@ -9,6 +9,9 @@ from tests.sim.conversation import encoded
 from tests.sim.opening import opened
 from tests.sim.world import World
 
+pytestmark = pytest.mark.slow
+
+
 SEGMENT_BYTES = Conditions().segment_bytes
 RETENTION = 4 * SEGMENT_BYTES
 VALUE = b"v" * 50_000
@@ -30,7 +33,7 @@ def value(world: World, node_id: int) -> bytes | None:
     return found[0] if found else None
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_endless_overwrites_leave_a_small_log() -> None:
     world = opened(groups=2, conditions=Conditions(retention_bytes=RETENTION))
     for _ in range(5):
@@ -56,7 +59,6 @@ def test_endless_overwrites_leave_a_small_log() -> None:
     assert value(world, 1) is not None
 
 
-@pytest.mark.slow
 def test_a_follower_that_was_away_for_less_than_the_retention_catches_up() -> None:
     world = opened(conditions=Conditions(retention_bytes=4 * RETENTION))
     overwrite(world, 20)
@@ -68,7 +70,7 @@ def test_a_follower_that_was_away_for_less_than_the_retention_catches_up() -> No
     world.until(lambda: value(world, away) == value(world, world.leader(1)))
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_a_restart_finds_most_of_it_applied() -> None:
     """What is applied again is bounded by what is logged between two flushes."""
     world = opened(conditions=Conditions(retention_bytes=RETENTION))
@@ -81,7 +83,6 @@ def test_a_restart_finds_most_of_it_applied() -> None:
         assert rows.applied()[0] > applied - 2 * (RETENTION // 4) // 50_000
 
 
-@pytest.mark.slow
 def test_what_a_crash_during_a_flush_needs_is_in_the_log() -> None:
     """A flush that never ends releases nothing, however much is logged meanwhile."""
     world = opened(conditions=Conditions(retention_bytes=RETENTION))

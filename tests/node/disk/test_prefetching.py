@@ -174,6 +174,7 @@ def test_prefetching_ends_although_some_reads_are_preempted(
     assert not times.slow
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("stalls", [False, True])
 def test_a_leader_that_waits_for_rows_steps_down_only_if_its_disk_stalls(stalls: bool) -> None:
     world, client = cold()

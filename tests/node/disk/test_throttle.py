@@ -56,6 +56,7 @@ def test_the_marks_count_again_if_the_compaction_has_freed_nothing(world: World)
     assert answer(world, client, "INCR n").startswith(b"-MISCONF")
 
 
+@pytest.mark.slow
 def test_a_pause_ends_by_itself_and_no_write_times_out_in_it(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:

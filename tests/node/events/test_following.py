@@ -24,6 +24,8 @@ from tests.sim.event_faults import lose_events
 from tests.sim.opening import opened
 from tests.sim.world import World
 
+pytestmark = pytest.mark.slow
+
 
 def publish(world: World, *texts: object, node_id: int = FRONT) -> None:
     client = world.connect(node_id)
@@ -31,7 +33,6 @@ def publish(world: World, *texts: object, node_id: int = FRONT) -> None:
         assert answer(world, client, f"PUBLISH news {text}").startswith(b":")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("mode", MODES)
 def test_a_new_leader_has_the_messages_that_died_with_the_old_one(mode: str) -> None:
     world = cluster(mode)
@@ -47,7 +48,6 @@ def test_a_new_leader_has_the_messages_that_died_with_the_old_one(mode: str) -> 
     assert not client.closed
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", ["PUBLISH news 1", "EVAL \"redis.call('publish','news',1)\" 0"])
 def test_a_message_is_delivered_only_once_it_is_committed(command: str) -> None:
     world = cluster()
@@ -71,7 +71,6 @@ def test_an_answer_that_comes_twice_is_handed_out_once() -> None:
     assert messages(client) == [b"1"]
 
 
-@pytest.mark.slow
 def test_the_target_of_a_move_waits_for_the_last_messages_of_the_source() -> None:
     world = cluster()
     client = subscribed(world, FRONT)
@@ -84,7 +83,7 @@ def test_the_target_of_a_move_waits_for_the_last_messages_of_the_source() -> Non
     world.until(lambda: messages(client) == [b"1", b"2"])
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @pytest.mark.parametrize("fetched", [True, False])
 def test_a_group_that_leaves_is_a_gap_only_if_its_messages_were_not_fetched(fetched: bool) -> None:
     world = cluster()
@@ -99,7 +98,6 @@ def test_a_group_that_leaves_is_a_gap_only_if_its_messages_were_not_fetched(fetc
     assert bool(client.closed) != fetched
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("mode", MODES)
 def test_a_group_that_joins_is_followed_from_its_first_entry(mode: str) -> None:
     world = cluster(mode)
@@ -116,7 +114,6 @@ def test_a_group_that_joins_is_followed_from_its_first_entry(mode: str) -> None:
     assert (messages(client), client.closed) == ([b"1", b"2", b"3"], "")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("frame_bytes", [1, 250], ids=["one entry", "several entries"])
 def test_a_backlog_beyond_one_frame_arrives_whole(monkeypatch, frame_bytes: int) -> None:
     monkeypatch.setattr(limits, "EVENTS_FRAME_BYTES", frame_bytes)
@@ -145,7 +142,6 @@ def test_a_gap_closes_the_subscribers_and_new_ones_are_served(monkeypatch) -> No
     assert messages(client) == [b"5"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("mode", MODES)
 def test_a_node_that_is_cut_off_closes_its_subscribers(mode: str) -> None:
     world = cluster(mode)
@@ -154,7 +150,6 @@ def test_a_node_that_is_cut_off_closes_its_subscribers(mode: str) -> None:
     world.until(lambda: "cut off" in client.closed, 80)
 
 
-@pytest.mark.slow
 def test_the_first_subscriber_needs_a_leader_of_each_group() -> None:
     world = cluster()
     earlier = subscribed(world, 4)
@@ -171,7 +166,6 @@ def test_the_first_subscriber_needs_a_leader_of_each_group() -> None:
     world.until(lambda: messages(earlier) == [b"1"])
 
 
-@pytest.mark.slow
 def test_the_recovery_of_a_group_is_a_gap() -> None:
     world = cluster()
     client = subscribed(world, FRONT)
@@ -202,7 +196,6 @@ def test_nothing_is_asked_without_subscribers_and_rings_are_emptied(monkeypatch)
     assert not any(it.ring.size_bytes for it in world.nodes[2].router.groups.values())
 
 
-@pytest.mark.slow
 def test_a_shard_channel_is_served_by_its_group_until_its_bucket_moves() -> None:
     world = cluster("cluster")
     gid = owner_of(world, b"news")
@@ -270,7 +263,6 @@ def test_malformed_frames_are_refused() -> None:
             world.inbounds[1].take(2, kind, body)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("event", [b"unknown", b"message news", b"activated a b c d"])
 def test_a_malformed_event_is_a_gap(event: bytes) -> None:
     world = cluster()

@@ -13,6 +13,9 @@ from tests.node.relay.fronts import FRONT, OK, answer, leader_of, replies
 from tests.sim.conversation import Conversation, encoded
 from tests.sim.world import World
 
+pytestmark = pytest.mark.slow
+
+
 SET_FLAGS = "CONFIG SET notify-keyspace-events "
 GET_FLAGS = "CONFIG GET notify-keyspace-events"
 
@@ -44,7 +47,7 @@ def test_every_node_delivers_both_channels_with_the_database_and_without_its_tag
         ]
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_in_cluster_mode_only_the_leader_of_a_key_delivers() -> None:
     world = cluster("cluster")
     subscribers = {it: subscribed(world, it, "SUBSCRIBE __keyevent@0__:set") for it in world.ids}
@@ -62,7 +65,7 @@ def test_in_cluster_mode_only_the_leader_of_a_key_delivers() -> None:
         subscribers[leader] = subscribed(world, leader, "SUBSCRIBE __keyevent@0__:set")
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_the_flags_count_from_the_next_command_on() -> None:
     world, client, subscriber = listening()
     for flags, expected in {"El": ["lpush l"], "A": [], "E$": ["set k"], '""': []}.items():
@@ -90,7 +93,6 @@ def test_config_set_waits_for_a_slow_node_but_not_for_ever() -> None:
     assert answer(world, client, "CONFIG GET timeout") == OK + replies([b"timeout", b"9"])
 
 
-@pytest.mark.slow
 def test_without_a_metaserver_only_the_present_flags_can_be_set() -> None:
     world = cluster("cluster")
     client = world.connect(FRONT)
@@ -102,7 +104,6 @@ def test_without_a_metaserver_only_the_present_flags_can_be_set() -> None:
     assert answer(world, client, "CONFIG GET timeout") == replies([b"timeout", b"0"])
 
 
-@pytest.mark.slow
 def test_the_flags_survive_a_restart_of_all_nodes_and_old_entries_notify_nobody() -> None:
     world, client, _ = listening()
     answer(world, client, "SET old v")
@@ -123,7 +124,6 @@ def lose_events_of(world: World, node_id: int) -> None:
     world.nodes[node_id].events._source._send = lambda *_: None
 
 
-@pytest.mark.slow
 def test_the_next_leader_has_the_notifications_that_the_last_one_has_not_sent() -> None:
     world, _, subscriber = listening()
     leader = leader_of(world)
@@ -135,7 +135,6 @@ def test_the_next_leader_has_the_notifications_that_the_last_one_has_not_sent() 
     assert heard(world, subscriber) == ["set k", "expire k", "rpush l", "expired k"]
 
 
-@pytest.mark.slow
 def test_a_leader_that_began_to_record_too_late_closes_the_subscribers() -> None:
     world, _, subscriber = listening('""')
     leader = leader_of(world)
@@ -156,7 +155,6 @@ def test_a_leader_that_began_to_record_too_late_closes_the_subscribers() -> None
     assert "no longer has the messages" in subscriber.closed
 
 
-@pytest.mark.slow
 def test_a_move_notifies_of_nothing_and_its_keys_expire_at_the_target() -> None:
     world, client, subscriber = listening("EAn")
     answer(world, client, "SET k v", "HSET h f v", "SET t v EX 5")
@@ -184,7 +182,6 @@ def test_scripts_and_transactions_notify_in_order_with_their_messages() -> None:
     assert heard(world, subscriber) == ["set a", "news x", "del a", "incrby b", "del b"]
 
 
-@pytest.mark.slow
 def test_writes_that_are_dropped_notify_nobody() -> None:
     world, client, subscriber = listening()
     answer(world, client, "WATCH w", "SET w 1", "MULTI", "SET a 1", "EXEC")
@@ -202,7 +199,7 @@ def test_a_blocking_pop_notifies_when_it_gets_an_element() -> None:
     assert heard(world, subscriber) == ["rpush l", "lpop l", "del l"]
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_a_large_del_notifies_of_each_key_and_an_overflow_closes_subscribers(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -49,7 +49,7 @@ def lines(monitor: Conversation) -> list[bytes]:
     return [masked(it) for it in monitor.received.splitlines() if not it.endswith(b'"end"')]
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @pytest.mark.skipif(SERVER is None, reason="redis-server is not installed")
 def test_the_lines_are_those_of_redis(tmp_path: Path) -> None:
     with redis_server(tmp_path) as redis, closing(Connection(redis.port)) as theirs:

@@ -108,6 +108,7 @@ def test_long_names_are_refused(world: World) -> None:
     assert b"EXECABORT" in ask(world, "MULTI", encoded(b"PUBLISH", long, b"1"), "EXEC")
 
 
+@pytest.mark.slow
 def test_large_messages_and_scripts_keep_the_order_of_their_pipeline(world: World) -> None:
     client, large = subscribed(world, 2), b"x" * 2 * limits.MIB
     script = "EVAL \"return redis.call('publish', 'news', 2)\" 0"
@@ -183,6 +184,7 @@ def test_refusals_of_long_names_keep_no_memory(world: World) -> None:
     assert len(errors._LIMIT_ERRORS) == count
 
 
+@pytest.mark.slow
 def test_the_subscriber_whose_patterns_delay_the_others_ends(world: World, monkeypatch) -> None:
     monkeypatch.setattr(limits, "DELIVERY_LATE_S", -1)  # no time passes in a simulated turn
     monkeypatch.setattr(limits, "WASTED_MATCH_BYTES", limits.DELIVERY_WORK_BYTES)
@@ -193,6 +195,7 @@ def test_the_subscriber_whose_patterns_delay_the_others_ends(world: World, monke
     assert (len(messages(other)), other.closed) == (30, "")
 
 
+@pytest.mark.slow
 def test_counting_many_patterns_takes_a_publisher_several_turns(world: World) -> None:
     subscribed(world, 1, encoded(b"PSUBSCRIBE", *(b"*%d" % it for it in range(500))))
     client = world.connect(1)
@@ -225,6 +228,7 @@ def test_subscribers_are_listed_and_never_idle(world: World) -> None:
     assert ask(world, "CLIENT KILL TYPE pubsub") == replies(1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", MODES)
 def test_messages_do_not_wait_for_a_blocking_command(mode: str) -> None:
     world = opened(mode=mode)
@@ -238,6 +242,7 @@ def test_messages_do_not_wait_for_a_blocking_command(mode: str) -> None:
     assert answer(world, client) == push + replies([b"l", b"a"])
 
 
+@pytest.mark.slow
 def test_a_connection_does_not_end_for_patterns_that_it_has_left(world, monkeypatch) -> None:
     former = subscribed(world, 1, encoded(b"PSUBSCRIBE", *(b"*%d" % it for it in range(500))))
     monkeypatch.setattr(limits, "DELIVERY_LATE_S", -1)

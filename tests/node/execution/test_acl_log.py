@@ -7,6 +7,9 @@ from tests.node.relay.fronts import OK, answer
 from tests.sim.conversation import Conversation
 from tests.sim.world import World
 
+pytestmark = pytest.mark.slow
+
+
 SCRIPT = """EVAL "return redis.call('GET', '{k}secret')" 1 {k}own"""
 
 
@@ -38,7 +41,6 @@ def denial(entry: dict[bytes, bytes]) -> bytes:
     return b"%(context)b %(reason)b %(object)b" % entry
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("sent", "denied"),
     [
@@ -59,7 +61,6 @@ def test_the_node_of_the_client_logs_a_command(
     }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("sent", "denied"),
     [

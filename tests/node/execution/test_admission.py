@@ -14,12 +14,14 @@ from tests.fuzz.odd_commands import draw, specs
 from tests.sim.conversation import encoded
 from tests.sim.opening import opened
 
+pytestmark = pytest.mark.system
+
+
 WRITES = [it for it in specs(Kind.WRITE) if "blocking" not in it.flags]
 FILLS = {"list": "RPUSH", "set": "SADD", "hash": "HSET f", "sorted-set": "ZADD 1"}
 SIZES = (1, limits.CACHED_ROW_BYTES // 2, limits.CHEAP_WRITE_BYTES + 1)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("mode", ["cluster", "standalone"])
 def test_a_write_that_is_admitted_without_an_estimate_is_cheap(mode) -> None:
     world, rng, seen, estimated = opened(mode=mode), Random(1), Counter(), []

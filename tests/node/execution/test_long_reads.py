@@ -9,13 +9,14 @@ from tests.node.relay.fronts import replies
 from tests.sim.conversation import Conversation, encoded
 from tests.sim.world import World
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(autouse=True)
 def _filled(place: Place, monkeypatch: pytest.MonkeyPatch) -> None:
     fill(place.connect(), monkeypatch)
 
 
-@pytest.mark.slow
 def test_reads_behind_a_long_read_keep_their_order_and_others_go_on(
     place: Place, world: World, client: Conversation
 ) -> None:
@@ -50,7 +51,6 @@ def test_a_collection_that_was_seen_expired_stays_so(world: World, client: Conve
     assert shard.clock_ms >= expiry_ms
 
 
-@pytest.mark.slow
 def test_a_read_behind_a_long_one_sees_no_older_state(
     place: Place, world: World, client: Conversation, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -67,7 +67,6 @@ def test_a_read_behind_a_long_one_sees_no_older_state(
     assert client.received == replies([*MEMBERS, b"new"], [b"new"])
 
 
-@pytest.mark.slow
 def test_the_long_reads_of_a_pipeline_are_answered_one_by_one(
     world: World, client: Conversation
 ) -> None:
@@ -78,7 +77,6 @@ def test_the_long_reads_of_a_pipeline_are_answered_one_by_one(
     world.until(lambda: client.received == replies(MEMBERS) * 20)
 
 
-@pytest.mark.slow
 def test_a_queued_long_read_sees_no_part_of_a_transaction(
     place: Place, world: World, client: Conversation, monkeypatch: pytest.MonkeyPatch
 ) -> None:

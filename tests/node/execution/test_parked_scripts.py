@@ -13,8 +13,9 @@ from tests.node.relay.fronts import deliver, intercept
 from tests.sim.conversation import encoded
 from tests.sim.opening import opened
 
+pytestmark = pytest.mark.slow
 
-@pytest.mark.slow
+
 @pytest.mark.parametrize(
     "command", [(b"EVAL",), (b"EVAL", b"return 1", b"5"), (b"_EXEC",), (b"_EXEC", b"", b"", b"x")]
 )
@@ -32,7 +33,6 @@ def test_a_malformed_request_is_refused_while_reads_are_slow(command) -> None:
     )
 
 
-@pytest.mark.slow
 def test_only_the_beginning_of_a_batch_is_searched_for_keys(monkeypatch) -> None:
     world, seen, original = opened(mode="standalone"), [], keys_read.keys_read
     clients = [world.connect(world.leader(1)) for _ in range(40)]

@@ -27,7 +27,7 @@ WRITES = [
 OTHERS = ["PING", "INFO", "CLIENT ID", "HELLO 3", "CONFIG GET timeout", "TIME"]
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @pytest.mark.parametrize("mode", ["WRITE", "ALL"])
 def test_commands_wait_until_the_pause_ends(place: Place, world: World, mode: str) -> None:
     operator = place.connect()
@@ -101,6 +101,7 @@ def test_a_second_pause_only_adds_to_the_first(place: Place, world: World) -> No
     assert client.received
 
 
+@pytest.mark.slow
 @only_in(CLUSTER)
 def test_the_rest_of_the_cluster_goes_on(world: World) -> None:
     """The paused node leads on, and other nodes send it commands that clients sent to them."""
@@ -118,6 +119,7 @@ def test_the_rest_of_the_cluster_goes_on(world: World) -> None:
     assert world.connect(world.leader(1)).ask("SET a 2") == b"+OK\r\n"
 
 
+@pytest.mark.slow
 @only_in(CLUSTER)
 def test_the_time_of_a_pause_does_not_count_as_waiting_for_a_leader(world: World) -> None:
     leader = world.leader(1)
@@ -195,6 +197,7 @@ def test_a_blocking_pop_waits_as_a_write(place: Place, client: Conversation) -> 
     assert client.received == replies([b"jobs", b"x"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "commands", [["SET k 1"], ["EVAL 'return 1' 1 k"], ["MULTI", "SET k 1", "EXEC"], ["BLPOP k 0"]]
 )

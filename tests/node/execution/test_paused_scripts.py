@@ -4,7 +4,7 @@ import pytest
 
 from tests.sim.opening import opened
 
-pytestmark = pytest.mark.parametrize("mode", ["cluster", "standalone"])
+pytestmark = [pytest.mark.slow, pytest.mark.parametrize("mode", ["cluster", "standalone"])]
 SCRIPT = 'EVAL_RO "return 1" 1 k'
 
 

@@ -35,6 +35,7 @@ def test_no_node_waits_for_the_disk(
     assert not any(waits(world))
 
 
+@pytest.mark.slow
 def test_no_write_that_needs_an_old_row_waits_for_the_disk(
     place: Place, client: Conversation
 ) -> None:
@@ -43,12 +44,14 @@ def test_no_write_that_needs_an_old_row_waits_for_the_disk(
     assert not any(waits(place.world))
 
 
+@pytest.mark.slow
 def test_writes_that_need_no_old_row_prefetch_nothing(world: World, client: Conversation) -> None:
     assert client.ask("SET {k}1 x", "MSET {k}2 x {k}3 x") == b"+OK\r\n" * 2
     apply_everywhere(world)
     assert not any(node.store.warm for node in world.nodes.values())
 
 
+@pytest.mark.slow
 def test_a_row_is_prefetched_once_even_if_no_cache_keeps_it(
     client: Conversation, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -66,6 +66,7 @@ def test_a_command_is_noted_without_its_token(place: Place, client: Conversation
     assert noted(place, place.node_id) == [("INCR k", ADDRESS, b"app")]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("token", [[], ["ERAFT.ONCE k t"]])
 def test_a_transaction_is_noted_with_its_first_command(
     place: Place, client: Conversation, token

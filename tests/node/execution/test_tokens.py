@@ -54,6 +54,7 @@ def test_a_repeated_request_gets_the_first_reply(
     assert other.ask("GET k") == value
 
 
+@pytest.mark.slow
 def test_a_repeated_script_need_not_be_known_any_longer(client: Conversation) -> None:
     """As at a new leader. A client that reads NOSCRIPT sends the script with another token."""
     sha1 = hashlib.sha1(PUSH).hexdigest().encode()
@@ -147,6 +148,7 @@ def test_only_cluster_mode_needs_the_keys_in_the_bucket_of_the_token(
         assert reply.startswith(b"-CROSSSLOT" if place.name == CLUSTER else b":1\r\n")
 
 
+@pytest.mark.slow
 @only_in(BARE_FRONT)
 @pytest.mark.parametrize(
     ("token", "first", "rest"), [(b"t", [1], [1, 2]), (b"other", [1, 2, 3], [])]
@@ -176,6 +178,7 @@ def test_a_script_that_is_aborted_uses_its_token(
     assert client.ask(sent, "EXISTS k") == error + b":0\r\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["ECHO", "PING"])
 def test_an_echo_that_is_too_large_to_cache_aborts_its_transaction(
     client: Conversation, name: str, monkeypatch: pytest.MonkeyPatch

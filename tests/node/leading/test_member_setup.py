@@ -71,6 +71,7 @@ def test_groups_wait_for_the_first_start_of_every_founder():
     world.until(lambda: setup.done)
 
 
+@pytest.mark.slow
 def test_every_founder_is_replaced_after_its_loss(world):
     for lost in (2, 1, 3):
         world.crash(lost)
@@ -93,6 +94,7 @@ def test_a_replacement_resumes_after_a_crash(world):
     assert placement(world) == {gid: [1, 3, 4] for gid in range(3)}
 
 
+@pytest.mark.slow
 def test_a_further_member_joins_every_group(world):
     node_id, setup = add_member(world, Plan(2, joins=True))
     world.until(lambda: setup.done, ticks=2000)
@@ -107,6 +109,7 @@ def test_a_member_that_is_to_replace_an_unknown_node_changes_nothing(world):
     assert placement(world) == {gid: [1, 2, 3] for gid in range(3)}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_down", [True, False], ids=["down", "its store stalls"])
 def test_groups_wait_for_a_founder_that_would_admit_an_emptied_one(is_down):
     world = without_the_third()
@@ -148,6 +151,7 @@ def test_a_cluster_with_one_founder_takes_no_other_member(plan):
     assert placement(world) == {gid: [1] for gid in range(3)}
 
 
+@pytest.mark.slow
 def test_a_cluster_does_not_grow_until_it_would_survive_the_loss_of_all_founders():
     world = founded(2)
     for _ in range(2):
@@ -158,6 +162,7 @@ def test_a_cluster_does_not_grow_until_it_would_survive_the_loss_of_all_founders
         world.until(lambda: setup.done)
 
 
+@pytest.mark.slow
 def test_the_replacement_of_a_half_replaced_member_is_not_done_without_every_group(world):
     world.crash(2)
     lost, _ = add_member(world, Plan(2, replaces=2))

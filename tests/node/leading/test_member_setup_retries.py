@@ -1,9 +1,13 @@
 """A member repeats a step of its set-up that has failed."""
 
+import pytest
+
 from eraft import limits
 from eraft.node.leading.member_setup import MemberSetup, Plan, next_step
 from tests.node.hosted_groups import Sums
 from tests.sim.world import World
+
+pytestmark = pytest.mark.slow
 
 
 def test_a_step_that_the_metaserver_did_not_answer_is_taken_again():

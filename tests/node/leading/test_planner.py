@@ -10,6 +10,8 @@ from eraft.metaserver.operations import Move
 from tests.sim.opening import opened
 from tests.sim.world import World
 
+pytestmark = pytest.mark.slow
+
 
 def ask(world: World, *words: str) -> dict[str, object]:
     """Return the JSON reply to a META command."""
@@ -42,7 +44,6 @@ def test_wanted_buckets_begin_to_move_also_after_the_leader_is_lost() -> None:
     assert world.nodes[world.leader(0)].planner.waits == ""
 
 
-@pytest.mark.slow
 def test_a_group_without_a_leader_is_named_and_served_later() -> None:
     world = opened(groups=2)
     assert ask(world, "JOIN", "3", "3")["gid"] == 3
@@ -71,7 +72,6 @@ def test_a_move_begins_later_if_too_many_requests_wait(monkeypatch: pytest.Monke
     world.until(lambda: not world.table.wanted)
 
 
-@pytest.mark.slow
 def test_no_move_begins_while_a_backup_is_made() -> None:
     world = opened(groups=2)
     ask(world, "HOLD", "2")

@@ -142,7 +142,7 @@ def test_what_the_leader_reports(
     assert report(REPLACE, conf) == expected
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @settings(max_examples=400, deadline=None)
 @given(st.data())
 def test_any_change_gets_there_by_steps_that_keep_a_quorum(data: st.DataObject) -> None:

@@ -351,6 +351,7 @@ def test_the_only_replica_moves_to_another_node() -> None:
     writer.check()
 
 
+@pytest.mark.ci
 def test_a_node_that_was_away_while_all_others_were_replaced_is_told_where_they_are() -> None:
     world, writer = spare(nodes=3)
     world.crash(3)

@@ -59,6 +59,7 @@ def test_transfers_end_with_leaders_spread_evenly() -> None:
         assert max(counts) - min(counts) <= 1
 
 
+@pytest.mark.slow
 def test_leaders_on_two_nodes_of_one_machine_spread_over_the_machines(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -77,7 +78,7 @@ def test_leaders_on_two_nodes_of_one_machine_spread_over_the_machines(
     world.until(lambda: 3 in (world.leader(1), world.leader(2)), ticks=1500)
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_leaders_spread_over_the_nodes() -> None:
     world = opened(groups=3)
 
@@ -92,7 +93,7 @@ def test_leaders_spread_over_the_nodes() -> None:
     assert [world.nodes[1].replicas[gid].raft.term for gid in (1, 2, 3)] == terms
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_leaders_spread_while_another_group_has_lost_its_majority() -> None:
     world, leader = led_by_one()
     lost = leader % 3 + 1
@@ -102,6 +103,7 @@ def test_leaders_spread_while_another_group_has_lost_its_majority() -> None:
     world.until(lambda: {world.leader(1), world.leader(2)} == set(world.nodes), ticks=1500)
 
 
+@pytest.mark.slow
 def test_a_node_that_hangs_is_handed_nothing() -> None:
     world, leader = led_by_one()
     node, homes = world.nodes[leader], []
@@ -126,6 +128,7 @@ def leave(world: World, node_id: int) -> None:
         node.leadership.leave()
 
 
+@pytest.mark.slow
 def test_a_node_that_leaves_transfers_its_groups() -> None:
     world, leader = led_by_one()
     client = world.connect(leader)
@@ -151,6 +154,7 @@ def test_a_node_that_leaves_transfers_its_groups() -> None:
     assert all(world.leader(gid) != leader for gid in (0, 1, 2)), "it takes nothing back"
 
 
+@pytest.mark.slow
 def test_nodes_that_all_leave_do_not_wait_for_one_another() -> None:
     world = opened(groups=2)
     for node_id in world.ids:
@@ -164,6 +168,7 @@ def test_a_node_alone_leaves_at_once() -> None:
     assert world.nodes[1].leadership.left
 
 
+@pytest.mark.slow
 def test_the_connection_to_the_heir_breaks_and_another_one_takes_over_at_once() -> None:
     world = opened()
     leader = world.leader(1)
@@ -185,6 +190,7 @@ def test_the_connection_to_the_heir_breaks_and_another_one_takes_over_at_once() 
     assert world.leader(1) not in (0, leader)
 
 
+@pytest.mark.slow
 def test_a_node_whose_links_broke_transfers_leadership_at_once_without_further_writes() -> None:
     world = opened()
     leader = world.leader(1)

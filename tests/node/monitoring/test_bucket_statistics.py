@@ -62,6 +62,7 @@ def test_bytes_are_summed_where_the_keys_are() -> None:
     }
 
 
+@pytest.mark.slow
 def test_load_counts_reads_and_writes_where_the_keys_are() -> None:
     world = opened()
     do(world, "SET a 1", "SET a 2", "GET a", "INCR b", "STRLEN b", "TTL b")

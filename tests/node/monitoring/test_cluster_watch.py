@@ -18,6 +18,8 @@ from eraft.node.monitoring.node_reports import MoveProgress, Report
 from eraft.node.peers.node_load import Latencies
 from tests.node.monitoring.watched import Watched
 
+pytestmark = pytest.mark.slow
+
 
 def test_nodes_know_each_others_reports_and_faults() -> None:
     cluster = Watched(1, 2)
@@ -50,7 +52,7 @@ def test_nodes_of_other_versions_know_the_fields_of_reports() -> None:
     assert Report._fields == sent
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_an_outage_is_noted_from_its_begin_to_its_end() -> None:
     cluster = Watched(1)
     watch = cluster.watches[1]
@@ -99,7 +101,7 @@ def test_replicas_that_join_are_no_voters_yet() -> None:
     assert groups[1].voters == (1, 2)
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_moves_are_counted_from_their_begin_to_their_end() -> None:
     cluster = Watched(1)
     watch = cluster.watches[1]
@@ -114,7 +116,7 @@ def test_moves_are_counted_from_their_begin_to_their_end() -> None:
     assert watch.events[0].problem.what == "8192 buckets were moving"
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_moves_that_end_between_two_seconds_are_counted() -> None:
     cluster = Watched(1)
     watch = cluster.watches.pop(1)

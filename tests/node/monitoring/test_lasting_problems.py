@@ -14,12 +14,14 @@ from eraft.node.monitoring.node_reports import MoveProgress, Report
 from eraft.node.monitoring.overview import Overview
 from tests.node.monitoring.watched import Watched
 
+pytestmark = pytest.mark.slow
+
 
 def overview(cluster: Watched) -> Any:
     return json.loads(Overview(cluster.world.nodes[1], cluster.watches[1]).body())
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_a_fault_that_a_crash_cut_short_stays_so_when_the_node_is_back() -> None:
     cluster = Watched(1, 2)
     cluster.world.nodes[2].on_free_disk(1)

@@ -13,6 +13,8 @@ from eraft.node.monitoring.overview import Overview
 from eraft.types import PROTOCOL
 from tests.node.monitoring.watched import Watched
 
+pytestmark = pytest.mark.slow
+
 
 def overview(cluster: Watched) -> Any:
     """Return the document of node 1."""
@@ -23,7 +25,7 @@ def past(cluster: Watched, words: str) -> list[Any]:
     return [it for it in overview(cluster)["events"] if words in it["past"]]
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_a_node_has_an_event_once_it_is_back_and_not_before() -> None:
     cluster = Watched(1)
     for node_id in (3, 2):  # the second failure makes the first one part of a worse problem
@@ -44,7 +46,7 @@ def test_a_node_has_an_event_once_it_is_back_and_not_before() -> None:
     assert past(cluster, "The metaserver had no leader")
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_the_fault_of_a_node_that_falls_silent_is_not_known_to_be_over() -> None:
     cluster = Watched(1, 2)
     cluster.world.nodes[2].on_free_disk(1)
@@ -54,7 +56,6 @@ def test_the_fault_of_a_node_that_falls_silent_is_not_known_to_be_over() -> None
     assert [it["cut_short"] for it in past(cluster, "Node 2: no writes are taken")] == [True]
 
 
-@pytest.mark.slow
 def test_addresses_and_versions_are_known_of_nodes_that_are_down_too() -> None:
     cluster = Watched(1, 3)
     cluster.world.crash(3)
@@ -75,7 +76,6 @@ def test_groups_name_the_replicas_that_take_no_part_on_nodes_that_answer() -> No
     assert [it["quarantined"] for it in overview(cluster)["groups"]] == [[3], [2, 3]]
 
 
-@pytest.mark.slow
 def test_groups_name_the_nodes_whose_replicas_join_and_leave() -> None:
     cluster = Watched(1)
     cluster.world.crash(3)

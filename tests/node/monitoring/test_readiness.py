@@ -8,6 +8,9 @@ import pytest
 from eraft import limits
 from tests.node.monitoring.watched import Watched
 
+pytestmark = pytest.mark.slow
+
+
 SECOND = round(1 / limits.TICK_S)
 
 
@@ -23,7 +26,7 @@ def write(cluster: Watched, count: int = 1) -> None:
         cluster.tick(1)
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_a_node_that_stops_makes_no_other_one_unready() -> None:
     cluster = Watched(1, 2, 3)
     world = cluster.world
@@ -34,7 +37,7 @@ def test_a_node_that_stops_makes_no_other_one_unready() -> None:
         assert not unready(cluster)
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_a_node_is_not_ready_until_it_has_caught_up() -> None:
     cluster = Watched(1, 2, 3)
     world = cluster.world
@@ -54,12 +57,12 @@ def test_a_node_is_not_ready_until_it_has_caught_up() -> None:
     assert not unready(cluster)
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_followers_of_a_leader_that_sends_no_reports_become_ready() -> None:
     assert not any(Watched(it).watches[it].unready_reasons() for it in (1, 2))
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @pytest.mark.parametrize("seed", range(10))
 def test_under_random_faults_all_are_ready_only_if_any_may_stop(seed: int) -> None:
     random, cluster = Random(seed), Watched(1, 2, 3)

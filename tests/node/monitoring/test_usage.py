@@ -84,6 +84,7 @@ def jobs(count: int, job: str = JOB) -> str:
     return " ".join([job] * count)
 
 
+@pytest.mark.ci
 def test_only_queues_that_grow_while_nothing_is_taken_are_stuck(site: Site) -> None:
     site.do(
         *(f"RPUSH {it} {jobs(300)}" for it in ("slow", "equal", "resting")),
@@ -120,6 +121,7 @@ def test_only_queues_that_grow_while_nothing_is_taken_are_stuck(site: Site) -> N
     assert (site.stuck(), site.page()["headline"]) == (set(), problems.ALL_SERVED)
 
 
+@pytest.mark.ci
 def test_a_stream_is_stuck_if_any_of_its_groups_is(site: Site) -> None:
     site.do(*(f"XGROUP CREATE events {it} 0 MKSTREAM" for it in "abc"))
     site.run("XADD events * f v", *(f"XREADGROUP GROUP {it} w STREAMS events >" for it in "ac"))
@@ -127,6 +129,7 @@ def test_a_stream_is_stuck_if_any_of_its_groups_is(site: Site) -> None:
     assert site.page()["problems"][0]["why"].startswith('Consumer group "b" has 8 entries to read')
 
 
+@pytest.mark.ci
 def test_a_burst_is_stuck_and_stays_so_under_another_leader(site: Site) -> None:
     site.do("SELECT 3", f"RPUSH mail {jobs(1000, 'j')}", f"RPUSH few {jobs(999, 'j')}")
     assert site.stuck() == set()
@@ -137,6 +140,7 @@ def test_a_burst_is_stuck_and_stays_so_under_another_leader(site: Site) -> None:
     assert site.page()["headline"] == 'Queue "mail" in db3 is stuck'
 
 
+@pytest.mark.ci
 def test_a_restart_finds_the_queues_and_takes_them_for_no_growth(site: Site) -> None:
     site.do(f"RPUSH old {jobs(2000)}", "ZADD z 1 a 2 b", "SET text v", "HSET hash f v")
     for node_id in (1, 2, 3):
@@ -148,6 +152,7 @@ def test_a_restart_finds_the_queues_and_takes_them_for_no_growth(site: Site) -> 
     assert found == {"old": (2000, None), "z": (2, None)}
 
 
+@pytest.mark.ci
 def test_workers_are_counted_at_the_queue_that_they_serve(site: Site) -> None:
     site.do("XGROUP CREATE events g $ MKSTREAM", "XGROUP CREATE events h $")
     for command in (
@@ -166,6 +171,7 @@ def test_workers_are_counted_at_the_queue_that_they_serve(site: Site) -> None:
     assert site.stuck() == {"sorted"}
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("end", ["FLUSHDB", "FLUSHALL", "SET q text", "PEXPIRE q 1", "RENAME h q"])
 def test_a_queue_that_is_gone_is_not_shown(site: Site, end: str) -> None:
     site.do(f"RPUSH q {jobs(100)}", "HSET h f v")
@@ -174,6 +180,7 @@ def test_a_queue_that_is_gone_is_not_shown(site: Site, end: str) -> None:
     assert site.queues() == {}
 
 
+@pytest.mark.ci
 def test_among_many_queues_the_longest_and_the_stuck_one_are_found(site: Site) -> None:
     site.do(*(f"RPUSH q{n} {jobs(1 + n % 3, 'j')}" for n in range(2000)))
     site.do(f"RPUSH long {jobs(500, 'j')}", "ZADD z 1 a")
@@ -193,6 +200,7 @@ def test_among_many_queues_the_longest_and_the_stuck_one_are_found(site: Site) -
     assert "new" in site.queues()
 
 
+@pytest.mark.ci
 def test_names_are_text_and_only_for_those_who_may_read_them(site: Site) -> None:
     names = (b'web:"}\n`<b>\xff', b"secret", b"web:" + b"x" * 300 + b":public")
     site.do("ACL SETUSER web on nopass +info ~web:*", "ACL SETUSER all on nopass +info %R~*")
@@ -210,6 +218,7 @@ def test_names_are_text_and_only_for_those_who_may_read_them(site: Site) -> None
     assert sum(it.startswith("web:" + "x" * 252 + "...") for it in site.queues()) == 2
 
 
+@pytest.mark.system
 def test_databases_have_keys_bytes_and_the_clients_of_all_nodes(site: Site) -> None:
     for node_id in (1, 2, 3):
         answer(site.world, site.world.connect(node_id), "SELECT 5")
@@ -223,6 +232,7 @@ def test_databases_have_keys_bytes_and_the_clients_of_all_nodes(site: Site) -> N
     assert (empty["database"], empty["keys"], empty["clients"]) == (5, None, 3)
 
 
+@pytest.mark.ci
 def test_cluster_mode_has_queues_and_no_databases(monkeypatch) -> None:
     monkeypatch.setattr(limits, "QUEUE_STUCK_S", 9.0)
     site = Site("cluster")

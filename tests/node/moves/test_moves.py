@@ -58,6 +58,7 @@ def states(world: World, gid: int) -> set[State]:
     return {State(state_machine.ownership.states[BUCKET]) for state_machine in state_machines}
 
 
+@pytest.mark.ci
 def test_a_script_waits_for_a_write_that_is_routed_again() -> None:
     world, source = placed(1, 1)
     clients = [world.connect(1) for _ in range(4)]
@@ -106,6 +107,7 @@ def test_commands_in_flight_keep_their_order_while_their_bucket_moves(reads: boo
     assert states(world, target) == {State.OWNED}
 
 
+@pytest.mark.ci
 def test_no_write_overtakes_an_expensive_one_that_waits_while_its_bucket_moves(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -193,6 +195,7 @@ def test_frozen_buckets_do_not_wait_for_the_rows_of_other_moves(
     world.until(lambda: owner(world) == 3 - source)
 
 
+@pytest.mark.ci
 def test_clients_of_another_node_are_redirected_and_lose_nothing() -> None:
     world, source = placed(1, 2)
     target = 3 - source
@@ -310,6 +313,7 @@ def test_a_time_to_live_does_not_grow_if_the_clock_of_the_source_is_ahead() -> N
     assert 50_000 < int(client.received.rpartition(b":")[2]) <= 60_000
 
 
+@pytest.mark.ci
 def test_a_new_rate_limit_replaces_the_old_one(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "MOVE_PAGE_ROWS", 1)
     world, source = placed(1, 1)

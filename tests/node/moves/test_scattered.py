@@ -15,7 +15,7 @@ from tests.sim.conditions import Conditions
 from tests.sim.opening import opened
 from tests.sim.world import World
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.ci
 
 
 SOURCE = eraft.__path__[0]
@@ -89,6 +89,7 @@ def cost_of(buckets: int) -> Cost:
     )
 
 
+@pytest.mark.system
 def test_a_bucket_costs_the_same_however_many_move() -> None:
     few, many = cost_of(FEW), cost_of(MANY)
     assert many.versions <= few.versions, "one that opens a move, and one that ends it"

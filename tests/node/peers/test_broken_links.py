@@ -61,6 +61,7 @@ def test_the_node_that_reaches_both_ends_takes_over(cut: str) -> None:
     assert not (worker.closed or subscriber.closed)
 
 
+@pytest.mark.ci
 def test_balancing_waits_until_the_link_is_mended() -> None:
     world = settled()
     world.cut_link(1, 2)
@@ -151,6 +152,7 @@ def test_cluster_mode_closes_only_the_subscribers_that_would_miss_messages() -> 
     assert not client.closed
 
 
+@pytest.mark.ci
 def test_nodes_of_an_older_release_are_told_nothing_new(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(features, "LINK_HEALTH", features.LINK_HEALTH + 100)
     world = settled(groups=1)

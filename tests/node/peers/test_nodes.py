@@ -29,7 +29,7 @@ def test_a_node_that_founded_nothing_registers_and_hosts_groups() -> None:
     world.until(lambda: client.received == b"+OK\r\n$1\r\n1\r\n")
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_a_refused_registration_is_not_asked_for_all_the_time(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -9,6 +9,9 @@ from tests.shardkv import random_commands, random_types
 from tests.sim.conversation import encoded
 from tests.sim.opening import opened
 
+pytestmark = pytest.mark.slow
+
+
 CALL = b"return redis.pcall(unpack(ARGV))"
 WRAPPERS = {
     "alone": lambda args, _: encoded(*args),
@@ -30,7 +33,7 @@ def both_modes():
     return worlds
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @pytest.mark.parametrize("wrapper", WRAPPERS)
 def test_random_commands_get_the_replies_of_cluster_mode(wrapper):
     rng, keys, worlds = random.Random(wrapper), random_types.KEYS, both_modes()
@@ -48,7 +51,6 @@ def test_random_commands_get_the_replies_of_cluster_mode(wrapper):
             assert answer(worlds[1], clients[1], sent) == expected, args
 
 
-@pytest.mark.slow
 def test_both_modes_draw_the_same_members_and_new_ones_each_time():
     members = [b"%d" % number for number in range(100)]
     pairs = [word for member in members for word in (member, member)]

@@ -7,6 +7,9 @@ from eraft._impl import frames
 from tests.node.relay.fronts import FRONT, OK, answer, intercept, replies
 from tests.sim.conversation import encoded
 
+pytestmark = pytest.mark.slow
+
+
 VALUE = bytes(limits.MIB // 2)
 
 
@@ -40,7 +43,7 @@ def test_the_memory_is_free_once_the_client_is_gone(world, ask, stalled):
     assert held_bytes(world) == 0
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_the_memory_is_free_once_the_command_has_timed_out(world, stalled):
     intercept(world, FRONT, frames.RELAY)
     world.connect(FRONT).ask("INCR n")

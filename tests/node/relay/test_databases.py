@@ -11,6 +11,9 @@ from tests.sim.conversation import encoded
 from tests.sim.opening import opened
 from tests.sim.world import World
 
+pytestmark = pytest.mark.slow
+
+
 QUEUED = b"+QUEUED\r\n"
 
 
@@ -85,7 +88,6 @@ def test_watch_sees_the_writes_of_other_nodes(world, ask):
     assert b"two databases" in ask("WATCH w", "SELECT 1", "MULTI", "INCR n", "EXEC")
 
 
-@pytest.mark.slow
 def test_a_script_sees_the_names_of_its_client(ask):
     script = b"redis.call('RPUSH', 'made', KEYS[1], KEYS[2]) return redis.call('BLPOP', 'made', 0)"
     got = ask("SELECT 2", encoded(b"EVAL", script, b"2", b"a", b"b"), "LPOP made")
@@ -189,7 +191,6 @@ def without_its_table():
     return world, table
 
 
-@pytest.mark.slow
 def test_a_leader_that_does_not_know_the_mode_yet_holds_commands_on_keys():
     world, table = without_its_table()
     expected = {
@@ -207,7 +208,6 @@ def test_a_leader_that_does_not_know_the_mode_yet_holds_commands_on_keys():
     assert answer(world, world.connect(1), "MGET k once") == replies([b"v", b"v"])
 
 
-@pytest.mark.slow
 def test_a_command_that_has_waited_for_the_mode_in_vain_ends_its_transaction():
     world, _ = without_its_table()
     client = world.connect(1)
@@ -216,7 +216,6 @@ def test_a_command_that_has_waited_for_the_mode_in_vain_ends_its_transaction():
     assert client.received.startswith(OK + b"-CLUSTERDOWN")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("count", "lingers"), [(5, False), (20, True)])
 def test_a_batch_lingers_only_for_many_clients(world, count, lingers):
     clients = [world.connect(FRONT) for _ in range(count)]

@@ -17,6 +17,9 @@ from tests.node.relay.fronts import (
 from tests.sim.conversation import encoded
 from tests.sim.world import TICK_US
 
+pytestmark = pytest.mark.slow
+
+
 GET = encoded(b"GET", b"k")
 
 

@@ -7,11 +7,14 @@ import pytest
 from eraft.shardkv import scan
 from tests.node.relay.fronts import replies
 
+pytestmark = pytest.mark.slow
+
+
 CHANGES = ("SET {} v", "SET {} v PX 1", "SET {} v EX 99", "DEL {}", "PEXPIREAT {} 1", "SADD s{} m")
 DIFFERENCE = "EVAL return(redis.call([[dbsize]])-#redis.call([[keys]],[[*]])) 0"
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_it_agrees_with_a_scan_whatever_the_transaction_has_changed(world, ask):
     random = Random(1)
     ask("SELECT 4", "SET other v", "SELECT 0")

@@ -11,10 +11,12 @@ from tests.shardkv.commands.redis_server import Connection
 from tests.shardkv.random_types import TYPES, mixed, module_of, server_of
 from tests.sim.conversation import encoded
 
+pytestmark = pytest.mark.ci
+
+
 KEYS = [b"k", b"{a}", b"other", b"{db1}k"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("type_name", [it for it in TYPES if server_of(it) == "7.0"])
 def test_random_commands_are_answered_as_by_redis(ask, standalone_redis, type_name):
     rng, module = random.Random(1), module_of(type_name)

@@ -20,6 +20,9 @@ from tests.node.relay.fronts import (
     shard_of,
 )
 
+pytestmark = pytest.mark.slow
+
+
 INCREMENTS = [
     ["INCR n"],
     ["MULTI", "INCR n", "EXEC"],
@@ -28,7 +31,6 @@ INCREMENTS = [
 OUTAGE_TICKS = round(limits.HOLD_LONGEST_S / limits.TICK_S) + 2
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("commands", INCREMENTS)
 @pytest.mark.parametrize("fault", ["death", "move", "silence"])
 def test_a_batch_whose_answer_is_lost_is_not_executed_again(world, ask, commands, fault):
@@ -45,7 +47,6 @@ def test_a_batch_whose_answer_is_lost_is_not_executed_again(world, ask, commands
     assert answer(world, client, "GET n").endswith(replies(2, b"2"))
 
 
-@pytest.mark.slow
 def test_a_batch_that_has_timed_out_cannot_come_behind_a_later_one(world, ask):
     late = intercept(world, FRONT, frames.RELAY)
     assert ask("SET k old") == b"-TIMEOUT outcome unknown\r\n"
@@ -58,7 +59,6 @@ def test_a_batch_that_has_timed_out_cannot_come_behind_a_later_one(world, ask):
     assert ask("GET k") == replies(b"new")
 
 
-@pytest.mark.slow
 def test_a_command_that_never_left_is_known_to_have_no_effect(world, ask):
     intercept(world, FRONT, frames.RELAY)
     world.connect(FRONT).ask("SET first 1")
@@ -67,7 +67,6 @@ def test_a_command_that_never_left_is_known_to_have_no_effect(world, ask):
     assert ask("SET other 1", "EXISTS k first") == OK + replies(0)
 
 
-@pytest.mark.slow
 def test_a_front_that_starts_again_with_an_earlier_clock_is_heard(world, ask):
     for _ in range(3):
         ask("INCR n")
@@ -78,7 +77,6 @@ def test_a_front_that_starts_again_with_an_earlier_clock_is_heard(world, ask):
     assert answer(world, world.connect(FRONT), "INCR n") == replies(4)
 
 
-@pytest.mark.slow
 def test_a_pop_outlasts_an_outage_and_loses_nothing(world, ask):
     ask("RPUSH l a")
     waiter = world.connect(FRONT)
@@ -89,7 +87,6 @@ def test_a_pop_outlasts_an_outage_and_loses_nothing(world, ask):
     assert answer(world, waiter) == replies([b"l", b"a"])
 
 
-@pytest.mark.slow
 def test_full_disks_refuse_writes_and_no_reads(world, ask):
     for node_id in world.ids:
         with world.acting(node_id) as node:
@@ -98,7 +95,6 @@ def test_full_disks_refuse_writes_and_no_reads(world, ask):
     assert ask("GET k") == replies(None)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("changes", [["SET ww 1"], ["SET w 1", "DEL w"], ["SET w 1", "FLUSHDB"]])
 @pytest.mark.parametrize("fault", ["death", "export", "move"])
 def test_only_a_change_of_an_absent_key_fails_its_transaction(
@@ -140,7 +136,6 @@ def test_a_later_watch_hides_no_change_of_an_absent_key_from_a_new_leader(world,
     assert ask("MULTI", "INCR n", "EXEC").endswith(b"*-1\r\n")
 
 
-@pytest.mark.slow
 def test_a_write_that_took_effect_is_not_refused_for_its_second_attempt(world, ask):
     ask("INCR n")
     leader, client = leader_of(world), world.connect(FRONT)
@@ -156,7 +151,6 @@ def test_a_write_that_took_effect_is_not_refused_for_its_second_attempt(world, a
     assert answer(world, client) == replies(2)
 
 
-@pytest.mark.slow
 def test_no_write_leaves_a_front_before_its_start_is_durable(world, monkeypatch):
     world.crash(FRONT)
     monkeypatch.setattr(Flushing, "call_flushed", lambda *_: None)
@@ -178,7 +172,7 @@ def test_a_queued_write_of_a_client_that_has_hung_up_takes_effect(world, ask):
     assert ask("GETDEL k") == replies(b"v")
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_each_client_hears_of_an_outage_though_others_fill_the_batch(world):
     intercept(world, FRONT, frames.RELAY)
     clients = [world.connect(FRONT) for _ in range(6)]

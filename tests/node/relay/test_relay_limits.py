@@ -28,7 +28,7 @@ GET, INCR = encoded(b"GET", b"k"), encoded(b"INCR", b"n")
 FOREIGN = encoded(b"SET", b"{db1}k", b"v")
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @pytest.mark.parametrize("first", [b"", INCR])
 def test_replies_beyond_one_frame_come_in_several_lists(ask, first):
     ask(encoded(b"SET", b"k", VALUE))
@@ -42,7 +42,7 @@ def test_a_pipeline_beyond_one_batch_keeps_its_order(ask):
     assert got == replies(*range(1, 5001), *[b"%d" % it for it in range(5001, 5701)], 5701)
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_a_client_that_does_not_read_gets_no_more_and_delays_nobody(world, ask):
     ask(encoded(b"SET", b"k", VALUE))
     stalled = world.connect(FRONT)
@@ -68,7 +68,7 @@ def test_a_long_read_delays_only_its_own_connection(world, ask, monkeypatch):
     assert order[0] == "short"
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_a_long_script_runs_once_between_other_commands(ask):
     script = "for i = 1, 3000 do redis.call('INCRBYFLOAT', 'n', 1) end"
     assert ask("INCR n", f'EVAL "{script}" 0', "INCR n") == replies(1, None, 3002)
@@ -90,6 +90,7 @@ def test_only_the_replies_that_do_not_fit_are_lost(monkeypatch):
     assert reply_codec.decode(kept) == [1, batches.REPLY_LOST, bytes(500)]
 
 
+@pytest.mark.slow
 def test_malformed_and_foreign_writes_are_not_logged(world, ask):
     good = encoded(b"SET", b"{db0}k", b"v")
     bad = [
@@ -151,6 +152,7 @@ def test_a_malformed_frame_ends_the_connection(world, kind):
             deliver(world, 1, kind, FRONT, body)
 
 
+@pytest.mark.slow
 def test_an_answer_with_too_many_replies_answers_nobody(world):
     client, sent = world.connect(FRONT), intercept(world, FRONT, frames.RELAY)
     client.ask("INCR n")
@@ -161,6 +163,7 @@ def test_an_answer_with_too_many_replies_answers_nobody(world):
     assert not client.received
 
 
+@pytest.mark.slow
 def test_no_key_of_a_wait_that_has_ended_counts_for_the_limit(ask, monkeypatch):
     monkeypatch.setattr(limits, "WAITED_KEYS", 2)
     for _ in range(2):

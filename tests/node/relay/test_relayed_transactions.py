@@ -36,6 +36,7 @@ def test_both_paths_relay_the_same_command(world):
     assert relayed[0] == relayed[1]
 
 
+@pytest.mark.ci
 def test_its_replies_come_first_if_the_batch_is_cut_behind_it(ask):
     value = bytes(8 * limits.MIB)
     ask(encoded(b"SET", b"large", value))

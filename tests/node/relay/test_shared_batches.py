@@ -52,6 +52,7 @@ def fill_disks(world):
             node.on_free_disk(0)
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("mode", MODES)
 def test_a_pipeline_of_long_scripts_lets_other_writes_in(mode):
     world = single(mode)
@@ -92,6 +93,7 @@ def test_a_lost_frame_after_a_pause_is_only_a_slow_reply(world, ask):
     assert answer(world, client) == replies(1)
 
 
+@pytest.mark.ci
 def test_a_slow_reader_gets_no_errors_for_the_lost_frame_of_another_client(world, ask):
     ask(encoded(b"SET", b"k", bytes(limits.MIB)))
     slow = world.connect(FRONT)
@@ -107,6 +109,7 @@ def test_a_slow_reader_gets_no_errors_for_the_lost_frame_of_another_client(world
     assert not errors
 
 
+@pytest.mark.ci
 def test_a_blocking_read_ends_without_a_majority(world, ask):
     ask("SET k v")
     gid, client = gid_of(world), world.connect(FRONT)
@@ -118,6 +121,7 @@ def test_a_blocking_read_ends_without_a_majority(world, ask):
     assert client.received or client.closed
 
 
+@pytest.mark.ci
 def test_a_pop_that_never_left_ends(world, ask):
     ask("RPUSH l a")
     sent, client = intercept(world, FRONT, frames.RELAY), world.connect(FRONT)
@@ -175,6 +179,7 @@ def test_eval_in_a_transaction_caches_its_script_for_the_client(ask):
     assert ask(f"EVALSHA {hashlib.sha1(b'return 7').hexdigest()} 0") == replies(7)
 
 
+@pytest.mark.ci
 def test_a_leaders_death_within_a_long_script_is_only_a_slow_reply(world, ask):
     ask("SET k v")
     client = world.connect(FRONT)
@@ -205,6 +210,7 @@ def test_a_read_of_a_due_key_delays_no_other_read_during_a_long_script(mode):
     assert second.received == replies(None)
 
 
+@pytest.mark.system
 def test_pops_behind_a_script_lose_no_element(world, ask):
     element = bytes(limits.MIB)
     for _ in range(40):

@@ -47,7 +47,7 @@ def writes_go_on(world: World, gid: int, key: bytes) -> None:
     assert client.received == OK
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @pytest.mark.parametrize("leads", [False, True])
 def test_the_one_that_differs_is_quarantined_for_good(world: World, leads: bool) -> None:
     gid = group_of(world, b"a")
@@ -83,6 +83,7 @@ def test_the_one_that_differs_is_quarantined_for_good(world: World, leads: bool)
     writes_go_on(world, gid, b"a")
 
 
+@pytest.mark.slow
 def test_what_waits_at_a_leader_that_is_quarantined_is_answered(world: World) -> None:
     gid = group_of(world, b"a")
     leader = world.leader(gid)
@@ -143,6 +144,7 @@ def test_of_two_the_third_decides_if_it_comes_in_time(world: World, returns: boo
         assert quarantined(world, gid) == sorted({leader, victim})
 
 
+@pytest.mark.slow
 def test_one_that_was_away_is_compared_when_it_is_back(world: World) -> None:
     gid = group_of(world, b"a")
     victim = next(node_id for node_id in world.ids if node_id != world.leader(gid))
@@ -156,6 +158,7 @@ def test_one_that_was_away_is_compared_when_it_is_back(world: World) -> None:
     assert quarantined(world, gid) == [victim]
 
 
+@pytest.mark.slow
 def test_a_restart_between_note_and_verdict_is_only_a_delay(world: World) -> None:
     gid = group_of(world, b"a")
     victim = next(node_id for node_id in world.ids if node_id != world.leader(gid))
@@ -176,6 +179,7 @@ def test_a_restart_between_note_and_verdict_is_only_a_delay(world: World) -> Non
     assert quarantined(world, gid) == [victim]
 
 
+@pytest.mark.slow
 def test_the_metaservers_group_is_checked_too(world: World) -> None:
     leader = world.leader(0)
     world.checks.diverged.add(leader)
@@ -187,7 +191,7 @@ def test_the_metaservers_group_is_checked_too(world: World) -> None:
     assert world.meta(leader, "JOIN", "10", "1", "2", "3").startswith(b"$")
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_a_quiet_group_is_checked_less_often_once_all_were_compared(world: World) -> None:
     gid = group_of(world, b"a")
     world.tick(4 * CHECK_TICKS)
@@ -204,6 +208,7 @@ def test_a_quiet_group_is_checked_less_often_once_all_were_compared(world: World
     assert leader.applied - before in (4, 5)
 
 
+@pytest.mark.slow
 def test_reports_of_strangers_are_refused(world: World) -> None:
     gid = group_of(world, b"a")
     node = world.nodes[world.leader(gid)]

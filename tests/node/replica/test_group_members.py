@@ -102,6 +102,7 @@ def test_what_a_leader_had_proposed_when_it_was_removed_is_unknown_or_there() ->
         assert answer == b"+OK" or answer.startswith((b"-TIMEOUT", b"-CLUSTERDOWN", b"-MOVED"))
 
 
+@pytest.mark.slow
 def test_a_joint_change_is_left_by_itself() -> None:
     world = opened(nodes=5)
     gone = [node_id for node_id in world.ids if node_id != world.leader(1)][:2]
@@ -222,6 +223,7 @@ def wanted(world: World, *words: str) -> None:
     world.until(lambda: all(node.table.version == newest for node in world.nodes.values()))
 
 
+@pytest.mark.slow
 def test_the_table_tells_a_founder_from_one_that_joins_a_group_at_work() -> None:
     world = opened(nodes=4)
     victim = next(it for it in world.ids if it != world.leader(1))
@@ -261,6 +263,7 @@ def test_a_replica_that_no_table_names_ends_also_if_it_never_heard_of_its_remova
     world.until(lambda: node.log.tombstones == {1: old})
 
 
+@pytest.mark.slow
 def test_a_group_that_leaves_ends_on_all_nodes_also_without_its_majority() -> None:
     world = opened()
     assert world.meta(1, "JOIN", "4", "2", "3").startswith(b"$")
@@ -274,6 +277,7 @@ def test_a_group_that_leaves_ends_on_all_nodes_also_without_its_majority() -> No
     write(world, "1")
 
 
+@pytest.mark.slow
 def test_the_last_of_two_voters_goes_on_although_the_leader_was_cut_off_as_it_left() -> None:
     world = opened()
     change(world, remove(follower(world), world))

@@ -26,6 +26,7 @@ def step_down(world: World, node_id: int) -> None:
         node.turn.touch(node.replicas[1])
 
 
+@pytest.mark.slow
 def test_a_read_sees_a_write_before_it_that_was_in_no_entry_when_it_came() -> None:
     world, leader, client = served()
     world.stalled |= set(world.others(leader))  # they confirm positions, but take no entries
@@ -37,6 +38,7 @@ def test_a_read_sees_a_write_before_it_that_was_in_no_entry_when_it_came() -> No
     assert client.received == b"+OK\r\n$3\r\nnew\r\n"
 
 
+@pytest.mark.slow
 def test_a_read_behind_a_write_that_is_refused_is_answered() -> None:
     world, leader, client = served()
     client.send(encoded(b"SET", b"key", b"newer") + encoded(b"STRLEN", b"key"))
@@ -103,6 +105,7 @@ def test_a_position_is_also_for_reads_that_follow_the_replies_to_those_before() 
     assert raft._leadership.reads.context == before + 2
 
 
+@pytest.mark.slow
 def test_on_a_slow_network_reads_do_not_wait_for_the_position_of_earlier_ones() -> None:
     world, leader, first = served()
     second = world.connect(leader)

@@ -6,8 +6,10 @@ import pytest
 
 from tests.sim.opening import opened
 
+pytestmark = pytest.mark.slow
 
-@pytest.mark.slow
+
+@pytest.mark.ci
 def test_a_refusal_is_logged_once_until_there_is_a_leader(caplog: pytest.LogCaptureFixture) -> None:
     world = opened(nodes=4)
     leader = world.leader(1)

@@ -52,6 +52,7 @@ def test_a_malformed_position_is_refused(text: str) -> None:
         skipped_commands.parse(text)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [1, 4])
 def test_a_wrong_number_can_be_corrected(world: World, number: int) -> None:
     index = poison(world)
@@ -61,6 +62,7 @@ def test_a_wrong_number_can_be_corrected(world: World, number: int) -> None:
     assert_recovered(world)
 
 
+@pytest.mark.slow
 def test_a_position_in_another_group_drops_no_write_of_this_one(
     world: World, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -71,6 +73,7 @@ def test_a_position_in_another_group_drops_no_write_of_this_one(
     assert ignored == [f"2:{index}:1"] * len(world.nodes)
 
 
+@pytest.mark.slow
 def test_the_next_command_that_raises_is_named_too(
     world: World, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -83,6 +86,7 @@ def test_the_next_command_that_raises_is_named_too(
     assert_recovered(world)
 
 
+@pytest.mark.slow
 def test_a_forgotten_setting_drops_no_later_write(
     world: World, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -97,6 +101,7 @@ def test_a_forgotten_setting_drops_no_later_write(
     assert f"1:{index}:2 is ignored: the replica is past this entry" in caplog.text
 
 
+@pytest.mark.slow
 def test_with_an_index_beyond_the_log_no_write_is_acknowledged(world: World) -> None:
     """After a crash the entry would be in the log, and be skipped."""
     index = poison(world)
@@ -110,6 +115,7 @@ def test_with_an_index_beyond_the_log_no_write_is_acknowledged(world: World) -> 
     assert_recovered(world)
 
 
+@pytest.mark.slow
 def test_a_node_without_the_setting_is_suspended_until_it_has_it(world: World) -> None:
     position = f"1:{poison(world)}:2"
     planted.restart(world, position, 1, 2)
@@ -130,7 +136,7 @@ def test_a_node_that_lacks_the_entry_skips_it_from_its_next_start(world: World) 
     assert_recovered(world)
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_a_node_that_gets_a_snapshot_needs_no_setting(world: World) -> None:
     away = world.others(world.leader(1))[0]
     generation = world.nodes[away].replicas[1].rows.generation

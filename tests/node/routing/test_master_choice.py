@@ -35,6 +35,7 @@ def stays(world: World, wanted: int, *but: int) -> None:
         assert named(world, *but) == {wanted}
 
 
+@pytest.mark.ci
 def test_a_rolling_restart_moves_the_master_only_when_it_stops() -> None:
     world = opened(mode="standalone")
     for node_id in world.ids:

@@ -10,6 +10,9 @@ from tests.sim.conversation import Conversation
 from tests.sim.opening import opened
 from tests.sim.world import TICK_US, World
 
+pytestmark = pytest.mark.slow
+
+
 HOUR_MS = 3_600_000
 TICK_S = TICK_US / 1e6
 TICKS_PER_S = 1_000_000 // TICK_US
@@ -58,7 +61,6 @@ def right(lifetime: float, ttl_s: int = TTL_S) -> bool:
     return abs(lifetime - ttl_s) <= ttl_s / 100 + 2 * TICK_S
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("hours", [-3, 3])
 def test_on_a_leader_whose_clock_is_wrong(hours: int) -> None:
     world = opened()
@@ -68,7 +70,6 @@ def test_on_a_leader_whose_clock_is_wrong(hours: int) -> None:
     assert ask(world, 1, "DBSIZE") == b":0\r\n"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("hours", [-3, 3])
 def test_while_all_clocks_are_set_to_another_time(hours: int) -> None:
     world = opened()
@@ -81,7 +82,6 @@ def _jump(world: World, hours: int) -> None:
         world.wall_offset_ms[node_id] = world.wall_offset_ms.get(node_id, 0) + hours * HOUR_MS
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("hours", [-3, 3])
 def test_with_a_new_leader_whose_clock_is_wrong(hours: int) -> None:
     world = opened()
@@ -91,7 +91,7 @@ def test_with_a_new_leader_whose_clock_is_wrong(hours: int) -> None:
     assert right(lifetime_s(world, lambda: lead(world, 3)))
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @pytest.mark.parametrize(
     "stalls", [[{1}], [{2, 3}], [{1, 2, 3}], [{2, 3}, {1}], [{1, 2}, {3}], [{1}, {2, 3}, {1}]]
 )
@@ -126,7 +126,7 @@ def test_a_node_that_starts_takes_over_the_time_of_the_others() -> None:
     assert right(lifetime_s(world, restart))
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @pytest.mark.parametrize("hours", [-3, 3])
 def test_so_do_nodes_that_start_while_nobody_leads(hours: int) -> None:
     world = opened()
@@ -160,7 +160,6 @@ def test_the_time_for_which_all_nodes_were_down_counts() -> None:
     assert ask(world, world.leader(1), "TTL other") in (b":3600\r\n", b":3599\r\n")
 
 
-@pytest.mark.slow
 def test_time_goes_on_where_it_was_if_the_clocks_are_behind_after_a_restart() -> None:
     world = opened()
     _restart_all(world)

@@ -7,6 +7,8 @@ from eraft._impl import hashing
 from eraft.shardkv.ownership import Run, State
 from tests.sim.opening import opened
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize("write", ["SETRANGE k 9999 x", "BITOP NOT k k"])
 def test_a_move_waits_for_all_expensive_writes_that_came_before_it(

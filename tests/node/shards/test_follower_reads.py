@@ -1,5 +1,7 @@
 """READONLY connections: followers answer reads, as new as the leader's."""
 
+import pytest
+
 from eraft.raft.kinds import READ_INDEX_REPLY
 from eraft.types import Message
 from tests.sim.conversation import Conversation
@@ -26,6 +28,7 @@ def answer(client: Conversation) -> bytes:
     return received
 
 
+@pytest.mark.slow
 def test_a_follower_answers_what_was_acknowledged() -> None:
     world, writer, reader, _ = followed()
     for number in range(20):
@@ -50,6 +53,7 @@ def test_writes_and_other_connections_are_redirected() -> None:
     assert answer(plain).split(b"\r\n")[0] == moved
 
 
+@pytest.mark.slow
 def test_a_follower_that_is_cut_off_does_not_answer_from_what_it_has() -> None:
     world, writer, reader, follower = followed()
     writer.send("SET key old")
@@ -62,6 +66,7 @@ def test_a_follower_that_is_cut_off_does_not_answer_from_what_it_has() -> None:
     assert answer(reader).startswith(b"-CLUSTERDOWN ")
 
 
+@pytest.mark.slow
 def test_a_read_outlives_its_leader() -> None:
     world, writer, reader, _ = followed()
     writer.send("SET key 1")
@@ -78,6 +83,7 @@ def test_a_read_outlives_its_leader() -> None:
     assert answer(reader) == b"$1\r\n1\r\n"
 
 
+@pytest.mark.slow
 def test_a_read_that_a_former_leader_refuses_waits_for_the_next_one() -> None:
     world, writer, reader, _ = followed()
     writer.send("SET key 1")

@@ -31,6 +31,7 @@ def test_what_a_majority_says(clocks: list[int], count: int, span: tuple[int, in
     assert agreed(clocks, count) == span
 
 
+@pytest.mark.slow
 @given(st.lists(st.integers(0, 200)), st.integers(0, 9), st.integers(0, 9))
 def test_a_wrong_minority_never_excludes_the_right_time(
     wrong: list[int], right: int, unheard: int

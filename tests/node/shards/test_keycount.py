@@ -10,6 +10,9 @@ from tests.node.clients.steering import lead
 from tests.sim.opening import opened
 from tests.sim.world import World
 
+pytestmark = pytest.mark.slow
+
+
 KEYS = re.compile(rb"db0:keys=(\d+),expires=0,avg_ttl=0")
 
 
@@ -31,7 +34,6 @@ def write(world: World, keys: int) -> None:
     assert client.received == b"+OK\r\n" * 3 * keys
 
 
-@pytest.mark.slow
 def test_keys_count_at_once_where_they_are_led() -> None:
     world = opened()
     leader = world.leader(1)

@@ -14,6 +14,8 @@ from tests.sim.conversation import Conversation, encoded
 from tests.sim.opening import opened
 from tests.sim.world import World
 
+pytestmark = pytest.mark.slow
+
 
 def logged(world: World) -> set[tuple[int, int]]:
     rows = [node.replicas[1].rows for node in world.nodes.values()]
@@ -37,7 +39,6 @@ def test_all_replicas_go_by_the_setting_of_the_leader() -> None:
     assert world.connect(world.leader(1)).ask("SORT l STORE l") == b":10\r\n"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("spare_mib", "budget_mib"), [(800, 256), (700, 128), (1, 16)])
 def test_the_smallest_disk_caps_the_budget_while_its_node_is_there(
     spare_mib: int, budget_mib: int
@@ -83,7 +84,7 @@ def with_short_disks() -> tuple[World, Conversation]:
     return world, client
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_copies_of_strings_in_a_script_or_transaction_count() -> None:
     _, client = with_short_disks()
     copy = b"for i = 1, ARGV[1] do redis.call('copy', KEYS[1], KEYS[1] .. i) end"
@@ -96,7 +97,7 @@ def test_copies_of_strings_in_a_script_or_transaction_count() -> None:
     assert client.ask("MULTI", *sets, "EXEC").endswith(b"*2\r\n+OK\r\n+OK\r\n")
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_a_short_disk_does_not_limit_reads() -> None:
     _, client = with_short_disks()
     client.ask(*(encoded(b"RPUSH", b"l", bytes([it]) * limits.MIB) for it in range(17)))

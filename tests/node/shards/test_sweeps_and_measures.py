@@ -12,6 +12,9 @@ from tests.sim.conversation import encoded
 from tests.sim.opening import opened
 from tests.sim.world import World
 
+pytestmark = pytest.mark.slow
+
+
 LARGE = b"x" * 200_000
 KEYS = 30
 """That are made in each tick."""
@@ -24,7 +27,7 @@ def count_pages(world: World) -> int:
     return len(list(rows.scan(*layout.kind_range(rows.generation, layout.PAGE))))
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @pytest.mark.parametrize("removal", ["DEL {key}", "SET {key} v PX 1", "PEXPIRE {key} 1"])
 def test_the_garbage_of_small_collections_does_not_pile_up(
     monkeypatch: pytest.MonkeyPatch, removal: str
@@ -49,7 +52,6 @@ def largest_bytes(world: World, key: bytes) -> set[int]:
     return {extent_of(head).size_bytes for head in heads}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("mode", ["cluster", "standalone"])
 def test_a_queue_is_expensive_only_while_it_has_a_large_job(mode: str) -> None:
     world = opened(mode=mode)

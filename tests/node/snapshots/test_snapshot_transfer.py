@@ -238,6 +238,7 @@ def test_a_broken_connection_is_gone_on_with() -> None:
     catch_up(world, victim)
 
 
+@pytest.mark.ci
 def test_a_sender_that_vanishes_for_long_is_given_up() -> None:
     world, victim = left_behind(small_log(network_us=(500, 2000)))
     world.start(victim)
@@ -396,6 +397,7 @@ def test_a_learner_joins_from_nothing_and_becomes_a_voter(gid: int) -> None:
     world.until(lambda: same(world, victim, world.leader(gid), gid=gid))
 
 
+@pytest.mark.ci
 def test_one_snapshot_leaves_a_node_at_a_time() -> None:
     world = opened(nodes=5, conditions=small_log(network_us=(500, 2000)))
     overwrite(world, 20)

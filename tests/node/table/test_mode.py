@@ -7,6 +7,8 @@ from eraft.node.monitoring.cluster_watch import Watch
 from eraft.node.monitoring.overview import Overview
 from tests.sim.opening import opened
 
+pytestmark = pytest.mark.slow
+
 
 def test_a_refused_mode_stays_out_of_the_log_which_older_replicas_may_apply() -> None:
     world = opened()
@@ -17,7 +19,6 @@ def test_a_refused_mode_stays_out_of_the_log_which_older_replicas_may_apply() ->
     assert replica.applied == before
 
 
-@pytest.mark.slow
 def test_the_mode_survives_a_recovery_of_the_metaserver() -> None:
     world = opened(mode="standalone")
     version = world.nodes[1].table.version

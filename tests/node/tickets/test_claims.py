@@ -12,6 +12,7 @@ def pending(ask):
     ask("XADD s 1-1 f v", "XGROUP CREATE s g 0", "XREADGROUP GROUP g dead STREAMS s >")
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("count", [1, 3])
 def test_one_of_the_blocked_workers_takes_over_an_idle_entry(world, count):
     workers = []
@@ -23,6 +24,7 @@ def test_one_of_the_blocked_workers_takes_over_an_idle_entry(world, count):
     assert sum(b"1-1" in it.received for it in workers) == 1
 
 
+@pytest.mark.slow
 def test_an_entry_that_is_idle_already_comes_at_once(world):
     pass_time(world, 2.5)
     client = worker(world, CLAIM.format("w", 0))
@@ -30,6 +32,7 @@ def test_an_entry_that_is_idle_already_comes_at_once(world):
     assert b"1-1" in client.received
 
 
+@pytest.mark.slow
 def test_a_claim_times_out_and_takes_new_entries(world, ask):
     assert ask(CLAIM.format("w", 1200)) == NULL
     client = worker(world, "XREADGROUP GROUP g w BLOCK 0 CLAIM 60000 STREAMS s >")

@@ -66,6 +66,7 @@ def test_a_change_of_leader_neither_loses_nor_doubles(world, ask, mode, fault):
     assert queue(ask) == replies([])
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("mode", MODES)
 def test_a_job_survives_a_front_that_dies_before_it_has_the_reply(world, ask, mode):
     ask(f"CONFIG SET redeliver {mode}")
@@ -78,6 +79,7 @@ def test_a_job_survives_a_front_that_dies_before_it_has_the_reply(world, ask, mo
     assert b"returned_elements:1\r" in answer(world, world.connect(leader_of(world)), "INFO")
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("mode", MODES)
 def test_a_front_that_dies_before_its_receipt_doubles_a_job_unless_never(world, ask, mode):
     ask(f"CONFIG SET redeliver {mode}")
@@ -89,6 +91,7 @@ def test_a_front_that_dies_before_its_receipt_doubles_a_job_unless_never(world, 
     assert (client.received, queue(ask)) == (b"" if mode == "never" else JOB, replies([b"a"]))
 
 
+@pytest.mark.ci
 def test_a_job_returns_if_the_front_dies_while_its_worker_prepares_it(world, ask):
     client = worker(world)
     ask("RPUSH q a")
@@ -167,6 +170,7 @@ def test_with_never_a_front_that_dies_behind_its_receipt_loses_a_job(world, ask)
     assert (client.received, counts(world), queue(ask)) == (b"", (0, 0), replies([]))
 
 
+@pytest.mark.ci
 def test_with_never_a_job_that_was_returned_meanwhile_is_not_sent(world, ask):
     ask("CONFIG SET redeliver never")
     first, second = worker(world), worker(world, node_id=PRODUCER)
@@ -189,6 +193,7 @@ def test_with_never_the_eviction_of_waiters_loses_no_job(world, ask):
     assert answer(world, first) == JOB
 
 
+@pytest.mark.ci
 def test_with_never_a_popped_job_outlasts_the_timeout_until_its_receipt_is_answered(world, ask):
     """An error would lose the job, because the leader may have deleted its ticket."""
     ask("CONFIG SET redeliver never")
@@ -201,6 +206,7 @@ def test_with_never_a_popped_job_outlasts_the_timeout_until_its_receipt_is_answe
     assert answer(world, client) == JOB
 
 
+@pytest.mark.ci
 def test_with_never_a_return_behind_the_receipt_loses_no_job(world, ask):
     ask("CONFIG SET redeliver never")
     first, _, told = worker(world), worker(world), deafen(world)
@@ -233,6 +239,7 @@ def test_a_job_goes_to_the_next_worker_if_its_own_hangs_up(world, ask, mode):
     assert (first.received, answer(world, second)) == (b"", JOB)
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("mode", MODES)
 def test_a_front_that_was_frozen_sends_no_job_that_another_worker_has_got(world, ask, mode):
     ask(f"CONFIG SET redeliver {mode}")
@@ -256,6 +263,7 @@ def test_a_reply_that_never_reaches_the_kernel_is_not_confirmed(world, ask):
     assert queue(ask) == replies([b"a"])
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("mode", ["blocking", "never"])
 def test_a_front_that_was_frozen_does_not_repeat_a_rotation(world, ask, mode):
     ask(f"CONFIG SET redeliver {mode}")
@@ -267,6 +275,7 @@ def test_a_front_that_was_frozen_does_not_repeat_a_rotation(world, ask, mode):
     assert (answer(world, frozen), queue(ask)) == (replies(b"c"), replies([b"c", b"a", b"b"]))
 
 
+@pytest.mark.ci
 def test_with_never_a_move_whose_receipt_came_late_has_an_unknown_outcome(world, ask):
     ask("CONFIG SET redeliver never")
     client = worker(world, "BRPOPLPUSH q q 0")
@@ -278,6 +287,7 @@ def test_with_never_a_move_whose_receipt_came_late_has_an_unknown_outcome(world,
     assert queue(ask) == replies([b"c", b"a", b"b"])
 
 
+@pytest.mark.ci
 def test_a_leader_that_was_frozen_sends_its_own_client_no_returned_job(world, ask):
     leader = leader_of(world)
     frozen, second = worker(world, node_id=leader), worker(world, node_id=PRODUCER)
@@ -299,6 +309,7 @@ def test_a_worker_that_has_idled_at_its_leader_needs_no_further_entry(world, ask
     assert client.received == JOB
 
 
+@pytest.mark.ci
 def test_no_element_returns_before_the_lease_has_run_out(world, ask):
     worker(world)
     deafen(world)

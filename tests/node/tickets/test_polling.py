@@ -57,6 +57,7 @@ def waiters(world, *commands):
     return [worker(world, it, front(world)) for it in commands]
 
 
+@pytest.mark.ci
 def test_pollers_are_served_in_order_and_log_nothing_meanwhile(world, ask):
     clients, entries = waiters(world, *["BLPOP q 0"] * 3), world.nodes[1].replicas[1].entries
     world.tick(5)
@@ -70,6 +71,7 @@ def test_pollers_are_served_in_order_and_log_nothing_meanwhile(world, ask):
     assert not world.nodes[1].replicas[1].rows.meta(b"tickets")
 
 
+@pytest.mark.ci
 def test_timeouts_streams_and_errors(world, ask):
     ask("XADD s 1 f v", "XGROUP CREATE {s}2 g 0 MKSTREAM", "SET text v")
     commands = ["BLPOP q 0.1", "XREAD BLOCK 0 STREAMS s $", "XREAD BLOCK 0 STREAMS text $"]
@@ -84,6 +86,7 @@ def test_timeouts_streams_and_errors(world, ask):
     assert not world.nodes[front(world)].service.polling.lines
 
 
+@pytest.mark.ci
 def test_a_poller_that_has_hung_up_gets_nothing(world, ask):
     gone, closing = waiters(world, "BLPOP q 0", "BLPOP q 0")
     gone.hang_up()
@@ -105,6 +108,7 @@ def test_a_pause_holds_the_pops_of_pollers(world, ask):
     assert answer(world, client) == JOB
 
 
+@pytest.mark.ci
 def test_a_poller_tries_once_more_before_it_answers_null(world, ask, monkeypatch):
     monkeypatch.setattr(polling, "LOOKS", 0)
     (client,) = waiters(world, "BLPOP q 0.2")
@@ -112,6 +116,7 @@ def test_a_poller_tries_once_more_before_it_answers_null(world, ask, monkeypatch
     assert answer(world, client) == JOB
 
 
+@pytest.mark.ci
 def test_a_poller_follows_a_new_leader_or_is_redirected(world):
     (client,), leader = waiters(world, "BLPOP q 0"), world.leader(1)
     world.isolate(leader)
@@ -121,6 +126,7 @@ def test_a_poller_follows_a_new_leader_or_is_redirected(world):
     assert answer(world, client).startswith(JOB if world.standalone else b"-MOVED")
 
 
+@pytest.mark.ci
 def test_at_the_finish_pollers_take_tickets_and_nothing_is_delivered_twice(world, ask):
     clients = waiters(world, "BLPOP q 0", "BLPOP q 0")
     assert b"upgrade finish" in ask("CONFIG SET redeliver blocking")
@@ -153,6 +159,7 @@ def test_a_leader_wakes_the_clients_of_an_older_front(world, ask):
     assert told == [(front(world), encoded(b"WOKEN", it)) for it in (b"kept", b"new")]
 
 
+@pytest.mark.ci
 @only_standalone
 def test_the_commands_of_older_fronts_take_turns(world, ask, monkeypatch):
     monkeypatch.setattr(older_fronts, "LOOKS", 1)
@@ -166,6 +173,7 @@ def test_the_commands_of_older_fronts_take_turns(world, ask, monkeypatch):
     assert told == [(front(world), encoded(b"WOKEN", b"second"))]
 
 
+@pytest.mark.ci
 @only_standalone
 def test_the_wait_of_an_older_front_ends_and_a_follower_names_its_leader(world):
     leader, follower = world.leader(1), front(world)
@@ -191,6 +199,7 @@ def length(world):
     return answer(world, world.connect(world.leader(1)), "LLEN q")
 
 
+@pytest.mark.ci
 @only_cluster
 def test_a_queued_pop_is_withdrawn_when_its_client_closes_its_side(world, ask):
     leader, push = world.leader(1), encoded(b"RPUSH", b"q", bytes(2 * limits.CHEAP_WRITE_BYTES))
@@ -206,6 +215,7 @@ def test_a_queued_pop_is_withdrawn_when_its_client_closes_its_side(world, ask):
     assert length(world) == replies(2)
 
 
+@pytest.mark.ci
 @only_cluster
 @pytest.mark.parametrize("size", [1, 2 * limits.CHEAP_WRITE_BYTES], ids=["cheap", "expensive"])
 def test_a_client_that_has_closed_its_side_gets_the_pop_that_is_in_the_log(world, ask, size):
@@ -219,6 +229,7 @@ def test_a_client_that_has_closed_its_side_gets_the_pop_that_is_in_the_log(world
     assert length(world) == replies(1)
 
 
+@pytest.mark.ci
 @only_standalone
 @pytest.mark.parametrize("is_sent", [False, True], ids=["queued", "lost"])
 def test_a_relayed_pop_is_withdrawn_when_its_client_closes_its_side(world, ask, is_sent):
@@ -234,6 +245,7 @@ def test_a_relayed_pop_is_withdrawn_when_its_client_closes_its_side(world, ask, 
     assert length(world) == replies(1)
 
 
+@pytest.mark.ci
 @only_standalone
 def test_a_relayed_pop_waits_for_its_outcome_beyond_the_deadline(world, ask):
     ask("RPUSH q a")
@@ -247,6 +259,7 @@ def test_a_relayed_pop_waits_for_its_outcome_beyond_the_deadline(world, ask):
     assert length(world) == replies(0)
 
 
+@pytest.mark.ci
 @only_cluster
 def test_a_pop_that_another_leader_has_overwritten_is_redirected(world, ask):
     """That takes longer here than other writes wait for their outcome."""
@@ -257,6 +270,7 @@ def test_a_pop_that_another_leader_has_overwritten_is_redirected(world, ask):
     assert length(world) == replies(1)
 
 
+@pytest.mark.ci
 @only_cluster
 def test_a_pop_whose_outcome_stays_unknown_says_so_after_one_prolongation(world, ask):
     client = cut_off_pop(world, ask)
@@ -269,6 +283,7 @@ def test_a_pop_whose_outcome_stays_unknown_says_so_after_one_prolongation(world,
     assert not pollers.lines
 
 
+@pytest.mark.ci
 @only_standalone
 def test_a_poller_stays_if_unblock_says_that_it_is_being_executed(world, ask):
     kept = intercept(world, world.leader(1), frames.RELAYED)

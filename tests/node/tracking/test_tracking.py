@@ -37,6 +37,7 @@ def world():
     return cluster()
 
 
+@pytest.mark.slow
 def test_a_quiet_cluster_invalidates_nothing(world):
     client = caching(world, "GET k")
     world.tick(3 * SILENT_TICKS)
@@ -52,12 +53,14 @@ def test_an_invalidation_leaves_before_the_reply_to_a_write_at_the_same_node(wor
     assert seen[0] == invalidated(b"k")
 
 
+@pytest.mark.slow
 def test_noloop_goes_on_tracking_a_key_that_is_read_behind_its_own_write(world):
     client = caching(world, "MULTI", "SET k 1", "GET k", "EXEC", mode="NOLOOP")
     write(world, "SET k 2")
     assert client.received == invalidated(b"k")
 
 
+@pytest.mark.slow
 def test_too_many_keys_of_one_command_are_invalidated_behind_its_reply(world, monkeypatch):
     monkeypatch.setattr(limits, "TRACKED_AT_ONCE_BYTES", 500)
     client = caching(world)
@@ -70,6 +73,7 @@ def test_a_connection_that_sees_stored_keys_cannot_track(world):
     assert b"-ERR" in answer(world, caching(world), "ERAFT.STORED")
 
 
+@pytest.mark.slow
 def test_a_read_that_is_held_is_tracked_from_its_execution_on(world):
     client = caching(world, "GET k")
     write(world, "CLIENT PAUSE 60000 ALL")
@@ -81,6 +85,7 @@ def test_a_read_that_is_held_is_tracked_from_its_execution_on(world):
     assert client.received.endswith(invalidated(b"k"))
 
 
+@pytest.mark.slow
 def test_a_blocked_read_is_invalidated_behind_its_reply(world):
     client = caching(world)
     client.ask("XREAD BLOCK 0 STREAMS s $")
@@ -89,6 +94,7 @@ def test_a_blocked_read_is_invalidated_behind_its_reply(world):
     assert client.received.endswith(invalidated(b"s"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "command",
     ["SET k 1 PX 300", "HSETEX k PX 300 FIELDS 1 f v", "HSETEX k PX 300 FIELDS 2 f v g w"],
@@ -99,6 +105,7 @@ def test_expiry_invalidates(world, command):
     world.until(lambda: client.received == invalidated(b"k"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("before", "command"),
     [
@@ -116,12 +123,14 @@ def test_each_way_to_change_a_key_invalidates(world, before, command):
     assert client.received == invalidated(b"k")
 
 
+@pytest.mark.slow
 def test_a_flush_invalidates_everything(world):
     client = caching(world, "GET k")
     write(world, "FLUSHDB")
     assert client.received == EVERYTHING
 
 
+@pytest.mark.slow
 def test_a_lost_frame_invalidates_everything(world):
     client, leader = caching(world, "GET k"), leader_of(world)
     lost = intercept(world, leader, frames.CHANGES)
@@ -134,6 +143,7 @@ def test_a_lost_frame_invalidates_everything(world):
     assert client.received == b"", "it is late, not new"
 
 
+@pytest.mark.slow
 def test_a_silent_group_invalidates_everything_again_and_again(world):
     client = caching(world, "GET k")
     intercept(world, leader_of(world), frames.CHANGES)
@@ -142,6 +152,7 @@ def test_a_silent_group_invalidates_everything_again_and_again(world):
         world.until(lambda: EVERYTHING in client.received, SILENT_TICKS)
 
 
+@pytest.mark.slow
 def test_a_replica_that_does_not_lead_keeps_no_cache_alive(world):
     gid, leader = world.table.owner(databases.BUCKET_OF[0]), leader_of(world)
     follower = next(it for it in world.others(leader, FRONT) if gid in world.nodes[it].replicas)
@@ -151,6 +162,7 @@ def test_a_replica_that_does_not_lead_keeps_no_cache_alive(world):
         assert len(sent) == count
 
 
+@pytest.mark.slow
 def test_a_change_around_the_death_of_a_leader_invalidates(world):
     client, leader = caching(world, "GET k"), leader_of(world)
     intercept(world, leader, frames.CHANGES)
@@ -163,6 +175,7 @@ def test_a_change_around_the_death_of_a_leader_invalidates(world):
     assert client.received == invalidated(b"k")
 
 
+@pytest.mark.slow
 def test_tracking_goes_on_after_a_move_whose_rows_are_no_changes(world):
     write(world, "SET k 1")
     client = caching(world, mode="BCAST")
@@ -171,6 +184,7 @@ def test_tracking_goes_on_after_a_move_whose_rows_are_no_changes(world):
     assert client.received.replace(EVERYTHING, b"") == invalidated(b"other")
 
 
+@pytest.mark.slow
 def test_a_cluster_client_loses_its_cache_when_a_bucket_leaves():
     world = cluster("cluster")
     gid = owner_of(world, b"k")
@@ -181,6 +195,7 @@ def test_a_cluster_client_loses_its_cache_when_a_bucket_leaves():
     assert EVERYTHING in client.received
 
 
+@pytest.mark.slow
 def test_noloop_hides_only_the_own_write_of_an_entry(world):
     client, other = caching(world, mode="BCAST NOLOOP"), world.connect(FRONT)
     write(world, "DEL none")
@@ -206,6 +221,7 @@ def test_reads_in_the_transaction_that_begins_tracking_are_invalidated(world):
     assert found.endswith(b"*2\r\n+OK\r\n_\r\n" + invalidated(b"k"))
 
 
+@pytest.mark.slow
 def test_messages_go_to_a_subscriber_of_the_same_node_alone(world):
     listener, stranger, client = world.connect(FRONT), world.connect(1), world.connect(FRONT)
     ids = [answer(world, it, "CLIENT ID")[1:-2].decode() for it in (listener, stranger)]
@@ -226,6 +242,7 @@ def test_a_prefix_shows_no_keys_that_the_user_may_not_read(world):
     assert client.received == invalidated(b"own:1")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("limit", ["keys", "bytes"])
 def test_a_full_table_invalidates_its_oldest_keys(world, monkeypatch, limit):
     if limit == "keys":
@@ -237,6 +254,7 @@ def test_a_full_table_invalidates_its_oldest_keys(world, monkeypatch, limit):
     assert list(table_of(world).keys) == [b"b", b"c"]
 
 
+@pytest.mark.slow
 def test_too_many_changes_at_once_invalidate_everything(world, monkeypatch):
     monkeypatch.setattr(limits, "CHANGES_FRAME_BYTES", 1)
     monkeypatch.setattr(limits, "TRACKING_CHANGES_BYTES", 50)
@@ -255,6 +273,7 @@ def test_prefixes_have_limits(world, monkeypatch):
     assert write(world, "CLIENT TRACKING ON BCAST PREFIX c") == OK
 
 
+@pytest.mark.slow
 def test_a_prefix_outlives_another_of_the_same_length(world):
     client, other = (caching(world, mode=f"BCAST PREFIX {it}") for it in "ab")
     assert answer(world, other, "CLIENT TRACKING OFF") == OK
@@ -262,6 +281,7 @@ def test_a_prefix_outlives_another_of_the_same_length(world):
     assert client.received.endswith(invalidated(b"a1"))
 
 
+@pytest.mark.slow
 def test_a_client_that_never_reads_is_closed(world):
     write(world, "CONFIG SET client-output-buffer-limit 'pubsub 200kb 0 0'")
     client = caching(world, mode="BCAST")
@@ -270,6 +290,7 @@ def test_a_client_that_never_reads_is_closed(world):
     assert "reads too slowly" in client.closed
 
 
+@pytest.mark.ci
 def test_nothing_is_left_when_the_last_client_has_gone(world):
     caching(world, "GET k").hang_up()
     shards = [it for node in world.nodes.values() for it in node.router.groups.values()]
@@ -277,6 +298,7 @@ def test_nothing_is_left_when_the_last_client_has_gone(world):
     assert not table_of(world).keys
 
 
+@pytest.mark.slow
 def test_a_client_that_opts_in_keeps_the_fast_path(world):
     client = caching(world, mode="OPTIN")
     client.ask("CLIENT CACHING YES")
@@ -285,6 +307,7 @@ def test_a_client_that_opts_in_keeps_the_fast_path(world):
     assert client.client.parser.fast
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [frames.TRACK, frames.CHANGES])
 @pytest.mark.parametrize("body", [b"\1", bytes(21) + b"*1\r\n", bytes(21) + encoded(b"x")])
 def test_a_malformed_frame_is_refused(world, kind, body):

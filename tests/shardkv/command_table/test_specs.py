@@ -33,6 +33,7 @@ def ours(spec: CommandSpec) -> tuple[Any, ...]:
     )
 
 
+@pytest.mark.ci
 def test_what_redis_says_of_every_command(redis: Connection) -> None:
     infos = redis.execute(b"COMMAND", b"INFO", *COMMANDS)
     for spec, info in zip(COMMANDS.values(), infos, strict=True):

@@ -16,10 +16,12 @@ from tests.shardkv.group import Group
 from tests.shardkv.random_types import KEYS, TYPES, is_of_protocol_3, mixed, module_of, server_of
 from tests.shardkv.types.trees import check_trees, make_tiny
 
+pytestmark = pytest.mark.slow
+
+
 COMMANDS = int(os.environ.get("ERAFT_COMPARED_COMMANDS", "2500"))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("pages", ["real", "tiny"])
 @pytest.mark.parametrize("protocol", [2, 3])
 @pytest.mark.parametrize("type_name", TYPES)

@@ -61,7 +61,7 @@ def restore(server: Group | Connection, key: bytes, payload: bytes) -> None:
     assert server.execute(b"RESTORE", key, b"0", payload, b"REPLACE") == b"OK", key
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_collections_go_from_redis_to_eraft_and_back(group: Group, strict: Connection) -> None:
     for key in samples.fill(strict.execute, 600):
         strict.execute(b"PERSIST", key)

@@ -62,6 +62,7 @@ def test_compressed_dumps_are_restored(group: Group, redis: Connection) -> None:
     assert compressed >= 5
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("seed", range(4))
 def test_both_make_the_same_of_damaged_payloads(redis: Connection, seed: int) -> None:
     rng, group = random.Random(seed), Group()

@@ -570,6 +570,7 @@ def shown(reply: Any) -> str:
     raise TypeError(f"{reply!r} is no reply")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("title", [*TRANSCRIPTS, *UNCONFIRMED])
 def test_transcript(group: Group, title: str) -> None:
     for args, wanted in parse((TRANSCRIPTS | UNCONFIRMED)[title]):
@@ -609,7 +610,7 @@ def test_the_memory_of_a_key(group: Group) -> None:
     assert group.execute(b"MEMORY", b"USAGE", b"key", b"SAMPLES", b"-1") == SYNTAX_ERROR
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_the_work_of_one_command_is_bounded(group: Group) -> None:
     keys = ["k"] * limits.COMMAND_KEYS
     assert group.execute("EXISTS", *keys) == 0

@@ -18,6 +18,7 @@ def group() -> Group:
     return group
 
 
+@pytest.mark.ci
 def test_a_bitmap_has_the_size_of_that_of_redis(group):
     assert group.execute("SETBIT", "k", LAST_BIT, 1) == 0
     assert group.execute("STRLEN", "k") == 512 * limits.MIB

@@ -77,6 +77,7 @@ def test_a_large_entry_is_not_read_again_for_each_argument(
         assert work_bytes < KEYS // 8 * limits.MIB
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(20))
 def test_a_difference_keeps_the_order_of_its_first_key(
     group: Group, monkeypatch: pytest.MonkeyPatch, seed: int

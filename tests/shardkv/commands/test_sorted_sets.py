@@ -142,6 +142,7 @@ def test_a_command_on_many_members_gives_way_and_has_the_same_effect(
     check_trees(sliced.dump())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("first", "last"), [(0, -4), (3, -1), (2, -3), (100, 110)])
 @pytest.mark.parametrize("long", [[], LONG], ids=["short", "long"])
 def test_removing_a_range_costs_what_goes_or_what_stays_whichever_is_less(

@@ -129,6 +129,7 @@ def test_an_approximate_trim_ends_with_a_block(group: Group) -> None:
     assert run(group, "XTRIM s MAXLEN ~ 110") == 70
 
 
+@pytest.mark.slow
 def test_compiled_xadd_makes_the_rows_of_the_function(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "STREAM_ENTRY_BYTES", 1000)
 
@@ -164,6 +165,7 @@ def test_long_names_are_refused_and_never_found(group: Group) -> None:
     assert data_rows(group) == before
 
 
+@pytest.mark.slow
 def test_the_largest_entry_can_be_delivered_and_a_larger_one_is_refused(group: Group) -> None:
     half = bytes(limits.STREAM_ENTRY_BYTES // 2)
     assert is_limit_error(group.execute("XADD", "s", "*", half, half))

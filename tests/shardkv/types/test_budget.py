@@ -150,6 +150,7 @@ def test_the_writes_of_an_entry_share_the_budget(filled: Group) -> None:
     assert filled.entry(*copies("c")) == [1]
 
 
+@pytest.mark.slow
 def test_reads_and_failed_commands_use_none_of_it_up(filled: Group) -> None:
     filled.configure(60_000)
     reads = [words("SORT_RO {k}list LIMIT 0 1"), words("SORT {k}list LIMIT 0 1")] * 3
@@ -157,12 +158,14 @@ def test_reads_and_failed_commands_use_none_of_it_up(filled: Group) -> None:
     assert filled.entry(failing, *reads) == [EXCEEDED, *[[b"1000"]] * 6]
 
 
+@pytest.mark.slow
 def test_pages_that_an_entry_changes_again_count_once(filled: Group) -> None:
     filled.configure(40_000)
     changes = [words(f"HSET {{k}}hash {MANY.replace(' ', f' {it} ')} {it}") for it in range(20)]
     assert filled.entry(*changes) == [0] * 20
 
 
+@pytest.mark.slow
 def test_pages_that_an_earlier_entry_has_changed_count_again(filled: Group) -> None:
     """Or a replica that has restarted in between would refuse other commands."""
     filled.configure(40_000)
@@ -183,6 +186,7 @@ def test_a_script_counts_as_its_entry_will(filled: Group, plain: bool) -> None:
     assert filled.entry(*fitting, last) == [1, 1, EXCEEDED]
 
 
+@pytest.mark.slow
 def test_long_reads_share_one_budget(filled: Group, monkeypatch: pytest.MonkeyPatch) -> None:
     def read() -> Iterator[None]:
         args, counts = words("SORT_RO {k}list LIMIT 0 1"), pending_replies.Counts()

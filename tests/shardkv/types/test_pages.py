@@ -74,6 +74,7 @@ REPLACING = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("args", REPLACING, ids=lambda args: args[0])
 @pytest.mark.parametrize("index", ["filled", "loaded", "empty"])
 def test_the_pages_of_a_key_go_with_it(filled: Group, args: tuple[Any, ...], index: str) -> None:
