@@ -70,7 +70,7 @@ demo: build
 check: build
 	$(PY) -m ruff check .
 	$(PY) -m ruff format --check .
-	$(PY) -m pytest -q -n 2 --dist loadfile --suite main -m "not slow" $(ARGS)
+	$(PY) -m pytest -q -n 2 --dist loadfile --suite=main -m "not slow" $(ARGS)
 
 # Tests of whole processes mostly wait for elections, so more workers than cores pay off.
 SPREAD := -n 3 --dist loadgroup --no-loadscope-reorder
@@ -81,17 +81,18 @@ SUITE_test-ci := ci
 SUITE_test-system := system
 SUITE_test-clients := downloads
 GOALS = $(foreach goal,$(MAKECMDGOALS),$(if $(SUITE_$(goal)),$(goal)))
-PYTEST = $(PY) -m pytest --times build/test-times/$@.tsv
+# With `=`, as pytest takes a separate word that names a file, such as `ci`, for the path of tests.
+PYTEST = $(PY) -m pytest --times=build/test-times/$@.tsv
 
 test test-ci test-system test-clients: build
 	$(if $(filter $@,$(firstword $(GOALS) $@)),$(PYTEST) $(SPREAD) \
-		$(foreach goal,$(or $(GOALS),$@),--suite $(SUITE_$(goal))) $(ARGS),@:)
+		$(foreach goal,$(or $(GOALS),$@),--suite=$(SUITE_$(goal))) $(ARGS),@:)
 
 test-timed: build
-	$(PYTEST) --suite timed $(ARGS)
+	$(PYTEST) --suite=timed $(ARGS)
 
 test-containers: build
-	$(PYTEST) --suite containers $(ARGS)
+	$(PYTEST) --suite=containers $(ARGS)
 
 release-check:
 	ci/release_check.sh $(if $(RESUME),--resume) $(STEPS)

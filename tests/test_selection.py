@@ -111,7 +111,7 @@ def test_each_test_is_in_exactly_one_suite(tmp_path: Path) -> None:
     (tmp_path / "test_marked.py").write_text(MARKED_FILE)
     passed, imports = {}, {}
     for suite in SUITES:
-        passed[suite] = re.findall(r"::test_(\S+) PASSED", run_pytest(tmp_path, "--suite", suite))
+        passed[suite] = re.findall(r"::test_(\S+) PASSED", run_pytest(tmp_path, f"--suite={suite}"))
         imports[suite] = (tmp_path / "imported").exists()
     assert passed == {
         "main": ["main", "main_slow", "case[1]"],
@@ -129,7 +129,7 @@ def suites_of(script: str) -> list[str]:
     goals = re.findall(r"\bmake (test[\w-]*)(?:; }|$)", (ROOT / script).read_text(), re.MULTILINE)
     variables = {**os.environ, "MAKEFLAGS": ""}
     commands = subprocess.check_output(["make", "-n", *goals], cwd=ROOT, env=variables, text=True)
-    return re.findall(r"--suite (\w+)", commands)
+    return re.findall(r"--suite=(\w+)", commands)
 
 
 def test_each_suite_is_in_exactly_one_tier() -> None:
