@@ -39,7 +39,7 @@ class Shard:
         self.host = self.listener = self.outbox = self
         self.send_frame = self.send_bulk = send
         self.turn = Turn(0, 0.0)
-        self.disk_space = DiskSpace(node_id, DiskBudget.of(NodeOptions("")), Peers())
+        self.disk_space = DiskSpace(node_id, DiskBudget.of(NodeOptions("")), Peers(node_id))
         self.writing = Writing(self.turn, {}, lambda _: None, lambda: None)
         self.loads = Loads(0.0)
         self.rows = ReplicaRows(MemoryStore(), 1)

@@ -103,7 +103,7 @@ def assemble(
 
 
 def _add_peers(node: Node) -> None:
-    node.peers = Peers()
+    node.peers = Peers(node.node_id)
     node.router = Router(node.node_id)
     node.outbox = Outbox(node.peers)
     node.gossip = Gossip(node.turn, node.peers, node.outbox)

@@ -22,7 +22,7 @@ from eraft.storage.write_ahead_log import WriteRequest
 async def test_a_record_wakes_the_loop_for_what_only_the_loop_can_do(
     tmp_path: Path, waiting: str
 ) -> None:
-    turn, outbox, replica = Turn(0, 0.0), Outbox(Peers()), SimpleNamespace(retired=False)
+    turn, outbox, replica = Turn(0, 0.0), Outbox(Peers(1)), SimpleNamespace(retired=False)
     node = SimpleNamespace(turn=turn, outbox=outbox, journal=Journal(None, "", turn, outbox))
     shell = Shell(node, None, SimpleNamespace(sockets=None))
     shell.disk_work = SimpleNamespace(prepare_segments=lambda: None)

@@ -90,7 +90,7 @@ class Node:
         self.log = WriteAheadLog(None, LogOptions("store"), recovered)
         self.log._upkeep_due = False
         self.turn = Turn(0, 0.0)
-        self.outbox = Outbox(Peers())
+        self.outbox = Outbox(Peers(1))
         self.journal = Journal(self.log, "", self.turn, self.outbox)
         self.shell = asyncio.run(make_shell())
         self.shell.links = SimpleNamespace(

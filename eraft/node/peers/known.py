@@ -66,6 +66,9 @@ class Peer:
 class Peers(dict[int, Peer]):
     """The other nodes by id; `peers[node_id]` makes the entry of a node that is new."""
 
+    def __init__(self, own_id: int) -> None:
+        self._own_id = own_id
+
     def __missing__(self, node_id: int) -> Peer:
-        peer = self[node_id] = Peer()
-        return peer
+        # An entry for this node would count as a broken link, and make it give up leadership.
+        return Peer() if node_id == self._own_id else self.setdefault(node_id, Peer())

@@ -163,3 +163,13 @@ def test_nodes_of_an_older_release_are_told_nothing_new(monkeypatch: pytest.Monk
     assert not any(it.reach for node in world.nodes.values() for it in node.peers.values())
     assert not client.closed
     world.until(lambda: bool(client.closed))
+
+
+def test_a_node_that_looks_itself_up_among_its_peers_has_no_broken_link() -> None:
+    world = opened()
+    leader = world.leader(1)
+    node = world.nodes[leader]
+    assert not node.peers[leader].connected
+    world.tick(60)
+    assert not node.links.broken
+    assert world.leader(1) == leader
