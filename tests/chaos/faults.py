@@ -10,6 +10,7 @@ import signal
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
+from functools import partial
 from random import Random
 
 from eraft import limits
@@ -232,10 +233,19 @@ def left_behind(target: Target) -> Iterator[None]:
     victim.kill()
     said = len(victim.text())
     addresses = [node.client for node in target.others]
-    fill(addresses, LEFT_BEHIND_BYTES // VALUE_BYTES, mode=target.cluster.mode)
+    outrun = partial(fill, addresses, LEFT_BEHIND_BYTES // VALUE_BYTES, mode=target.cluster.mode)
+
+    def returns_with_snapshot() -> bool:
+        victim.start()
+        target.cluster.wait_healthy()
+        return ": receiving a snapshot as of entry " in victim.text()[said:]
+
+    outrun()
     yield
-    victim.start()
-    victim.wait_text(": receiving a snapshot as of entry ", said)
+    if not returns_with_snapshot():  # after a full disk, a leader keeps its log until it can flush
+        victim.kill()
+        outrun()
+        assert returns_with_snapshot(), "the node has caught up without a snapshot"
 
 
 @contextmanager
