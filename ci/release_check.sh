@@ -8,13 +8,15 @@ results=build/release-check
 # Go's own installer puts it here. Without it, the tests of go-redis are skipped.
 PATH=$PATH:/usr/local/go/bin
 
-steps=(system timed pure clients servers lowest newest containers moves drain spec mutations sanitize fuzz)
+steps=(system timed pure seeds clients servers lowest newest containers moves drain spec mutations sanitize fuzz)
 
 check_system() { make test-system; }
 
 check_timed() { make test-timed; }
 
 check_pure() { ERAFT_IMPL=python make check; }
+
+check_seeds() { make sim SEEDS=180; }
 
 check_clients() { make test-clients; }
 

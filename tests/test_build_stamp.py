@@ -47,7 +47,7 @@ def test_a_compiled_module_has_all_names_of_its_twin(name: str) -> None:
     assert [it for it in pure.__all__ if not hasattr(compiled, it)] == []
 
 
-@pytest.mark.ci
+@pytest.mark.system
 def test_modules_that_are_compiled_in_place_are_interpreted_on_request(package: Path) -> None:
     in_place = sum(path.suffix == ".py" for path in _sources.sources())
     assert start(package).stdout == f"cython {in_place}\n"

@@ -72,7 +72,7 @@ def test_tasks_count_once_in_cluster_mode(cluster: Cluster) -> None:
         asyncio.run(run(proxies))
 
 
-@pytest.mark.ci
+@pytest.mark.system
 def test_tasks_count_once_in_standalone_mode(node: Node) -> None:
     async def run(proxies: Proxies) -> None:
         async with for_asyncio.ExactlyOnceRedis.from_url(url_of(node, proxies)) as client:

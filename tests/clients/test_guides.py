@@ -178,6 +178,7 @@ def route_service(port: int) -> None:
     run("nft", f"insert rule ip guides service tcp dport {SERVICE_PORT} redirect to :{port}")
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("name", [*DOWNLOADING, "locks", "tests"])
 def test_the_first_example_works_on_one_node(name: str, eraft_url: str, tmp_path: Path) -> None:
     text, _, _ = (GUIDES / f"{name}.md").read_text().partition(PRODUCTION)

@@ -38,6 +38,7 @@ def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         yield cluster
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(
     ("name", "asked", "role", "fault", "max_repeated"),
     [
@@ -147,6 +148,7 @@ def test_a_client_with_tls_and_a_password_finds_another_node(tmp_path: Path) -> 
             wait_until(has_value, "the client reads at another node")
 
 
+@pytest.mark.system
 def test_the_sentinel_ports_of_a_node_without_a_plain_port_speak_tls(tmp_path: Path) -> None:
     ca.make(tmp_path, "shop").issue("local", ["127.0.0.1"], 30)
     flags = ("--nodes", 1, "--groups", 1, "--mode", "standalone", "--tls-ca", tmp_path / "ca.crt")

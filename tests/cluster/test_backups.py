@@ -276,7 +276,7 @@ def test_an_export_that_is_empty_or_cut_between_commands_is_no_success(
         assert (result.returncode, message in result.stderr) == (status, True), result.stderr
 
 
-@pytest.mark.ci
+@pytest.mark.system
 def test_a_backup_is_one_stream_that_is_checked_to_its_end(
     cluster: Cluster, empty: Cluster
 ) -> None:

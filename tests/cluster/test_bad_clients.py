@@ -160,7 +160,7 @@ def test_a_key_over_the_limit_is_refused(node: Node) -> None:
         assert wire.ask("DEL", key) == b":1\r\n"
 
 
-@pytest.mark.ci
+@pytest.mark.system
 def test_commands_with_too_many_arguments_or_bytes_are_refused(node: Node) -> None:
     value = b"x" * limits.VALUE_SIZE_BYTES
     pairs = [word for n in range(5) for word in (f"{{a}}{n}", value)]
@@ -271,7 +271,7 @@ def send_until_blocked(wire: Wire, data: bytes, limit_bytes: int) -> int:
     return sent
 
 
-@pytest.mark.ci
+@pytest.mark.system
 @pytest.mark.parametrize(
     "words",
     [

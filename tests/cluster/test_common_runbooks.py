@@ -98,6 +98,7 @@ def test_a_stuck_queue_is_named_until_a_job_is_taken(cluster: Cluster) -> None:
     wait_until(lambda: not lacking(cluster, over), "the queue is not stuck")
 
 
+@pytest.mark.system
 def test_a_backup_is_made_and_verified(cluster: Cluster) -> None:
     create, verify = examples("backup-old.md")
     assert not lacking(cluster, create)

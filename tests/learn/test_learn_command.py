@@ -165,7 +165,7 @@ def test_a_deciding_line_that_the_code_lacks_is_told_at_once(tmp_path):
     assert eraft("learn", "--text", path).stderr == f"eraft: {path}: {why}\n"
 
 
-@pytest.mark.ci
+@pytest.mark.system
 def test_a_loop_in_an_own_file_that_never_ends_is_told(tmp_path):
     path = tmp_path / "own.py"
     path.write_text(OWN.replace("world.write(1)", "while True: pass"))

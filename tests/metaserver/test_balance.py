@@ -92,7 +92,7 @@ def count_runs(owners: list[int]) -> int:
     return sum(1 for _ in ranges_of(owners))
 
 
-@pytest.mark.ci
+@pytest.mark.system
 @settings(deadline=None)
 @given(assignments(), _few_weights)
 def test_rebalancing_reaches_the_shares_with_the_fewest_changes(
@@ -131,7 +131,7 @@ def test_a_group_that_leaves_fills_the_emptiest_ones(
         assert after[taker] == before[taker] or Fraction(after[taker] - 1, weight) < fullness
 
 
-@pytest.mark.ci
+@pytest.mark.system
 @settings(deadline=None)
 @given(
     assignments(),
@@ -164,7 +164,7 @@ def test_a_fourth_group_adds_few_ranges_and_leaves_none_behind() -> None:
     assert vacated(four, 4, {1: 1, 2: 1, 3: 1}) == before
 
 
-@pytest.mark.ci
+@pytest.mark.system
 def test_groups_that_come_and_go_leave_few_ranges() -> None:
     random = Random(1)
     weights = {1: 1, 2: 1, 3: 1}

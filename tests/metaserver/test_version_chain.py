@@ -66,7 +66,7 @@ def filled(rows: ReplicaRows, tables: list[ConfigTable]) -> VersionChain:
     return chain
 
 
-@pytest.mark.ci
+@pytest.mark.system
 def test_every_version_is_readable() -> None:
     rows = new_rows()
     chain = filled(rows, HISTORY)

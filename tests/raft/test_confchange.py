@@ -127,7 +127,7 @@ def test_whether_a_change_is_simple_or_joint() -> None:
     assert stays == ConfState((2, 3, 4), (), (1, 2, 3))
 
 
-@pytest.mark.ci
+@pytest.mark.system
 def test_random_changes_against_single_changes() -> None:
     """A joint change has the same result as its changes one by one, and majorities overlap."""
     rng = Random(5)

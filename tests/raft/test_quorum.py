@@ -39,7 +39,7 @@ def slow_votes(
     return VoteResult.WON if ends == {True} else VoteResult.LOST
 
 
-@pytest.mark.ci
+@pytest.mark.system
 def test_50000_random_configurations() -> None:
     rng = Random(1)
     ids = range(1, 10)

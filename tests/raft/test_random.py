@@ -162,7 +162,7 @@ def all_members_agree(net: Network) -> Host:
     return net.leaders()[-1]
 
 
-@pytest.mark.ci
+@pytest.mark.system
 @pytest.mark.parametrize("chunk", range(CHUNKS) if ONE is None else [0])
 def test_random_histories(chunk: int) -> None:
     seeds = range(chunk, SEEDS, CHUNKS) if ONE is None else [int(ONE)]

@@ -141,7 +141,7 @@ def test_arguments_with_equal_hashes_take_less_than_a_second() -> None:
         assert time.thread_time() - start < 1  # they could take a minute
 
 
-@pytest.mark.ci
+@pytest.mark.system
 def test_what_does_not_fit_into_memory_never_comes_to_lua() -> None:
     large = b"x" * 17 * limits.MIB
     lua = Lua()

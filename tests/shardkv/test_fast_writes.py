@@ -61,7 +61,7 @@ class Side:
             rows.get(codec.data_key(rows.data_prefix, rng.choice(KEYS)))
 
 
-@pytest.mark.ci
+@pytest.mark.system
 @pytest.mark.parametrize("seed", range(3))
 def test_compiled_handlers_do_what_the_declared_functions_do(
     seed: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -90,7 +90,7 @@ def compare(
     redis.execute(b"CONFIG", b"SET", b"notify-keyspace-events", b"")
 
 
-@pytest.mark.ci
+@pytest.mark.system
 def test_each_write_notifies_as_in_redis(compare) -> None:
     rng, names, writes = random.Random(1), set(), set()
     commands = [it.encode().split() for it in RARE.strip().replace("\n", "|").split("|")]

@@ -18,7 +18,7 @@ from tests.sim.world import World
 pytestmark = pytest.mark.slow
 
 
-@pytest.mark.ci
+@pytest.mark.system
 def test_a_group_goes_on_from_one_replica_and_gets_others() -> None:
     shards = Shards()
     shards.append_all()
@@ -39,7 +39,7 @@ def test_a_group_goes_on_from_one_replica_and_gets_others() -> None:
     shards.check_values()
 
 
-@pytest.mark.ci
+@pytest.mark.system
 def test_the_metaserver_goes_on_from_any_node_and_issues_nothing_twice() -> None:
     shards = Shards(2)
     world = shards.world

@@ -286,6 +286,7 @@ def test_the_metaservers_old_state_stays_until_the_log_names_the_new_one() -> No
     shards.run(1)
 
 
+@pytest.mark.system
 def test_parts_that_were_recovered_apart_keep_the_last_copy_of_a_group() -> None:
     """The config table that counts in the end does not know of one of the recoveries."""
     shards = Shards(2)

@@ -312,6 +312,7 @@ def test_buckets_that_do_not_move_are_served_while_a_source_is_dead() -> None:
     shards.check_values()
 
 
+@pytest.mark.system
 def test_buckets_that_have_arrived_are_served_while_another_source_is_dead() -> None:
     shards = Shards(3)
     shards.append_all()

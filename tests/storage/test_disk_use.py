@@ -109,6 +109,7 @@ def no_compactions() -> Iterator[None]:
         Env().set_low_priority_background_threads(1)
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("buffers", [2, 32])
 def test_endless_overwrites_take_bounded_space(tmp_path: Path, buffers: int) -> None:
     """However late compactions come: then writers wait for them."""
@@ -125,6 +126,7 @@ def test_endless_overwrites_take_bounded_space(tmp_path: Path, buffers: int) -> 
     assert max(sizes) < bound
 
 
+@pytest.mark.system
 def test_large_values_that_are_overwritten_take_no_more(tmp_path: Path) -> None:
     """They lie in files that compactions leave alone, but not for ever."""
     live = 32 * BUFFER
@@ -143,6 +145,7 @@ def test_large_values_that_are_overwritten_take_no_more(tmp_path: Path) -> None:
     store.close()
 
 
+@pytest.mark.system
 def test_overwrites_take_bounded_space_while_much_is_to_be_compacted(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -206,6 +209,7 @@ def test_what_a_small_deleted_part_took_is_given_back(tmp_path: Path) -> None:
     store.close()
 
 
+@pytest.mark.system
 def test_the_database_s_own_journals_stay_small(tmp_path: Path) -> None:
     buffer = 64 * limits.KIB
     store = RocksStore(str(tmp_path), buffer)

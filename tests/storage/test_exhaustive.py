@@ -144,7 +144,7 @@ def test_every_bit_flipped(built: Built) -> None:
     assert outcomes["harmless"] < outcomes["refused"] / 20  # padding
 
 
-@pytest.mark.ci
+@pytest.mark.system
 def test_zeros_from_any_byte_on(built: Built) -> None:
     """As if the disk had lost the end of a segment.
 

@@ -33,6 +33,7 @@ def disk(tmp_path: Path) -> Iterator[Path]:
     subprocess.run(["umount", "-l", path], check=True)
 
 
+@pytest.mark.system
 def test_it_resumes_once_there_is_space(disk: Path) -> None:
     chance = Random(1)
     store = RocksStore(str(disk / "state"), write_buffer_bytes=limits.MIB)

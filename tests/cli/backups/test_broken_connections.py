@@ -143,7 +143,7 @@ def keys_of(cluster: Cluster) -> dict[bytes, bytes]:
     return found
 
 
-@pytest.mark.ci
+@pytest.mark.system
 def test_a_backup_comes_back_whole(
     full: Node, empty: Cluster, run: Callable[..., None], tmp_path: Path
 ) -> None:

@@ -85,7 +85,7 @@ def test_the_server_ends_with_a_pytest_that_is_killed(tmp_path: Path) -> None:
     assert not is_open(int((tmp_path / "url").read_text().rpartition(":")[2]))
 
 
-@pytest.mark.ci
+@pytest.mark.system
 def test_each_test_of_a_user_gets_empty_databases(
     tmp_path: Path, pytestconfig: pytest.Config
 ) -> None:

@@ -42,7 +42,7 @@ def test_a_password_guards_every_port_and_stays_with_the_data(tmp_path: Path) ->
         assert Redis.from_url(node.url, password="new").acl_users() == ["default"]
 
 
-@pytest.mark.ci
+@pytest.mark.system
 def test_the_status_has_the_queues_but_no_name_that_its_user_may_not_read(tmp_path: Path) -> None:
     rules = ("--user", "default", "on", "nopass", "%W~*", "~web:*", "+@all")
     with serving(tmp_path, "dev", "--port", 0, *rules) as node, Redis.from_url(node.url) as client:
@@ -113,7 +113,7 @@ def test_systemd_and_the_health_check_learn_that_it_serves(tmp_path: Path) -> No
     assert eraft("ready", **variables).returncode != 0
 
 
-@pytest.mark.ci
+@pytest.mark.system
 @needs_redis
 @pytest.mark.parametrize("appendonly", ["yes", "no"])
 def test_the_data_of_a_redis_is_loaded_once(tmp_path: Path, appendonly: str) -> None:

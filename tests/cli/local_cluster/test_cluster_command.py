@@ -103,7 +103,7 @@ def test_a_killed_node_is_gone_when_kill_returns(local):
     assert "DOWN" in local.cluster("status").stdout
 
 
-@pytest.mark.ci
+@pytest.mark.system
 def test_writes_go_on_without_a_node_and_it_catches_up(local, client):
     victim = local.status()["groups"][1]["leader"]
     local.cluster("kill", f"n{victim}")
@@ -298,7 +298,7 @@ def test_the_command_runs_from_any_directory(local, tmp_path):
     assert read_pid(node["data_dir"]) is None
 
 
-@pytest.mark.ci
+@pytest.mark.system
 def test_stop_and_start_keep_what_was_written(local, client):
     client.set("kept", "yes")
     pids = [node["pid"] for node in local.file()["nodes"]]
@@ -315,7 +315,7 @@ def test_stop_and_start_keep_what_was_written(local, client):
     assert client.get("kept") == "yes"
 
 
-@pytest.mark.ci
+@pytest.mark.system
 @pytest.mark.usefixtures("compiled")
 @pytest.mark.parametrize("impl", ["python", "cython"])
 def test_a_directory_serves_either_implementation(local, client, impl):
@@ -328,7 +328,7 @@ def test_a_directory_serves_either_implementation(local, client, impl):
     assert (client.get("before"), client.get("after")) == (impl, impl)
 
 
-@pytest.mark.ci
+@pytest.mark.system
 def test_a_start_that_fails_leaves_nothing_running(tmp_path):
     local = Local(tmp_path)
     base = choose_base_port(3)

@@ -11,6 +11,7 @@ from tests.cli.local import SEGMENT_SIZE_BYTES, Local
 pytestmark = pytest.mark.ci
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("refusing_port", ["admin", "client"])
 def test_a_start_ends_once_the_nodes_refuse_its_login(tmp_path: Path, refusing_port: str) -> None:
     flags = ["--nodes", 1, "--groups", 1, "--segment-size-bytes", SEGMENT_SIZE_BYTES]

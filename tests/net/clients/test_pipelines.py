@@ -77,7 +77,7 @@ async def test_clients_that_need_more_memory_than_there_is_end_one_after_the_oth
             stream.writer.close()
 
 
-@pytest.mark.ci
+@pytest.mark.system
 async def test_silent_clients_do_not_keep_memory_from_others(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
