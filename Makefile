@@ -15,7 +15,7 @@ SOURCES += $(wildcard $(SOURCES:.pxd=.py)) setup.py
 help:
 	@echo "make build        make .venv with eraft, its compiled modules and the development tools"
 	@echo "make demo         start a cluster of 3 processes, kill and restart nodes, check every step"
-	@echo "make check        run ruff and the quick tests, which start no processes; under a minute"
+	@echo "make check        run ruff and the quick tests, which start no processes; a minute or two"
 	@echo "make test         run the main test suite; about 10 minutes (ARGS='-k name' for a part, '-n 0' for one process)"
 	@echo "make test-ci      run the longer tests that CI adds"
 	@echo "make test-system  run the longest tests, and those with deployments, browsers and small disks"
