@@ -15,7 +15,8 @@ check_system() { make test-system; }
 check_timed() { make test-timed; }
 
 check_pure() {
-    # These test compiled code, which does not take the objects of the Python twins.
+    # These files test compiled code, which does not take the objects of the Python twins. The last
+    # test expects more turns than pure Python takes.
     local compiled=(
         tests/hot/kv/test_apply.py tests/shardkv/test_{collection_handlers,cursor_view,ticket_handlers}.py
         tests/node/clients/test_many_keys.py::test_a_write_of_many_keys_is_atomic_over_several_turns
