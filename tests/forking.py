@@ -26,9 +26,9 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from eraft.cli.lifecycle.processes import HUGE_PAGES
+
 ERAFT = [sys.executable, "-P", "-m", "eraft"]
-TUNABLES = {"GLIBC_TUNABLES": "glibc.malloc.hugetlb=1"}
-"""A node that lacks this variable starts itself again with it."""
 READ_AT_START = ("PYTHON", "LD_", "LC_", "LANG", "TZ", "MALLOC_", "GLIBC_", "ERAFT_IMPL")
 """Prefixes of the variables that take effect before `main`."""
 PRELOADED = ("cli", "net", "node", "scripting", "shardkv")
@@ -54,7 +54,7 @@ class Request(NamedTuple):
 
 def inherited(environment: Mapping[str, str]) -> object:
     """Return the state that a forked process takes from the server, and not from the caller."""
-    variables = {**TUNABLES, **environment}
+    variables = {**HUGE_PAGES, **environment}
     status = Path("/proc/thread-self/status").read_text().splitlines()
     return (
         {name: it for name, it in variables.items() if name.startswith(READ_AT_START)},
@@ -68,7 +68,7 @@ class Forks:
 
     def __init__(self, connection: socket.socket | None) -> None:
         self._connection = connection
-        self._environment = {**TUNABLES, **os.environ}
+        self._environment = {**HUGE_PAGES, **os.environ}
         self.inherited = inherited(os.environ)
         self._lock = threading.Lock()
 
@@ -177,7 +177,7 @@ def become(request: Request, streams: list[int]) -> None:
         resource.setrlimit(kind, values)
     os.chdir(request.directory)
     os.environ.clear()
-    os.environ.update({**TUNABLES, **request.environment})
+    os.environ.update({**HUGE_PAGES, **request.environment})
     for number, descriptor in enumerate(streams):
         os.dup2(descriptor, number)
     for number, name in enumerate(("stdin", "stdout", "stderr")):
