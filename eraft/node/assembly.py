@@ -306,7 +306,7 @@ def _learn_peers(node: Node) -> None:
         if node_id != node.node_id:
             node.peers.setdefault(node_id, Peer())
     for node_id in node.table.removed_nodes:
-        if node.peers.pop(node_id, None) is not None:
+        if node.peers.remove(node_id):
             node.router.on_link_down(node_id)
     node.peers_changed = True
 

@@ -67,8 +67,13 @@ class Peers(dict[int, Peer]):
     """The other nodes by id; `peers[node_id]` makes the entry of a node that is new."""
 
     def __init__(self, own_id: int) -> None:
-        self._own_id = own_id
+        self._excluded = {own_id}
+        """This node, and removed ones. An entry would count as a broken link for ever."""
 
     def __missing__(self, node_id: int) -> Peer:
-        # An entry for this node would count as a broken link, and make it give up leadership.
-        return Peer() if node_id == self._own_id else self.setdefault(node_id, Peer())
+        return Peer() if node_id in self._excluded else self.setdefault(node_id, Peer())
+
+    def remove(self, node_id: int) -> bool:
+        """Forget a node for good; return whether it had an entry."""
+        self._excluded.add(node_id)
+        return self.pop(node_id, None) is not None

@@ -101,6 +101,19 @@ def test_no_node_listens_any_longer_to_one_that_was_removed() -> None:
     assert world.table.version == version
 
 
+def test_a_removed_node_counts_as_no_broken_link_when_its_connection_ends() -> None:
+    world = World(nodes=4, members=3)
+    world.until(lambda: all(4 in node.table.nodes for node in world.nodes.values()))
+    world.until(lambda: world.ready(0))
+    assert world.meta(1, "FORGET", "4").startswith(b"$")
+    node = world.nodes[1]
+    world.until(lambda: 4 not in node.table.nodes)
+    with world.acting(1):
+        node.on_peer_down(4)
+    world.tick(60)
+    assert not node.links.broken
+
+
 def test_once_a_node_has_registered_its_store_any_other_one_is_hung_up_on() -> None:
     handshakes = Handshakes()
     ended: list[tuple[str, str]] = []
