@@ -1,4 +1,4 @@
-"""Names of users, such as keys, as text that can do nothing to a terminal or a page."""
+"""Counts and users' names, such as keys, as text that can do nothing to a terminal or a page."""
 
 from typing import Final
 
@@ -18,6 +18,11 @@ def quoted(name: bytes) -> str:
 def shown(name: bytes) -> str:
     """Return the beginning of a name, for a message."""
     return quoted(name[:_SHOWN_BYTES]) + "..." * (len(name) > _SHOWN_BYTES)
+
+
+def counted(count: int, singular: str, plural: str = "") -> str:
+    """Return a number with its noun, such as "1 key" or "2 keys"."""
+    return f"{count} {singular if count == 1 else plural or singular + 's'}"
 
 
 def _escaped(char: str) -> str:

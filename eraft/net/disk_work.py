@@ -21,6 +21,7 @@ from eraft.net.shell import Shell
 from eraft.node.disk.disk_budget import DiskBudget
 from eraft.node.options import NodeOptions
 from eraft.node.prefetches import PrefetchBatch
+from eraft.quoting import counted
 from eraft.storage.borrowed_space import BorrowedSpace
 from eraft.storage.directory import DataDirectory
 from eraft.storage.log_files import DiskFiles
@@ -100,8 +101,8 @@ def _recover_log(files: DiskFiles, options: LogOptions) -> tuple[WriteAheadLog |
         logger.critical("QUARANTINED: %s", error)
         return None, str(error)
     logger.info(
-        "opened the Raft log: %d groups, %.1f MiB in %d ms",
-        len(log.groups),
+        "opened the Raft log: %s, %.1f MiB in %d ms",
+        counted(len(log.groups), "group"),
         log.size_bytes / limits.MIB,
         (time.monotonic() - started_s) * 1000,
     )

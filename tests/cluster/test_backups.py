@@ -101,7 +101,7 @@ def test_a_backup_of_a_cluster_in_use_brings_everything_back(
         assert second >= before - 1
         assert acl(restored, "LIST") == acl(client, "LIST")
     refused = eraft("backup", "restore", tmp_path / "b", "--node", other)
-    assert "has 2003 keys: a restore needs an empty cluster" in refused.stderr
+    assert "has 2003 keys: a restore needs an empty one" in refused.stderr
     acl(client, "DELUSER", "app")
 
 
@@ -121,7 +121,7 @@ def test_a_cluster_serves_nobody_until_its_backup_is_restored(
         assert wire.ask("ACL", "SETUSER", "eraft-look-1", "on", "+@all", "~*") == b"+OK\r\n"
         assert reserve(node["admin"], "eraft-look-1") == b"$"
         refused = eraft("backup", "restore", tmp_path / "b", "--node", node["admin"])
-        assert "the cluster has 1 keys" in refused.stderr
+        assert "the cluster has 1 key:" in refused.stderr
         assert wire.ask("EXISTS", "other") == b":1\r\n"
         # One after that: it is reserved, and has some of the keys.
         assert wire.ask("ACL", "SETUSER", "eraft-restore-1", "on", "+@all", "~*") == b"+OK\r\n"
@@ -330,11 +330,11 @@ def test_an_import_brings_functions_and_names_the_databases_that_it_leaves(
                 source.function_load(LIBRARY.replace("read", "left"))
                 result = eraft("import", f"redis://127.0.0.1:{port}", "--node", node)
                 assert result.returncode == 1
-                assert "1 keys in database 3" in result.stderr
+                assert "1 key in database 3" in result.stderr
                 assert "function libraries loaded: 1" in result.stdout
                 source.function_flush()
             for end in ("/3", "?db=3"):
-                assert "1 keys" in ok("import", f"redis://127.0.0.1:{port}{end}", "--node", node)
+                assert "1 key was" in ok("import", f"redis://127.0.0.1:{port}{end}", "--node", node)
         finally:
             server.kill()
     with cluster.client() as client:

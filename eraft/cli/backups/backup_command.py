@@ -30,6 +30,7 @@ from eraft.cli.files import text_files
 from eraft.cli.nodes import Nodes, add_nodes, all_nodes
 from eraft.errors import ConfigError, EraftError
 from eraft.metaserver.users import Accounts
+from eraft.quoting import counted
 
 TEXT = """
 Creates, verifies and restores backups. A backup is a directory with all keys, functions and
@@ -109,9 +110,8 @@ def run_create(args: argparse.Namespace) -> int:
     _tell_nodes(nodes, began_ms)
     progress_line.clear()
     name, file = ("standard output", sys.stderr) if to_stream else (directory, sys.stdout)
-    print(
-        f"{name}: {manifest.keys} keys from {len(manifest.parts)} groups, {meter.rate()}", file=file
-    )
+    keys, groups = counted(manifest.keys, "key"), counted(len(manifest.parts), "group")
+    print(f"{name}: {keys} from {groups}, {meter.rate()}", file=file)
     for old in retention.prune(directory, args.keep) if args.keep else ():
         print(f"deleted the old backup {old}")
     return 0
@@ -161,7 +161,8 @@ def run_verify(args: argparse.Namespace) -> int:
     made = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(manifest.began_ms / 1000))
     has_users = "with users" if manifest.users_sha256 else "without users"
     maker = f"made by eraft {manifest.eraft or 'of an unknown version'}"
-    print(f"backup OK: {manifest.keys} keys, {made}, {has_users}, {maker}, {meter.rate()}")
+    keys = counted(manifest.keys, "key")
+    print(f"backup OK: {keys}, {made}, {has_users}, {maker}, {meter.rate()}")
     return 0
 
 
@@ -209,5 +210,5 @@ def run_restore(args: argparse.Namespace) -> int:
     except Damaged as error:
         raise Damaged(f"{error}; {_UNFINISHED}") from error
     progress_line.clear()
-    print(f"{backup.manifest.keys} keys were restored, {meter.rate()}")
+    print(f"{counted(backup.manifest.keys, 'key was', 'keys were')} restored, {meter.rate()}")
     return 0

@@ -27,7 +27,7 @@ from eraft.cli.files import text_files
 from eraft.cli.files.replacing import replaced
 from eraft.cli.nodes import Nodes, add_nodes, all_nodes
 from eraft.errors import ConfigError, ProtocolError
-from eraft.quoting import shown
+from eraft.quoting import counted, shown
 
 TEXT = """
 Writes all keys and functions to FILE as Redis commands. To load them into an eraft cluster of
@@ -95,7 +95,8 @@ def run(args: argparse.Namespace) -> int:
         except OSError as error:
             raise ConfigError(f"{args.file}: {error.strerror}") from error
     progress_line.clear()
-    print(f"{keys} keys exported, {meter.rate()}", file=sys.stderr if to_stdout else sys.stdout)
+    file = sys.stderr if to_stdout else sys.stdout
+    print(f"{counted(keys, 'key')} exported, {meter.rate()}", file=file)
     return 0
 
 

@@ -23,6 +23,7 @@ from eraft.errors import EraftError
 from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS
 from eraft.metaserver.setting_values import shown
 from eraft.metaserver.users import DEFAULT, Accounts, User
+from eraft.quoting import counted
 from eraft.types import METASERVER_GID
 
 _USER: Final = "eraft-restore-"
@@ -109,7 +110,7 @@ def _delete_own_users(operator: admin.Connection, *users: str) -> None:
 
 def _refuse_keys(keys: int) -> None:
     if keys:
-        raise CommandFailed(f"the cluster has {keys} keys: a restore needs an empty cluster")
+        raise CommandFailed(f"the cluster has {counted(keys, 'key')}: a restore needs an empty one")
 
 
 def _reserve(nodes: Nodes, operator: admin.Connection, user: str) -> None:

@@ -31,6 +31,7 @@ from eraft.cli.local_cluster import (
 )
 from eraft.cli.status import status_command
 from eraft.databases import CLUSTER
+from eraft.quoting import counted
 
 TEXT = """
 Runs a whole cluster on this machine, so that you can try eraft and test failures. Each node
@@ -167,8 +168,7 @@ def redis_cli(node: cluster_file.NodeEntry, mode: str = CLUSTER) -> list[str]:
 def run_stop(args: argparse.Namespace) -> int:
     with cluster_file.changing(directory(args)) as cluster:
         count = cluster_nodes.stop(cluster.nodes)
-    nodes = "node" if count == 1 else "nodes"
-    print(f"stopped {count} {nodes}" if count else "no node was running")
+    print(f"stopped {counted(count, 'node')}" if count else "no node was running")
     return 0
 
 

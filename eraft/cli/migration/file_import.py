@@ -25,6 +25,7 @@ from eraft.cli.migration.destination import Destination
 from eraft.cli.migration.rdb import loading, records
 from eraft.cli.migration.target import Target
 from eraft.errors import ConfigError, EraftError
+from eraft.quoting import counted
 from eraft.shardkv.types import row_commands
 
 
@@ -74,20 +75,20 @@ def _before_any_effect(name: str) -> Iterator[None]:
 @contextmanager
 def _counting_keys(name: str, destination: Destination) -> Iterator[None]:
     """Let errors say how many keys are loaded."""
+
+    def loaded() -> str:
+        return counted(destination.keys, "key was loaded", "keys were loaded")
+
     try:
         yield
     except OSError as error:
-        raise ConfigError(
-            f"{name}: {error.strerror}; {destination.keys} keys were loaded"
-        ) from error
+        raise ConfigError(f"{name}: {error.strerror}; {loaded()}") from error
     except Damaged as error:
-        raise Damaged(f"{error}; {destination.keys} keys were loaded") from error
+        raise Damaged(f"{error}; {loaded()}") from error
     except EraftError as error:  # part of the batch may be loaded
-        raise CommandFailed(f"{error}; at least {destination.keys} keys were loaded") from error
+        raise CommandFailed(f"{error}; at least {loaded()}") from error
     except KeyboardInterrupt:
-        raise KeyboardInterrupt(
-            f"at least {destination.keys} keys were loaded; you can run the command again"
-        ) from None
+        raise KeyboardInterrupt(f"at least {loaded()}; you can run the command again") from None
 
 
 class _Rejoined(io.RawIOBase):

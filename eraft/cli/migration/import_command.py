@@ -35,6 +35,7 @@ from eraft.cli.migration.source import Server
 from eraft.cli.migration.target import Target
 from eraft.cli.nodes import Nodes, add_nodes, all_nodes
 from eraft.errors import ConfigError, EraftError
+from eraft.quoting import counted
 
 TEXT = """
 Imports keys, their TTLs, and functions from one of these sources:
@@ -132,7 +133,7 @@ def run(args: argparse.Namespace) -> int:
         with target.opened(nodes, only, args.into, report) as cluster:
             destination, outcome, brought = _bring(args, server, cluster, accounts)
         progress_line.clear()
-        print(f"{destination.keys} keys were {outcome}", flush=True)
+        print(counted(destination.keys, "key was", "keys were"), outcome, flush=True)
         if destination.libraries:
             print(f"function libraries loaded: {destination.libraries}", flush=True)
         if brought is not None:

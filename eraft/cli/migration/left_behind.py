@@ -7,7 +7,7 @@ import tempfile
 from collections import Counter
 from typing import Final, NamedTuple, TextIO
 
-from eraft.quoting import quoted, shown
+from eraft.quoting import counted, quoted, shown
 
 
 class Reason(NamedTuple):
@@ -99,13 +99,13 @@ class LeftBehind:
         if self.file is not None:
             for reason, count in self._counts.items():
                 if reason not in self._examples:
-                    self.file.add("-", "-", f"{count} keys {reason.keys}")
+                    self.file.add("-", "-", f"{counted(count, 'key')} {reason.keys}")
             for note in sorted(self.notes):
                 self.file.add("-", "-", note)
 
     def lines(self) -> list[str]:
         """Return each kind in words, [] if the import is complete."""
         return [
-            f"{count} keys {reason.keys}{self._examples.get(reason, '')}: {reason.advice}"
-            for reason, count in self._counts.items()
+            f"{counted(count, 'key')} {why.keys}{self._examples.get(why, '')}: {why.advice}"
+            for why, count in self._counts.items()
         ] + sorted(self.notes)

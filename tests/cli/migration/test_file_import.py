@@ -166,7 +166,7 @@ def test_memory_does_not_grow_with_a_collection(importing: Importing) -> None:
         ((STANDALONE,), "{db0}a {db3}b", "--database 20 --into N"),
         ((STANDALONE, 3), "{db3}b", ""),
         ((STANDALONE, 20, 0), "{db0}c", ""),
-        ((CLUSTER,), "a", "1 keys in database 3: cluster mode has one database"),
+        ((CLUSTER,), "a", "1 key in database 3: cluster mode has one database"),
         ((CLUSTER, 0), "a", ""),
         ((CLUSTER, 20), "c", ""),
     ],

@@ -26,7 +26,7 @@ from tests.shardkv.group import Group
 from tests.shardkv.types.samples import contents
 
 SERVERS = os.environ.get("ERAFT_TEST_SERVERS", SERVER or "").split()
-FIELDS, VECTORS = "2 keys with hash fields that expire, such as", "1 keys of type vectorset"
+FIELDS, VECTORS = "2 keys with hash fields that expire, such as", "1 key of type vectorset"
 PRODUCERS = "the ids of XADD IDMP"
 LEFT = {
     "redis-6.2": [],
@@ -34,7 +34,7 @@ LEFT = {
     "redis-7.2": [],
     "redis-7.4": [],
     "redis-8.6": [VECTORS, PRODUCERS],
-    "redis-8.8": [VECTORS, PRODUCERS, '1 keys of type array, such as "array"'],
+    "redis-8.8": [VECTORS, PRODUCERS, '1 key of type array, such as "array"'],
     "valkey-9.1": [],
 }
 """The beginnings of the lines about database 5."""
@@ -94,7 +94,7 @@ def check(name: str, target: Target, destination: Destination) -> None:
     assert target.execute("HGET", "{db5}persisted", "a") == b"1"
     if name not in LEFT:
         return
-    starts = sorted([*LEFT[name], "1 keys in database 20: eraft has 16 databases"])
+    starts = sorted([*LEFT[name], "1 key in database 20: eraft has 16 databases"])
     for line, start in zip(sorted(destination.left.lines()), starts, strict=True):
         assert line.startswith(start)
     assert target.execute("EXISTS", "{db5}packed", "{db5}table") == 2
@@ -144,7 +144,7 @@ def test_large_values_of_a_server_do_not_end_the_import(server: Connection) -> N
     redis_import.copy(source.parse(f"redis://127.0.0.1:{server.port}"), destination)
     assert sorted(target.execute("KEYS", "*")) == [b"{db0}fits", b"{db0}large"]
     assert target.execute("GET", "{db0}large") == bytes(VALUE_BYTES + 1)
-    assert destination.left.lines()[0].startswith("1 keys with a name, value or element beyond")
+    assert destination.left.lines()[0].startswith("1 key with a name, value or element beyond")
 
 
 def test_a_server_s_expiry_times_stay_as_they_are(server: Connection) -> None:

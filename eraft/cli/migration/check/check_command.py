@@ -16,7 +16,7 @@ from eraft.cli.migration.check import findings, survey
 from eraft.cli.migration.check.findings import Level
 from eraft.cli.status.status_report import size
 from eraft.diagnosis.advice import duration
-from eraft.quoting import escaped
+from eraft.quoting import counted, escaped
 
 TEXT = """
 Inspects a running Redis, Valkey or Redis Cluster without changing it. The report tells you
@@ -121,12 +121,13 @@ def _summary(report: dict[str, Any], url: str) -> list[tuple[str, str]]:
     why = report["cannot_follow"]
     disk, data = size(report["disk_bytes"]), size(report["data_bytes"])
     flags = f"{'' if why else ' --follow'} --users --node HOST:26379"
+    databases = counted(len(report["databases"]), "database")
     rows = {
         "commands": (
             f"eraft supports {sum(works)} of the {len(works)} that were called in the last"
             f" {duration(report['uptime_s'])}"
         ),
-        "keys": f"{keys:,} in {len(report['databases'])} databases{types and f'; seen: {types}'}",
+        "keys": f"{keys:,} in {databases}{types and f'; seen: {types}'}",
         "largest": largest,
         "mode": f"--mode {report['mode']}",
         "disk": f"{disk} on each node, for {data} of data",

@@ -24,7 +24,7 @@ from eraft.cli.migration.source import Info, Server
 from eraft.cli.migration.target import Target
 from eraft.cli.status.status_report import size
 from eraft.errors import ConfigError, ProtocolError
-from eraft.quoting import shown
+from eraft.quoting import counted, shown
 
 _IDLE_S: Final = 0.02
 """Between two looks at the spool. Meanwhile writes gather for one request."""
@@ -252,7 +252,7 @@ class Follower:
         # A source that is a replica passes its master's stream on, without a SELECT of its own.
         self.replayer.select(max(int(fields.get(b"repl-stream-db", 0)), 0))
         self._save(offset)
-        meter.say(f"the snapshot is loaded: {self.replayer.keys} keys, {meter.rate()}")
+        meter.say(f"the snapshot is loaded: {counted(self.replayer.keys, 'key')}, {meter.rate()}")
         if self.replayer.spoiled:
             self._warn(*next(iter(self.replayer.spoiled.items())))
 
@@ -293,10 +293,8 @@ class Follower:
             self._show(status)
         self._progress.offset = stream.offset
         if cut_over.clients > 0:
-            self._meter.say(
-                f"{cut_over.clients} clients are still connected to the source: what they write"
-                " from now on is not copied"
-            )
+            clients = counted(cut_over.clients, "client is", "clients are")
+            self._meter.say(f"{clients} still connected to the source: later writes are not copied")
 
     def _apply(self, stream: CommandStream, end: int) -> None:
         with restated(ProtocolError, CommandFailed, f"the source's writes in {self._spool.path}"):

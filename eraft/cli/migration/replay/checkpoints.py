@@ -71,9 +71,9 @@ class Checkpoints:
                 f"database {database} of the cluster has keys of a running or abandoned import. To"
                 " start again, stop that import and empty the cluster: FLUSHALL"
             )
-        if keys := self.count(database):
+        if self.count(database):
             raise CommandFailed(
-                f"database {database} of the cluster has {keys} keys, but this import needs empty"
+                f"database {database} of the cluster is not empty, but this import needs empty"
                 " databases. Empty it (FLUSHDB), or choose another with --database N --into M"
             )
 
