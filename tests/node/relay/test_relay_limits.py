@@ -84,6 +84,14 @@ def test_reads_behind_an_append_reserve_room_for_what_it_adds(world, ask):
     assert (count - 3) * (limits.CACHED_ROW_BYTES + added_bytes) <= limits.RELAY_RESERVED_BYTES
 
 
+def test_reads_behind_a_cheap_write_of_a_large_value_reserve_room_for_it(world):
+    value_bytes = 2 * limits.CACHED_ROW_BYTES
+    write = encoded(b"SETRANGE", b"{db0}k", b"%d" % value_bytes, b"v")
+    fitting = limits.RELAY_RESERVED_BYTES // value_bytes
+    reads = encoded(b"GET", b"{db0}k") * 2 * fitting
+    assert 1 < Admission(shard_of(world), b"{db0}", write + reads).count <= 1 + fitting
+
+
 def test_only_the_replies_that_do_not_fit_are_lost(monkeypatch):
     monkeypatch.setattr(limits, "RELAY_REPLIES_BYTES", 1000)
     kept = batches.encode_replies([1, bytes(900), bytes(500)])
