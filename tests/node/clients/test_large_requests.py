@@ -252,6 +252,22 @@ def test_a_leader_keeps_the_pieces_while_a_slow_front_asks(cluster, small_pieces
 
 
 @RELAYED
+def test_a_leader_that_lacks_memory_evicts_a_client_and_not_the_pieces(cluster, small_pieces):
+    cluster.fill()
+    world, leader = cluster.world, cluster.world.leader(1)
+    asked = intercept(world, cluster.node_id, frames.NEXT_PIECE)
+    cluster.connect().send("LRANGE {k}l 0 -1")
+    world.until(lambda: bool(asked))
+    client, memory = world.connect(leader), world.nodes[leader].service.memory
+    pieces_bytes = memory.limit_bytes = memory.held_bytes
+    with world.acting(leader):
+        client.client.replies.count_memory(pieces_bytes - 1)
+        memory.evict()
+    assert client.closed
+    assert memory.held_bytes == pieces_bytes
+
+
+@RELAYED
 def test_a_leader_drops_the_pieces_for_a_front_that_has_died(cluster, small_pieces):
     cluster.fill()
     asked = intercept(cluster.world, cluster.node_id, frames.NEXT_PIECE)
