@@ -8,6 +8,7 @@ from eraft import limits
 from eraft._impl import hashing, resp
 from eraft._impl import row_codec as codec
 from eraft.errors import ProtocolError
+from eraft.shardkv import replay
 from eraft.shardkv.moves.bucket_transfer import FROZEN
 from eraft.shardkv.ownership import SERVED, Run
 from eraft.shardkv.row_checks import check_row
@@ -108,6 +109,14 @@ def test_commands_on_other_buckets_are_not_executed(group: Group, state: State) 
     assert without_position(group) == before
     assert group.entry([b"SET", b"bar", b"v"]) == [resp.OK]
     assert group.state_machine.not_owned is None
+
+
+def test_a_replay_on_another_bucket_is_rejected_whole_and_leaves_no_checkpoint() -> None:
+    group = Group(own=own(BAR, BAR))
+    before, key = without_position(group), replay.CHECKPOINTS[0]
+    args = [replay.REPLAY, key, b"", b"1", resp.encode_command([b"SET", b"{db0}k", b"v"])]
+    assert group.entry(args) == [NotOwned(hashing.bucket_of(key), args)]
+    assert without_position(group) == before
 
 
 def test_ownership_is_judged_command_by_command() -> None:
