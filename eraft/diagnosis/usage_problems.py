@@ -62,7 +62,8 @@ def _why(queue: Mapping[str, Any]) -> str:
     worst = max(groups, key=lambda it: it["lag"], default=None)
     if worst is None:
         trend = f", {queue['per_minute']:,} more a minute" if queue["per_minute"] > 0 else ""
-        return f"It has {queue['length']:,} jobs{trend}, and {_waiting(queue['workers'])}."
+        jobs = "1 job" if queue["length"] == 1 else f"{queue['length']:,} jobs"
+        return f"It has {jobs}{trend}, and {_waiting(queue['workers'])}."
     name = "A consumer group" if worst["name"] is None else f'Consumer group "{worst["name"]}"'
     return f"{name} has {worst['lag']:,} entries to read, and {_waiting(worst['workers'])}."
 

@@ -69,7 +69,7 @@ def test_it_waits_for_its_address_and_starts_again_what_the_kernel_kills(
         address("add")
         wait_until(lambda: "the cluster is open" in log.read_text(), "it serves")
         lines = log.read_text().splitlines()
-        assert f"1 nodes on {len(os.sched_getaffinity(0))} CPUs" in lines[1]
+        assert f"1 node on {len(os.sched_getaffinity(0))} CPUs" in lines[1]
         assert f"{LIMIT_BYTES >> 20} MiB of memory ({group}/" in lines[1]
         assert f"up to 640 MiB of memory, but have only {LIMIT_BYTES >> 20} MiB" in log.read_text()
         assert any("INFO [node 1] node 1 of cluster" in line for line in lines)

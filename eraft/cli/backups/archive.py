@@ -165,7 +165,8 @@ def read(directory: Path) -> Manifest:
     try:
         text = text_files.as_utf8(path.read_bytes())
     except FileNotFoundError:
-        raise Damaged(f"{directory} has no {MANIFEST}: it is not a complete backup") from None
+        why = f"has no {MANIFEST}: it is not a complete backup"
+        raise Damaged(f"{directory} {why if directory.exists() else 'does not exist'}") from None
     except OSError as error:
         raise Damaged(f"{path}: {error.strerror}") from error
     return parse(text, str(path))

@@ -43,7 +43,10 @@ class _Interrupted(CommandFailed):
 
 def ask_metaserver(nodes: Nodes, *words: str | bytes | int) -> Any:
     """Send an idempotent META command; wait for the metaserver's leader."""
-    return through_elections(partial(nodes.ask, "META", *words), timeout_s=LEADER_S)
+    try:
+        return through_elections(partial(nodes.ask, "META", *words), timeout_s=LEADER_S)
+    except admin.Unanswered as error:
+        raise admin.Unanswered(f"{error}; `eraft status` shows if it lacks a majority") from error
 
 
 @contextmanager

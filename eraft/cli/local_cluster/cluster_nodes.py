@@ -140,7 +140,7 @@ def wait_answers(node: NodeEntry) -> None:
 def live_pid(node: NodeEntry) -> int:
     """Return the node's process id; CommandFailed if the node is stopped."""
     if node.pid is None:
-        raise CommandFailed(f"{node.name} is stopped")
+        raise CommandFailed(f"{node.name} is not running")
     return node.pid
 
 

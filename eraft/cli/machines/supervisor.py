@@ -38,6 +38,7 @@ from eraft.cli.machines.up_settings import Settings
 from eraft.cli.machines.waiting_port import WaitingPort
 from eraft.databases import CLUSTER
 from eraft.errors import ConfigError, EraftError, ProtocolError
+from eraft.quoting import counted
 from eraft.storage.directory import format_directory
 
 MACHINE_OPEN_S = 5.0  # for which each machine leaves the opening to those before it
@@ -164,7 +165,8 @@ class Supervisor:
     async def _supervise(self, keeper: Keeper) -> None:
         with closing(self._waiting), closing(await self._listen()):
             if self._record is None:
-                logger.info("starting %d nodes on %s", self._settings.nodes, capacity.measure())
+                nodes = counted(self._settings.nodes, "node")
+                logger.info("starting %s on %s", nodes, capacity.measure())
             if self._record is None or not self._record.founded:
                 self._waiting.open()
             while self._record is None or not self._record.founded:

@@ -173,7 +173,6 @@ class BucketSession:
         """When the last message was first sent, and when the lease began."""
         self._local_leadership: object = None
         """The group and the term in which this node serves the bucket, None if it does not."""
-        """The leadership under which this node serves the bucket, None if it does not."""
 
     @property
     def waiting(self) -> int:

@@ -1,7 +1,9 @@
 """Backups, exports and restores while the metaserver has no leader."""
 
 import asyncio
+from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -21,6 +23,16 @@ pytestmark = pytest.mark.slow
 HOLD = ("META", "HOLD", group_copies.HOLD_S)
 RELEASE = ("META", "HOLD", 0)
 USERS = ("META", "USERS")
+
+
+def test_a_metaserver_that_stays_silent_is_reported_with_a_next_step(
+    answering, monkeypatch
+) -> None:
+    monkeypatch.setattr(group_copies, "LEADER_S", 0)
+    silent = answering(f"-ERR {NO_METASERVER}\r\n".encode())
+    nodes = SimpleNamespace(ask=partial(admin.ask, silent))
+    with pytest.raises(admin.Unanswered, match="`eraft status` shows if it lacks a majority"):
+        group_copies.ask_metaserver(nodes, "USERS")
 
 
 def test_a_silent_metaserver_spoils_no_copy(answering, monkeypatch, capsys, tmp_path: Path) -> None:

@@ -281,7 +281,7 @@ def test_an_impossible_operation_says_why(local):
     local.cluster("kill", "n2")
     result = local.cluster("pause", "n2")
     assert result.returncode == 1
-    assert "n2 is stopped" in result.stderr
+    assert "n2 is not running" in result.stderr
 
 
 @pytest.mark.ci

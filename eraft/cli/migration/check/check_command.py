@@ -113,7 +113,7 @@ def describe(report: dict[str, Any], url: str) -> list[str]:
 def _summary(report: dict[str, Any], url: str) -> list[tuple[str, str]]:
     works = [it["works"] for it in report["commands"].values()]
     keys = sum(it["keys"] for it in report["databases"])
-    types = ", ".join(f"{count:,} {name}" for name, count in report["types"].items())
+    types = ", ".join(f"{name} {count:,}" for name, count in report["types"].items())
     largest = ", ".join(
         f'"{it["key"][:_SHOWN_CHARS]}" ({it["type"]}, {size(it["size_bytes"])})'
         for it in report["largest"]
@@ -124,10 +124,10 @@ def _summary(report: dict[str, Any], url: str) -> list[tuple[str, str]]:
     databases = counted(len(report["databases"]), "database")
     rows = {
         "commands": (
-            f"eraft supports {sum(works)} of the {len(works)} that were called in the last"
-            f" {duration(report['uptime_s'])}"
+            f"{len(works)} called in the last {duration(report['uptime_s'])},"
+            f" of which eraft supports {sum(works)}"
         ),
-        "keys": f"{keys:,} in {databases}{types and f'; seen: {types}'}",
+        "keys": f"{keys:,} in {databases}{types and f'; by type: {types}'}",
         "largest": largest,
         "mode": f"--mode {report['mode']}",
         "disk": f"{disk} on each node, for {data} of data",

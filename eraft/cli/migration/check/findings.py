@@ -13,7 +13,7 @@ from eraft.cli.migration import users
 from eraft.cli.migration.check.survey import Sample, Survey
 from eraft.databases import CLUSTER, DATABASES, STANDALONE
 from eraft.errors import ProtocolError
-from eraft.quoting import escaped, shown
+from eraft.quoting import counted, escaped, shown
 from eraft.shardkv.command_table.missing_commands import WAY_OUT
 from eraft.shardkv.command_table.specs import ALL_COMMANDS
 from eraft.shardkv.types import pieces
@@ -112,7 +112,7 @@ def _named(samples: list[Sample]) -> str:
 def _keys(survey: Survey) -> Iterator[Finding]:
     for kind, count in survey.types.items():
         if kind.encode() not in pieces.TYPES:
-            what = f"{count:,} keys of type {escaped(kind.encode())}"
+            what = f"{counted(count, 'key')} of type {escaped(kind.encode())}"
             yield Finding(
                 Level.FAILS, what, "eraft lacks that type: convert them, or keep them in Redis"
             )

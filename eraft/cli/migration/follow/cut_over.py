@@ -13,7 +13,7 @@ from eraft.cli.migration.redis_collections import as_dict
 from eraft.cli.migration.replay.replayer import Key, Replayer
 from eraft.cli.migration.source import Info, Server
 from eraft.databases import TAGS
-from eraft.quoting import escaped, shown
+from eraft.quoting import counted, escaped, shown
 
 QUIET_S = 1.0  # without a client's write, after which the application counts as stopped
 _DIFFERENT_S: Final = 3.0
@@ -75,7 +75,8 @@ class CutOver:
             here, there = replayer.checkpoints.count(TAGS.index(tag)), sizes.get(database, 0)
             spoiled = sum(it[0] == database for it in replayer.spoiled)
             if not there - spoiled <= here <= there:
-                why = f"database {database} has {there} keys in the source, but {here} here"
+                keys = counted(there, "key")
+                why = f"database {database} has {keys} in the source, but {here} here"
                 self._different_s = self._different_s or time.monotonic()
                 if time.monotonic() - self._different_s < _DIFFERENT_S:
                     return why

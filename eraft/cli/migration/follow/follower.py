@@ -317,7 +317,8 @@ class Follower:
     def _describe(self, link: ReplicaLink, stream: CommandStream, per_s: int) -> str:
         lag = f"lag {link.lag_s:.1f} s ({size(self._spool.end - stream.offset)})"
         spoiled = len(self.replayer.spoiled)
-        text = f"{lag}, {per_s} writes/s{f', {spoiled} keys not imported' if spoiled else ''}"
+        missing = f", {counted(spoiled, 'key')} not imported" if spoiled else ""
+        text = f"{lag}, {per_s} writes/s{missing}"
         if not link.trouble:
             return f"following: {text}"
         return f"no link ({link.trouble}); after a failover, start again with the new master's URL"

@@ -111,7 +111,9 @@ def _magic_of(file: BinaryIO) -> bytes:
     head = file.read(FIELDS_BYTES)
     magic = head[:_HEADER_BYTES].rstrip(b"0123456789")
     if magic not in MAGIC_WORDS:
-        raise ProtocolError(f"this is not an RDB file: it begins with {head[:_HEADER_BYTES]!r}")
+        raise ProtocolError(
+            f"this is not an RDB file: it begins with {shown(head[:_HEADER_BYTES])}"
+        )
     if len(head) > _HEADER_BYTES and int(head[len(magic) : _HEADER_BYTES]) < _OLDEST_VERSION:
         raise ProtocolError(f"this file is from a Redis older than 2.6: {LOAD_IT}")
     return magic
