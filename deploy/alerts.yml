@@ -77,7 +77,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: 'queue "{{ $labels.queue }}" in db{{ $labels.db }} of cluster {{ $labels.cluster }} has grown while nothing was taken'
-          description: Start its workers, or see why they take nothing.
+          description: Start its workers, or find out why they take no jobs.
           runbook: docs/runbooks/queue-stuck.md
 
       - alert: EraftUnnamedQueueStuck
@@ -92,7 +92,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "queues in db{{ $labels.db }} of cluster {{ $labels.cluster }} have grown while nothing was taken"
-          description: "`eraft status` names them. Start their workers, or see why they take nothing."
+          description: "`eraft status` names them. Start their workers, or find out why they take no jobs."
           runbook: docs/runbooks/queue-stuck.md
 
       - alert: EraftJobsReturned

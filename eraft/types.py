@@ -32,7 +32,7 @@ class EntryKind(IntEnum):
     CONF_CHANGE = 2
     """A change of the group's members (see `eraft.raft.confchange`)."""
     CHECK = 3
-    """A comparison of the replicas' digests (see `eraft.node.divergence`)."""
+    """A comparison of the replicas' digests (see `eraft.node.replica.divergence`)."""
 
 
 class MessageKind(IntEnum):

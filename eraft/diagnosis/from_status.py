@@ -178,4 +178,5 @@ def _group_state(group: Status) -> GroupState:
         in_use=not group["empty"],
         awaits_buckets=group["awaits_buckets"],
         serving=is_sound or group["serving"],
+        vital={"zone": group["vital_zones"], "machine": group["vital_machines"]},
     )

@@ -89,6 +89,8 @@ class GroupState(NamedTuple):
     awaits_buckets: bool = False
     serving: bool = True
     """Whether its leader, if it has one, serves already."""
+    vital: Mapping[str, list[str]] | None = None
+    """The zones and machines that it needs, if `voters` includes replicas that leave."""
 
 
 class HangingMove(NamedTuple):
@@ -488,7 +490,7 @@ def _at_stake(state: State, kind: str, places: Mapping[int, str]) -> Iterator[Pr
         voters = group.voters
         is_told = advice.shared_machines(voters, places) or advice.is_alone(voters, places)
         if not (group.changing or (kind == "machine" and is_told)):
-            for name in advice.vital(voters, places):
+            for name in group.vital[kind] if group.vital else advice.vital(voters, places):
                 stopped.setdefault(name, []).append(gid)
     if kind == "machine":  # one that has no replicas yet is about to get its share
         places = {it: places.get(it, "") for group in state.groups.values() for it in group.voters}

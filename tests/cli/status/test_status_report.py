@@ -463,6 +463,18 @@ def test_a_zone_whose_loss_stops_a_group_is_an_alarm_if_that_can_be_mended(zones
     assert ("zone b would stop group 2" in "".join(lines)) == (zones == "aabb")
 
 
+@pytest.mark.parametrize(
+    ("wanted", "leaving", "vital"), [([4, 2, 3], 1, ""), ([1, 2], 3, "ab")], ids=["swap", "shrink"]
+)
+def test_a_replica_that_leaves_does_not_count_for_the_loss_of_a_zone(wanted, leaving, vital):
+    places = {str(n): {"machine": f"m{n}", "zone": zone} for n, zone in enumerate("abca", 1)}
+    known = {**table({1: wanted}, 1), "nodes": places}
+    known["groups"]["1"]["leaving"] = [{"node_id": leaving}]
+    nodes = [node(n, group(1, "leader")) | places[str(n)] for n in range(1, 5)]
+    text = "".join(status_command.alarms(report(*nodes, known=known)))
+    assert "".join(it for it in "abc" if f"zone {it} would stop group 1" in text) == vital
+
+
 def replicated(commit, applied, unconnected=()):
     """Return a report in which node 2 has applied so much of what node 1 has committed."""
     leader = node(1, group(1, "leader", commit=commit, applied=commit, voters=[1, 2, 3]))
