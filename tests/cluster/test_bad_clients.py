@@ -326,8 +326,10 @@ def test_replies_to_a_closed_connection_stop_no_node(cluster: Cluster) -> None:
 
 
 @pytest.mark.system
-def test_closed_connections_do_not_keep_others_out(node: Node) -> None:
+def test_closed_connections_do_not_keep_others_out(make_node: Callable[..., Node]) -> None:
     """The node does not execute requests of connections that ended before it accepted them."""
+    node = make_node("n1").format().start()  # the shared one may still execute a flood of writes
+    node.open()
     with Wire(node.client) as other:
         assert other.ask("SET", "large", bytes(3 * MIB)) == b"+OK\r\n"
     for _ in range(800):
@@ -336,6 +338,7 @@ def test_closed_connections_do_not_keep_others_out(node: Node) -> None:
         reset(wire)
     with Wire(node.client) as later:
         assert later.ask("PING") == b"+PONG\r\n"
+    assert " ERROR " not in node.text()
 
 
 @pytest.mark.system
