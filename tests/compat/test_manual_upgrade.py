@@ -148,7 +148,7 @@ def test_the_manual_upgrades_the_previous_release_under_writes(
         run(program, "cluster", "restart", "n1", *where)
         wait_until(lambda: led_by_n1(local), "the upgraded node leads a group")
         status = run(program, "status", *where)
-        versions = f"eraft {previous.version} on nodes 2, 3; eraft {eraft.__version__} on node 1"
+        versions = f"eraft {previous.version} on nodes 2 and 3; eraft {eraft.__version__} on node 1"
         assert versions in status
         await_no_alarms(lambda: run(program, "status", *where))
         check_replicas(local, workers)
