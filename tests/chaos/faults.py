@@ -10,7 +10,7 @@ import signal
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
-from functools import partial
+from math import inf
 from random import Random
 
 from eraft import limits
@@ -233,19 +233,21 @@ def left_behind(target: Target) -> Iterator[None]:
     victim.kill()
     said = len(victim.text())
     addresses = [node.client for node in target.others]
-    outrun = partial(fill, addresses, LEFT_BEHIND_BYTES // VALUE_BYTES, mode=target.cluster.mode)
-
-    def returns_with_snapshot() -> bool:
-        victim.start()
-        target.cluster.wait_healthy()
-        return ": receiving a snapshot as of entry " in victim.text()[said:]
-
-    outrun()
+    fill(addresses, LEFT_BEHIND_BYTES // VALUE_BYTES, mode=target.cluster.mode)
+    # After a full disk, a node keeps its log until it can flush.
+    wait_until(lambda: _longest_logs_bytes(target.others) < LEFT_BEHIND_BYTES, "the logs are cut")
     yield
-    if not returns_with_snapshot():  # after a full disk, a leader keeps its log until it can flush
-        victim.kill()
-        outrun()
-        assert returns_with_snapshot(), "the node has caught up without a snapshot"
+    victim.start()
+    victim.wait_text(": receiving a snapshot as of entry ", said)
+
+
+def _longest_logs_bytes(nodes: list[ChaosNode]) -> float:
+    """Return the sum, over all groups, of the longest log that one of these nodes has."""
+    reports = [node.groups() for node in nodes]
+    if not all(reports):
+        return inf
+    gids = {gid for report in reports for gid in report}
+    return sum(max(it[gid]["log_size_bytes"] for it in reports if gid in it) for gid in gids)
 
 
 @contextmanager
