@@ -95,8 +95,8 @@ def run(args: argparse.Namespace) -> int:
         except OSError as error:
             raise ConfigError(f"{args.file}: {error.strerror}") from error
     progress_line.clear()
-    file = sys.stderr if to_stdout else sys.stdout
-    print(f"{counted(keys, 'key')} exported, {meter.rate()}", file=file)
+    messages = sys.stderr if to_stdout else sys.stdout
+    print(f"{counted(keys, 'key')} exported, {meter.rate()}", file=messages)
     return 0
 
 
