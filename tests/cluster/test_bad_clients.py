@@ -85,11 +85,15 @@ def many_files() -> Iterator[None]:
 def node(opened: Node) -> Iterator[Node]:
     """The shared node. After the test it must still serve, without errors in its log."""
     yield opened
-    with Wire(opened.client) as wire:
+    check_unharmed(opened)
+
+
+def check_unharmed(node: Node) -> None:
+    with Wire(node.client) as wire:
         assert wire.ask("SET", "alive", "yes") == b"+OK\r\n"
         assert wire.ask("STRLEN", "alive") == b":3\r\n"
-    assert "Traceback" not in opened.text()
-    assert " ERROR " not in opened.text()
+    assert "Traceback" not in node.text()
+    assert " ERROR " not in node.text()
 
 
 @pytest.fixture(scope="module")
@@ -338,7 +342,7 @@ def test_closed_connections_do_not_keep_others_out(make_node: Callable[..., Node
         reset(wire)
     with Wire(node.client) as later:
         assert later.ask("PING") == b"+PONG\r\n"
-    assert " ERROR " not in node.text()
+    check_unharmed(node)
 
 
 @pytest.mark.system
