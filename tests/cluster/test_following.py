@@ -186,7 +186,7 @@ def test_a_copy_that_differs_is_not_cut_over(moving, redis, at_source, command, 
 def test_a_follower_that_is_refused_leaves_the_cluster_as_it_was(moving, redis) -> None:
     follow = (f"redis://{redis}", "--follow", "--spool", moving.directory / "spool")
     call(moving.front, "SET", "mine", "v", database=5)
-    assert "database 5 of the cluster is not empty" in moving.run(*follow)[1]
+    assert "database 5 of the cluster has 1 key," in moving.run(*follow)[1]
     call(redis, "ACL", "SETUSER", "default", "-psync")
     status, said = moving.run(*follow, "--database", 0, "--into", 2)
     assert (status, "needs +psync" in said) == (1, True)

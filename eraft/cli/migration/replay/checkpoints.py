@@ -21,6 +21,7 @@ from eraft.cli.arguments import CommandFailed, restated
 from eraft.cli.backups.command_reader import Command
 from eraft.cli.backups.command_sender import CommandSender
 from eraft.databases import TAGS, split_key
+from eraft.quoting import counted
 from eraft.shardkv import replay
 from eraft.shardkv.types import row_commands
 
@@ -71,10 +72,11 @@ class Checkpoints:
                 f"database {database} of the cluster has keys of a running or abandoned import. To"
                 " start again, stop that import and empty the cluster: FLUSHALL"
             )
-        if self.count(database):
+        if keys := self.count(database):
             raise CommandFailed(
-                f"database {database} of the cluster is not empty, but this import needs empty"
-                " databases. Empty it (FLUSHDB), or choose another with --database N --into M"
+                f"database {database} of the cluster has {counted(keys, 'key')}, but this import"
+                " needs empty databases. Empty it (FLUSHDB), or choose another with"
+                " --database N --into M"
             )
 
     def resume(self, tags: Iterable[bytes], run: str) -> bool:
