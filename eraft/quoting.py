@@ -20,9 +20,10 @@ def shown(name: bytes) -> str:
     return quoted(name[:_SHOWN_BYTES]) + "..." * (len(name) > _SHOWN_BYTES)
 
 
-def counted(count: int, singular: str, plural: str = "") -> str:
-    """Return a number with its noun, such as "1 key" or "2 keys"."""
-    return f"{count} {singular if count == 1 else plural or singular + 's'}"
+def counted(count: int, singular: str, plural: str = "", *, grouped: bool = False) -> str:
+    """Return a number with its noun, such as "1 key", or if `grouped` "2,000 keys"."""
+    number = f"{count:,}" if grouped else count
+    return f"{number} {singular if count == 1 else plural or singular + 's'}"
 
 
 def _escaped(char: str) -> str:

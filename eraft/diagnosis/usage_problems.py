@@ -8,6 +8,7 @@ from typing import Any, Final
 from eraft import limits
 from eraft.diagnosis.advice import duration
 from eraft.diagnosis.problems import Level, Problem
+from eraft.quoting import counted
 
 _NAMED: Final = 3
 """So many stuck queues have a problem of their own."""
@@ -30,7 +31,7 @@ def find(usage: Mapping[str, Any], standalone: bool) -> Iterator[tuple[Problem, 
         what = f"{_title(queue, standalone)} has grown while nothing was taken."
         yield Problem(Level.RISK, what, _why(queue), _NEXT_STEP), queue["stuck_s"]
     if (others := _count_stuck(usage) - _NAMED) > 0:
-        what = f"{others:,} more {'queues are' if others > 1 else 'queue is'} stuck."
+        what = f"{counted(others, 'more queue is', 'more queues are', grouped=True)} stuck."
         yield Problem(Level.RISK, what), min(it["stuck_s"] for it in stuck)
     for disk in usage["disks"]:
         if disk["full_in_s"] is not None and 0 < disk["full_in_s"] < limits.DISK_FILLS_S:
@@ -62,7 +63,7 @@ def _why(queue: Mapping[str, Any]) -> str:
     worst = max(groups, key=lambda it: it["lag"], default=None)
     if worst is None:
         trend = f", {queue['per_minute']:,} more a minute" if queue["per_minute"] > 0 else ""
-        jobs = "1 job" if queue["length"] == 1 else f"{queue['length']:,} jobs"
+        jobs = counted(queue["length"], "job", grouped=True)
         return f"It has {jobs}{trend}, and {_waiting(queue['workers'])}."
     name = "A consumer group" if worst["name"] is None else f'Consumer group "{worst["name"]}"'
     return f"{name} has {worst['lag']:,} entries to read, and {_waiting(worst['workers'])}."

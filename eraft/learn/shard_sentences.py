@@ -4,6 +4,7 @@ from eraft._impl import frames
 from eraft.learn.entries import name_of
 from eraft.learn.network import Frame
 from eraft.node.moves.move_frames import MoveOutcome, Page, Pull
+from eraft.quoting import counted
 from eraft.shardkv.ownership import State
 
 STATES = {
@@ -33,7 +34,7 @@ def wanted(bucket: int, gid: int, *, changed: bool) -> str:
 
 def copied(gid: int, rows: int, *, again: bool) -> str:
     """Describe the rows of a bucket that a group has imported, perhaps not for the first time."""
-    keys = "1 key" if rows == 1 else f"{rows} keys"
+    keys = counted(rows, "key")
     return f"Group {gid} has copied {keys}{', changed since the first copy' if again else ''}."
 
 

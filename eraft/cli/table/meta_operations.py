@@ -29,6 +29,7 @@ from eraft.cli.status.status_report import describe_databases
 from eraft.cli.table import move_operations
 from eraft.cli.table.meta_request import ask, change, sends, show
 from eraft.databases import MODES
+from eraft.quoting import counted
 
 START_S = 10.0
 """How long `join` and `replicas` wait for nodes that have not registered yet."""
@@ -229,7 +230,7 @@ def joined(gid: int, nodes: list[int]) -> list[str]:
     ]
     if count == 1 or count % 2 == 0:
         better = max(3, count + 1)
-        replicas = "1 replica tolerates" if count == 1 else f"{count} replicas tolerate"
+        replicas = counted(count, "replica tolerates", "replicas tolerate")
         lines.append(
             f"warning: {replicas} {(count - 1) // 2} failed nodes, but {better} would tolerate"
             f" {better // 2}; to add one: eraft meta replicas {gid} --add NODE_ID"

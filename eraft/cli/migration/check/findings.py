@@ -112,7 +112,7 @@ def _named(samples: list[Sample]) -> str:
 def _keys(survey: Survey) -> Iterator[Finding]:
     for kind, count in survey.types.items():
         if kind.encode() not in pieces.TYPES:
-            what = f"{counted(count, 'key')} of type {escaped(kind.encode())}"
+            what = f"{counted(count, 'key', grouped=True)} of type {escaped(kind.encode())}"
             yield Finding(
                 Level.FAILS, what, "eraft lacks that type: convert them, or keep them in Redis"
             )
