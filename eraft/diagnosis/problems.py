@@ -453,7 +453,7 @@ def _badly_placed(state: State) -> Iterator[Problem]:
     stable = {gid: it for gid, it in sorted(state.groups.items()) if not it.changing}
     shared = {gid: advice.shared_machines(it.voters, machines) for gid, it in stable.items()}
     crowded = [gid for gid in stable if shared[gid]]
-    alone = [gid for gid, it in stable.items() if advice.is_alone(it.voters, machines)]
+    alone = [gid for gid, it in stable.items() if len(it.voters) == 1 and len(machines) > 2]
     names = {*machines.values()} - {""}
     if crowded:
         name = capital(named_groups(crowded))

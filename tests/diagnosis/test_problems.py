@@ -131,6 +131,13 @@ def test_the_metaserver_is_not_called_group_0() -> None:
     assert "The metaserver and groups 1 and 2 have several replicas on machine m2" in told(state)
 
 
+@pytest.mark.parametrize("machines", ["aaa", "aab", "abc", "ab"])
+def test_a_single_replica_is_a_risk_once_there_are_three_nodes(machines: str) -> None:
+    nodes = {node_id: NodeState(name) for node_id, name in enumerate(machines, 1)}
+    state = State(1, nodes, {1: GroupState((1,), ranges=((0, 16383),))})
+    assert ("Group 1 has a single replica" in told(state)) == (len(machines) == 3)
+
+
 def test_the_event_of_a_stalled_disk_has_no_duration_of_its_own() -> None:
     node = NodeState(
         "m1", faults=(Fault("the disk has not answered for 0.5 s", Code.DISK_STALLED),)
