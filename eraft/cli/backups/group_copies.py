@@ -21,6 +21,7 @@ from eraft.cli.backups.meter import Meter
 from eraft.cli.elections import through_elections
 from eraft.cli.nodes import Nodes
 from eraft.cli.status import status_report
+from eraft.cli.table.meta_request import why_silent
 from eraft.errors import EraftError
 from eraft.metaserver.users import Accounts
 from eraft.types import METASERVER_GID
@@ -46,7 +47,7 @@ def ask_metaserver(nodes: Nodes, *words: str | bytes | int) -> Any:
     try:
         return through_elections(partial(nodes.ask, "META", *words), timeout_s=LEADER_S)
     except admin.Unanswered as error:
-        raise admin.Unanswered(f"{error}; `eraft status` shows if it lacks a majority") from error
+        raise admin.Unanswered(f"{error}{why_silent(nodes)}") from error
 
 
 @contextmanager

@@ -21,10 +21,11 @@ def ask(nodes: Nodes, *words: str | int) -> Any:
     try:
         return nodes.ask("META", *words)
     except admin.Refused as error:
-        raise CommandFailed(f"{error}{_why_silent(nodes)}") from error
+        raise CommandFailed(f"{error}{why_silent(nodes)}") from error
 
 
-def _why_silent(nodes: Nodes) -> str:
+def why_silent(nodes: Nodes) -> str:
+    """Return the end of a sentence about the metaserver, if it has no leader."""
     with contextlib.suppress(EraftError):
         report = status_report.gather(nodes.addresses)
         if not any(

@@ -1,9 +1,7 @@
 """Backups, exports and restores while the metaserver has no leader."""
 
 import asyncio
-from functools import partial
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -25,13 +23,15 @@ RELEASE = ("META", "HOLD", 0)
 USERS = ("META", "USERS")
 
 
-def test_a_metaserver_that_stays_silent_is_reported_with_a_next_step(
-    answering, monkeypatch
-) -> None:
+def test_if_the_metaserver_stays_silent_the_missing_nodes_are_named(answering, monkeypatch) -> None:
+    report = {
+        "groups": [{"gid": 0, "leader": None, "hidden_leader": None}],
+        "nodes": [{"node_id": 1}, {"node_id": 2, "error": "h:2: refused"}],
+    }
+    monkeypatch.setattr(group_copies.status_report, "gather", lambda addresses: report)
     monkeypatch.setattr(group_copies, "LEADER_S", 0)
-    silent = answering(f"-ERR {NO_METASERVER}\r\n".encode())
-    nodes = SimpleNamespace(ask=partial(admin.ask, silent))
-    with pytest.raises(admin.Unanswered, match="`eraft status` shows if it lacks a majority"):
+    nodes = Nodes({1: answering(f"-ERR {NO_METASERVER}\r\n".encode())})
+    with pytest.raises(admin.Unanswered, match=r"no leader, and these nodes do not answer: 2$"):
         group_copies.ask_metaserver(nodes, "USERS")
 
 
