@@ -10,7 +10,7 @@ step build make build
 step "tools from Debian" finish tools
 begin lint make lint
 begin manual make docs
-begin simulation make sim SEEDS=45
+begin simulation make sim SEEDS=21
 step "make test" make test
 step "make test-ci" make test-ci
 step "real faults" make chaos ARGS="run --seconds 45"

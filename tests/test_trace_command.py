@@ -9,7 +9,7 @@ import pytest
 
 from tests.trace_command import WRITE_NOTES
 
-pytestmark = pytest.mark.ci
+pytestmark = pytest.mark.system
 
 
 SCRIPT = "EVAL return(redis.call('INCR',KEYS[1])) 1 key"

@@ -76,7 +76,7 @@ class Counting:
         wait_until(answered, "every thread has its replies")
 
 
-@pytest.mark.ci
+@pytest.mark.system
 def test_every_increment_counts_once(cluster: Cluster, proxies: Proxies) -> None:
     where = cluster.node("n1")["admin"]
 

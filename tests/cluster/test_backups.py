@@ -51,7 +51,7 @@ def empty(tmp_path: Path) -> Any:
         yield cluster
 
 
-@pytest.mark.ci
+@pytest.mark.system
 def test_a_backup_of_a_cluster_in_use_brings_everything_back(
     cluster: Cluster, empty: Cluster, tmp_path: Path
 ) -> None:

@@ -10,7 +10,7 @@ import eraft
 from tests.cluster.nodes import Cluster
 
 pytestmark = [
-    pytest.mark.ci,
+    pytest.mark.system,
     pytest.mark.usefixtures("real_starts"),
     pytest.mark.usefixtures("compiled"),
 ]

@@ -10,7 +10,7 @@ from tests.chaos.machines import connected
 from tests.chaos.privileges import real
 from tests.cli.local import WAIT_S, wait_until
 
-pytestmark = pytest.mark.ci
+pytestmark = pytest.mark.system
 
 
 MACHINES = ("1", "2", "3")

@@ -92,6 +92,7 @@ def test_more_nodes_and_groups(seed: int) -> None:
     simulate(seed, Profile(nodes=5, groups=2, ticks=300))
 
 
+@pytest.mark.system
 @pytest.mark.usefixtures("compiled")
 def test_a_seed_is_the_same_with_every_implementation_and_hash_seed() -> None:
     digests = set()

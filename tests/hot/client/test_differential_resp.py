@@ -143,7 +143,7 @@ def act(connection: Connection, step: tuple[Any, ...]) -> Any:
     return state(connection)
 
 
-@pytest.mark.ci
+@pytest.mark.system
 @thorough
 @given(streams(), st.data())
 def test_any_stream(pieces: list[bytes], data: st.DataObject) -> None:
@@ -213,7 +213,7 @@ def built(resp: Any, value: Any) -> Any:
     return value
 
 
-@pytest.mark.ci
+@pytest.mark.system
 @thorough
 @given(st.lists(values, max_size=6), st.integers(-1, 7), st.integers(-1, 7), st.integers(1, 4))
 def test_replies(replies: list[Any], start: int, stop: int, protocol: int) -> None:

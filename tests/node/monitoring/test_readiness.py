@@ -62,7 +62,7 @@ def test_followers_of_a_leader_that_sends_no_reports_become_ready() -> None:
     assert not any(Watched(it).watches[it].unready_reasons() for it in (1, 2))
 
 
-@pytest.mark.ci
+@pytest.mark.system
 @pytest.mark.parametrize("seed", range(10))
 def test_under_random_faults_all_are_ready_only_if_any_may_stop(seed: int) -> None:
     random, cluster = Random(seed), Watched(1, 2, 3)

@@ -18,7 +18,7 @@ from tests.hot.parsing import command
 from tests.shardkv.group import WHOLE_SPACE
 from tests.shardkv.replicated import Replicated
 
-pytestmark = pytest.mark.ci
+pytestmark = pytest.mark.system
 
 
 KEYS = sorted((b"k%d" % number for number in range(6)), key=hashing.bucket_of)
