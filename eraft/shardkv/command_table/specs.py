@@ -15,7 +15,6 @@ from eraft import features
 from eraft._impl import resp
 from eraft.fast_syntax import ReplyShape
 from eraft.shardkv.command_table.grammar import FindKeys, RawSyntax, Reader, Syntax
-from eraft.types import PROTOCOL
 
 __all__ = [
     "ALL_COMMANDS",
@@ -100,7 +99,8 @@ class CommandSpec:
     """Looks at a command before it is read, for errors with words of their own. It may replace an
     argument by the form that is logged."""
     check_protocol: Callable[[list[bytes], int], None] | None = None
-    """Raises CommandError if these arguments need a newer version than the cluster uses."""
+    """Raises CommandError if these arguments need a newer version than the cluster uses. The fast
+    path skips it from the version that `is_whole_in` names."""
     skippable_check: bool = False
     """Whether `check` passes all that the fast path admits: integers of at most 18 digits, and at
     most one option. Any other check keeps the command on the slow path."""
@@ -170,7 +170,8 @@ class CommandSpec:
 
     def is_whole_in(self, protocol: int) -> bool:
         """Return whether a cluster with this version has all forms of the command."""
-        return self.protocol <= protocol and (self.check_protocol is None or protocol == PROTOCOL)
+        has_forms = self.check_protocol is None or protocol >= features.REDIS_7_4
+        return self.protocol <= protocol and has_forms
 
     def key_of(self, args: list[bytes]) -> bytes:
         """Return the first key of an admitted command that has keys."""

@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+from eraft import features
 from eraft._impl import resp
 from eraft.metaserver.users import User
 from eraft.shardkv.command_table.fast_commands import fast_path_commands
@@ -50,6 +51,12 @@ def test_a_newer_write_takes_the_fast_path_from_its_version_on(
     args = b"NEW h a 1 b 2".split()
     assert [path_of(protocol, *args) for protocol in (1, 2, 3)] == ["slow", "fast", "fast"]
     assert path_of(1, b"SET", b"k", b"v") == "fast"
+
+
+def test_a_command_with_newer_forms_is_inspected_from_their_version_on() -> None:
+    """So it stays fast while a later upgrade is not finished."""
+    assert b"XREADGROUP" not in inspectors(None, features.REDIS_7_4 - 1)
+    assert inspectors(None, features.REDIS_7_4).keys() >= {b"XREADGROUP", b"ZRANK"}
 
 
 @pytest.mark.parametrize(
