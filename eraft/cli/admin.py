@@ -80,21 +80,10 @@ class Connection:
         self.kept_bytes = 0
         """If set, a longer string in a reply is cut off behind so many bytes."""
         self._login = login
-        host, port = address.parse(where, "address")
-        try:
-            self._socket = socket.create_connection((host, port), connect_s)
-        except (OSError, UnicodeError) as error:
-            raise Unreachable(f"{where}: {reason(error, host)}") from error
+        self._socket = self._dial(connect_s)
         self._socket.settimeout(answer_s)
         if login.context is not None:
-            try:
-                self._socket = login.context.wrap_socket(self._socket, server_hostname=host)
-            except OSError as error:
-                self._socket.close()
-                why = f"TLS failed: {_why(error)} (--tls-ca or ERAFT_TLS_CA turns TLS on)"
-                if isinstance(error, ssl.SSLCertVerificationError):
-                    why = f"its certificate does not match this address or --tls-ca: {_why(error)}"
-                raise Unreachable(f"{where}: {why}") from error
+            self._socket = self._encrypted(self._socket, login.context)
         self._file = self._socket.makefile("rb")
         self._answered = False
         if login.user:
@@ -103,6 +92,24 @@ class Connection:
             except EraftError:
                 self.close()
                 raise
+
+    def _dial(self, connect_s: float) -> socket.socket:
+        host, port = address.parse(self.where, "address")
+        try:
+            return socket.create_connection((host, port), connect_s)
+        except (OSError, UnicodeError) as error:
+            raise Unreachable(f"{self.where}: {reason(error, host)}") from error
+
+    def _encrypted(self, sock: socket.socket, context: ssl.SSLContext) -> socket.socket:
+        host, _ = address.parse(self.where, "address")
+        try:
+            return context.wrap_socket(sock, server_hostname=host)
+        except OSError as error:
+            sock.close()
+            why = f"TLS failed: {_why(error)} (--tls-ca or ERAFT_TLS_CA turns TLS on)"
+            if isinstance(error, ssl.SSLCertVerificationError):
+                why = f"its certificate does not match this address or --tls-ca: {_why(error)}"
+            raise Unreachable(f"{self.where}: {why}") from error
 
     def _log_in(self) -> None:
         login = self._login

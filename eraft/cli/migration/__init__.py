@@ -1,8 +1,8 @@
 """Moving in from Redis: `eraft check-redis` and `eraft import`.
 
 Start with `check/` and `import_command.py`. An import reads a file (`file_import.py`, `rdb/`) or a
-running server (`source.py`, `redis_import.py`, `redis_collections.py`), and gives the keys to its
-`destination.py`, which maps the databases. `left_behind.py` names what does not arrive.
+running server (`access/`, `source.py`, `redis_import.py`, `redis_collections.py`), and gives the
+keys to its `destination.py`, which maps the databases. `left_behind.py` names what does not arrive.
 
 An append-only file (`append_only.py`) and a server that is followed (`follow/`) are a snapshot and
 then a stream of writes. `replay/` applies those.

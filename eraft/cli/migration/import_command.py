@@ -10,7 +10,6 @@ import time
 from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 from typing import Final, NamedTuple
-from urllib.parse import urlsplit
 
 from eraft.cli import admin, progress_line
 from eraft.cli.arguments import (
@@ -27,6 +26,7 @@ from eraft.cli.backups import restoring
 from eraft.cli.backups.meter import Meter
 from eraft.cli.files import text_files
 from eraft.cli.migration import file_import, redis_import, source, target, users
+from eraft.cli.migration.access import url
 from eraft.cli.migration.destination import Destination
 from eraft.cli.migration.follow.follower import Follower
 from eraft.cli.migration.follow.spool import Spool
@@ -40,11 +40,15 @@ from eraft.quoting import counted
 TEXT = """
 Imports keys, their TTLs, and functions from one of these sources:
 
-- A running Redis, Valkey or Redis Cluster, as redis://[user:password@]host:port[/database]
-  or rediss:// for TLS. Stop its writers first, unless you give --follow.
+- A running Redis, Valkey or Redis Cluster, as redis://[user:password@]host:port[/database],
+  rediss:// for TLS, or unix:///path. Stop its writers first, unless you give --follow.
 - A dump.rdb of Redis 6 to 8 or Valkey. The command checks it before it loads any key.
 - An append-only file. Name its directory, its manifest, or the single file before Redis 7.
 - A file from `eraft export`.
+
+The URL's query takes the options of redis-py, such as ssl_ca_certs, ssl_certfile, ssl_keyfile,
+ssl_check_hostname and ssl_cert_reqs. With master_name, its host is a sentinel. Flags such as
+--tls-ca and --user are for the cluster, not for the source.
 
 With --follow, your application keeps running during the import. The command copies a Redis 7
 or later, and then replays its writes like a replica. To switch over, stop the application, run
@@ -61,6 +65,7 @@ lists such keys in a report, and exits with status 1. `eraft check-redis` finds 
 EXAMPLES = """
   eraft import redis://10.0.9.9:6379 --follow --node 10.0.0.1:26379
   eraft import redis://10.0.9.9:6379 --cut-over --users --node 10.0.0.1:26379
+  eraft import 'rediss://redis.internal:6380?ssl_ca_certs=ca.crt' --node 10.0.0.1:26379
   eraft import /var/lib/redis/appendonlydir --node 127.0.0.1:26379      into `eraft dev`
   eraft import dump.rdb --database 20 --into 1 --node 10.0.0.1:26379
   zcat keys.resp.gz | eraft import - --node 10.0.0.1:26379
@@ -120,12 +125,14 @@ def _database(text: str) -> int:
 
 
 def run(args: argparse.Namespace) -> int:
-    server = source.parse(args.source) if urlsplit(args.source).scheme in source.SCHEMES else None
+    if not url.is_url(args.source):
+        args.source = text_files.path(args.source)  # $NAME may stand for a URL
+    server = source.parse(args.source) if url.is_url(args.source) else None
     only = server.database if server and server.database is not None else args.database
     _check_flags(args, server, only)
     nodes = all_nodes(args)
     addresses = restoring.client_addresses(nodes)
-    if server and server.is_among({*addresses, *addresses.values()}):
+    if server and not args.without_source and server.is_among({*addresses, *addresses.values()}):
         # A large collection would be replaced by its first piece before the rest is read.
         raise ConfigError(f"{server.where} is this cluster itself: give the address of the source")
     accounts = _users_of(server) if server and args.users else None
@@ -157,7 +164,7 @@ def _check_flags(args: argparse.Namespace, server: Server | None, only: int | No
     if args.spool is not None and not (args.spool and (args.follow or args.cut_over)):
         raise ConfigError("--spool needs a directory, and --follow or --cut-over")
     with suppress(OSError):
-        if args.report and os.path.samefile(args.report, text_files.path(args.source)):
+        if args.report and os.path.samefile(args.report, args.source):
             raise ConfigError("--report would overwrite the source")
 
 
@@ -199,7 +206,7 @@ def _bring(
 ) -> _Result:
     """Do the import. `accounts` are the users to bring."""
     if server is None:
-        destination, meter = file_import.load(text_files.path(args.source), cluster)
+        destination, meter = file_import.load(args.source, cluster)
         return _Result(destination, f"loaded, {meter.rate()}")
     if args.follow or args.cut_over:
         return _follow(args, server, cluster, accounts)
@@ -225,7 +232,7 @@ def _follow(
             if args.cut_over:
                 stack.enter_context(spool.asking_for_cut_over())
             _wait_for_spool(spool, stack, may_wait=args.cut_over and not args.without_source)
-            follower = Follower(server, cluster, spool, _cut_over_command(args), earlier)
+            follower = Follower(server, cluster, spool, _cut_over_command(args, server), earlier)
             if args.without_source:
                 follower.finish_without_source()
             else:
@@ -265,9 +272,9 @@ def _wait_for_spool(spool: Spool, stack: ExitStack, *, may_wait: bool) -> None:
         time.sleep(_POLL_S)
 
 
-def _cut_over_command(args: argparse.Namespace) -> str:
+def _cut_over_command(args: argparse.Namespace, server: Server) -> str:
     """Return the command line that ends this one, without the source's password."""
-    words = ["eraft", "import", source.without_password(args.source), "--cut-over"]
+    words = ["eraft", "import", server.url, "--cut-over"]
     words += ("--dir", args.dir) if args.dir else ("--node", args.node[0]) if args.node else ()
     for name in ("database", "into", "spool"):
         words += () if getattr(args, name) is None else (f"--{name}", str(getattr(args, name)))

@@ -38,7 +38,7 @@ def copy(server: Server, destination: Destination, ahead_ms: int = 0) -> Meter:
     destination.on_send, meter.share = meter.add, lambda: sum(shares) / len(shares)
     libraries: set[bytes] = set()
     for done, master in enumerate(masters):
-        with source.connect(master, server.login) as connection:
+        with source.connect(master, server) as connection:
             copier = _Copier(connection, destination, ahead_ms)
             for share in copier.copy_all():
                 shares[done] = share

@@ -1,80 +1,142 @@
-"""A running Redis, Valkey or Redis Cluster: its URL, its masters, and what INFO tells."""
+"""A running Redis, Valkey or Redis Cluster: its address, its masters, and what INFO tells."""
 
 from __future__ import annotations
 
+import os
 import re
 import socket
-import ssl
 import time
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from typing import Any, Final, NamedTuple
-from urllib.parse import parse_qsl, unquote, urlsplit
 
-from eraft import limits
 from eraft.cli import address, admin
 from eraft.cli.arguments import CommandFailed, restated
 from eraft.cli.credentials import Credentials
-from eraft.errors import ConfigError
+from eraft.cli.migration.access import tls, url
+from eraft.cli.migration.access.connection import Connection, Dialing, is_socket
+from eraft.errors import ConfigError, EraftError
+from eraft.net.ports.advertised import format_address
 
-SCHEMES: Final = ("redis", "rediss")
 ANSWER_S: Final = 60.0
 """As Redis's own `repl-timeout`."""
+_LONGEST_WAIT_S: Final = 86400.0
 _KEYS: Final = 500
 """The COUNT of each SCAN."""
-_PASSWORD: Final = re.compile("(//[^:@]*:).*@")
+
+
+class Sentinel(NamedTuple):
+    """The means to ask a sentinel for the source's address."""
+
+    master_name: str
+    login: Credentials
 
 
 class Server(NamedTuple):
     """The source of an import."""
 
     where: str
+    """host:port, or the path of a Unix socket. With `sentinel`, that one listens there."""
     login: Credentials
     database: int | None
     """None unless the URL names one."""
+    dialing: Dialing
+    sentinel: Sentinel | None
+    url: str
+    """Without its secrets."""
 
     def connect(self) -> admin.Connection:
-        """Return a new connection, which reads no more of a string than shows it too large."""
-        with restated(admin.Refused, admin.Refused, f"{self.where} refuses the URL's credentials"):
-            connection = admin.Connection(self.where, answer_s=ANSWER_S, login=self.login)
-        connection.kept_bytes = limits.LARGEST_VALUE_BYTES + 1
-        return connection
+        """Return a new connection. A sentinel is asked each time, as the master may change."""
+        where = self.where if self.sentinel is None else self._ask_sentinel(self.sentinel)
+        return self.connect_to(where)
+
+    def connect_to(self, where: str) -> admin.Connection:
+        """Return a new connection to another server of the source, with the same options."""
+        return Connection(where, self.login, self.dialing)
+
+    def _ask_sentinel(self, sentinel: Sentinel) -> str:
+        try:
+            with Connection(self.where, sentinel.login, self.dialing) as connection:
+                found: Any = connection.call(
+                    "SENTINEL", "GET-MASTER-ADDR-BY-NAME", os.fsencode(sentinel.master_name)
+                )
+                if found is None:
+                    raise _unnamed_master(connection)
+        except admin.Refused as error:
+            raise CommandFailed(
+                f"{self.where} does not name the master: {error}. With master_name, the URL's host"
+                " is a sentinel, whose login is sentinel_username and sentinel_password"
+            ) from None
+        return format_address(found[0].decode(), int(found[1]))
 
     def is_among(self, addresses: Iterable[str]) -> bool:
-        """Return whether the server is at one of these addresses, by any name."""
-        own = _resolved(self.where)
-        return any(own & _resolved(it) for it in addresses)
+        """Return whether the server is at one of these addresses, by any name or other port."""
+        own = {self.where}
+        # The import says why the source does not answer.
+        with suppress(EraftError), self.connect() as connection:
+            own.add(connection.where)
+            info = Info.read(connection.call("INFO", "server"))
+            if "eraft_version" in info:
+                own.add(f"{_host_of(connection.where)}:{info.number('tcp_port')}")
+        return bool(_resolved(own) & _resolved(addresses))
 
 
-def _resolved(where: str) -> set[object]:
-    try:
-        return {it[4] for it in socket.getaddrinfo(*address.parse(where, "address"))}
-    except (OSError, UnicodeError):  # the attempt to connect says why
-        return set()
+def _unnamed_master(sentinel: admin.Connection) -> ConfigError:
+    listed: Any = sentinel.call("SENTINEL", "MASTERS")
+    names = " or ".join(it[it.index(b"name") + 1].decode(errors="replace") for it in listed)
+    return ConfigError(
+        f"{sentinel.where} is a sentinel: name one of its masters in the URL's query, as"
+        f" master_name={names or 'NAME'}"
+    )
+
+
+def _host_of(where: str) -> str:
+    return "localhost" if is_socket(where) else where.rpartition(":")[0]
+
+
+def _resolved(addresses: Iterable[str]) -> set[object]:
+    found: set[object] = set()
+    for where in addresses:
+        with suppress(OSError, UnicodeError, ConfigError):  # the attempt to connect says why
+            found.update(it[4] for it in socket.getaddrinfo(*address.parse(where, "address")))
+    return found
 
 
 def parse(source: str) -> Server:
     """Return the server that a URL names."""
-    url = urlsplit(source)
-    database = dict(parse_qsl(url.query)).get("db", url.path.strip("/"))  # as in redis-py
-    if url.scheme not in SCHEMES or not url.hostname or not re.fullmatch("[0-9]{0,9}", database):
-        raise ConfigError(
-            f"{without_password(source)!r} is not redis://[user:password@]host:port[/database]"
-        )
-    password = unquote(url.password or "").encode()
-    user = unquote(url.username or "") or ("default" if password else "")
-    context = ssl.create_default_context() if url.scheme == "rediss" else None
-    host = f"[{url.hostname}]" if ":" in url.hostname else url.hostname
-    login = Credentials(user, password, context)
-    try:
-        port = url.port or 6379
-    except ValueError:
-        raise ConfigError(f"the port of {host} is not a number from 1 to 65535") from None
-    return Server(f"{host}:{port}", login, int(database) if database else None)
+    where, is_tls, options, shown = url.read(source)
+    context = tls.context(options) if is_tls else None
+
+    def login(prefix: str) -> Credentials:
+        password = os.fsencode(options.get(f"{prefix}password", ""))
+        user = options.get(f"{prefix}username", "default" if password else "")
+        return Credentials(user, password, context)
+
+    def wait_s(name: str, default_s: float) -> float:
+        """An application's timeout is too short for large keys, so it can only raise this one."""
+        return min(max(default_s, options.read(name, float, "seconds") or 0), _LONGEST_WAIT_S)
+
+    name = options.get("master_name")
+    if not name and options.keys() & {"sentinel_username", "sentinel_password"}:
+        raise ConfigError("sentinel_username and sentinel_password in the URL need master_name")
+    database = options.read("db", _database, "the number of a database, as in /0 or ?db=0")
+    dialing = Dialing(
+        wait_s("socket_connect_timeout", admin.CONNECT_S),
+        wait_s("socket_timeout", ANSWER_S),
+        options.read("ssl_server_name", _host_name, "a host name") or "",
+    )
+    sentinel = Sentinel(name, login("sentinel_")) if name else None
+    return Server(where, login(""), database, dialing, sentinel, shown)
 
 
-def without_password(url: str) -> str:
-    """Return a URL as it may be shown."""
-    return _PASSWORD.sub(r"\1PASSWORD@", url)
+def _database(text: str) -> int:
+    if not re.fullmatch("[0-9]{1,9}", text):
+        raise ValueError(text)
+    return int(text)
+
+
+def _host_name(text: str) -> str:
+    return text.encode("idna").decode()
 
 
 class Master(NamedTuple):
@@ -88,17 +150,19 @@ class Master(NamedTuple):
 
 def masters(server: Server) -> list[Master]:
     """Return all masters of a Redis Cluster, or the standalone Redis."""
-    where = server.where
     with server.connect() as connection:
+        where = connection.where
         try:
             slots: Any = connection.call("CLUSTER", "SLOTS")
         except admin.Refused as error:
             if str(error).startswith("NOAUTH"):
                 raise CommandFailed(
-                    f"the source requires a password: give it as redis://[USER]:PASSWORD@{where}"
+                    f"the source requires a password: give it as {_with_login(server)}"
                 ) from error
+            with suppress(admin.Refused):
+                raise _unnamed_master(connection) from None
             return [Master("", (where,))]  # standalone
-    asked = where.rpartition(":")[0]
+    asked = _host_of(where)
     found = []
     for _first, _last, (endpoint, port, name, *more), *_replicas in slots:
         # An empty endpoint means the queried host. "?" means no host name, and then `more` may
@@ -112,12 +176,16 @@ def masters(server: Server) -> list[Master]:
     return list(dict.fromkeys(found)) or [Master("", (where,))]
 
 
-def connect(master: Master, login: Credentials) -> admin.Connection:
+def _with_login(server: Server) -> str:
+    return server.url.replace("//", "//[USER]:PASSWORD@", 1)
+
+
+def connect(master: Master, server: Server) -> admin.Connection:
     """Return a connection to a master, at the first address where it answers."""
     problems = []
     for where in master.addresses:
         try:
-            connection = Server(where, login, None).connect()
+            connection = server.connect_to(where)
         except admin.Unreachable as error:
             problems.append(str(error))
             continue

@@ -6,7 +6,6 @@ from typing import Any
 import pytest
 
 from eraft.cli.arguments import CommandFailed
-from eraft.cli.credentials import Credentials
 from eraft.cli.migration import redis_import
 from eraft.cli.migration import source as sources
 from eraft.cli.migration.destination import Destination
@@ -53,7 +52,7 @@ def test_a_node_that_hides_its_address_is_reached_where_it_was_asked(source, kin
 def test_no_other_node_is_taken_for_the_one_that_is_meant(source):
     master = sources.Master("a" * 40, (f"127.0.0.1:{source.port}",))
     with pytest.raises(CommandFailed, match="another node answers"):
-        sources.connect(master, Credentials())
+        sources.connect(master, sources.parse(f"redis://127.0.0.1:{source.port}"))
 
 
 @pytest.mark.ci

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import shlex
 import textwrap
 from typing import Any, Final
 
@@ -26,6 +27,8 @@ each node needs. The exit status is 1 if something will not work.
 The check reads the server's command statistics, so it sees which commands have run since the
 server started, but not their options. It also scans the types and sizes of keys for up to
 --seconds, and inspects the elements of very large keys.
+
+The URL takes the same options as that of `eraft import`.
 """
 EXAMPLES = """
   eraft check-redis redis://10.0.9.9:6379
@@ -63,7 +66,7 @@ def run(args: argparse.Namespace) -> int:
     )
     progress_line.clear()
     report = _report(facts)
-    url = source.without_password(args.source)
+    url = shlex.quote(server.url)
     print(orjson.dumps(report).decode() if args.json else "\n".join(describe(report, url)))
     return 0 if report["works"] else 1
 

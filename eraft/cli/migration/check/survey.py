@@ -64,7 +64,7 @@ def take(server: Server, duration_s: float, on_progress: Callable[[float], None]
     survey, masters = Survey(), source.masters(server)
     began_s, share_s = time.monotonic(), duration_s / len(masters)
     for number, master in enumerate(masters):
-        with source.connect(master, server.login) as connection:
+        with source.connect(master, server) as connection:
             reader = _Reader(connection, survey)
             sizes = reader.read_facts(server)
             reader.deadline_s = time.monotonic() + share_s
