@@ -108,7 +108,9 @@ def _add_peers(node: Node) -> None:
     node.outbox = Outbox(node.peers)
     node.gossip = Gossip(node.turn, node.peers, node.outbox)
     node.links = LinkHealth(node.node_id, node.turn, node.peers)
-    node.availability = Availability(node.turn, node.router, node.peers, node.links, node.gossip)
+    node.availability = Availability(
+        node.turn, node.router, node.peers, node.links, node.gossip, node.options.patience_s
+    )
     node.master_choice = MasterChoice(
         node.turn, node.router, node.peers, node.links, node.availability, node.gossip
     )
@@ -166,7 +168,7 @@ def _add_authenticator(node: Node) -> None:
         node.turn,
         node.catalog.rows,
         node.catalog.flush_soon,
-        node.meta.request,
+        partial(node.meta.request, patience_s=node.options.patience_s),
         node.meta.ask_for_copy,
         founds=node.node_id in node.identity.metaserver,
         has_peers=node.table.opened and len(node.table.nodes) > 1,

@@ -219,7 +219,9 @@ class Node:
         self.batch_server.tick()
         self.older_fronts.tick()
         self.relays.tick()
-        self.events.tick(self._misses_messages)
+        if self._misses_messages:
+            self.events.fetcher.give_up("this node is cut off", self.availability.fault_s)
+        self.events.tick()
         self.service.tick_tracking()
         self.service.monitors.tick()
         self.generations.tick()
@@ -238,13 +240,15 @@ class Node:
     def leave(self) -> None:
         """Prepare to stop: hand over the groups, and in standalone mode the clients."""
         self.availability.stopping = True
+        for client in self.service.clients.values():
+            client.session.patience_s = 0.0
         self.leadership.leave()
 
     @property
     def refuses_connections(self) -> bool:
         """Whether the client ports are to be closed. A worker in its grace may still need them."""
         has_graces = bool(self.service.tickets.graces) and not self.availability.fault
-        return self.availability.refuses_clients and not has_graces
+        return self.availability.has_given_up and not has_graces
 
     @property
     def left(self) -> bool:
@@ -316,6 +320,7 @@ class Node:
             created_s=self.turn.now_s,
             encrypted=encrypted,
             port=port,
+            patience_s=0.0 if self.availability.stopping else self.options.patience_s,
         )
         client = command_handlers.connect(self.service, session, on_output, on_close)
         self.service.clients[session.id] = client

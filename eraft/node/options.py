@@ -175,6 +175,11 @@ class NodeOptions:
     advertise_sentinel_replica: str = _setting(
         "", "address to advertise in place of `sentinel_replica`", "H:P"
     )
+    patience_s: float = _setting(
+        0.0,
+        "further seconds that clients wait in an outage, before an error or a closed connection",
+        (0, 60),
+    )
 
     @property
     def election_s(self) -> float:

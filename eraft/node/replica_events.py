@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from typing import Any
 
-from eraft.node.clients.cluster.deposed_requests import take_writes
+from eraft.node.clients.cluster.deposed_requests import redirect_if_overwritten, take_writes
 from eraft.node.clients.cluster.rejected_writes import Rejected
 from eraft.node.node import Node
 from eraft.node.replica.proposals import Waiter
@@ -66,8 +66,14 @@ class ReplicaEvents:
         node.counters["writes_rejected"] += 1
         node.service.waiting.on_rejected(Rejected(waiter, replies, node.turn))
 
+    def on_challenged(self, gid: int) -> None:
+        node = self._node
+        if node.options.patience_s:
+            redirect_if_overwritten(node.router.groups[gid], node.service.waiting.on_rejected)
+
     def on_deposed(self, gid: int) -> None:
         node = self._node
+        self.on_challenged(gid)
         node.service.waiting.rejected += take_writes(node.router.groups[gid])
 
     def on_move_due(self) -> None:

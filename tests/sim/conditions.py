@@ -61,6 +61,7 @@ class Conditions:
     check_ticks: int = limits.CHECK_TICKS
     election_ticks: int = limits.ELECTION_TICKS
     heartbeat_ticks: int = limits.HEARTBEAT_TICKS
+    patience_s: float = 0.0
 
 
 def conditions_of(rng: PortableRandom) -> Conditions:

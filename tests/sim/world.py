@@ -161,6 +161,7 @@ class World(Timeline):
             insecure=True,
             election_ticks=self.conditions.election_ticks,
             heartbeat_ticks=self.conditions.heartbeat_ticks,
+            patience_s=self.conditions.patience_s,
         )
         log, corrupt = None, ""
         self.actor = node_id

@@ -173,8 +173,10 @@ class RespConnection(NodeConnection, sockets.Endpoint, asyncio.BufferedProtocol)
         it, and others would wait. Replies on their way to a slow client are
         no reason to end it: if it is gone, they will show that.
         """
+        replies = self.conversation.replies
+        patience_s = 0.0 if replies.session is None else replies.session.patience_s
         self._reply_check = asyncio.get_running_loop().call_later(
-            limits.HALF_CLOSED_S, self._check_replies, self.conversation.replies.taken
+            limits.HALF_CLOSED_S + patience_s, self._check_replies, replies.taken
         )
 
     @closes_on_error
@@ -330,9 +332,9 @@ class ClientConnection(RespConnection):
             return
         client.session.input_ended = True
         client.hung_up = always_false  # or its reads would be dropped, and its writes wait for them
-        self._reset_deadline = asyncio.get_running_loop().call_later(
-            limits.RESET_INPUT_S, self._drop_input
-        )
+        wait_s = limits.RESET_INPUT_S + client.session.patience_s
+        loop = asyncio.get_running_loop()
+        self._reset_deadline = loop.call_later(wait_s, self._drop_input, wait_s)
         for data in () if client.closed else rest:
             if not client.replies.has_room(len(data)):
                 logger.warning(_DROPPED, self._addr, "because memory is scarce")
@@ -351,8 +353,8 @@ class ClientConnection(RespConnection):
         self._flush_soon()
 
     @closes_on_error
-    def _drop_input(self) -> None:
-        logger.warning(_DROPPED, self._addr, f"after {limits.RESET_INPUT_S:g} s")
+    def _drop_input(self, waited_s: float) -> None:
+        logger.warning(_DROPPED, self._addr, f"after {waited_s:g} s")
         self.shell.set_time()
         self.abort()
 

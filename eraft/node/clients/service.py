@@ -182,9 +182,11 @@ class Service:
 
         A node that stops finishes each pipeline first: the client would send all of it again. It
         also lets workers begin the jobs that they have just got, on any of their connections.
+        In a fault, each client stays for its patience.
         """
         fault, has_graces = self.context.availability.fault, bool(self.tickets.graces)
-        for client in list(self.clients.values()):
+        fault_s = self.context.availability.fault_s
+        for client in [it for it in self.clients.values() if it.session.patience_s <= fault_s]:
             has_more = has_graces or client.stopped or client.input_bytes
             if client.session.standalone and (fault or client.session.blocked or not has_more):
                 client.close(fault or "this node stops")

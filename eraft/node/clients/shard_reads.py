@@ -84,6 +84,11 @@ class ReadBase:
         self.barrier = 0
         self.deadline_s = pending.deadline_s
 
+    @property
+    def queue(self) -> ReplyQueue:
+        """The pending replies of its connection."""
+        return self.client.replies
+
     def answer(self, data: bytes) -> None:
         """Answer with the encoded reply."""
         self.pending.fill(data)

@@ -100,8 +100,8 @@ def _hold(
     connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float, why: router.Hold
 ) -> None:
     """Wait for leaders; in standalone mode for as long as a relayed command does."""
-    now_s = connection.turn.now_s
-    if connection.session.standalone and now_s - since_s < limits.HOLD_LONGEST_S:
+    session, now_s = connection.session, connection.turn.now_s
+    if session.standalone and now_s - session.postponed(since_s) < limits.HOLD_LONGEST_S:
         connection.hold(spec, args, min(since_s, now_s))
         connection.service.waiting.hold(connection)
     else:

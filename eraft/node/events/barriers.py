@@ -10,7 +10,8 @@ heard of the barrier.
 - The barrier is *passed* once the messages in front of it are delivered. The reply leaves when
   the other nodes have the new counts, too.
 - Further barriers of a connection need not wait for that. All its other commands do.
-- A barrier that is not passed within limits.HOLD_LONGEST_S closes its connection.
+- A barrier that is not passed within limits.HOLD_LONGEST_S and its client's patience closes its
+  connection.
 
 Before `features.BARRIERS` leaders tell no such indexes, and a barrier waits for no group.
 """
@@ -21,6 +22,7 @@ import logging
 from collections import deque
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager
+from itertools import takewhile
 
 from eraft import features, limits
 from eraft.node.events.counts_exchange import CountsExchange
@@ -28,6 +30,7 @@ from eraft.node.events.event_fetcher import EventFetcher
 from eraft.node.events.subscriptions import NO_GROUPS, Barrier, Groups, Subscriptions
 from eraft.node.routing.router import Router
 from eraft.node.session.connected_client import ConnectedClient
+from eraft.node.session.patience import postponed
 from eraft.node.session.reply_queue import do_nothing
 from eraft.node.turn import Job, Turn
 
@@ -91,8 +94,8 @@ class Barriers:
         self.advance()
         closed = 0
         for groups, queue in list(self._unpassed.items()):
-            while queue and self._is_overdue(queue[0], groups):
-                barrier = self._pop(groups)
+            for barrier in self._find_overdue(queue, groups):
+                self._remove(barrier, groups)
                 self._overdue = max(self._overdue, barrier.number)
                 replies = barrier.subscriber.client.replies
                 closed += not replies.closed
@@ -100,9 +103,12 @@ class Barriers:
         if closed:
             logger.warning("disconnected %d subscribers: a group does not answer", closed)
 
-    def _is_overdue(self, barrier: Barrier, groups: Groups) -> bool:
-        is_late = self._turn.now_s >= barrier.deadline_s
-        return is_late and not self._fetcher.has_passed(barrier.number, groups)
+    def _find_overdue(self, queue: deque[Barrier], groups: Groups) -> list[Barrier]:
+        if self._fetcher.has_passed(queue[0].number, groups):
+            return []
+        now_s = self._turn.now_s
+        late = takewhile(lambda it: it.deadline_s <= now_s, queue)
+        return [it for it in late if postponed(it.pending, it.deadline_s) <= now_s]
 
     def _advance_all(self) -> Generator[None, None, None]:
         left = limits.SUBSCRIBED_AT_ONCE
@@ -119,17 +125,18 @@ class Barriers:
             self._uncounted.popleft().release()
             return 1
         for groups, queue in self._unpassed.items():
-            if queue[0].is_next and self._fetcher.has_passed(queue[0].number, groups):
-                barrier = self._pop(groups)
+            barrier = queue[0]
+            if barrier.is_next and self._fetcher.has_passed(barrier.number, groups):
+                self._remove(barrier, groups)
                 self._on_passed(barrier)
                 return 1 + len(barrier.changed)
         return 0
 
-    def _pop(self, groups: Groups) -> Barrier:
+    def _remove(self, barrier: Barrier, groups: Groups) -> None:
         queue = self._unpassed[groups]
-        if len(queue) == 1:
+        queue.remove(barrier)
+        if not queue:
             del self._unpassed[groups]
-        return queue.popleft()
 
     def _on_passed(self, barrier: Barrier) -> None:
         version = self._exchange.version

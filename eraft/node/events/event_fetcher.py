@@ -11,6 +11,7 @@ import logging
 from collections import deque
 from collections.abc import Callable, Generator, Iterable
 from dataclasses import dataclass, field
+from math import inf
 from random import Random
 from typing import TypeAlias
 
@@ -174,10 +175,15 @@ class EventFetcher:
         cursor.has_shard_channels = True
         return gid not in self._beginning and applied >= cursor.freeze_index
 
-    def give_up(self, why: str) -> None:
-        """Close all subscribers, as they would miss events, and follow no group any longer."""
-        if closed := self._subscriptions.close_all(why):
+    def give_up(self, why: str, waited_s: float = inf) -> None:
+        """Close the subscribers, as they would miss events, and follow no group any longer.
+
+        In an outage that has lasted `waited_s`, subscribers with more patience stay.
+        """
+        if closed := self._subscriptions.close_impatient(why, waited_s):
             logger.warning("disconnected %d subscribers: %s", closed, why)
+        if self._subscriptions.subscribers:
+            return
         self._follows_all = False
         for gid in list(self._cursors):
             self._drop(gid)

@@ -59,10 +59,8 @@ class NodeEvents:
             frames.CHANNELS: self.exchange.on_channels,
         }
 
-    def tick(self, cut_off: bool) -> None:
-        """Let a tick pass. The subscribers of a node that is `cut_off` would wait in vain."""
-        if cut_off:
-            self.fetcher.give_up("this node is cut off")
+    def tick(self) -> None:
+        """Let a tick pass."""
         self._source.tick()
         self.fetcher.tick()
         self.exchange.tick()

@@ -249,9 +249,10 @@ class Subscriptions:
             if job.advance():
                 self._turn.start(job)
 
-    def close_all(self, why: str) -> int:
-        """Close all subscribers, behind the messages that they have got; return how many."""
-        clients = [subscriber.client for subscriber in self.subscribers.values()]
+    def close_impatient(self, why: str, waited_s: float) -> int:
+        """Close the subscribers whose patience is over, behind their messages; return how many."""
+        subscribers = self.subscribers.values()
+        clients = [it.client for it in subscribers if it.client.session.patience_s <= waited_s]
         for client in clients:
             self.end(client)
             client.close(why)

@@ -29,6 +29,7 @@ from eraft.node.relay.leader_route import DatabaseRoute
 from eraft.node.relay.relay_frames import KINDS, LONG_READS, WRITES, Answer, AttemptId
 from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, NOT_APPLIED, OUTCOME_UNKNOWN
 from eraft.node.session.large_reply import LargeReply
+from eraft.node.session.patience import postponed
 from eraft.node.session.reply_queue import PendingReply
 from eraft.node.turn import Turn
 from eraft.shardkv.errors import parse_int
@@ -130,7 +131,7 @@ class RelayQueue:
 
     @property
     def is_stuck(self) -> bool:
-        """Whether its batch has had no answer for as long as clients wait."""
+        """Whether its batch has had no answer for as long as clients without patience wait."""
         flight = self._flight
         return flight is not None and self._turn.now_s - flight.alive_s >= limits.HOLD_LONGEST_S
 
@@ -304,7 +305,7 @@ class RelayQueue:
         for waiter in flight.waiters:
             if is_unknown and getattr(waiter, "needs_outcome", False):
                 continue
-            if waiter.deadline_s <= deadline_s and waiter not in self._dropped:
+            if _is_late(waiter, deadline_s) and waiter not in self._dropped:
                 flight.is_emptied = True
                 self._dropped.add(waiter)
                 waiter.fail(OUTCOME_UNKNOWN if is_unknown else CLUSTER_DOWN)
@@ -317,7 +318,7 @@ class RelayQueue:
         self._spill()
         for waiter, commands in self._backlog:
             self.batch.charge(sum(map(len, commands)) + limits.RELAY_COMMAND_BYTES * len(commands))
-            if waiter.deadline_s <= deadline_s and not self._front.is_stalled(waiter.queue):
+            if _is_late(waiter, deadline_s) and not self._front.is_stalled(waiter.queue):
                 self._dropped.add(waiter)
                 waiter.fail(error)
 
@@ -437,3 +438,7 @@ class RelayQueue:
         if own:
             self._backlog = [run for run in self._backlog if run.waiter.queue is not replies]
             self._front.for_long_reads(self._route.database).adopt(own)
+
+
+def _is_late(waiter: Sender, deadline_s: float) -> bool:
+    return postponed(waiter, waiter.deadline_s) <= deadline_s

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from eraft.node.replica.read_request import Read, ReadClient
+from eraft.node.session.patience import postponed
 
 
 class ReadBacklog:
@@ -59,13 +60,24 @@ class ReadBacklog:
 
     def take(self, now_s: float = float("inf")) -> list[Read]:
         """Take out the reads whose deadline is not after `now_s`, by default all."""
-        for client in [it for it, reads in self.parked.items() if reads[0].deadline_s <= now_s]:
+        for client in [it for it, reads in self.parked.items() if _is_late(reads[0], now_s)]:
             self.resume(client)
         taken: list[Read] = []
         for queues in (self.small, self.large, self.parked):
             for client, reads in list(queues.items()):
-                taken += [read for read in reads if read.deadline_s <= now_s]
-                reads[:] = [read for read in reads if read.deadline_s > now_s]
+                taken += take_late(reads, now_s)
                 if not reads:
                     del queues[client]
         return taken
+
+
+def take_late(reads: list[Read], now_s: float) -> list[Read]:
+    """Take the reads whose deadline has passed out of a list."""
+    late = [read for read in reads if _is_late(read, now_s)]
+    if late:
+        reads[:] = [read for read in reads if not _is_late(read, now_s)]
+    return late
+
+
+def _is_late(read: Read, now_s: float) -> bool:
+    return read.deadline_s <= now_s and postponed(read, read.deadline_s) <= now_s

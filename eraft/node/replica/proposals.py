@@ -9,6 +9,7 @@ from typing import Any, Final, Protocol, TypeAlias
 from eraft import limits
 from eraft._impl import pending_replies, resp
 from eraft.errors import NotApplied, OutcomeUnknown, RequestError
+from eraft.node.session.patience import postponed
 
 CLUSTER_DOWN = resp.ReplyError(b"CLUSTERDOWN The cluster is down")
 OUTCOME_UNKNOWN = resp.ReplyError(b"TIMEOUT outcome unknown")
@@ -128,6 +129,19 @@ class Proposals:
             if not deposed:
                 del self.deposed[index]
 
+    def refuse_before(self, applied_term: int) -> None:
+        """Fail the proposals of earlier terms, which no log can have behind an applied entry.
+
+        In an idle group, their patient clients would wait long for an entry at their index.
+        """
+        for index, deposed in sorted(self.deposed.items()):
+            for proposal in deposed:
+                if proposal.term < applied_term:
+                    _fail(proposal, NOT_APPLIED)
+            deposed[:] = [it for it in deposed if it.term >= applied_term]
+            if not deposed:
+                del self.deposed[index]
+
     def give_up(self, index: float = NEVER) -> None:
         """Answer the proposals up to `index`, by default all, that their outcome is unknown."""
         while self.pending and self.pending[0].index <= index:
@@ -147,15 +161,15 @@ def _fail(proposal: Proposal, error: resp.ReplyError) -> None:
 
 def _expire(proposal: Proposal, now_s: float) -> None:
     """Tell the waiters whose deadline has passed that the outcome is not known."""
-    late = [waiter for waiter in proposal.waiters if waiter.deadline_s <= now_s]
-    for waiter in late:
-        waiter.fail(OUTCOME_UNKNOWN)
-    if len(late) == len(proposal.waiters):
+    deadlines = []
+    for waiter in proposal.waiters:
+        if postponed(waiter, waiter.deadline_s) <= now_s:
+            waiter.fail(OUTCOME_UNKNOWN)
+        else:
+            deadlines.append(waiter.deadline_s)
+    if not deadlines:
         proposal.waiters = ()
-    proposal.deadline_s = min(
-        (waiter.deadline_s for waiter in proposal.waiters if waiter.deadline_s > now_s),
-        default=NEVER,
-    )
+    proposal.deadline_s = min(deadlines, default=NEVER)
 
 
 class OneReply:

@@ -9,7 +9,7 @@ from typing import Protocol
 from eraft import limits
 from eraft._base_classes import shared_state
 from eraft.errors import NotLeader
-from eraft.node.replica.backlog import ReadBacklog
+from eraft.node.replica.backlog import ReadBacklog, take_late
 from eraft.node.replica.read_request import Read
 from eraft.node.turn import LocalReplica, Turn
 
@@ -196,9 +196,7 @@ class ReadQueue(shared_state.ReadsBase):
         waiting += [reads for _, reads in self.confirmed]
         for reads in waiting:
             if reads and reads[0].deadline_s <= now_s:
-                expired = [read for read in reads if read.deadline_s <= now_s]
-                reads[:] = [read for read in reads if read.deadline_s > now_s]
-                _each(expired, lambda read: read.expire())
+                _each(take_late(reads, now_s), lambda read: read.expire())
 
 
 def _each(reads: list[Read], action: Callable[[Read], None]) -> None:

@@ -19,7 +19,13 @@ class Availability:
     """A failure detector on the announcements of the other nodes."""
 
     def __init__(
-        self, turn: Turn, router: Router, peers: Peers, links: LinkHealth, gossip: Gossip
+        self,
+        turn: Turn,
+        router: Router,
+        peers: Peers,
+        links: LinkHealth,
+        gossip: Gossip,
+        patience_s: float,
     ) -> None:
         self.cut_off = False
         """Whether this node hears neither the leader nor a majority of any data group.
@@ -33,6 +39,9 @@ class Availability:
         """For the announcements; None before features.LINK_HEALTH."""
         self.stopping = False
         """Whether this node has been told to stop."""
+        self.fault_s = 0.0
+        """For how long it has had a `fault`, at the last tick."""
+        self._patience_s = patience_s
         self._turn = turn
         self._router = router
         self._peers = peers
@@ -46,6 +55,8 @@ class Availability:
         """When this node last reached as many leaders as all others, for several ticks."""
         self._level_ticks = 0
         self._lost_ticks = 0
+        self._sound_s = turn.now_s
+        """When this node last had no `fault`."""
 
     @property
     def fault(self) -> str:
@@ -63,6 +74,14 @@ class Availability:
     def refuses_clients(self) -> bool:
         """Whether clients should go to another node. In cluster mode, redirections tell them."""
         return (self.cut_off or bool(self.lost) or self.stopping) and self._router.standalone
+
+    @property
+    def has_given_up(self) -> bool:
+        """Whether it `refuses_clients`, and has no patience left for those that come anyway.
+
+        Until then its ports stay open, as the pool of a client can grow at any time.
+        """
+        return self.refuses_clients and (self.stopping or self.fault_s >= self._patience_s)
 
     def is_up(self, node_id: int) -> bool:
         """Return whether a node runs, can be reached, and takes clients."""
@@ -88,11 +107,16 @@ class Availability:
         if router.table.protocol >= features.LINK_HEALTH and reach != self.reach:
             self.reach = reach
             self._gossip.announce_soon()
-        refused = self.refuses_clients
+        refused, had_given_up = self.refuses_clients, self.has_given_up
         self._find_cut_off(leaders)
         self._find_lost(missing, reach.leaders)
-        if self.refuses_clients and not refused:
+        if not (self.cut_off or self.lost):
+            self._sound_s = now_s
+        self.fault_s = now_s - self._sound_s
+        if self.has_given_up and not had_given_up:
             logger.warning("%s; refusing clients", self.fault)
+        elif self.refuses_clients and not refused:
+            logger.warning("%s; its clients wait for up to %g s", self.fault, self._patience_s)
         elif refused and not self.refuses_clients:
             logger.info("this node accepts clients again")
 

@@ -264,6 +264,11 @@ class Router:
             return HOLD
         return Moved(moved)
 
+    def redirect_here(self, bucket: int, encrypted: bool) -> Decision:
+        """Return the redirection that makes a client send a command to this node once more."""
+        address = self._clients[encrypted].get(self.node_id)
+        return HOLD if address is None else Moved(_redirection(bucket, address))
+
     def server_of(self, bucket: int, now_s: float) -> int:
         """Return the node that probably serves a bucket, 0 if none is known."""
         if self.leader_here(bucket) is not None:
@@ -302,7 +307,7 @@ class Router:
         address = self._clients[encrypted].get(node_id)
         if address is None or node_id == self.node_id or node_id in self._down:
             return None
-        return resp.ReplyError(b"MOVED %d %s" % (bucket, address))
+        return _redirection(bucket, address)
 
     # Ownership
 
@@ -346,3 +351,7 @@ class Router:
             mine = int.from_bytes(bytes((number,)) * BUCKETS, "big")
             batches[:] = (others ^ ((others ^ mine) & mask)).to_bytes(BUCKETS, "big")
         admit[:] = batches
+
+
+def _redirection(bucket: int, address: bytes) -> resp.ReplyError:
+    return resp.ReplyError(b"MOVED %d %s" % (bucket, address))

@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Any, Protocol
 
+from eraft import limits
 from eraft._base_classes import shared_state
 from eraft._impl import resp
 from eraft.databases import CLUSTER, STANDALONE
@@ -102,6 +103,8 @@ class Session(shared_state.SessionBase):
     """How many of its replies wait for earlier messages; see `eraft.node.events.barriers`."""
     input_ended: bool = False
     """Whether the client has closed its side. It may be gone, so it gets no blocking pop."""
+    patience_s: float = 0.0
+    """How much longer than usual its commands wait; see `eraft.node.session.patience`."""
 
     def __post_init__(self) -> None:
         shared_state.SessionBase.__init__(self, self.created_s)
@@ -115,6 +118,15 @@ class Session(shared_state.SessionBase):
         self.reply_mode = ReplyMode.ON
         self.transaction = None
         self.unwatch()
+
+    def postponed(self, time_s: float) -> float:
+        """Return a command's deadline or start, postponed by what is left of the patience.
+
+        A blocked command has all of it, however long ago it came.
+        """
+        if self.blocked is not None:
+            return time_s + self.patience_s
+        return max(time_s, min(time_s, self.active_s + limits.HOLD_LONGEST_S) + self.patience_s)
 
     @property
     def allows_fast_path(self) -> bool:

@@ -10,6 +10,7 @@ from eraft import limits
 from eraft._impl import resp
 from eraft._impl import row_codec as codec
 from eraft.node.replica.proposals import CLUSTER_DOWN, PROPOSED_S, Waiter
+from eraft.node.session.patience import postponed
 from eraft.node.shards.shard_base import ShardBase
 from eraft.shardkv import cost, internal_errors
 from eraft.shardkv.command_table import validation
@@ -146,8 +147,11 @@ class ExpensiveWrites:
 
     def expire(self, now_s: float) -> None:
         """Refuse the writes that have waited for as long as a write may be held."""
-        while self.waiting and self.waiting[0][1].deadline_s - now_s < PROPOSED_S:
-            _, pending, client = self.waiting.popleft()
+        while self.waiting:
+            _, pending, client = self.waiting[0]
+            if postponed(pending, pending.deadline_s) - now_s >= PROPOSED_S:
+                break
+            self.waiting.popleft()
             pending.fail(CLUSTER_DOWN)
             client.on_write_taken()
 

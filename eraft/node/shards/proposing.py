@@ -8,6 +8,7 @@ from typing import Any
 from eraft import features, limits
 from eraft._impl import apply, resp
 from eraft.node.replica.proposals import PROPOSED_S
+from eraft.node.session.patience import postponed
 from eraft.node.shards.expensive_writes import ExpensiveWrites
 from eraft.node.shards.group_clock import GroupClock
 from eraft.node.shards.long_scripts import LongScript
@@ -204,8 +205,11 @@ class Proposing:
 
     def expire(self, error: resp.ReplyError) -> None:
         """Refuse commands that have waited too long to be answered in time."""
-        now_s = self.replica.turn.now_s
-        if self.replica.batch.deadline_s - now_s < PROPOSED_S:
+        batch, now_s = self.replica.batch, self.replica.turn.now_s
+        deadline_s = batch.deadline_s
+        if deadline_s - now_s < PROPOSED_S and any(
+            postponed(it, deadline_s) - now_s < PROPOSED_S for it in batch.waiters
+        ):
             self.refuse_batch(error)
         self.expensive.expire(now_s)
         self.scripts.expire(now_s)

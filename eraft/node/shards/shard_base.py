@@ -49,6 +49,9 @@ class ShardListener(ReplicaListener, Protocol):
     def on_tickets_changed(self, gid: int) -> None:
         """Called when entries have filled tickets, or have returned elements."""
 
+    def on_challenged(self, gid: int) -> None:
+        """Called before a leader takes a message of a later term, which may overwrite entries."""
+
     def on_deposed(self, gid: int) -> None:
         """Called when the replica has ceased to serve, before it refuses the writes that wait."""
 

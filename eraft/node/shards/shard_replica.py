@@ -88,6 +88,8 @@ class ShardReplica(ShardBase):
 
     def expire(self) -> None:
         self.proposing.expire(CLUSTER_DOWN)
+        if self.proposals.deposed and self.host.options.patience_s:
+            self.proposals.refuse_before(self.applying.applied_term)
         super().expire()
 
     # Reads
@@ -127,6 +129,8 @@ class ShardReplica(ShardBase):
             read.reroute()
 
     def step(self, message: Message) -> None:
+        if self.serving and message.term > self.raft.term:
+            self.host.listener.on_challenged(self.gid)
         if message.kind == READ_INDEX and not message.context:
             if self.serving:
                 self.want_clock()

@@ -71,9 +71,13 @@ class MetaClient:
         return len(self._requests)
 
     def request(
-        self, operation: Operation, on_answer: OnAnswer, gone: Callable[[], bool] = bool
+        self,
+        operation: Operation,
+        on_answer: OnAnswer,
+        gone: Callable[[], bool] = bool,
+        patience_s: float = 0.0,
     ) -> None:
-        """Send an operation until it is answered or limits.META_REQUEST_S have passed.
+        """Send an operation until it is answered, for limits.META_REQUEST_S and the patience.
 
         It is given up early once `gone` returns True: nobody waits for the answer then.
         """
@@ -92,7 +96,7 @@ class MetaClient:
             body,
             on_answer,
             gone,
-            now_s + limits.META_REQUEST_S,
+            now_s + limits.META_REQUEST_S + patience_s,
             now_s,
             isinstance(operation, Reading),
         )

@@ -58,6 +58,10 @@ class Holder(Protocol):
     def is_followed(self) -> bool:
         """Whether its client has begun the next command that takes a ticket."""
 
+    @property
+    def patience_s(self) -> float:
+        """How much longer than usual it waits for a leader."""
+
     def takes_reply(self) -> bool:
         """Return whether it may get a reply now. Otherwise it has cancelled its ticket."""
 
@@ -298,12 +302,21 @@ class BucketSession:
             if flight.leader and now_s >= flight.resend_s:
                 self._route.redirect(0)
             if self.is_stuck:
-                late_s = now_s - limits.HOLD_LONGEST_S
-                late = [it for it in self._claims.values() if it.asked_s <= late_s]
-                self._fail([it for it in late if it.is_leaving], CLUSTER_DOWN)
+                self._fail(self._find_late(flight), CLUSTER_DOWN)
         elif self.has_tickets and now_s - self._sent_s >= limits.TICKET_HEARTBEAT_S:
             self._want_message()
         self.route_again()
+
+    def _find_late(self, flight: _Flight) -> list[Claim]:
+        """Return the claims that want to leave, and have waited too long for the leader."""
+        now_s = self._turn.now_s
+        return [
+            it
+            for it in self._claims.values()
+            if it.is_leaving
+            and now_s - max(it.asked_s, flight.alive_s) - it.holder.patience_s
+            >= limits.HOLD_LONGEST_S
+        ]
 
     def route_again(self, reconnected: int = 0) -> None:
         """Called when another node may lead, or with a node to which frames may have been lost."""

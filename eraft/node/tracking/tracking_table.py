@@ -48,6 +48,9 @@ class TrackingTable:
     def begin(self, session: Session, tracker: Tracker) -> None:
         """Let a session track, or go on in another way."""
         session.tracker = self.trackers[session.id] = tracker
+        session.patience_s = 0.0  # invalidations queue behind a reply that waits
+        if (receiver := self._clients.get(tracker.redirect)) is not None:
+            receiver.session.patience_s = 0.0
         for prefix in tracker.prefixes:
             if prefix not in self.prefixes:
                 self._lengths[len(prefix)] += 1

@@ -209,6 +209,10 @@ class Blocked:
     def is_followed(self) -> bool:
         return self.connection.blocked
 
+    @property
+    def patience_s(self) -> float:
+        return self.connection.session.patience_s
+
     def takes_reply(self) -> bool:
         if self._close_if_gone(asks_kernel=True):
             return False

@@ -2,17 +2,23 @@
 
 They wait until the next leader is known, and are redirected to it. Every client follows a MOVED,
 but some pass a TRYAGAIN on to the application.
+
+A patient client waits until the outage is over, and is not to get an error then. So it is also
+redirected if the same node leads again, or if another leader has overwritten its entry.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from itertools import islice
+from typing import Any
 
-from eraft._impl import hashing, pending_replies
+from eraft._impl import apply, hashing, resp
 from eraft.node.clients.write_batches import WriteBatches
-from eraft.node.replica.proposals import NOT_APPLIED, PROPOSED_S
-from eraft.node.routing.router import Hold, Moved, Router
-from eraft.node.session.reply_queue import session_of
+from eraft.node.replica.proposals import NOT_APPLIED, PROPOSED_S, Waiter
+from eraft.node.routing.router import Hold, Moved, Router, Serve
+from eraft.node.session.patience import postponed
+from eraft.node.session.reply_queue import PendingReply, session_of
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.node.turn import Turn
 from eraft.shardkv import pubsub, transactions
@@ -23,9 +29,7 @@ from eraft.shardkv.command_table.specs import spec_of
 class Deposed:
     """The pending reply to a run of such commands, with the bucket of each."""
 
-    def __init__(
-        self, pending: pending_replies.PendingReply, buckets: list[int], turn: Turn
-    ) -> None:
+    def __init__(self, pending: PendingReply, buckets: list[int], turn: Turn) -> None:
         self._pending = pending
         self._buckets = buckets
         self._late_s = min(turn.now_s + turn.hold_s, pending.deadline_s - PROPOSED_S)
@@ -37,8 +41,10 @@ class Deposed:
         replies = []
         for bucket in self._buckets:
             decision = router.route(bucket, now_s, write=True, readonly=False, encrypted=encrypted)
-            if isinstance(decision, Hold) and now_s < self._late_s:
+            if isinstance(decision, Hold) and now_s < postponed(self._pending, self._late_s):
                 return False
+            if isinstance(decision, Serve) and session is not None and session.patience_s:
+                decision = router.redirect_here(bucket, encrypted)
             if not isinstance(decision, Moved):
                 self._pending.fail(NOT_APPLIED)
                 return True
@@ -47,20 +53,59 @@ class Deposed:
         return True
 
 
+class _Undecided:
+    """The waiter for a patient client's writes in an entry that may be overwritten."""
+
+    def __init__(self, waiter: Waiter, on_overwritten: Callable[[], None], queue: object) -> None:
+        self.count, self.deadline_s, self.queue = waiter.count, waiter.deadline_s, queue
+        self._waiter = waiter
+        self._on_overwritten = on_overwritten
+
+    def resolve(self, replies: list[Any], start: int) -> None:
+        self._waiter.resolve(replies, start)
+
+    def fail(self, error: resp.ReplyError) -> None:
+        if error is NOT_APPLIED:
+            self._on_overwritten()
+        else:
+            self._waiter.fail(error)
+
+
+def redirect_if_overwritten(shard: ShardReplica, hold: Callable[[Deposed], None]) -> None:
+    """Note the buckets of patient clients' proposals, while the log still has their entries."""
+    entries = shard.entries
+
+    def guarded(waiter: Waiter, own: list[list[bytes]]) -> Waiter:
+        pending, session = getattr(waiter, "pending", waiter), session_of(waiter)
+        if not (isinstance(pending, PendingReply) and session and session.patience_s):
+            return waiter
+        buckets = [*map(_bucket_of, own)]
+        return _Undecided(
+            waiter, lambda: hold(Deposed(pending, buckets, shard.turn)), pending.queue
+        )
+
+    for proposal in shard.proposals.pending:
+        index, waiters = proposal.index, proposal.waiters
+        is_kept = entries.first_index <= index <= entries.last_index
+        if is_kept and entries.term(index) == proposal.term and any(map(session_of, waiters)):
+            commands = transactions.split(entries.payload(index)[apply.COMMANDS_OFFSET :])
+            proposal.waiters = [guarded(it, [*islice(commands, it.count)]) for it in waiters]
+
+
 def take_writes(shard: ShardReplica) -> list[Deposed]:
     """Take the writes of cluster clients that wait for an entry; refuse the rest of the batch."""
     taken = []
     commands = transactions.split(shard.batch.commands)
     for waiter in shard.batch.take_waiters():
         own = [*islice(commands, waiter.count)]
-        if isinstance(waiter, pending_replies.PendingReply):
+        if isinstance(waiter, PendingReply):
             taken.append(Deposed(waiter, [*map(_bucket_of, own)], shard.turn))
         else:
             waiter.fail(NOT_APPLIED)
     expensive = shard.expensive.waiting
     for _ in range(len(expensive)):
         args, waiter, client = write = expensive.popleft()
-        if isinstance(waiter, pending_replies.PendingReply):
+        if isinstance(waiter, PendingReply):
             taken.append(Deposed(waiter, [_bucket_of(args)], shard.turn))
             client.on_write_taken()
         else:

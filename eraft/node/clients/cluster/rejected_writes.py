@@ -15,6 +15,7 @@ from eraft.node.clients.write_batches import WriteBatches
 from eraft.node.execution.admission import add_to_batch, classify
 from eraft.node.replica.proposals import PROPOSED_S, Waiter
 from eraft.node.routing.router import TRY_AGAIN, Hold, Router, Serve
+from eraft.node.session.patience import postponed
 from eraft.node.session.reply_queue import session_of
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.node.turn import Turn
@@ -39,7 +40,7 @@ class Rejected:
 
         The commands on one bucket keep their order.
         """
-        late = now_s >= self._late_s
+        late = now_s >= postponed(self._waiter, self._late_s)
         for index, rejected in list(self._waiting.items()):
             decision = router.route(
                 rejected.bucket, now_s, write=True, readonly=False, encrypted=self.encrypted
@@ -62,7 +63,7 @@ class Rejected:
         elif shard.batch.size_bytes + len(resp.encode_command(args)) > limits.ENTRY_COMMAND_BYTES:
             self.fill(index, TRY_AGAIN)
         else:  # also an expensive one: later writes would overtake it in its queue
-            waiter = _RetriedWrite(self, index, self._waiter.deadline_s)
+            waiter = _RetriedWrite(self, index, postponed(self._waiter, self._waiter.deadline_s))
             add_to_batch(shard, args, waiter, classify(shard, args))
 
     def fill(self, index: int, reply: Any) -> None:

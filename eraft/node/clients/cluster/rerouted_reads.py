@@ -40,7 +40,7 @@ class ReroutedReads:
 
     def retry(self, router: Router, batches: WriteBatches, turn: Turn) -> bool:
         """Route again; return False while no node is known that serves one of the buckets."""
-        late = turn.now_s >= self._deadline_s
+        late = turn.now_s >= self.client.session.postponed(self._deadline_s)
         decisions = []
         turn.answer_budget.left_bytes -= limits.REQUEST_WORK_BYTES
         for args in self._commands:
