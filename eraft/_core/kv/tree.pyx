@@ -417,7 +417,7 @@ cdef class Tree:
         return self._apply(&change)
 
     cdef int _apply(self, Change *change) except -1:
-        cdef bytes page, children
+        cdef bytes page
         self._pages.add_work(self._pages._element_bytes)
         page = self._changed(self.page, change, True, True)
         if page is None:
@@ -425,8 +425,7 @@ cdef class Tree:
         if change.value != NULL and page is not self.page and self._is_too_large(page):
             if self._unordered and data_of(page)[0] == 0:
                 page, change.edge = encode_page(0, sorted(decode_page(page)[1])), NEITHER
-            children = self._split(page, change.edge, 0, &_no_name)
-            page = bytes((data_of(page)[0] + 1, 0, 2)) + children
+            page = _split_root(self, page, change.edge)
         return self._set_root(page)
 
     cdef bytes _changed(self, bytes page, Change *change, bint is_first, bint is_last):
@@ -435,7 +434,7 @@ cdef class Tree:
         It is the same page if only those below have changed, and None if none has.
         """
         cdef int height = data_of(page)[0]
-        cdef uint64_t before = 0, below
+        cdef uint64_t before = 0
         cdef bytes old, child, made
         cdef Cursor at
         if height == 0:
@@ -460,10 +459,7 @@ cdef class Tree:
         self._pages.write(number_of(&at), child)
         if change.growth == 0:
             return page
-        made = spliced(page, at.next - 8, at.next, 8, 0)
-        below = count_below(&at) + <uint64_t>change.growth
-        write_big_endian(data_of(made) + (at.next - 8 - data_of(page)), below, 8)
-        return made
+        return _recounted(page, &at, count_below(&at) + <uint64_t>change.growth)
 
     cdef bytes _changed_leaf(self, bytes page, Change *change, bint is_first, bint is_last):
         cdef Pages pages = self._pages
@@ -551,6 +547,17 @@ cdef class Tree:
         write_child(pos, &separator, self._pages.add(second), count_of(second))
         return children
 
+    # Appending items
+
+    def extend(self, items):
+        cdef bytes page
+        rest = iter(items)
+        while True:
+            page = _extended(self, self.page, rest)
+            if page is self.page:
+                return
+            self._set_root(_split_root(self, page, LAST) if self._is_too_large(page) else page)
+
     # Removing ranks
 
     cpdef remove_ranks(self, int64_t rank, int64_t count):
@@ -613,3 +620,56 @@ cdef bytes _leaf_named(Tree tree, const Bulk *name, uint64_t *before):
             raise tree._pages.damaged("an inner page has no children")
         page = tree._child(&at, data_of(page)[0])
     return page
+
+
+cdef bytes _extended(Tree tree, bytes page, object items):
+    """Return the last page of its height with further items, until it is too large or they end.
+
+    It is the same page if there are none. A page is changed once for each split of its last child,
+    not for each item.
+    """
+    cdef bytes old, child, made
+    cdef Cursor at
+    if data_of(page)[0] == 0:
+        return _extended_leaf(tree, page, items)
+    while True:
+        if not seek(&at, page, length_of(page) - 1):
+            raise tree._pages.damaged("a page has fewer items than it says")
+        old = tree._child(&at, data_of(page)[0])
+        child = _extended(tree, old, items)
+        if child is old:
+            return page
+        if not tree._is_too_large(child):
+            tree._pages.write(number_of(&at), child)
+            return _recounted(page, &at, count_of(child))
+        made = tree._split(child, LAST, number_of(&at), &at.name)
+        page = spliced(page, at.start, at.next, PyBytes_GET_SIZE(made), 1, data_of(made))
+        if tree._is_too_large(page):
+            return page
+
+
+cdef bytes _extended_leaf(Tree tree, bytes leaf, object items):
+    cdef bytes name, value
+    cdef Bulk given_name, given_value
+    cdef Change change = Change(&given_name, 0, True, &given_value, 0, LAST)
+    for name, value in items:
+        if len(name) >= IS_LONG or value is None:
+            raise ValueError(f"a name of {len(name)} bytes, or no value")
+        given_name, given_value = bulk_of(name), bulk_of(value)
+        tree._pages.add_work(tree._pages._element_bytes)
+        leaf = tree._changed_leaf(leaf, &change, False, True)
+        if tree._is_too_large(leaf):
+            break
+    return leaf
+
+
+cdef bytes _split_root(Tree tree, bytes page, int edge):
+    """Write the two parts of a root, and return the root above them."""
+    return bytes((data_of(page)[0] + 1, 0, 2)) + tree._split(page, edge, 0, &_no_name)
+
+
+cdef inline bytes _recounted(bytes page, const Cursor *at, uint64_t below):
+    """Return an inner page in which a child has another number of elements."""
+    cdef bytes made = spliced(page, at.next - 8, at.next, 8, 0)
+    write_big_endian(data_of(made) + (at.next - 8 - data_of(page)), below, 8)
+    return made

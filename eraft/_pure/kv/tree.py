@@ -339,6 +339,11 @@ class Tree:
         self._put(path, name, value, replaces=found)
         return not found
 
+    def extend(self, items: Iterable[tuple[bytes, bytes]]) -> None:
+        """Put names that ascend and are above all others; not for an unordered tree."""
+        for name, value in items:
+            self.put(name, value)
+
     def insert_at(self, rank: int, value: bytes) -> None:
         """Add a value without a name, which gets this rank."""
         self._put(self._to_rank(rank, len(self) + 1), b"", value, replaces=False)

@@ -49,23 +49,31 @@ def stored(pieces: tree.Tree, ranks: range) -> Iterator[tuple[int, bytes]]:
 def write(pieces: tree.Tree, offset: int, part: bytes) -> None:
     """Overwrite a part of a string, which grows if it has to."""
     width, end = limits.STRING_PIECE_BYTES, offset + len(part)
-    length = length_in(pieces.state)
-    for start in range(offset - offset % width, end, width) if part else ():
+    length, first = length_in(pieces.state), offset - offset % width
+    behind = max(first, length + -length % width)  # no piece is stored from here on
+    for start in range(first, min(end, behind), width) if part else ():
         name, at = _name(start // width), max(offset - start, 0)
         new = part[start + at - offset : start + width - offset]
-        old = pieces.get(name) if start < length else None
+        has_ones = new.count(0) < len(new)
+        old = None if has_ones and len(new) == width else pieces.get(name)
         if old is not None:
             pieces.put(name, old[:at].ljust(at, b"\0") + new + old[at + len(new) :])
-        elif start + width >= end > length or new.count(0) < len(new):
+        elif start + width >= end > length or has_ones:
             pieces.put(name, bytes(at) + new)
+    if part and end > behind:
+        rest = bytes(offset - behind) + part if offset > behind else part[behind - offset :]
+        added = cut(rest, behind, is_last=True)
+        pieces.extend((_name(start // width), piece) for start, piece in added)
     pieces.state = max(length, end).to_bytes(_NUMBER_BYTES, "big")
 
 
 def cut(part: bytes, offset: int, *, is_last: bool) -> Iterator[tuple[int, bytes]]:
     """Yield the pieces that are stored of a part that begins with a piece."""
-    for start in range(0, len(part), limits.STRING_PIECE_BYTES):
-        piece = part[start : start + limits.STRING_PIECE_BYTES]
-        if piece.count(0) < len(piece) or (is_last and start + len(piece) == len(part)):
+    width = limits.STRING_PIECE_BYTES
+    zeros = bytes(width)
+    for start in range(0, len(part), width):
+        piece = part[start : start + width]
+        if not zeros.startswith(piece) or (is_last and start + width >= len(part)):
             yield offset + start, piece
 
 

@@ -135,6 +135,20 @@ def test_a_sequence_is_as_a_list(sizes: None, seed: int) -> None:
             assert [value for _, value in sides[0].everything(backwards=True)] == model[::-1]
 
 
+@pytest.mark.slow
+def test_appended_items_make_the_rows_of_single_puts(sizes: None) -> None:
+    rng, sides = random.Random(1), [Stored(twin) for twin in TWINS]
+    items = [(b"%05d" % number, value_of(rng)) for number in range(1500)]
+    done = 0
+    while done < len(items):
+        count = rng.choice((0, 1, 2, 7, 40, 150))
+        both(sides, ("extend", items[done : done + count]))
+        done += count
+    check_trees(sides[0].stored)
+    assert sides[0].everything() == items
+    assert sides[0].run()[3] > 1, "inner pages were split too"
+
+
 @pytest.mark.parametrize("twin", TWINS)
 def test_a_queue_fills_its_pages_and_leaves_none(twin: Any) -> None:
     side = Stored(twin, 2)

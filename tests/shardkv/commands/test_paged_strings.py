@@ -1,9 +1,12 @@
 """Large strings cost what a command changes. `test_collections.py` compares them with Redis."""
 
+import sys
+
 import pytest
 
 from eraft import limits
 from eraft.shardkv.errors import REPLY_TOO_LARGE, VALUE_TOO_LARGE
+from eraft.shardkv.types import string_pieces
 from eraft.storage import rows as layout
 from tests.shardkv.group import Group
 from tests.shardkv.types.trees import check_trees
@@ -89,6 +92,19 @@ def test_bitop_stores_no_zeros(group):
     assert group.execute("BITOP", "OR", "{k}both", "k", "k") == 2**24 + 1
     assert group.execute("BITPOS", "{k}both", 1) == 2**27
     assert sum(map(len, group.dump().values())) < 2000
+
+
+def test_bitop_appends_the_pieces_of_a_slice_together(group):
+    """A call of the tree for each piece would take longer than a copy of the string."""
+    group.execute("SETBIT", "k", 8 * 100_000 - 1, 1)
+    called = []
+    sys.setprofile(lambda frame, *_: called.append(frame.f_code is string_pieces.write.__code__))
+    try:
+        assert group.execute("BITOP", "NOT", "{k}not", "k") == 100_000
+    finally:
+        sys.setprofile(None)
+    assert 0 < sum(called) < 100_000 // limits.STRING_PIECE_BYTES
+    assert group.execute("GET", "{k}not") == b"\xff" * 99_999 + b"\xfe"
 
 
 def test_a_change_leaves_the_rest_of_the_string(group):
