@@ -82,7 +82,9 @@ cdef class Socket:
         cdef Py_ssize_t done = 0, size = len(data), left
         while True:
             if self._batch is None:
-                piece = data if size <= _batch_bytes else memoryview(data)[done:done + _batch_bytes]
+                piece = data
+                if done or size > _batch_bytes:
+                    piece = memoryview(data)[done:done + _batch_bytes]
                 self._batch = self.records.encrypt(piece)
                 self._batch_sent, self._batch_plaintext = 0, len(piece)
             left = PyBytes_GET_SIZE(self._batch) - self._batch_sent
@@ -238,6 +240,7 @@ cdef class Sockets:
                     or client_input.backlog is not None
                     or len(client_input.replies) > _max_pending
                     or client_input.parser.buffered() > _uncounted_bytes
+                    or (client_input.replies.counted and client_input.memory.scarce)
                 ):
                     socket.connection.taken_in(size)
             except Exception as error:

@@ -89,8 +89,8 @@ class Socket:
         """Send as much as the kernel takes; return how much that is. OSError if it is broken.
 
         With TLS, plaintext counts as sent once its records have left. Some of the rest may be
-        encrypted already, so the next call has to give all the rest again. If there is no rest,
-        b"" sends what TLS itself has to say.
+        encrypted already, so the next call has to give all the rest again, perhaps with more behind
+        it. If there is no rest, b"" sends what TLS itself has to say.
         """
         if self.records is None:
             return self._write(data)

@@ -19,6 +19,9 @@ from eraft import limits
 from eraft._impl import sockets
 from eraft.net.clients.connections import ClientConnection
 
+JOINED_BYTES = 16 * limits.KIB
+"""Up to this size, unsent replies share a buffer: each takes 350 bytes besides its content."""
+
 
 class PlainTransport(sockets.Socket):
     """The methods of asyncio.Transport that `RespConnection` needs, on one client's socket."""
@@ -144,10 +147,15 @@ class PlainTransport(sockets.Socket):
 
     def keep(self, data: memoryview) -> None:
         """Send this later, when the client has read some of what it was sent."""
-        self._unsent.append(data)
+        unsent = self._unsent
         self.unsent_bytes += len(data)
-        if len(self._unsent) == 1:
+        if not unsent:
+            unsent.append(_trimmed(data))
             self._watch()
+        elif len(unsent[-1]) + len(data) <= JOINED_BYTES:
+            unsent[-1] = memoryview(b"".join((unsent[-1], data)))
+        else:
+            unsent.append(data)
         if self.unsent_bytes > self._high_bytes and not self._full:
             self._full = True
             self.connection.pause_writing()
@@ -162,7 +170,7 @@ class PlainTransport(sockets.Socket):
                 return
             self.unsent_bytes -= sent
             if sent < len(data):
-                self._unsent[0] = data[sent:]
+                self._unsent[0] = _trimmed(data[sent:])
                 break
             self._unsent.popleft()
         if not self._unsent:
@@ -220,3 +228,11 @@ class PlainTransport(sockets.Socket):
         connection = self.connection
         del self.connection
         connection.connection_lost(error)
+
+
+def _trimmed(rest: memoryview) -> memoryview:
+    """Return the unsent rest of a buffer, as a copy if most of the buffer is sent.
+
+    Only the rest counts as the client's memory, but a view keeps the whole buffer.
+    """
+    return memoryview(bytes(rest)) if 2 * len(rest) < memoryview(rest.obj).nbytes else rest

@@ -11,8 +11,8 @@ The rules that the table follows from:
 - A blocking command waits until all commands before it are answered.
 
 Two flags of the connection stop it in any state. `output_full`: nothing is done for a client that
-does not read its replies, but a subscriber still changes its subscriptions. `closed`: nothing more
-is parsed, but the reads before the end are still answered, in order.
+does not read its replies, but a subscriber still changes its subscriptions, up to a limit.
+`closed`: nothing more is parsed, but the reads before the end are still answered, in order.
 """
 
 from __future__ import annotations

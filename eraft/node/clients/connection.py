@@ -117,7 +117,7 @@ class Connection(connection_input.ConnectionInput):
         self.watch_pending = False
         """Whether a WATCH may be among the unanswered reads."""
         self.has_subscribed = False
-        """Whether it has ever done that: then `output_full` does not stop its parser."""
+        """Whether it has ever done that: then `output_full` alone does not stop its parser."""
         self.allowed: frozenset[bytes] = frozenset()
         """The commands that the connection's user may call with any keys."""
         self.provisional = False
@@ -154,9 +154,12 @@ class Connection(connection_input.ConnectionInput):
         """Whether nothing is done until the client reads.
 
         Messages can fill the output of a subscriber at any time. If its next SUBSCRIBE waited for
-        that reason, it would miss the result of a job that it sends on another connection.
+        that reason, it would miss the result of a job that it sends on another connection. So a
+        subscriber waits only with more to read than messages could leave it.
         """
-        return self.output_full and not self.has_subscribed
+        return self.output_full and (
+            not self.has_subscribed or self.replies.unread_bytes > self.memory.subscriber_bytes
+        )
 
     @property
     def answered(self) -> bool:
@@ -174,6 +177,13 @@ class Connection(connection_input.ConnectionInput):
         """Whether the connection is resumed before those with long pipelines."""
         return self.input_bytes <= LIGHT_INPUT_BYTES
 
+    @property
+    def _watched_bytes(self) -> int:
+        watched = self.session.watched
+        if watched is None:
+            return 0
+        return watched.size_bytes + _WATCHED_KEY_BYTES * len(watched.versions)
+
     def count_memory(self, unsent_bytes: int) -> None:
         """Update the memory of this connection; the shell has `unsent_bytes` of it."""
         held = self.held[1] if self.held else ()
@@ -181,10 +191,17 @@ class Connection(connection_input.ConnectionInput):
         held_bytes += self.input_bytes + self.unanswered_bytes
         if self.session.transaction is not None:
             held_bytes += self.session.transaction.size_bytes
-        watched = self.session.watched
-        if watched is not None:
-            held_bytes += watched.size_bytes + _WATCHED_KEY_BYTES * len(watched.versions)
+        held_bytes += self._watched_bytes
+        self.replies.unsent_bytes = unsent_bytes
         self.replies.count_memory(held_bytes + unsent_bytes)
+
+    def count_kept(self, size_bytes: int) -> None:
+        """Called when small commands have grown a transaction, or the watched keys, to a size.
+
+        The shell sees no large input or output then. Once counted, it keeps the count up to date.
+        """
+        if size_bytes > limits.UNCOUNTED_BYTES and not self.replies.counted:
+            self.count_memory(self.replies.unsent_bytes)
 
     # The session, which the parser's fast path has to follow
 
@@ -226,6 +243,7 @@ class Connection(connection_input.ConnectionInput):
         """Called when keys are watched for the next transaction."""
         self.watch_pending = False
         self.session.watch(watched)
+        self.count_kept(self._watched_bytes)
         self.sync_session()
 
     def on_watch_failed(self) -> None:

@@ -51,10 +51,17 @@ def queue(
     connection: Connection, transaction: Transaction, spec: CommandSpec, args: list[bytes]
 ) -> None:
     """Add a command to the transaction, or redirect the client."""
+    _add(connection, transaction, spec, args)
+    connection.count_kept(transaction.size_bytes)
+    connection.reply(_QUEUED)
+
+
+def _add(
+    connection: Connection, transaction: Transaction, spec: CommandSpec, args: list[bytes]
+) -> None:
     tag = connection.parser.tag
     if (spec.kind is Kind.LOCAL and spec.name not in KEYLESS) or (tag and spec.name == b"FLUSHALL"):
         _queue_server_command(connection, transaction, spec, args)
-        connection.reply(_QUEUED)
         return
     if transaction.changes_functions and spec.name.startswith(b"FCALL"):
         raise validation.CommandError(_FUNCTIONS_LATER)
@@ -64,7 +71,6 @@ def queue(
         if spec.kind is Kind.SCRIPT:
             raise
         transaction.add_error(refusal.reply)  # as in Redis, EXEC answers that for this command
-        connection.reply(_QUEUED)
         return
     validation.check_keys(spec, args, tag)
     if spec.kind is Kind.ONCE and connection.session.watching:
@@ -75,7 +81,6 @@ def queue(
         if isinstance(decision, (router.Moved, router.Refuse)):
             raise validation.CommandError(decision.reply)
     transaction.add(spec, args, tag)
-    connection.reply(_QUEUED)
 
 
 def _queue_server_command(
@@ -102,6 +107,7 @@ def on_queued(connection: Connection, names: list[bytes]) -> None:
     session = connection.session
     assert session.transaction is not None, "the parser has its write batch"
     session.transaction.on_queued(names, connection.parser.queue_bucket)
+    connection.count_kept(session.transaction.size_bytes)
     for name in names:
         connection.service.statistics.count_call(name)
     pending = connection.replies.open(len(names), session.protocol, connection.turn.now_s)

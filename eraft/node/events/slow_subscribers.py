@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from math import inf
 
-from eraft import limits
 from eraft.node.session.connected_client import ConnectedClient
 from eraft.node.session.reply_queue import EVICTED_DIVISOR, ClientMemory
 from eraft.node.turn import Turn
@@ -14,7 +13,8 @@ from eraft.node.turn import Turn
 class SlowSubscribers:
     """The connections for which pushes wait.
 
-    `read_limits` returns the hard limit, the soft limit and its seconds. A limit of 0 is none.
+    `read_limits` returns the hard limit, the soft limit and its seconds. A limit of 0 is none,
+    but the output limit of all clients still holds.
     """
 
     def __init__(
@@ -46,7 +46,8 @@ class SlowSubscribers:
         since_s = min(self._behind.pop(client, inf), now_s)
         if not 0 < soft_bytes <= waiting_bytes:
             since_s = inf
-        if 0 < hard_bytes <= waiting_bytes or now_s - since_s > soft_s:
+        hard_bytes = hard_bytes or self._memory.output_limit_bytes
+        if waiting_bytes >= hard_bytes or now_s - since_s > soft_s:
             client.evict("it reads too slowly for client-output-buffer-limit pubsub", at_once=True)
         elif waiting_bytes > 0:
             self._behind[client] = since_s
@@ -54,7 +55,7 @@ class SlowSubscribers:
     def _free_memory(self) -> None:
         """End the slowest subscribers before the commands of others have to wait for memory."""
         memory = self._memory
-        limit_bytes = memory.limit_bytes * limits.SUBSCRIBER_MEMORY_SHARE
+        limit_bytes = memory.subscriber_bytes
         if memory.held_bytes <= max(limit_bytes, self._search_bytes):
             return
         waiting = {it: self._waiting_bytes(it) for it in self._behind if not it.replies.spared}

@@ -58,6 +58,7 @@ class ReplyQueue(pending_replies.Queue):
         "senders",
         "session",
         "spared",
+        "unsent_bytes",
     )
 
     def __init__(
@@ -83,6 +84,13 @@ class ReplyQueue(pending_replies.Queue):
         """How much memory the connection takes besides its replies."""
         self.spared = False
         """Whether the connection is exempt from eviction, by CLIENT NO-EVICT."""
+        self.unsent_bytes = 0
+        """The replies that the shell had taken and not sent, at its last count."""
+
+    @property
+    def unread_bytes(self) -> int:
+        """The size of the replies that wait, here or in the shell."""
+        return self.size_bytes + self.unsent_bytes
 
     def _on_large(self) -> None:
         self.count_memory(self.other_bytes)
@@ -204,6 +212,11 @@ class ClientMemory(shared_state.MemoryBase):
         """Called when a connection ends because of what it holds."""
         self._holders: dict[ReplyQueue, int] = {}
         self._queue: dict[ReplyQueue, None] = {}
+
+    @property
+    def subscriber_bytes(self) -> float:
+        """The memory of clients from which the slowest subscribers are evicted."""
+        return self.limit_bytes * limits.SUBSCRIBER_MEMORY_SHARE
 
     def held_by(self, holder: ReplyQueue) -> int:
         """Return how much a connection held when it was counted last."""

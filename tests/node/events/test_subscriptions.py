@@ -141,6 +141,19 @@ def test_a_subscriber_that_never_reads_ends_at_the_hard_limit(world: World) -> N
     assert not world.nodes[1].service.memory.held_bytes
 
 
+def test_a_subscriber_that_is_never_evicted_ends_without_a_hard_limit_too(world: World) -> None:
+    assert ask(world, 'CONFIG SET client-output-buffer-limit "pubsub 0 0 0"') == OK
+    world.nodes[1].service.memory.output_limit_bytes = 100_000
+    slow = never_reading(world)
+    slow.client.replies.spared = True
+    for count in range(1, 5):
+        assert not slow.closed
+        ask(world, LARGE)
+        slow.client.replies.take()
+        slow.client.count_memory(count * len(LARGE))  # as a socket does that takes nothing
+    assert "too slowly" in slow.closed
+
+
 def test_the_soft_limit_counts_after_its_seconds(world: World) -> None:
     assert ask(world, 'CONFIG SET client-output-buffer-limit "pubsub 0 10000 1"') == OK
     slow, other = never_reading(world), subscribed(world, 1)
