@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import signal
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
+from http import HTTPStatus
+from http.client import HTTPConnection
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
@@ -12,6 +14,7 @@ from redis import Redis
 
 from eraft import databases, limits
 from eraft.cli import admin
+from eraft.cli.certificates import ca
 from eraft.cli.lifecycle import processes
 from eraft.cli.lifecycle.member_changes import Members
 from eraft.types import BUCKETS
@@ -20,12 +23,14 @@ from tests.chaos.namespaces import Network
 from tests.cli.local import WAIT_S, wait_until
 from tests.cluster.nodes import Node
 
-CLIENTS = "clients"
+CLIENTS, BALANCER = "clients", "balancer"
+"""The hosts without a node."""
 DISK_BYTES = 256 * limits.MIB
 FREE_DISK_BYTES = 16 * limits.MIB
 GROUPS = (1, 2)
 """The groups that a cluster has at first."""
 PORTS = (6379, 16379, 26379)
+TLS_PORT, HTTP_PORT = 7379, 8379
 MOVED_S = 120.0
 
 
@@ -42,6 +47,15 @@ class ChaosNode(Node):
         self.network = network
         address = network.addresses[self.name]
         self.client, self.peer, self.admin = (f"{address}:{port}" for port in PORTS)
+
+    def use_tls(self, authority: ca.CertificateAuthority) -> None:
+        """Add ports for TLS and HTTP. The certificate also names the hosts of balancers."""
+        own, *others = (self.network.addresses[it] for it in (self.name, CLIENTS, BALANCER))
+        authority.issue(self.name, [own, *others], 30)
+        self.client_tls, files = f"{own}:{TLS_PORT}", authority.directory / self.name
+        self.flags += ["--machine", self.name, "--tls-ca", str(authority.file)]
+        self.flags += ["--tls-cert", f"{files}.crt", "--tls-key", f"{files}.key"]
+        self.flags += ["--client-tls", self.client_tls, "--http", f"{own}:{HTTP_PORT}"]
 
     def spawn(self, *_: object) -> None:
         """Start the process on its host and its disk. Ctrl-C does not reach the process."""
@@ -87,6 +101,13 @@ class ChaosNode(Node):
     def connect(self) -> Redis:
         return Redis.from_url(f"redis://{self.client}", socket_timeout=WAIT_S)
 
+    def is_ready(self) -> bool:
+        """Return whether /ready passes. The node must use TLS, which opens that port."""
+        address = self.network.addresses[self.name]
+        with closing(HTTPConnection(address, HTTP_PORT, WAIT_S)) as connection:
+            connection.request("GET", "/ready")
+            return connection.getresponse().status == HTTPStatus.OK
+
     def undelivered(self) -> int:
         with self.connect() as client:
             return int(client.info("clients")["tickets_undelivered"])
@@ -106,8 +127,15 @@ class ChaosCluster:
     """
 
     def __init__(
-        self, directory: Path, *flags: object, disk_bytes: int = DISK_BYTES, mode: str = "cluster"
+        self,
+        directory: Path,
+        *flags: object,
+        disk_bytes: int = DISK_BYTES,
+        mode: str = "cluster",
+        tls: bool = False,
     ) -> None:
+        """With `tls`, the directory gets ca.crt. The plain ports stay open."""
+        self._authority = ca.make(directory, "test") if tls else None
         self.mode = mode
         self.directory = directory
         self._flags = [str(flag) for flag in flags]
@@ -117,10 +145,12 @@ class ChaosCluster:
 
     def __enter__(self) -> Self:
         with ExitStack() as stack:
-            self.network = stack.enter_context(Network(["n1", "n2", "n3", CLIENTS]))
+            self.network = stack.enter_context(Network(["n1", "n2", "n3", CLIENTS, BALANCER]))
             for node_id in (1, 2, 3):
                 node = ChaosNode(node_id, self.directory, self.network, self._disk_bytes)
                 node.flags += self._flags
+                if self._authority:
+                    node.use_tls(self._authority)
                 stack.callback(node.disk.unmount)
                 stack.callback(node.end)
                 self.nodes.append(node)
@@ -182,6 +212,9 @@ class ChaosCluster:
                 f"all replicas of group {gid} have applied entry {commit}",
             )
         wait_until(self._owned, "all buckets are owned")
+
+    def wait_ready(self) -> None:
+        wait_until(lambda: all(it.is_ready() for it in self.nodes), "all nodes are ready")
 
     def wait_delivered(self) -> None:
         """Wait until each popped element is confirmed, or has returned to its key."""

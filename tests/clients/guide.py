@@ -2,13 +2,15 @@
 
 A code block whose first line is a comment with a file name is that file. A `console` block has
 commands and their output; a command that ends with `&` is a worker. The section "Connect in
-production" replaces the files and commands of the text before it.
+production" replaces the files and commands of the text before it, and so does the optional one
+about a load balancer.
 """
 
 from __future__ import annotations
 
 import os
 import re
+import shlex
 import subprocess
 import sys
 from collections.abc import Mapping
@@ -17,17 +19,71 @@ from pathlib import Path
 
 from eraft.cli.lifecycle.processes import wait_until
 from tests.clients.application import end_group
-from tests.clients.library import ANSWER_S
+from tests.clients.library import ANSWER_S, build_node, install_jars, install_packages, require
 from tests.docs.pages import DOCS, blocks_in
 
 GUIDES = DOCS / "guides"
 PRODUCTION = "\n## Connect in production\n"
 RECOVERY_S = 120.0
+PASSWORD = "a/secret@with:signs"
 
+_BALANCER = re.compile(r"(?s)\n## Connect through a load balancer\n.*?(?=\n## )")
 _FILE_NAME = re.compile(r"(?:#|//|--) (\w+\.\w+)\n")
 _ADDRESS = re.compile(r"(127\.0\.0\.1|eraft(?:-\d)?)(:|\", |\", port: )[67]379")
 _SCRIPTS = {"python": "", "celery": "-m celery", "rq": "-m rq.cli", "pytest": "-m pytest"}
 """The arguments of this Python that stand for the scripts of an activated environment."""
+
+
+def read(name: str, is_balanced: bool = False) -> str:
+    """Return a guide, without its section about a load balancer unless that is wanted."""
+    text = (GUIDES / f"{name}.md").read_text()
+    return text if is_balanced else _BALANCER.sub("", text)
+
+
+def with_addresses(text: str, addresses: Mapping[str, str]) -> str:
+    """Replace each host that has an address HOST:PORT here, and its port."""
+
+    def replaced(found: re.Match[str]) -> str:
+        return addresses[found[1]].replace(":", found[2]) if found[1] in addresses else found[0]
+
+    return _ADDRESS.sub(replaced, text)
+
+
+def write_files(text: str, directory: Path) -> None:
+    for block in blocks_in(text, r"\w+"):
+        if name := _FILE_NAME.match(block):
+            (directory / name[1]).write_text(block)
+
+
+def workers(text: str) -> list[str]:
+    return re.findall(r"(?m)^\$ (.*) &$", blocks_in(text, "console")[-1])
+
+
+def shell(script: str) -> list[str]:
+    """Return the command that runs a script as in an activated environment."""
+    functions = [f'{name}() {{ "$0" {words} "$@"; }}' for name, words in _SCRIPTS.items()]
+    return ["bash", "-e", "-c", "\n".join([*functions, script]), sys.executable]
+
+
+def install(name: str, directory: Path) -> dict[str, str]:
+    """Install the packages of a guide, or raise `Missing`. Return the variables that it needs."""
+    paths = [str(GUIDES.parents[1])]
+    if name in ("celery", "rq", "django"):
+        paths.append(install_packages())
+    elif name == "sidekiq":
+        require("sidekiq")
+    elif name == "bullmq":
+        _, program = build_node("node_applications")
+        (directory / "node_modules").symlink_to(Path(program).with_name("node_modules"))
+    elif name == "java":
+        (directory / "lib").symlink_to(install_jars("java_clients"))
+    return {"PYTHONPATH": os.pathsep.join(paths), "REDIS_PASSWORD": PASSWORD}
+
+
+def rule_of_app() -> list[str]:
+    """Return the command with which the recipe for systemd creates the application's user."""
+    (line,) = re.findall(r"ACL SETUSER app .*", (GUIDES.parent / "deploy/systemd.md").read_text())
+    return [f">{PASSWORD}" if it.startswith(">") else it for it in shlex.split(line)]
 
 
 class Guide(ExitStack):
@@ -41,13 +97,11 @@ class Guide(ExitStack):
         self._directory, self._log = directory, directory / "workers.log"
         self._sent = directory / "sender.log"
         self._variables = {**os.environ, **variables}
-        text = _ADDRESS.sub(lambda it: f"127.0.0.1{it[2]}{ports[it[1]]}", text)
-        for block in blocks_in(text, r"\w+"):
-            if name := _FILE_NAME.match(block):
-                (directory / name[1]).write_text(block)
+        text = with_addresses(text, {host: f"127.0.0.1:{it}" for host, it in ports.items()})
+        write_files(text, directory)
         lines = blocks_in(text, "console")[-1].splitlines()
         commands = [it.removeprefix("$ ") for it in lines if it.startswith("$ ")]
-        self._workers = [it.removesuffix(" &") for it in commands if it.endswith(" &")]
+        self._workers = workers(text)
         self._script = "\n".join(it for it in commands if not it.endswith(" &"))
         self._output = [it for it in lines if not it.startswith("$ ")]
         self._log.touch()
@@ -84,9 +138,8 @@ class Guide(ExitStack):
         assert not self._output or output.decode().splitlines() == self._output
 
     def _start(self, script: str, stdout: int, stderr: int) -> subprocess.Popen[bytes]:
-        functions = [f'{name}() {{ "$0" {words} "$@"; }}' for name, words in _SCRIPTS.items()]
         process = subprocess.Popen(
-            ["bash", "-e", "-c", "\n".join([*functions, script]), sys.executable],
+            shell(script),
             cwd=self._directory,
             env=self._variables,
             process_group=0,  # workers fork

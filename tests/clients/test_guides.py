@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import os
-import re
-import shlex
 import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -19,14 +16,13 @@ from eraft.types import split_address
 from tests.chaos.namespaces import Network, run
 from tests.chaos.privileges import real
 from tests.cli.local import wait_until
-from tests.clients.guide import GUIDES, PRODUCTION, Guide
-from tests.clients.library import Missing, build_node, install_jars, install_packages, require
+from tests.clients.guide import PRODUCTION, Guide, install, read, rule_of_app
+from tests.clients.library import Missing
 from tests.cluster.nodes import Cluster, running
 
 pytestmark = pytest.mark.ci
 
 
-PASSWORD = "a/secret@with:signs"
 ADMIN_PASSWORD = "not for applications"
 DOWNLOADING = [
     pytest.param(name, marks=pytest.mark.downloads)
@@ -96,28 +92,11 @@ table ip guides {
 """
 
 
-def install(name: str, directory: Path) -> dict[str, str]:
-    """Install the packages of a guide. Return the environment variables that its commands need."""
-    paths = [str(GUIDES.parents[1])]
+def installed(name: str, directory: Path) -> dict[str, str]:
     try:
-        if name in ("celery", "rq", "django"):
-            paths.append(install_packages())
-        elif name == "sidekiq":
-            require("sidekiq")
-        elif name == "bullmq":
-            _, program = build_node("node_applications")
-            (directory / "node_modules").symlink_to(Path(program).with_name("node_modules"))
-        elif name == "java":
-            (directory / "lib").symlink_to(install_jars("java_clients"))
+        return install(name, directory)
     except Missing as why:
         pytest.skip(str(why))
-    return {"PYTHONPATH": os.pathsep.join(paths), "REDIS_PASSWORD": PASSWORD}
-
-
-def rule_of_app() -> list[str]:
-    """Return the command with which the recipe for systemd creates the application's user."""
-    (line,) = re.findall(r"ACL SETUSER app .*", (GUIDES.parent / "deploy/systemd.md").read_text())
-    return [f">{PASSWORD}" if it.startswith(">") else it for it in shlex.split(line)]
 
 
 @pytest.fixture(scope="module")
@@ -181,9 +160,9 @@ def route_service(port: int) -> None:
 @pytest.mark.system
 @pytest.mark.parametrize("name", [*DOWNLOADING, "locks", "tests"])
 def test_the_first_example_works_on_one_node(name: str, eraft_url: str, tmp_path: Path) -> None:
-    text, _, _ = (GUIDES / f"{name}.md").read_text().partition(PRODUCTION)
+    text, _, _ = read(name).partition(PRODUCTION)
     ports = {"127.0.0.1": int(eraft_url.rpartition(":")[2])}
-    with Guide(text, tmp_path, ports, install(name, tmp_path)) as guide:
+    with Guide(text, tmp_path, ports, installed(name, tmp_path)) as guide:
         guide.start_workers()
         guide.check()
 
@@ -193,12 +172,12 @@ def test_the_first_example_works_on_one_node(name: str, eraft_url: str, tmp_path
 def test_the_production_example_works_before_and_after_the_master_dies(
     name: str, secured: Cluster, tmp_path: Path
 ) -> None:
-    variables = install(name, tmp_path)
+    variables = installed(name, tmp_path)
     secured.do("start", "--password-file", secured.directory.with_name("password"))
     victim = master(secured)
     ports = ports_of_hosts(secured, victim)
     shutil.copy(secured.directory.with_name("ca.crt"), tmp_path)
-    with Guide((GUIDES / f"{name}.md").read_text(), tmp_path, ports, variables) as guide:
+    with Guide(read(name), tmp_path, ports, variables) as guide:
         guide.start_workers()
         guide.check()
         secured.do("kill", victim)
@@ -230,7 +209,7 @@ class TestASilentMaster:
         self, sender: str, fault: str, cluster: Cluster, tmp_path: Path
     ) -> None:
         name, _, _ = sender.partition("-")
-        text, variables = (GUIDES / f"{name}.md").read_text(), install(name, tmp_path)
+        text, variables = read(name), installed(name, tmp_path)
         victim = master(cluster)
         ports = ports_of_hosts(cluster, victim)
         with connect(cluster, victim) as client:

@@ -26,7 +26,7 @@ TOOLS = ("etcd", "kube-apiserver", "kube-controller-manager", "kubectl", "helm")
 PORT = 6443
 CONTROLLERS = (
     "statefulset,job,cronjob,disruption,garbagecollector,serviceaccount,root-ca-cert-publisher,"
-    "pvc-protection"
+    "pvc-protection,endpointslice"
 )
 
 

@@ -133,7 +133,9 @@ class Pod:
     def _report(self, phase: str, is_ready: bool) -> None:
         now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
         ready = {"type": "Ready", "status": str(is_ready), "lastTransitionTime": now}
-        status = {"phase": phase, "conditions": [ready]}
+        address = self._runtime.network.addresses[self._host]
+        status = {"phase": phase, "conditions": [ready], "podIP": address}
+        status["podIPs"] = [{"ip": address}]
         self._plane.ask("PATCH", f"{self._url}/status", {"status": status})
 
     def _start(self, described: Object) -> Container:

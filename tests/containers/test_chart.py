@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 import eraft
+from tests.chaos.faults import both_ways
 from tests.cli.local import wait_until
 from tests.containers import control_plane
 from tests.containers import kubelet as kubelets
@@ -114,6 +115,22 @@ def machines(kubelet: Kubelet) -> dict[str, dict]:
     return {row["machine"]: row for row in rows}
 
 
+def wait_until_served_by(kubelet: Kubelet, *names: str) -> None:
+    """Wait until the Service has exactly these ready endpoints, which kube-proxy would use."""
+    url = "/apis/discovery.k8s.io/v1/endpointslices?labelSelector=kubernetes.io/service-name=eraft"
+
+    def ready() -> set[tuple[str, int]]:
+        return {
+            (endpoint["addresses"][0], it["ports"][0]["port"])
+            for it in kubelet.plane.ask("GET", url)["items"]
+            for endpoint in it["endpoints"] or ()
+            if endpoint["conditions"]["ready"]
+        }
+
+    wanted = {(kubelet.pods[it].address, 7379) for it in names}
+    wait_until(lambda: ready() == wanted, f"the Service leads to {names}")
+
+
 def wait_until_sound(kubelet: Kubelet) -> None:
     def is_sound() -> bool:
         done = kubelet.pods["eraft-0"].run("eraft", "status")
@@ -132,6 +149,18 @@ def test_no_write_is_lost_in_the_life_of_a_release(kubelet: Kubelet, mode: str) 
     wait_until_sound(kubelet)
     plain = ["redis-cli", "-p", "7379", "--tls", "--cacert", "/etc/eraft/tls/ca.crt", "PING"]
     assert "NOAUTH" in pods["eraft-1"].do(*plain)  # at loopback, as for `kubectl port-forward`
+
+    # The Service leaves out a pod that is cut off from the others, and only that one.
+    network = kubelet.runtime.network
+    hosts = {address: host for host, address in network.addresses.items()}
+    first, *others = (hosts[pods[f"eraft-{it}"].address] for it in range(3))
+    wait_until_served_by(kubelet, "eraft-0", "eraft-1", "eraft-2")
+    network.cut(both_ways(first, others))
+    wait_until_served_by(kubelet, "eraft-1", "eraft-2")
+    network.heal()
+    wait_until_served_by(kubelet, "eraft-0", "eraft-1", "eraft-2")
+    wait_until_sound(kubelet)
+
     writer = application(kubelet, mode)
 
     def writes_go_on() -> None:
